@@ -338,7 +338,7 @@ impl Ring {
         let text = if absent.is_empty() {
             "still waiting for them; the ring starts when they are there"
         } else {
-            &format!("starting without {}…", absent::list(&absent, " and "))
+            &format!("starting without {}…", absent::list(&absent))
         };
         self.stage.output.note(text).await;
         if !absent.is_empty() {

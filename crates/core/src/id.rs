@@ -141,6 +141,11 @@ pub fn hash64(bytes: &[u8]) -> u64 {
     mix64(fnv)
 }
 
+/// A hash of some numbers, in their order. Nodes compare it with those of others, so it never changes.
+pub(crate) fn hash_words(words: impl IntoIterator<Item = u64>) -> u64 {
+    words.into_iter().fold(0, |hash, word| mix64((hash ^ word).wrapping_add(1)))
+}
+
 /// The final mixer of `SplitMix64` (Steele, Lea, Flood 2014): a bijection on 64 bits.
 pub const fn mix64(mut z: u64) -> u64 {
     z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -31,7 +31,7 @@ impl Absent {
 
     /// The question, or why there is none.
     pub(super) fn question(&mut self, peers: &Peers, may_start: bool) -> String {
-        let absent = list(&self.names, " and ");
+        let absent = list(&self.names);
         let are = if self.names.len() == 1 { "is" } else { "are" };
         let remove = format!(
             "remove {absent} from {} on every machine, and restart the programs",
@@ -93,10 +93,10 @@ fn check(absent: &[Name], peers: &Peers) -> Result<(), String> {
 }
 
 /// Names in a sentence: "p4", "p4 and p5", "p4, p5 and p6".
-pub(super) fn list(names: &[Name], and: &str) -> String {
+pub(super) fn list(names: &[Name]) -> String {
     let names: Vec<&str> = names.iter().map(Name::as_str).collect();
     match &*names {
-        [first @ .., last] if !first.is_empty() => format!("{}{and}{last}", first.join(", ")),
+        [first @ .., last] if !first.is_empty() => format!("{} and {last}", first.join(", ")),
         _ => names.concat(),
     }
 }

@@ -29,7 +29,7 @@ impl Bootstrap {
     /// Starts without these members, also if a start of this node waits for them. If too few are left, it waits for all.
     pub(super) fn on_start_without(&mut self, names: &[Name], cx: &mut Context<'_, Self>) {
         let is_named = |p: &usize| names.contains(&self.config.list[*p]);
-        let named = (0..self.ids.len()).filter(is_named).fold(0, |bits, p| bits | 1 << p);
+        let named = bits((0..self.ids.len()).filter(is_named));
         let is_possible = named != 0 && self.absent.allowed && self.is_majority_without(named);
         if self.own_walk().is_none() && (is_possible || !self.wanting) {
             self.wanting = false;
@@ -48,7 +48,7 @@ impl Bootstrap {
     /// The members among these that have a link to this node: they are running.
     pub(super) fn running(&self, absent: u64) -> u64 {
         let is_running = |p: &usize| absent >> p & 1 == 1 && self.reached.contains(&self.ids[*p]);
-        (0..self.ids.len()).filter(is_running).fold(0, |bits, p| bits | 1 << p)
+        bits((0..self.ids.len()).filter(is_running))
     }
 
     /// Why this node does not agree to a walk without these members.
@@ -77,7 +77,7 @@ impl Bootstrap {
     /// Whether a refusal names members that the own start leaves out. Then it waits for them.
     pub(super) fn waits_for(&mut self, reason: &Refusal) -> bool {
         let Refusal::LeftOut(positions) = reason else { return false };
-        let running = positions.iter().fold(0, |bits, p| bits | 1 << p);
+        let running = bits(positions.iter().map(|p| usize::from(*p)));
         let is_news = self.absent.named & running != 0;
         self.absent.named &= !running;
         is_news
@@ -164,6 +164,10 @@ pub(super) fn walk(start: Start, digest: u64, absent: u64, path: Vec<Step>) -> M
 
 pub(super) fn digest_without(digest: u64, absent: u64) -> u64 {
     mix64(digest ^ mix64(absent))
+}
+
+fn bits(positions: impl Iterator<Item = usize>) -> u64 {
+    positions.fold(0, |bits, p| bits | 1 << p)
 }
 
 fn positions(bits: u64) -> Vec<u16> {

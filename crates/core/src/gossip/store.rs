@@ -7,7 +7,7 @@ use super::{
     hash_tree::HashTree, missing::Overdue, sequences::SequenceSet,
 };
 use crate::{
-    id::{InstanceId, Name, NodeId, mix64},
+    id::{InstanceId, Name, NodeId, hash_words},
     time::Time,
 };
 use alloc::{
@@ -610,7 +610,7 @@ impl Store {
 fn hash(Origin { node, life }: Origin, known: &SequenceSet) -> u64 {
     let head = [node.raw(), life.0 as u64, (life.0 >> 64) as u64, known.up_to()];
     let beyond = known.beyond().iter().flat_map(|(first, last)| [*first, *last]);
-    head.into_iter().chain(beyond).fold(0, |hash, word| mix64((hash ^ word).wrapping_add(1)))
+    hash_words(head.into_iter().chain(beyond))
 }
 
 fn cost(rumor: &Rumor) -> usize {

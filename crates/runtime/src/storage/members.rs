@@ -57,10 +57,11 @@ impl Members {
         let (tell, lost) = oneshot::channel();
         thread::Builder::new().name("roundelay-members".into()).spawn(move || {
             while let Ok(()) = save_next(&dir, &next) {
-                if presence.check().is_err() {
-                    // Leave time to move the directory back.
-                    thread::sleep(CHECK);
+                if presence.check().is_ok() {
+                    continue;
                 }
+                // Leave time to move the directory back.
+                thread::sleep(CHECK);
                 if let Err(error) = presence.check() {
                     // An error says that the node has stopped.
                     drop(tell.send(error));

@@ -3,7 +3,7 @@
 
 use crate::{
     gossip::{Member, MemberState, hash_tree::HashTree},
-    id::{NodeId, mix64},
+    id::{NodeId, hash_words},
 };
 use alloc::{
     collections::{BTreeMap, BTreeSet},
@@ -92,8 +92,7 @@ impl Table {
 
 /// Covers the fields that distinguish two records of a living member.
 fn hash(Member { name, life, incarnation, .. }: &Member) -> u64 {
-    let words = [name.id().raw(), life.0 as u64 ^ (life.0 >> 64) as u64, *incarnation];
-    words.into_iter().fold(0, |hash, word| mix64((hash ^ word).wrapping_add(1)))
+    hash_words([name.id().raw(), life.0 as u64 ^ (life.0 >> 64) as u64, *incarnation])
 }
 
 /// A table that several simulated nodes can share. A node that changes it gets its own copy. A real node shares
