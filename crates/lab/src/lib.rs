@@ -6,6 +6,7 @@ pub mod demo;
 pub mod generator;
 pub mod maelstrom;
 mod page;
+mod ports;
 pub mod sim;
 pub mod words;
 

@@ -12,12 +12,12 @@ use crate::{
     },
     failure::Usage,
     key,
+    ports::free_addresses,
 };
 use anyhow::{Context, anyhow, bail};
 use futures_util::future::try_join_all;
 use std::{
     hash::{BuildHasher, RandomState},
-    net::{Ipv4Addr, TcpListener},
     path::PathBuf,
     process::Stdio,
     thread,
@@ -188,15 +188,6 @@ fn flags(members: &Members) -> Vec<String> {
         flags.extend(["--group-key".into(), key.display().to_string()]);
     }
     flags
-}
-
-/// Finds free ports. All are held until the last one is found, so that they differ.
-pub(super) fn free_addresses(count: usize) -> anyhow::Result<Vec<String>> {
-    let held: Vec<TcpListener> = (0..count)
-        .map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)))
-        .collect::<Result<_, _>>()
-        .context("there are no free ports")?;
-    held.iter().map(|listener| Ok(listener.local_addr()?.to_string())).collect()
 }
 
 /// Refuses a list of addresses that cannot be a group with this node.

@@ -5,12 +5,7 @@ use crate::{args::demo::Demo, output::QuorumState};
 use anyhow::Context;
 use rustix::process::{Pid, Signal, kill_process};
 use serde::Deserialize;
-use std::{
-    net::{Ipv4Addr, TcpListener},
-    path::Path,
-    process::Stdio,
-    time::Duration,
-};
+use std::{path::Path, process::Stdio, time::Duration};
 use tokio::{
     io::{AsyncBufReadExt, AsyncWriteExt, BufReader},
     process::{Child, ChildStdin, ChildStdout, Command},
@@ -81,16 +76,7 @@ impl Children {
     pub(super) fn start(args: &Demo, dir: &Path, gently: bool) -> anyhow::Result<Self> {
         let count = usize::from(args.nodes);
         let program = std::env::current_exe().context("cannot find this program")?;
-        // All ports are held until the last one is found, so that they differ.
-        let held: Vec<TcpListener> = (0..count)
-            .map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)))
-            .collect::<Result<_, _>>()
-            .context("there are no free ports")?;
-        let addresses: Vec<String> = held
-            .iter()
-            .map(|listener| listener.local_addr().map(|address| address.to_string()))
-            .collect::<Result<_, _>>()?;
-        drop(held);
+        let addresses = crate::ports::free_addresses(count)?;
         let network = args.tour.then(|| Network::start(&addresses)).transpose()?;
         let name = |index: usize| format!("n{}", index + 1);
         let entry = |(index, address): (usize, &String)| format!("{}={address}", name(index));

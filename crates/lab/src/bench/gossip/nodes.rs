@@ -1,10 +1,10 @@
 //! The nodes of the gossip benchmark, on one thread or several.
 
 use super::{
-    super::{fleet::free_addresses, machine::Devices, member::name, progress::Progress},
+    super::{machine::Devices, member::name, progress::Progress},
     tracker::Tracker,
 };
-use crate::args::security::Security;
+use crate::{args::security::Security, ports::free_addresses};
 use anyhow::{Context, anyhow, bail};
 use bytes::Bytes;
 use roundelay::{Gossip, Node, Rumors, Topic};
