@@ -73,7 +73,7 @@ sim:                                 ## ten thousand runs through faults, each t
 
 chaos:                               ## five real processes through five minutes of trouble, another seed each time
 	CHAOS_SECONDS=300 CHAOS_SEED=$${CHAOS_SEED:-$$(date +%s)} \
-	  $(CARGO) test -p roundelay-cli --locked --test chaos -- --nocapture
+	  $(CARGO) test --workspace --locked --test it chaos:: -- --nocapture
 
 fuzz:                                ## log, messages and recordings with malformed input, with new seeds
 	@seed=$${FUZZ_SEED:-$$(date +%s)}; echo "FUZZ_SEED=$$seed"; \
@@ -82,12 +82,12 @@ fuzz:                                ## log, messages and recordings with malfor
 
 upgrade: before                      ## three agents from the release BEFORE to this version and back, while they work
 	@[ -e $(FORMER) ] || { echo 'there is nothing to upgrade from: give a commit that is here (BEFORE=COMMIT)'; exit 1; }
-	ROUNDELAY_BEFORE=$(FORMER) $(CARGO) test --workspace --locked --test operations -- --nocapture release
+	ROUNDELAY_BEFORE=$(FORMER) $(CARGO) test --workspace --locked --test it -- --nocapture operations::release
 
 released: before                     ## samples and interfaces of BEFORE, a new release: see docs/releasing.md
 	@[ -e $(FORMER) ] || { echo 'give a commit that is here (BEFORE=COMMIT)'; exit 1; }
 	RELEASED=$(FORMER) SOURCE=$(CURDIR)/target/before/source RELEASE=$(CURDIR)/crates/cli/tests/released/$(BEFORE) \
-	  $(CARGO) test --workspace --locked --test released -- --ignored make::
+	  $(CARGO) test --workspace --locked --test it -- --ignored released::make::
 
 # It is built as the tests are, and so shares nearly all libraries with this version: a minute and a half instead of
 # several. What it does need not be fast.

@@ -7,7 +7,6 @@ mod replicated_map;
 use std::{
     env, fs,
     io::{BufRead, BufReader, Write},
-    net::{Ipv4Addr, TcpListener},
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     sync::mpsc::{Receiver, channel},
@@ -88,10 +87,6 @@ impl Drop for Process {
 
 /// Returns three peers with free ports, `NAME=HOST:PORT`.
 fn free_addresses() -> Vec<String> {
-    // All listeners exist together, so the ports differ.
-    let held = [(); 3].map(|()| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap());
-    let address = |(number, listener): (i32, &TcpListener)| {
-        format!("p{number}={}", listener.local_addr().unwrap())
-    };
-    (1..).zip(&held).map(address).collect()
+    let address = |(number, port)| format!("p{number}=127.0.0.1:{port}");
+    (1..).zip(crate::ports::<3>()).map(address).collect()
 }

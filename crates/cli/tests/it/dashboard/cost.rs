@@ -1,0 +1,80 @@
+//! The cost of the dashboard for its users and for the agent.
+
+use super::{end, group};
+use crate::process::{Dir, Process, web::Browser};
+use std::{
+    fs, thread,
+    time::{Duration, Instant},
+};
+
+/// The most bytes that may be transferred until the first page is usable.
+const BYTES_MAX: f64 = 200.0 * 1024.0;
+/// The time until the page is usable, in milliseconds after the request. The second limit applies
+/// to unoptimized builds that run beside other tests.
+const USABLE_MS: f64 = 300.0;
+const USABLE_MS_MAX: f64 = 1500.0;
+/// The page is opened at most this often. The best time counts, because other load only adds to it.
+const LOADS: usize = 10;
+/// The share of a core. A release build takes a tenth of that, see `docs/dashboard.md`.
+const SHARE_MAX: f64 = 0.1;
+
+#[test]
+fn first_page_loads_quickly() {
+    let browser_dir = Dir::new();
+    let Some(browser) = Browser::start(&browser_dir) else { return };
+    let (_dir, ports, agents) = group();
+    // Measures until the page shows the state of the group, which it has to receive first.
+    browser.prepare(
+        "new MutationObserver(() => {
+           if (document.querySelector('#health')?.className === 'good') window.usable ??= performance.now();
+         }).observe(document, { childList: true, subtree: true, attributes: true });",
+    );
+    let mut times = Vec::new();
+    while times.len() < LOADS && times.iter().all(|time| *time > USABLE_MS) {
+        browser.open("about:blank");
+        browser.open(&format!("http://127.0.0.1:{}/", ports[0]));
+        times.push(browser.wait("return window.usable").as_f64().unwrap());
+        let bytes = browser.run(
+            "const all = [...performance.getEntriesByType('navigation'), ...performance.getEntriesByType('resource')];
+             return all.reduce((sum, one) => sum + one.transferSize, 0)",
+        );
+        let bytes = bytes.as_f64().unwrap();
+        assert!(bytes > 50_000.0 && bytes <= BYTES_MAX, "{bytes} bytes");
+    }
+    let best = times.iter().copied().fold(f64::INFINITY, f64::min);
+    println!("usable {best:.0} ms after it was asked for, the best of {} loads", times.len());
+    assert!(best < USABLE_MS_MAX, "{times:?}");
+    end(agents);
+}
+
+#[test]
+fn dashboard_costs_agent_little() {
+    let browser_dir = Dir::new();
+    let Some(browser) = Browser::start(&browser_dir) else { return };
+    let (_dir, ports, agents) = group();
+    let share = |agent: &Process| {
+        let (since, before) = (Instant::now(), worked(agent));
+        thread::sleep(Duration::from_secs(3));
+        (worked(agent) - before) / since.elapsed().as_secs_f64()
+    };
+    let alone = share(&agents[0]);
+    browser.open(&format!("http://127.0.0.1:{}/", ports[0]));
+    browser.wait(
+        "return document.querySelector('#health').textContent === 'All 3 members are online'",
+    );
+    let watched = share(&agents[0]);
+    println!("{:.1} % of a core, and {:.1} % while watched", 100.0 * alone, 100.0 * watched);
+    assert!(watched - alone < SHARE_MAX, "{alone} of a core alone, {watched} while watched");
+    end(agents);
+}
+
+/// The processor time of all threads of this process, in seconds.
+fn worked(process: &Process) -> f64 {
+    let threads = fs::read_dir(format!("/proc/{}/task", process.id())).unwrap();
+    let nanos = threads.map(|thread| {
+        // A thread that has just exited has no statistics.
+        let text = fs::read_to_string(thread.unwrap().path().join("schedstat")).unwrap_or_default();
+        text.split(' ').next().and_then(|nanos| nanos.parse::<u64>().ok()).unwrap_or(0)
+    });
+    Duration::from_nanos(nanos.sum()).as_secs_f64()
+}

@@ -1,0 +1,33 @@
+//! Tests of the `roundelay` program, with real processes. They are one test program, which is linked once.
+//!
+//! ```text
+//! cargo test --workspace --test it -- operations::doctor
+//! ```
+
+#![allow(clippy::unwrap_used, reason = "a test that cannot continue fails")]
+#![allow(clippy::print_stdout, reason = "tests show what they measured with --nocapture")]
+
+mod agent;
+mod bench;
+mod chaos;
+mod chat;
+mod dashboard;
+mod data_dir;
+mod demo;
+mod durable;
+mod force;
+mod gossip;
+mod input;
+mod joining;
+mod links;
+mod maelstrom;
+mod multicast;
+mod operations;
+mod partition;
+mod process;
+mod released;
+mod replay;
+mod restart;
+mod sim;
+mod terminal;
+mod tokenring;

@@ -1,0 +1,169 @@
+//! Thousands of clients at one agent. `CROWD=10000` sets their number for the figures in
+//! `docs/performance.md`.
+
+use super::{
+    allow_files,
+    calls::{Calls, Client, connect, v1},
+};
+use crate::process::{Dir, Process, SOON, free_ports};
+use futures_util::{StreamExt, stream};
+use std::{
+    collections::VecDeque,
+    env,
+    sync::atomic::{AtomicUsize, Ordering},
+    time::{Duration, Instant},
+};
+use tokio::{sync::OnceCell, time::timeout};
+
+/// The number of clients per lock. One holds it, the others wait.
+const QUEUE: usize = 10;
+/// The number of waiting calls on one connection, which exceeds common limits.
+const CALLS: usize = 2000;
+/// The number of clients in each program.
+const SHARE: usize = 100;
+/// The most memory that the agent may use per waiting call, including its share of the connection,
+/// in bytes.
+const CALL_BYTES: usize = 10 << 10;
+/// The number of measured hand-overs.
+const TURNS: usize = 1000;
+/// The number of connections that are opened concurrently.
+const AT_ONCE: usize = 32;
+/// File descriptors that this process and the agent need besides those for clients.
+const OTHER_FILES: usize = 200;
+
+/// Releases one lock after the other and measures the time until the next client has it. Returns
+/// the median.
+async fn hand_over(locks: &mut [VecDeque<Client>]) -> Duration {
+    let count = locks.len();
+    let mut took = Vec::new();
+    for turn in 0..TURNS {
+        let lock = turn % count;
+        let mut first = locks[lock].pop_front().unwrap();
+        let ticket = first.granted().await;
+        let next = locks[lock].front_mut().unwrap();
+        let since = Instant::now();
+        let (unlocked, elapsed) =
+            tokio::join!(first.calls.unlock(v1::UnlockRequest { ticket }), async {
+                next.granted().await;
+                since.elapsed()
+            });
+        unlocked.unwrap();
+        took.push(elapsed);
+        locks[lock].push_back(Client::new(first.calls, &name(lock)).await);
+    }
+    median(took)
+}
+
+fn name(lock: usize) -> String {
+    format!("lock {lock}")
+}
+
+fn median(mut took: Vec<Duration>) -> Duration {
+    took.sort_unstable();
+    took[took.len() / 2]
+}
+
+/// Starts an agent with a group of its own, and returns its port.
+fn agent(dir: &Dir) -> (Process, u16) {
+    let [port] = free_ports();
+    let listen = format!("127.0.0.1:{port}");
+    let args = ["agent", "--name", "web1", "--listen", &listen, "--output", "json"];
+    let mut agent = Process::start(dir, &args);
+    agent.first("view");
+    (agent, port)
+}
+
+/// Starts this number of waiting clients. Returns the agent's memory per client in bytes, and the
+/// median time of a hand-over.
+async fn gather(
+    agent: &Process,
+    crowd: usize,
+    calls: impl AsyncFn() -> Calls,
+) -> (usize, Duration) {
+    let before = agent.memory("VmRSS");
+    let mut locks: Vec<VecDeque<Client>> = (0..crowd / QUEUE).map(|_| VecDeque::new()).collect();
+    for _ in 0..QUEUE {
+        let clients =
+            (0..locks.len()).map(async |lock| Client::new(calls().await, &name(lock)).await);
+        let clients: Vec<Client> = stream::iter(clients).buffered(AT_ONCE).collect().await;
+        locks.iter_mut().zip(clients).for_each(|(queue, client)| queue.push_back(client));
+    }
+    let each = 1024 * (agent.memory("VmRSS") - before) / crowd;
+    (each, hand_over(&mut locks).await)
+}
+
+/// The number of clients.
+fn crowd() -> usize {
+    env::var("CROWD").map_or(1000, |crowd| crowd.parse().unwrap())
+}
+
+#[tokio::test]
+async fn one_agent_serves_many_waiters() {
+    let crowd = crowd();
+    let files = crowd + OTHER_FILES;
+    assert!(allow_files(files) >= files, "this needs {files} open files");
+    let dir = Dir::new();
+    let (agent, port) = agent(&dir);
+    let mut locks = [VecDeque::new()];
+    for _ in 0..2 {
+        locks[0].push_back(Client::new(connect(port).await, &name(0)).await);
+    }
+    let alone = hand_over(&mut locks).await;
+    drop(locks);
+
+    let (each, crowded) = gather(&agent, crowd, async || connect(port).await).await;
+    println!("{each} bytes for each connection; a hand-over takes {crowded:?}, with two {alone:?}");
+    assert!(each <= 28 << 10, "{each} bytes for each connection");
+    assert!(crowded < 5 * alone, "{crowded:?} with many clients, {alone:?} with two");
+}
+
+/// As in a program that embeds a client: all of its calls share a connection.
+#[tokio::test]
+async fn few_programs_wait_for_many_locks() {
+    let dir = Dir::new();
+    let (agent, port) = agent(&dir);
+    let crowd = crowd();
+    let programs: Vec<OnceCell<Calls>> =
+        (0..crowd.div_ceil(SHARE)).map(|_| <_>::default()).collect();
+    let clients = AtomicUsize::new(0);
+    let calls = async || {
+        let program = &programs[clients.fetch_add(1, Ordering::Relaxed) / SHARE];
+        program.get_or_init(|| connect(port)).await.clone()
+    };
+    let (each, took) = gather(&agent, crowd, calls).await;
+    println!("{each} bytes for each of {crowd} calls; a hand-over takes {took:?}");
+    assert!(each <= CALL_BYTES, "{each} bytes for each call");
+}
+
+#[tokio::test]
+async fn one_connection_waits_for_many_locks() {
+    let dir = Dir::new();
+    let (agent, port) = agent(&dir);
+    let calls = connect(port).await;
+    let gathered = gather(&agent, CALLS, async || calls.clone());
+    let (each, took) = timeout(SOON, gathered).await.expect("each call gets through");
+    println!("{each} bytes for each call; a hand-over takes {took:?}");
+    assert!(each <= CALL_BYTES, "{each} bytes for each call");
+}
+
+/// A free lock takes little longer than any other call.
+#[tokio::test]
+async fn free_lock_takes_one_call() {
+    let dir = Dir::new();
+    let (_agent, port) = agent(&dir);
+    let mut calls = connect(port).await;
+    let (mut lock, mut call) = (Vec::new(), Vec::new());
+    for _ in 0..TURNS {
+        let since = Instant::now();
+        let mut client = Client::new(calls.clone(), &name(0)).await;
+        let ticket = client.granted().await;
+        lock.push(since.elapsed());
+        // A call that does almost nothing.
+        let since = Instant::now();
+        calls.unlock(v1::UnlockRequest { ticket }).await.unwrap();
+        call.push(since.elapsed());
+    }
+    let (lock, call) = (median(lock), median(call));
+    println!("a free lock takes {lock:?}, to give it back {call:?}");
+    assert!(lock < 3 * call, "a free lock takes {lock:?}, to give it back {call:?}");
+}
