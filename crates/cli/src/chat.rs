@@ -2,6 +2,7 @@
 
 mod conversation;
 mod draw;
+mod item;
 mod link;
 mod page;
 mod plain;
@@ -66,7 +67,7 @@ async fn on_screen(mut link: Link, shutdown: &Shutdown) -> anyhow::Result<ExitCo
         }
     }
     drop(screen);
-    let left = page.conversation.on_their_way();
+    let left = page.conversation.pending();
     if left > 0 {
         // A closed stderr is ignored.
         let _ = writeln!(io::stderr(), "{}", output::escape(&not_delivered(left)));

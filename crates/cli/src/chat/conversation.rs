@@ -1,11 +1,11 @@
 //! The messages of a chat, in total order, and the texts that are being sent.
 
-use super::link::ANEW;
-use crate::{api::v1, screen::harmless};
-use ratatui::{
-    style::{Color, Style, Stylize},
-    text::{Line, Span},
+use super::{
+    item::{Item, Message, Tick, pending_rows},
+    link::NEW_GROUP,
 };
+use crate::{api::v1, screen::harmless};
+use ratatui::text::Line;
 use std::{
     collections::{BTreeMap, VecDeque},
     mem,
@@ -14,49 +14,6 @@ use std::{
 /// The most items that are kept. This exceeds the history of an agent, so that known messages are
 /// recognized when the history is read again.
 const ITEMS_MAX: usize = 12_000;
-/// The colors of names. No information is conveyed by color alone.
-const COLORS: [Color; 6] =
-    [Color::Cyan, Color::Yellow, Color::Magenta, Color::Blue, Color::LightRed, Color::LightCyan];
-
-/// An item of the conversation.
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Item {
-    Message(Message),
-    /// Separates the messages that were sent before this chat started.
-    Joined,
-    /// A note about the conversation.
-    Note(String),
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Message {
-    position: u64,
-    time: u64,
-    sender: String,
-    text: String,
-    tick: Tick,
-}
-
-/// The state of a text that was sent from this chat.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Tick {
-    /// The text was sent elsewhere.
-    None,
-    /// The text has a position.
-    Placed,
-    /// All members have the text.
-    Stable,
-}
-
-impl Tick {
-    fn mark(self) -> &'static str {
-        match self {
-            Self::None => "",
-            Self::Placed => "✓",
-            Self::Stable => "✓✓",
-        }
-    }
-}
 
 /// A text that was sent from this chat.
 #[derive(Clone, Debug)]
@@ -70,7 +27,7 @@ struct Own {
 
 /// A row on the screen: the number of its item, and the number of rows of that item below it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Place {
+struct Row {
     item: u64,
     below: usize,
 }
@@ -82,7 +39,7 @@ pub(super) struct Conversation {
     /// The number of the first item.
     first: u64,
     /// The item number of each position.
-    places: BTreeMap<u64, u64>,
+    numbers: BTreeMap<u64, u64>,
     /// Texts sent from here that have no position yet.
     own: VecDeque<Own>,
     /// Items sent from here that some members may still lack.
@@ -96,7 +53,7 @@ pub(super) struct Conversation {
     /// The last position before this chat started, until that position is reached.
     joins: Option<u64>,
     /// The last visible row, or `None` to follow the end.
-    bottom: Option<Place>,
+    bottom: Option<Row>,
     /// The item that the last search found.
     found: Option<u64>,
 }
@@ -135,9 +92,9 @@ impl Conversation {
     }
 
     /// The next messages belong to another group.
-    pub(super) fn begin_anew(&mut self) {
-        self.note(ANEW);
-        self.places.clear();
+    pub(super) fn switch_group(&mut self) {
+        self.note(NEW_GROUP);
+        self.numbers.clear();
         self.unstable.clear();
         (self.last, self.stable, self.loss) = (0, 0, None);
     }
@@ -151,10 +108,10 @@ impl Conversation {
             if (known.time, &known.sender, &known.text) == (time, &sender, &text) {
                 return;
             }
-            self.begin_anew();
+            self.switch_group();
         }
-        let placed = self.own.iter().position(|own| own.position == Some(position));
-        if let Some(index) = placed {
+        let confirmed = self.own.iter().position(|own| own.position == Some(position));
+        if let Some(index) = confirmed {
             self.own.remove(index);
         } else if here
             && let Some(own) = self.own.iter_mut().find(|own| own.position.is_none())
@@ -165,14 +122,14 @@ impl Conversation {
         self.last = position;
         let tick = Tick::None;
         let number = self.push(Item::Message(Message { position, time, sender, text, tick }));
-        self.places.insert(position, number);
-        if placed.is_some() {
+        self.numbers.insert(position, number);
+        if confirmed.is_some() {
             self.mark(number);
         }
     }
 
     /// Adds a text that is being sent.
-    pub(super) fn say(&mut self, text: &str) {
+    pub(super) fn submit(&mut self, text: &str) {
         self.own.push_back(Own { text: harmless(text), seen: None, position: None });
         self.bottom = None;
     }
@@ -199,7 +156,7 @@ impl Conversation {
     /// Marks a text as ordered at this position.
     fn tick(&mut self, index: usize, position: u64) {
         self.own.remove(index);
-        if let Some(number) = self.places.get(&position).copied() {
+        if let Some(number) = self.numbers.get(&position).copied() {
             self.mark(number);
         }
     }
@@ -220,13 +177,13 @@ impl Conversation {
         if message.position <= self.stable {
             message.tick = Tick::Stable;
         } else {
-            message.tick = Tick::Placed;
+            message.tick = Tick::Ordered;
             self.unstable.push(number);
         }
     }
 
     /// The number of texts that have no position yet.
-    pub(super) fn on_their_way(&self) -> usize {
+    pub(super) fn pending(&self) -> usize {
         self.own.iter().filter(|own| own.seen.is_none() && own.position.is_none()).count()
     }
 
@@ -247,9 +204,9 @@ impl Conversation {
         if self.items.len() > ITEMS_MAX {
             // After a change of the group, the position may belong to another message.
             if let Some(Item::Message(oldest)) = self.items.pop_front()
-                && self.places.get(&oldest.position) == Some(&self.first)
+                && self.numbers.get(&oldest.position) == Some(&self.first)
             {
-                self.places.remove(&oldest.position);
+                self.numbers.remove(&oldest.position);
             }
             self.first += 1;
         }
@@ -262,7 +219,7 @@ impl Conversation {
     }
 
     fn message(&self, position: u64) -> Option<&Message> {
-        match self.item(*self.places.get(&position)?)? {
+        match self.item(*self.numbers.get(&position)?)? {
             Item::Message(message) => Some(message),
             Item::Joined | Item::Note(_) => None,
         }
@@ -282,7 +239,7 @@ impl Conversation {
         let Some(last) = self.end().checked_sub(1).filter(|last| *last >= self.first) else {
             return;
         };
-        let bottom = self.bottom.unwrap_or(Place { item: last, below: 0 });
+        let bottom = self.bottom.unwrap_or(Row { item: last, below: 0 });
         let (bottom, _) = self.above(bottom, rows, width);
         let (_, shown) = self.above(bottom, height.saturating_sub(1), width);
         self.bottom = Some(bottom);
@@ -290,39 +247,39 @@ impl Conversation {
     }
 
     /// The row this far above another one, or the first row, and the distance.
-    fn above(&self, from: Place, rows: usize, width: usize) -> (Place, usize) {
-        let mut place = Place { item: from.item.max(self.first), below: from.below };
+    fn above(&self, from: Row, rows: usize, width: usize) -> (Row, usize) {
+        let mut row = Row { item: from.item.max(self.first), below: from.below };
         let mut left = rows;
         loop {
-            let above = (self.rows(place.item, width).len() - 1).saturating_sub(place.below);
+            let above = (self.rows(row.item, width).len() - 1).saturating_sub(row.below);
             if left <= above {
-                place.below += left;
-                return (place, rows);
+                row.below += left;
+                return (row, rows);
             }
-            if place.item == self.first {
-                place.below += above;
-                return (place, rows - left + above);
+            if row.item == self.first {
+                row.below += above;
+                return (row, rows - left + above);
             }
             left -= above + 1;
-            place = Place { item: place.item - 1, below: 0 };
+            row = Row { item: row.item - 1, below: 0 };
         }
     }
 
     /// Scrolls down by a number of rows.
     pub(super) fn down(&mut self, mut rows: usize, width: usize) {
-        let Some(mut place) = self.bottom else { return };
-        place.item = place.item.max(self.first);
-        while rows > place.below {
-            rows -= place.below + 1;
-            place.item += 1;
-            if place.item >= self.end() {
+        let Some(mut row) = self.bottom else { return };
+        row.item = row.item.max(self.first);
+        while rows > row.below {
+            rows -= row.below + 1;
+            row.item += 1;
+            if row.item >= self.end() {
                 return self.follow();
             }
-            place.below = self.rows(place.item, width).len() - 1;
+            row.below = self.rows(row.item, width).len() - 1;
         }
-        place.below -= rows;
-        let at_end = place == Place { item: self.end() - 1, below: 0 };
-        self.bottom = (!at_end).then_some(place);
+        row.below -= rows;
+        let at_end = row == Row { item: self.end() - 1, below: 0 };
+        self.bottom = (!at_end).then_some(row);
     }
 
     /// Scrolls to the end and follows it.
@@ -352,7 +309,7 @@ impl Conversation {
                 _ => None,
             })?;
         self.found = Some(number);
-        self.bottom = Some(Place { item: number, below: 0 });
+        self.bottom = Some(Row { item: number, below: 0 });
         self.down(height / 2, width);
         self.up(0, width, height);
         Some(position)
@@ -373,11 +330,11 @@ impl Conversation {
                 if rows.len() >= height {
                     break;
                 }
-                rows.extend(own_rows(own, width).into_iter().rev());
+                rows.extend(pending_rows(&own.text, width).into_iter().rev());
             }
-            bottom = self.end().checked_sub(1).map(|item| Place { item, below: 0 });
+            bottom = self.end().checked_sub(1).map(|item| Row { item, below: 0 });
         }
-        if let Some(Place { item, below }) = bottom {
+        if let Some(Row { item, below }) = bottom {
             let mut below = below;
             for number in (self.first..=item.max(self.first)).rev() {
                 if rows.len() >= height {
@@ -396,60 +353,9 @@ impl Conversation {
 
     /// The rows of an item, at least one.
     fn rows(&self, number: u64, width: usize) -> Vec<Line<'static>> {
-        match self.item(number) {
-            Some(Item::Message(message)) => {
-                let margin = format!("{:>5}{:<2} ", message.position, message.tick.mark());
-                let rows = rows(&margin, &message.sender, &message.text, width);
-                let found = self.found == Some(number);
-                if found { styled(rows, Style::new().reversed()) } else { rows }
-            }
-            Some(Item::Joined) => {
-                let text = "── you joined here ";
-                let rest = width.saturating_sub(text.chars().count());
-                vec![Line::from(format!("{text}{}", "─".repeat(rest))).dim()]
-            }
-            Some(Item::Note(text)) => {
-                styled(rows("    -   ", "", text, width), Style::new().italic())
-            }
-            None => vec![Line::default()],
-        }
+        let found = self.found == Some(number);
+        self.item(number).map_or_else(|| vec![Line::default()], |item| item.rows(width, found))
     }
-}
-
-fn own_rows(own: &Own, width: usize) -> Vec<Line<'static>> {
-    styled(rows("    …   ", "", &own.text, width), Style::new().dim())
-}
-
-fn styled(mut rows: Vec<Line<'static>>, style: Style) -> Vec<Line<'static>> {
-    for row in &mut rows {
-        row.style = style;
-    }
-    rows
-}
-
-/// Wraps a text behind a margin into at least one row.
-fn rows(margin: &str, name: &str, text: &str, width: usize) -> Vec<Line<'static>> {
-    let said = if name.is_empty() { text.to_owned() } else { format!("{name}: {text}") };
-    let indent = margin.chars().count();
-    let broken = textwrap::wrap(&said, width.saturating_sub(indent).max(1));
-    let mut rows: Vec<Line> = broken
-        .into_iter()
-        .map(|row| Line::from(vec![Span::raw(" ".repeat(indent)), Span::raw(row.into_owned())]))
-        .collect();
-    let Some(first) = rows.first_mut() else { return vec![Line::from(margin.to_owned())] };
-    first.spans[0] = Span::raw(margin.to_owned()).dim();
-    let rest = first.spans[1].content.strip_prefix(name).map(ToOwned::to_owned);
-    if let Some(rest) = rest.filter(|_| !name.is_empty()) {
-        first.spans.truncate(1);
-        first.spans.extend([Span::raw(name.to_owned()).fg(color(name)).bold(), Span::raw(rest)]);
-    }
-    rows
-}
-
-/// The color of a name, which is the same in every chat.
-fn color(name: &str) -> Color {
-    let sum = name.bytes().fold(7_usize, |sum, byte| sum.wrapping_mul(31) ^ usize::from(byte));
-    COLORS[sum % COLORS.len()]
 }
 
 #[cfg(test)]
@@ -484,8 +390,8 @@ mod tests {
     #[test]
     fn confirmation_and_message_in_any_order() {
         let mut conversation = Conversation::default();
-        conversation.say("one");
-        conversation.say("two");
+        conversation.submit("one");
+        conversation.submit("two");
         assert_eq!(shown(&conversation, 9), ["    …   one", "    …   two"]);
         // The message arrives before the confirmation.
         conversation.deliver(message(1, "a", "one"), "a");
@@ -499,33 +405,33 @@ mod tests {
         conversation.deliver(message(3, "a", "two"), "a");
         assert_eq!(shown(&conversation, 9)[2..], ["    3✓  a: two"]);
         // The text gets no position.
-        conversation.say("three");
+        conversation.submit("three");
         conversation.sent(Err("why\u{7}".into()));
         assert_eq!(shown(&conversation, 9)[3..], ["    -   not sent: three (why\\u{7})"]);
-        assert_eq!(conversation.on_their_way(), 0);
+        assert_eq!(conversation.pending(), 0);
     }
 
     #[test]
     fn second_tick_means_all_members() {
         let mut conversation = of(2);
-        let say = |conversation: &mut Conversation, position| {
-            conversation.say("x");
+        let submit = |conversation: &mut Conversation, position| {
+            conversation.submit("x");
             conversation.sent(Ok(position));
             conversation.deliver(message(position, "a", "x"), "a");
         };
-        say(&mut conversation, 3);
-        say(&mut conversation, 4);
+        submit(&mut conversation, 3);
+        submit(&mut conversation, 4);
         conversation.settle(3);
         assert_eq!(shown(&conversation, 3), ["    2   b: no 2", "    3✓✓ a: x", "    4✓  a: x"]);
         // The agent does not know at the moment, but what was known stays true.
         conversation.settle(0);
         assert_eq!(shown(&conversation, 2), ["    3✓✓ a: x", "    4✓  a: x"]);
         conversation.settle(5);
-        say(&mut conversation, 5);
+        submit(&mut conversation, 5);
         assert_eq!(shown(&conversation, 2), ["    4✓✓ a: x", "    5✓✓ a: x"]);
         // The positions of the former group say nothing about this one.
-        conversation.begin_anew();
-        say(&mut conversation, 1);
+        conversation.switch_group();
+        submit(&mut conversation, 1);
         assert_eq!(shown(&conversation, 1), ["    1✓  a: x"]);
     }
 
@@ -615,7 +521,7 @@ mod tests {
     #[test]
     fn text_is_confirmed_in_new_group() {
         let mut conversation = of(3);
-        conversation.say("first");
+        conversation.submit("first");
         conversation.rejoin();
         conversation.sent(Ok(1));
         conversation.deliver(message(1, "a", "first"), "a");
@@ -628,7 +534,7 @@ mod tests {
         conversation.up(5, WIDTH, 3);
         let more = ITEMS_MAX as u64 + 50;
         (11..=more).for_each(|n| conversation.deliver(message(n, "b", "x"), "a"));
-        assert_eq!((conversation.items.len(), conversation.places.len()), (ITEMS_MAX, ITEMS_MAX));
+        assert_eq!((conversation.items.len(), conversation.numbers.len()), (ITEMS_MAX, ITEMS_MAX));
         // The visible rows were dropped.
         assert_eq!(shown(&conversation, 1), ["   51   b: x"]);
         conversation.up(1, WIDTH, 3);

@@ -207,7 +207,7 @@ mod tests {
     fn full_queue_is_reported() {
         let (mut page, _said) = page();
         type_in(&mut page, "1\n2\n3\n4\n5\n");
-        assert_eq!((page.input.value(), page.conversation.on_their_way()), ("5", 4));
+        assert_eq!((page.input.value(), page.conversation.pending()), ("5", 4));
         assert!(page.hint().1.starts_with("not sent: too many messages"));
     }
 

@@ -32,7 +32,7 @@ const ANSWER: Duration = Duration::from_secs(5);
 const AGAIN: Duration = Duration::from_millis(500);
 
 /// Displayed when the messages of another group begin.
-pub(super) const ANEW: &str = "the whole group was restarted; numbering starts again";
+pub(super) const NEW_GROUP: &str = "the whole group was restarted; numbering starts again";
 
 /// An event for the chat.
 #[derive(Clone, Debug)]
@@ -130,9 +130,9 @@ impl Line {
         let Self { texts, news, .. } = self;
         let placed = watch::Sender::new(0);
         tokio::select! {
-            ended = hear(agent, order, news, &placed) => ended,
+            ended = receive(agent, order, news, &placed) => ended,
             ended = ask(agent, news, placed.subscribe()) => ended,
-            ended = say(agent, texts, news, &placed, pending) => ended,
+            ended = submit(agent, texts, news, &placed, pending) => ended,
         }
     }
 
@@ -153,7 +153,7 @@ async fn soon<T>(
 }
 
 /// Receives the total order. `placed` is reset when another group begins.
-async fn hear(
+async fn receive(
     agent: &Agent,
     mut order: tonic::Streaming<v1::Delivery>,
     news: &Sender<News>,
@@ -208,7 +208,7 @@ async fn ask(
 }
 
 /// Sends the texts one at a time to keep their order, with no time limit for an answer.
-async fn say(
+async fn submit(
     agent: &Agent,
     texts: &mut Receiver<String>,
     news: &Sender<News>,

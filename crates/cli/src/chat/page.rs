@@ -84,7 +84,7 @@ impl Page {
             News::Delivered(kind) => self.conversation.deliver(kind, &self.node),
             News::Anew => {
                 self.conversation.rejoin();
-                self.conversation.begin_anew();
+                self.conversation.switch_group();
             }
             News::State(state) => {
                 self.conversation.settle(state.stable);
@@ -228,7 +228,7 @@ impl Page {
                     return;
                 }
                 for line in lines {
-                    self.say(line);
+                    self.submit(line);
                 }
             }
             KeyCode::Char('n' | 'N') | KeyCode::Esc => self.pasted.clear(),
@@ -258,7 +258,7 @@ impl Page {
             }
             _ => {
                 // Unmodified, because spaces may be significant.
-                if !self.say(self.input.value().to_owned()) {
+                if !self.submit(self.input.value().to_owned()) {
                     return ControlFlow::Continue(());
                 }
             }
@@ -274,11 +274,11 @@ impl Page {
     }
 
     /// Sends a line unless too many are waiting.
-    fn say(&mut self, line: String) -> bool {
+    fn submit(&mut self, line: String) -> bool {
         let shown = line.clone();
         let sent = self.texts.try_send(line).is_ok();
         if sent {
-            self.conversation.say(&shown);
+            self.conversation.submit(&shown);
         } else {
             let reason =
                 "not sent: too many messages are waiting for delivery; try again in a moment";

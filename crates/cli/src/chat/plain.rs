@@ -1,7 +1,7 @@
 //! The chat without a full screen, for pipes, scripts and screen readers.
 
 use super::{
-    link::{ANEW, Link, News},
+    link::{Link, NEW_GROUP, News},
     not_delivered,
 };
 use crate::{
@@ -66,7 +66,7 @@ pub(super) async fn run(
                 Some(News::Anew) => {
                     // The expected positions belonged to the former group.
                     (last, awaited) = (0, 0);
-                    output.note(ANEW).await;
+                    output.note(NEW_GROUP).await;
                 }
                 Some(News::Sent(sent)) => {
                     pending -= 1;
