@@ -37,19 +37,14 @@ use crate::{
     files::address::{Address, DEFAULT_PORT},
     log::Level,
     output::{Output, Report},
-    program::{
-        Context, PeerBook, join_refused_text, look, maybe, member_names, other_group_text,
-        outside_text, quorum_report,
-    },
+    program::{Context, Monitor, Program, Timer, member_names},
 };
 use bootstrap_plan::Plan;
 use clap::Command;
-use futures_util::future::{BoxFuture, FutureExt};
 use observer::Upstream;
 use reload::Reload;
 use roundelay::{
-    Delivered, Deliveries, Event, Events, Installed, MemberState, Node, NodeId, PeerState, Time,
-    View,
+    Delivered, Deliveries, Event, Installed, MemberState, Node, NodeId, PeerState, Time,
     core::{bootstrap, tokenring::first_view_above},
 };
 use sd_notify::NotifyState;
@@ -61,10 +56,8 @@ use tokio::{
 
 /// The number of connections that can wait to be served.
 pub const GUESTS: usize = 64;
-/// How long members can be absent before the agent reports them.
-const PATIENCE: Duration = Duration::from_secs(1);
 /// How long all members can run without a group before the agent reports a problem.
-const FOUNDING: Duration = Duration::from_secs(10);
+const BOOTSTRAP: Duration = Duration::from_secs(10);
 /// Floating-point numbers represent integers up to this one exactly.
 const JSON_EXACT: u64 = 1 << 53;
 /// How long a leaving agent waits until another node has its last rumors. With the time for
@@ -80,7 +73,7 @@ const FORCE: &str = "roundelay force --dead";
 /// `command` is the whole command line that the program understands: `SIGHUP` reads the settings again.
 pub async fn run(
     args: Agent,
-    mut context: Context,
+    context: Context,
     level: Level,
     command: Command,
 ) -> anyhow::Result<()> {
@@ -104,21 +97,23 @@ pub async fn run(
     tell_ready(&context.output, clients).await;
     let watching = tokio::spawn(systemd::watch(Some(Arc::clone(&state.health))));
 
-    let book = PeerBook::new(&plan.peers, plan.name.as_str()).holding();
+    let monitor = Monitor::new(&node, &plan.peers, &context.output).with_group(FORCE);
+    let upstream = state.upstream.clone();
     let mut member = Member {
-        context: &mut context,
+        context: &context,
         node,
-        book,
+        monitor,
+        deliveries,
         state,
-        view: None,
-        patience: Some(sleep(PATIENCE).boxed()),
-        look: Some(look(false)),
         is_listed: plan.is_listed,
         fence_above: plan.fence_above,
         ending: None,
         reload,
     };
-    member.play(events, deliveries).await;
+    let ran = tokio::select! {
+        ran = member.run(events, context.shutdown.clone()) => ran,
+        () = follow(upstream, &context.output) => Ok(()),
+    };
     let ending = member.ending.take();
     let returns = matches!(ending, Some(Ending::MissedBy(_)));
     systemd::tell(&[if returns { NotifyState::Reloading } else { NotifyState::Stopping }]);
@@ -126,7 +121,7 @@ pub async fn run(
     watching.abort();
     // An error means that it has ended already.
     let _ = serving.await;
-    ended?;
+    ended.and(ran)?;
     match ending {
         Some(Ending::MissedBy(group)) => {
             rejoin::start_anew(&group, &plan.name, plan.data_dir.as_deref())
@@ -163,16 +158,11 @@ async fn tell_ready(output: &Output, clients: SocketAddr) {
 
 /// The agent while it runs.
 struct Member<'a> {
-    context: &'a mut Context,
+    context: &'a Context,
     node: Node,
-    book: PeerBook,
+    monitor: Monitor,
+    deliveries: Deliveries,
     state: Arc<AgentState>,
-    /// The last view, once it has been shown.
-    view: Option<View>,
-    /// Ready when absent members should be reported.
-    patience: Option<BoxFuture<'static, ()>>,
-    /// Ready when the peers should be reported even without a view.
-    look: Option<BoxFuture<'static, bool>>,
     /// Whether several agents create the group.
     is_listed: bool,
     /// The fencing tokens of the group must be above this one, or the agent exits.
@@ -189,92 +179,58 @@ enum Ending {
     OldFences(Usage),
 }
 
-impl Member<'_> {
-    /// Handles events and deliveries until the exit is requested.
-    async fn play(&mut self, mut events: Events, mut deliveries: Deliveries) {
-        let shutdown = self.context.shutdown.clone();
-        let (upstream, output) = (self.state.upstream.clone(), self.context.output.clone());
+enum Step {
+    Delivered(Delivered),
+    Reload,
+}
+
+impl Program for Member<'_> {
+    type Step = Step;
+
+    fn monitor(&mut self) -> &mut Monitor {
+        &mut self.monitor
+    }
+
+    async fn is_done(&mut self) -> bool {
+        self.ending.is_some()
+    }
+
+    async fn next(&mut self) -> Option<Step> {
         tokio::select! {
-            () = shutdown.requested() => {}
-            () = follow(upstream, &output) => {}
-            () = async {
-                while self.step(&mut events, &mut deliveries).await.is_continue() {}
-            } => {}
+            delivered = self.deliveries.next() => delivered.map(Step::Delivered),
+            () = self.reload.wanted() => Some(Step::Reload),
         }
     }
 
-    async fn step(&mut self, events: &mut Events, deliveries: &mut Deliveries) -> ControlFlow<()> {
-        tokio::select! {
-            event = events.next() => match event {
-                Some(event) => self.on_event(event).await,
-                None => return self.stopped(),
-            },
-            delivered = deliveries.next() => match delivered {
-                Some(delivered) => self.on_delivered(delivered).await,
-                None => return self.stopped(),
-            },
-            () = self.reload.wanted() => match self.reload.run() {
+    async fn on_step(&mut self, step: Step) -> ControlFlow<()> {
+        match step {
+            Step::Delivered(delivered) => self.on_delivered(delivered).await,
+            Step::Reload => match self.reload.run() {
                 Ok(text) => self.context.output.line(text).await,
                 Err(text) => self.context.output.error(text).await,
             },
-            () = maybe(&mut self.patience) => self.on_patience().await,
-            joins = maybe(&mut self.look) => {
-                self.look = None;
-                self.book.release(joins, &self.context.output).await;
-            }
         }
-        if self.ending.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    }
-
-    /// The node has stopped unexpectedly.
-    fn stopped(&mut self) -> ControlFlow<()> {
-        self.context.stopped = true;
-        ControlFlow::Break(())
-    }
-
-    async fn on_delivered(&mut self, delivered: Delivered) {
-        if let Some(after) = self.state.note_delivered(delivered) {
-            self.context.output.report(Report::Loss { after }).await;
-        }
+        ControlFlow::Continue(())
     }
 
     async fn on_event(&mut self, event: Event) {
         match event {
-            Event::Peer { peer, name, state } => {
-                self.book.note(peer, &name, state.into(), &self.context.output).await;
-            }
             Event::View(installed) => self.on_view(&installed).await,
-            Event::Out { left: false, .. } => {
-                self.context.output.note(outside_text(self.view.is_some())).await;
-                self.patience = None;
-                if self.look.is_some() {
-                    self.look = Some(look(true));
-                }
-            }
             Event::Member { name, address, state: MemberState::Alive } => {
-                self.book.learn(&name, address);
+                self.monitor.book.learn(&name, address);
             }
             // The agent keeps waiting for members that a file lists.
             Event::Member { name, .. } if !self.is_listed => {
-                self.book.forget(NodeId::from_name(&name));
-            }
-            Event::JoinRefused(reason) => {
-                let text = join_refused_text(reason, &self.node, &self.book);
-                self.context.output.error(text).await;
+                self.monitor.book.forget(NodeId::from_name(&name));
             }
             Event::Quorum { regained } => {
                 self.state.group.note_quorum(regained);
-                let report = quorum_report(&self.node, &self.book, regained, FORCE).await;
                 systemd::describe(if regained {
                     "in the group"
                 } else {
                     "no majority of the group is reachable"
                 });
-                self.context.output.report(report).await;
-            }
-            Event::Founding(bootstrap::Event::OtherGroup { peer, its, own, kin }) => {
-                let peer = self.book.name(peer, &self.node);
-                self.context.output.error(other_group_text(&peer, its, own, kin)).await;
+                self.monitor.show_event(event).await;
             }
             Event::Founding(bootstrap::Event::Refused(bootstrap::StartError::OtherList)) => {
                 let text = "cannot create the group, because the members have different files; list the same \
@@ -282,14 +238,46 @@ impl Member<'_> {
                 self.context.output.error(text).await;
             }
             Event::MissedBy { name, address } => self.on_missed(&name, &address).await,
-            Event::Link(text) => self.context.output.line(text).await,
-            Event::Missed(count) => {
-                self.context
-                    .output
-                    .error(format!("{count} events are not shown, because they arrived too fast"))
-                    .await;
-            }
-            _ => {}
+            event => self.monitor.show_event(event).await,
+        }
+    }
+
+    /// Reports absent members, or the probable problem if all are running.
+    async fn on_patience(&mut self) {
+        let status = self.node.status().await;
+        let Some(bootstrap) = status.founding else { return };
+        // The list of peers lacks those that only the data directory knows.
+        let is_any_up = status.peers.iter().any(|(_, state)| *state == PeerState::Up);
+        let age = self.node.now().since(Time::ZERO);
+        if !bootstrap.absent.is_empty() {
+            self.monitor.show_waiting(&bootstrap.absent).await;
+        } else if self.monitor.first_view.is_running() {
+            self.monitor.patience = Timer::after(BOOTSTRAP);
+        } else if let Some(change) = status.change.filter(|change| !change.unheard.is_empty()) {
+            // The previous group of this agent needs them.
+            self.monitor.show_waiting(&change.unheard).await;
+        } else if is_any_up && age < BOOTSTRAP {
+            // A returning agent can join once the group has removed its earlier instance.
+            self.monitor.patience = Timer::after(BOOTSTRAP);
+        } else if self.is_listed {
+            let text = "all members in the file are running, but this agent is not in a group with them; list \
+                        the same names in the same order on every machine, then restart the agents";
+            self.context.output.error(text).await;
+        } else if is_any_up {
+            let text = "other agents answer, but none of them is in a group yet; start one agent without --join \
+                        to create the group";
+            self.context.output.error(text).await;
+        } else if self.state.group.locked_out().next().is_none() {
+            let text = "waiting for a member of the group: none answers at the addresses that this agent knows";
+            self.context.output.line(text).await;
+        }
+    }
+}
+
+impl Member<'_> {
+    async fn on_delivered(&mut self, delivered: Delivered) {
+        if let Some(after) = self.state.note_delivered(delivered) {
+            self.context.output.report(Report::Loss { after }).await;
         }
     }
 
@@ -297,7 +285,8 @@ impl Member<'_> {
     /// up if that has no other member, no lock and no message yet.
     async fn on_missed(&mut self, name: &str, address: &str) {
         let first = first_view_above(self.fence_above);
-        let is_new = self.view.as_ref().is_none_or(|view| view.number == first && view.len() == 1);
+        let is_new =
+            self.monitor.view.as_ref().is_none_or(|view| view.number == first && view.len() == 1);
         let Ok(address) = Address::parse(address, DEFAULT_PORT) else { return };
         if self.state.group.alone_until().is_some() && is_new && self.state.give_up() {
             let text = "is still in the previous group of this agent, which now rejoins it";
@@ -309,20 +298,15 @@ impl Member<'_> {
     async fn on_view(&mut self, installed: &Installed) {
         let view = &installed.view;
         self.state.note_view(view);
-        let shown = match &self.view {
-            Some(before) => self.book.describe_change(before, view),
-            None => format!("in the group; view {}: {}", view.number, member_names(view).join(" ")),
-        };
-        self.book.tidy(view);
+        let shown = self.monitor.describe_change(view).unwrap_or_else(|| {
+            format!("in the group; view {}: {}", view.number, member_names(view).join(" "))
+        });
+        self.monitor.book.tidy(view);
         systemd::describe(&shown);
-        let (number, members) = (view.number, member_names(view));
-        self.context.output.report(Report::View { number, members, shown }).await;
-        (self.patience, self.look) = (None, None);
-        self.book.release(false, &self.context.output).await;
-        if self.view.is_none() && self.fence_above > 0 {
+        let before = self.monitor.show_view(view, shown).await;
+        if before.is_none() && self.fence_above > 0 {
             self.check_fences(installed).await;
         }
-        self.view = Some(view.clone());
     }
 
     /// Fencing tokens can start above a number only when a group is created.
@@ -335,38 +319,6 @@ impl Member<'_> {
             let text = "warning: the fencing tokens are above 2^53; programs that read JSON numbers as floating \
                         point round them";
             self.context.output.aside(text).await;
-        }
-    }
-
-    /// Reports absent members, or the probable problem if all are running.
-    async fn on_patience(&mut self) {
-        self.patience = None;
-        let status = self.node.status().await;
-        let Some(bootstrap) = status.founding else { return };
-        // The list of peers lacks those that only the data directory knows.
-        let is_any_up = status.peers.iter().any(|(_, state)| *state == PeerState::Up);
-        let age = self.node.now().since(Time::ZERO);
-        if !bootstrap.absent.is_empty() {
-            self.context.output.report(self.book.waiting(&bootstrap.absent)).await;
-        } else if self.look.is_some() {
-            self.patience = Some(sleep(FOUNDING).boxed());
-        } else if let Some(change) = status.change.filter(|change| !change.unheard.is_empty()) {
-            // The previous group of this agent needs them.
-            self.context.output.report(self.book.waiting(&change.unheard)).await;
-        } else if is_any_up && age < FOUNDING {
-            // A returning agent can join once the group has removed its earlier instance.
-            self.patience = Some(sleep(FOUNDING).boxed());
-        } else if self.is_listed {
-            let text = "all members in the file are running, but this agent is not in a group with them; list \
-                        the same names in the same order on every machine, then restart the agents";
-            self.context.output.error(text).await;
-        } else if is_any_up {
-            let text = "other agents answer, but none of them is in a group yet; start one agent without --join \
-                        to create the group";
-            self.context.output.error(text).await;
-        } else if self.state.group.locked_out().next().is_none() {
-            let text = "waiting for a member of the group: none answers at the addresses that this agent knows";
-            self.context.output.line(text).await;
         }
     }
 

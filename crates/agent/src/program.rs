@@ -1,27 +1,29 @@
-//! What all programs that run a node have in common: how it starts and leaves, and how its peers are shown.
+//! Shared parts of all programs that run a node: its start, the event loop, and leaving the group.
 
+mod event_loop;
+mod monitor;
 mod peers;
+mod timer;
 
 use crate::{
     args::{Shared, security::Security},
     failure::Usage,
     files::{Peer, Peers, address::Address},
     log::TARGET,
-    output::{Output, QuorumState, Report},
+    output::{Output, Report},
     shutdown::Shutdown,
 };
-use futures_util::future::{BoxFuture, FutureExt};
+pub use event_loop::Program;
+pub use monitor::{Monitor, answering};
 pub use peers::{PeerBook, member_names};
-use roundelay::{
-    Builder, Events, FailedLink, JoinRefusal, Name, Node, StartError, StorageError,
-    core::bootstrap::Kin,
-};
+use roundelay::{Builder, Events, Node, StartError, StorageError};
 use std::{
     io,
     net::IpAddr,
     path::{Path, PathBuf},
     time::Duration,
 };
+pub use timer::{Timer, maybe};
 use tokio::{
     net::lookup_host,
     time::{sleep, timeout},
@@ -31,10 +33,6 @@ use tokio::{
 const LEAVE: Duration = Duration::from_millis(4500);
 /// After this time, a message says that the node is leaving.
 const PATIENCE: Duration = Duration::from_millis(500);
-/// How long a new node looks for an existing group before it shows its peers.
-const LOOK: Duration = Duration::from_secs(1);
-/// How long joining may take after that.
-const JOIN: Duration = Duration::from_secs(5);
 /// How long the resolver may take for a warning.
 const RESOLVE: Duration = Duration::from_secs(3);
 
@@ -53,8 +51,6 @@ pub struct Context {
     pub output: Output,
     /// Requested when the program should exit.
     pub shutdown: Shutdown,
-    /// Whether the node has stopped unexpectedly.
-    pub stopped: bool,
 }
 
 impl Context {
@@ -121,11 +117,6 @@ impl Context {
         if let Some(failure) = node.failure() {
             anyhow::bail!("the node has stopped: {failure}");
         }
-        if self.stopped {
-            anyhow::bail!(
-                "the node stopped unexpectedly; this is a bug in roundelay. Restart the program"
-            );
-        }
         Ok(())
     }
 }
@@ -162,11 +153,10 @@ fn start_error(error: StartError, name: &str, listen: &Address) -> anyhow::Error
                     "the port is in use; stop the program that uses it (is {name} running already?), \
                      or choose another port"
                 ),
-                io::ErrorKind::AddrNotAvailable => {
+                io::ErrorKind::AddrNotAvailable => format!(
                     "this machine does not have that address; start {name} on the machine that has \
                      it, or add --listen with an address of this machine"
-                        .to_owned()
-                }
+                ),
                 io::ErrorKind::PermissionDenied => {
                     format!("{source}; choose a port above 1023")
                 }
@@ -219,98 +209,6 @@ async fn unreachable_warning(name: &str, others: &[Peer]) -> Option<String> {
     None
 }
 
-/// Waits until a new node should have found a group, or, if it `joins`, until it should be a member. Returns `joins`.
-pub fn look(joins: bool) -> BoxFuture<'static, bool> {
-    sleep(if joins { JOIN } else { LOOK }).map(move |()| joins).boxed()
-}
-
-/// The message if the group works without this node.
-pub fn outside_text(was_member: bool) -> &'static str {
-    if was_member {
-        "the others removed this node from the group; rejoining…"
-    } else {
-        "the group is already running; joining…"
-    }
-}
-
-/// Why the group refuses this node, and what to do.
-pub fn join_refused_text(reason: JoinRefusal, node: &Node, book: &PeerBook) -> String {
-    match reason {
-        JoinRefusal::NameTaken => name_taken_text(node.name().as_str(), book.own_address()),
-        JoinRefusal::Unheard { of, by } => unheard_text(&book.name(of, node), &book.name(by, node)),
-        JoinRefusal::Full => "the group is full; this node joins when a member leaves".into(),
-    }
-}
-
-/// The message if another node has the name.
-fn name_taken_text(name: &str, address: Option<&str>) -> String {
-    let address = address.map_or_else(String::new, |address| format!(" at {address}"));
-    format!(
-        "the group already has a member {name}{address}; stop that one, or start this one under \
-         another name from the file"
-    )
-}
-
-/// The message about a missing link.
-fn unheard_text(of: &str, by: &str) -> String {
-    format!(
-        "{by} cannot reach {of}, and every member must reach every other; make sure that each of the \
-         two can connect to the address of the other"
-    )
-}
-
-/// The first of these nodes that answers, although there is no link to it. This is so if the keys differ.
-pub fn answering(node: &Node, dead: &[Name]) -> Option<FailedLink> {
-    let is_dead = |peer: &str| dead.iter().any(|name| name.as_str() == peer);
-    let links = node.failed_links().into_iter();
-    links.filter(|link| link.is_refused).find(|link| link.peer.as_deref().is_some_and(is_dead))
-}
-
-/// The message about a peer that is in another group.
-pub fn other_group_text(peer: &str, its: u64, own: u64, kin: Kin) -> String {
-    let groups =
-        format!("{peer} belongs to a different group ({its:016x}) than this node ({own:016x})");
-    match kin {
-        Kin::Newer => format!(
-            "{groups}, which `force` created without this node; to keep the group of {peer}, stop this \
-             process, move its data directory away, and start it again"
-        ),
-        Kin::Older => format!(
-            "{groups}, which `force` created without {peer}; to keep the group of this node, stop {peer}, move \
-             its data directory away, and start it again; to keep the other group, do the same here"
-        ),
-        Kin::Apart => format!(
-            "{groups}; to merge them, choose the group to keep, stop every member of the other one, move \
-             their data directories away, and start them again"
-        ),
-    }
-}
-
-/// Reports whether a majority is reachable, and which nodes are not. `force` is the command to continue without them.
-pub async fn quorum_report(
-    node: &Node,
-    book: &PeerBook,
-    regained: bool,
-    force: &'static str,
-) -> Report {
-    if regained {
-        return Report::Quorum { state: QuorumState::Regained, unheard: Vec::new(), force };
-    }
-    let unheard = node.status().await.change.map(|change| change.unheard).unwrap_or_default();
-    let unheard: Vec<String> = unheard.into_iter().map(|id| book.name(id, node)).collect();
-    let names: Vec<Name> = unheard.iter().filter_map(|name| Name::new(name).ok()).collect();
-    let force = if answering(node, &names).is_some() { "" } else { force };
-    Report::Quorum { state: QuorumState::Lost, unheard, force }
-}
-
-/// Waits for an optional future. Without one, it waits forever.
-pub async fn maybe<F: Future + Unpin>(future: &mut Option<F>) -> F::Output {
-    match future {
-        Some(future) => future.await,
-        None => std::future::pending().await,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -324,7 +222,10 @@ mod tests {
         for (error, todo) in [
             (StartError::NotLoopback(address), "--insecure"),
             (failed(io::ErrorKind::AddrInUse), "is p1 running already"),
-            (failed(io::ErrorKind::AddrNotAvailable), "--listen"),
+            (
+                failed(io::ErrorKind::AddrNotAvailable),
+                "p1 on the machine that has it, or add --listen",
+            ),
             (failed(io::ErrorKind::PermissionDenied), "above 1023"),
         ] {
             let error = start_error(error, "p1", &listen);
@@ -335,33 +236,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_cannot_be_reached_is_warned() {
+    async fn loopback_with_remote_peers_warns() {
         let others = files::parse("p2 127.0.0.1\np3 [::1]\n").unwrap();
         assert_eq!(unreachable_warning("p1", &others).await, None);
         // An address for documentation (RFC 5737): nothing is sent to it.
         let others = files::parse("p2 127.0.0.1\np3 192.0.2.1\n").unwrap();
         let warning = unreachable_warning("p1", &others).await.unwrap();
         assert!(warning.contains("where p3 (192.0.2.1:7464) cannot reach it"), "{warning}");
-    }
-
-    #[test]
-    fn other_groups_are_named_with_the_way_out() {
-        let text = |kin| other_group_text("p4", 0xab, 0xcd, kin);
-        let both =
-            "p4 belongs to a different group (00000000000000ab) than this node (00000000000000cd)";
-        assert!([Kin::Newer, Kin::Older, Kin::Apart].map(text).iter().all(|t| t.starts_with(both)));
-        assert!(
-            text(Kin::Newer)
-                .ends_with("stop this process, move its data directory away, and start it again")
-        );
-        assert!(text(Kin::Older).contains("to keep the group of this node, stop p4"));
-    }
-
-    #[test]
-    fn who_is_not_taken_in_reads_who_is_in_the_way() {
-        let taken = name_taken_text("p3", Some("10.0.0.4:7001"));
-        assert!(taken.contains("a member p3") && taken.contains("at 10.0.0.4:7001"), "{taken}");
-        assert!(unheard_text("p4", "p2").starts_with("p2 cannot reach p4"));
     }
 
     fn shared(listen: Option<&str>) -> Shared {
@@ -375,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn the_own_entry_is_where_a_node_listens() {
+    fn listen_flag_overrides_the_file() {
         let own = files::parse("p1 [::1] 7001").unwrap().remove(0);
         let listen = |text| listen_address(&own, &shared(text)).map(|a| a.to_string());
         assert_eq!(listen(None), Ok("[::1]:7001".into()));

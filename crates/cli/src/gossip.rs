@@ -1,7 +1,7 @@
 //! `roundelay gossip`: rumors among the nodes of `machines.txt`, or in a network that is joined.
 
 mod count;
-mod place;
+mod setup;
 
 use crate::{
     args::Gossip,
@@ -10,18 +10,16 @@ use crate::{
         Peers,
         address::{Address, DEFAULT_PORT},
     },
-    input::{Command, Input},
-    outbox::Outbox,
-    output::{Output, PeerState, Report, Rumor, RumorStatus},
-    program::{Listings, PeerBook, Stage, Typed, ask_name, introduce, maybe, no_command},
+    generator::Generator,
+    input::Command,
+    outbox::{HINT, Outbox, Sent},
+    output::{PeerState, Report, Rumor, RumorStatus},
+    program::{Console, Listings, Monitor, Program, Timer, no_command, split_command},
     words,
 };
 use count::Count;
-use futures_util::future::{BoxFuture, FutureExt};
-use place::{Company, Place};
-use roundelay::{
-    Builder, Event, Events, Lagged, MemberState, Name, Node, NodeId, PublishError, Rumors, Topic,
-};
+use roundelay::{Builder, Event, Lagged, MemberState, Name, Node, NodeId, Rumors, Topic};
+use setup::{Setup, Topology};
 use std::{collections::VecDeque, ops::ControlFlow, time::Duration};
 use tokio::time::{sleep, timeout};
 
@@ -38,279 +36,207 @@ TEXT              send TEXT to all nodes as a rumor
 /quit             leave
 The words help, ?, quit and exit work without a slash, too.";
 
-const HINT: &str = "type a text to send it to all nodes; help lists the commands";
-
 /// How many rumors `/rumors` shows.
 const RUMORS_MAX: usize = 100;
-/// The default k of the rumor strategy.
-const K: f64 = 3.0;
-/// How long neighbors may be absent before they are reported.
-const PATIENCE: Duration = Duration::from_secs(1);
 /// After the end of the input, the interval at which neighbors are asked whether they have the last rumors.
 const CONFIRM: Duration = Duration::from_millis(100);
-/// How long typed texts may take to be sent when the program ends.
-const LAST_TEXTS: Duration = Duration::from_millis(300);
 /// How long neighbors may take to confirm the last rumors.
 const LAST_ANSWERS: Duration = Duration::from_millis(500);
 
 /// Runs the program until the user ends it.
-pub(crate) async fn run(mut args: Gossip, mut stage: Stage) -> anyhow::Result<()> {
+pub(crate) async fn run(mut args: Gossip, mut console: Console) -> anyhow::Result<()> {
     args.name = args.name.or(args.node.take());
-    let Some(place) = place::find(&args, &mut stage).await? else { return Ok(()) };
-    let Some(texts) = words::find(args.words.as_deref(), &mut stage).await? else { return Ok(()) };
-    let Place { peers, name, gossip, company } = place;
-    let own = peers.named(&name)?;
-    let mut rumors = None;
-    let configure = |mut builder: Builder| {
-        rumors = Some(builder.subscribe_all());
-        builder.gossip(gossip)
+    let Some(setup) = setup::find(&args, &mut console).await? else { return Ok(()) };
+    let Some(texts) = words::find(args.words.as_deref(), &mut console).await? else {
+        return Ok(());
     };
-    let (node, events) = stage.start(&peers, own, &args.shared, configure).await?;
-    stage.hint(HINT).await;
-    let rumors = rumors.expect("a node that has started was configured");
-    let publisher = node.clone();
-    let outbox = Outbox::new(args.generate, move |text| {
+    let Setup { peers, name, gossip, topology } = setup;
+    let own = peers.named(&name)?;
+    let configure = |builder: Builder| builder.gossip(gossip);
+    let (node, events, rumors) = console.start(&peers, own, &args.shared, configure).await?;
+    console.hint(HINT).await;
+    let (publisher, shutdown) = (node.clone(), console.shutdown.clone());
+    let generator = Generator::new(args.generate).with_texts(texts);
+    let outbox = Outbox::new("rumor", args.shared.stay, generator, move |text| {
         let publisher = publisher.clone();
-        async move { publisher.publish(Topic::default(), text).await }
+        async move { Ok(publisher.publish(Topic::default(), text).await.map(drop)?) }
     });
-    let mut program = Talk {
-        book: PeerBook::new(&peers, &name),
+    let mut program = Gossiper {
+        monitor: Monitor::new(&node, &peers, &console.output),
         listings: Listings::new(&node, &peers),
         peers,
-        company,
-        stay: args.shared.stay,
-        outbox: outbox.with_texts(texts),
+        topology,
+        outbox,
+        rumors,
         count: Count::new(node.clone()),
         node,
-        stage,
-        said: 0,
+        console,
         shown: 0,
         reached: false,
-        heard: 0,
+        received: 0,
         last: VecDeque::new(),
-        patience: Some(sleep(PATIENCE).boxed()),
-        confirm: None,
-        ended: false,
+        confirm: Timer::default(),
     };
-    program.play(events, rumors).await;
-    program.leave().await
-}
-
-/// Asks for what no flag gave: the name, the number of neighbors, and their names.
-async fn questions(
-    args: &Gossip,
-    peers: &Peers,
-    input: &mut Input,
-    output: &Output,
-) -> Result<Option<(String, Vec<String>)>, Usage> {
-    // Flags are checked before the first question.
-    let given: Option<Vec<&str>> = args
-        .neighbors
-        .as_deref()
-        .map(|list| list.split(',').map(str::trim).filter(|name| !name.is_empty()).collect());
-    for name in given.iter().flatten() {
-        peers.named(name)?;
-    }
-    if args.name.is_none() || given.is_none() {
-        introduce(peers, input, output).await;
-    }
-    let Some(name) = ask_name(peers, args.name.clone(), "node name", input, output).await? else {
-        return Ok(None);
-    };
-    let mut neighbors: Vec<String> = Vec::new();
-    if let Some(given) = given {
-        for neighbor in given {
-            let checked = neighbor_answer(neighbor, &name, &neighbors, peers);
-            neighbors.push(checked.map_err(|reason| Usage(format!("--neighbors: {reason}")))?);
-        }
-        return Ok(Some((name, neighbors)));
-    }
-    let most = peers.list().len() - 1;
-    let count = |text: &str| match text.parse::<usize>() {
-        Ok(count) if count <= most => Ok(count),
-        _ => Err(format!("{text:?} is not a number from 0 to {most}")),
-    };
-    let Some(count) = input.answer("number of neighbours", output, count).await? else {
-        return Ok(None);
-    };
-    while neighbors.len() < count {
-        let question = format!("name of neighbour {}", neighbors.len() + 1);
-        let check = |text: &str| neighbor_answer(text, &name, &neighbors, peers);
-        match input.answer(&question, output, check).await? {
-            Some(neighbor) => neighbors.push(neighbor),
-            None => return Ok(None),
-        }
-    }
-    Ok(Some((name, neighbors)))
-}
-
-/// Checks the name of a neighbor.
-fn neighbor_answer(
-    text: &str,
-    own: &str,
-    before: &[String],
-    peers: &Peers,
-) -> Result<String, String> {
-    let peer = peers.named(text).map_err(|Usage(reason)| reason)?;
-    if text == own {
-        return Err(format!("{text} is this node itself; name a different one"));
-    }
-    if before.iter().any(|name| name == text) {
-        return Err(format!("{text} is listed twice; list each neighbor once"));
-    }
-    Ok(peer.name.to_string())
+    let ended = program.run(events, shutdown).await;
+    program.leave().await.and(ended)
 }
 
 /// The running program.
-struct Talk {
-    stage: Stage,
+struct Gossiper {
+    console: Console,
     node: Node,
-    book: PeerBook,
+    monitor: Monitor,
     /// The nodes of the file.
     peers: Peers,
     listings: Listings,
-    company: Company,
-    stay: bool,
-    outbox: Outbox<Result<u64, PublishError>>,
+    topology: Topology,
+    outbox: Outbox,
     count: Count,
-    said: u64,
+    rumors: Rumors,
     /// How many of the own rumors have been shown.
     shown: u64,
     /// Whether a neighbor was connected after the last own rumor.
     reached: bool,
-    heard: u64,
+    received: u64,
     /// The last rumors.
     last: VecDeque<Rumor>,
-    /// When absent neighbors are reported.
-    patience: Option<BoxFuture<'static, ()>>,
     /// After the end of the input: when neighbors are asked again.
-    confirm: Option<BoxFuture<'static, ()>>,
-    /// Whether the input has ended, or a script has said `/quit`.
-    ended: bool,
+    confirm: Timer,
 }
 
-impl Talk {
-    /// Handles events, commands and rumors until the user ends the program.
-    async fn play(&mut self, mut events: Events, mut rumors: Rumors) {
-        let shutdown = self.stage.shutdown.clone();
-        tokio::select! {
-            () = shutdown.requested() => {}
-            () = async {
-                while self.step(&mut events, &mut rumors).await.is_continue() {}
-            } => {}
-        }
-    }
+enum Step {
+    Rumor(Result<roundelay::Rumor, Lagged>),
+    Sent(Sent),
+    /// The answer to `/nodes`.
+    Counted(String),
+    /// It is time to check again whether the program is done.
+    Confirm,
+    Command(Command),
+}
 
-    async fn step(&mut self, events: &mut Events, rumors: &mut Rumors) -> ControlFlow<()> {
-        if self.ended && self.is_done().await {
-            return ControlFlow::Break(());
-        }
-        let full = self.outbox.is_full();
-        tokio::select! {
-            event = events.next() => match event {
-                Some(event) => self.on_event(event).await,
-                None => return self.stopped(),
-            },
-            rumor = rumors.next() => match rumor {
-                Some(rumor) => self.on_rumor(rumor).await,
-                None => return self.stopped(),
-            },
-            said = self.outbox.sent() => self.on_said(said).await,
-            () = maybe(&mut self.patience) => self.on_patience().await,
-            () = maybe(&mut self.confirm) => self.confirm = None,
-            text = self.count.counted() => self.stage.output.line(text).await,
-            command = self.stage.input.command("/quit", full) => {
-                let flow = self.on_command(command).await;
-                self.stage.answered().await;
-                return flow;
-            }
-        }
-        ControlFlow::Continue(())
+impl Program for Gossiper {
+    type Step = Step;
+
+    fn monitor(&mut self) -> &mut Monitor {
+        &mut self.monitor
     }
 
     /// Whether all texts have been sent, and a neighbor has them.
     async fn is_done(&mut self) -> bool {
-        let waits = self.outbox.waiting() > 0 || self.shown < self.said || self.confirm.is_some();
-        if waits || self.stage.input.has_commands() {
+        let waits = self.shown < self.outbox.accepted || self.confirm.is_running();
+        if waits || !self.outbox.is_done(&self.console) {
             return false;
         }
         if self.unconfirmed().await == 0 {
             return true;
         }
-        self.confirm = Some(sleep(CONFIRM).boxed());
+        self.confirm = Timer::after(CONFIRM);
         false
     }
 
+    async fn next(&mut self) -> Option<Step> {
+        let full = self.outbox.is_full();
+        Some(tokio::select! {
+            rumor = self.rumors.next() => Step::Rumor(rumor?),
+            sent = self.outbox.sent() => Step::Sent(sent),
+            text = self.count.counted() => Step::Counted(text),
+            () = self.confirm.expired() => Step::Confirm,
+            command = self.console.input.command("/quit", full) => Step::Command(command),
+        })
+    }
+
+    async fn on_step(&mut self, step: Step) -> ControlFlow<()> {
+        match step {
+            Step::Rumor(rumor) => self.on_rumor(rumor).await,
+            Step::Sent(sent) => {
+                if sent.is_ok() {
+                    self.reached = self.monitor.book.is_any_up();
+                }
+                self.outbox.on_sent(sent, &self.console.output).await;
+            }
+            Step::Counted(text) => self.console.output.line(text).await,
+            Step::Confirm => {}
+            Step::Command(command) => {
+                if let Some(line) = self.outbox.on_command(command, &self.console).await? {
+                    self.on_command(&line).await;
+                }
+                self.console.answered().await;
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    async fn on_event(&mut self, event: Event) {
+        match event {
+            Event::Member { name, address, state } => {
+                let id = self.monitor.book.learn(&name, address);
+                self.monitor.book.note(id, &name, state.into(), &self.console.output).await;
+                if state != MemberState::Alive {
+                    self.monitor.book.forget(id);
+                }
+            }
+            // In a joined network, the members are the peers, not the nodes with a link.
+            Event::Peer { .. } if matches!(self.topology, Topology::Network { .. }) => {}
+            event => self.monitor.show_event(event).await,
+        }
+        self.reached |= self.monitor.book.is_any_up();
+    }
+
+    /// Reports absent neighbors.
+    async fn on_patience(&mut self) {
+        let Topology::Neighbors(neighbors) = &self.topology else { return };
+        // Scripts rely on the numbers of their rumors, which would grow by one.
+        if self.console.output.is_human() {
+            self.listings.publish();
+        }
+        let absent: Vec<NodeId> =
+            neighbors.iter().copied().filter(|id| !self.monitor.book.is_up(*id)).collect();
+        if !absent.is_empty() {
+            self.monitor.show_waiting(&absent).await;
+        }
+    }
+}
+
+impl Gossiper {
     /// How many own rumors have probably reached no other node, although there are others.
     async fn unconfirmed(&self) -> usize {
-        let alone = match &self.company {
-            Company::Neighbors(neighbors) => neighbors.is_empty(),
-            Company::Network { first } => *first && !self.book.is_any_up(),
+        let alone = match &self.topology {
+            Topology::Neighbors(neighbors) => neighbors.is_empty(),
+            Topology::Network { first } => *first && !self.monitor.book.is_any_up(),
         };
         // A neighbor that has left since has probably received them, but cannot confirm it any more.
-        let gone = self.reached && !self.book.is_any_up();
-        if self.said == 0 || alone || gone {
+        let gone = self.reached && !self.monitor.book.is_any_up();
+        if self.outbox.accepted == 0 || alone || gone {
             return 0;
         }
         // The program also publishes rumors of its own.
-        self.node.unconfirmed().await.min(usize::try_from(self.said).unwrap_or(usize::MAX))
+        self.node
+            .unconfirmed()
+            .await
+            .min(usize::try_from(self.outbox.accepted).unwrap_or(usize::MAX))
     }
 
-    /// The node has stopped unexpectedly.
-    fn stopped(&mut self) -> ControlFlow<()> {
-        self.stage.stopped = true;
-        ControlFlow::Break(())
-    }
-
-    async fn on_command(&mut self, command: Command) -> ControlFlow<()> {
-        let line = match self.stage.typed(command, self.stay, "rumor").await {
-            Typed::Line(line) => line,
-            Typed::Finish => {
-                self.finish_pending();
-                return ControlFlow::Continue(());
-            }
-            Typed::Leave => return ControlFlow::Break(()),
-            Typed::Nothing => return ControlFlow::Continue(()),
-        };
-        let line = line.trim();
-        match line.split_once(char::is_whitespace).unwrap_or((line, "")) {
-            ("", _) => {}
-            ("/send", text) if !text.trim().is_empty() => self.on_text(text.trim()).await,
-            ("/send", _) => self.stage.output.error("/send needs a text: /send TEXT").await,
-            ("/generate", rate) => {
-                let answer = self.outbox.generate(rate.trim());
-                self.stage.output.answer(answer).await;
-            }
-            ("/stop", "") => {
-                let answer = self.outbox.stop();
-                self.stage.output.answer(answer).await;
-            }
+    async fn on_command(&mut self, line: &str) {
+        match split_command(line) {
             ("/register", node) => {
                 let answer = self.register(node).await;
-                self.stage.output.answer(answer).await;
+                self.console.output.answer(answer).await;
             }
             ("/peers", "") => self.on_peers().await,
             ("/nodes", "") => self.count.ask(),
             ("/rumors", "") => {
                 let rumors = self.last.iter().cloned().collect();
-                self.stage.output.report(Report::Rumors { rumors }).await;
+                self.console.output.report(Report::Rumors { rumors }).await;
             }
             ("/status", "") => self.on_status().await,
-            ("/help", "") => self.stage.output.line(HELP).await,
-            ("help" | "?" | "/?", "") if !self.stage.input.is_script() => {
-                self.stage.output.line(HELP).await;
-            }
-            (word, _) if word.starts_with('/') => {
-                self.stage.output.error(no_command(line, HELP)).await;
-            }
-            _ => self.on_text(line).await,
+            ("/help", "") => self.console.output.line(HELP).await,
+            _ => self.console.output.error(no_command(line, HELP)).await,
         }
-        ControlFlow::Continue(())
     }
 
     /// Adds a neighbor: a name, and its address if the file has none.
     async fn register(&mut self, node: &str) -> Result<String, String> {
-        let Company::Neighbors(neighbors) = &mut self.company else {
+        let Topology::Neighbors(neighbors) = &mut self.topology else {
             return Err("with --join, nodes find their neighbors themselves; start the new node \
                         with --join, too"
                 .into());
@@ -319,33 +245,11 @@ impl Talk {
         if neighbors.contains(&peer.id()) {
             return Err(format!("{peer} is already a neighbor"));
         }
-        neighbors.push(self.book.learn(peer.as_str(), address.to_string()));
+        neighbors.push(self.monitor.book.learn(peer.as_str(), address.to_string()));
         let answer = format!("{peer} ({address}) is a neighbor now");
         self.node.add_neighbor(peer, address.to_string()).await;
-        self.patience = Some(sleep(PATIENCE).boxed());
+        self.monitor.expect_peer();
         Ok(answer)
-    }
-
-    async fn on_text(&mut self, text: &str) {
-        if let Err(reason) = self.outbox.push(text) {
-            self.stage.output.error(reason).await;
-        }
-    }
-
-    /// Ends the program once all texts have reached a neighbor.
-    fn finish_pending(&mut self) {
-        self.outbox.end();
-        self.ended = true;
-    }
-
-    async fn on_said(&mut self, said: Result<u64, PublishError>) {
-        match said {
-            Ok(_) => {
-                self.said += 1;
-                self.reached = self.book.is_any_up();
-            }
-            Err(error) => self.stage.output.error(format!("not sent: {error}")).await,
-        }
     }
 
     async fn on_rumor(&mut self, rumor: Result<roundelay::Rumor, Lagged>) {
@@ -353,12 +257,12 @@ impl Talk {
             Ok(rumor) => rumor,
             Err(Lagged(count)) => {
                 let message = format!("{count} rumors are not shown: they came too fast");
-                return self.stage.output.error(message).await;
+                return self.console.output.error(message).await;
             }
         };
         if Listings::is_listing(&rumor) {
             if let Some(text) = self.listings.compare(&rumor) {
-                self.stage.output.line(text).await;
+                self.console.output.line(text).await;
             }
             return;
         }
@@ -369,109 +273,57 @@ impl Talk {
         if rumor.hops == 0 {
             self.shown += 1;
         } else {
-            self.heard += 1;
+            self.received += 1;
         }
         if self.last.len() == RUMORS_MAX {
             self.last.pop_front();
         }
         self.last.push_back(rumor.clone());
-        self.stage.output.report(Report::Rumor(rumor)).await;
-    }
-
-    async fn on_event(&mut self, event: Event) {
-        match event {
-            Event::Member { name, address, state } => {
-                let id = self.book.learn(&name, address);
-                self.book.note(id, &name, state.into(), &self.stage.output).await;
-                if state != MemberState::Alive {
-                    self.book.forget(id);
-                }
-                self.reached |= self.book.is_any_up();
-            }
-            // In a joined network, the members are the peers, not the nodes with a link.
-            Event::Peer { .. } if matches!(self.company, Company::Network { .. }) => {}
-            Event::Peer { peer, name, state } => {
-                self.book.note(peer, &name, state.into(), &self.stage.output).await;
-                self.reached |= self.book.is_any_up();
-            }
-            Event::Link(text) => self.stage.output.line(text).await,
-            Event::RecordingEnded(why) => self.stage.output.error(why).await,
-            Event::Missed(count) => {
-                self.stage
-                    .output
-                    .error(format!("{count} events are not shown: they came too fast"))
-                    .await;
-            }
-            _ => {}
-        }
-    }
-
-    /// Reports absent neighbors.
-    async fn on_patience(&mut self) {
-        self.patience = None;
-        let Company::Neighbors(neighbors) = &self.company else { return };
-        // Scripts rely on the numbers of their rumors, which would grow by one.
-        if self.stage.output.is_human() {
-            self.listings.publish();
-        }
-        let absent: Vec<NodeId> =
-            neighbors.iter().copied().filter(|id| !self.book.is_up(*id)).collect();
-        if !absent.is_empty() {
-            self.stage.output.report(self.book.waiting(&absent)).await;
-        }
+        self.console.output.report(Report::Rumor(rumor)).await;
     }
 
     async fn on_peers(&self) {
         let linked = self.node.status().await.gossip.unwrap_or_default().neighbors;
         let pushed =
             |id| linked.iter().find(|(neighbor, _)| *neighbor == id).map(|(_, pushed)| *pushed);
-        let mut peers = self.book.lines(pushed);
-        if let Company::Neighbors(named) = &self.company {
+        let mut peers = self.monitor.book.lines(pushed);
+        if let Topology::Neighbors(named) = &self.topology {
             // Other nodes of the file are neighbors only if they have named this one.
-            let named: Vec<String> =
-                named.iter().map(|id| self.book.name(*id, &self.node)).collect();
+            let named: Vec<String> = named.iter().map(|id| self.monitor.name(*id)).collect();
             peers.retain(|peer| peer.state != PeerState::Down || named.contains(&peer.name));
         }
-        self.stage.output.report(Report::Peers { peers }).await;
+        self.console.output.report(Report::Peers { peers }).await;
     }
 
     async fn on_status(&self) {
         let status = self.node.status().await.gossip.unwrap_or_default();
-        let name = |(id, _): &(NodeId, bool)| self.book.name(*id, &self.node);
+        let name = |(id, _): &(NodeId, bool)| self.monitor.name(*id);
         let report = RumorStatus {
             neighbors: status.neighbors.iter().map(name).collect(),
             waiting: self.outbox.waiting(),
-            said: self.said,
-            heard: self.heard,
+            said: self.outbox.accepted,
+            heard: self.received,
             duplicates: status.duplicates,
             repaired: status.repaired,
             missing: status.missing,
             retained: status.retained,
             retained_bytes: status.retained_bytes,
         };
-        self.stage.output.report(Report::RumorStatus(report)).await;
+        self.console.output.report(Report::RumorStatus(report)).await;
     }
 
     /// Sends what has been typed, and leaves.
     async fn leave(mut self) -> anyhow::Result<()> {
-        self.stage.output.hurry();
-        self.outbox.end();
-        // Texts that are not sent by then are reported below.
-        let _ = timeout(LAST_TEXTS, async {
-            while self.outbox.waiting() > 0 {
-                let said = self.outbox.sent().await;
-                self.on_said(said).await;
-            }
-        })
-        .await;
-        let lost = self.outbox.waiting();
-        if lost > 0 {
-            let message = format!("the program ended before {lost} of your rumors were sent");
-            self.stage.output.error(message).await;
+        self.console.output.hurry();
+        let accepted = self.outbox.accepted;
+        self.outbox.flush(&self.console.output).await;
+        if self.outbox.accepted > accepted {
+            self.reached = self.monitor.book.is_any_up();
         }
+        self.outbox.report_unsent(&self.console.output).await;
         // Connected neighbors answer within this time.
         let _ = timeout(LAST_ANSWERS, async {
-            while self.book.is_any_up() && self.unconfirmed().await > 0 {
+            while self.monitor.book.is_any_up() && self.unconfirmed().await > 0 {
                 sleep(CONFIRM).await;
             }
         })
@@ -480,9 +332,9 @@ impl Talk {
         if lost > 0 {
             let message =
                 format!("no other node has confirmed {lost} of your rumors; they may be lost");
-            self.stage.output.error(message).await;
+            self.console.output.error(message).await;
         }
-        self.stage.leave(&self.node).await
+        self.console.leave(&self.node).await
     }
 }
 
@@ -513,7 +365,6 @@ fn registered(text: &str, own: &str, peers: &Peers) -> Result<(Name, Address), S
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::path::Path;
 
     #[test]
     fn registered_nodes_need_an_address() {
@@ -533,19 +384,5 @@ mod tests {
         ] {
             assert!(read(text).unwrap_err().contains(reason), "{text}");
         }
-    }
-
-    #[test]
-    fn neighbors_are_distinct() {
-        let file =
-            std::env::temp_dir().join(format!("roundelay-neighbours-{}", std::process::id()));
-        std::fs::write(&file, "a h 1\nb h 2\nc h 3\n").unwrap();
-        let peers = Peers::read(Path::new(&file), None).unwrap();
-        std::fs::remove_file(&file).unwrap();
-        let answer = |text| neighbor_answer(text, "a", &["b".into()], &peers);
-        assert_eq!(answer("c"), Ok("c".into()));
-        assert!(answer("a").unwrap_err().contains("itself"));
-        assert!(answer("b").unwrap_err().contains("listed twice"));
-        assert!(answer("x").unwrap_err().contains("is not in"));
     }
 }

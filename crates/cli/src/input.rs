@@ -35,7 +35,7 @@ const PROMPT: &str = "> ";
 #[derive(Debug)]
 pub(crate) struct Input {
     kind: Kind,
-    lines: mpsc::Receiver<Heard>,
+    lines: mpsc::Receiver<Received>,
     /// Lines of a script that wait for a pending command.
     ahead: VecDeque<Line>,
     /// When the last line was read.
@@ -55,7 +55,7 @@ enum Kind {
 
 /// What the reading thread sends.
 #[derive(Debug)]
-enum Heard {
+enum Received {
     Line(Line),
     /// Ctrl-C, seen by the editor.
     Interrupted,
@@ -138,18 +138,18 @@ impl Input {
                 Kind::Script => {}
             }
             let text = match self.lines.recv().await {
-                Some(Heard::Line(line)) => {
+                Some(Received::Line(line)) => {
                     self.last = Some(line.at);
                     line.text.unwrap_or_default()
                 }
-                Some(Heard::Interrupted) => return Ok(None),
-                Some(Heard::End) | None if self.is_script() => {
+                Some(Received::Interrupted) => return Ok(None),
+                Some(Received::End) | None if self.is_script() => {
                     let reason = "pass the answer as a flag, or as a line of the input";
                     return Err(Usage(format!(
                         "no answer to \"{question}\": the input has ended; {reason}"
                     )));
                 }
-                Some(Heard::End) | None => return Ok(None),
+                Some(Received::End) | None => return Ok(None),
             };
             match check(text.trim()) {
                 Ok(answer) => return Ok(Some(answer)),
@@ -179,17 +179,17 @@ impl Input {
             {
                 let _ = ask.send(PROMPT.into());
             }
-            let read = self.lines.recv().await.unwrap_or(Heard::End);
+            let read = self.lines.recv().await.unwrap_or(Received::End);
             if let Kind::Editor { asked, .. } = &mut self.kind {
                 *asked = false;
             }
             match read {
-                Heard::Interrupted => return Command::Quit { at_once: true },
-                Heard::End => {
+                Received::Interrupted => return Command::Quit { at_once: true },
+                Received::End => {
                     self.ended = true;
                     return Command::End;
                 }
-                Heard::Line(line) => {
+                Received::Line(line) => {
                     let before = self.last.replace(line.at);
                     let alone = before.is_none_or(|before| line.at - before > TOGETHER);
                     let at_once = alone || !self.is_script();
@@ -206,9 +206,9 @@ impl Input {
     /// The next line, whatever it contains.
     pub(crate) async fn line(&mut self) -> Command {
         match self.lines.recv().await {
-            Some(Heard::Line(line)) => line.text.map_or_else(Command::Flawed, Command::Line),
-            Some(Heard::Interrupted) => Command::Quit { at_once: true },
-            Some(Heard::End) | None => Command::End,
+            Some(Received::Line(line)) => line.text.map_or_else(Command::Flawed, Command::Line),
+            Some(Received::Interrupted) => Command::Quit { at_once: true },
+            Some(Received::End) | None => Command::End,
         }
     }
 
@@ -241,16 +241,16 @@ fn spawn(read: impl FnOnce() + Send + 'static) {
 }
 
 /// Reads standard input line by line.
-fn read_lines(read: &mpsc::Sender<Heard>) {
+fn read_lines(read: &mpsc::Sender<Received>) {
     let mut stdin = io::stdin().lock();
     // Input that cannot be read has ended.
     while let Ok(Some(text)) = read_line(&mut stdin) {
         let line = Line { text, at: Instant::now() };
-        if read.blocking_send(Heard::Line(line)).is_err() {
+        if read.blocking_send(Received::Line(line)).is_err() {
             return;
         }
     }
-    let _ = read.blocking_send(Heard::End);
+    let _ = read.blocking_send(Received::End);
 }
 
 /// Reads one line without its end. None at the end of the input.
@@ -275,7 +275,7 @@ fn read_line(input: &mut impl BufRead) -> io::Result<Option<Result<String, Flaw>
 fn edit_lines(
     mut editor: DefaultEditor,
     asked: &blocking::Receiver<String>,
-    read: &mpsc::Sender<Heard>,
+    read: &mpsc::Sender<Received>,
 ) {
     while let Ok(prompt) = asked.recv() {
         let line = match edit_line(&mut editor, &prompt) {
@@ -283,12 +283,12 @@ fn edit_lines(
                 if prompt == PROMPT && !text.trim().is_empty() {
                     let _ = editor.add_history_entry(&text);
                 }
-                Heard::Line(Line { text: Ok(text), at: Instant::now() })
+                Received::Line(Line { text: Ok(text), at: Instant::now() })
             }
-            Err(ReadlineError::Interrupted) => Heard::Interrupted,
-            Err(_) => Heard::End,
+            Err(ReadlineError::Interrupted) => Received::Interrupted,
+            Err(_) => Received::End,
         };
-        let last = !matches!(line, Heard::Line(_));
+        let last = !matches!(line, Received::Line(_));
         if read.blocking_send(line).is_err() || last {
             return;
         }
@@ -318,15 +318,15 @@ mod tests {
     use super::*;
     use crate::shutdown::Shutdown;
 
-    fn script() -> (Input, mpsc::Sender<Heard>) {
+    fn script() -> (Input, mpsc::Sender<Received>) {
         let (read, lines) = mpsc::channel(64);
         let kind = Kind::Script;
         (Input { kind, lines, ahead: VecDeque::new(), last: None, ended: false }, read)
     }
 
-    async fn say(read: &mpsc::Sender<Heard>, text: &str, at: Instant) {
+    async fn write(read: &mpsc::Sender<Received>, text: &str, at: Instant) {
         let line = Line { text: Ok(text.into()), at };
-        read.send(Heard::Line(line)).await.unwrap();
+        read.send(Received::Line(line)).await.unwrap();
     }
 
     async fn nothing(input: &mut Input, pending: bool) {
@@ -344,9 +344,9 @@ mod tests {
         let (mut input, read) = script();
         let now = Instant::now();
         for text in ["lock", "unlock", "quit"] {
-            say(&read, text, now).await;
+            write(&read, text, now).await;
         }
-        read.send(Heard::End).await.unwrap();
+        read.send(Received::End).await.unwrap();
         assert_eq!(input.command("quit", false).await, line("lock"));
         // The end is reported, for the caller to remember. The commands wait.
         assert_eq!(input.command("quit", true).await, Command::End);
@@ -372,11 +372,11 @@ mod tests {
     async fn separate_quit_acts_at_once() {
         let (mut input, read) = script();
         let now = Instant::now();
-        say(&read, "lock", now).await;
+        write(&read, "lock", now).await;
         assert_eq!(input.command("quit", false).await, line("lock"));
-        say(&read, "unlock", now + Duration::from_secs(1)).await;
+        write(&read, "unlock", now + Duration::from_secs(1)).await;
         nothing(&mut input, true).await;
-        say(&read, "quit", now + Duration::from_secs(2)).await;
+        write(&read, "quit", now + Duration::from_secs(2)).await;
         assert_eq!(input.command("quit", true).await, Command::Quit { at_once: true });
     }
 
@@ -386,7 +386,7 @@ mod tests {
         let now = Instant::now();
         let writer = tokio::spawn(async move {
             for n in 0..2 * AHEAD_MAX {
-                say(&read, &n.to_string(), now).await;
+                write(&read, &n.to_string(), now).await;
             }
         });
         while input.ahead.len() < AHEAD_MAX {
@@ -405,12 +405,12 @@ mod tests {
         let (mut input, read) = script();
         let output = Output::start(Format::Json, None, Shutdown::new());
         let check = |text: &str| text.parse::<u8>().map_err(|_| "no number".to_owned());
-        say(&read, " 7 ", Instant::now()).await;
+        write(&read, " 7 ", Instant::now()).await;
         assert_eq!(input.answer("how many", &output, check).await, Ok(Some(7)));
-        say(&read, "x", Instant::now()).await;
+        write(&read, "x", Instant::now()).await;
         let error = input.answer("how many", &output, check).await.unwrap_err();
         assert_eq!(error.0, "how many: no number");
-        read.send(Heard::End).await.unwrap();
+        read.send(Received::End).await.unwrap();
         let error = input.answer("how many", &output, check).await.unwrap_err();
         assert!(error.0.starts_with("no answer to \"how many\""));
     }

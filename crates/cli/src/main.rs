@@ -23,7 +23,7 @@ use args::{
 use clap::{CommandFactory as _, Parser};
 use input::Input;
 use output::Output;
-use program::Stage;
+use program::Console;
 use roundelay_agent::{
     api, boot, daemon as agent, failure, files, key, log, output, shutdown, web,
 };
@@ -133,14 +133,14 @@ async fn run(command: Command, terminal: &Terminal) -> anyhow::Result<ExitCode> 
         _ => None,
     };
     let level = log::start(wanted.as_deref(), edited.then(|| output.log_writers()))?;
-    let stage = Stage { input, output: output.clone(), shutdown, stopped: false };
+    let console = Console { input, output: output.clone(), shutdown };
     let ended = match program {
-        Program::Agent(args) => agent::run(args, stage.context(), level, Cli::command()).await,
-        Program::Tokenring(args) => tokenring::run(args, stage).await,
-        Program::Gossip(args) => gossip::run(args, stage).await,
-        Program::Multicast(args) => multicast::run(args, stage).await,
+        Program::Agent(args) => agent::run(args, console.context(), level, Cli::command()).await,
+        Program::Tokenring(args) => tokenring::run(args, console).await,
+        Program::Gossip(args) => gossip::run(args, console).await,
+        Program::Multicast(args) => multicast::run(args, console).await,
         Program::DemoNode(args) => {
-            let (context, mut input) = (stage.context(), stage.input);
+            let (context, mut input) = (console.context(), console.input);
             let next = async || match input.command("quit", false).await {
                 input::Command::Line(line) => Some(line),
                 _ => None,

@@ -1,152 +1,144 @@
-//! Sends typed and generated texts one after the other.
+//! The texts that `gossip` and `multicast` send, and the commands that both programs have for them.
 
-use crate::{args, generator::Generator, program::maybe, words::Texts};
-use futures_util::future::{BoxFuture, FutureExt};
-use std::collections::VecDeque;
+mod queue;
 
-/// The most texts that may wait. Then typing and generating pause.
-const TEXTS_MAX: usize = 1024;
-/// Generated texts leave room for typed ones.
-const GENERATED_MAX: usize = 256;
+use crate::{
+    generator::Generator,
+    input::Command,
+    output::Output,
+    program::{Console, split_command},
+};
+use queue::Queue;
+use std::{ops::ControlFlow, time::Duration};
+use tokio::time::timeout;
 
-/// Sends a text. The future completes when the next text may be sent.
-type Send<T> = Box<dyn Fn(String) -> BoxFuture<'static, T>>;
+/// How long typed texts may take to be sent when the program ends.
+const LAST_TEXTS: Duration = Duration::from_millis(300);
 
-/// A queue of texts, and the text that is being sent.
-pub(crate) struct Outbox<T> {
-    send: Send<T>,
-    generator: Generator,
-    texts: VecDeque<String>,
-    sending: Option<BoxFuture<'static, T>>,
+/// The first line that a person reads after the start.
+pub(crate) const HINT: &str = "type a text to send it to all nodes; help lists the commands";
+
+/// The result of sending a text.
+pub(crate) type Sent = anyhow::Result<()>;
+
+/// Typed and generated texts on their way to the node.
+pub(crate) struct Outbox {
+    /// The number of texts that the node has accepted.
+    pub(crate) accepted: u64,
+    queue: Queue<Sent>,
+    /// The word for a text: "rumor" or "message".
+    noun: &'static str,
+    /// Whether the program continues after the end of its input.
+    stay: bool,
+    /// Whether the input has ended, or a script has said `/quit`.
+    ended: bool,
 }
 
-impl<T> Outbox<T> {
-    /// Creates a queue that sends with `send`, and generates texts at this rate.
-    pub(crate) fn new<F>(rate: Option<f64>, send: impl Fn(String) -> F + 'static) -> Self
-    where
-        F: Future<Output = T> + std::marker::Send + 'static,
-    {
-        let send: Send<T> = Box::new(move |text| send(text).boxed());
-        Self { send, generator: Generator::new(rate), texts: VecDeque::new(), sending: None }
-    }
-
-    /// Replaces the generated texts.
-    pub(crate) fn with_texts(mut self, texts: Texts) -> Self {
-        self.generator = self.generator.with_texts(texts);
-        self
-    }
-
-    /// Waits until a text was sent, and returns the result. Dropping the future loses nothing.
-    pub(crate) async fn sent(&mut self) -> T {
-        loop {
-            if self.sending.is_none() {
-                self.sending = self.texts.pop_front().map(&self.send);
-            }
-            let room = self.texts.len() < GENERATED_MAX;
-            tokio::select! {
-                outcome = maybe(&mut self.sending) => {
-                    self.sending = None;
-                    return outcome;
-                }
-                text = self.generator.next(), if room => self.texts.push_back(text),
-            }
-        }
-    }
-
-    /// Adds a typed text, unless the queue is full.
-    pub(crate) fn push(&mut self, text: &str) -> Result<(), String> {
-        if self.is_full() {
-            return Err(format!(
-                "{TEXTS_MAX} texts are already waiting; wait until the other nodes are connected"
-            ));
-        }
-        self.texts.push_back(text.to_owned());
-        Ok(())
-    }
-
-    /// Whether the queue accepts no more texts.
-    pub(crate) fn is_full(&self) -> bool {
-        self.texts.len() >= TEXTS_MAX
+impl Outbox {
+    /// Creates an outbox that passes its texts to `send`, one at a time.
+    pub(crate) fn new<F: Future<Output = Sent> + Send + 'static>(
+        noun: &'static str,
+        stay: bool,
+        generator: Generator,
+        send: impl Fn(String) -> F + 'static,
+    ) -> Self {
+        Self { accepted: 0, queue: Queue::new(generator, send), noun, stay, ended: false }
     }
 
     /// The number of unsent texts.
     pub(crate) fn waiting(&self) -> usize {
-        self.texts.len() + usize::from(self.sending.is_some())
+        self.queue.waiting()
     }
 
-    /// Stops generating texts.
-    pub(crate) fn end(&mut self) {
-        self.generator.stop();
+    /// Whether a script has to wait with its next line.
+    pub(crate) fn is_full(&self) -> bool {
+        self.queue.is_full()
     }
 
-    /// Handles `/generate RATE` and returns the answer.
-    pub(crate) fn generate(&mut self, rate: &str) -> Result<String, String> {
-        if rate.is_empty() {
-            return Err("/generate needs a rate, in messages per second: /generate 5".into());
-        }
-        let number = args::rate(rate).map_err(|reason| format!("/generate: {reason}"))?;
-        self.generator.start(number);
-        // `1/30` is easier to read than `0.03333`.
-        let shown = if rate.contains('/') { rate.to_owned() } else { number.to_string() };
-        Ok(format!("generating {shown} per second; /stop ends it"))
+    /// Whether the input has ended, and all its texts have been sent.
+    pub(crate) fn is_done(&self, console: &Console) -> bool {
+        self.ended && self.waiting() == 0 && !console.input.has_commands()
     }
 
-    /// Handles `/stop` and returns the answer.
-    pub(crate) fn stop(&mut self) -> Result<String, String> {
-        if self.generator.stop() {
-            Ok("stopped generating".into())
-        } else {
-            Err("nothing is being generated; /generate RATE starts it".into())
+    /// Sends the next text, and returns the result for [`Self::on_sent`]. Cancel safe.
+    pub(crate) async fn sent(&mut self) -> Sent {
+        self.queue.sent().await
+    }
+
+    /// Counts a sent text, or reports why it was not sent.
+    pub(crate) async fn on_sent(&mut self, sent: Sent, output: &Output) {
+        match sent {
+            Ok(()) => self.accepted += 1,
+            Err(error) => output.error(format!("not sent: {error}")).await,
         }
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::{
-        sync::{Arc, Mutex},
-        time::Duration,
-    };
-
-    #[tokio::test(start_paused = true)]
-    async fn texts_are_sent_in_order() {
-        let sent = Arc::new(Mutex::new(Vec::new()));
-        let record = Arc::clone(&sent);
-        let mut outbox = Outbox::new(None, move |text| {
-            let record = Arc::clone(&record);
-            async move {
-                tokio::time::sleep(Duration::from_secs(1)).await;
-                record.lock().unwrap().push(text);
+    /// Handles texts and shared commands. Returns any other command for the program to handle, or `Break` if the
+    /// program should exit now.
+    pub(crate) async fn on_command(
+        &mut self,
+        command: Command,
+        console: &Console,
+    ) -> ControlFlow<(), Option<String>> {
+        match command {
+            Command::Line(line) => {
+                return ControlFlow::Continue(self.on_line(line.trim(), console).await);
             }
-        });
-        for text in ["a", "b", "c"] {
-            outbox.push(text).unwrap();
+            Command::Flawed(flaw) => {
+                console.output.error(format!("{} not sent: {flaw}", self.noun)).await;
+            }
+            Command::Quit { at_once: true } => return ControlFlow::Break(()),
+            Command::End if self.stay => {}
+            // At a terminal, Ctrl-D means quit.
+            Command::End if !console.input.is_script() => return ControlFlow::Break(()),
+            Command::End | Command::Quit { at_once: false } => {
+                self.queue.end();
+                self.ended = true;
+            }
         }
-        outbox.sent().await;
-        // Dropping the future loses nothing.
-        let short = Duration::from_millis(500);
-        assert!(tokio::time::timeout(short, outbox.sent()).await.is_err());
-        assert_eq!(outbox.waiting(), 2);
-        outbox.sent().await;
-        outbox.sent().await;
-        assert_eq!(
-            (outbox.waiting(), &**sent.lock().unwrap()),
-            (0, &["a", "b", "c"].map(String::from)[..])
-        );
+        ControlFlow::Continue(None)
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn typed_texts_come_first() {
-        let mut outbox = Outbox::new(Some(1000.0), |_| std::future::pending::<()>());
-        let wait = Duration::from_secs(10);
-        assert!(tokio::time::timeout(wait, outbox.sent()).await.is_err());
-        assert_eq!(outbox.waiting(), GENERATED_MAX + 1);
-        for _ in GENERATED_MAX..TEXTS_MAX {
-            outbox.push("typed").unwrap();
+    /// Sends the remaining texts for a short time, because the program exits.
+    pub(crate) async fn flush(&mut self, output: &Output) {
+        self.queue.end();
+        let _ = timeout(LAST_TEXTS, async {
+            while self.waiting() > 0 {
+                let sent = self.sent().await;
+                self.on_sent(sent, output).await;
+            }
+        })
+        .await;
+    }
+
+    /// Reports the texts that are lost because the program exits.
+    pub(crate) async fn report_unsent(&self, output: &Output) {
+        let (lost, noun) = (self.waiting(), self.noun);
+        if lost > 0 {
+            output
+                .error(format!("the program ended before {lost} of your {noun}s were sent"))
+                .await;
         }
-        assert!(outbox.push("typed").is_err());
-        assert!(outbox.stop().is_ok() && outbox.stop().is_err());
-        assert!(outbox.generate("0").is_err() && outbox.generate("2").is_ok());
+    }
+
+    async fn on_line(&mut self, line: &str, console: &Console) -> Option<String> {
+        let output = &console.output;
+        match split_command(line) {
+            ("", _) => {}
+            ("/send", "") => output.error("/send needs a text: /send TEXT").await,
+            ("/send", text) => self.push(text.trim(), output).await,
+            ("/generate", rate) => output.answer(self.queue.generate(rate.trim())).await,
+            ("/stop", "") => output.answer(self.queue.stop()).await,
+            ("help" | "?" | "/?", "") if !console.input.is_script() => return Some("/help".into()),
+            (word, _) if word.starts_with('/') => return Some(line.into()),
+            _ => self.push(line, output).await,
+        }
+        None
+    }
+
+    async fn push(&mut self, text: &str, output: &Output) {
+        if let Err(reason) = self.queue.push(text) {
+            output.error(reason).await;
+        }
     }
 }

@@ -6,16 +6,15 @@ use crate::{
     args::Shared,
     failure::Usage,
     files::{Peer, Peers, address::Host},
-    input::{Command, Input},
+    input::Input,
     output::Output,
     shutdown::Shutdown,
 };
 use futures_util::future::{BoxFuture, FutureExt};
 pub(crate) use listing::{Listing, Listings, names_difference};
-use roundelay::{Builder, Events, FailedLink, ForceError, Name, Node, View};
+use roundelay::{Builder, Events, FailedLink, ForceError, Name, Node, Rumors, View};
 pub(crate) use roundelay_agent::program::{
-    Context, PeerBook, answering, join_refused_text, keep, look, maybe, member_names,
-    other_group_text, outside_text, own_program, quorum_report,
+    Context, Monitor, Program, Timer, answering, keep, maybe, member_names, own_program,
 };
 use std::time::Duration;
 use tokio::time::timeout;
@@ -23,33 +22,21 @@ use tokio::time::timeout;
 /// How long the next prompt waits for the answer to the last command.
 const ANSWER: Duration = Duration::from_millis(200);
 
-/// What follows from a line of input.
-pub(crate) enum Typed {
-    Line(String),
-    /// End the program once all pending texts have been sent.
-    Finish,
-    Leave,
-    Nothing,
-}
-
 /// Input, output and shutdown of a program.
 #[derive(Debug)]
-pub(crate) struct Stage {
+pub(crate) struct Console {
     /// Answers and commands.
     pub(crate) input: Input,
     /// Everything that the program prints.
     pub(crate) output: Output,
     /// The request to end.
     pub(crate) shutdown: Shutdown,
-    /// Whether the node has stopped unexpectedly.
-    pub(crate) stopped: bool,
 }
 
-impl Stage {
-    /// The same, without the input.
+impl Console {
+    /// The output and the exit request, without the input.
     pub(crate) fn context(&self) -> Context {
-        let Self { output, shutdown, stopped, .. } = self;
-        Context { output: output.clone(), shutdown: shutdown.clone(), stopped: *stopped }
+        Context { output: self.output.clone(), shutdown: self.shutdown.clone() }
     }
 
     /// Waits for the answers to `questions`. None if the program should end.
@@ -57,7 +44,7 @@ impl Stage {
         &mut self,
         questions: impl AsyncFnOnce(&mut Input, &Output) -> Result<Option<T>, Usage>,
     ) -> Result<Option<T>, Usage> {
-        let Self { input, output, shutdown, .. } = self;
+        let Self { input, output, shutdown } = self;
         tokio::select! {
             answers = questions(input, output) => answers,
             () = shutdown.requested() => Ok(None),
@@ -70,23 +57,6 @@ impl Stage {
         if !self.input.is_script() {
             // The wait has a limit: a line that the editor already has appears with its next prompt.
             let _ = timeout(ANSWER, self.output.flush()).await;
-        }
-    }
-
-    /// Interprets a command in programs whose lines are texts. `what` is the name of such a text.
-    pub(crate) async fn typed(&self, command: Command, stay: bool, what: &str) -> Typed {
-        match command {
-            Command::Line(line) => Typed::Line(line),
-            Command::Quit { at_once: true } => Typed::Leave,
-            Command::Quit { at_once: false } => Typed::Finish,
-            Command::End if stay => Typed::Nothing,
-            // At a terminal, Ctrl-D means quit.
-            Command::End if !self.input.is_script() => Typed::Leave,
-            Command::End => Typed::Finish,
-            Command::Flawed(flaw) => {
-                self.output.error(format!("{what} not sent: {flaw}")).await;
-                Typed::Nothing
-            }
         }
     }
 
@@ -104,11 +74,16 @@ impl Stage {
         own: &Peer,
         shared: &Shared,
         configure: impl FnOnce(Builder) -> Builder,
-    ) -> anyhow::Result<(Node, Events)> {
+    ) -> anyhow::Result<(Node, Events, Rumors)> {
         let context = self.context();
+        let mut rumors = None;
+        let configure = |mut builder: Builder| {
+            rumors = Some(builder.subscribe_all());
+            configure(builder)
+        };
         let (node, events) = context.launch(peers, own, shared, configure).await?;
         context.ready(&node, peers, &shared.security).await;
-        Ok((node, events))
+        Ok((node, events, rumors.expect("a node that has started was configured")))
     }
 
     /// Leaves in order. It is an error if the node had stopped before.
@@ -171,15 +146,6 @@ fn check_security(peers: &Peers, shared: &Shared) -> Result<(), Usage> {
     )))
 }
 
-/// What to do about absent nodes if the group needs all of them.
-pub(crate) fn absent_text(absent: &[String], peers: &str) -> String {
-    let names = absent.join(" and ");
-    format!(
-        "the group starts once all nodes are there; to start without {names}, remove them from {peers} on \
-         every machine, and restart the programs"
-    )
-}
-
 /// A recovery without quorum that is under way.
 pub(crate) type Forced = BoxFuture<'static, Result<View, ForceError>>;
 
@@ -209,6 +175,11 @@ pub(crate) async fn on_forced(result: Result<View, ForceError>, output: &Output)
         Ok(_) => output.note(FORCED).await,
         Err(error) => output.error(format!("force refused: {error}")).await,
     }
+}
+
+/// Splits a line into its first word and the rest.
+pub(crate) fn split_command(line: &str) -> (&str, &str) {
+    line.split_once(char::is_whitespace).unwrap_or((line, ""))
 }
 
 /// Why a line is none of the commands that `help` lists.

@@ -2,28 +2,25 @@
 
 mod absent;
 mod announcements;
-mod place;
+mod setup;
 
 use crate::{
     args::Tokenring,
-    failure::Usage,
-    files::Peers,
-    input::{Command, Input},
-    output::{Output, PeerState, Report, RingStatus},
+    input::Command,
+    output::{PeerState, Report, RingStatus},
     program::{
-        Forced, Listing, PeerBook, Stage, ask_name, check_name, force, introduce,
-        join_refused_text, look, maybe, member_names, no_command, on_forced, other_group_text,
-        outside_text, quorum_report,
+        Console, Forced, Listing, Monitor, Program, force, maybe, no_command, on_forced,
+        split_command,
     },
 };
 use absent::Absent;
 use announcements::{Announcements, News, Use, difference};
 use futures_util::future::{BoxFuture, FutureExt};
-use place::Place;
 use roundelay::{
-    Event, Events, ForceError, Guard, Installed, LockError, LockName, Loss, Name, Node, View,
+    Event, ForceError, Guard, LockError, LockName, Loss, Name, Node, View,
     core::{bootstrap, tokenring},
 };
+use setup::Setup;
 use std::{
     collections::BTreeSet,
     ops::ControlFlow,
@@ -50,38 +47,22 @@ const HINT: &str = "type start at one node when all are ready, then lock; help l
 const RELEASE: Duration = Duration::from_millis(300);
 
 /// Runs the program until the user ends it.
-pub(crate) async fn run(mut args: Tokenring, mut stage: Stage) -> anyhow::Result<()> {
+pub(crate) async fn run(mut args: Tokenring, mut console: Console) -> anyhow::Result<()> {
     args.name = args.name.or(args.node.take());
-    let peers = Peers::read(&args.machines, args.name.as_deref())?;
-    peers.check_group()?;
-    check_name(&peers, args.name.as_deref(), &args.shared)?;
-    if let Some(next) = &args.next {
-        peers.named(next)?;
-    }
-    let (name, next) = (args.name.clone(), args.next.clone());
-    let Some((name, next)) =
-        stage.ask(async |input, output| questions(name, next, &peers, input, output).await).await?
-    else {
-        return Ok(());
-    };
-    let members = peers.list().iter().map(|peer| peer.name.to_string()).collect();
-    let place = Place { peers, name, members, next };
-    let (node, events, rumors) = place.start(&args, &stage).await?;
+    let Some(setup) = Setup::ask(&args, &mut console).await? else { return Ok(()) };
+    let (node, events, rumors) = setup.start(&args, &console).await?;
     if args.data_dir.is_none() {
         node.allow_absent().await;
     }
-    stage.hint(HINT).await;
+    console.hint(HINT).await;
     let mut ring = Ring {
-        book: PeerBook::new(&place.peers, &place.name).holding(),
-        others: Announcements::new(&node, rumors, &Listing::of(&place.peers)),
-        file: Listing::of(&place.peers),
+        monitor: Monitor::new(&node, &setup.peers, &console.output).with_group("force"),
+        others: Announcements::new(&node, rumors, &Listing::of(&setup.peers)),
+        file: Listing::of(&setup.peers),
         differences: BTreeSet::new(),
-        place,
+        setup,
         node,
-        stage,
-        look: Some(look(false)),
-        view: None,
-        outside: false,
+        console,
         shown_waiting: Vec::new(),
         absent: Absent::default(),
         starting: None,
@@ -91,62 +72,22 @@ pub(crate) async fn run(mut args: Tokenring, mut stage: Stage) -> anyhow::Result
         ended: false,
         args,
     };
-    ring.play(events).await;
-    ring.leave().await
-}
-
-/// Asks for the names that no flag gave.
-async fn questions(
-    name: Option<String>,
-    next: Option<String>,
-    peers: &Peers,
-    input: &mut Input,
-    output: &Output,
-) -> Result<Option<(String, String)>, Usage> {
-    if name.is_none() || next.is_none() {
-        introduce(peers, input, output).await;
-    }
-    let Some(name) = ask_name(peers, name, "peer name", input, output).await? else {
-        return Ok(None);
-    };
-    if next.is_some() {
-        // If the flags describe an impossible ring, the start reports it.
-        return Ok(next.map(|next| (name, next)));
-    }
-    let check = |text: &str| next_answer(text, &name, peers);
-    let next = input.answer("next peer name", output, check).await?;
-    Ok(next.map(|next| (name, next)))
-}
-
-/// Checks the name of the next node, which must be another one if there are others.
-fn next_answer(text: &str, own: &str, peers: &Peers) -> Result<String, String> {
-    let next = peers.named(text).map_err(|Usage(reason)| reason)?;
-    if text == own && peers.list().len() > 1 {
-        return Err(format!(
-            "{text} is this node itself; name the node that gets the token after it"
-        ));
-    }
-    Ok(next.name.to_string())
+    let ended = ring.run(events, ring.console.shutdown.clone()).await;
+    ring.leave().await.and(ended)
 }
 
 /// The running program.
 struct Ring {
-    stage: Stage,
+    console: Console,
     node: Node,
-    book: PeerBook,
+    monitor: Monitor,
     /// Announcements of the other nodes.
     others: Announcements,
     file: Listing,
     /// The differences between files that were reported, without the name of the node.
     differences: BTreeSet<String>,
-    place: Place,
+    setup: Setup,
     args: Tokenring,
-    /// Ends the wait for a first view, after which peers are shown without one.
-    look: Option<BoxFuture<'static, bool>>,
-    /// The last view that was shown.
-    view: Option<View>,
-    /// Whether the ring continues without this node.
-    outside: bool,
     /// The nodes that the last "waiting for" named.
     shown_waiting: Vec<roundelay::NodeId>,
     absent: Absent,
@@ -155,7 +96,7 @@ struct Ring {
     lock: Lock,
     /// The last fence of this node, and how people read it.
     fence: (u64, String),
-    /// Whether the input has ended.
+    /// Whether the program exits after the remaining commands.
     ended: bool,
 }
 
@@ -166,84 +107,97 @@ enum Lock {
     Held(Guard),
 }
 
-/// What happened in a step.
-enum Happened {
-    Lost,
-    Looked {
-        joins: bool,
-    },
-    Event(Option<Event>),
-    Announced(Option<News>),
+enum Step {
+    Announced(News),
     Started(Result<View, bootstrap::StartError>),
     Forced(Result<View, ForceError>),
     /// The start has waited for absent nodes for a while.
     Absent,
     Granted(Result<Guard, LockError>, Instant),
+    Lost,
     Command(Command),
 }
 
-impl Ring {
-    /// Handles events, commands and answers until the user ends the program.
-    async fn play(&mut self, mut events: Events) {
-        let shutdown = self.stage.shutdown.clone();
-        tokio::select! {
-            () = shutdown.requested() => {}
-            () = async { while self.step(&mut events).await.is_continue() {} } => {}
-        }
+impl Program for Ring {
+    type Step = Step;
+
+    fn monitor(&mut self) -> &mut Monitor {
+        &mut self.monitor
     }
 
-    async fn step(&mut self, events: &mut Events) -> ControlFlow<()> {
+    async fn is_done(&mut self) -> bool {
+        self.ended && !self.is_pending() && !self.console.input.has_commands()
+    }
+
+    async fn next(&mut self) -> Option<Step> {
         let pending = self.is_pending();
-        if self.ended && !self.args.shared.stay && !pending && !self.stage.input.has_commands() {
-            return ControlFlow::Break(());
-        }
         // Grants are shown after the view that they belong to.
-        let started = self.view.is_some() && !self.outside;
-        let happened = tokio::select! {
-            // The token is shown before the grant that it brings.
+        let started = self.monitor.view.is_some() && !self.monitor.is_outside;
+        Some(tokio::select! {
             biased;
-            event = events.next() => Happened::Event(event),
-            joins = maybe(&mut self.look) => Happened::Looked { joins },
-            news = self.others.next() => Happened::Announced(news),
-            result = maybe(&mut self.starting) => Happened::Started(result),
-            result = maybe(&mut self.forcing) => Happened::Forced(result),
-            () = self.absent.wait() => Happened::Absent,
-            happened = self.lock.changed(started) => happened,
-            command = self.stage.input.command("quit", pending) => Happened::Command(command),
-        };
-        // After a pause of this process, the loss of the lock is shown first.
-        if let Lock::Held(guard) = &self.lock
-            && !guard.is_valid()
-        {
-            let why = guard.lost().now_or_never().unwrap_or(Loss::LeaseEnded);
-            self.on_lost(why).await;
-        }
-        match happened {
-            // It has been reported above.
-            Happened::Lost => {}
-            Happened::Looked { joins } => {
-                self.look = None;
-                self.book.release(joins, &self.stage.output).await;
+            news = self.others.next() => Step::Announced(news?),
+            result = maybe(&mut self.starting) => Step::Started(result),
+            result = maybe(&mut self.forcing) => Step::Forced(result),
+            () = self.absent.due.expired() => Step::Absent,
+            step = self.lock.changed(started) => step,
+            command = self.console.input.command("quit", pending) => Step::Command(command),
+        })
+    }
+
+    async fn on_step(&mut self, step: Step) -> ControlFlow<()> {
+        self.check_lock().await;
+        let output = &self.console.output;
+        match step {
+            Step::Announced(news) => self.on_file(&news).await,
+            // The view reports a start, and the check above a loss.
+            Step::Started(Ok(_)) | Step::Lost => {}
+            Step::Started(Err(error)) => output.error(refusal(&error)).await,
+            Step::Forced(result) => on_forced(result, output).await,
+            Step::Absent => self.on_absent().await,
+            Step::Granted(grant, since) => self.on_grant(grant, since).await,
+            Step::Command(Command::Line(line)) => {
+                self.on_command(line.trim()).await;
+                self.console.answered().await;
             }
-            Happened::Event(Some(event)) => self.on_event(event).await,
-            Happened::Event(None) | Happened::Announced(None) => return self.stopped(),
-            Happened::Announced(Some(news)) => self.on_file(&news).await,
-            Happened::Started(result) => self.on_started(result).await,
-            Happened::Absent => self.on_absent().await,
-            Happened::Forced(result) => {
-                self.forcing = None;
-                on_forced(result, &self.stage.output).await;
+            Step::Command(Command::Flawed(flaw)) => {
+                output.error(format!("command ignored: {flaw}")).await;
             }
-            Happened::Granted(grant, since) => self.on_grant((grant, since)).await,
-            Happened::Command(command) => {
-                let flow = self.on_command(command).await;
-                self.stage.answered().await;
-                return flow;
-            }
+            Step::Command(Command::End) if self.args.shared.stay => {}
+            Step::Command(Command::End) if self.console.input.is_script() => self.ended = true,
+            // At a terminal, Ctrl-D means quit.
+            Step::Command(Command::End | Command::Quit { .. }) => return ControlFlow::Break(()),
         }
         ControlFlow::Continue(())
     }
 
+    async fn on_event(&mut self, event: Event) {
+        self.check_lock().await;
+        match event {
+            Event::Peer { peer, name, state } => {
+                let state = PeerState::from(state);
+                if state == PeerState::Left
+                    || (state == PeerState::Down && self.monitor.view.is_none())
+                {
+                    self.others.forget(&name);
+                }
+                self.monitor.book.note(peer, &name, state, &self.console.output).await;
+            }
+            Event::Founding(bootstrap::Event::WaitingFor(names)) => self.on_waiting(names).await,
+            Event::Lock(tokenring::Event::Token { view, hop, from }) => {
+                let from = self.monitor.name(from);
+                self.console.output.report(Report::Token { view, hop, from }).await;
+            }
+            Event::Lock(tokenring::Event::WaitingFor(peer)) => {
+                self.monitor.show_waiting(&[peer]).await;
+            }
+            Event::Lock(tokenring::Event::Regenerated { .. }) => self.on_regenerated().await,
+            Event::View(installed) => self.on_view(&installed.view).await,
+            event => self.monitor.show_event(event).await,
+        }
+    }
+}
+
+impl Ring {
     /// Whether a command is pending that a script waits for.
     fn is_pending(&self) -> bool {
         self.starting.is_some()
@@ -251,43 +205,20 @@ impl Ring {
             || matches!(self.lock, Lock::Waiting { .. })
     }
 
-    /// The node has stopped unexpectedly.
-    fn stopped(&mut self) -> ControlFlow<()> {
-        self.stage.stopped = true;
-        ControlFlow::Break(())
-    }
-
-    async fn on_command(&mut self, command: Command) -> ControlFlow<()> {
-        let line = match command {
-            Command::Quit { .. } => return ControlFlow::Break(()),
-            Command::End => {
-                self.ended = true;
-                // At a terminal, Ctrl-D means quit.
-                let leave = !self.stage.input.is_script() && !self.args.shared.stay;
-                return if leave { ControlFlow::Break(()) } else { ControlFlow::Continue(()) };
-            }
-            Command::Flawed(flaw) => {
-                let reason = format!("command ignored: {flaw}");
-                self.stage.output.error(reason).await;
-                return ControlFlow::Continue(());
-            }
-            Command::Line(line) => line,
-        };
-        let line = line.trim();
-        if self.view.is_none()
+    async fn on_command(&mut self, line: &str) {
+        if self.monitor.view.is_none()
             && let Some(absent) = self.absent.answer(line)
         {
-            self.on_answer(absent).await;
-            return ControlFlow::Continue(());
+            return self.on_answer(absent).await;
         }
-        match line.split_once(char::is_whitespace).unwrap_or((line, "")) {
+        match split_command(line) {
             ("", _) => {}
             ("start", "") => self.on_start().await,
             ("start", names) if names.starts_with("without") => {
-                match absent::named(&names["without".len()..], &self.place.name, &self.place.peers)
+                match absent::named(&names["without".len()..], &self.setup.name, &self.setup.peers)
                 {
                     Ok(names) => self.start_without(names),
-                    Err(reason) => self.stage.output.error(reason).await,
+                    Err(reason) => self.console.output.error(reason).await,
                 }
             }
             ("lock", "") => self.on_lock().await,
@@ -296,29 +227,28 @@ impl Ring {
             ("ring", "") => self.on_ring().await,
             ("force", names) => match force(&self.node, names) {
                 Ok(forced) => self.forcing = Some(forced),
-                Err(reason) => self.stage.output.error(reason).await,
+                Err(reason) => self.console.output.error(reason).await,
             },
-            ("help" | "?" | "/help", "") => self.stage.output.line(HELP).await,
-            _ => self.stage.output.error(no_command(line, HELP)).await,
+            ("help" | "?" | "/help", "") => self.console.output.line(HELP).await,
+            _ => self.console.output.error(no_command(line, HELP)).await,
         }
-        ControlFlow::Continue(())
     }
 
     /// Compares the file of another node with the own one. If several nodes have the same difference, only the first
     /// is reported.
     async fn on_file(&mut self, news: &News) {
-        if self.view.is_none()
+        if self.monitor.view.is_none()
             && let Some(text) = difference(&self.file, news)
             && let Some((_, what)) = text.split_once(' ')
             && self.differences.insert(what.to_owned())
         {
-            self.stage.output.line(text).await;
+            self.console.output.line(text).await;
         }
     }
 
     async fn on_start(&mut self) {
         if self.starting.is_some() {
-            self.stage.output.error(refusal(&bootstrap::StartError::Starting)).await;
+            self.console.output.error(refusal(&bootstrap::StartError::Starting)).await;
         } else {
             let node = self.node.clone();
             self.starting = Some(async move { node.start_group().await }.boxed());
@@ -327,10 +257,10 @@ impl Ring {
 
     /// Asks whether to start without the absent nodes.
     async fn on_absent(&mut self) {
-        if self.starting.is_some() && self.view.is_none() {
+        if self.starting.is_some() && self.monitor.view.is_none() {
             let may_start = self.args.data_dir.is_none();
-            let question = self.absent.question(&self.place.peers, may_start);
-            self.stage.hint(&question).await;
+            let question = self.absent.question(&self.setup.peers, may_start);
+            self.console.hint(&question).await;
         }
     }
 
@@ -340,7 +270,7 @@ impl Ring {
         } else {
             &format!("starting without {}…", absent::list(&absent))
         };
-        self.stage.output.note(text).await;
+        self.console.output.note(text).await;
         if !absent.is_empty() {
             self.start_without(absent);
         }
@@ -351,16 +281,8 @@ impl Ring {
         self.starting = Some(async move { node.start_without(absent).await }.boxed());
     }
 
-    async fn on_started(&mut self, result: Result<View, bootstrap::StartError>) {
-        self.starting = None;
-        // A successful start is reported by its view.
-        if let Err(error) = result {
-            self.stage.output.error(refusal(&error)).await;
-        }
-    }
-
     async fn on_lock(&mut self) {
-        let output = &self.stage.output;
+        let output = &self.console.output;
         match &self.lock {
             Lock::Held(guard) => {
                 let fence = self.shown_fence(guard.fence());
@@ -372,24 +294,23 @@ impl Ring {
                 output.error("you are already waiting for the lock; unlock stops waiting").await;
             }
             Lock::Free => {
-                if self.view.is_none() {
+                if self.monitor.view.is_none() {
                     output.note("waiting for the ring to start; type start at any one node…").await;
+                } else {
+                    self.console.hint(&self.others.lock()).await;
                 }
-                if self.view.is_some() {
-                    self.stage.hint(&self.others.lock()).await;
-                }
-                self.others.say_use(Use::Waits);
+                self.others.announce(Use::Waits);
                 let grant = self.node.lock(LockName::default_lock()).boxed();
                 self.lock = Lock::Waiting { grant, since: Instant::now() };
             }
         }
     }
 
-    async fn on_grant(&mut self, (grant, since): (Result<Guard, LockError>, Instant)) {
+    async fn on_grant(&mut self, grant: Result<Guard, LockError>, since: Instant) {
         self.lock = match grant {
             Ok(guard) => {
                 let fence = guard.fence();
-                let view = self.node.view().or_else(|| self.view.clone());
+                let view = self.node.view().or_else(|| self.monitor.view.clone());
                 self.fence = (fence, describe_fence(view.as_ref(), fence));
                 let acquired = Report::Acquired {
                     lock: guard.lock().to_string(),
@@ -397,37 +318,44 @@ impl Ring {
                     waited_ms: since.elapsed().as_secs_f64() * 1000.0,
                 };
                 self.report_fence(acquired, fence).await;
-                self.others.say_use(Use::Holds);
+                self.others.announce(Use::Holds);
                 Lock::Held(guard)
             }
             Err(error) => {
-                self.stage.output.error(format!("cannot get the lock: {error}")).await;
-                self.others.say_use(Use::Nothing);
+                self.console.output.error(format!("cannot get the lock: {error}")).await;
+                self.others.announce(Use::Nothing);
                 Lock::Free
             }
         };
     }
 
-    /// The lock is lost.
-    async fn on_lost(&mut self, why: Loss) {
-        self.others.say_use(Use::Nothing);
-        if let Lock::Held(guard) = std::mem::replace(&mut self.lock, Lock::Free) {
+    /// Reports the loss of the lock. After a pause of this process, that comes before all other output.
+    async fn check_lock(&mut self) {
+        if let Lock::Held(guard) = &self.lock
+            && !guard.is_valid()
+        {
+            let reason = guard.lost().now_or_never().unwrap_or(Loss::LeaseEnded).to_string();
             let (lock, fence) = (guard.lock().to_string(), guard.fence());
-            let lost = Report::Lost { lock, fence, reason: why.to_string() };
-            self.report_fence(lost, fence).await;
+            // The guard is dropped after the report.
+            let _held = std::mem::replace(&mut self.lock, Lock::Free);
+            self.others.announce(Use::Nothing);
+            self.report_fence(Report::Lost { lock, fence, reason }, fence).await;
         }
     }
 
     async fn on_unlock(&mut self) {
         if !matches!(self.lock, Lock::Free) {
-            self.others.say_use(Use::Nothing);
+            self.others.announce(Use::Nothing);
         }
         match std::mem::replace(&mut self.lock, Lock::Free) {
             Lock::Held(guard) => self.release(guard).await,
             // Dropping the wait withdraws the request.
-            Lock::Waiting { .. } => self.stage.output.note("stopped waiting for the lock").await,
+            Lock::Waiting { .. } => self.console.output.note("stopped waiting for the lock").await,
             Lock::Free => {
-                self.stage.output.error("you do not have the lock; type lock to request it").await;
+                self.console
+                    .output
+                    .error("you do not have the lock; type lock to request it")
+                    .await;
             }
         }
     }
@@ -438,116 +366,52 @@ impl Ring {
     }
 
     async fn report_fence(&self, report: Report, fence: u64) {
-        self.stage.output.report_fence(report, fence, &self.shown_fence(fence)).await;
+        self.console.output.report_fence(report, fence, &self.shown_fence(fence)).await;
     }
 
     /// Reports the release before the lock is released, so that nobody reads of the next grant first.
     async fn release(&self, guard: Guard) {
         let (lock, fence) = (guard.lock().to_string(), guard.fence());
         self.report_fence(Report::Released { lock, fence }, fence).await;
-        self.stage.output.flush().await;
+        self.console.output.flush().await;
         guard.release().await;
-    }
-
-    async fn on_event(&mut self, event: Event) {
-        match event {
-            Event::Peer { peer, name, state } => {
-                let state = PeerState::from(state);
-                if state == PeerState::Left || (state == PeerState::Down && self.view.is_none()) {
-                    self.others.forget(&name);
-                }
-                self.book.note(peer, &name, state, &self.stage.output).await;
-            }
-            Event::Founding(event) => self.on_bootstrap(event).await,
-            Event::Lock(tokenring::Event::Token { view, hop, from }) => {
-                let from = self.book.name(from, &self.node);
-                self.stage.output.report(Report::Token { view, hop, from }).await;
-            }
-            Event::Lock(tokenring::Event::WaitingFor(peer)) => {
-                self.stage.output.report(self.book.waiting(&[peer])).await;
-            }
-            Event::Lock(tokenring::Event::Regenerated { .. }) => self.on_regenerated().await,
-            Event::View(installed) => self.on_view(&installed).await,
-            Event::Out { left: false, .. } => {
-                self.stage.output.note(outside_text(self.view.is_some())).await;
-                self.outside = true;
-                if self.look.is_some() {
-                    self.look = Some(look(true));
-                }
-            }
-            Event::JoinRefused(reason) => {
-                let text = join_refused_text(reason, &self.node, &self.book);
-                self.stage.output.error(text).await;
-            }
-            Event::Quorum { regained } => {
-                let report = quorum_report(&self.node, &self.book, regained, "force").await;
-                self.stage.output.report(report).await;
-            }
-            Event::Link(text) => self.stage.output.line(text).await,
-            Event::RecordingEnded(why) => self.stage.output.error(why).await,
-            Event::Missed(count) => {
-                self.stage
-                    .output
-                    .error(format!("{count} events are not shown: they came too fast"))
-                    .await;
-            }
-            _ => {}
-        }
     }
 
     /// The token was lost and has been replaced. For scripts, its hops begin at 0, also with `--mode rest`.
     async fn on_regenerated(&self) {
-        let output = &self.stage.output;
+        let output = &self.console.output;
         if output.is_human() {
             let text = "the token was lost and has been replaced; the lock is available once the old \
                         lease has expired";
             return output.note(text).await;
         }
-        let view = self.view.as_ref().map_or(0, |view| view.number);
+        let view = self.monitor.view.as_ref().map_or(0, |view| view.number);
         let from = self.node.name().to_string();
         output.report(Report::Token { view, hop: 0, from }).await;
     }
 
-    async fn on_bootstrap(&mut self, event: bootstrap::Event) {
-        if let bootstrap::Event::OtherGroup { peer, its, own, kin } = event {
-            let peer = self.book.name(peer, &self.node);
-            return self.stage.output.error(other_group_text(&peer, its, own, kin)).await;
-        }
-        // The answer to the own start arrives in `starting`.
-        let bootstrap::Event::WaitingFor(names) = event else {
-            return;
-        };
+    async fn on_waiting(&mut self, names: Vec<Name>) {
         let ids: Vec<_> = names.iter().map(Name::id).collect();
         if ids != self.shown_waiting {
-            self.stage.output.report(self.book.waiting(&ids)).await;
+            self.monitor.show_waiting(&ids).await;
             self.shown_waiting = ids;
         }
         self.absent.note(names);
     }
 
-    async fn on_view(&mut self, installed: &Installed) {
-        let view = &installed.view;
-        let shown = match &self.view {
-            None => format!("the ring is {}", circle(&order(view))),
-            Some(before) => self.book.describe_change(before, view),
-        };
-        let (number, members) = (view.number, member_names(view));
-        self.stage.output.report(Report::View { number, members, shown }).await;
-        if let Some(before) = &self.view {
+    async fn on_view(&mut self, view: &View) {
+        let change = self.monitor.describe_change(view);
+        let shown = change.unwrap_or_else(|| format!("the ring is {}", circle(&order(view))));
+        if let Some(before) = self.monitor.show_view(view, shown).await {
             let gone = before.members.iter().filter(|member| view.position(member.id).is_none());
             gone.for_each(|member| self.others.forget(member.name.as_str()));
-        }
-        if self.view.is_none() && view.lease != self.args.lease {
+        } else if view.lease != self.args.lease {
             let text = format!(
                 "this ring uses a lease of {:?}, from the node that started it; this node's --lease {:?} has no effect",
                 view.lease, self.args.lease
             );
-            self.stage.output.line(text).await;
+            self.console.output.line(text).await;
         }
-        self.outside = false;
-        self.view = Some(view.clone());
-        self.look = None;
-        self.book.release(false, &self.stage.output).await;
     }
 
     async fn on_status(&self) {
@@ -556,9 +420,9 @@ impl Ring {
         let status = status.lock.unwrap_or_default();
         let default = LockName::default_lock();
         let lock = status.locks.iter().find(|lock| lock.lock == default);
-        let name = |id| self.book.name(id, &self.node);
+        let name = |id| self.monitor.name(id);
         let report = RingStatus {
-            started: self.view.is_some() || self.outside,
+            started: self.monitor.view.is_some() || self.monitor.is_outside,
             view: self.node.view().map(|view| view.number),
             quorum,
             token: lock.is_some_and(|lock| lock.token),
@@ -575,43 +439,43 @@ impl Ring {
             waiting_for: status.waiting_for.map(name),
         };
         // First what is the same at every node.
-        if self.view.is_some() {
-            self.stage.hint(&self.others.lock()).await;
+        if self.monitor.view.is_some() {
+            self.console.hint(&self.others.lock()).await;
         }
         self.report_fence(Report::RingStatus(report), self.fence.0).await;
     }
 
     async fn on_ring(&self) {
-        let started = self.view.is_some();
-        let members = match &self.view {
-            None => self.place.members.clone(),
+        let started = self.monitor.view.is_some();
+        let members = match &self.monitor.view {
+            None => self.setup.members.clone(),
             Some(view) => order(view),
         };
-        let next = self.place.next.clone();
-        self.stage.output.report(Report::Ring { members, started, next }).await;
+        let next = self.setup.next.clone();
+        self.console.output.report(Report::Ring { members, started, next }).await;
     }
 
     /// Releases the lock and leaves the ring.
     async fn leave(mut self) -> anyhow::Result<()> {
-        self.stage.output.hurry();
+        self.console.output.hurry();
         (self.starting, self.forcing) = (None, None);
         if let Lock::Held(guard) = std::mem::replace(&mut self.lock, Lock::Free)
             && timeout(RELEASE, self.release(guard)).await.is_err()
         {
             tracing::warn!("left before the lock was released");
         }
-        self.stage.leave(&self.node).await
+        self.console.leave(&self.node).await
     }
 }
 
 impl Lock {
     /// Waits for the grant, or for the loss of a lock that is held.
-    async fn changed(&mut self, started: bool) -> Happened {
+    async fn changed(&mut self, started: bool) -> Step {
         match self {
-            Self::Waiting { grant, since } if started => Happened::Granted(grant.await, *since),
+            Self::Waiting { grant, since } if started => Step::Granted(grant.await, *since),
             Self::Held(guard) => {
                 guard.lost().await;
-                Happened::Lost
+                Step::Lost
             }
             Self::Free | Self::Waiting { .. } => std::future::pending().await,
         }

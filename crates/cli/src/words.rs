@@ -1,6 +1,6 @@
 //! Which texts a program sends at random.
 
-use crate::{failure::Usage, files, program::Stage};
+use crate::{failure::Usage, files, program::Console};
 pub(crate) use roundelay_lab::words::Texts;
 use roundelay_lab::words::parse;
 use std::path::Path;
@@ -10,11 +10,14 @@ const FILE: &str = "words.txt";
 
 /// The texts of `--words`, or of the usual file if somebody at a terminal wants them. None if the
 /// program should end instead.
-pub(crate) async fn find(given: Option<&Path>, stage: &mut Stage) -> Result<Option<Texts>, Usage> {
+pub(crate) async fn find(
+    given: Option<&Path>,
+    console: &mut Console,
+) -> Result<Option<Texts>, Usage> {
     if let Some(path) = given {
         return files::read(path, parse).map(Some);
     }
-    if stage.input.is_script() || !Path::new(FILE).is_file() {
+    if console.input.is_script() || !Path::new(FILE).is_file() {
         return Ok(Some(Texts::Plain));
     }
     let question = format!("take random texts from {FILE}? (y, n)");
@@ -23,5 +26,5 @@ pub(crate) async fn find(given: Option<&Path>, stage: &mut Stage) -> Result<Opti
         "n" | "no" => Ok(Texts::Plain),
         _ => Err(format!("{text:?} is not an answer; type y or n")),
     };
-    stage.ask(async |input, output| input.answer(&question, output, check).await).await
+    console.ask(async |input, output| input.answer(&question, output, check).await).await
 }

@@ -26,20 +26,20 @@ struct Entry {
     /// None if nothing is known yet.
     state: Option<PeerState>,
     /// Whether the address is known. A node without one is removed once it is gone and in no view.
-    is_placed: bool,
+    has_address: bool,
 }
 
 impl Entry {
     fn new(name: String, address: String) -> Self {
-        Self { name, address, state: None, is_placed: true }
+        Self { name, address, state: None, has_address: true }
     }
 
     /// A node of which only the name is known.
-    fn unplaced(name: &str) -> Self {
-        Self { is_placed: false, ..Self::new(name.to_owned(), String::new()) }
+    fn without_address(name: &str) -> Self {
+        Self { has_address: false, ..Self::new(name.to_owned(), String::new()) }
     }
 
-    fn is_there(&self) -> bool {
+    fn is_connected(&self) -> bool {
         matches!(self.state, Some(PeerState::Up | PeerState::Suspect))
     }
 }
@@ -66,15 +66,15 @@ impl PeerBook {
     /// Notes the address of a node that no file lists.
     pub fn learn(&mut self, name: &str, address: String) -> NodeId {
         let id = NodeId::from_name(name);
-        let entry = self.peers.entry(id).or_insert_with(|| Entry::unplaced(name));
-        (entry.address, entry.is_placed) = (address, true);
+        let entry = self.peers.entry(id).or_insert_with(|| Entry::without_address(name));
+        (entry.address, entry.has_address) = (address, true);
         id
     }
 
     /// Removes a node that is gone and may never return. Members are removed with the next view.
     pub fn forget(&mut self, id: NodeId) {
         match self.peers.get_mut(&id) {
-            Some(entry) if self.members.contains(&id) => entry.is_placed = false,
+            Some(entry) if self.members.contains(&id) => entry.has_address = false,
             _ => drop(self.peers.remove(&id)),
         }
     }
@@ -83,7 +83,8 @@ impl PeerBook {
     pub fn tidy(&mut self, view: &View) {
         self.members = view.members.iter().map(|member| member.id).collect();
         let members = &self.members;
-        self.peers.retain(|id, entry| entry.is_placed || entry.is_there() || members.contains(id));
+        self.peers
+            .retain(|id, entry| entry.has_address || entry.is_connected() || members.contains(id));
     }
 
     /// Delays all reports until [`PeerBook::release`], so that the view of an existing group is shown first.
@@ -92,24 +93,19 @@ impl PeerBook {
         Self { held: Some(Vec::new()), ..self }
     }
 
-    /// Reports the delayed changes, and all later ones immediately. A node that `joins` should be a member by now.
-    pub async fn release(&mut self, joins: bool, output: &Output) {
+    /// Reports the delayed changes, and all later ones immediately.
+    pub async fn release(&mut self, output: &Output) {
         for report in self.held.take().into_iter().flatten() {
             output.report(report).await;
-        }
-        if joins {
-            let text = "still not in the group: joining needs a majority of its members. If most of them lost their \
-                        data in a restart, a member that did not shows the `force` command to type there";
-            output.line(text).await;
         }
     }
 
     /// Notes the state of a peer, and reports changes. An unlisted node may connect, and leave again, before its
     /// address is known.
     pub async fn note(&mut self, id: NodeId, name: &str, state: PeerState, output: &Output) {
-        let entry = self.peers.entry(id).or_insert_with(|| Entry::unplaced(name));
+        let entry = self.peers.entry(id).or_insert_with(|| Entry::without_address(name));
         let before = entry.state.replace(state);
-        if !entry.is_placed && !entry.is_there() && !self.members.contains(&id) {
+        if !entry.has_address && !entry.is_connected() && !self.members.contains(&id) {
             self.peers.remove(&id);
         }
         if before == Some(state) {
@@ -123,7 +119,7 @@ impl PeerBook {
     }
 
     /// Why a member is not in the next view.
-    fn parting(&self, id: NodeId) -> &'static str {
+    fn removal_reason(&self, id: NodeId) -> &'static str {
         match self.peers.get(&id).and_then(|entry| entry.state) {
             Some(PeerState::Left) => "has left",
             // The member is leaving, or too slow. It reports this itself later.
@@ -136,7 +132,7 @@ impl PeerBook {
     pub fn describe_change(&self, before: &View, view: &View) -> String {
         let mut news = Vec::new();
         for member in before.members.iter().filter(|member| view.position(member.id).is_none()) {
-            news.push(format!("{} {}", member.name, self.parting(member.id)));
+            news.push(format!("{} {}", member.name, self.removal_reason(member.id)));
         }
         for member in view.members.iter() {
             match before.position(member.id) {
@@ -159,7 +155,7 @@ impl PeerBook {
     /// The report "waiting for …" for these peers.
     pub fn waiting(&self, ids: &[NodeId]) -> Report {
         let entries = ids.iter().filter_map(|id| self.peers.get(id));
-        let entries: Vec<&Entry> = entries.filter(|entry| entry.is_placed).collect();
+        let entries: Vec<&Entry> = entries.filter(|entry| entry.has_address).collect();
         Report::Waiting {
             names: entries.iter().map(|entry| entry.name.clone()).collect(),
             addresses: entries.iter().map(|entry| entry.address.clone()).collect(),
@@ -173,11 +169,11 @@ impl PeerBook {
 
     /// Whether any peer is connected.
     pub fn is_any_up(&self) -> bool {
-        self.placed().any(|(_, entry)| entry.state == Some(PeerState::Up))
+        self.with_addresses().any(|(_, entry)| entry.state == Some(PeerState::Up))
     }
 
-    fn placed(&self) -> impl Iterator<Item = (&NodeId, &Entry)> {
-        self.peers.iter().filter(|(_, entry)| entry.is_placed)
+    fn with_addresses(&self) -> impl Iterator<Item = (&NodeId, &Entry)> {
+        self.peers.iter().filter(|(_, entry)| entry.has_address)
     }
 
     /// All peers with their addresses. `pushed` adds what gossip knows of them.
@@ -188,7 +184,7 @@ impl PeerBook {
             state: entry.state.unwrap_or(PeerState::Down),
             pushed: pushed(*id),
         };
-        let mut lines: Vec<PeerLine> = self.placed().map(line).collect();
+        let mut lines: Vec<PeerLine> = self.with_addresses().map(line).collect();
         lines.sort_by(|a, b| a.name.cmp(&b.name));
         lines
     }
@@ -207,10 +203,10 @@ mod tests {
     use std::time::Duration;
 
     #[tokio::test]
-    async fn each_change_of_a_peer_is_said_once() {
+    async fn peer_change_is_reported_once() {
         let peers = Peers::of(files::parse("p1 a\np2 b\n").unwrap());
         let mut book = PeerBook::new(&peers, "p1");
-        let (output, said) = Output::captured();
+        let (output, printed) = Output::captured();
         let (p2, p9) = (NodeId::from_name("p2"), NodeId::from_name("p9"));
         assert!(!book.is_any_up());
         for state in [PeerState::Up, PeerState::Up, PeerState::Down, PeerState::Left] {
@@ -220,7 +216,7 @@ mod tests {
         assert!(!book.is_any_up());
         assert_eq!(book.lines(|_| None)[0].state, PeerState::Left);
         output.flush().await;
-        let next = || said.try_recv().ok();
+        let next = || printed.try_recv().ok();
         for line in ["p2 is up", "p2 is down", "p2 has left", "p9 is up"] {
             assert_eq!(next().as_deref(), Some(line));
         }
@@ -228,26 +224,26 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_held_back_is_said_later() {
+    async fn held_reports_follow_the_view() {
         let peers = Peers::of(files::parse("p1 a\np2 b\n").unwrap());
         let mut book = PeerBook::new(&peers, "p1").holding();
-        let (output, said) = Output::captured();
+        let (output, printed) = Output::captured();
         let p2 = NodeId::from_name("p2");
         book.note(p2, "p2", PeerState::Up, &output).await;
         output.note("a view").await;
         assert!(book.is_any_up());
-        book.release(false, &output).await;
+        book.release(&output).await;
         book.note(p2, "p2", PeerState::Down, &output).await;
         output.flush().await;
-        let said: Vec<String> = said.try_iter().collect();
-        assert_eq!(said, ["a view", "p2 is up", "p2 is down"]);
+        let printed: Vec<String> = printed.try_iter().collect();
+        assert_eq!(printed, ["a view", "p2 is up", "p2 is down"]);
     }
 
     #[tokio::test]
     async fn a_change_of_the_view_is_one_line() {
         let peers = files::parse("p1 a\np2 b\np3 c\np4 d\n").unwrap();
         let mut book = PeerBook::new(&Peers::of(peers), "p1");
-        let (output, _said) = Output::captured();
+        let (output, _printed) = Output::captured();
         book.note(NodeId::from_name("p4"), "p4", PeerState::Left, &output).await;
         book.note(NodeId::from_name("p2"), "p2", PeerState::Up, &output).await;
         let view = |number, members: &[(&str, u64)]| View {
@@ -290,9 +286,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nobody_is_kept_who_is_gone_and_was_never_introduced() {
+    async fn unlisted_peer_is_forgotten() {
         let mut book = PeerBook::new(&Peers::of(files::parse("p1 a\n").unwrap()), "p1");
-        let (output, _said) = Output::captured();
+        let (output, _printed) = Output::captured();
         for name in ["p7", "p8", "p9"] {
             for state in [PeerState::Up, PeerState::Down] {
                 book.note(NodeId::from_name(name), name, state, &output).await;

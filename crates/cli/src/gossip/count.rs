@@ -1,13 +1,12 @@
 //! `/nodes`: a count of the nodes that hear this one, over any number of hops.
 
-use futures_util::future::BoxFuture;
+use crate::program::Timer;
 use roundelay::{Node, Rumor, Topic};
 use std::{
     collections::BTreeSet,
     hash::{BuildHasher, RandomState},
     time::Duration,
 };
-use tokio::time::sleep;
 
 /// The topic of questions and answers.
 const TOPIC: &str = "roundelay.nodes";
@@ -47,12 +46,12 @@ pub(super) struct Count {
     question: Option<u64>,
     names: BTreeSet<String>,
     /// The end of the wait for answers.
-    done: Option<BoxFuture<'static, ()>>,
+    done: Timer,
 }
 
 impl Count {
     pub(super) fn new(node: Node) -> Self {
-        Self { node, question: None, names: BTreeSet::new(), done: None }
+        Self { node, question: None, names: BTreeSet::new(), done: Timer::default() }
     }
 
     /// Asks all nodes.
@@ -60,8 +59,8 @@ impl Count {
         let question = RandomState::new().hash_one("question") % 1_000_000;
         self.question = Some(question);
         self.names = BTreeSet::from([self.node.name().to_string()]);
-        self.done = Some(Box::pin(sleep(WAIT)));
-        self.say(Message::Ask(question));
+        self.done = Timer::after(WAIT);
+        self.publish(Message::Ask(question));
     }
 
     /// Whether a rumor belongs to a count, and is no text for people.
@@ -70,7 +69,7 @@ impl Count {
             return false;
         }
         match Message::parse(&rumor.payload) {
-            Some(Message::Ask(question)) if rumor.hops > 0 => self.say(Message::Here(question)),
+            Some(Message::Ask(question)) if rumor.hops > 0 => self.publish(Message::Here(question)),
             Some(Message::Here(question)) if self.question == Some(question) => {
                 self.names.insert(rumor.origin.clone());
             }
@@ -79,16 +78,15 @@ impl Count {
         true
     }
 
-    /// Waits for the answers, and says who has answered. Nothing is lost if the wait for this is given up.
+    /// Waits for the answers, and says who has answered. Cancel safe.
     pub(super) async fn counted(&mut self) -> String {
-        crate::program::maybe(&mut self.done).await;
-        self.done = None;
+        self.done.expired().await;
         let names: Vec<&str> = self.names.iter().map(String::as_str).collect();
         let nodes = if names.len() == 1 { "node" } else { "nodes" };
         format!("{} {nodes} answered: {}", names.len(), names.join(", "))
     }
 
-    fn say(&self, message: Message) {
+    fn publish(&self, message: Message) {
         let node = self.node.clone();
         let topic = Topic::new(TOPIC).expect("the topic is short");
         // Without an answer the asker counts one node less.

@@ -69,11 +69,11 @@ impl Listing {
 
 /// How the names of another file differ from those of this one.
 pub(crate) fn names_difference(own: &[String], theirs: &[String]) -> Option<String> {
-    let lacking = |these: &[String], those: &[String]| {
-        let lacking = those.iter().filter(|name| !these.contains(name));
-        lacking.map(String::as_str).collect::<Vec<_>>().join(", ")
+    let missing = |these: &[String], those: &[String]| {
+        let missing = those.iter().filter(|name| !these.contains(name));
+        missing.map(String::as_str).collect::<Vec<_>>().join(", ")
     };
-    let (here, there) = (lacking(own, theirs), lacking(theirs, own));
+    let (here, there) = (missing(own, theirs), missing(theirs, own));
     Some(match (here.is_empty(), there.is_empty()) {
         (true, true) if own == theirs => return None,
         (true, true) => format!("it lists the names in another order: {}", theirs.join(", ")),

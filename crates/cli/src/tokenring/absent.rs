@@ -1,10 +1,8 @@
 //! Starting the ring without absent nodes: a question to the person who has typed `start`.
 
-use crate::{files::Peers, program::maybe};
-use futures_util::future::{BoxFuture, FutureExt};
+use crate::{files::Peers, program::Timer};
 use roundelay::Name;
 use std::time::Duration;
-use tokio::time::sleep;
 
 /// How long nodes may take to connect before anybody is asked to do without them.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -13,20 +11,15 @@ const PATIENCE: Duration = Duration::from_secs(2);
 #[derive(Default)]
 pub(super) struct Absent {
     names: Vec<Name>,
-    due: Option<BoxFuture<'static, ()>>,
+    /// Expires when it is time for the question.
+    pub(super) due: Timer,
     is_asked: bool,
 }
 
 impl Absent {
     /// Notes the absent nodes. The question follows if they stay away.
     pub(super) fn note(&mut self, names: Vec<Name>) {
-        *self = Self { names, due: Some(sleep(PATIENCE).boxed()), is_asked: false };
-    }
-
-    /// Waits until it is time for the question. Nothing is lost if the wait for this is given up.
-    pub(super) async fn wait(&mut self) {
-        maybe(&mut self.due).await;
-        self.due = None;
+        *self = Self { names, due: Timer::after(PATIENCE), is_asked: false };
     }
 
     /// The question, or why there is none.

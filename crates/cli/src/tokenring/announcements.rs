@@ -62,13 +62,13 @@ impl Announcements {
     }
 
     /// Tells the others what this node does with the lock, unless that changes again at once.
-    pub(super) fn say_use(&mut self, lock: Use) {
+    pub(super) fn announce(&mut self, lock: Use) {
         self.waiting.retain(|other| !matches!(other, Announcement::Lock(_)));
         self.waiting.push_back(Announcement::Lock(lock));
     }
 
     /// Waits until another node says what its file lists. Meanwhile, this notes and sends all other announcements.
-    /// Nothing is lost if the wait for this is given up.
+    /// Cancel safe.
     pub(super) async fn next(&mut self) -> Option<News> {
         loop {
             if self.sending.is_none()
@@ -78,10 +78,7 @@ impl Announcements {
             }
             let rumor = tokio::select! {
                 rumor = self.rumors.next() => rumor?,
-                () = maybe(&mut self.sending) => {
-                    self.sending = None;
-                    continue;
-                }
+                () = maybe(&mut self.sending) => continue,
             };
             if let Some(file) = self.note(rumor) {
                 return Some(file);

@@ -1,0 +1,237 @@
+//! Shows the peers, views and problems of a node, in the same way for all programs.
+
+use super::{
+    peers::{PeerBook, member_names},
+    timer::Timer,
+};
+use crate::{
+    files::Peers,
+    output::{Output, QuorumState, Report},
+};
+use roundelay::{
+    Event, FailedLink, JoinRefusal, Name, Node, NodeId, View,
+    core::bootstrap::{self, Kin},
+};
+use std::time::Duration;
+
+/// How long peers may be absent before they are reported.
+const PATIENCE: Duration = Duration::from_secs(1);
+/// How long a new node looks for an existing group before it shows its peers.
+const LOOK: Duration = Duration::from_secs(1);
+/// How long joining may take after that.
+const JOIN: Duration = Duration::from_secs(5);
+
+/// Reports the events of a node, and remembers what it has shown.
+#[derive(Debug)]
+pub struct Monitor {
+    /// The peers of the node.
+    pub book: PeerBook,
+    /// The last view that was shown.
+    pub view: Option<View>,
+    /// Expires when absent peers should be reported. It stops once the node has found a group.
+    pub patience: Timer,
+    /// Ends the wait for a first view, after which peers are shown without one.
+    pub first_view: Timer,
+    /// Whether the group runs without this node.
+    pub is_outside: bool,
+    node: Node,
+    output: Output,
+    /// The command of this program for recovery without quorum.
+    force: &'static str,
+}
+
+impl Monitor {
+    /// Creates the monitor of a node without a group.
+    pub fn new(node: &Node, peers: &Peers, output: &Output) -> Self {
+        Self {
+            book: PeerBook::new(peers, node.name().as_str()),
+            view: None,
+            patience: Timer::after(PATIENCE),
+            first_view: Timer::default(),
+            is_outside: false,
+            node: node.clone(),
+            output: output.clone(),
+            force: "",
+        }
+    }
+
+    /// Expects a group, whose view is shown before the peers. `force` is the command for recovery without quorum.
+    #[must_use]
+    pub fn with_group(self, force: &'static str) -> Self {
+        Self { book: self.book.holding(), first_view: Timer::after(LOOK), force, ..self }
+    }
+
+    /// Gives a new peer time to connect before it is reported as absent.
+    pub fn expect_peer(&mut self) {
+        self.patience = Timer::after(PATIENCE);
+    }
+
+    /// The name of a node.
+    pub fn name(&self, id: NodeId) -> String {
+        self.book.name(id, &self.node)
+    }
+
+    /// Shows an event, if it is one that all programs show.
+    pub async fn show_event(&mut self, event: Event) {
+        let Self { book, node, output, .. } = self;
+        match event {
+            Event::Peer { peer, name, state } => book.note(peer, &name, state.into(), output).await,
+            Event::Out { left: false, .. } if self.view.is_some() => {
+                self.show_outside("the others removed this node from the group; rejoining…").await;
+            }
+            Event::Out { left: false, .. } => {
+                self.show_outside("the group is already running; joining…").await;
+            }
+            Event::JoinRefused(reason) => output.error(join_refused_text(reason, node, book)).await,
+            Event::Quorum { regained } => {
+                output.report(quorum_report(node, book, regained, self.force).await).await;
+            }
+            Event::Founding(bootstrap::Event::OtherGroup { peer, its, own, kin }) => {
+                output.error(other_group_text(&book.name(peer, node), its, own, kin)).await;
+            }
+            Event::Link(text) => output.line(text).await,
+            Event::RecordingEnded(why) => output.error(why).await,
+            Event::Missed(count) => {
+                output.error(format!("{count} events are not shown: they came too fast")).await;
+            }
+            _ => {}
+        }
+    }
+
+    /// Shows why the group runs without this node, and allows time for joining it.
+    pub async fn show_outside(&mut self, text: &str) {
+        self.output.note(text).await;
+        self.is_outside = true;
+        self.patience.stop();
+        if self.first_view.is_running() {
+            self.first_view = Timer::after(JOIN);
+        }
+    }
+
+    /// The difference between the last view and this one, or `None` if it is the first.
+    pub fn describe_change(&self, view: &View) -> Option<String> {
+        self.view.as_ref().map(|before| self.book.describe_change(before, view))
+    }
+
+    /// Shows a view, which people read as `shown`, and returns the previous one.
+    pub async fn show_view(&mut self, view: &View, shown: String) -> Option<View> {
+        let (number, members) = (view.number, member_names(view));
+        self.output.report(Report::View { number, members, shown }).await;
+        self.is_outside = false;
+        self.patience.stop();
+        self.first_view.stop();
+        self.book.release(&self.output).await;
+        self.view.replace(view.clone())
+    }
+
+    /// Shows that the node waits for these peers.
+    pub async fn show_waiting(&self, peers: &[NodeId]) {
+        self.output.report(self.book.waiting(peers)).await;
+    }
+
+    /// Shows the peers, because no view has arrived in time.
+    pub(super) async fn on_no_view(&mut self) {
+        self.first_view.stop();
+        self.book.release(&self.output).await;
+        if self.is_outside {
+            let text = "still not in the group: joining needs a majority of its members. If most of them lost their \
+                        data in a restart, a member that did not shows the `force` command to type there";
+            self.output.line(text).await;
+        }
+    }
+}
+
+/// The first of these nodes that answers, although there is no link to it. This is so if the keys differ.
+pub fn answering(node: &Node, dead: &[Name]) -> Option<FailedLink> {
+    let is_dead = |peer: &str| dead.iter().any(|name| name.as_str() == peer);
+    let links = node.failed_links().into_iter();
+    links.filter(|link| link.is_refused).find(|link| link.peer.as_deref().is_some_and(is_dead))
+}
+
+/// Why the group refuses this node, and what to do.
+fn join_refused_text(reason: JoinRefusal, node: &Node, book: &PeerBook) -> String {
+    match reason {
+        JoinRefusal::NameTaken => name_taken_text(node.name().as_str(), book.own_address()),
+        JoinRefusal::Unheard { of, by } => unheard_text(&book.name(of, node), &book.name(by, node)),
+        JoinRefusal::Full => "the group is full; this node joins when a member leaves".into(),
+    }
+}
+
+/// The message if another node has the name.
+fn name_taken_text(name: &str, address: Option<&str>) -> String {
+    let address = address.map_or_else(String::new, |address| format!(" at {address}"));
+    format!(
+        "the group already has a member {name}{address}; stop that one, or start this one under \
+         another name from the file"
+    )
+}
+
+/// The message about a missing link.
+fn unheard_text(of: &str, by: &str) -> String {
+    format!(
+        "{by} cannot reach {of}, and every member must reach every other; make sure that each of the \
+         two can connect to the address of the other"
+    )
+}
+
+/// The message about a peer that is in another group.
+fn other_group_text(peer: &str, its: u64, own: u64, kin: Kin) -> String {
+    let groups =
+        format!("{peer} belongs to a different group ({its:016x}) than this node ({own:016x})");
+    match kin {
+        Kin::Newer => format!(
+            "{groups}, which `force` created without this node; to keep the group of {peer}, stop this \
+             process, move its data directory away, and start it again"
+        ),
+        Kin::Older => format!(
+            "{groups}, which `force` created without {peer}; to keep the group of this node, stop {peer}, move \
+             its data directory away, and start it again; to keep the other group, do the same here"
+        ),
+        Kin::Apart => format!(
+            "{groups}; to merge them, choose the group to keep, stop every member of the other one, move \
+             their data directories away, and start them again"
+        ),
+    }
+}
+
+/// Reports whether a majority is reachable, and which nodes are not. `force` is the command to continue without them.
+async fn quorum_report(
+    node: &Node,
+    book: &PeerBook,
+    regained: bool,
+    force: &'static str,
+) -> Report {
+    if regained {
+        return Report::Quorum { state: QuorumState::Regained, unheard: Vec::new(), force };
+    }
+    let unheard = node.status().await.change.map(|change| change.unheard).unwrap_or_default();
+    let unheard: Vec<String> = unheard.into_iter().map(|id| book.name(id, node)).collect();
+    let names: Vec<Name> = unheard.iter().filter_map(|name| Name::new(name).ok()).collect();
+    let force = if answering(node, &names).is_some() { "" } else { force };
+    Report::Quorum { state: QuorumState::Lost, unheard, force }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn other_group_text_has_remedy() {
+        let text = |kin| other_group_text("p4", 0xab, 0xcd, kin);
+        let both =
+            "p4 belongs to a different group (00000000000000ab) than this node (00000000000000cd)";
+        assert!([Kin::Newer, Kin::Older, Kin::Apart].map(text).iter().all(|t| t.starts_with(both)));
+        assert!(
+            text(Kin::Newer)
+                .ends_with("stop this process, move its data directory away, and start it again")
+        );
+        assert!(text(Kin::Older).contains("to keep the group of this node, stop p4"));
+    }
+
+    #[test]
+    fn join_refusal_names_the_node() {
+        let taken = name_taken_text("p3", Some("10.0.0.4:7001"));
+        assert!(taken.contains("a member p3") && taken.contains("at 10.0.0.4:7001"), "{taken}");
+        assert!(unheard_text("p4", "p2").starts_with("p2 cannot reach p4"));
+    }
+}
