@@ -2,7 +2,7 @@
 
 use super::{
     Options,
-    peer::{Peer, Population, Told, Weight},
+    peer::{Notice, Peer, Population, Weight},
 };
 use roundelay_core::{
     id::NodeId,
@@ -32,13 +32,13 @@ pub(super) struct Known(Vec<Copy>);
 impl Known {
     /// Adds a rumor. Returns false if it was known.
     pub(super) fn add(&mut self, copy: Copy) -> bool {
-        let place = self.0.binary_search_by_key(&copy.rumor, |known| known.rumor);
-        place.map_err(|place| self.0.insert(place, copy)).is_err()
+        let index = self.0.binary_search_by_key(&copy.rumor, |known| known.rumor);
+        index.map_err(|index| self.0.insert(index, copy)).is_err()
     }
 
     pub(super) fn get(&self, rumor: u32) -> Option<Copy> {
-        let place = self.0.binary_search_by_key(&rumor, |known| known.rumor).ok()?;
-        Some(self.0[place])
+        let index = self.0.binary_search_by_key(&rumor, |known| known.rumor).ok()?;
+        Some(self.0[index])
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = Copy> {
@@ -103,12 +103,12 @@ impl Peer for Flood {
         Self { neighbors: neighbors[node as usize].clone(), known: Known::default() }
     }
 
-    fn say(rumor: u32, _: &Options) -> u32 {
+    fn publish(rumor: u32, _: &Options) -> u32 {
         rumor
     }
 
-    fn told(event: Copy) -> Told {
-        Told::Heard { rumor: event.rumor, hops: event.hops }
+    fn notice(event: Copy) -> Notice {
+        Notice::Heard { rumor: event.rumor, hops: event.hops }
     }
 
     fn weight(_: &Copy, options: &Options) -> Weight {

@@ -5,8 +5,8 @@
 use super::{
     Options, Strategy,
     flood::{Copy, Known},
-    peer::{Peer, Population, Told, Weight},
-    push_pull::{ROUND, somebody},
+    peer::{Notice, Peer, Population, Weight},
+    push_pull::{ROUND, random_peer},
 };
 use core::time::Duration;
 use roundelay_core::{
@@ -18,7 +18,7 @@ use std::sync::Arc;
 /// A node that sends recent rumors.
 pub(super) struct Mongering {
     me: NodeId,
-    everybody: Arc<[NodeId]>,
+    nodes: Arc<[NodeId]>,
     interest: Interest,
     known: Known,
     /// The recent rumors, and how many receivers already knew each of them.
@@ -64,14 +64,14 @@ impl Mongering {
     }
 
     fn on_known(&mut self, rumor: u32, cx: &mut Context<'_, Self>) {
-        let Some(place) = self.hot.iter().position(|(copy, _)| copy.rumor == rumor) else { return };
-        self.hot[place].1 += 1;
+        let Some(index) = self.hot.iter().position(|(copy, _)| copy.rumor == rumor) else { return };
+        self.hot[index].1 += 1;
         let is_over = match self.interest {
             Interest::Coin(k) => cx.random_below(k.max(1).into()) == 0,
-            Interest::Counter(k) => self.hot[place].1 >= k,
+            Interest::Counter(k) => self.hot[index].1 >= k,
         };
         if is_over {
-            self.hot.swap_remove(place);
+            self.hot.swap_remove(index);
         }
     }
 }
@@ -91,7 +91,7 @@ impl Protocol for Mongering {
             Input::Message { message: Message::Known(rumor), .. } => self.on_known(rumor, cx),
             Input::Timer(()) if !self.hot.is_empty() => {
                 cx.set_timer((), ROUND);
-                let other = somebody(&self.everybody, self.me, cx);
+                let other = random_peer(&self.nodes, self.me, cx);
                 for (copy, _) in &self.hot {
                     cx.send(other, Message::Push(copy.further()));
                 }
@@ -107,22 +107,22 @@ impl Peer for Mongering {
     fn share(_: &Population<'_>) {}
 
     fn new(node: u32, (): &(), population: &Population<'_>) -> Self {
-        let everybody = population.ids.clone();
+        let nodes = population.ids.clone();
         let interest = match population.options.strategy {
             Strategy::Coin { k } => Interest::Coin(k),
             Strategy::Counter { k } => Interest::Counter(k),
             other => unreachable!("{other:?} is no textbook mongering"),
         };
-        let me = everybody[node as usize];
-        Self { me, everybody, interest, known: Known::default(), hot: Vec::new() }
+        let me = nodes[node as usize];
+        Self { me, nodes, interest, known: Known::default(), hot: Vec::new() }
     }
 
-    fn say(rumor: u32, _: &Options) -> u32 {
+    fn publish(rumor: u32, _: &Options) -> u32 {
         rumor
     }
 
-    fn told(event: Copy) -> Told {
-        Told::Heard { rumor: event.rumor, hops: event.hops }
+    fn notice(event: Copy) -> Notice {
+        Notice::Heard { rumor: event.rumor, hops: event.hops }
     }
 
     fn weight(message: &Message, options: &Options) -> Weight {

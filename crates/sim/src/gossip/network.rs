@@ -5,8 +5,7 @@ mod turnover;
 
 use super::{
     Links, Options, Progress, Report,
-    peer::{Order, Peer, Population, Told},
-    production::TABLES_MAX,
+    peer::{Notice, Peer, Population, Request, TABLES_MAX, name},
     queue::Queue,
     report::Tally,
 };
@@ -14,7 +13,7 @@ use crate::Dice;
 use core::time::Duration;
 use roundelay_core::{
     gossip::MemberState,
-    id::{Name, NodeId, mix64},
+    id::{NodeId, mix64},
     protocol::{Context, Effect, EffectOf, Input, InputOf, Rng},
     time::Time,
 };
@@ -38,21 +37,21 @@ const RESEND: u64 = 20 * MS;
 /// too.
 const AFTERMATH: u64 = 1000 * MS;
 /// The number of events between two calls of `watch`.
-const GLANCE: u64 = 1 << 16;
+const WATCH_INTERVAL: u64 = 1 << 16;
 
 enum Due<P: Peer> {
     Arrival { from: u32, to: u32, message: P::Message },
     Timer { node: u32, timer: P::Timer },
     Dial { from: u32, to: u32 },
     Broken { node: u32, peer: u32 },
-    Say { rumor: u32 },
-    Come { node: u32, by: usize },
+    Publish { rumor: u32 },
+    Join { node: u32, by: usize },
     Meet { node: u32, by: usize },
-    Go { node: u32, says_so: bool },
+    Leave { node: u32, graceful: bool },
 }
 
 /// A node with the state of its driver.
-struct Seat<P: Peer> {
+struct Host<P: Peer> {
     /// `None` before the start and after the death of the node.
     peer: Option<P>,
     timers: Vec<(P::Timer, u64)>,
@@ -74,7 +73,7 @@ pub(super) struct Network<'a, P: Peer> {
     options: &'a Options,
     ids: Arc<[NodeId]>,
     numbers: HashMap<NodeId, u32>,
-    seats: Vec<Seat<P>>,
+    hosts: Vec<Host<P>>,
     turnover: Turnover<P>,
     tables: Tables,
     queue: Queue<Due<P>>,
@@ -85,7 +84,7 @@ pub(super) struct Network<'a, P: Peer> {
     /// The end of the partition.
     healed: u64,
     /// The end of the pause of suspended nodes.
-    roused: u64,
+    resumed: u64,
     /// For each path, the arrival of the last resent message, which later ones must not overtake.
     late: HashMap<(u32, u32), u64>,
     dice: Dice,
@@ -99,13 +98,15 @@ pub(super) struct Network<'a, P: Peer> {
 impl<'a, P: Peer> Network<'a, P> {
     pub(super) fn new(options: &'a Options) -> Self {
         let mut dice = Dice::new(options.seed);
-        let places = options.places();
-        let mut ids: Vec<NodeId> = (0..places).map(|number| name(number).id()).collect();
+        let total_nodes = options.total_nodes();
+        let mut ids: Vec<NodeId> = (0..total_nodes).map(|number| name(number).id()).collect();
         ids.sort_unstable();
         let ids: Arc<[NodeId]> = ids.into();
         let numbers = (0..).zip(ids.iter()).map(|(number, id)| (*id, number)).collect();
         let begin = STARTING + LINKING + nanos(P::SETTLING);
-        let seats = (0..places).map(|_| Seat::default()).collect();
+        let hosts = (0..total_nodes)
+            .map(|_| Host { peer: None, timers: Vec::new(), links: Vec::new() })
+            .collect();
         let turnover = Turnover::new(options, &dice);
         Self {
             tables: Tables::new(&ids, |node| !turnover.late.contains(&node)),
@@ -113,13 +114,13 @@ impl<'a, P: Peer> Network<'a, P> {
             options,
             ids,
             numbers,
-            seats,
+            hosts,
             queue: Queue::new(),
             now: 0,
             begin,
             is_linking: true,
             healed: begin + nanos(options.partition),
-            roused: begin + nanos(options.standstill),
+            resumed: begin + nanos(options.standstill),
             late: HashMap::new(),
             rng: dice.rng(),
             dice,
@@ -139,36 +140,28 @@ impl<'a, P: Peer> Network<'a, P> {
             dice: self.dice.split(),
         };
         let shared = P::share(&population);
-        for node in 0..self.options.places() {
+        for node in 0..self.options.total_nodes() {
             let peer = P::new(node, &shared, &population);
             if population.late.contains(&node) {
                 self.turnover.keep(node, peer);
                 continue;
             }
-            self.seats[node as usize].peer = Some(peer);
+            self.hosts[node as usize].peer = Some(peer);
             self.input(node, Input::Start(None));
-            let next = u64::from(node + 1) * STARTING / u64::from(self.options.places());
-            if !self.pass(next, watch) {
-                return None;
-            }
+            let next = u64::from(node + 1) * STARTING / u64::from(self.options.total_nodes());
+            self.run_until(next, watch)?;
         }
-        if !self.pass(self.begin, watch) {
-            return None;
-        }
+        self.run_until(self.begin, watch)?;
         self.is_linking = false;
-        self.break_things();
+        self.inject_faults();
         self.plan_turnover();
         let last = self.plan_rumors();
         let end = last + nanos(self.options.patience);
         while self.now < end && !self.is_complete() {
-            if !self.pass(end.min(self.now + 10 * MS), watch) {
-                return None;
-            }
+            self.run_until(end.min(self.now + 10 * MS), watch)?;
         }
         // Messages that are still on their way are counted, too.
-        if !self.pass(self.now + AFTERMATH, watch) {
-            return None;
-        }
+        self.run_until(self.now + AFTERMATH, watch)?;
         let time = Duration::from_nanos(self.now - self.begin);
         let settled = self.options.has_turnover().then(|| self.tables.settled());
         Some(Report { settled, ..self.tally.report(self.events, time, self.hash) })
@@ -180,21 +173,22 @@ impl<'a, P: Peer> Network<'a, P> {
     }
 
     /// Injects deaths and partitions right before the first rumor.
-    fn break_things(&mut self) {
+    fn inject_faults(&mut self) {
         let share = u64::from(self.options.nodes) * u64::from(self.options.kill) / 1_000_000;
-        let there: Vec<u32> = (0..self.options.places()).filter(|node| self.lives(*node)).collect();
+        let there: Vec<u32> =
+            (0..self.options.total_nodes()).filter(|node| self.is_alive(*node)).collect();
         let count = (share as u32).min(there.len() as u32 - 1);
         let dead = draw(&mut self.dice, there, count);
         for node in &dead {
-            self.seats[*node as usize].peer = None;
-            self.tally.set_aside(*node);
+            self.hosts[*node as usize].peer = None;
+            self.tally.exempt(*node);
         }
-        self.tables.go(&dead, &self.ids, self.now);
+        self.tables.leave(&dead, &self.ids, self.now);
         for node in dead {
             self.end(node, self.options.silence);
         }
-        for node in 0..self.options.places() {
-            let links = self.seats[node as usize].links.clone();
+        for node in 0..self.options.total_nodes() {
+            let links = self.hosts[node as usize].links.clone();
             for link in links {
                 if self.is_cut(node, link.peer) {
                     let after = self.latency(node, link.peer);
@@ -206,8 +200,8 @@ impl<'a, P: Peer> Network<'a, P> {
 
     /// Ends a node. The others notice after `silence`.
     fn end(&mut self, node: u32, silence: Duration) {
-        self.seats[node as usize].peer = None;
-        for link in std::mem::take(&mut self.seats[node as usize].links) {
+        self.hosts[node as usize].peer = None;
+        for link in std::mem::take(&mut self.hosts[node as usize].links) {
             let after = self.latency(node, link.peer) + nanos(silence);
             self.queue.push(self.now + after, Due::Broken { node: link.peer, peer: node });
         }
@@ -216,9 +210,9 @@ impl<'a, P: Peer> Network<'a, P> {
     /// Plans the rumors and their publishers. Returns the time of the last one.
     fn plan_rumors(&mut self) -> u64 {
         let stays = |node: &u32| {
-            self.lives(*node) && !self.tally.is_set_aside(*node) && !self.stands_still(*node)
+            self.is_alive(*node) && !self.tally.is_exempt(*node) && !self.is_paused(*node)
         };
-        let living: Vec<u32> = (0..self.options.places()).filter(stays).collect();
+        let living: Vec<u32> = (0..self.options.total_nodes()).filter(stays).collect();
         let any = |dice: &mut Dice| living[dice.below(living.len() as u64) as usize];
         let count = self.options.senders.min(self.options.rumors);
         let senders: Vec<u32> = (0..count).map(|_| any(&mut self.dice)).collect();
@@ -226,24 +220,24 @@ impl<'a, P: Peer> Network<'a, P> {
         for rumor in 0..self.options.rumors {
             at = self.now + u64::from(rumor) * nanos(self.options.every);
             self.tally.plan(rumor, senders[(rumor % count) as usize], at);
-            self.queue.push(at, Due::Say { rumor });
+            self.queue.push(at, Due::Publish { rumor });
         }
         at
     }
 
-    /// Runs until `end`. Returns false if `watch` stops the run.
-    fn pass(&mut self, end: u64, watch: &mut dyn FnMut(Progress) -> bool) -> bool {
+    /// Runs until `end`. Returns `None` if `watch` stops the run.
+    fn run_until(&mut self, end: u64, watch: &mut dyn FnMut(Progress) -> bool) -> Option<()> {
         while let Some((at, due)) = self.queue.pop(end) {
             self.now = at;
             self.events += 1;
-            if self.events.is_multiple_of(GLANCE) && !watch(self.progress()) {
-                return false;
+            if self.events.is_multiple_of(WATCH_INTERVAL) && !watch(self.progress()) {
+                return None;
             }
             match due {
                 Due::Arrival { to: node, .. }
                 | Due::Broken { node, .. }
                 | Due::Timer { node, .. }
-                    if self.stands_still(node) =>
+                    if self.is_paused(node) =>
                 {
                     self.hold(at, due);
                 }
@@ -252,7 +246,7 @@ impl<'a, P: Peer> Network<'a, P> {
                     self.input(to, Input::Message { from, message });
                 }
                 Due::Timer { node, timer } => {
-                    let timers = &mut self.seats[node as usize].timers;
+                    let timers = &mut self.hosts[node as usize].timers;
                     if let Some(set) = timers.iter().position(|set| *set == (timer, at)) {
                         timers.swap_remove(set);
                         self.input(node, Input::Timer(timer));
@@ -260,27 +254,27 @@ impl<'a, P: Peer> Network<'a, P> {
                 }
                 Due::Dial { from, to } => self.dial(from, to),
                 Due::Broken { node, peer } => self.on_broken(node, peer),
-                Due::Say { rumor } => {
+                Due::Publish { rumor } => {
                     let node = self.tally.sender(rumor);
-                    self.input(node, Input::Command(P::say(rumor, self.options)));
+                    self.input(node, Input::Command(P::publish(rumor, self.options)));
                 }
-                Due::Come { node, by } => self.come(node, by),
+                Due::Join { node, by } => self.join(node, by),
                 Due::Meet { node, by } => self.meet(node, by),
-                Due::Go { node, says_so } => self.go(node, says_so),
+                Due::Leave { node, graceful } => self.leave(node, graceful),
             }
         }
         self.now = end;
-        true
+        Some(())
     }
 
     /// Delays an event of a suspended node until it resumes.
     fn hold(&mut self, at: u64, due: Due<P>) {
         if let Due::Timer { node, timer } = due {
-            let timers = &mut self.seats[node as usize].timers;
+            let timers = &mut self.hosts[node as usize].timers;
             let Some(set) = timers.iter_mut().find(|set| **set == (timer, at)) else { return };
-            set.1 = self.roused;
+            set.1 = self.resumed;
         }
-        self.queue.push(self.roused, due);
+        self.queue.push(self.resumed, due);
     }
 
     fn progress(&self) -> Progress {
@@ -288,12 +282,13 @@ impl<'a, P: Peer> Network<'a, P> {
             return self.tally.progress();
         }
         // The nodes connect in the order of their starts, and need as long for that.
-        let (all, since) = (self.options.places(), self.now.saturating_sub(STARTING).min(STARTING));
+        let (all, since) =
+            (self.options.total_nodes(), self.now.saturating_sub(STARTING).min(STARTING));
         Progress::Linking { done: (u64::from(all) * since / STARTING) as u32, all }
     }
 
     fn input(&mut self, node: u32, input: InputOf<P>) {
-        let Some(peer) = &mut self.seats[node as usize].peer else { return };
+        let Some(peer) = &mut self.hosts[node as usize].peer else { return };
         self.hash = mix64(self.hash ^ self.now ^ u64::from(node) << 40);
         let mut effects = std::mem::take(&mut self.effects);
         let cx = Context::new(Time::from_nanos(self.now), &mut self.rng, &mut effects);
@@ -315,26 +310,27 @@ impl<'a, P: Peer> Network<'a, P> {
             }
             Effect::SetTimer { timer, after } => {
                 let at = self.now + nanos(after);
-                let timers = &mut self.seats[node as usize].timers;
+                let timers = &mut self.hosts[node as usize].timers;
                 timers.retain(|(set, _)| *set != timer);
                 timers.push((timer, at));
                 self.queue.push(at, Due::Timer { node, timer });
             }
             Effect::CancelTimer(timer) => {
-                self.seats[node as usize].timers.retain(|(set, _)| *set != timer);
+                self.hosts[node as usize].timers.retain(|(set, _)| *set != timer);
             }
-            Effect::Emit(event) => match P::told(event) {
-                Told::Heard { rumor, hops } => self.tally.hear(node, rumor, hops, self.now),
-                Told::LinkWanted(peer) => self.want(node, self.numbers[&peer], true),
-                Told::LinkUnwanted(peer) => self.want(node, self.numbers[&peer], false),
-                Told::Member { peer, state } => {
+            Effect::Emit(event) => match P::notice(event) {
+                Notice::Heard { rumor, hops } => self.tally.hear(node, rumor, hops, self.now),
+                Notice::LinkWanted(peer) => self.want(node, self.numbers[&peer], true),
+                Notice::LinkUnwanted(peer) => self.want(node, self.numbers[&peer], false),
+                Notice::Member { peer, state } => {
                     let is_alive = state == MemberState::Alive;
                     self.tables.note(node, peer, is_alive, self.now);
-                    let is_mistaken = state == MemberState::Dead && self.lives(self.numbers[&peer]);
+                    let is_mistaken =
+                        state == MemberState::Dead && self.is_alive(self.numbers[&peer]);
                     self.tally.mistaken += u64::from(is_mistaken);
                 }
-                Told::ContactWanted => self.look_again(node),
-                Told::Nothing => {}
+                Notice::ContactWanted => self.retry_contact(node),
+                Notice::Nothing => {}
             },
             Effect::Save(_) | Effect::Append(_) | Effect::Trim(_) => {
                 unreachable!("rumors are not kept on disk")
@@ -354,7 +350,7 @@ impl<'a, P: Peer> Network<'a, P> {
         if self.is_deaf(from, to) {
             return;
         }
-        if !self.lives(to) || self.is_cut(from, to) {
+        if !self.is_alive(to) || self.is_cut(from, to) {
             if !P::LINKED {
                 // The connection is refused, or there is no answer.
                 let after = 2 * latency + nanos(self.options.silence);
@@ -382,7 +378,7 @@ impl<'a, P: Peer> Network<'a, P> {
     }
 
     fn want(&mut self, node: u32, peer: u32, wanted: bool) {
-        let links = &mut self.seats[node as usize].links;
+        let links = &mut self.hosts[node as usize].links;
         let known = links.iter_mut().find(|link| link.peer == peer);
         let is_up = known.as_ref().is_some_and(|link| link.up);
         match known {
@@ -395,8 +391,8 @@ impl<'a, P: Peer> Network<'a, P> {
         } else if !wanted && !self.link(peer, node).is_some_and(|link| link.wanted) {
             if !P::LINKED {
                 // They have said goodbye to each other, so no link has failed.
-                self.seats[node as usize].links.retain(|link| link.peer != peer);
-                return self.seats[peer as usize].links.retain(|link| link.peer != node);
+                self.hosts[node as usize].links.retain(|link| link.peer != peer);
+                return self.hosts[peer as usize].links.retain(|link| link.peer != node);
             }
             // A node that did not need the link closes its own end, too.
             self.on_broken(node, peer);
@@ -409,10 +405,10 @@ impl<'a, P: Peer> Network<'a, P> {
         let Some(link) = self.link(from, to).filter(|link| link.wanted && !link.up).copied() else {
             return;
         };
-        let answers = self.lives(to) && !self.is_cut(from, to) && !self.stands_still(to);
-        if answers && !self.stands_still(from) {
+        let answers = self.is_alive(to) && !self.is_cut(from, to) && !self.is_paused(to);
+        if answers && !self.is_paused(from) {
             for (node, peer) in [(from, to), (to, from)] {
-                let links = &mut self.seats[node as usize].links;
+                let links = &mut self.hosts[node as usize].links;
                 match links.iter_mut().find(|link| link.peer == peer) {
                     Some(link) => (link.up, link.was_up) = (true, true),
                     None => links.push(Link { peer, wanted: false, up: true, was_up: true }),
@@ -425,9 +421,9 @@ impl<'a, P: Peer> Network<'a, P> {
         } else if !self.is_linking {
             self.queue.push(self.now + REDIAL.1, Due::Dial { from, to });
             // Only nodes with their own member list can use this information.
-            let is_refused = !self.lives(to) && self.options.silence.is_zero();
-            if link.was_up && is_refused && self.options.places() <= TABLES_MAX {
-                self.order(from, Order::Absent(self.ids[to as usize]));
+            let is_refused = !self.is_alive(to) && self.options.silence.is_zero();
+            if link.was_up && is_refused && self.options.total_nodes() <= TABLES_MAX {
+                self.request(from, Request::Absent(self.ids[to as usize]));
             }
         }
         // A node that has not started yet will dial itself.
@@ -435,12 +431,12 @@ impl<'a, P: Peer> Network<'a, P> {
 
     /// Reacts to a broken link, or to a node that cannot be reached.
     fn on_broken(&mut self, node: u32, peer: u32) {
-        let links = &mut self.seats[node as usize].links;
-        if let Some(place) = links.iter().position(|link| link.peer == peer) {
-            let link = &mut links[place];
+        let links = &mut self.hosts[node as usize].links;
+        if let Some(index) = links.iter().position(|link| link.peer == peer) {
+            let link = &mut links[index];
             link.up = false;
             if !link.wanted || !P::LINKED {
-                links.swap_remove(place);
+                links.swap_remove(index);
             } else {
                 let after = REDIAL.0 + 2 * self.latency(node, peer);
                 self.queue.push(self.now + after, Due::Dial { from: node, to: peer });
@@ -452,11 +448,11 @@ impl<'a, P: Peer> Network<'a, P> {
     }
 
     fn link(&self, node: u32, peer: u32) -> Option<&Link> {
-        self.seats[node as usize].links.iter().find(|link| link.peer == peer)
+        self.hosts[node as usize].links.iter().find(|link| link.peer == peer)
     }
 
-    fn lives(&self, node: u32) -> bool {
-        self.seats[node as usize].peer.is_some()
+    fn is_alive(&self, node: u32) -> bool {
+        self.hosts[node as usize].peer.is_some()
     }
 
     /// Whether two nodes are in different halves of the network.
@@ -466,8 +462,8 @@ impl<'a, P: Peer> Network<'a, P> {
     }
 
     /// Whether a node is suspended.
-    fn stands_still(&self, node: u32) -> bool {
-        let is_time = !self.is_linking && self.now < self.roused;
+    fn is_paused(&self, node: u32) -> bool {
+        let is_time = !self.is_linking && self.now < self.resumed;
         is_time && mix64(self.options.seed.rotate_left(9) ^ u64::from(node)).is_multiple_of(10)
     }
 
@@ -487,25 +483,14 @@ impl<'a, P: Peer> Network<'a, P> {
     }
 }
 
-impl<P: Peer> Default for Seat<P> {
-    fn default() -> Self {
-        Self { peer: None, timers: Vec::new(), links: Vec::new() }
-    }
-}
-
 /// Returns `count` random nodes.
 fn draw(dice: &mut Dice, mut nodes: Vec<u32>, count: u32) -> Vec<u32> {
-    for place in 0..count {
-        let other = dice.between(place.into(), nodes.len() as u64 - 1);
-        nodes.swap(place as usize, other as usize);
+    for index in 0..count {
+        let other = dice.between(index.into(), nodes.len() as u64 - 1);
+        nodes.swap(index as usize, other as usize);
     }
     nodes.truncate(count as usize);
     nodes
-}
-
-/// Returns the name of a node. Nodes are numbered in the order of their ids, not of their names.
-pub(super) fn name(number: u32) -> Name {
-    Name::new(&format!("n{number}")).expect("a letter and a number make a name")
 }
 
 fn nanos(duration: Duration) -> u64 {

@@ -6,6 +6,9 @@ use core::time::Duration;
 use roundelay_core::{Name, gossip::MemberState, id::NodeId, protocol::Protocol};
 use std::{collections::BTreeSet, sync::Arc};
 
+/// Up to this number, every node has its own member list, and detects dead members.
+pub(super) const TABLES_MAX: u32 = 2000;
+
 /// A state machine that spreads rumors. They are numbered from 0, and their content does not
 /// matter.
 pub(super) trait Peer: Protocol + Sized {
@@ -26,15 +29,15 @@ pub(super) trait Peer: Protocol + Sized {
     fn new(node: u32, shared: &Self::Shared, population: &Population<'_>) -> Self;
 
     /// Returns the command that publishes a rumor.
-    fn say(rumor: u32, options: &Options) -> Self::Command;
+    fn publish(rumor: u32, options: &Options) -> Self::Command;
 
     /// Returns the command for a membership request, if the strategy supports it.
-    fn order(_: Order) -> Option<Self::Command> {
+    fn request(_: Request) -> Option<Self::Command> {
         None
     }
 
     /// Translates an event.
-    fn told(event: Self::Event) -> Told;
+    fn notice(event: Self::Event) -> Notice;
 
     /// Returns the size of a message.
     fn weight(message: &Self::Message, options: &Options) -> Weight;
@@ -55,7 +58,7 @@ pub(super) struct Population<'a> {
 
 /// A request to a node about its membership.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Order {
+pub(super) enum Request {
     /// Join through this node.
     Join(Name),
     /// Leave.
@@ -65,8 +68,8 @@ pub(super) enum Order {
 }
 
 /// The meaning of an event.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Told {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Notice {
     /// The node received a rumor.
     Heard {
         /// The number of the rumor.
@@ -98,4 +101,9 @@ pub(super) struct Weight {
     pub(super) copies: u32,
     /// The bytes of its fields, without the transport's overhead.
     pub(super) bytes: u32,
+}
+
+/// Returns the name of a node. Nodes are numbered in the order of their ids, not of their names.
+pub(super) fn name(number: u32) -> Name {
+    Name::new(&format!("n{number}")).expect("a letter and a number make a name")
 }

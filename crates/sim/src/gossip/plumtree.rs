@@ -5,8 +5,8 @@
 use super::{
     Options,
     flood::{Copy, Known},
-    hyparview::{SHUFFLE, Views},
-    peer::{Peer, Population, Told, Weight},
+    hyparview::{self, Broadcast, SHUFFLE, Views},
+    peer::{Notice, Peer, Population, Weight},
 };
 use core::time::Duration;
 use roundelay_core::{
@@ -21,11 +21,8 @@ const NEXT_WAIT: Duration = Duration::from_millis(40);
 
 /// A node that runs both protocols.
 pub(super) struct Plumtree {
-    pub(super) me: NodeId,
     contact: Option<NodeId>,
-    pub(super) views: Views,
-    /// The active neighbours that get whole rumors. The others get announcements.
-    pub(super) eager: Vec<NodeId>,
+    views: Views,
     known: Known,
     /// Announced rumors that have not arrived, and the nodes that announced them.
     missing: Vec<(u32, NodeId)>,
@@ -34,14 +31,7 @@ pub(super) struct Plumtree {
 /// A message between two nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Message {
-    Join,
-    ForwardJoin { new: NodeId, ttl: u8 },
-    Neighbor { urgent: bool },
-    Accepted,
-    Refused,
-    Disconnect,
-    Shuffle { origin: NodeId, nodes: Vec<NodeId>, ttl: u8 },
-    Shuffled(Vec<NodeId>),
+    Membership(hyparview::Message),
     Gossip(Copy),
     IHave(u32),
     Graft(u32),
@@ -55,33 +45,37 @@ pub(super) enum Timer {
     Missing(u32),
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Event {
-    Heard(Copy),
-    Up(NodeId),
-    Down(NodeId),
+impl From<hyparview::Message> for Message {
+    fn from(message: hyparview::Message) -> Self {
+        Self::Membership(message)
+    }
 }
+
+impl Broadcast for Plumtree {}
 
 impl Protocol for Plumtree {
     type Message = Message;
     type Timer = Timer;
     type Command = u32;
-    type Event = Event;
+    type Event = Notice;
 
     fn handle(&mut self, input: InputOf<Self>, cx: &mut Context<'_, Self>) {
         match input {
             Input::Start(_) => {
                 if let Some(contact) = self.contact {
-                    cx.send(contact, Message::Join);
+                    cx.send(contact, hyparview::Message::Join);
                 }
                 let phase = cx.random_below(SHUFFLE.as_nanos() as u64);
                 cx.set_timer(Timer::Shuffle, Duration::from_nanos(phase));
             }
             Input::Message { from, message } => self.on_message(from, message, cx),
-            Input::Timer(Timer::Shuffle) => self.on_shuffle_timer(cx),
+            Input::Timer(Timer::Shuffle) => {
+                cx.set_timer(Timer::Shuffle, SHUFFLE);
+                self.views.shuffle(cx);
+            }
             Input::Timer(Timer::Missing(rumor)) => self.on_missing(rumor, cx),
             Input::Command(rumor) => self.on_gossip(None, Copy { rumor, hops: 0 }, cx),
-            Input::LinkDown(peer) => self.on_failed(peer, cx),
+            Input::LinkDown(peer) => self.views.on_failed(peer, cx),
             Input::LinkUp(_) | Input::Appended(_) => {}
         }
     }
@@ -90,16 +84,7 @@ impl Protocol for Plumtree {
 impl Plumtree {
     fn on_message(&mut self, from: NodeId, message: Message, cx: &mut Context<'_, Self>) {
         match message {
-            Message::Join => self.on_join(from, cx),
-            Message::ForwardJoin { new, ttl } => self.on_forward_join(from, new, ttl, cx),
-            Message::Neighbor { urgent } => self.on_neighbor(from, urgent, cx),
-            Message::Accepted => self.on_accepted(from, cx),
-            Message::Refused => self.on_refused(from),
-            Message::Disconnect => self.on_disconnect(from, cx),
-            Message::Shuffle { origin, nodes, ttl } => {
-                self.on_shuffle(from, (origin, nodes, ttl), cx);
-            }
-            Message::Shuffled(nodes) => self.on_shuffled(nodes, cx),
+            Message::Membership(message) => self.views.on_message(from, message, cx),
             Message::Gossip(copy) => self.on_gossip(Some(from), copy, cx),
             Message::IHave(rumor) => self.on_i_have(from, rumor, cx),
             Message::Graft(rumor) => {
@@ -108,7 +93,7 @@ impl Plumtree {
                     cx.send(from, Message::Gossip(copy.further()));
                 }
             }
-            Message::Prune => self.eager.retain(|peer| *peer != from),
+            Message::Prune => self.views.eager.retain(|peer| *peer != from),
         }
     }
 
@@ -116,19 +101,19 @@ impl Plumtree {
     fn on_gossip(&mut self, from: Option<NodeId>, copy: Copy, cx: &mut Context<'_, Self>) {
         if !self.known.add(copy) {
             if let Some(from) = from {
-                self.eager.retain(|peer| *peer != from);
+                self.views.eager.retain(|peer| *peer != from);
                 cx.send(from, Message::Prune);
             }
             return;
         }
-        cx.emit(Event::Heard(copy));
+        cx.emit(Notice::Heard { rumor: copy.rumor, hops: copy.hops });
         if let Some(from) = from {
             self.push_to(from);
         }
         self.missing.retain(|(rumor, _)| *rumor != copy.rumor);
         cx.cancel_timer(Timer::Missing(copy.rumor));
         for peer in self.views.active.iter().filter(|peer| Some(**peer) != from) {
-            let is_eager = self.eager.contains(peer);
+            let is_eager = self.views.eager.contains(peer);
             let message =
                 if is_eager { Message::Gossip(copy.further()) } else { Message::IHave(copy.rumor) };
             cx.send(*peer, message);
@@ -156,8 +141,8 @@ impl Plumtree {
     }
 
     fn push_to(&mut self, peer: NodeId) {
-        if self.views.active.contains(&peer) && !self.eager.contains(&peer) {
-            self.eager.push(peer);
+        if self.views.active.contains(&peer) && !self.views.eager.contains(&peer) {
+            self.views.eager.push(peer);
         }
     }
 }
@@ -174,37 +159,27 @@ impl Peer for Plumtree {
         let mut dice = population.dice.named(node.into());
         let contact = (node > 0).then(|| population.ids[dice.index(node as usize)]);
         Self {
-            me: population.ids[node as usize],
             contact,
-            views: Views::default(),
-            eager: Vec::new(),
+            views: Views::new(population.ids[node as usize]),
             known: Known::default(),
             missing: Vec::new(),
         }
     }
 
-    fn say(rumor: u32, _: &Options) -> u32 {
+    fn publish(rumor: u32, _: &Options) -> u32 {
         rumor
     }
 
-    fn told(event: Event) -> Told {
-        match event {
-            Event::Heard(copy) => Told::Heard { rumor: copy.rumor, hops: copy.hops },
-            Event::Up(peer) => Told::LinkWanted(peer),
-            Event::Down(peer) => Told::LinkUnwanted(peer),
-        }
+    fn notice(event: Notice) -> Notice {
+        event
     }
 
     fn weight(message: &Message, options: &Options) -> Weight {
         let bytes = match message {
             Message::Gossip(_) => return Copy::weight(options),
-            Message::Join | Message::Accepted | Message::Refused | Message::Disconnect => 1,
+            Message::Membership(message) => message.bytes(),
             Message::Prune => 1,
-            Message::Neighbor { .. } => 2,
             Message::IHave(_) | Message::Graft(_) => 5,
-            Message::ForwardJoin { .. } => 10,
-            Message::Shuffle { nodes, .. } => 10 + 8 * nodes.len() as u32,
-            Message::Shuffled(nodes) => 1 + 8 * nodes.len() as u32,
         };
         Weight { copies: 0, bytes }
     }

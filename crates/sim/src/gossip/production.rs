@@ -2,7 +2,7 @@
 
 use super::{
     Options, Strategy,
-    peer::{Order, Peer, Population, Told, Weight},
+    peer::{Notice, Peer, Population, Request, TABLES_MAX, Weight, name},
 };
 use core::time::Duration;
 use roundelay_core::{
@@ -14,9 +14,7 @@ use roundelay_core::{
 };
 
 /// No node restarts.
-const LIFE: InstanceId = InstanceId(1);
-/// Up to this number, every node has its own member list, and detects dead members.
-pub(super) const TABLES_MAX: u32 = 2000;
+const INSTANCE: InstanceId = InstanceId(1);
 /// The limit if nodes die silently. Their lists take gigabytes.
 const SILENT_TABLES_MAX: u32 = 20_000;
 /// A rumor begins with its number.
@@ -34,8 +32,7 @@ impl Peer for Gossip {
     type Shared = Common;
 
     fn share(population: &Population<'_>) -> Common {
-        let mut names: Vec<Name> =
-            (0..population.options.places()).map(super::network::name).collect();
+        let mut names: Vec<Name> = (0..population.options.total_nodes()).map(name).collect();
         names.sort_by_cached_key(Name::id);
         let there = (0..).zip(&names).filter(|(node, _)| !population.late.contains(node));
         // With a shared list, no node would notice a silent death.
@@ -55,7 +52,7 @@ impl Peer for Gossip {
         };
         let config = Config {
             name: common.names[node as usize].clone(),
-            life: LIFE,
+            life: INSTANCE,
             neighbors: Neighbors::Joined {
                 address: String::new(),
                 in_group: false,
@@ -79,37 +76,37 @@ impl Peer for Gossip {
         Self::within(config, &common.roster, latency)
     }
 
-    fn say(rumor: u32, options: &Options) -> Command {
+    fn publish(rumor: u32, options: &Options) -> Command {
         let mut payload = rumor.to_be_bytes().to_vec();
         payload.resize(options.payload.max(NUMBER_BYTES) as usize, 0);
         Command::Publish { ticket: 0, topic: Topic::default(), payload: payload.into() }
     }
 
-    fn order(order: Order) -> Option<Command> {
-        Some(match order {
-            Order::Join(name) => Command::Join { name, address: String::new() },
-            Order::Leave => Command::Leave,
-            Order::Absent(peer) => Command::Absent(peer),
+    fn request(request: Request) -> Option<Command> {
+        Some(match request {
+            Request::Join(name) => Command::Join { name, address: String::new() },
+            Request::Leave => Command::Leave,
+            Request::Absent(peer) => Command::Absent(peer),
         })
     }
 
-    fn told(event: Event) -> Told {
+    fn notice(event: Event) -> Notice {
         match event {
             Event::Heard(Heard { hops, payload, .. }) => {
                 let (number, _) = payload.split_first_chunk().expect("it begins with its number");
-                Told::Heard { rumor: u32::from_be_bytes(*number), hops }
+                Notice::Heard { rumor: u32::from_be_bytes(*number), hops }
             }
-            Event::LinkWanted { name, .. } => Told::LinkWanted(name.id()),
-            Event::LinkUnwanted(peer) => Told::LinkUnwanted(peer),
-            Event::Member(Member { name, state, .. }) => Told::Member { peer: name.id(), state },
-            Event::ContactWanted => Told::ContactWanted,
+            Event::LinkWanted { name, .. } => Notice::LinkWanted(name.id()),
+            Event::LinkUnwanted(peer) => Notice::LinkUnwanted(peer),
+            Event::Member(Member { name, state, .. }) => Notice::Member { peer: name.id(), state },
+            Event::ContactWanted => Notice::ContactWanted,
             Event::Published { .. }
             | Event::InOrder { .. }
             | Event::Refused { .. }
             | Event::HeardBy { .. }
             | Event::NeighborUp(_)
             | Event::NameTaken { .. }
-            | Event::NetworkFull => Told::Nothing,
+            | Event::NetworkFull => Notice::Nothing,
         }
     }
 
@@ -143,7 +140,7 @@ impl Peer for Gossip {
 fn member(name: &Name) -> Member {
     Member {
         name: name.clone(),
-        life: LIFE,
+        life: INSTANCE,
         address: String::new(),
         incarnation: 0,
         in_group: false,

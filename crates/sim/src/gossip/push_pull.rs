@@ -5,7 +5,7 @@
 use super::{
     Options,
     flood::{Copy, Known},
-    peer::{Peer, Population, Told, Weight},
+    peer::{Notice, Peer, Population, Weight},
 };
 use core::time::Duration;
 use roundelay_core::{
@@ -20,7 +20,7 @@ pub(super) const ROUND: Duration = Duration::from_millis(100);
 /// A node that compares its rumors with others.
 pub(super) struct PushPull {
     me: NodeId,
-    everybody: Arc<[NodeId]>,
+    nodes: Arc<[NodeId]>,
     known: Known,
 }
 
@@ -64,7 +64,7 @@ impl Protocol for PushPull {
             }
             Input::Timer(()) => {
                 cx.set_timer((), ROUND);
-                let other = somebody(&self.everybody, self.me, cx);
+                let other = random_peer(&self.nodes, self.me, cx);
                 cx.send(other, Message::Have(self.numbers()));
             }
             Input::Command(rumor) => self.learn(vec![Copy { rumor, hops: 0 }], cx),
@@ -72,13 +72,13 @@ impl Protocol for PushPull {
                 let more = self.known.iter().filter(|copy| !theirs.contains(&copy.rumor));
                 let more: Vec<Copy> = more.map(Copy::further).collect();
                 let lacks = |rumor: &u32| self.known.get(*rumor).is_none();
-                let lacking: Vec<u32> = theirs.into_iter().filter(lacks).collect();
-                if !more.is_empty() || !lacking.is_empty() {
-                    cx.send(from, Message::Answer(more, lacking));
+                let missing: Vec<u32> = theirs.into_iter().filter(lacks).collect();
+                if !more.is_empty() || !missing.is_empty() {
+                    cx.send(from, Message::Answer(more, missing));
                 }
             }
-            Input::Message { from, message: Message::Answer(copies, lacking) } => {
-                let rest = lacking.into_iter().filter_map(|rumor| self.known.get(rumor));
+            Input::Message { from, message: Message::Answer(copies, missing) } => {
+                let rest = missing.into_iter().filter_map(|rumor| self.known.get(rumor));
                 let rest: Vec<Copy> = rest.map(Copy::further).collect();
                 if !rest.is_empty() {
                     cx.send(from, Message::Rest(rest));
@@ -92,13 +92,13 @@ impl Protocol for PushPull {
 }
 
 /// Returns a random node except this one.
-pub(super) fn somebody<P: Protocol>(
-    everybody: &[NodeId],
+pub(super) fn random_peer<P: Protocol>(
+    nodes: &[NodeId],
     me: NodeId,
     cx: &mut Context<'_, P>,
 ) -> NodeId {
     loop {
-        let other = everybody[cx.random_below(everybody.len() as u64) as usize];
+        let other = nodes[cx.random_below(nodes.len() as u64) as usize];
         if other != me {
             return other;
         }
@@ -111,22 +111,22 @@ impl Peer for PushPull {
     fn share(_: &Population<'_>) {}
 
     fn new(node: u32, (): &(), population: &Population<'_>) -> Self {
-        let everybody = population.ids.clone();
-        Self { me: everybody[node as usize], everybody, known: Known::default() }
+        let nodes = population.ids.clone();
+        Self { me: nodes[node as usize], nodes, known: Known::default() }
     }
 
-    fn say(rumor: u32, _: &Options) -> u32 {
+    fn publish(rumor: u32, _: &Options) -> u32 {
         rumor
     }
 
-    fn told(event: Copy) -> Told {
-        Told::Heard { rumor: event.rumor, hops: event.hops }
+    fn notice(event: Copy) -> Notice {
+        Notice::Heard { rumor: event.rumor, hops: event.hops }
     }
 
     fn weight(message: &Message, options: &Options) -> Weight {
         let (copies, numbers) = match message {
             Message::Have(numbers) => (0, numbers.len()),
-            Message::Answer(copies, lacking) => (copies.len() as u32, lacking.len()),
+            Message::Answer(copies, missing) => (copies.len() as u32, missing.len()),
             Message::Rest(copies) => (copies.len() as u32, 0),
         };
         Weight { copies, bytes: copies * Copy::weight(options).bytes + 4 * numbers as u32 + 1 }

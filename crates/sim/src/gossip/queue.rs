@@ -7,34 +7,34 @@ use std::{cmp::Reverse, collections::BinaryHeap};
 pub(super) struct Queue<T> {
     /// The heap moves only these small keys, not the entries.
     order: BinaryHeap<Reverse<(u64, u64, u32)>>,
-    places: Vec<Option<T>>,
+    slots: Vec<Option<T>>,
     free: Vec<u32>,
     counter: u64,
 }
 
 impl<T> Queue<T> {
     pub(super) fn new() -> Self {
-        Self { order: BinaryHeap::new(), places: Vec::new(), free: Vec::new(), counter: 0 }
+        Self { order: BinaryHeap::new(), slots: Vec::new(), free: Vec::new(), counter: 0 }
     }
 
     pub(super) fn push(&mut self, at: u64, entry: T) {
-        let place = if let Some(place) = self.free.pop() {
-            self.places[place as usize] = Some(entry);
-            place
+        let slot = if let Some(slot) = self.free.pop() {
+            self.slots[slot as usize] = Some(entry);
+            slot
         } else {
-            self.places.push(Some(entry));
-            u32::try_from(self.places.len() - 1).expect("so many would not fit into the memory")
+            self.slots.push(Some(entry));
+            u32::try_from(self.slots.len() - 1).expect("so many would not fit into the memory")
         };
         self.counter += 1;
-        self.order.push(Reverse((at, self.counter, place)));
+        self.order.push(Reverse((at, self.counter, slot)));
     }
 
     /// Removes the next entry if it is due by `end`.
     pub(super) fn pop(&mut self, end: u64) -> Option<(u64, T)> {
-        let Reverse((at, _, place)) = *self.order.peek().filter(|next| next.0.0 <= end)?;
+        let Reverse((at, _, slot)) = *self.order.peek().filter(|next| next.0.0 <= end)?;
         self.order.pop();
-        self.free.push(place);
-        let entry = self.places[place as usize].take();
+        self.free.push(slot);
+        let entry = self.slots[slot as usize].take();
         Some((at, entry.expect("an entry is taken once")))
     }
 }
@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn entries_come_by_time_and_then_in_their_order() {
+    fn ties_keep_insertion_order() {
         let mut queue = Queue::new();
         for (at, entry) in [(5, 'c'), (1, 'a'), (5, 'd'), (3, 'b')] {
             queue.push(at, entry);

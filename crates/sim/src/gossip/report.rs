@@ -118,11 +118,11 @@ struct Said {
 
 impl Tally {
     pub(super) fn new(options: &Options) -> Self {
-        let nodes = options.places() as usize;
+        let nodes = options.total_nodes() as usize;
         Self {
             rumors: Vec::new(),
             aside: vec![false; nodes],
-            living: options.places(),
+            living: options.total_nodes(),
             deliveries: 0,
             passing: 0,
             delays: BTreeMap::new(),
@@ -136,12 +136,12 @@ impl Tally {
     }
 
     /// Excludes a node that is absent for a part of the run.
-    pub(super) fn set_aside(&mut self, node: u32) {
+    pub(super) fn exempt(&mut self, node: u32) {
         self.aside[node as usize] = true;
         self.living -= 1;
     }
 
-    pub(super) fn is_set_aside(&self, node: u32) -> bool {
+    pub(super) fn is_exempt(&self, node: u32) -> bool {
         self.aside[node as usize]
     }
 

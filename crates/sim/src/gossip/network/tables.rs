@@ -43,7 +43,7 @@ impl Tables {
     }
 
     /// Adds a node that has started and knows only itself.
-    pub(super) fn come(&mut self, id: NodeId, node: u32, now: u64) {
+    pub(super) fn join(&mut self, id: NodeId, node: u32, now: u64) {
         self.is_there[node as usize] = true;
         self.known[node as usize] = mix64(id.raw());
         self.there = self.there.wrapping_add(mix64(id.raw()));
@@ -51,7 +51,7 @@ impl Tables {
     }
 
     /// Removes nodes that have ended.
-    pub(super) fn go(&mut self, nodes: &[u32], ids: &[NodeId], now: u64) {
+    pub(super) fn leave(&mut self, nodes: &[u32], ids: &[NodeId], now: u64) {
         for node in nodes {
             self.is_there[*node as usize] = false;
             self.there = self.there.wrapping_sub(mix64(ids[*node as usize].raw()));

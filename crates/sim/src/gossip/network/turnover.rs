@@ -1,12 +1,11 @@
 //! Nodes that join and leave while rumors spread.
 
-use super::{Due, MS, Network, Options, draw, name, nanos};
+use super::{Due, MS, Network, Options, draw, nanos};
 use crate::{
     Dice,
     gossip::{
         Strategy,
-        peer::{Order, Peer},
-        production::TABLES_MAX,
+        peer::{Peer, Request, TABLES_MAX, name},
     },
 };
 use core::time::Duration;
@@ -37,7 +36,7 @@ impl Options {
     }
 
     /// Returns the number of nodes in the whole run. As many nodes join as leave.
-    pub(in crate::gossip) fn places(&self) -> u32 {
+    pub(in crate::gossip) fn total_nodes(&self) -> u32 {
         self.nodes + self.departures()
     }
 
@@ -55,10 +54,10 @@ impl Options {
         if !matches!(self.strategy, Strategy::Tree | Strategy::Rumor { .. }) {
             return Err("nodes can join and leave only with the strategies tree and rumor".into());
         }
-        if self.places() > TABLES_MAX {
+        if self.total_nodes() > TABLES_MAX {
             return Err(format!(
                 "a run in which nodes join or leave can have at most {TABLES_MAX} nodes, including later ones; this one has {}",
-                self.places()
+                self.total_nodes()
             ));
         }
         if join >= nodes || go > nodes - join - 1 {
@@ -74,7 +73,7 @@ impl<P: Peer> Turnover<P> {
     /// Draws the late nodes. A separate stream leaves the rest of the run unchanged.
     pub(super) fn new(options: &Options, dice: &Dice) -> Self {
         let late = options.join + options.departures();
-        let late = draw(&mut dice.named(0), (0..options.places()).collect(), late);
+        let late = draw(&mut dice.named(0), (0..options.total_nodes()).collect(), late);
         Self {
             late: Arc::new(late.into_iter().collect()),
             waiting: BTreeMap::new(),
@@ -96,12 +95,13 @@ impl<P: Peer> Network<'_, P> {
         if !self.options.has_turnover() {
             return;
         }
-        let there: Vec<u32> = (0..self.options.places()).filter(|node| self.lives(*node)).collect();
+        let there: Vec<u32> =
+            (0..self.options.total_nodes()).filter(|node| self.is_alive(*node)).collect();
         let count = self.options.departures();
         let leaving = draw(&mut self.dice, there, count);
         let gone: BTreeSet<u32> = leaving.iter().copied().collect();
-        let stays = |node: u32| self.lives(node) && !gone.contains(&node);
-        let names = (0..self.options.places()).map(name);
+        let stays = |node: u32| self.is_alive(node) && !gone.contains(&node);
+        let names = (0..self.options.total_nodes()).map(name);
         let contacts = names.map(|name| (self.numbers[&name.id()], name));
         self.turnover.contacts = contacts.filter(|(node, _)| stays(*node)).collect();
         self.turnover.contacts.sort_unstable_by_key(|(node, _)| *node);
@@ -111,17 +111,17 @@ impl<P: Peer> Network<'_, P> {
         let (coming, joining) = late.split_at(count as usize);
         let first = self.any_contact();
         for node in joining {
-            self.queue.push(self.now, Due::Come { node: *node, by: first });
+            self.queue.push(self.now, Due::Join { node: *node, by: first });
         }
         let span = nanos(self.options.every) * u64::from(self.options.rumors - 1);
         for (at, (comes, goes)) in (0_u64..).zip(coming.iter().zip(&leaving)) {
             let time = self.now + span * at / u64::from(count);
             let by = self.any_contact();
-            self.queue.push(time, Due::Go { node: *goes, says_so: at % 2 == 0 });
-            self.queue.push(time, Due::Come { node: *comes, by });
+            self.queue.push(time, Due::Leave { node: *goes, graceful: at % 2 == 0 });
+            self.queue.push(time, Due::Join { node: *comes, by });
             // A node that is absent for a part of the run need not receive everything.
-            self.tally.set_aside(*goes);
-            self.tally.set_aside(*comes);
+            self.tally.exempt(*goes);
+            self.tally.exempt(*comes);
         }
     }
 
@@ -130,21 +130,21 @@ impl<P: Peer> Network<'_, P> {
     }
 
     /// Starts a node that joins at this contact's address.
-    pub(super) fn come(&mut self, node: u32, by: usize) {
+    pub(super) fn join(&mut self, node: u32, by: usize) {
         let peer = self.turnover.waiting.remove(&node);
-        self.seats[node as usize].peer = peer;
-        self.tables.come(self.ids[node as usize], node, self.now);
+        self.hosts[node as usize].peer = peer;
+        self.tables.join(self.ids[node as usize], node, self.now);
         self.input(node, Input::Start(None));
-        self.look_for(node, by);
+        self.contact(node, by);
     }
 
-    fn look_for(&mut self, node: u32, by: usize) {
+    fn contact(&mut self, node: u32, by: usize) {
         let after = 2 * self.latency(node, self.turnover.contacts[by].0);
         self.queue.push(self.now + after, Due::Meet { node, by });
     }
 
     /// Chooses another contact after the first one has ended, or could not be reached.
-    pub(super) fn look_again(&mut self, node: u32) {
+    pub(super) fn retry_contact(&mut self, node: u32) {
         if !self.turnover.contacts.is_empty() {
             let by = self.any_contact();
             let after = RETRY + 2 * self.latency(node, self.turnover.contacts[by].0);
@@ -155,22 +155,22 @@ impl<P: Peer> Network<'_, P> {
     /// Lets a node continue with the connection after it has learned its contact's name.
     pub(super) fn meet(&mut self, node: u32, by: usize) {
         let (contact, name) = self.turnover.contacts[by].clone();
-        self.order(node, Order::Join(name));
+        self.request(node, Request::Join(name));
         self.dial(node, contact);
     }
 
     /// Ends a node, with or without a goodbye.
-    pub(super) fn go(&mut self, node: u32, says_so: bool) {
-        if says_so {
-            self.order(node, Order::Leave);
+    pub(super) fn leave(&mut self, node: u32, graceful: bool) {
+        if graceful {
+            self.request(node, Request::Leave);
         }
-        self.tables.go(&[node], &self.ids, self.now);
+        self.tables.leave(&[node], &self.ids, self.now);
         // After a goodbye, the others know at once.
-        self.end(node, if says_so { Duration::ZERO } else { self.options.silence });
+        self.end(node, if graceful { Duration::ZERO } else { self.options.silence });
     }
 
-    pub(super) fn order(&mut self, node: u32, order: Order) {
-        if let Some(command) = P::order(order) {
+    pub(super) fn request(&mut self, node: u32, request: Request) {
+        if let Some(command) = P::request(request) {
             self.input(node, Input::Command(command));
         }
     }
