@@ -16,7 +16,7 @@ use crate::{
 };
 use anyhow::{Context, bail};
 use check::{Check, Grants, Order, Rumors};
-use children::{Children, Said, Told};
+use children::{Children, Event, NodeEvent};
 use network::Network;
 use std::{
     collections::BTreeSet,
@@ -87,8 +87,8 @@ pub async fn run(
         output.aside(why).await;
     }
     let names = children.names();
-    output.note(format!("{} processes: {}", names.len(), children.places().join(", "))).await;
-    let mut show = Show {
+    output.note(format!("{} processes: {}", names.len(), children.addresses().join(", "))).await;
+    let mut demo = Supervisor {
         rumors: Rumors::new(&names),
         order: Order::new(&names),
         grants: Grants::default(),
@@ -102,12 +102,12 @@ pub async fn run(
         output,
         since: Instant::now(),
     };
-    let early = show.play(&args, limit, watched, &shutdown).await?;
-    show.settle(early).await;
-    for broken in show.children.leave().await {
-        show.broken(broken).await;
+    let early = demo.work(&args, limit, watched, &shutdown).await?;
+    demo.settle(early).await;
+    for violation in demo.children.leave().await {
+        demo.violation(violation).await;
     }
-    show.finish(early, scratch.path()).await
+    demo.finish(early, scratch.path()).await
 }
 
 /// Starts the processes and waits until they form a group. Returns `None` after an early end.
@@ -143,7 +143,7 @@ async fn begin(
 }
 
 /// A running demo.
-struct Show {
+struct Supervisor {
     children: Children,
     ledger: UnixDatagram,
     output: Output,
@@ -171,16 +171,16 @@ enum Ended {
     Early,
 }
 
-impl Show {
+impl Supervisor {
     /// Lets the nodes work for a while. Returns whether that ended early.
-    async fn play(
+    async fn work(
         &mut self,
         args: &Demo,
         limit: Option<Duration>,
         watched: bool,
         shutdown: &Shutdown,
     ) -> anyhow::Result<bool> {
-        self.children.say("work").await;
+        self.children.command_all("work").await;
         self.since = Instant::now();
         let end = limit.and_then(|limit| self.since.checked_add(limit));
         if args.tour {
@@ -236,7 +236,7 @@ impl Show {
 
     /// Lets the nodes rest and waits for the last rumors and messages.
     async fn settle(&mut self, early: bool) {
-        self.children.say("rest").await;
+        self.children.command_all("rest").await;
         let patience = if early { SETTLE_EARLY } else { SETTLE };
         let end = Instant::now() + patience;
         while !self.is_settled() {
@@ -268,9 +268,9 @@ impl Show {
             None if !self.children.is_killed(node) => Some((0, 0)),
             done => done,
         };
-        let (said, sent): (Vec<_>, Vec<_>) =
+        let (published, sent): (Vec<_>, Vec<_>) =
             (0..self.rested.len()).map(|node| done(node).unzip()).unzip();
-        let mut missing = self.rumors.finish(&said);
+        let mut missing = self.rumors.finish(&published);
         missing.extend(self.order.finish(&sent));
         missing
     }
@@ -283,7 +283,7 @@ impl Show {
                 let length = length.context("cannot read the ledger")?;
                 self.on_ledger(&line[..length]).await;
             }
-            told = self.children.told() => return Ok(self.on_told(told).await),
+            event = self.children.next() => return Ok(self.on_event(event).await),
         }
         Ok(ControlFlow::Continue(()))
     }
@@ -305,36 +305,36 @@ impl Show {
         self.check(check).await;
     }
 
-    async fn on_told(&mut self, Told { node, said }: Told) -> ControlFlow<()> {
-        let check = match said {
-            Some(Said::Rumor { origin, sequence, hops, text }) => {
+    async fn on_event(&mut self, NodeEvent { node, event }: NodeEvent) -> ControlFlow<()> {
+        let check = match event {
+            Some(Event::Rumor { origin, sequence, hops, text }) => {
                 self.rumors.heard(node, &origin, sequence, hops, &text)
             }
-            Some(Said::Delivered { position, sender, sequence, text }) => {
+            Some(Event::Delivered { position, sender, sequence, text }) => {
                 if text == tour::QUESTION {
                     self.asked.0 = position;
                     self.asked.1.insert(node);
                 }
                 self.order.delivered(node, position, &sender, sequence, &text)
             }
-            Some(Said::Rested { rumors, messages }) => {
+            Some(Event::Rested { rumors, messages }) => {
                 self.rested[node] = Some((rumors, messages));
                 Ok(())
             }
-            Some(Said::Violation { what }) => Err(what),
-            Some(Said::Error { message }) => {
+            Some(Event::Violation { what }) => Err(what),
+            Some(Event::Error { message }) => {
                 Err(format!("{}: {message}", self.children.name(node)))
             }
-            Some(Said::View { members }) => {
+            Some(Event::View { members }) => {
                 self.views[node] = members.into_iter().collect();
                 Ok(())
             }
-            Some(Said::Quorum { state }) => {
+            Some(Event::Quorum { state }) => {
                 self.alone[node] = state == QuorumState::Lost;
                 Ok(())
             }
             // The tour explains the effects of its faults itself.
-            Some(Said::Peer { name, state })
+            Some(Event::Peer { name, state })
                 if state != "up" && self.children.network.is_none() =>
             {
                 // Suspicions are allowed: no guarantee depends on them.
@@ -342,7 +342,7 @@ impl Show {
                 self.output.note(format!("{from} reports {name} as {state}")).await;
                 Ok(())
             }
-            Some(Said::Peer { .. } | Said::Ready | Said::Other) => Ok(()),
+            Some(Event::Peer { .. } | Event::Ready | Event::Other) => Ok(()),
             None if self.children.is_killed(node) => {
                 // The node has exited, so everything that it reported can be read.
                 self.read_ledger().await;
@@ -353,7 +353,7 @@ impl Show {
             }
             None => {
                 let name = self.children.name(node);
-                self.broken(format!("the process of {name} ended by itself")).await;
+                self.violation(format!("the process of {name} ended by itself")).await;
                 return ControlFlow::Break(());
             }
         };
@@ -363,12 +363,12 @@ impl Show {
 
     async fn check(&mut self, check: Check) {
         if let Err(what) = check {
-            self.broken(what).await;
+            self.violation(what).await;
         }
     }
 
     /// Counts a violation, and prints it unless there were too many.
-    async fn broken(&mut self, what: String) {
+    async fn violation(&mut self, what: String) {
         self.violations += 1;
         if self.violations <= SHOWN_MAX {
             self.output.report(Report::Violation { what }).await;
@@ -402,7 +402,7 @@ impl Show {
                 }
             }
             for what in missing {
-                self.broken(what).await;
+                self.violation(what).await;
             }
         }
         let summary = Report::Summary {

@@ -1,7 +1,7 @@
 //! Reports as HTML pages. Each page is one file that contains its charts, needs no server and can
 //! be printed.
 
-#![expect(clippy::cast_precision_loss, reason = "places in a drawing")]
+#![expect(clippy::cast_precision_loss, reason = "coordinates in a drawing")]
 
 use crate::failure::Usage;
 use std::{fmt::Write as _, fs, path::Path};
@@ -227,11 +227,11 @@ pub(crate) fn spans(title: &str, spans: &[Span<'_>], unit: impl Fn(i32) -> Strin
     let values = || spans.iter().flat_map(|span| &span.points).map(|(value, _)| value.log10());
     let first = values().fold(f64::INFINITY, f64::min).floor();
     let last = values().fold(first + 1.0, f64::max).ceil();
-    let place = |log: f64| LEFT + (log - first) / (last - first) * (WIDTH - LEFT + 30.0);
+    let to_x = |log: f64| LEFT + (log - first) / (last - first) * (WIDTH - LEFT + 30.0);
     let height = 10.0 + 50.0 * spans.len() as f64;
     let mut svg = frame(title, height + 20.0);
     for power in first as i32..=last as i32 {
-        let x = place(power.into());
+        let x = to_x(power.into());
         let _ = write!(
             svg,
             "<path d=\"M{x:.0} 6V{height:.0}\" stroke=\"#8884\"/>\
@@ -244,7 +244,7 @@ pub(crate) fn spans(title: &str, spans: &[Span<'_>], unit: impl Fn(i32) -> Strin
         let (y, color) = (34 + 50 * at, COLORS[at % COLORS.len()]);
         let _ = write!(svg, "\n<text x=\"0\" y=\"{}\">{}</text>", y + 4, escape(span.name));
         let ends = [span.points.first(), span.points.last()]
-            .map(|end| end.map(|(value, _)| place(value.log10())));
+            .map(|end| end.map(|(value, _)| to_x(value.log10())));
         if let [Some(from), Some(to)] = ends {
             let _ = write!(
                 svg,
@@ -253,7 +253,7 @@ pub(crate) fn spans(title: &str, spans: &[Span<'_>], unit: impl Fn(i32) -> Strin
         }
         for (index, (value, text)) in span.points.iter().enumerate() {
             // Labels alternate between above and below, since points may be close together.
-            let (x, line) = (place(value.log10()), if index % 2 == 0 { y - 10 } else { y + 18 });
+            let (x, line) = (to_x(value.log10()), if index % 2 == 0 { y - 10 } else { y + 18 });
             let _ = write!(
                 svg,
                 "<circle cx=\"{x:.1}\" cy=\"{y}\" r=\"5\" fill=\"{color}\"/>\

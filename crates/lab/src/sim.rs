@@ -33,7 +33,7 @@ use stdout::Stdout;
 /// The exit code after Ctrl-C.
 const INTERRUPTED: u8 = 130;
 /// The time limit for printing results after an interrupt, even if nobody reads them.
-const LAST_WORDS: Duration = Duration::from_secs(2);
+const LAST_OUTPUT: Duration = Duration::from_secs(2);
 
 /// Runs a command of the simulator, which ends soon after an interrupt.
 pub async fn run(command: SimCommand, shutdown: Shutdown) -> anyhow::Result<ExitCode> {
@@ -41,7 +41,7 @@ pub async fn run(command: SimCommand, shutdown: Shutdown) -> anyhow::Result<Exit
         return play::run(args, shutdown).await;
     }
     let stop = Stop::default();
-    let wish = stop.clone();
+    let stopper = stop.clone();
     let patience = match command {
         // These commands have no summary.
         SimCommand::Run(_) | SimCommand::Story(_) => Duration::ZERO,
@@ -49,11 +49,11 @@ pub async fn run(command: SimCommand, shutdown: Shutdown) -> anyhow::Result<Exit
         | SimCommand::Replay(_)
         | SimCommand::Export(_)
         | SimCommand::Gossip(_)
-        | SimCommand::Play(_) => LAST_WORDS,
+        | SimCommand::Play(_) => LAST_OUTPUT,
     };
     let waiting = tokio::spawn(async move {
         shutdown.requested().await;
-        wish.request();
+        stopper.request();
         tokio::time::sleep(patience).await;
         std::process::exit(INTERRUPTED.into());
     });

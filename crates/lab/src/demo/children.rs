@@ -23,7 +23,7 @@ const TERMINATE: Duration = Duration::from_secs(1);
 /// The events of a node that the demo uses.
 #[derive(Debug, Deserialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
-pub(super) enum Said {
+pub(super) enum Event {
     /// The node listens.
     Ready,
     /// The node is in a group with these members.
@@ -49,15 +49,15 @@ pub(super) enum Said {
 
 /// An event of a node, or `None` after it has exited.
 #[derive(Debug)]
-pub(super) struct Told {
+pub(super) struct NodeEvent {
     pub(super) node: usize,
-    pub(super) said: Option<Said>,
+    pub(super) event: Option<Event>,
 }
 
 /// All processes of the demo.
 pub(super) struct Children {
     nodes: Vec<Node>,
-    told: mpsc::Receiver<Told>,
+    events: mpsc::Receiver<NodeEvent>,
     /// The network between them, if it can be partitioned.
     pub(super) network: Option<Network>,
 }
@@ -84,7 +84,7 @@ impl Children {
             addresses.iter().enumerate().map(entry).collect::<Vec<_>>().join(",")
         };
         let group = list(&addresses);
-        let (tell, told) = mpsc::channel(QUEUE);
+        let (sender, events) = mpsc::channel(QUEUE);
         let mut nodes = Vec::new();
         for (index, address) in addresses.into_iter().enumerate() {
             let name = name(index);
@@ -107,20 +107,20 @@ impl Children {
             let mut process = command.spawn().context("cannot start a process")?;
             let stdin = process.stdin.take();
             let stdout = process.stdout.take().expect("the output is a pipe");
-            tokio::spawn(listen(index, stdout, tell.clone()));
+            tokio::spawn(listen(index, stdout, sender.clone()));
             nodes.push(Node { name, address, process, stdin, killed: false });
         }
-        Ok(Self { nodes, told, network })
+        Ok(Self { nodes, events, network })
     }
 
     /// Waits until every node is in the group.
     pub(super) async fn installed(&mut self) -> Result<(), String> {
         let mut missing = self.nodes.len();
         while missing > 0 {
-            let Told { node, said } = self.told().await;
-            match said {
-                Some(Said::View { .. }) => missing -= 1,
-                Some(Said::Error { message }) => {
+            let NodeEvent { node, event } = self.next().await;
+            match event {
+                Some(Event::View { .. }) => missing -= 1,
+                Some(Event::Error { message }) => {
                     return Err(format!("{}: {message}", self.name(node)));
                 }
                 None => return Err(format!("{} ended by itself", self.name(node))),
@@ -131,23 +131,23 @@ impl Children {
     }
 
     /// The next event of any process.
-    pub(super) async fn told(&mut self) -> Told {
-        match self.told.recv().await {
-            Some(told) => told,
+    pub(super) async fn next(&mut self) -> NodeEvent {
+        match self.events.recv().await {
+            Some(event) => event,
             // All processes have exited, and that was reported.
             None => std::future::pending().await,
         }
     }
 
     /// Sends a command to all nodes.
-    pub(super) async fn say(&mut self, text: &str) {
+    pub(super) async fn command_all(&mut self, text: &str) {
         for node in 0..self.nodes.len() {
-            self.say_to(node, text).await;
+            self.command(node, text).await;
         }
     }
 
     /// Sends a command to the node with this index.
-    pub(super) async fn say_to(&mut self, node: usize, text: &str) {
+    pub(super) async fn command(&mut self, node: usize, text: &str) {
         if let Some(stdin) = &mut self.nodes[node].stdin {
             // The end of its output shows that a process has exited.
             let _ = stdin.write_all(format!("{text}\n").as_bytes()).await;
@@ -168,23 +168,23 @@ impl Children {
 
     /// Stops all nodes and lists those that did not exit cleanly.
     pub(super) async fn leave(&mut self) -> Vec<String> {
-        self.say("quit").await;
-        let mut broken = Vec::new();
-        let Self { nodes, told, .. } = self;
+        self.command_all("quit").await;
+        let mut failures = Vec::new();
+        let Self { nodes, events, .. } = self;
         for node in nodes {
             node.stdin = None;
             let ended = tokio::select! {
                 ended = node.end() => ended,
                 // A node must not be kept from leaving by unread output.
-                () = async { while told.recv().await.is_some() {} std::future::pending().await } => {
+                () = async { while events.recv().await.is_some() {} std::future::pending().await } => {
                     unreachable!("that never ends")
                 }
             };
             if let Err(how) = ended {
-                broken.push(format!("the process of {} {how}", node.name));
+                failures.push(format!("the process of {} {how}", node.name));
             }
         }
-        broken
+        failures
     }
 
     /// The names of the nodes.
@@ -203,7 +203,7 @@ impl Children {
     }
 
     /// The names and addresses of the nodes, for display.
-    pub(super) fn places(&self) -> Vec<String> {
+    pub(super) fn addresses(&self) -> Vec<String> {
         self.nodes.iter().map(|node| format!("{} {}", node.name, node.address)).collect()
     }
 }
@@ -233,16 +233,16 @@ impl Node {
 }
 
 /// Forwards the events of a node.
-async fn listen(node: usize, stdout: ChildStdout, tell: mpsc::Sender<Told>) {
+async fn listen(node: usize, stdout: ChildStdout, sender: mpsc::Sender<NodeEvent>) {
     let mut lines = BufReader::new(stdout).lines();
     while let Ok(Some(line)) = lines.next_line().await {
-        let said = serde_json::from_str(&line)
-            .unwrap_or_else(|_| Said::Error { message: format!("printed {line:?}") });
-        if tell.send(Told { node, said: Some(said) }).await.is_err() {
+        let event = serde_json::from_str(&line)
+            .unwrap_or_else(|_| Event::Error { message: format!("printed {line:?}") });
+        if sender.send(NodeEvent { node, event: Some(event) }).await.is_err() {
             return;
         }
     }
-    let _ = tell.send(Told { node, said: None }).await;
+    let _ = sender.send(NodeEvent { node, event: None }).await;
 }
 
 #[cfg(test)]
@@ -251,17 +251,17 @@ mod tests {
 
     #[test]
     fn events_are_parsed() {
-        let said = |line| serde_json::from_str::<Said>(line).unwrap();
+        let event = |line| serde_json::from_str::<Event>(line).unwrap();
         assert!(matches!(
-            said(r#"{"event":"ready","node":"n1","listen":"127.0.0.1:1"}"#),
-            Said::Ready
+            event(r#"{"event":"ready","node":"n1","listen":"127.0.0.1:1"}"#),
+            Event::Ready
         ));
-        let view = said(r#"{"event":"view","number":1,"members":["n1"]}"#);
-        assert!(matches!(view, Said::View { members } if members == ["n1"]));
+        let view = event(r#"{"event":"view","number":1,"members":["n1"]}"#);
+        assert!(matches!(view, Event::View { members } if members == ["n1"]));
         assert!(matches!(
-            said(r#"{"event":"rested","grants":1,"rumors":2,"messages":3}"#),
-            Said::Rested { rumors: 2, messages: 3 }
+            event(r#"{"event":"rested","grants":1,"rumors":2,"messages":3}"#),
+            Event::Rested { rumors: 2, messages: 3 }
         ));
-        assert!(matches!(said(r#"{"event":"token","view":1,"hop":1,"from":"n1"}"#), Said::Other));
+        assert!(matches!(event(r#"{"event":"token","view":1,"hop":1,"from":"n1"}"#), Event::Other));
     }
 }

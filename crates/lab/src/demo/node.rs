@@ -72,9 +72,9 @@ pub async fn run(
     let book = parse_group(&args.group)?;
     let reach = args.reach.as_deref().map_or(Ok(book.clone()), parse_group)?;
     let names: Vec<&str> = book.iter().map(|(name, _)| *name).collect();
-    let places: Result<Vec<_>, _> =
+    let listed: Result<Vec<_>, _> =
         book.iter().map(|(name, address)| Ok((Name::new(name)?, (*address).to_owned()))).collect();
-    let places = places.map_err(|error: NameError| Usage(format!("--group: {error}")))?;
+    let listed = listed.map_err(|error: NameError| Usage(format!("--group: {error}")))?;
     let own = names.iter().position(|name| *name == args.name);
     let own = own.ok_or_else(|| Usage(format!("{} is not in its group", args.name)))?;
     let mut builder = Node::builder(args.name.as_str()).listen(book[own].1);
@@ -98,14 +98,14 @@ pub async fn run(
     let ready = Report::Ready { node: args.name, listen: node.listen_addr().to_string() };
     context.output.report(ready).await;
     let (rest, resting) = watch::channel(false);
-    let options = Options { listed: places, ..Options::default() };
+    let options = Options { listed, ..Options::default() };
     let state = Arc::new(AgentState::new(&node, options, &context.shutdown));
     let mut tasks = JoinSet::new();
-    tasks.spawn(host(callers, Arc::clone(&state), resting));
+    tasks.spawn(serve(callers, Arc::clone(&state), resting));
     let pace = if args.gently { GENTLE } else { BUSY };
     let keep = watch::Sender::new(false);
     let mut worker = Worker { node, context, dir: args.dir, pace, state, rest, keep, tasks };
-    worker.play(streams, commands).await?;
+    worker.run(streams, commands).await?;
     worker.rest.send_replace(true);
     worker.tasks.shutdown().await;
     // Leaving earlier would release a lock that a client still relies on.
@@ -135,7 +135,7 @@ struct Worker {
 }
 
 impl Worker {
-    async fn play(
+    async fn run(
         &mut self,
         (mut events, mut rumors, mut deliveries): (Events, Rumors, Deliveries),
         mut commands: impl AsyncFnMut() -> Option<String>,
@@ -155,7 +155,7 @@ impl Worker {
                             self.keep.send_replace(false);
                             self.rest.send_replace(true);
                         }
-                        other => self.told(other).await?,
+                        other => self.on_text(other).await?,
                     },
                     None => return Ok(()),
                 },
@@ -209,13 +209,13 @@ impl Worker {
             keep: self.keep.clone(),
         };
         self.tasks.spawn(counting.run(rest()));
-        self.tasks.spawn(say(self.node.clone(), self.pace.rate, rest()));
+        self.tasks.spawn(publish(self.node.clone(), self.pace.rate, rest()));
         self.tasks.spawn(send(self.node.clone(), self.pace.rate, rest()));
         Ok(())
     }
 
     /// Executes a command that sends a text.
-    async fn told(&self, line: &str) -> anyhow::Result<()> {
+    async fn on_text(&self, line: &str) -> anyhow::Result<()> {
         match line.split_once(' ') {
             Some(("send", text)) => self.state.submit(text.to_owned().into()).await?,
             Some(("story", story)) => self.state.tell(serde_json::from_str(story)?),
@@ -353,7 +353,7 @@ pub(super) fn parse_counter(text: &str) -> Option<(u64, u64)> {
 }
 
 /// Serves the dashboard and commands. Their messages count as the work of this node.
-async fn host(
+async fn serve(
     callers: mpsc::Receiver<Guest>,
     state: Arc<AgentState>,
     mut rest: watch::Receiver<bool>,
@@ -370,7 +370,7 @@ async fn host(
 }
 
 /// Publishes rumors.
-async fn say(node: Node, rate: f64, mut rest: watch::Receiver<bool>) -> anyhow::Result<Done> {
+async fn publish(node: Node, rate: f64, mut rest: watch::Receiver<bool>) -> anyhow::Result<Done> {
     let mut generator = Generator::new(Some(rate));
     let mut rumors = 0;
     loop {

@@ -1,7 +1,7 @@
 //! The guided tour: the holder of the lock is killed, then another holder is disconnected. The tour
 //! explains what the group does and checks each statement.
 
-use super::{Ended, Show};
+use super::{Ended, Supervisor};
 use crate::{dashboard::update::Story, output::Report, shutdown::Shutdown};
 use std::{collections::BTreeSet, io, thread, time::Duration};
 use tokio::{sync::mpsc, time::Instant};
@@ -32,7 +32,7 @@ impl From<anyhow::Error> for Stop {
 }
 
 struct Tour<'a> {
-    show: &'a mut Show,
+    demo: &'a mut Supervisor,
     shutdown: &'a Shutdown,
     /// The time at which the tour must be over.
     end: Option<Instant>,
@@ -43,14 +43,14 @@ struct Tour<'a> {
 
 /// Takes a running group through the tour. Returns whether the tour ended early.
 pub(super) async fn run(
-    show: &mut Show,
+    demo: &mut Supervisor,
     end: Option<Instant>,
     shutdown: &Shutdown,
     asks: bool,
 ) -> anyhow::Result<bool> {
     let reader = asks.then(read_enter);
     let story = Story { number: 0, of: COUNT, ..Story::default() };
-    match (Tour { show, shutdown, end, story, reader }).play().await {
+    match (Tour { demo, shutdown, end, story, reader }).play().await {
         Ok(()) => Ok(false),
         Err(Stop::Early) => Ok(true),
         Err(Stop::Error(error)) => Err(error),
@@ -83,7 +83,7 @@ impl Tour<'_> {
     }
 
     async fn meet(&mut self) -> Result<(), Stop> {
-        let count = self.show.children.names().len();
+        let count = self.demo.children.names().len();
         self.open(
             "The group",
             format!(
@@ -92,19 +92,19 @@ impl Tour<'_> {
             ),
         )
         .await;
-        self.until("three processes have held the lock", |show| show.grants.by.len() >= 3).await?;
-        let (grants, fence) = (self.show.grants.count, self.show.grants.fence());
+        self.until("three processes have held the lock", |demo| demo.grants.by.len() >= 3).await?;
+        let (grants, fence) = (self.demo.grants.count, self.demo.grants.fence());
         self.seen(format!(
             "the lock was granted {grants} times, never to two processes at once; its last fencing token is {fence}"
         ))
         .await;
-        self.until("a rumor reaches every process", |show| show.rumors.count > 0).await?;
+        self.until("a rumor reaches every process", |demo| demo.rumors.count > 0).await?;
         self.seen(format!("a rumor reaches each of the {count} processes exactly once")).await;
-        self.until("every process delivers the same messages", |show| show.order.count() >= 3)
+        self.until("every process delivers the same messages", |demo| demo.order.count() >= 3)
             .await?;
         self.seen(format!(
             "{} messages have the same positions at all {count} processes",
-            self.show.order.count()
+            self.demo.order.count()
         ))
         .await;
         Ok(())
@@ -114,8 +114,8 @@ impl Tour<'_> {
         // Not the first node: it serves the dashboard that people look at.
         let victim = 2;
         let name = self.keep_lock(victim).await?;
-        let fence = self.show.grants.fence();
-        self.show.children.kill(victim)?;
+        let fence = self.demo.grants.fence();
+        self.demo.children.kill(victim)?;
         let since = Instant::now();
         self.open(
             "The holder dies",
@@ -126,21 +126,21 @@ impl Tour<'_> {
         )
         .await;
         let rest = self.living();
-        self.until("the others form a group without it", |show| show.are_a_view(&rest)).await?;
+        self.until("the others form a group without it", |demo| demo.are_a_view(&rest)).await?;
         self.seen(format!("{} now form the group, without {name}", self.names(&rest))).await;
-        self.until("another process gets the lock", |show| show.grants.fence() > fence).await?;
+        self.until("another process gets the lock", |demo| demo.grants.fence() > fence).await?;
         let waited = since.elapsed();
         if waited < LEASE {
             let what = format!(
                 "the lock was granted {waited:?} after its holder died, before the lease expired"
             );
-            self.show.broken(what).await;
+            self.demo.violation(what).await;
         }
         self.seen(format!(
             "after {:.1} s another process got the lock, with fencing token {}: storage that compares tokens now \
              rejects any write that {name} may still have sent with {fence}",
             waited.as_secs_f64(),
-            self.show.grants.fence()
+            self.demo.grants.fence()
         ))
         .await;
         Ok(())
@@ -154,13 +154,13 @@ impl Tour<'_> {
             living.iter().rev().take((living.len() - 1) / 2).copied().collect();
         let rest: BTreeSet<usize> = living.difference(&island).copied().collect();
         let name = self.keep_lock(holder).await?;
-        let fence = self.show.grants.fence();
-        self.show.grants.cut_off();
-        self.show.network().cut_off(island.clone());
+        let fence = self.demo.grants.fence();
+        self.demo.grants.cut_off();
+        self.demo.network().cut_off(island.clone());
         for node in &island {
-            self.show.order.cut_off(*node);
+            self.demo.order.cut_off(*node);
         }
-        self.show.children.say_to(holder, &format!("send {QUESTION}")).await;
+        self.demo.children.command(holder, &format!("send {QUESTION}")).await;
         self.open(
             "The network is cut",
             format!(
@@ -170,34 +170,36 @@ impl Tour<'_> {
             ),
         )
         .await;
-        self.until("the holder that is cut off loses the lock", |show| !show.grants.is_stale())
+        self.until("the holder that is cut off loses the lock", |demo| !demo.grants.is_stale())
             .await?;
         self.seen(format!("{name} has not reached a majority for the length of its lease: it gives up the lock and stops writing")).await;
-        self.until("the others form a group", |show| show.are_a_view(&rest)).await?;
-        self.until("the others get the lock", |show| show.grants.fence() > fence).await?;
-        self.until("the processes that are cut off notice it", |show| {
-            island.iter().all(|node| show.alone[*node])
+        self.until("the others form a group", |demo| demo.are_a_view(&rest)).await?;
+        self.until("the others get the lock", |demo| demo.grants.fence() > fence).await?;
+        self.until("the processes that are cut off notice it", |demo| {
+            island.iter().all(|node| demo.alone[*node])
         })
         .await?;
         self.seen(format!(
             "{} continue, with the lock and its fencing token {}",
             self.names(&rest),
-            self.show.grants.fence()
+            self.demo.grants.fence()
         ))
         .await;
 
-        let done = |show: &Show, node: &usize| {
-            (show.order.at(*node), show.grants.by.get(show.children.name(*node)).copied())
+        let done = |demo: &Supervisor, node: &usize| {
+            (demo.order.at(*node), demo.grants.by.get(demo.children.name(*node)).copied())
         };
-        let before: Vec<_> = island.iter().map(|node| done(self.show, node)).collect();
+        let before: Vec<_> = island.iter().map(|node| done(self.demo, node)).collect();
         let first = *rest.first().expect("a majority lives");
-        let end = self.show.order.at(first) + 2;
-        self.until("the others deliver messages", |show| {
-            rest.iter().all(|node| show.order.at(*node) >= end)
+        let end = self.demo.order.at(first) + 2;
+        self.until("the others deliver messages", |demo| {
+            rest.iter().all(|node| demo.order.at(*node) >= end)
         })
         .await?;
-        if before != island.iter().map(|node| done(self.show, node)).collect::<Vec<_>>() {
-            self.show.broken(format!("{} continued without a majority", self.names(&island))).await;
+        if before != island.iter().map(|node| done(self.demo, node)).collect::<Vec<_>>() {
+            self.demo
+                .violation(format!("{} continued without a majority", self.names(&island)))
+                .await;
         }
         self.seen(format!(
             "they deliver more messages; {} can only wait, and the question is not delivered yet",
@@ -209,8 +211,8 @@ impl Tour<'_> {
 
     async fn heal(&mut self, island: &BTreeSet<usize>) -> Result<(), Stop> {
         let rest: BTreeSet<usize> = self.living().difference(island).copied().collect();
-        let end = rest.iter().map(|node| self.show.order.at(*node)).max().unwrap_or(0);
-        self.show.network().heal();
+        let end = rest.iter().map(|node| self.demo.order.at(*node)).max().unwrap_or(0);
+        self.demo.network().heal();
         let names = self.names(island);
         self.open(
             "The network is whole again",
@@ -218,18 +220,18 @@ impl Tour<'_> {
         )
         .await;
         let living = self.living();
-        self.until("all processes are one group again", |show| show.are_a_view(&living)).await?;
+        self.until("all processes are one group again", |demo| demo.are_a_view(&living)).await?;
         self.seen(format!("{} are one group again", self.names(&living))).await;
-        self.until("the processes that were cut off deliver what they missed", |show| {
-            island.iter().all(|node| show.order.at(*node) >= end)
+        self.until("the processes that were cut off deliver what they missed", |demo| {
+            island.iter().all(|node| demo.order.at(*node) >= end)
         })
         .await?;
-        self.until("every process delivers the question", |show| living.is_subset(&show.asked.1))
+        self.until("every process delivers the question", |demo| living.is_subset(&demo.asked.1))
             .await?;
         self.seen(format!(
             "everything that was missed, up to message {end}, is now delivered at {names}, and the question is \
              message {} everywhere: nothing was lost, and the order is the same at every process",
-            self.show.asked.0
+            self.demo.asked.0
         ))
         .await;
         Ok(())
@@ -237,19 +239,19 @@ impl Tour<'_> {
 
     /// Waits until this node has the lock, which it then keeps.
     async fn keep_lock(&mut self, node: usize) -> Result<String, Stop> {
-        self.show.children.say_to(node, "keep").await;
-        let name = self.show.children.name(node).to_owned();
-        self.until("it gets the lock", |show| show.grants.keeper() == Some(&name)).await?;
+        self.demo.children.command(node, "keep").await;
+        let name = self.demo.children.name(node).to_owned();
+        self.until("it gets the lock", |demo| demo.grants.keeper() == Some(&name)).await?;
         Ok(name)
     }
 
     fn living(&self) -> BTreeSet<usize> {
-        let all = 0..self.show.children.names().len();
-        all.filter(|node| !self.show.children.is_killed(*node)).collect()
+        let all = 0..self.demo.children.names().len();
+        all.filter(|node| !self.demo.children.is_killed(*node)).collect()
     }
 
     fn names(&self, nodes: &BTreeSet<usize>) -> String {
-        let names: Vec<&str> = nodes.iter().map(|node| self.show.children.name(*node)).collect();
+        let names: Vec<&str> = nodes.iter().map(|node| self.demo.children.name(*node)).collect();
         match names.split_last() {
             Some((last, rest)) if !rest.is_empty() => format!("{} and {last}", rest.join(", ")),
             _ => names.concat(),
@@ -258,10 +260,14 @@ impl Tour<'_> {
 
     /// Waits for a condition. A timeout is a violated guarantee, unless the user gave the tour too
     /// little time.
-    async fn until(&mut self, what: &str, reached: impl Fn(&Show) -> bool) -> Result<(), Stop> {
+    async fn until(
+        &mut self,
+        what: &str,
+        reached: impl Fn(&Supervisor) -> bool,
+    ) -> Result<(), Stop> {
         let patience = Instant::now() + PATIENCE;
         let end = self.end.map_or(patience, |end| end.min(patience));
-        match self.show.watch(reached, Some(end), self.shutdown).await? {
+        match self.demo.watch(reached, Some(end), self.shutdown).await? {
             Ended::Reached => return Ok(()),
             Ended::Early => {}
             Ended::TimeOver if end < patience => {
@@ -272,7 +278,7 @@ impl Tour<'_> {
             Ended::TimeOver => {
                 let title = &self.story.title;
                 let what = format!("the tour stopped at “{title}”: timed out waiting until {what}");
-                self.show.broken(what).await;
+                self.demo.violation(what).await;
             }
         }
         Err(Stop::Early)
@@ -281,12 +287,12 @@ impl Tour<'_> {
     /// Waits until the user has read the text.
     async fn ask(&mut self) -> Result<(), Stop> {
         let Some(mut reader) = self.reader.take() else { return Ok(()) };
-        self.show.output.note("\nPress Enter to continue.").await;
+        self.demo.output.note("\nPress Enter to continue.").await;
         self.story.next = Some("Press Enter in the terminal to continue.".into());
         self.tell().await;
         let pressed = tokio::select! {
             pressed = reader.recv() => pressed,
-            ended = self.show.watch(|_| false, None, self.shutdown) => {
+            ended = self.demo.watch(|_| false, None, self.shutdown) => {
                 ended?;
                 return Err(Stop::Early);
             }
@@ -300,12 +306,12 @@ impl Tour<'_> {
         let number = self.story.number + 1;
         self.story = Story { number, of: COUNT, title: title.into(), text, ..Story::default() };
         let Story { title, text, .. } = self.story.clone();
-        self.show.output.report(Report::Chapter { number, of: COUNT, title, text }).await;
+        self.demo.output.report(Report::Chapter { number, of: COUNT, title, text }).await;
         self.tell().await;
     }
 
     async fn seen(&mut self, what: String) {
-        self.show.output.report(Report::Seen { what: what.clone() }).await;
+        self.demo.output.report(Report::Seen { what: what.clone() }).await;
         self.story.seen.push(what);
         self.tell().await;
     }
@@ -313,6 +319,6 @@ impl Tour<'_> {
     /// Updates the dashboards.
     async fn tell(&mut self) {
         let story = serde_json::to_string(&self.story).expect("it has only text keys");
-        self.show.children.say(&format!("story {story}")).await;
+        self.demo.children.command_all(&format!("story {story}")).await;
     }
 }

@@ -4,6 +4,14 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+/// A client or node that waits for an answer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Caller {
+    pub(super) client: String,
+    /// The id of the request, or `None` if no answer is expected.
+    pub(super) message: Option<u64>,
+}
+
 /// An incoming message.
 #[derive(Debug, Deserialize)]
 pub(super) struct Incoming {
@@ -27,7 +35,7 @@ pub(super) struct Body {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) in_reply_to: Option<u64>,
     #[serde(flatten)]
-    pub(super) says: Says,
+    pub(super) reply: Reply,
 }
 
 /// The body of an incoming message.
@@ -80,7 +88,7 @@ pub(super) enum Request {
 /// The contents of an outgoing message.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
-pub(super) enum Says {
+pub(super) enum Reply {
     /// To another node: the frame that TCP would carry, in Base64.
     Frame {
         frame: String,
@@ -136,7 +144,7 @@ impl Serialize for Code {
     }
 }
 
-impl Says {
+impl Reply {
     pub(super) fn error(code: Code, text: impl Into<String>) -> Self {
         Self::Error { code, text: text.into() }
     }

@@ -2,28 +2,20 @@
 //! It reads no clock and no file.
 
 use super::{
-    message::{Body, Code, Incoming, Outgoing, Request, Says},
-    workload::{self, App},
+    message::{Body, Caller, Code, Incoming, Outgoing, Reply, Request},
+    workload::{self, App, Context},
 };
 use crate::args::maelstrom::Maelstrom;
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use roundelay::{Engine, NodeId, Time, core::Input};
 use std::collections::BTreeMap;
 
-/// A client or node that waits for an answer.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Asker {
-    pub(super) client: String,
-    /// The id of the request, or `None` if no answer is expected.
-    pub(super) message: Option<u64>,
-}
-
 /// One node of the test bench.
 pub(super) struct Server {
     args: Maelstrom,
     /// Set by the first message.
     member: Option<Member>,
-    answers: Vec<(Asker, Says)>,
+    answers: Vec<(Caller, Reply)>,
     /// The name of this node.
     name: String,
 }
@@ -61,56 +53,60 @@ impl Server {
         if self.member.is_none() {
             self.name = dest;
         }
-        let asker = Asker { client: src, message: body["msg_id"].as_u64() };
+        let caller = Caller { client: src, message: body["msg_id"].as_u64() };
         match serde_json::from_value(body) {
-            Ok(request) => self.on_request(now, asker, request),
+            Ok(request) => self.on_request(now, caller, request),
             Err(error) => {
-                self.answer(asker, Says::error(Code::MalformedRequest, error.to_string()));
+                self.answer(caller, Reply::error(Code::MalformedRequest, error.to_string()));
                 Ok(())
             }
         }
     }
 
-    fn on_request(&mut self, now: Time, asker: Asker, request: Request) -> anyhow::Result<()> {
+    fn on_request(&mut self, now: Time, caller: Caller, request: Request) -> anyhow::Result<()> {
         match request {
-            Request::Init { node_id, node_ids } => self.on_init(now, asker, node_id, &node_ids),
-            Request::Topology => self.answer(asker, Says::TopologyOk),
-            Request::Echo { echo } => self.answer(asker, Says::EchoOk { echo }),
+            Request::Init { node_id, node_ids } => self.on_init(now, caller, node_id, &node_ids),
+            Request::Topology => self.answer(caller, Reply::TopologyOk),
+            Request::Echo { echo } => self.answer(caller, Reply::EchoOk { echo }),
             Request::Frame { frame } => {
                 // A node ignores frames before it is initialized. Senders repeat what needs an
                 // answer.
                 if let Some(member) = &mut self.member
-                    && let Err(error) = member.on_frame(now, &asker.client, &frame)
+                    && let Err(error) = member.on_frame(now, &caller.client, &frame)
                 {
-                    tracing::warn!(target: "roundelay::maelstrom", "{} sent an invalid message: {error}", asker.client);
+                    tracing::warn!(target: "roundelay::maelstrom", "{} sent an invalid message: {error}", caller.client);
                 }
             }
             Request::Unknown => {
                 let text = "this workload does not support the request";
-                self.answer(asker, Says::error(Code::NotSupported, text));
+                self.answer(caller, Reply::error(Code::NotSupported, text));
             }
             request => {
                 if let Some(Member { engine, app, .. }) = &mut self.member {
-                    app.on_request(now, asker, request, engine, &mut self.answers);
+                    app.on_request(
+                        caller,
+                        request,
+                        &mut Context { now, engine, answers: &mut self.answers },
+                    );
                 } else {
                     let text = "this node has not received an init message";
-                    self.answer(asker, Says::error(Code::TemporarilyUnavailable, text));
+                    self.answer(caller, Reply::error(Code::TemporarilyUnavailable, text));
                 }
             }
         }
-        self.look_at_events(now)?;
+        self.handle_events(now)?;
         Ok(())
     }
 
-    fn on_init(&mut self, now: Time, asker: Asker, name: String, names: &[String]) {
+    fn on_init(&mut self, now: Time, caller: Caller, name: String, names: &[String]) {
         if self.member.is_some() {
             let text = "this node has already been initialized";
-            return self.answer(asker, Says::error(Code::MalformedRequest, text));
+            return self.answer(caller, Reply::error(Code::MalformedRequest, text));
         }
         let mut engine = match workload::node(self.args, &name, names).engine() {
             Ok(engine) => engine,
             Err(error) => {
-                return self.answer(asker, Says::error(Code::NotSupported, error.to_string()));
+                return self.answer(caller, Reply::error(Code::NotSupported, error.to_string()));
             }
         };
         let others = names.iter().filter(|other| **other != name);
@@ -124,7 +120,7 @@ impl Server {
         let app = workload::app(self.args, &name, names);
         self.name = name;
         self.member = Some(Member { engine, app, peers });
-        self.answer(asker, Says::InitOk);
+        self.answer(caller, Reply::InitOk);
     }
 
     /// Advances the time and returns the messages to send.
@@ -132,52 +128,53 @@ impl Server {
         let mut messages = Vec::new();
         if let Some(Member { engine, app, .. }) = &mut self.member {
             engine.fire(now);
-            app.on_batch(now, engine, &mut self.answers);
+            app.on_batch(&mut Context { now, engine, answers: &mut self.answers });
         }
-        self.look_at_events(now)?;
+        self.handle_events(now)?;
         while let Some(Member { engine, peers, .. }) = &mut self.member {
             for (peer, frame) in engine.end_batch(now) {
                 let Some(dest) = peers.get(&peer).cloned() else { continue };
-                let says = Says::Frame { frame: BASE64_STANDARD.encode(frame) };
-                let body = Body { in_reply_to: None, says };
+                let reply = Reply::Frame { frame: BASE64_STANDARD.encode(frame) };
+                let body = Body { in_reply_to: None, reply };
                 messages.push(Outgoing { src: self.name.clone(), dest, body });
             }
             // The reaction of the workload begins another batch.
-            if !self.look_at_events(now)? {
+            if !self.handle_events(now)? {
                 break;
             }
         }
-        let is_wanted = |(asker, says): &(Asker, Says)| {
-            asker.message.is_some() || matches!(says, Says::Collect { .. })
+        let is_wanted = |(caller, reply): &(Caller, Reply)| {
+            caller.message.is_some() || matches!(reply, Reply::Collect { .. })
         };
         let asked = self.answers.drain(..).filter(is_wanted);
-        messages.extend(asked.map(|(asker, says)| Outgoing {
+        messages.extend(asked.map(|(caller, reply)| Outgoing {
             src: self.name.clone(),
-            dest: asker.client,
-            body: Body { in_reply_to: asker.message, says },
+            dest: caller.client,
+            body: Body { in_reply_to: caller.message, reply },
         }));
         Ok(messages)
     }
 
     /// Passes the events of the node to the workload. Returns whether there were any.
-    fn look_at_events(&mut self, now: Time) -> anyhow::Result<bool> {
+    fn handle_events(&mut self, now: Time) -> anyhow::Result<bool> {
         let Some(Member { engine, app, .. }) = &mut self.member else { return Ok(false) };
+        let cx = &mut Context { now, engine, answers: &mut self.answers };
         let mut any = false;
         loop {
-            let events = engine.events();
+            let events = cx.engine.events();
             if events.is_empty() {
                 return Ok(any);
             }
             any = true;
             for event in events {
-                app.on_event(now, event, engine, &mut self.answers)?;
+                app.on_event(event, cx)?;
             }
-            app.on_batch(now, engine, &mut self.answers);
+            app.on_batch(cx);
         }
     }
 
-    fn answer(&mut self, asker: Asker, says: Says) {
-        self.answers.push((asker, says));
+    fn answer(&mut self, caller: Caller, reply: Reply) {
+        self.answers.push((caller, reply));
     }
 }
 

@@ -4,18 +4,13 @@ mod ids;
 mod map;
 mod rumors;
 
-use super::{
-    message::{Code, Request, Says},
-    server::Asker,
-};
+use super::message::{Caller, Code, Reply, Request};
 use crate::args::maelstrom::{Maelstrom, Workload};
 use roundelay::{
-    Builder, Engine, Gossip, Group, Limits, Node, NodeId, Strategy, Time, core::node::Event,
+    Builder, Engine, Gossip, Group, Limits, Node, NodeId, Strategy, Time,
+    core::node::{Command, Event},
 };
 use std::{collections::VecDeque, time::Duration};
-
-/// Answers for clients.
-pub(super) type Answers = Vec<(Asker, Says)>;
 
 /// The most requests that may wait for a group or for space in the total order.
 const WAITING_MAX: usize = 10_000;
@@ -24,29 +19,33 @@ const WAITING_MAX: usize = 10_000;
 /// early repetitions would only add load.
 const ROUND_TRIP: Duration = Duration::from_millis(500);
 
+/// The time, the node and the answers for clients, while a workload handles an input.
+pub(super) struct Context<'a> {
+    pub(super) now: Time,
+    pub(super) engine: &'a mut Engine,
+    pub(super) answers: &'a mut Vec<(Caller, Reply)>,
+}
+
+impl Context<'_> {
+    fn command(&mut self, command: Command) {
+        self.engine.command(self.now, command);
+    }
+
+    fn answer(&mut self, caller: Caller, reply: Reply) {
+        self.answers.push((caller, reply));
+    }
+}
+
 /// A workload on one node.
 pub(super) trait App {
     /// Handles a request of a client.
-    fn on_request(
-        &mut self,
-        now: Time,
-        asker: Asker,
-        request: Request,
-        engine: &mut Engine,
-        answers: &mut Answers,
-    );
+    fn on_request(&mut self, caller: Caller, request: Request, cx: &mut Context<'_>);
 
     /// Handles an event of the node. The node stops after an error.
-    fn on_event(
-        &mut self,
-        now: Time,
-        event: Event,
-        engine: &mut Engine,
-        answers: &mut Answers,
-    ) -> anyhow::Result<()>;
+    fn on_event(&mut self, event: Event, cx: &mut Context<'_>) -> anyhow::Result<()>;
 
     /// Called at the deadline, and when the total order accepts messages again.
-    fn on_batch(&mut self, _now: Time, _engine: &mut Engine, _answers: &mut Answers) {}
+    fn on_batch(&mut self, _: &mut Context<'_>) {}
 
     /// The next time at which [`Self::on_batch`] must be called.
     fn deadline(&self) -> Option<Time> {
@@ -94,31 +93,25 @@ pub(super) fn app(args: Maelstrom, name: &str, names: &[String]) -> Box<dyn App>
 struct Nothing;
 
 impl App for Nothing {
-    fn on_request(&mut self, _: Time, asker: Asker, _: Request, _: &mut Engine, out: &mut Answers) {
-        out.push((asker, not_supported()));
+    fn on_request(&mut self, caller: Caller, _: Request, cx: &mut Context<'_>) {
+        cx.answer(caller, not_supported());
     }
 
-    fn on_event(
-        &mut self,
-        _: Time,
-        _: Event,
-        _: &mut Engine,
-        _: &mut Answers,
-    ) -> anyhow::Result<()> {
+    fn on_event(&mut self, _: Event, _: &mut Context<'_>) -> anyhow::Result<()> {
         Ok(())
     }
 }
 
-fn not_supported() -> Says {
-    Says::error(Code::NotSupported, "this request belongs to a different workload")
+fn not_supported() -> Reply {
+    Reply::error(Code::NotSupported, "this request belongs to a different workload")
 }
 
 /// Queues a request, or refuses it if the queue is full.
-fn wait<T>(queue: &mut VecDeque<(Asker, T)>, asker: Asker, request: T, answers: &mut Answers) {
+fn wait<T>(queue: &mut VecDeque<(Caller, T)>, caller: Caller, request: T, cx: &mut Context<'_>) {
     if queue.len() < WAITING_MAX {
-        queue.push_back((asker, request));
+        queue.push_back((caller, request));
     } else {
         let text = "too many requests are waiting for the group";
-        answers.push((asker, Says::error(Code::TemporarilyUnavailable, text)));
+        cx.answer(caller, Reply::error(Code::TemporarilyUnavailable, text));
     }
 }

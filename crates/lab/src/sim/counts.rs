@@ -33,7 +33,7 @@ pub(super) fn table(counts: &Counts) -> Vec<Count> {
 }
 
 /// The faults that were injected.
-pub(super) fn thrown(faults: &Tally) -> Vec<Count> {
+pub(super) fn injected(faults: &Tally) -> Vec<Count> {
     Fault::ALL.iter().map(|fault| (snake(&format!("{fault:?}")), faults.of(*fault))).collect()
 }
 
@@ -91,8 +91,8 @@ mod tests {
         let json = serde_json::to_string(&Numbers(&counts)).unwrap();
         assert!(json.starts_with("{\"grants\":3,\"hand_offs\":2,\"busy\":0,"), "{json}");
         let mut faults = Tally::default();
-        assert_eq!(text(&thrown(&faults)), "none");
+        assert_eq!(text(&injected(&faults)), "none");
         faults.count(Fault::FailedSave);
-        assert_eq!(text(&thrown(&faults)), "1 failed save");
+        assert_eq!(text(&injected(&faults)), "1 failed save");
     }
 }

@@ -1,7 +1,7 @@
 //! Space-time diagrams: a vertical line for each node, time runs downwards, and messages are
 //! arrows.
 
-#![expect(clippy::cast_precision_loss, reason = "places in a drawing")]
+#![expect(clippy::cast_precision_loss, reason = "coordinates in a drawing")]
 
 use crate::page::{COLORS, escape};
 use roundelay_core::{id::Name, time::Time};
@@ -30,7 +30,7 @@ struct Row<'a> {
 /// Draws a transcript, with its lines beside the diagram.
 pub(super) fn diagram(nodes: &[Name], told: &Told) -> String {
     let mut rows: Vec<Row<'_>> = told.transcript.lines().map(row).collect();
-    let (moments, height) = place(&mut rows, told);
+    let (moments, height) = lay_out(&mut rows, told);
     let x = |node: usize| LEFT + STEP * node as f64;
     let texts = x(nodes.len()) - STEP / 2.0;
     let width = texts + LETTER * (LETTERS_MAX + 2) as f64;
@@ -75,13 +75,13 @@ fn millis(time: Time) -> u64 {
 
 /// Assigns a position to each line and moment. Times without events take no space. Returns the
 /// positions of the moments and the end of the diagram.
-fn place(rows: &mut [Row<'_>], told: &Told) -> (BTreeMap<u64, f64>, f64) {
+fn lay_out(rows: &mut [Row<'_>], told: &Told) -> (BTreeMap<u64, f64>, f64) {
     let arrivals = told.arrows.iter().filter_map(|arrow| arrow.arrived).map(millis);
     let mut moments: BTreeMap<u64, f64> = arrivals.map(|at| (at, 0.0)).collect();
     moments.extend(rows.iter().map(|row| (row.time, 0.0)));
     let (mut y, mut rows) = (40.0, rows.iter_mut().peekable());
-    for (time, place) in &mut moments {
-        *place = y;
+    for (time, height) in &mut moments {
+        *height = y;
         let mut lines = 0;
         while let Some(row) = rows.next_if(|row| row.time == *time) {
             (row.y, lines) = (y + LINE * f64::from(lines), lines + 1);

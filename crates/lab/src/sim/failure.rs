@@ -6,7 +6,7 @@ use roundelay_sim::{run::Failure, shrink::Shrunk};
 use serde::Serialize;
 
 /// Prints the violated guarantee and the command that reproduces it.
-pub(super) fn tell(case: &Case, failure: &Failure, format: Format, out: &mut Stdout) {
+pub(super) fn print(case: &Case, failure: &Failure, format: Format, out: &mut Stdout) {
     let (promise, source, what) = (failure.promise(), failure.source(), failure.to_string());
     let (seed, reproduction) = (case.seed, case.reproduction());
     if format == Format::Json {
@@ -19,7 +19,7 @@ pub(super) fn tell(case: &Case, failure: &Failure, format: Format, out: &mut Std
 }
 
 /// Prints the smallest scenario found that still fails.
-pub(super) fn tell_shrunk(whole: Case, shrunk: Shrunk, format: Format, out: &mut Stdout) {
+pub(super) fn print_shrunk(whole: Case, shrunk: Shrunk, format: Format, out: &mut Stdout) {
     let Shrunk { removed, fault_time: storm, failure, runs } = shrunk;
     let case = Case { removed, storm, ..whole };
     let ingredients = case.whole.scenario_parts().len();
@@ -68,11 +68,11 @@ mod tests {
         let (mut out, said) = Stdout::captured();
         let case = Case::new(11, Selection::ALL);
         let failure = Failure::Panic { place: "here:1:2".into(), message: "a < b".into() };
-        tell(&case, &failure, format, &mut out);
+        print(&case, &failure, format, &mut out);
         let mut removed = case.whole.scenario_parts();
         removed.pop_last();
         let shrunk = Shrunk { removed, fault_time: None, failure, runs: 7 };
-        tell_shrunk(case, shrunk, format, &mut out);
+        print_shrunk(case, shrunk, format, &mut out);
         drop(out);
         String::from_utf8(said.iter().flatten().collect()).unwrap()
     }

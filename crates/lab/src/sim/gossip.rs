@@ -4,16 +4,14 @@
 #![expect(clippy::cast_precision_loss, reason = "counts far below 2^52")]
 
 mod page;
-mod progress;
 
-use super::{INTERRUPTED, Stdout, Stop};
+use super::{INTERRUPTED, Stdout, Stop, progress::Meter};
 use crate::{
     args::{Format, sim::Gossip},
     failure::Usage,
     output::grouped,
 };
-use progress::Shown;
-use roundelay_sim::gossip::{self, Report};
+use roundelay_sim::gossip::{self, Progress, Report};
 use serde::Serialize;
 use std::{
     ffi::OsString,
@@ -44,15 +42,11 @@ pub(super) fn run(args: &Gossip, out: &mut Stdout, stop: &Stop) -> anyhow::Resul
     }
     for strategy in &args.strategy.0 {
         let since = Instant::now();
-        let bar = Shown::new(strategy);
-        let report = gossip::run(&args.options(strategy), &mut |progress| {
-            bar.show(progress);
-            !stop.is_requested()
-        });
-        bar.finish();
-        let Some(report) = report else { return Ok(ExitCode::from(INTERRUPTED)) };
+        let Some(report) = simulate(args, strategy, stop) else {
+            return Ok(ExitCode::from(INTERRUPTED));
+        };
         let outcome = Outcome { strategy: strategy.clone(), report, took: since.elapsed() };
-        tell(&outcome, args, out);
+        print(&outcome, args, out);
         out.flush();
         outcomes.push(outcome);
     }
@@ -74,6 +68,30 @@ pub(super) fn run(args: &Gossip, out: &mut Stdout, stop: &Stop) -> anyhow::Resul
     })
 }
 
+/// Runs one strategy and shows its progress. Returns `None` after an interrupt.
+fn simulate(args: &Gossip, strategy: &str, stop: &Stop) -> Option<Report> {
+    let template = "{prefix:<10} {bar:30} {human_pos} of {human_len} {msg}, {eta} left";
+    let meter = Meter::new(template, Duration::from_secs(30));
+    meter.bar.set_prefix(strategy.to_owned());
+    let report = gossip::run(&args.options(strategy), &mut |progress| {
+        let (done, all, what) = match progress {
+            Progress::Linking { done, all } => (done.into(), all.into(), "nodes connected"),
+            Progress::Spreading { deliveries, expected } => (deliveries, expected, "deliveries"),
+        };
+        if meter.bar.message() != what {
+            // The speed changes with each phase.
+            meter.bar.reset();
+            meter.bar.set_message(what);
+        }
+        meter.bar.set_length(all);
+        meter.bar.set_position(done);
+        meter.line(|| format!("{strategy}: {done} of {all} {what}"));
+        !stop.is_requested()
+    });
+    meter.finish();
+    report
+}
+
 /// Combines the command line with the options of the scenario file.
 fn with_scenario(args: &Gossip) -> Result<Gossip, Usage> {
     let Some(path) = &args.scenario else { return Ok(args.clone()) };
@@ -86,7 +104,7 @@ fn with_scenario(args: &Gossip) -> Result<Gossip, Usage> {
 const HEADING: &str = "\
 strategy    coverage  to all: p50      p99   copies  control  last hop  bytes/node  hash";
 
-fn tell(outcome: &Outcome, args: &Gossip, out: &mut Stdout) {
+fn print(outcome: &Outcome, args: &Gossip, out: &mut Stdout) {
     let Outcome { strategy, report, took } = outcome;
     let bytes_per_node = report.bytes / u64::from(report.living);
     if args.output.format == Format::Json {

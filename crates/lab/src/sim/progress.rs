@@ -29,13 +29,6 @@ impl Meter {
         Self { bar, every, line_at }
     }
 
-    /// A hidden display for tests.
-    #[cfg(test)]
-    pub(super) fn hidden() -> Self {
-        let every = Duration::ZERO;
-        Self { bar: ProgressBar::hidden(), every, line_at: Cell::new(None) }
-    }
-
     /// Writes a line if one is due.
     pub(super) fn line(&self, line: impl FnOnce() -> String) {
         let now = Instant::now();

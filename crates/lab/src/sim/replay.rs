@@ -1,11 +1,11 @@
 //! `roundelay sim replay`: repeats recorded runs of real nodes.
 
-use super::{INTERRUPTED, Stdout, Stop};
+use super::{INTERRUPTED, Stdout, Stop, run::print_step};
 use crate::{
     args::{Format, sim::Replay},
     failure::Usage,
 };
-use roundelay_core::{node::Node, time::Time};
+use roundelay_core::node::Node;
 use roundelay_sim::{
     NodeNames as _, Step,
     invariant::Violation,
@@ -26,24 +26,24 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Replays recordings and checks their joint history.
 pub(super) fn run(args: &Replay, out: &mut Stdout, stop: &Stop) -> anyhow::Result<ExitCode> {
     let (names, mut history) = open_all(&args.files)?;
-    let teller = Teller { args, names: &names };
+    let printer = Printer { args, names: &names };
     loop {
         let taken = history.advance(&mut |step| {
             if args.trace {
-                teller.step(step, out);
+                print_step(&names, step, args.output.format, out);
             }
         });
         match taken {
             Ok(true) if stop.is_requested() => return Ok(ExitCode::from(INTERRUPTED)),
             Ok(true) => {}
             Ok(false) => break,
-            Err(failure) => return teller.failure(&history, *failure, out),
+            Err(failure) => return printer.failure(&history, *failure, out),
         }
     }
-    for (life, path) in history.lives().iter().zip(&args.files) {
-        teller.life(life, path, out);
+    for (instance, path) in history.lives().iter().zip(&args.files) {
+        printer.instance(instance, path, out);
     }
-    teller.history(&mut history, out);
+    printer.history(&mut history, out);
     Ok(ExitCode::SUCCESS)
 }
 
@@ -70,7 +70,7 @@ fn unreadable(path: &Path, error: &dyn std::error::Error) -> Usage {
 }
 
 /// Prints the results of a replay.
-struct Teller<'a> {
+struct Printer<'a> {
     args: &'a Replay,
     names: &'a RecordedNames,
 }
@@ -78,9 +78,7 @@ struct Teller<'a> {
 /// A result as JSON.
 #[derive(Serialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
-enum Told<'a> {
-    /// A step, with `--trace`.
-    Step { seconds: f64, node: String, input: String, effects: Vec<String> },
+enum Line<'a> {
     /// The node produced the recorded effects.
     Replayed { file: String, node: String, inputs: u64, hash: String, torn: bool },
     /// The node produced other effects than recorded.
@@ -99,28 +97,19 @@ enum Told<'a> {
     History { nodes: usize, inputs: u64, unmatched: u64, whole: u64, checked: Vec<&'a str> },
 }
 
-impl Teller<'_> {
+impl Printer<'_> {
     fn is_human(&self) -> bool {
         self.args.output.format == Format::Human
     }
 
-    fn step(&self, step: &Step<'_, Node>, out: &mut Stdout) {
-        let told = trace::tell(self.names, step);
-        if self.is_human() {
-            return out.line(&told.to_string());
-        }
-        let trace::Told { time, node, input, effects } = told;
-        let (seconds, node) = (time.since(Time::ZERO).as_secs_f64(), node.trim_end().into());
-        out.object(&Told::Step { seconds, node, input, effects });
-    }
-
     /// Reports an instance whose effects match the recording.
-    fn life(&self, life: &RecordedInstance<Node, File>, path: &Path, out: &mut Stdout) {
-        let (inputs, hash) = (life.replay().inputs(), format!("{:016x}", life.replay().hash()));
-        let (file, torn) = (path.display().to_string(), life.reader().is_torn());
-        let node = life.reader().header().config.name.to_string();
+    fn instance(&self, instance: &RecordedInstance<Node, File>, path: &Path, out: &mut Stdout) {
+        let (inputs, hash) =
+            (instance.replay().inputs(), format!("{:016x}", instance.replay().hash()));
+        let (file, torn) = (path.display().to_string(), instance.reader().is_torn());
+        let node = instance.reader().header().config.name.to_string();
         if !self.is_human() {
-            return out.object(&Told::Replayed { file, node, inputs, hash, torn });
+            return out.object(&Line::Replayed { file, node, inputs, hash, torn });
         }
         let torn = if torn { "; the last entry is incomplete" } else { "" };
         out.line(&format!("{file}: replayed {inputs} inputs of {node}, hash {hash} matches{torn}"));
@@ -134,7 +123,7 @@ impl Teller<'_> {
         let whole = gap.map_or(inputs, |gap| gap.inputs);
         let checked = history.checked();
         if !self.is_human() {
-            return out.object(&Told::History { nodes, inputs, unmatched, whole, checked });
+            return out.object(&Line::History { nodes, inputs, unmatched, whole, checked });
         }
         let checked = checked.join(", ");
         let Some(gap) = gap else {
@@ -160,11 +149,11 @@ impl Teller<'_> {
         out: &mut Stdout,
     ) -> anyhow::Result<ExitCode> {
         let Failure { recording, number: input, step, problem } = failure;
-        let (life, path) = (&history.lives()[recording], &self.args.files[recording]);
-        let (file, header) = (path.display().to_string(), life.reader().header());
+        let (instance, path) = (&history.lives()[recording], &self.args.files[recording]);
+        let (file, header) = (path.display().to_string(), instance.reader().header());
         let node = header.config.name.to_string();
         let lines = step.map_or_else(Vec::new, |(time, input, effects)| {
-            let (node, machine) = (header.config.name.id(), life.replay().machine());
+            let (node, machine) = (header.config.name.id(), instance.replay().machine());
             let clock = Reading { shows: time, slow_ppm: 0 };
             let step = Step { time, node, clock, input, effects: &effects, machine, ended: None };
             let told = trace::tell(self.names, &step).to_string();
@@ -188,7 +177,7 @@ impl Teller<'_> {
                 indented(&lines, out);
             }
             Problem::Diverged(how) => {
-                out.object(&Told::Diverged { file, node, input, what: how.to_string(), lines });
+                out.object(&Line::Diverged { file, node, input, what: how.to_string(), lines });
             }
             Problem::Violated(Violation { invariant: promise, source, what, .. }) => {
                 if self.is_human() {
@@ -199,7 +188,7 @@ impl Teller<'_> {
                     out.line(&format!("  defined    {source}"));
                     indented(&lines, out);
                 } else {
-                    out.object(&Told::Violation {
+                    out.object(&Line::Violation {
                         file,
                         node,
                         input,

@@ -11,9 +11,9 @@ use crate::{
     args::{Format, sim::Run},
     failure::Usage,
 };
-use page::Diary;
+use page::Recorder;
 use roundelay_core::{node::Node, time::Time};
-use roundelay_sim::{Scenario, Step, attempt, run::Report, trace};
+use roundelay_sim::{NodeNames, Step, attempt, run::Report, trace};
 use serde::Serialize;
 use std::{collections::BTreeSet, process::ExitCode};
 
@@ -24,23 +24,23 @@ pub(super) fn run(args: &Run, out: &mut Stdout) -> anyhow::Result<ExitCode> {
     let format = args.output.format;
     let told = !args.quiet;
     if told {
-        tell_heading(&case, format, out);
+        print_heading(&case, format, out);
     }
-    let mut diary = args.html.is_some().then(|| Diary::new(&case, &scenario));
+    let mut recorder = args.html.is_some().then(|| Recorder::new(&case, &scenario));
     let ended = attempt(&scenario, &mut |step| {
         if told {
-            tell_step(&scenario, step, format, out);
+            print_step(&scenario, step, format, out);
         }
-        if let Some(diary) = &mut diary {
-            diary.note(step);
+        if let Some(recorder) = &mut recorder {
+            recorder.note(step);
         }
     });
     match &ended {
-        Ok(report) => tell(report, format, out),
-        Err(broken) => failure::tell(&case, broken, format, out),
+        Ok(report) => print(report, format, out),
+        Err(broken) => failure::print(&case, broken, format, out),
     }
-    if let (Some(path), Some(diary)) = (&args.html, diary) {
-        diary.page(&case, &ended).write(path)?;
+    if let (Some(path), Some(recorder)) = (&args.html, recorder) {
+        recorder.page(&case, &ended).write(path)?;
     }
     Ok(if ended.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
@@ -62,7 +62,7 @@ fn case(args: &Run) -> Result<Case, Usage> {
     Ok(Case { removed, storm: args.storm, ..whole })
 }
 
-fn tell_heading(case: &Case, format: Format, out: &mut Stdout) {
+fn print_heading(case: &Case, format: Format, out: &mut Stdout) {
     if format == Format::Human {
         return out
             .line(&trace::heading(&case.whole.clone().with_fault_time(case.storm), &case.left()));
@@ -74,8 +74,14 @@ fn tell_heading(case: &Case, format: Format, out: &mut Stdout) {
     });
 }
 
-fn tell_step(scenario: &Scenario, step: &Step<'_, Node>, format: Format, out: &mut Stdout) {
-    let told = trace::tell(scenario, step);
+/// Prints the input of a node and its effects.
+pub(super) fn print_step(
+    names: &dyn NodeNames,
+    step: &Step<'_, Node>,
+    format: Format,
+    out: &mut Stdout,
+) {
+    let told = trace::tell(names, step);
     if format == Format::Human {
         return out.line(&told.to_string());
     }
@@ -87,7 +93,7 @@ fn tell_step(scenario: &Scenario, step: &Step<'_, Node>, format: Format, out: &m
     });
 }
 
-fn tell(report: &Report, format: Format, out: &mut Stdout) {
+fn print(report: &Report, format: Format, out: &mut Stdout) {
     let Report { hash, steps, time, healing, counts, faults } = report;
     if format == Format::Json {
         return out.object(&Outcome {
@@ -96,7 +102,7 @@ fn tell(report: &Report, format: Format, out: &mut Stdout) {
             seconds: time.as_secs_f64(),
             healing_seconds: healing.as_secs_f64(),
             counts: Numbers(&counts::table(counts)),
-            faults: Numbers(&counts::thrown(faults)),
+            faults: Numbers(&counts::injected(faults)),
         });
     }
     out.line("");
@@ -105,7 +111,7 @@ fn tell(report: &Report, format: Format, out: &mut Stdout) {
     out.line(&format!("  simulated  {} steps in {time:.1?}", crate::output::grouped(*steps)));
     out.line(&format!("  recovered  {healing:.1?} after the last fault and all work"));
     out.line(&format!("  done       {}", counts::text(&counts::table(counts))));
-    out.line(&format!("  faults     {}", counts::text(&counts::thrown(faults))));
+    out.line(&format!("  faults     {}", counts::text(&counts::injected(faults))));
 }
 
 /// The result of a run without violations.

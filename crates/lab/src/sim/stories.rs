@@ -37,7 +37,7 @@ pub(super) fn run(args: &Story, out: &mut Stdout) -> anyhow::Result<ExitCode> {
     }
     let told = play(&script, &mut |_| ()).map_err(Usage)?;
     if args.output.format == Format::Json {
-        tell_scripts(&told, out);
+        print_json(&told, out);
     } else {
         out.line(&format!("{}\n\n{told}", story::comment_of(&text)));
     }
@@ -65,7 +65,7 @@ fn list(format: Format, out: &mut Stdout) {
     }
 }
 
-fn tell_scripts(told: &Told, out: &mut Stdout) {
+fn print_json(told: &Told, out: &mut Stdout) {
     for line in told.transcript.lines() {
         let (seconds, text) = line.split_once("s ").unwrap_or_default();
         out.object(&Line { seconds: seconds.parse().unwrap_or_default(), text });

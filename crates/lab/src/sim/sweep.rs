@@ -1,19 +1,18 @@
 //! `roundelay sim sweep`: simulates one run per seed, on all cores, until a guarantee is violated.
 
 mod page;
-mod progress;
 mod totals;
 
 use super::{
     Case, INTERRUPTED, Stdout, Stop,
     counts::{self, Numbers},
     failure,
+    progress::Meter,
 };
 use crate::{
     args::{Format, sim::Sweep},
     output::grouped,
 };
-use progress::Progress;
 use roundelay_sim::{
     Scenario, attempt,
     run::{Failure, Report},
@@ -22,12 +21,12 @@ use roundelay_sim::{
 use rustix::time::{ClockId, clock_gettime};
 use serde::Serialize;
 use std::{
+    iter,
     ops::Range,
     process::ExitCode,
     sync::{
-        Mutex,
         atomic::{AtomicU64, Ordering},
-        mpsc::{RecvTimeoutError, channel},
+        mpsc::channel,
     },
     thread,
     time::{Duration, Instant},
@@ -36,8 +35,6 @@ use totals::Totals;
 
 /// The most runs for reducing a failing scenario.
 const SHRINK_RUNS_MAX: usize = 400;
-/// The interval between updates of the progress.
-const TICK: Duration = Duration::from_millis(100);
 
 /// Runs one scenario per seed.
 pub(super) fn run(args: &Sweep, out: &mut Stdout, stop: &Stop) -> anyhow::Result<ExitCode> {
@@ -47,23 +44,34 @@ pub(super) fn run(args: &Sweep, out: &mut Stdout, stop: &Stop) -> anyhow::Result
         None => thread::available_parallelism()?.get(),
     };
     let format = args.output.format;
-    let cost = Cost::begin();
-    let progress = Progress::new(args.seeds.end - args.seeds.start);
+    let (since, processor) = (Instant::now(), processor_time());
+    let count = args.seeds.end - args.seeds.start;
+    let template = "{bar:30} {human_pos} of {human_len} seeds, {msg} seeds/s, {eta} left";
+    let meter = Meter::new(template, Duration::from_secs(10));
+    meter.bar.set_length(count);
+    let progress = |done| {
+        let rate = per_second(done, since.elapsed());
+        let left = (count - done) / rate.max(1);
+        meter.bar.set_position(done);
+        meter.bar.set_message(grouped(rate));
+        meter.line(|| format!("{done} of {count} seeds, {rate} per second, {left} s left"));
+    };
     let try_seed = |seed| attempt(&Scenario::with(seed, selection), &mut |_| ());
-    let swept = sweep(&args.seeds, jobs, stop, &progress, try_seed);
-    progress.finish();
+    let swept = sweep(&args.seeds, jobs, stop, progress, try_seed);
+    meter.finish();
     if let Some((seed, broken)) = &swept.failure {
         let case = Case::new(*seed, selection);
-        failure::tell(&case, broken, format, out);
+        failure::print(&case, broken, format, out);
         // Reducing the scenario takes a while, so the failure is printed first.
         out.flush();
         let stopped = || stop.is_requested();
         let shrunk = shrink(&case.whole, broken.clone(), SHRINK_RUNS_MAX, &stopped);
         if !shrunk.removed.is_empty() || shrunk.fault_time.is_some() {
-            failure::tell_shrunk(case, shrunk, format, out);
+            failure::print_shrunk(case, shrunk, format, out);
         }
     }
-    tell(&swept, &cost, jobs, format, out);
+    let processor = processor_time().saturating_sub(processor);
+    print(&swept, since.elapsed(), processor, jobs, format, out);
     if let Some(path) = &args.html {
         page::page(&swept, selection).write(path)?;
     }
@@ -92,72 +100,38 @@ fn sweep(
     seeds: &Range<u64>,
     jobs: usize,
     stop: &Stop,
-    progress: &Progress,
+    progress: impl Fn(u64),
     try_seed: impl Fn(u64) -> Result<Report, Failure> + Sync,
 ) -> Swept {
     let count = seeds.end - seeds.start;
-    let next = AtomicU64::new(0);
-    let done = AtomicU64::new(0);
-    let failed_at = AtomicU64::new(u64::MAX);
-    let failures = Mutex::new(Vec::new());
-    let totals = Mutex::new(Totals::default());
-    let work = || {
-        let mut mine = Totals::default();
+    let (next, failed) = (AtomicU64::new(0), Stop::default());
+    let (mut totals, mut failures) = (Totals::default(), Vec::new());
+    let try_next = || {
         // Checked before taking a seed, because a seed that was taken must be finished.
-        while !stop.is_requested() && failed_at.load(Ordering::Relaxed) == u64::MAX {
-            let index = next.fetch_add(1, Ordering::Relaxed);
-            if index >= count {
-                break;
-            }
-            let seed = seeds.start + index;
-            match try_seed(seed) {
-                Ok(report) => mine.add_run(seed, &report),
-                Err(failure) => {
-                    failed_at.fetch_min(seed, Ordering::Relaxed);
-                    failures.lock().expect("nobody panics with it").push((seed, failure));
-                }
-            }
-            done.fetch_add(1, Ordering::Relaxed);
+        if stop.is_requested() || failed.is_requested() {
+            return None;
         }
-        totals.lock().expect("nobody panics with it").add(&mine);
+        let index = next.fetch_add(1, Ordering::Relaxed);
+        let seed = (index < count).then(|| seeds.start + index)?;
+        Some((seed, try_seed(seed).inspect_err(|_| failed.request())))
     };
     thread::scope(|scope| {
-        let (working, ended) = channel::<()>();
-        for _ in 0..jobs {
-            let (work, working) = (&work, working.clone());
-            scope.spawn(move || {
-                work();
-                drop(working);
-            });
+        let (sender, results) = channel();
+        for sender in iter::repeat_n(sender, jobs) {
+            scope.spawn(move || iter::from_fn(try_next).all(|result| sender.send(result).is_ok()));
         }
-        drop(working);
-        while ended.recv_timeout(TICK) == Err(RecvTimeoutError::Timeout) {
-            progress.show(done.load(Ordering::Relaxed));
+        for (done, (seed, result)) in (1..).zip(results) {
+            match result {
+                Ok(report) => totals.add_run(seed, &report),
+                Err(failure) => failures.push((seed, failure)),
+            }
+            progress(done);
         }
     });
-    let failures = failures.into_inner().expect("nobody panics with it");
     let failure = failures.into_iter().min_by_key(|(seed, _)| *seed);
     let tried = seeds.start + next.into_inner().min(count);
     let end = failure.as_ref().map_or(tried, |(seed, _)| *seed);
-    let totals = totals.into_inner().expect("nobody panics with it");
     Swept { seeds: seeds.start..end, totals, failure }
-}
-
-/// The resources that a sweep used.
-struct Cost {
-    since: Instant,
-    processor: Duration,
-}
-
-impl Cost {
-    fn begin() -> Self {
-        Self { since: Instant::now(), processor: processor_time() }
-    }
-
-    /// The elapsed time and the processor time.
-    fn so_far(&self) -> (Duration, Duration) {
-        (self.since.elapsed(), processor_time().saturating_sub(self.processor))
-    }
 }
 
 /// The processor time of all threads of this process.
@@ -167,11 +141,17 @@ fn processor_time() -> Duration {
 }
 
 /// Prints the result.
-fn tell(swept: &Swept, cost: &Cost, jobs: usize, format: Format, out: &mut Stdout) {
-    let (wall, processor) = cost.so_far();
+fn print(
+    swept: &Swept,
+    wall: Duration,
+    processor: Duration,
+    jobs: usize,
+    format: Format,
+    out: &mut Stdout,
+) {
     let Swept { seeds, totals, failure } = swept;
     let tried = seeds.end - seeds.start;
-    let (done, thrown) = (counts::table(&totals.counts), counts::thrown(&totals.faults));
+    let (done, injected) = (counts::table(&totals.counts), counts::injected(&totals.faults));
     if format == Format::Json {
         // The runs above a failed seed depend on timing, so they do not count.
         let held = failure.is_none().then(|| Held {
@@ -182,7 +162,7 @@ fn tell(swept: &Swept, cost: &Cost, jobs: usize, format: Format, out: &mut Stdou
             wall_seconds: wall.as_secs_f64(),
             seeds_per_second: per_second(totals.seeds, wall),
             counts: Numbers(&done),
-            faults: Numbers(&thrown),
+            faults: Numbers(&injected),
         });
         let violations = u8::from(failure.is_some());
         let (from, to) = (seeds.start, seeds.end);
@@ -206,7 +186,7 @@ fn tell(swept: &Swept, cost: &Cost, jobs: usize, format: Format, out: &mut Stdou
     out.line(&format!("  simulated  {steps} steps in {time} s of virtual time,"));
     out.line(&format!("             {time_rate} s per second of CPU time"));
     out.line(&format!("  done       {}", counts::text(&done)));
-    out.line(&format!("  faults     {}", counts::text(&thrown)));
+    out.line(&format!("  faults     {}", counts::text(&injected)));
 }
 
 /// The result as JSON.
@@ -252,7 +232,7 @@ mod tests {
     }
 
     fn swept(jobs: usize, fails: &[u64]) -> Swept {
-        sweep(&(10..500), jobs, &Stop::default(), &Progress::hidden(), |seed| {
+        sweep(&(10..500), jobs, &Stop::default(), drop, |seed| {
             // The first failures are the slowest, so that later seeds finish earlier.
             thread::sleep(Duration::from_micros(if seed % 50 == 0 { 3000 } else { 10 }));
             if fails.contains(&seed) { Err(Failure::Busy) } else { Ok(report(seed)) }
@@ -280,7 +260,7 @@ mod tests {
     #[test]
     fn started_seeds_are_finished() {
         let stop = Stop::default();
-        let swept = sweep(&(0..1_000_000), 2, &stop, &Progress::hidden(), |seed| {
+        let swept = sweep(&(0..1_000_000), 2, &stop, drop, |seed| {
             if seed == 100 {
                 stop.request();
             }

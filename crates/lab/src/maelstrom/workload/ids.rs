@@ -1,9 +1,9 @@
 //! `unique-ids`: combines a fencing token, which no other node has, with a counter. After a node
 //! has held the lock once, it creates ids without communication, even while it is disconnected.
 
-use super::{Answers, App, Asker, Request, Says, not_supported, wait};
+use super::{App, Caller, Context, Reply, Request, not_supported, wait};
 use roundelay::{
-    Engine, LockName, Time,
+    LockName,
     core::{
         node::{Command, Event},
         tokenring::{self, Access, Wait},
@@ -22,16 +22,16 @@ pub(super) struct Ids {
     count: u64,
     /// Whether this node has requested the lock.
     asked: bool,
-    waiting: VecDeque<(Asker, ())>,
+    waiting: VecDeque<(Caller, ())>,
 }
 
 impl Ids {
     /// Answers the waiting clients if there is a fence.
-    fn hand_out(&mut self, answers: &mut Answers) {
+    fn hand_out(&mut self, cx: &mut Context<'_>) {
         let Some(fence) = self.fence else { return };
-        for (asker, ()) in self.waiting.drain(..) {
+        for (caller, ()) in self.waiting.drain(..) {
             self.count += 1;
-            answers.push((asker, Says::GenerateOk { id: format!("{fence}-{}", self.count) }));
+            cx.answer(caller, Reply::GenerateOk { id: format!("{fence}-{}", self.count) });
         }
     }
 }
@@ -41,41 +41,28 @@ fn lock() -> LockName {
 }
 
 impl App for Ids {
-    fn on_request(
-        &mut self,
-        _now: Time,
-        asker: Asker,
-        request: Request,
-        _engine: &mut Engine,
-        answers: &mut Answers,
-    ) {
+    fn on_request(&mut self, caller: Caller, request: Request, cx: &mut Context<'_>) {
         match request {
-            Request::Generate => wait(&mut self.waiting, asker, (), answers),
-            _ => answers.push((asker, not_supported())),
+            Request::Generate => wait(&mut self.waiting, caller, (), cx),
+            _ => cx.answer(caller, not_supported()),
         }
-        self.hand_out(answers);
+        self.hand_out(cx);
     }
 
-    fn on_event(
-        &mut self,
-        now: Time,
-        event: Event,
-        engine: &mut Engine,
-        answers: &mut Answers,
-    ) -> anyhow::Result<()> {
+    fn on_event(&mut self, event: Event, cx: &mut Context<'_>) -> anyhow::Result<()> {
         use tokenring::Command::{Lock, Unlock};
         match event {
             Event::View { .. } if self.fence.is_none() && !self.asked => {
                 self.asked = true;
                 let (access, wait) = (Access::Exclusive, Wait::Queue);
                 let command = Lock { lock: lock(), ticket: TICKET, access, wait };
-                engine.command(now, Command::Lock(command));
+                cx.command(Command::Lock(command));
             }
             Event::Lock(tokenring::Event::Granted { ticket, fence, .. }) => {
                 // Other nodes need the lock, too. No other grant will ever have this fence.
                 self.fence = Some(fence);
-                engine.command(now, Command::Lock(Unlock { lock: lock(), ticket }));
-                self.hand_out(answers);
+                cx.command(Command::Lock(Unlock { lock: lock(), ticket }));
+                self.hand_out(cx);
             }
             // Try again in the next view.
             Event::Lock(tokenring::Event::Refused { .. }) => self.asked = false,

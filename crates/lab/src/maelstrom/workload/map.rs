@@ -2,10 +2,10 @@
 //! operation takes effect at one point between its request and its answer, which makes the map
 //! linearizable.
 
-use super::{Answers, App, Asker, Request, Says, not_supported, wait};
+use super::{App, Caller, Context, Reply, Request, not_supported, wait};
 use crate::maelstrom::message::Code;
 use roundelay::{
-    Delivery, Engine, NodeId, SNAPSHOT_BYTES_MAX, Time,
+    Delivery, NodeId, SNAPSHOT_BYTES_MAX,
     core::{
         multicast::{self, DELIVERY_OVERHEAD, Refusal},
         node::{Command, Event},
@@ -22,12 +22,12 @@ pub(super) struct Map {
     /// Whether this node is in a view.
     is_member: bool,
     /// Operations that have not been sent yet.
-    waiting: VecDeque<(Asker, Operation)>,
+    waiting: VecDeque<(Caller, Operation)>,
     /// Clients whose operations were sent and have no position yet.
-    sent: BTreeMap<u64, Asker>,
+    sent: BTreeMap<u64, Caller>,
     tickets: u64,
     /// The position and the result of the last own operation.
-    last: Option<(u64, Says)>,
+    last: Option<(u64, Reply)>,
 }
 
 /// An operation on the map.
@@ -52,25 +52,25 @@ impl Map {
     }
 
     /// Applies an operation. All nodes do so in the same order.
-    fn apply(&mut self, operation: Operation) -> Says {
-        let missing = || Says::error(Code::KeyDoesNotExist, "the key does not exist");
+    fn apply(&mut self, operation: Operation) -> Reply {
+        let missing = || Reply::error(Code::KeyDoesNotExist, "the key does not exist");
         match operation {
             Operation::Read { key } => match self.values.get(&key.to_string()) {
-                Some(value) => Says::Value { value: value.clone() },
+                Some(value) => Reply::Value { value: value.clone() },
                 None => missing(),
             },
             Operation::Write { key, value } => {
                 self.values.insert(key.to_string(), value);
-                Says::WriteOk
+                Reply::WriteOk
             }
             Operation::Cas { key, from, to } => match self.values.get_mut(&key.to_string()) {
                 Some(value) if *value == from => {
                     *value = to;
-                    Says::CasOk
+                    Reply::CasOk
                 }
                 Some(value) => {
                     let text = format!("expected {from}, but the value is {value}");
-                    Says::error(Code::PreconditionFailed, text)
+                    Reply::error(Code::PreconditionFailed, text)
                 }
                 None => missing(),
             },
@@ -78,110 +78,92 @@ impl Map {
     }
 
     /// Sends waiting operations until the total order accepts no more.
-    fn send(&mut self, now: Time, engine: &mut Engine) {
-        while self.is_member && engine.node().accepts_sends() {
-            let Some((asker, operation)) = self.waiting.pop_front() else { break };
+    fn send(&mut self, cx: &mut Context<'_>) {
+        while self.is_member && cx.engine.node().accepts_sends() {
+            let Some((caller, operation)) = self.waiting.pop_front() else { break };
             self.tickets += 1;
             let ticket = self.tickets;
-            self.sent.insert(ticket, asker);
+            self.sent.insert(ticket, caller);
             let payload = serde_json::to_vec(&operation).expect("plain data is JSON").into();
-            engine.command(now, Command::Order(multicast::Command::Send { ticket, payload }));
+            cx.command(Command::Order(multicast::Command::Send { ticket, payload }));
         }
     }
 
-    fn on_delivery(
-        &mut self,
-        now: Time,
-        delivery: &Delivery,
-        engine: &mut Engine,
-    ) -> anyhow::Result<()> {
+    fn on_delivery(&mut self, delivery: &Delivery, cx: &mut Context<'_>) -> anyhow::Result<()> {
         let outcome = self.apply(serde_json::from_slice(&delivery.payload)?);
         if delivery.sender == self.me {
             self.last = Some((delivery.position, outcome));
         }
-        read(now, delivery.payload.len(), engine);
+        read(delivery.payload.len(), cx);
         Ok(())
     }
 
     /// An own operation was delivered at its position.
-    fn on_sent(&mut self, ticket: u64, position: u64, answers: &mut Answers) {
+    fn on_sent(&mut self, ticket: u64, position: u64, cx: &mut Context<'_>) {
         let outcome = self.last.take_if(|(at, _)| *at == position).map(|(_, outcome)| outcome);
         let outcome = outcome.unwrap_or_else(unknown);
-        answers.extend(self.sent.remove(&ticket).map(|asker| (asker, outcome)));
+        cx.answers.extend(self.sent.remove(&ticket).map(|caller| (caller, outcome)));
     }
 
-    fn on_refused(&mut self, ticket: u64, reason: Refusal, answers: &mut Answers) {
+    fn on_refused(&mut self, ticket: u64, reason: Refusal, cx: &mut Context<'_>) {
         let why = match reason {
             Refusal::Unknown => unknown(),
-            Refusal::TooLarge => Says::error(Code::NotSupported, "the value is too large"),
-            Refusal::NotStarted | Refusal::WindowFull | Refusal::Leaving => Says::error(
+            Refusal::TooLarge => Reply::error(Code::NotSupported, "the value is too large"),
+            Refusal::NotStarted | Refusal::WindowFull | Refusal::Leaving => Reply::error(
                 Code::TemporarilyUnavailable,
                 "the group accepts no operations at the moment",
             ),
         };
-        answers.extend(self.sent.remove(&ticket).map(|asker| (asker, why)));
+        cx.answers.extend(self.sent.remove(&ticket).map(|caller| (caller, why)));
     }
 }
 
-fn unknown() -> Says {
-    Says::error(
+fn unknown() -> Reply {
+    Reply::error(
         Code::Crash,
         "this node was removed from the group; the operation may or may not have been executed",
     )
 }
 
 /// Releases the space of a delivered message.
-fn read(now: Time, payload: usize, engine: &mut Engine) {
+fn read(payload: usize, cx: &mut Context<'_>) {
     let bytes = payload + DELIVERY_OVERHEAD;
-    engine.command(now, Command::Order(multicast::Command::Read { bytes }));
+    cx.command(Command::Order(multicast::Command::Read { bytes }));
 }
 
 impl App for Map {
-    fn on_request(
-        &mut self,
-        now: Time,
-        asker: Asker,
-        request: Request,
-        engine: &mut Engine,
-        answers: &mut Answers,
-    ) {
+    fn on_request(&mut self, caller: Caller, request: Request, cx: &mut Context<'_>) {
         let operation = match request {
             Request::Read { key } => Operation::Read { key },
             Request::Write { key, value } => Operation::Write { key, value },
             Request::Cas { key, from, to } => Operation::Cas { key, from, to },
-            _ => return answers.push((asker, not_supported())),
+            _ => return cx.answer(caller, not_supported()),
         };
-        wait(&mut self.waiting, asker, operation, answers);
-        self.send(now, engine);
+        wait(&mut self.waiting, caller, operation, cx);
+        self.send(cx);
     }
 
-    fn on_event(
-        &mut self,
-        now: Time,
-        event: Event,
-        engine: &mut Engine,
-        answers: &mut Answers,
-    ) -> anyhow::Result<()> {
+    fn on_event(&mut self, event: Event, cx: &mut Context<'_>) -> anyhow::Result<()> {
         use multicast::Event as Order;
         match event {
             Event::View { .. } => self.is_member = true,
             Event::Out { .. } => self.is_member = false,
-            Event::Order(Order::Delivered(delivery)) => self.on_delivery(now, &delivery, engine)?,
+            Event::Order(Order::Delivered(delivery)) => self.on_delivery(&delivery, cx)?,
             Event::Order(Order::Sent { ticket, position }) => {
-                self.on_sent(ticket, position, answers);
+                self.on_sent(ticket, position, cx);
             }
             Event::Order(Order::Refused { ticket, reason }) => {
-                self.on_refused(ticket, reason, answers);
+                self.on_refused(ticket, reason, cx);
             }
             Event::Order(Order::SnapshotWanted { position }) => {
                 let state = serde_json::to_vec(&self.values)?;
                 let state = (state.len() <= SNAPSHOT_BYTES_MAX).then(|| state.into());
                 let command = multicast::Command::Snapshot { position, state };
-                engine.command(now, Command::Order(command));
+                cx.command(Command::Order(command));
             }
             Event::Order(Order::Restored { state, .. }) => {
                 self.values = serde_json::from_slice(&state)?;
-                read(now, state.len(), engine);
+                read(state.len(), cx);
             }
             Event::Order(Order::Missed { from, to }) => {
                 anyhow::bail!("the operations {from} to {to} are no longer available");
@@ -191,7 +173,7 @@ impl App for Map {
         Ok(())
     }
 
-    fn on_batch(&mut self, now: Time, engine: &mut Engine, _answers: &mut Answers) {
-        self.send(now, engine);
+    fn on_batch(&mut self, cx: &mut Context<'_>) {
+        self.send(cx);
     }
 }

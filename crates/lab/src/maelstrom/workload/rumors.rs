@@ -6,13 +6,13 @@
 //! twice, which does not change the set. A missing rumor is detected when the next one of its
 //! origin arrives, so a few empty rumors follow the last one.
 
-use super::{Answers, App, Asker, ROUND_TRIP, Request, Says, not_supported};
+use super::{App, Caller, Context, ROUND_TRIP, Reply, Request, not_supported};
 use crate::{
     args::maelstrom::{Maelstrom, Workload},
     maelstrom::message::Code,
 };
 use roundelay::{
-    Engine, Time,
+    Time,
     core::{
         gossip::{self, Refusal},
         node::{Command, Event},
@@ -35,18 +35,18 @@ pub(super) struct Rumors {
     /// All known values, by their JSON text.
     known: BTreeMap<String, Value>,
     /// Known values that have not arrived in a rumor.
-    unsaid: BTreeMap<String, Unsaid>,
+    pending: BTreeMap<String, Pending>,
     /// Clients whose value is being published.
-    publishing: BTreeMap<u64, Asker>,
+    publishing: BTreeMap<u64, Caller>,
     tickets: u64,
     /// The number of empty rumors that remain, and the time of the next one.
     stops: Option<(u32, Time)>,
 }
 
 /// A value that has yet to be published.
-struct Unsaid {
+struct Pending {
     /// How often it was sent to the first node.
-    told: u32,
+    attempts: u32,
     /// The time of the next attempt.
     due: Time,
 }
@@ -58,7 +58,7 @@ impl Rumors {
             batch: args.batch,
             first: names.iter().min().filter(|first| *first != name).cloned(),
             known: BTreeMap::new(),
-            unsaid: BTreeMap::new(),
+            pending: BTreeMap::new(),
             publishing: BTreeMap::new(),
             tickets: 0,
             stops: None,
@@ -66,20 +66,13 @@ impl Rumors {
     }
 
     /// Handles a new value of a client.
-    fn add(
-        &mut self,
-        now: Time,
-        asker: Asker,
-        value: Value,
-        engine: &mut Engine,
-        answers: &mut Answers,
-    ) {
+    fn add(&mut self, caller: Caller, value: Value, cx: &mut Context<'_>) {
         if self.batch.is_zero() {
-            let ticket = self.publish(now, vec![value], engine);
-            self.publishing.insert(ticket, asker);
+            let ticket = self.publish(vec![value], cx);
+            self.publishing.insert(ticket, caller);
         } else {
-            self.collect(now, value);
-            answers.push((asker, self.done()));
+            self.collect(cx.now, value);
+            cx.answer(caller, self.done());
         }
     }
 
@@ -88,128 +81,115 @@ impl Rumors {
         let text = value.to_string();
         let due = if self.first.is_none() { now + self.batch } else { now };
         if self.known.insert(text.clone(), value).is_none() {
-            self.unsaid.insert(text, Unsaid { told: 0, due });
+            self.pending.insert(text, Pending { attempts: 0, due });
         }
     }
 
     /// Publishes all open values, or sends those that are due to the first node.
-    fn hand_on(&mut self, now: Time, engine: &mut Engine, answers: &mut Answers) {
-        let due = self.unsaid.values().filter(|unsaid| unsaid.due <= now);
-        let Some(told) = due.map(|unsaid| unsaid.told).max() else { return };
-        let first = self.first.clone().filter(|_| told < ATTEMPTS);
+    fn forward(&mut self, cx: &mut Context<'_>) {
+        let due = self.pending.values().filter(|pending| pending.due <= cx.now);
+        let Some(attempts) = due.map(|pending| pending.attempts).max() else { return };
+        let first = self.first.clone().filter(|_| attempts < ATTEMPTS);
         let (mut values, patience) = (Vec::new(), self.batch + ROUND_TRIP);
-        for (text, unsaid) in &mut self.unsaid {
-            if first.is_none() || unsaid.due <= now {
-                (unsaid.told, unsaid.due) = (unsaid.told + 1, now + patience);
+        for (text, pending) in &mut self.pending {
+            if first.is_none() || pending.due <= cx.now {
+                (pending.attempts, pending.due) = (pending.attempts + 1, cx.now + patience);
                 values.push(self.known[text].clone());
             }
         }
         match first {
             Some(client) => {
-                answers.push((Asker { client, message: None }, Says::Collect { values }));
+                cx.answer(Caller { client, message: None }, Reply::Collect { values });
             }
             None => {
-                self.publish(now, values, engine);
+                self.publish(values, cx);
             }
         }
     }
 
     /// Publishes a rumor with these values and returns its ticket.
-    fn publish(&mut self, now: Time, values: Vec<Value>, engine: &mut Engine) -> u64 {
+    fn publish(&mut self, values: Vec<Value>, cx: &mut Context<'_>) -> u64 {
         self.tickets += 1;
         let (ticket, topic) = (self.tickets, gossip::Topic::default());
         let left =
             if values.is_empty() { self.stops.map_or(0, |(left, _)| left - 1) } else { STOPS };
         let is_followed = left > 0 && !self.batch.is_zero();
         // Under load, the next batch replaces the empty rumors.
-        self.stops = is_followed.then(|| (left, now + 2 * self.batch));
+        self.stops = is_followed.then(|| (left, cx.now + 2 * self.batch));
         let payload = Value::Array(values).to_string().into();
-        engine.command(now, Command::Gossip(gossip::Command::Publish { ticket, topic, payload }));
+        cx.command(Command::Gossip(gossip::Command::Publish { ticket, topic, payload }));
         ticket
     }
 
     /// All known values in the format of the workload.
-    fn all(&self) -> Says {
+    fn all(&self) -> Reply {
         let all = self.known.values().cloned().collect();
         match self.workload {
-            Workload::GSet => Says::Value { value: Value::Array(all) },
-            _ => Says::Messages { messages: all },
+            Workload::GSet => Reply::Value { value: Value::Array(all) },
+            _ => Reply::Messages { messages: all },
         }
     }
 
-    fn done(&self) -> Says {
-        if self.workload == Workload::GSet { Says::AddOk } else { Says::BroadcastOk }
+    fn done(&self) -> Reply {
+        if self.workload == Workload::GSet { Reply::AddOk } else { Reply::BroadcastOk }
     }
 }
 
 impl App for Rumors {
-    fn on_request(
-        &mut self,
-        now: Time,
-        asker: Asker,
-        request: Request,
-        engine: &mut Engine,
-        answers: &mut Answers,
-    ) {
+    fn on_request(&mut self, caller: Caller, request: Request, cx: &mut Context<'_>) {
         match (request, self.workload) {
             (Request::Broadcast { message: value }, Workload::Broadcast)
             | (Request::Add { element: value }, Workload::GSet) => {
-                self.add(now, asker, value, engine, answers);
+                self.add(caller, value, cx);
             }
             (Request::Collect { values }, _) => {
                 for value in values {
-                    self.collect(now, value);
+                    self.collect(cx.now, value);
                 }
             }
-            (Request::Read { .. }, _) => answers.push((asker, self.all())),
-            _ => answers.push((asker, not_supported())),
+            (Request::Read { .. }, _) => cx.answer(caller, self.all()),
+            _ => cx.answer(caller, not_supported()),
         }
     }
 
-    fn on_event(
-        &mut self,
-        _now: Time,
-        event: Event,
-        _engine: &mut Engine,
-        answers: &mut Answers,
-    ) -> anyhow::Result<()> {
+    fn on_event(&mut self, event: Event, cx: &mut Context<'_>) -> anyhow::Result<()> {
         match event {
             Event::Gossip(gossip::Event::Heard(gossip::Heard { payload, .. })) => {
                 let values: Vec<Value> = serde_json::from_slice(&payload)?;
                 for value in values {
                     let text = value.to_string();
-                    self.unsaid.remove(&text);
+                    self.pending.remove(&text);
                     self.known.insert(text, value);
                 }
             }
             Event::Gossip(gossip::Event::Published { ticket, .. }) => {
                 let done = self.done();
-                answers.extend(self.publishing.remove(&ticket).map(|asker| (asker, done)));
+                cx.answers.extend(self.publishing.remove(&ticket).map(|caller| (caller, done)));
             }
             Event::Gossip(gossip::Event::Refused { ticket, reason }) => {
                 let why = match reason {
-                    Refusal::TooLarge => Says::error(Code::NotSupported, "the value is too large"),
+                    Refusal::TooLarge => Reply::error(Code::NotSupported, "the value is too large"),
                     Refusal::Full => {
                         let text = "no node is known to have the earlier rumors";
-                        Says::error(Code::TemporarilyUnavailable, text)
+                        Reply::error(Code::TemporarilyUnavailable, text)
                     }
                 };
-                answers.extend(self.publishing.remove(&ticket).map(|asker| (asker, why)));
+                cx.answers.extend(self.publishing.remove(&ticket).map(|caller| (caller, why)));
             }
             _ => {}
         }
         Ok(())
     }
 
-    fn on_batch(&mut self, now: Time, engine: &mut Engine, answers: &mut Answers) {
-        self.hand_on(now, engine, answers);
-        if self.stops.is_some_and(|(_, due)| due <= now) {
-            self.publish(now, Vec::new(), engine);
+    fn on_batch(&mut self, cx: &mut Context<'_>) {
+        self.forward(cx);
+        if self.stops.is_some_and(|(_, due)| due <= cx.now) {
+            self.publish(Vec::new(), cx);
         }
     }
 
     fn deadline(&self) -> Option<Time> {
-        let due = self.unsaid.values().map(|unsaid| unsaid.due);
+        let due = self.pending.values().map(|pending| pending.due);
         due.chain(self.stops.map(|(_, due)| due)).min()
     }
 }

@@ -24,7 +24,7 @@ use std::collections::{HashMap, VecDeque};
 const LINES_MAX: usize = 1500;
 
 /// The events of a run, without periodic traffic.
-pub(super) struct Diary<'a> {
+pub(super) struct Recorder<'a> {
     scenario: &'a Scenario,
     /// Faults that have not begun, in reverse order.
     faults: Vec<(Time, String)>,
@@ -34,7 +34,7 @@ pub(super) struct Diary<'a> {
     flying: HashMap<u64, VecDeque<usize>>,
 }
 
-impl<'a> Diary<'a> {
+impl<'a> Recorder<'a> {
     pub(super) fn new(case: &Case, scenario: &'a Scenario) -> Self {
         let mut faults =
             trace::faults(&case.whole.clone().with_fault_time(case.storm), &case.left());
@@ -101,7 +101,7 @@ impl<'a> Diary<'a> {
                 page.table(false, &[], &[vec!["all guarantees held".into(), text]]);
                 page.charts(&[
                     counts::chart("Work done", &counts::table(&report.counts)),
-                    counts::chart("Injected faults", &counts::thrown(&report.faults)),
+                    counts::chart("Injected faults", &counts::injected(&report.faults)),
                 ]);
             }
             Err(failure) => page.alarm(&format!("Violates {}: {failure}", failure.promise())),

@@ -31,7 +31,7 @@ pub(super) fn page(swept: &Swept, selection: Selection) -> Page {
     }
     page.charts(&[
         counts::chart("Work done", &counts::table(&totals.counts)),
-        counts::chart("Injected faults", &counts::thrown(&totals.faults)),
+        counts::chart("Injected faults", &counts::injected(&totals.faults)),
     ]);
     page.heading("Checked guarantees");
     let promises =

@@ -30,16 +30,6 @@ impl Totals {
         self.hash = self.hash.wrapping_add(run);
     }
 
-    /// Adds the totals of other runs.
-    pub(super) fn add(&mut self, other: &Self) {
-        self.seeds += other.seeds;
-        self.steps += other.steps;
-        self.time += other.time;
-        self.counts.add(&other.counts);
-        self.faults.add(&other.faults);
-        self.hash = self.hash.wrapping_add(other.hash);
-    }
-
     /// The combined hash of all runs.
     pub(super) fn hash(&self) -> String {
         format!("{:016x}", self.hash)
