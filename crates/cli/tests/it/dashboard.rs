@@ -9,7 +9,7 @@ mod pictures;
 mod playground;
 
 use crate::process::{
-    Dir, Process, SOON, all_leave, free_ports, owned, run, start_all,
+    Dir, Process, SOON, all_join, all_leave, free_ports, owned, run, start_all, stop_all,
     web::{Browser, ask},
 };
 use serde_json::{Value, json};
@@ -23,25 +23,20 @@ const NAMES: [&str; 3] = ["web1", "web2", "web3"];
 
 /// Three agents in one group.
 fn group() -> (Dir, [u16; 3], [Process; 3]) {
-    let dir = Dir::new();
-    let ports = free_ports();
-    dir.machines(&[0, 1, 2].map(|index| (NAMES[index], ports[index])));
+    let (dir, ports) = Dir::listing(NAMES);
     let args = |name: &str| {
         let args = ["agent", "--machines", "machines.txt", "--output", "json", "--lease", "2s"];
         owned(&[&args[..], &["--name", name]].concat())
     };
     let mut agents = start_all(&dir, NAMES, args);
-    for agent in &mut agents {
-        agent.first("view");
-    }
+    all_join(&mut agents);
     (dir, ports, agents)
 }
 
-fn end(mut agents: [Process; 3]) {
-    for agent in &agents {
-        agent.signal("TERM");
-    }
-    all_leave(&mut agents);
+/// Requests the lock `nightly` at the agent with this port, and holds it until a line is typed.
+fn hold(dir: &Dir, port: u16) -> Process {
+    let agent = format!("127.0.0.1:{port}");
+    Process::start(dir, &["lock", "nightly", "--agent", &agent, "--", "sh", "-c", "read line"])
 }
 
 /// Runs a command at the agent with this port.
@@ -55,17 +50,8 @@ fn command(dir: &Dir, port: u16, args: &[&str]) -> String {
 
 #[test]
 fn probes_and_metrics_work() {
-    let dir = Dir::new();
-    let [port, other] = free_ports();
-    dir.machines(&[("web1", port), ("web2", other)]);
-    let start = |name| {
-        Process::start(
-            &dir,
-            &["agent", "--name", name, "--machines", "machines.txt", "--output", "json"],
-        )
-    };
-    let mut first = start("web1");
-    first.wait_for("ready");
+    let (dir, [port, _]) = Dir::listing(["web1", "web2"]);
+    let mut first = Process::agent(&dir, "web1");
     let get = |path: &str| {
         // A probe may use any name for the machine.
         let answer = ask(port, &format!("GET {path}"), &["Host: web1.example:7464"], "");
@@ -78,7 +64,7 @@ fn probes_and_metrics_work() {
     );
     assert!(get("/metrics").1.contains("\nroundelay_view_number 0\n"));
 
-    let mut second = start("web2");
+    let mut second = Process::agent(&dir, "web2");
     first.first("view");
     second.first("view");
     let deadline = Instant::now() + SOON;
@@ -113,13 +99,8 @@ fn probes_and_metrics_work() {
 
 #[test]
 fn cross_site_requests_are_refused() {
-    let dir = Dir::new();
-    let [port] = free_ports();
-    dir.machines(&[("web1", port)]);
-    let mut agent = Process::start(
-        &dir,
-        &["agent", "--name", "web1", "--machines", "machines.txt", "--output", "json"],
-    );
+    let (dir, [port]) = Dir::listing(["web1"]);
+    let mut agent = Process::agent(&dir, "web1");
     agent.first("view");
     let page = ask(port, "GET /", &[], "");
     assert_eq!(page.status, 200);
@@ -149,22 +130,10 @@ fn cross_site_requests_are_refused() {
 
 #[test]
 fn one_feed_covers_the_group() {
-    let (dir, ports, agents) = group();
+    let (dir, ports, mut agents) = group();
     let mut feed = ask(ports[0], "GET /api/group", &[], "");
     assert_eq!(feed.piece()["self"], "web1");
-    let mut holder = Process::start(
-        &dir,
-        &[
-            "lock",
-            "nightly",
-            "--agent",
-            &format!("127.0.0.1:{}", ports[1]),
-            "--",
-            "sh",
-            "-c",
-            "read line",
-        ],
-    );
+    let mut holder = hold(&dir, ports[1]);
     command(&dir, ports[2], &["send", "<b>to all</b>"]);
     command(&dir, ports[2], &["publish", "news", "a rumor"]);
 
@@ -206,7 +175,7 @@ fn one_feed_covers_the_group() {
     }
     holder.say("go on");
     assert_eq!(holder.wait_end(SOON).0, Some(0));
-    end(agents);
+    stop_all(&mut agents, "TERM");
 }
 
 #[test]
@@ -224,16 +193,9 @@ fn browser_shows_events() {
     };
     browser.open(&format!("http://127.0.0.1:{}/", ports[0]));
     browser.run("window.failed = []; onerror = (what) => failed.push(what)");
-    browser.wait(
-        "return document.querySelector('#health').textContent === 'All 3 members are online'",
-    );
+    browser.wait_health("All 3 members are online");
 
-    // Other machines see the effects of local commands.
-    let lock = |port: u16| {
-        let agent = format!("127.0.0.1:{port}");
-        Process::start(&dir, &["lock", "nightly", "--agent", &agent, "--", "sh", "-c", "read line"])
-    };
-    let mut holder = lock(ports[1]);
+    let mut holder = hold(&dir, ports[1]);
     see("overview", "web2 has the lock nightly.");
     see("ring", "web2 has the lock nightly.");
     holder.say("go on");
@@ -263,9 +225,9 @@ fn browser_shows_events() {
 
     // After the holder dies, the page shows that, and the next holder.
     let [first, second, mut third] = agents;
-    let _lost = lock(ports[2]);
+    let _lost = hold(&dir, ports[2]);
     see("ring", "web3 has the lock nightly.");
-    let mut next = lock(ports[1]);
+    let mut next = hold(&dir, ports[1]);
     see("ring", "web3 has the lock nightly; web2 is waiting.");
     third.signal("KILL");
     third.wait_end(SOON);
@@ -275,15 +237,9 @@ fn browser_shows_events() {
     browser.picture("dashboard-events");
     next.say("go on");
     assert_eq!(next.wait_end(SOON).0, Some(0));
-    browser.wait(
-        "return document.querySelector('#health').textContent === 'All 2 members are online; gone: web3'",
-    );
+    browser.wait_health("All 2 members are online; gone: web3");
     see("overview", "not in the group");
-    let mut left = [first, second];
-    for agent in &left {
-        agent.signal("TERM");
-    }
-    all_leave(&mut left);
+    stop_all(&mut [first, second], "TERM");
 }
 
 /// Expects this text as the second message of web1 at the agent with this port.
@@ -320,15 +276,12 @@ fn page_is_smooth_for_large_groups() {
     let Some(browser) = Browser::start(&dir) else { return };
     let [port] = free_ports();
     dir.machines(&[("web1", port)]);
-    let args = ["agent", "--name", "web1", "--machines", "machines.txt", "--output", "json"];
-    let mut agent = Process::start(&dir, &args);
+    let mut agent = Process::agent(&dir, "web1");
     agent.first("view");
     browser.prepare(include_str!("dashboard/crowd.js"));
     browser.ask("Performance.enable", &json!({ "timeDomain": "threadTicks" }));
     browser.open(&format!("http://127.0.0.1:{port}/"));
-    browser.wait(
-        "return document.querySelector('#health').textContent === 'All 50 members are online'",
-    );
+    browser.wait_health("All 50 members are online");
     browser.run("window.failed = []; onerror = (what) => failed.push(what)");
     // The processor time of the page, in seconds.
     let worked = || {
@@ -340,8 +293,7 @@ fn page_is_smooth_for_large_groups() {
         // Scrolls through all ten thousand messages.
         let (view, goes_back) =
             view.split_once(' ').map_or((view, false), |(view, _)| (view, true));
-        browser.run(&format!("location.hash = {view:?}"));
-        browser.wait(&format!("return document.querySelector('main.{view}') !== null"));
+        browser.show(view);
         thread::sleep(Duration::from_secs(1));
         browser.run(&format!(
             "const seen = window.seen = [];

@@ -1,6 +1,6 @@
 //! The demo: it checks real processes, and stops them at the end.
 
-use crate::process::{Dir, Process, SOON, run, web::ask};
+use crate::process::{Dir, Process, SOON, lives, run, signal, web::ask};
 use std::{
     fs,
     os::unix::fs::PermissionsExt as _,
@@ -8,22 +8,19 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The children of a process.
-fn children(id: u32) -> Vec<u32> {
-    let list = fs::read_to_string(format!("/proc/{id}/task/{id}/children")).unwrap();
-    list.split_whitespace().map(|id| id.parse().unwrap()).collect()
+/// Starts a long demo, and returns it with the ids of its processes.
+fn start(dir: &Dir, nodes: usize) -> (Process, Vec<String>) {
+    let args = ["demo", "--nodes", &nodes.to_string(), "--for", "1h", "--output", "json"];
+    let mut demo = Process::start(dir, &args);
+    demo.wait_for("progress");
+    let ids = demo.children();
+    assert_eq!(ids.len(), nodes);
+    (demo, ids)
 }
 
-/// Whether a process is running.
-fn is_alive(id: u32) -> bool {
-    let Ok(stat) = fs::read_to_string(format!("/proc/{id}/stat")) else { return false };
-    let state = stat.rsplit(") ").next().and_then(|rest| rest.chars().next());
-    !matches!(state, Some('Z' | 'X') | None)
-}
-
-fn all_gone(ids: &[u32]) {
+fn all_gone(ids: &[String]) {
     let deadline = Instant::now() + Duration::from_secs(6);
-    while ids.iter().any(|id| is_alive(*id)) {
+    while ids.iter().any(|id| lives(id)) {
         assert!(Instant::now() < deadline, "{ids:?} still run");
         thread::sleep(Duration::from_millis(20));
     }
@@ -98,15 +95,11 @@ fn unfinished_tour_fails() {
 #[test]
 fn interrupt_ends_all_processes() {
     let dir = Dir::new();
-    let mut demo =
-        Process::start(&dir, &["demo", "--nodes", "3", "--for", "1h", "--output", "json"]);
-    demo.wait_for("progress");
-    let ids = children(demo.id());
-    assert_eq!(ids.len(), 3);
+    let (mut demo, ids) = start(&dir, 3);
     demo.signal("INT");
     let (code, _) = demo.wait_end(Duration::from_secs(5));
     assert_eq!(code, Some(0));
-    assert!(ids.iter().all(|id| !is_alive(*id)));
+    assert!(ids.iter().all(|id| !lives(id)));
     demo.rest();
     let (_, summary) = demo.seen.last().unwrap();
     assert_eq!((&summary["event"], &summary["violations"]), (&"summary".into(), &0.into()));
@@ -115,12 +108,8 @@ fn interrupt_ends_all_processes() {
 #[test]
 fn dead_process_is_a_violation() {
     let dir = Dir::new();
-    let mut demo =
-        Process::start(&dir, &["demo", "--nodes", "3", "--for", "1h", "--output", "json"]);
-    demo.wait_for("progress");
-    let ids = children(demo.id());
-    let kill = std::process::Command::new("kill").arg("-KILL").arg(ids[1].to_string()).status();
-    assert!(kill.unwrap().success());
+    let (mut demo, ids) = start(&dir, 3);
+    signal(&ids[1], "KILL");
     let violation = demo.wait_for("violation");
     assert_eq!(violation["what"], "the process of n2 ended by itself");
     let (code, _) = demo.wait_end(Duration::from_mins(1));
@@ -135,11 +124,7 @@ fn dead_process_is_a_violation() {
 #[test]
 fn processes_end_with_the_demo() {
     let dir = Dir::new();
-    let mut demo =
-        Process::start(&dir, &["demo", "--nodes", "2", "--for", "1h", "--output", "json"]);
-    demo.wait_for("progress");
-    let ids = children(demo.id());
-    assert_eq!(ids.len(), 2);
+    let (demo, ids) = start(&dir, 2);
     demo.signal("KILL");
     all_gone(&ids);
 }

@@ -1,6 +1,8 @@
 //! Rumors between real processes, driven by scripts over pipes.
 
-use crate::process::{Dir, Process, SOON, all_leave, free_ports, owned, run, start_all};
+use crate::process::{
+    Dir, Process, SOON, all_leave, free_ports, owned, run, say_all, start_all, stop_all,
+};
 use serde_json::{Value, json};
 use std::{
     collections::BTreeMap,
@@ -13,13 +15,6 @@ const FIVE: [&str; 5] = ["a", "b", "c", "d", "e"];
 const LINE: [(&str, &str); 5] = [("a", "b"), ("b", "c"), ("c", "d"), ("d", "e"), ("e", "")];
 const STAR: [(&str, &str); 5] = [("a", ""), ("b", "a"), ("c", "a"), ("d", "a"), ("e", "a")];
 
-fn machines<const N: usize>(names: [&str; N]) -> Dir {
-    let dir = Dir::new();
-    let peers: Vec<(&str, u16)> = names.into_iter().zip(free_ports::<N>()).collect();
-    dir.machines(&peers);
-    dir
-}
-
 fn args(graph: &[(&str, &str)], name: &str, more: &[&str]) -> Vec<String> {
     let neighbors = graph.iter().find(|(node, _)| *node == name).unwrap().1;
     let first = ["gossip", "--output", "json", "--name", name, "--neighbors", neighbors];
@@ -27,7 +22,7 @@ fn args(graph: &[(&str, &str)], name: &str, more: &[&str]) -> Vec<String> {
 }
 
 /// The rumors that a node has heard, per origin and number. Each must have been heard once, with
-/// hops 0 where it was said and more elsewhere. `but` is left out: a node with two lives numbers
+/// hops 0 where it was said and more elsewhere. `but` is left out: a node with two instances numbers
 /// its rumors twice.
 fn heard(name: &str, process: &Process, but: &str) -> BTreeMap<String, BTreeMap<u64, String>> {
     let mut heard: BTreeMap<String, BTreeMap<u64, String>> = BTreeMap::new();
@@ -64,11 +59,9 @@ fn settle(node: &mut Process) {
 
 /// Lets all five say 1,000 rumors and more, and checks that each reaches each node once.
 fn a_thousand_rumors(graph: &[(&str, &str); 5], strategy: &[&str]) {
-    let dir = machines(FIVE);
+    let (dir, _) = Dir::listing(FIVE);
     let mut nodes = start_all(&dir, FIVE, |name| args(graph, name, strategy));
-    for node in &mut nodes {
-        node.say("/generate 250");
-    }
+    say_all(&mut nodes, "/generate 250");
     let enough = Instant::now() + SOON;
     let said = |nodes: &[Process; 5]| {
         let own = |node: &Process| node.all("rumor").iter().filter(|r| r["hops"] == 0).count();
@@ -79,9 +72,7 @@ fn a_thousand_rumors(graph: &[(&str, &str); 5], strategy: &[&str]) {
         nodes.iter_mut().for_each(Process::drain);
         thread::sleep(Duration::from_millis(20));
     }
-    for node in &mut nodes {
-        node.say("/stop");
-    }
+    say_all(&mut nodes, "/stop");
     // What was generated before may still be on its way.
     nodes.iter_mut().for_each(settle);
     let total = said(&nodes);
@@ -123,7 +114,7 @@ fn rumor_mongering_covers_a_star() {
 
 #[test]
 fn hops_and_texts_are_correct() {
-    let dir = machines(FIVE);
+    let (dir, _) = Dir::listing(FIVE);
     let mut nodes = start_all(&dir, FIVE, |name| args(&LINE, name, &[]));
     nodes.iter_mut().zip(["b", "c", "d", "e", "d"]).for_each(|(node, next)| {
         node.wait_peer(next, "up");
@@ -156,26 +147,22 @@ fn hops_and_texts_are_correct() {
 
 #[test]
 fn restarted_neighbor_catches_up() {
-    let dir = machines(FIVE);
+    let (dir, _) = Dir::listing(FIVE);
     let mut nodes = Vec::from(start_all(&dir, FIVE, |name| args(&LINE, name, &[])));
-    nodes[4].say("its first life speaks");
-    for node in &mut nodes[..4] {
-        node.say("/generate 100");
-    }
-    hears(&mut nodes[0], "its first life speaks");
+    nodes[4].say("its first instance speaks");
+    say_all(&mut nodes[..4], "/generate 100");
+    hears(&mut nodes[0], "its first instance speaks");
     nodes[4].signal("KILL");
     nodes[3].wait_peer("e", "down");
     // Said while it is away.
     nodes[3].listen(Duration::from_millis(500));
     let [mut again] = start_all(&dir, ["e"], |name| args(&LINE, name, &[]));
-    again.say("its second life speaks");
+    again.say("its second instance speaks");
     nodes[3].wait_peer("e", "up");
     let about: Vec<&Value> =
         nodes[3].all("peer").into_iter().filter(|event| event["name"] == "e").collect();
     assert_eq!(about.len(), 3, "up, down, up: {about:?}");
-    for node in &mut nodes[..4] {
-        node.say("/stop");
-    }
+    say_all(&mut nodes[..4], "/stop");
     nodes[..4].iter_mut().for_each(settle);
     // It has the same as the others, and so have they.
     nodes.remove(4);
@@ -187,18 +174,15 @@ fn restarted_neighbor_catches_up() {
         .collect();
     for (name, node) in FIVE.iter().zip(&mut nodes) {
         node.read_until("everything", |node| heard(name, node, "e") == said);
-        hears(node, "its first life speaks");
-        hears(node, "its second life speaks");
+        hears(node, "its first instance speaks");
+        hears(node, "its second instance speaks");
     }
-    for node in &mut nodes {
-        node.signal("TERM");
-    }
-    all_leave(&mut nodes);
+    stop_all(&mut nodes, "TERM");
 }
 
 #[test]
 fn end_of_input_waits_for_delivery() {
-    let dir = machines(["a", "b"]);
+    let (dir, _) = Dir::listing(["a", "b"]);
     let mut a = Process::start(&dir, &["gossip", "--output", "json"]);
     a.say("a\n1\nb\nis anybody there?");
     a.end_input();
@@ -220,7 +204,7 @@ fn end_of_input_waits_for_delivery() {
 
 #[test]
 fn slow_reader_delays_nobody() {
-    let dir = machines(["a", "b"]);
+    let (dir, _) = Dir::listing(["a", "b"]);
     let graph = [("a", "b"), ("b", "a")];
     let mut nodes = start_all(&dir, ["a", "b"], |name| args(&graph, name, &["--generate", "2000"]));
     nodes[0].wait_peer("b", "up");
@@ -275,7 +259,7 @@ fn network_survives_its_first_node() {
 
 #[test]
 fn paused_node_catches_up() {
-    let dir = machines(FIVE);
+    let (dir, _) = Dir::listing(FIVE);
     let args = |name: &str| owned(&["gossip", "--output", "json", "--name", name, "--join", "a"]);
     let mut nodes = start_all(&dir, FIVE, args);
     for (name, node) in FIVE.iter().zip(&mut nodes) {
@@ -308,15 +292,12 @@ fn paused_node_catches_up() {
         node.read_until("all rumors", |node| node.all("rumor").len() == total);
         assert_eq!(heard(name, node, "")["b"].len(), total);
     }
-    for node in &nodes {
-        node.signal("TERM");
-    }
-    all_leave(&mut nodes);
+    stop_all(&mut nodes, "TERM");
 }
 
 #[test]
 fn missing_join_arguments_are_named() {
-    let dir = machines(["a", "b"]);
+    let (dir, _) = Dir::listing(["a", "b"]);
     for (args, reason) in [
         (&["--name", "a", "--join", "x"][..], "--join: \"x\" is not in machines.txt"),
         (&["--name", "x", "--join", "a"][..], "add --listen HOST:PORT"),
@@ -339,9 +320,7 @@ fn missing_join_arguments_are_named() {
 
 #[test]
 fn count_reaches_distant_nodes() {
-    let dir = Dir::new();
-    let [a, b, c, d] = free_ports();
-    dir.machines(&[("p1", a), ("p2", b), ("p3", c), ("p4", d)]);
+    let (dir, _) = Dir::listing(["p1", "p2", "p3", "p4"]);
     let start = |name: &str, neighbor: &str| {
         let mut node = Process::start(&dir, &["gossip", name, "--neighbors", neighbor]);
         node.line(Instant::now() + SOON);
@@ -368,12 +347,6 @@ fn count_reaches_distant_nodes() {
     count(&mut line[0], "3 nodes answered: p1, p2, p3");
 }
 
-/// Reads what a node shows to people until this appears.
-fn shows(node: &mut Process, text: &str) {
-    let deadline = Instant::now() + SOON;
-    while !node.line(deadline).unwrap().1.contains(text) {}
-}
-
 #[test]
 fn a_node_takes_new_neighbors() {
     let (class, other) = (Dir::new(), Dir::new());
@@ -383,14 +356,14 @@ fn a_node_takes_new_neighbors() {
     let mut nodes = [(&class, "a"), (&class, "b"), (&other, "c")]
         .map(|(dir, name)| Process::start(dir, &["gossip", name, "--neighbors", "", "--k", "1.5"]));
     nodes[0].say(&format!("/register b\n/register c\n/register c 127.0.0.1:{c}\n/register b"));
-    shows(&mut nodes[0], &format!("b (127.0.0.1:{b}) is a neighbor now"));
-    shows(&mut nodes[0], &format!("c (127.0.0.1:{c}) is a neighbor now"));
+    nodes[0].wait_text(&format!("b (127.0.0.1:{b}) is a neighbor now"));
+    nodes[0].wait_text(&format!("c (127.0.0.1:{c}) is a neighbor now"));
     nodes[0].say("hello");
     for node in &mut nodes[1..] {
-        shows(node, ": hello");
+        node.wait_text(": hello");
     }
     nodes[2].say("it works both ways");
-    shows(&mut nodes[1], "c (2 hops): it works both ways");
+    nodes[1].wait_text("c (2 hops): it works both ways");
 }
 
 #[test]
@@ -401,6 +374,6 @@ fn different_files_are_reported_at_both_ends() {
     other.machines(&[("a", a), ("b", b), ("c", c)]);
     let mut one = Process::start(&class, &["gossip", "a", "--neighbors", "b"]);
     let mut two = Process::start(&other, &["gossip", "b", "--neighbors", "a"]);
-    shows(&mut one, "b has a different file: it also lists c");
-    shows(&mut two, "a has a different file: it does not list c");
+    one.wait_text("b has a different file: it also lists c");
+    two.wait_text("a has a different file: it does not list c");
 }

@@ -1,6 +1,6 @@
 //! What people get wrong: each mistake is one clear error and exit code 2, and never a panic.
 
-use crate::process::{Dir, Ended, free_ports, run};
+use crate::process::{Dir, Ended, run};
 use std::{fmt::Write as _, net::TcpListener};
 
 /// Runs the program, and checks that it ends with one error that says `reason`.
@@ -12,16 +12,6 @@ fn refused(dir: &Dir, args: &[&str], input: &str, reason: &str) {
     assert_eq!(stderr.matches("error: ").count(), 1, "{context}");
     assert!(stderr.contains(reason), "{reason:?} is missing: {context}");
     assert!(!stderr.contains("panicked"), "{context}");
-}
-
-/// A directory with files for `p1`, `p2` and `p3`.
-fn dir() -> Dir {
-    let dir = Dir::new();
-    let [a, b, c] = free_ports();
-    let peers = [("p1", a), ("p2", b), ("p3", c)];
-    dir.machines(&peers);
-    dir.peers(&peers);
-    dir
 }
 
 #[test]
@@ -135,7 +125,7 @@ fn unreadable_files_are_named() {
 
 #[test]
 fn unknown_and_duplicate_names_are_refused() {
-    let dir = dir();
+    let (dir, _) = Dir::listing(["p1", "p2", "p3"]);
     let unknown = "\"p9\" is not in machines.txt, which lists p1, p2, p3";
     refused(&dir, &["tokenring", "--name", "p9"], "", unknown);
     refused(&dir, &["tokenring", "--name", "p1", "--next", "p9"], "", unknown);
@@ -160,7 +150,7 @@ fn unknown_and_duplicate_names_are_refused() {
 
 #[test]
 fn incomplete_answers_are_refused() {
-    let dir = dir();
+    let (dir, _) = Dir::listing(["p1", "p2", "p3"]);
     refused(&dir, &["tokenring"], "", "no answer to \"peer name\"");
     refused(&dir, &["tokenring"], "p1\n", "no answer to \"next peer name\"");
     refused(&dir, &["gossip"], "p1\n1\n", "no answer to \"name of neighbour 1\"");
@@ -169,7 +159,7 @@ fn incomplete_answers_are_refused() {
 
 #[test]
 fn invalid_flags_are_refused() {
-    let dir = dir();
+    let (dir, _) = Dir::listing(["p1", "p2", "p3"]);
     for (args, reason) in [
         (&["tokenring", "--mode", "fast"][..], "invalid value 'fast'"),
         (&["tokenring", "--hold", "soon"], "is not a time"),
@@ -237,7 +227,7 @@ fn network_requires_key_or_insecure() {
 
 #[test]
 fn errors_are_json_events() {
-    let dir = dir();
+    let (dir, _) = Dir::listing(["p1", "p2", "p3"]);
     let Ended { code, stdout, .. } =
         run(&dir, &["tokenring", "--name", "p9", "--output", "json"], "");
     assert_eq!(code, Some(2));

@@ -1,7 +1,7 @@
 //! Proxies between real processes check that no established connection is ever reset, in whichever
 //! order the processes start and exit.
 
-use crate::process::{Dir, Process, SOON, all_leave, free_ports, owned, proxy::Proxy};
+use crate::process::{Dir, Process, SOON, all_leave, free_ports, proxy::Proxy, stop_all};
 use std::{
     thread,
     time::{Duration, Instant},
@@ -36,8 +36,7 @@ impl Nodes {
             _ => vec!["multicast", name, "--generate", "100"],
         };
         args.extend(["--output", "json", "--listen", &self.listen[index]]);
-        let args = owned(&args);
-        Process::start(&self.dir, &args.iter().map(String::as_str).collect::<Vec<_>>())
+        Process::start(&self.dir, &args)
     }
 
     /// Waits until each node was called.
@@ -128,10 +127,7 @@ fn all_can_leave_at_once() {
             }
         }
         nodes.wait_called();
-        for process in &mut running {
-            process.signal("TERM");
-        }
-        all_leave(&mut running);
+        stop_all(&mut running, "TERM");
         thread::sleep(Duration::from_millis(100));
         nodes.check(program);
     }

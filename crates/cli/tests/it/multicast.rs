@@ -1,7 +1,8 @@
 //! One order between real processes, driven by scripts over pipes.
 
 use crate::process::{
-    Dir, Process, SOON, all_leave, free_ports, owned, proxy::Proxy, run, start_all,
+    Dir, Process, SOON, all_join, all_leave, free_ports, listen_all, owned, proxy::Proxy, quit_all,
+    run, say_all, start_all, stop_all,
 };
 use serde_json::{Value, json};
 use std::{
@@ -14,13 +15,6 @@ const FOUR: [&str; 4] = ["p1", "p2", "p3", "p4"];
 const FIVE: [&str; 5] = ["p1", "p2", "p3", "p4", "p5"];
 const THREE: [&str; 3] = ["p1", "p2", "p3"];
 
-fn peers<const N: usize>(names: [&str; N]) -> Dir {
-    let dir = Dir::new();
-    let list: Vec<(&str, u16)> = names.into_iter().zip(free_ports::<N>()).collect();
-    dir.peers(&list);
-    dir
-}
-
 fn args(name: &str, more: &[&str]) -> Vec<String> {
     owned(&[&["multicast", name, "--output", "json"], more].concat())
 }
@@ -29,13 +23,13 @@ fn quiet(name: &str) -> Vec<String> {
     args(name, &["--no-generate"])
 }
 
-/// What a process has delivered, without what may differ: nothing.
+/// The messages that a process has delivered.
 fn order(process: &Process) -> Vec<Value> {
     process.all("delivered").into_iter().cloned().collect()
 }
 
 /// Checks that positions have no gaps, that stamps increase, and that the messages of one sender
-/// are in their order; returns how many each sent. Whoever is slow to answer on a busy machine may
+/// are in their order; returns how many each sent. A member that is slow on a busy machine may
 /// have been left out and taken in again: then its messages count from 1 anew, once for each of
 /// these `views`.
 fn check_order(order: &[Value], views: usize) -> BTreeMap<String, u64> {
@@ -86,23 +80,16 @@ fn generated_messages_are_ordered() {
     other.peers(&through);
     let mut peers = Vec::from(start_all(&other, ["p1"], |name| args(name, &["--generate", "60"])));
     peers.extend(start_all(&dir, ["p2", "p3", "p4"], |name| args(name, &["--generate", "60"])));
-    for peer in &mut peers {
-        peer.first("view");
-    }
+    all_join(&mut peers);
     let begin = Instant::now();
     for second in 1..=10 {
         let until = begin + Duration::from_secs(second);
-        while Instant::now() < until {
-            peers.iter_mut().for_each(Process::drain);
-            thread::sleep(Duration::from_millis(10));
-        }
+        listen_all(&mut peers, until.saturating_duration_since(Instant::now()));
         if matches!(second, 3 | 6) {
             assert_eq!(proxy.cut(), 1, "the link from p1 to p2");
         }
     }
-    for peer in &mut peers {
-        peer.say("/stop");
-    }
+    say_all(&mut peers, "/stop");
     settle(&mut peers);
     assert_eq!(proxy.passed(), 3, "the first link, and one after each cut");
     let first = order(&peers[0]);
@@ -119,7 +106,7 @@ fn generated_messages_are_ordered() {
 
 #[test]
 fn end_of_input_waits_for_order() {
-    let dir = peers(THREE);
+    let (dir, _) = Dir::listing(THREE);
     // The answers come from the first lines.
     let mut first = Process::start(&dir, &["multicast", "--output", "json"]);
     first.say("p1\nn\nGrüße 🎵 \u{7}");
@@ -148,15 +135,12 @@ fn end_of_input_waits_for_order() {
     assert_eq!(rest[0].first("history")["messages"][0]["sender"], "p1");
     assert_eq!(rest[0].first("peers")["peers"][0]["state"], "left");
     assert!(rest[0].first("error")["message"].as_str().unwrap().contains("/dance"));
-    for peer in &mut rest {
-        peer.signal("INT");
-    }
-    all_leave(&mut rest);
+    stop_all(&mut rest, "INT");
 }
 
 #[test]
 fn single_script_forms_a_group() {
-    let dir = peers(["p1"]);
+    let (dir, _) = Dir::listing(["p1"]);
     let ended = run(&dir, &["multicast", "p1", "--no-generate"], "a\nquit\nexit\nhelp\n?\n/quit\n");
     assert_eq!(ended.code, Some(0), "{}", ended.stderr);
     let lines: Vec<&str> = ended.stdout.lines().map(str::trim).collect();
@@ -166,15 +150,6 @@ fn single_script_forms_a_group() {
         let start = format!("{}  p1: {text}", at + 1);
         assert!(lines[2 + at].starts_with(&start), "{lines:?}");
     }
-}
-
-/// Reads on until this peer is in a view of these members, and returns its number.
-fn wait_view(peer: &mut Process, members: &[&str]) -> u64 {
-    let wanted = json!(members);
-    peer.read_until(&format!("a view of {members:?}"), |peer| {
-        peer.all("view").last().is_some_and(|view| view["members"] == wanted)
-    });
-    peer.all("view").last().unwrap()["number"].as_u64().unwrap()
 }
 
 /// The longest time without a delivery, from `since` on.
@@ -194,33 +169,24 @@ fn check_positions(order: &[Value]) {
 
 #[test]
 fn killed_member_returns_and_catches_up() {
-    let dir = peers(FIVE);
+    let (dir, _) = Dir::listing(FIVE);
     let generate = |name: &str| args(name, &["--generate", "40"]);
     let mut peers = Vec::from(start_all(&dir, FIVE, generate));
-    for peer in &mut peers {
-        peer.first("view");
-    }
-    let busy = |peers: &mut [Process], span: Duration| {
-        let until = Instant::now() + span;
-        while Instant::now() < until {
-            peers.iter_mut().for_each(Process::drain);
-            thread::sleep(Duration::from_millis(5));
-        }
-    };
-    busy(&mut peers, Duration::from_secs(2));
+    all_join(&mut peers);
+    listen_all(&mut peers, Duration::from_secs(2));
     let killed = Instant::now();
     peers[2].signal("KILL");
     drop(peers.remove(2));
-    busy(&mut peers, Duration::from_secs(3));
+    listen_all(&mut peers, Duration::from_secs(3));
     for peer in &mut peers {
-        assert!(wait_view(peer, &["p1", "p2", "p4", "p5"]) > 1);
+        assert!(peer.wait_view(&["p1", "p2", "p4", "p5"]) > 1);
         let gap = longest_gap(peer, killed);
         println!("the longest time without a delivery: {gap:?}");
         assert!(gap <= Duration::from_secs(1), "{gap:?} without a delivery");
     }
 
     let [mut again] = start_all(&dir, ["p3"], generate);
-    let number = wait_view(&mut again, &["p1", "p2", "p4", "p5", "p3"]);
+    let number = again.wait_view(&["p1", "p2", "p4", "p5", "p3"]);
     // It reads of the view first, then of all that was said before.
     let ready = again.seen[0].0;
     let joined = again.seen.last().unwrap().0 - ready;
@@ -228,9 +194,9 @@ fn killed_member_returns_and_catches_up() {
     let said: Vec<&Value> = again.seen.iter().map(|(_, event)| &event["event"]).collect();
     assert_eq!(said, ["ready", "view"]);
     peers.push(again);
-    busy(&mut peers, Duration::from_secs(2));
+    listen_all(&mut peers, Duration::from_secs(2));
     for peer in &mut peers {
-        assert_eq!(wait_view(peer, &["p1", "p2", "p4", "p5", "p3"]), number);
+        assert_eq!(peer.wait_view(&["p1", "p2", "p4", "p5", "p3"]), number);
         peer.say("/stop");
     }
     settle(&mut peers);
@@ -250,36 +216,31 @@ fn killed_member_returns_and_catches_up() {
 /// Most of a group has lost its memory: nobody can be taken in any more, and each window says something about it.
 #[test]
 fn rejected_peer_explains_why() {
-    let dir = peers(["p1", "p2", "p3"]);
+    let (dir, _) = Dir::listing(["p1", "p2", "p3"]);
     let start = |name| Process::start(&dir, &["multicast", name, "--no-generate"]);
     let mut all = ["p1", "p2", "p3"].map(start);
-    let read_until = |peer: &mut Process, text: &str| {
-        while !peer.line(Instant::now() + SOON).expect(text).1.contains(text) {}
-    };
     for peer in &mut all {
-        read_until(peer, "all nodes are connected");
+        peer.wait_text("all nodes are connected");
     }
     for peer in &mut all[1..] {
         peer.signal("KILL");
         peer.wait_end(SOON);
     }
-    read_until(&mut all[0], "no majority without p2, p3");
+    all[0].wait_text("no majority without p2, p3");
     all[1] = start("p2");
-    read_until(&mut all[1], "still not in the group");
+    all[1].wait_text("still not in the group");
 }
 
 #[test]
 fn views_are_ordered_like_messages() {
-    let dir = peers(THREE);
+    let (dir, _) = Dir::listing(THREE);
     let mut peers = Vec::from(start_all(&dir, THREE, |name| args(name, &["--generate", "30"])));
-    for peer in &mut peers {
-        peer.first("view");
-    }
+    all_join(&mut peers);
     thread::sleep(Duration::from_millis(500));
     peers[0].signal("KILL");
     drop(peers.remove(0));
     for peer in &mut peers {
-        wait_view(peer, &["p2", "p3"]);
+        peer.wait_view(&["p2", "p3"]);
         peer.listen(Duration::from_millis(500));
         peer.say("/stop");
     }
@@ -291,15 +252,12 @@ fn views_are_ordered_like_messages() {
         order.cloned().collect::<Vec<Value>>()
     };
     assert_eq!(story(&peers[0]), story(&peers[1]));
-    for peer in &mut peers {
-        peer.say("/quit");
-    }
-    all_leave(&mut peers);
+    quit_all(&mut peers, "/quit");
 }
 
 #[test]
 fn every_exit_is_clean() {
-    let dir = peers(THREE);
+    let (dir, _) = Dir::listing(THREE);
     for way in ["INT", "TERM"] {
         // While the question is open.
         let mut peer = Process::start(&dir, &["multicast", "p1", "--output", "json"]);
@@ -327,7 +285,7 @@ fn every_exit_is_clean() {
 /// Terminals and browsers at any peer take part in the same order.
 #[test]
 fn chat_connects_to_a_peer() {
-    let dir = peers(THREE);
+    let (dir, _) = Dir::listing(THREE);
     let mut all = start_all(&dir, THREE, quiet);
     let listens = all.each_mut().map(|peer| {
         let ready = peer.first("ready")["listen"].as_str().unwrap().to_owned();
@@ -345,10 +303,7 @@ fn chat_connects_to_a_peer() {
     let args = ["deliveries", "--from", "2", "--agent", &listens[0], "--output", "json"];
     let told = Process::start(&dir, &args).wait_for("delivered");
     assert_eq!((&told["sender"], &told["text"]), (&json!("p3"), &json!("hello from a peer")));
-    for peer in &mut all {
-        peer.say("/quit");
-    }
-    all_leave(&mut all);
+    quit_all(&mut all, "/quit");
 }
 
 #[test]
@@ -358,11 +313,7 @@ fn different_files_are_reported_at_both_ends() {
     class.peers(&[("a", a), ("b", b)]);
     other.peers(&[("a", a), ("b", b), ("c", c)]);
     let start = |dir, name| Process::start(dir, &["multicast", name, "--no-generate"]);
-    let shows = |peer: &mut Process, text: &str| {
-        let deadline = Instant::now() + SOON;
-        while !peer.line(deadline).unwrap().1.contains(text) {}
-    };
     let (mut one, mut two) = (start(&class, "a"), start(&other, "b"));
-    shows(&mut one, "b has a different file: it also lists c");
-    shows(&mut two, "a has a different file: it does not list c");
+    one.wait_text("b has a different file: it also lists c");
+    two.wait_text("a has a different file: it does not list c");
 }

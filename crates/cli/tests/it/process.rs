@@ -8,7 +8,7 @@ pub(crate) mod machines;
 mod ports;
 pub(crate) mod proxy;
 pub(crate) mod relays;
-pub(crate) mod seat;
+pub(crate) mod terminal;
 pub(crate) mod web;
 
 pub(crate) use ports::free_ports;
@@ -61,6 +61,15 @@ impl Dir {
             Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{}-{number}", std::process::id()));
         fs::create_dir_all(&path).unwrap();
         Self(path)
+    }
+
+    /// A directory whose `machines.txt` and `peers.json` list these names, and their free ports.
+    pub(crate) fn listing<const N: usize>(names: [&str; N]) -> (Self, [u16; N]) {
+        let (dir, ports) = (Self::new(), free_ports());
+        let list: Vec<(&str, u16)> = names.into_iter().zip(ports).collect();
+        dir.machines(&list);
+        dir.peers(&list);
+        (dir, ports)
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -116,6 +125,14 @@ impl Process {
     /// Starts the program in `dir`.
     pub(crate) fn start(dir: &Dir, args: &[&str]) -> Self {
         Self::start_with(dir, args, &[])
+    }
+
+    /// Starts the agent of a name in `machines.txt`.
+    pub(crate) fn agent(dir: &Dir, name: &str) -> Self {
+        let args = ["agent", "--name", name, "--machines", "machines.txt", "--output", "json"];
+        let mut agent = Self::start(dir, &args);
+        agent.wait_for("ready");
+        agent
     }
 
     /// Starts the program with further environment variables.
@@ -242,6 +259,21 @@ impl Process {
         });
     }
 
+    /// Waits until the last view has these members in this order, and returns its number.
+    pub(crate) fn wait_view(&mut self, members: &[&str]) -> u64 {
+        let wanted = Value::from(members);
+        self.read_until(&format!("a view of {members:?}"), |process| {
+            process.all("view").last().is_some_and(|view| view["members"] == wanted)
+        });
+        self.all("view").last().unwrap()["number"].as_u64().unwrap()
+    }
+
+    /// Reads text output until a line contains this.
+    pub(crate) fn wait_text(&mut self, text: &str) {
+        let deadline = Instant::now() + SOON;
+        while !self.line(deadline).expect(text).1.contains(text) {}
+    }
+
     /// The next event, if one is available.
     pub(crate) fn poll(&mut self) -> Option<Value> {
         let (at, line) = self.lines.try_recv().ok()?;
@@ -257,11 +289,7 @@ impl Process {
 
     /// Reads events for this time.
     pub(crate) fn listen(&mut self, span: Duration) {
-        let until = Instant::now() + span;
-        while Instant::now() < until {
-            self.drain();
-            thread::sleep(Duration::from_millis(5));
-        }
+        listen_all(std::slice::from_mut(self), span);
     }
 
     /// All events of this kind that were read.
@@ -426,5 +454,42 @@ pub(crate) fn all_leave<'a>(processes: impl IntoIterator<Item = &'a mut Process>
     for process in processes {
         let (code, took) = process.wait_end(Duration::from_secs(5));
         assert_eq!(code, Some(0), "{} after {took:?}", process.name);
+    }
+}
+
+/// Sends a signal to all processes, and checks that they exit cleanly.
+pub(crate) fn stop_all(processes: &mut [Process], signal: &str) {
+    for process in &*processes {
+        process.signal(signal);
+    }
+    all_leave(processes);
+}
+
+/// Types a command at all processes, and checks that they exit cleanly.
+pub(crate) fn quit_all(processes: &mut [Process], command: &str) {
+    say_all(processes, command);
+    all_leave(processes);
+}
+
+/// Types a line at all processes.
+pub(crate) fn say_all(processes: &mut [Process], line: &str) {
+    for process in processes {
+        process.say(line);
+    }
+}
+
+/// Waits until each process has shown a view.
+pub(crate) fn all_join(processes: &mut [Process]) {
+    for process in processes {
+        process.first("view");
+    }
+}
+
+/// Reads the events of all processes for this time.
+pub(crate) fn listen_all(processes: &mut [Process], span: Duration) {
+    let until = Instant::now() + span;
+    while Instant::now() < until {
+        processes.iter_mut().for_each(Process::drain);
+        thread::sleep(Duration::from_millis(5));
     }
 }

@@ -1,13 +1,7 @@
 //! The programs on a terminal, which `script` (util-linux) provides.
 
-use crate::process::{Dir, Process, SOON, free_ports, has_terminal};
-use std::{
-    io::{Read, Write},
-    process::{Command, Stdio},
-    sync::mpsc::{RecvTimeoutError, channel},
-    thread,
-    time::Instant,
-};
+use crate::process::{Dir, Process, SOON, free_ports, has_terminal, terminal};
+use std::{io::Write, sync::mpsc::RecvTimeoutError, time::Instant};
 
 /// Types each of `keys` when the text before it has appeared. Returns the whole output and the exit
 /// code.
@@ -17,22 +11,7 @@ fn at_terminal(dir: &Dir, args: &str, keys: &[(&str, &str)]) -> (String, Option<
     // `env`: the environment of the tests may ignore Ctrl-C, which children inherit.
     let program = env!("CARGO_BIN_EXE_roundelay");
     let command = format!("exec env --default-signal=INT,QUIT {program} {args}");
-    let mut script = Command::new("script");
-    script.args(["--quiet", "--return", "--flush", "--command", &command, "/dev/null"]);
-    script.current_dir(dir.path()).env("TERM", "xterm").env_remove("RUST_LOG");
-    script.env("SHELL", "/bin/sh");
-    script.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::inherit());
-    let mut script = script.spawn().unwrap();
-    let (mut stdin, mut stdout) = (script.stdin.take().unwrap(), script.stdout.take().unwrap());
-    let (send, shown) = channel();
-    thread::spawn(move || {
-        let mut bytes = [0; 1024];
-        while let Ok(length @ 1..) = stdout.read(&mut bytes) {
-            if send.send(bytes[..length].to_vec()).is_err() {
-                return;
-            }
-        }
-    });
+    let (mut script, mut stdin, shown) = terminal::spawn(dir, &command);
     let mut screen = Vec::new();
     let mut from = 0;
     let deadline = Instant::now() + SOON;
@@ -66,22 +45,12 @@ fn at_terminal(dir: &Dir, args: &str, keys: &[(&str, &str)]) -> (String, Option<
     (String::from_utf8_lossy(&screen).into_owned(), code)
 }
 
-fn machines() -> Dir {
-    let dir = Dir::new();
-    let [one, two] = free_ports();
-    dir.machines(&[("p1", one), ("p2", two)]);
-    dir.peers(&[("p1", one)]);
-    dir
-}
-
 #[test]
 fn typed_ahead_lines_are_kept() {
     if !has_terminal() {
         return;
     }
-    let dir = Dir::new();
-    let [port] = free_ports();
-    dir.machines(&[("p1", port)]);
+    let (dir, _) = Dir::listing(["p1"]);
     let keys = [
         ("peer name: ", "p9\r"),
         ("peer name: ", "p1\r"),
@@ -107,7 +76,7 @@ fn ctrl_c_and_ctrl_d_leave() {
     if !has_terminal() {
         return;
     }
-    let dir = machines();
+    let (dir, _) = Dir::listing(["p1", "p2"]);
     for key in ["\u{3}", "\u{4}"] {
         // While a question is open, and with and without a partly typed line.
         for keys in [
@@ -125,7 +94,7 @@ fn json_needs_no_editor() {
     if !has_terminal() {
         return;
     }
-    let dir = machines();
+    let (dir, _) = Dir::listing(["p1"]);
     let keys = [
         ("generate messages?", "n\n"),
         ("\"event\":\"view\"", "hello\n"),
@@ -140,11 +109,8 @@ fn locked_command_owns_the_terminal() {
     if !has_terminal() {
         return;
     }
-    let dir = Dir::new();
-    let [port] = free_ports();
-    dir.write("machines.txt", format!("p1 127.0.0.1 {port}\n"));
-    let args = ["agent", "--name", "p1", "--machines", "machines.txt", "--output", "json"];
-    let mut agent = Process::start(&dir, &args);
+    let (dir, [port]) = Dir::listing(["p1"]);
+    let mut agent = Process::agent(&dir, "p1");
     agent.first("view");
     let script = "trap \"echo interrupted once; exit 3\" INT; test -t 0 && echo name?; read name; \
                   echo hello $name; while :; do sleep 0.01; done";

@@ -1,6 +1,8 @@
 //! The lock between real processes, driven by scripts over pipes.
 
-use crate::process::{Dir, Process, SOON, all_leave, free_ports, owned, run, start_all};
+use crate::process::{
+    Dir, Process, SOON, all_join, all_leave, owned, quit_all, run, start_all, stop_all,
+};
 use serde_json::{Value, json};
 use std::{
     collections::BTreeSet,
@@ -10,15 +12,6 @@ use std::{
 
 const FIVE: [&str; 5] = ["p1", "p2", "p3", "p4", "p5"];
 const THREE: [&str; 3] = ["p1", "p2", "p3"];
-
-/// A directory whose `machines.txt` lists these names.
-fn machines<const N: usize>(names: [&str; N]) -> Dir {
-    let dir = Dir::new();
-    let ports = free_ports::<N>();
-    let peers: Vec<(&str, u16)> = names.into_iter().zip(ports).collect();
-    dir.machines(&peers);
-    dir
-}
 
 /// Arguments for the peer `name`, whose next is the one that follows in `names`.
 fn args(names: &[&str], name: &str, more: &[&str]) -> Vec<String> {
@@ -88,7 +81,7 @@ fn contend(peers: &mut [Process], rounds: usize) -> Vec<u64> {
 
 #[test]
 fn five_peers_take_turns() {
-    let dir = machines(FIVE);
+    let (dir, _) = Dir::listing(FIVE);
     let mut peers = start_all(&dir, FIVE, |name| args(&FIVE, name, &["--hold", "5ms"]));
     // Two at once make one token.
     peers[3].say("start");
@@ -109,20 +102,15 @@ fn five_peers_take_turns() {
     assert!(hops >= 30 - 5, "each peer has had the lock six times: {hops}");
     let refusals: usize = peers.iter().map(|peer| peer.all("error").len()).sum();
     assert!(refusals <= 2, "the late start, and at most one of the first two");
-    for peer in &mut peers {
-        peer.say("quit");
-    }
-    all_leave(&mut peers);
+    quit_all(&mut peers, "quit");
 }
 
 #[test]
 fn idle_token_moves_on_request() {
-    let dir = machines(THREE);
+    let (dir, _) = Dir::listing(THREE);
     let mut peers = start_all(&dir, THREE, |name| args(&THREE, name, &["--mode", "rest"]));
     peers[2].say("start");
-    for peer in &mut peers {
-        drop(peer.first("view"));
-    }
+    all_join(&mut peers);
     let fences = contend(&mut peers, 20);
     assert_eq!(fences, (1..=60).collect::<Vec<u64>>());
     assert_eq!(check_hops(&peers), 0, "a resting token is not shown");
@@ -132,7 +120,7 @@ fn idle_token_moves_on_request() {
 
 #[test]
 fn start_waits_for_absent_peers() {
-    let dir = machines(THREE);
+    let (dir, _) = Dir::listing(THREE);
     let mut peers = Vec::new();
     for name in ["p2", "p3"] {
         let args = args(&THREE, name, &[]);
@@ -162,7 +150,7 @@ fn broken_ring_is_explained() {
         ([("p1", "p1"), ("p2", "p3"), ("p3", "p1")], 0, "leave out p2, p3"),
         ([("p1", "p3"), ("p2", "p3"), ("p3", "p2")], 0, "both have p3 as their next node"),
     ] {
-        let dir = machines(THREE);
+        let (dir, _) = Dir::listing(THREE);
         let mut peers = start_all(&dir, THREE, |name| {
             let next = nexts.iter().find(|(peer, _)| *peer == name).unwrap().1;
             owned(&["tokenring", "--output", "json", "--name", name, "--next", next])
@@ -180,24 +168,21 @@ fn broken_ring_is_explained() {
 
 #[test]
 fn different_lists_are_refused() {
-    let dir = machines(THREE);
-    let other = machines(["p1", "p2", "p3", "p4"]);
+    let (dir, _) = Dir::listing(THREE);
+    let (other, [port]) = Dir::listing(["p4"]);
     let text = std::fs::read_to_string(dir.path().join("machines.txt")).unwrap();
-    other.write("machines.txt", format!("{text}p4 127.0.0.1 1\n"));
+    other.write("machines.txt", format!("{text}p4 127.0.0.1 {port}\n"));
     let mut peers = Vec::from(start_all(&dir, ["p1", "p2"], |name| args(&THREE, name, &[])));
     peers.extend(start_all(&other, ["p3"], |name| args(&THREE, name, &[])));
     peers[0].say("start");
     peers[0].wait("a refusal", |event| says(event, "have different machines.txt files"));
-    for peer in &mut peers {
-        peer.say("quit");
-    }
-    all_leave(&mut peers);
+    quit_all(&mut peers, "quit");
 }
 
 #[test]
 fn leaving_holder_passes_the_token() {
     for mode in ["circulate", "rest"] {
-        let dir = machines(FIVE);
+        let (dir, _) = Dir::listing(FIVE);
         let mut peers =
             start_all(&dir, FIVE, |name| args(&FIVE, name, &["--mode", mode, "--hold", "5ms"]));
         peers[0].say("start\nlock");
@@ -220,16 +205,13 @@ fn leaving_holder_passes_the_token() {
         // The ring has closed around the one that left.
         contend(&mut peers[1..], 2);
         check_hops(&peers);
-        for peer in &mut peers[1..] {
-            peer.signal("TERM");
-        }
-        all_leave(&mut peers[1..]);
+        stop_all(&mut peers[1..], "TERM");
     }
 }
 
 #[test]
 fn scripts_run_line_by_line() {
-    let dir = machines(["p1"]);
+    let (dir, _) = Dir::listing(["p1"]);
     let args = ["tokenring", "--output", "json"];
     let ended = run(&dir, &args, "p1\np1\nstart\nlock\nstatus\nunlock\nunlock\ndance\nlock");
     assert_eq!(ended.code, Some(0), "{}", ended.stderr);
@@ -251,7 +233,7 @@ fn scripts_run_line_by_line() {
 
 #[test]
 fn output_is_in_sentences() {
-    let dir = machines(["p1"]);
+    let (dir, _) = Dir::listing(["p1"]);
     let ended = run(&dir, &["tokenring"], "p1\np1\nstart\nlock\nunlock\n");
     assert_eq!(ended.code, Some(0));
     assert!(ended.stdout.contains("the ring is p1 → p1"), "{}", ended.stdout);
@@ -261,7 +243,7 @@ fn output_is_in_sentences() {
 
 #[test]
 fn every_exit_is_clean() {
-    let dir = machines(THREE);
+    let (dir, _) = Dir::listing(THREE);
     // While a question is open.
     for way in ["INT", "TERM"] {
         let mut peer = Process::start(&dir, &["tokenring", "--output", "json"]);
@@ -300,15 +282,6 @@ fn every_exit_is_clean() {
     all_leave([&mut peer]);
 }
 
-/// Reads on until this peer is in a view of these members, and returns its number.
-fn wait_view(peer: &mut Process, members: &[&str]) -> u64 {
-    let wanted = json!(members);
-    peer.read_until(&format!("a view of {members:?}"), |peer| {
-        peer.all("view").last().is_some_and(|view| view["members"] == wanted)
-    });
-    peer.all("view").last().unwrap()["number"].as_u64().unwrap()
-}
-
 /// When it said the first event of this kind that `wanted` accepts.
 fn when(peer: &Process, kind: &str, wanted: impl Fn(&Value) -> bool) -> Instant {
     let found = peer.seen.iter().find(|(_, event)| event["event"] == kind && wanted(event));
@@ -318,13 +291,11 @@ fn when(peer: &Process, kind: &str, wanted: impl Fn(&Value) -> bool) -> Instant 
 #[test]
 fn ring_survives_killed_holder() {
     for mode in ["circulate", "rest"] {
-        let dir = machines(FIVE);
+        let (dir, _) = Dir::listing(FIVE);
         let more = ["--mode", mode, "--hold", "5ms", "--lease", "2s"];
         let mut peers = Vec::from(start_all(&dir, FIVE, |name| args(&FIVE, name, &more)));
         peers[0].say("start");
-        for peer in &mut peers {
-            drop(peer.first("view"));
-        }
+        all_join(&mut peers);
         peers[2].say("lock");
         let first = fence(&peers[2].wait_for("acquired"));
         peers[3].say("lock");
@@ -333,7 +304,7 @@ fn ring_survives_killed_holder() {
         peers[2].signal("KILL");
         drop(peers.remove(2));
         for peer in &mut peers {
-            let number = wait_view(peer, &["p1", "p2", "p4", "p5"]);
+            let number = peer.wait_view(&["p1", "p2", "p4", "p5"]);
             assert!(number > 1, "{mode}");
             peer.wait_peer("p3", "down");
         }
@@ -354,13 +325,13 @@ fn ring_survives_killed_holder() {
         assert!(anew[0]["view"].as_u64().unwrap() > 1, "{mode}: {anew:?}");
 
         let [mut again] = start_all(&dir, ["p3"], |name| args(&FIVE, name, &more));
-        let number = wait_view(&mut again, &["p1", "p2", "p4", "p5", "p3"]);
+        let number = again.wait_view(&["p1", "p2", "p4", "p5", "p3"]);
         let about: Vec<&Value> = again.seen.iter().map(|(_, event)| event).collect();
         assert_eq!((&about[0]["event"], &about[1]["event"]), (&json!("ready"), &json!("view")));
         let views: Vec<&Value> = again.all("view");
         assert_eq!((views.len(), &views[0]["number"]), (1, &json!(number)));
         for peer in &mut peers {
-            assert_eq!(wait_view(peer, &["p1", "p2", "p4", "p5", "p3"]), number);
+            assert_eq!(peer.wait_view(&["p1", "p2", "p4", "p5", "p3"]), number);
         }
         peers.insert(2, again);
         // It has its old place on the ring.
@@ -369,10 +340,7 @@ fn ring_survives_killed_holder() {
         assert_eq!(ring["members"], json!(FIVE), "{mode}");
         contend(&mut peers, 2);
         check_hops(&peers);
-        for peer in &mut peers {
-            peer.signal("TERM");
-        }
-        all_leave(&mut peers);
+        stop_all(&mut peers, "TERM");
     }
 }
 
@@ -383,13 +351,11 @@ fn sleeping_holder_loses_the_lock() {
 
 fn a_holder_sleeps(mode: &str) {
     const LEASE: Duration = Duration::from_secs(1);
-    let dir = machines(FIVE);
+    let (dir, _) = Dir::listing(FIVE);
     let more = ["--mode", mode, "--hold", "5ms", "--lease", "1s"];
     let mut peers = start_all(&dir, FIVE, |name| args(&FIVE, name, &more));
     peers[0].say("start");
-    for peer in &mut peers {
-        drop(peer.first("view"));
-    }
+    all_join(&mut peers);
     peers[1].say("lock");
     let first = fence(&peers[1].wait_for("acquired"));
     peers[2].say("lock");
@@ -413,25 +379,20 @@ fn a_holder_sleeps(mode: &str) {
     // It comes back, and may want the lock again.
     peers[1].say("unlock\nlock");
     peers[1].wait("a refusal", |event| says(event, "you do not have the lock"));
-    wait_view(&mut peers[1], &["p1", "p3", "p4", "p5", "p2"]);
+    peers[1].wait_view(&["p1", "p3", "p4", "p5", "p2"]);
     peers[2].say("unlock");
     let third = fence(&peers[1].wait_for("acquired"));
     assert!(third > second);
-    for peer in &mut peers {
-        peer.signal("TERM");
-    }
-    all_leave(&mut peers);
+    stop_all(&mut peers, "TERM");
 }
 
 #[test]
 fn minority_waits_for_quorum() {
-    let dir = machines(THREE);
+    let (dir, _) = Dir::listing(THREE);
     let more = ["--mode", "rest", "--lease", "1s"];
     let mut peers = Vec::from(start_all(&dir, THREE, |name| args(&THREE, name, &more)));
     peers[0].say("start");
-    for peer in &mut peers {
-        drop(peer.first("view"));
-    }
+    all_join(&mut peers);
     peers[0].say("lock");
     let first = fence(&peers[0].wait_for("acquired"));
     // Two of three sleep: the third has a lease, but no majority.
@@ -450,17 +411,14 @@ fn minority_waits_for_quorum() {
     });
     let second = peers[0].wait_for("acquired");
     assert!(fence(&second) > first);
-    for peer in &mut peers {
-        peer.signal("TERM");
-    }
-    all_leave(&mut peers);
+    stop_all(&mut peers, "TERM");
 }
 
 #[test]
 fn a_class_starts_without_two_absent_nodes() {
     let names: Vec<String> = (1..=30).map(|n| format!("p{n:02}")).collect();
     let names: [&str; 30] = std::array::from_fn(|at| names[at].as_str());
-    let dir = machines(names);
+    let (dir, _) = Dir::listing(names);
     let start = |name: &str| {
         let args = args(&names, name, &["--mode", "rest"]);
         Process::start(&dir, &args.iter().map(String::as_str).collect::<Vec<_>>())
@@ -488,8 +446,5 @@ fn a_class_starts_without_two_absent_nodes() {
     peers[20].say("unlock");
     peers[28].say("lock");
     peers[28].wait_for("acquired");
-    for peer in &mut peers {
-        peer.say("quit");
-    }
-    all_leave(&mut peers);
+    quit_all(&mut peers, "quit");
 }

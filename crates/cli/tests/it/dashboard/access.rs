@@ -18,7 +18,7 @@ fn with_pages(look: impl FnOnce(&Browser)) {
     let Some(browser) = Browser::start(&dir) else { return };
     let (mut play, address) = playground(&dir, &["--nodes", "9"]);
     browser.prepare("window.failed = []; onerror = (what) => failed.push(what)");
-    prefer(&browser, "prefers-reduced-motion", "reduce");
+    browser.prefer("prefers-reduced-motion", "reduce");
     browser.open(&address);
     browser.wait("return document.querySelector('.verdict')?.textContent.endsWith('steps')");
     // Creates a message, a lock holder and a waiting member.
@@ -32,17 +32,6 @@ fn with_pages(look: impl FnOnce(&Browser)) {
     assert_eq!(play.wait_end(SOON).0, Some(0));
 }
 
-/// Emulates a preference of the operating system.
-fn prefer(browser: &Browser, name: &str, value: &str) {
-    let features = json!([{ "name": name, "value": value }]);
-    browser.ask("Emulation.setEmulatedMedia", &json!({ "features": features }));
-}
-
-fn open(browser: &Browser, view: &str) {
-    browser.run(&format!("location.hash = {view:?}"));
-    browser.wait(&format!("return document.querySelector('main.{view}') !== null"));
-}
-
 #[test]
 fn controls_are_focusable() {
     with_pages(|browser| {
@@ -54,7 +43,7 @@ fn controls_are_focusable() {
              })",
         );
         for view in VIEWS {
-            open(browser, view);
+            browser.show(view);
             let count = browser.run(&format!(
                 "window.controls = {CONTROLS}; controls[0].focus();
                  window.reached = []; return controls.length"
@@ -78,7 +67,7 @@ fn controls_have_accessible_names() {
     let kinds = ["button", "link", "textbox", "combobox", "listbox", "slider", "spinbutton"];
     with_pages(|browser| {
         for view in VIEWS {
-            open(browser, view);
+            browser.show(view);
             let tree = browser.ask("Accessibility.getFullAXTree", &json!({}));
             let told =
                 |node: &&Value| kinds.contains(&node["role"]["value"].as_str().unwrap_or(""));
@@ -96,7 +85,7 @@ fn controls_have_accessible_names() {
 #[test]
 fn keys_activate_focused_control() {
     with_pages(|browser| {
-        open(browser, "ring");
+        browser.show("ring");
         let focus = |what: &str| browser.run(&format!("document.querySelector({what:?}).focus()"));
         // Skips the controls that all pages share.
         focus(".skip");
@@ -112,7 +101,7 @@ fn keys_activate_focused_control() {
         browser.type_keys(ENTER);
         browser.wait("return document.querySelector('button[title=Play]') !== null");
         // The arrow keys move between messages.
-        open(browser, "order");
+        browser.show("order");
         focus("main [tabindex='0']");
         browser.type_keys("\u{e012}");
         browser.wait("return document.querySelectorAll('.message.this').length === 1");
@@ -125,10 +114,10 @@ fn text_contrast_is_sufficient() {
         let ground = "return getComputedStyle(document.documentElement).backgroundColor";
         let mut grounds = Vec::new();
         for scheme in ["light", "dark"] {
-            prefer(browser, "prefers-color-scheme", scheme);
+            browser.prefer("prefers-color-scheme", scheme);
             grounds.push(browser.run(ground));
             for view in VIEWS {
-                open(browser, view);
+                browser.show(view);
                 let bad = browser.run(include_str!("contrast.js"));
                 assert_eq!(bad, json!([]), "{scheme} {view}");
             }
@@ -155,14 +144,14 @@ fn reduced_motion_is_respected() {
         let run = "document.querySelector('button[title=Play]').click()";
         browser.run(run);
         for view in VIEWS {
-            open(browser, view);
+            browser.show(view);
             let time = "return document.querySelector('.transport input').value";
             let before = browser.run(time);
             browser.wait(&format!("{time} - {before} > 0"));
             assert_eq!(browser.run(moving), 0, "{view}");
         }
-        prefer(browser, "prefers-reduced-motion", "no-preference");
-        open(browser, "order");
+        browser.prefer("prefers-reduced-motion", "no-preference");
+        browser.show("order");
         browser.wait(&format!("{moving} > 0"));
     });
 }

@@ -1,7 +1,7 @@
 //! A browser, a terminal and a classic peer take part in one chat.
 
 use crate::process::{
-    Dir, all_leave, free_ports, has_terminal, owned, seat::Seat, start_all, web::Browser,
+    Dir, all_join, has_terminal, owned, quit_all, start_all, terminal::Terminal, web::Browser,
 };
 use serde_json::json;
 
@@ -9,31 +9,27 @@ use serde_json::json;
 fn browser_terminal_and_peer_chat() {
     let browser_dir = Dir::new();
     let Some(browser) = Browser::start(&browser_dir).filter(|_| has_terminal()) else { return };
-    let (dir, names, ports) = (Dir::new(), ["p1", "p2", "p3"], free_ports::<3>());
-    dir.peers(&[0, 1, 2].map(|index| (names[index], ports[index])));
+    let names = ["p1", "p2", "p3"];
+    let (dir, ports) = Dir::listing(names);
     let args = |name: &str| owned(&["multicast", name, "--no-generate", "--output", "json"]);
     let mut peers = start_all(&dir, names, args);
-    for peer in &mut peers {
-        peer.first("view");
-    }
+    all_join(&mut peers);
     browser.open(&format!("http://127.0.0.1:{}/#chat", ports[0]));
-    browser.wait(
-        "return document.querySelector('#health').textContent === 'All 3 members are online'",
-    );
-    let mut seat = Seat::take(&dir, &format!("chat --agent=127.0.0.1:{}", ports[1]));
-    seat.wait_text("p2 · online: p1, p2, p3");
+    browser.wait_health("All 3 members are online");
+    let mut terminal = Terminal::open(&dir, &format!("chat --agent=127.0.0.1:{}", ports[1]));
+    terminal.wait_text("p2 · online: p1, p2, p3");
     let shows = |text: &str| {
         browser
             .wait(&format!("return document.querySelector('main').innerText.includes({text:?})"));
     };
 
     browser.type_keys("from the browser\u{e007}");
-    seat.wait_text("    1   p1: from the browser");
-    seat.press("from the terminal\r");
-    seat.wait_text("    2✓✓ p2: from the terminal");
+    terminal.wait_text("    1   p1: from the browser");
+    terminal.press("from the terminal\r");
+    terminal.wait_text("    2✓✓ p2: from the terminal");
     shows("from the terminal");
     peers[2].say("from a peer");
-    seat.wait_text("    3   p3: from a peer");
+    terminal.wait_text("    3   p3: from a peer");
     shows("from a peer");
     let at = "return [...document.querySelectorAll('.talk .note')].map((note) => parseInt(note.textContent))";
     assert_eq!(browser.run(at), json!([1, 2, 3]));
@@ -55,10 +51,7 @@ fn browser_terminal_and_peer_chat() {
         "const talk = document.querySelector('.talk'), last = talk.lastChild.getBoundingClientRect(); \
          return talk.scrollHeight > 2 * talk.clientHeight && last.bottom <= talk.getBoundingClientRect().bottom + 1",
     );
-    seat.press("/quit\r");
-    seat.expect_given_back();
-    for peer in &mut peers {
-        peer.say("/quit");
-    }
-    all_leave(&mut peers);
+    terminal.press("/quit\r");
+    terminal.expect_restored();
+    quit_all(&mut peers, "/quit");
 }

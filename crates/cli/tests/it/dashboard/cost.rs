@@ -1,7 +1,7 @@
 //! The cost of the dashboard for its users and for the agent.
 
-use super::{end, group};
-use crate::process::{Dir, Process, web::Browser};
+use super::group;
+use crate::process::{Dir, Process, stop_all, web::Browser};
 use std::{
     fs, thread,
     time::{Duration, Instant},
@@ -22,7 +22,7 @@ const SHARE_MAX: f64 = 0.1;
 fn first_page_loads_quickly() {
     let browser_dir = Dir::new();
     let Some(browser) = Browser::start(&browser_dir) else { return };
-    let (_dir, ports, agents) = group();
+    let (_dir, ports, mut agents) = group();
     // Measures until the page shows the state of the group, which it has to receive first.
     browser.prepare(
         "new MutationObserver(() => {
@@ -44,14 +44,14 @@ fn first_page_loads_quickly() {
     let best = times.iter().copied().fold(f64::INFINITY, f64::min);
     println!("usable {best:.0} ms after it was asked for, the best of {} loads", times.len());
     assert!(best < USABLE_MS_MAX, "{times:?}");
-    end(agents);
+    stop_all(&mut agents, "TERM");
 }
 
 #[test]
 fn dashboard_costs_agent_little() {
     let browser_dir = Dir::new();
     let Some(browser) = Browser::start(&browser_dir) else { return };
-    let (_dir, ports, agents) = group();
+    let (_dir, ports, mut agents) = group();
     let share = |agent: &Process| {
         let (since, before) = (Instant::now(), worked(agent));
         thread::sleep(Duration::from_secs(3));
@@ -59,13 +59,11 @@ fn dashboard_costs_agent_little() {
     };
     let alone = share(&agents[0]);
     browser.open(&format!("http://127.0.0.1:{}/", ports[0]));
-    browser.wait(
-        "return document.querySelector('#health').textContent === 'All 3 members are online'",
-    );
+    browser.wait_health("All 3 members are online");
     let watched = share(&agents[0]);
     println!("{:.1} % of a core, and {:.1} % while watched", 100.0 * alone, 100.0 * watched);
     assert!(watched - alone < SHARE_MAX, "{alone} of a core alone, {watched} while watched");
-    end(agents);
+    stop_all(&mut agents, "TERM");
 }
 
 /// The processor time of all threads of this process, in seconds.

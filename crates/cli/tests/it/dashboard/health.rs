@@ -1,7 +1,7 @@
 //! The dashboard agrees with `status`, `doctor` and `locks`.
 
 use super::{command, group};
-use crate::process::{Dir, Process, SOON, all_leave, free_ports, run, web::Browser};
+use crate::process::{Dir, Process, SOON, free_ports, run, stop_all, web::Browser};
 use serde_json::{Value, json};
 use std::time::Instant;
 
@@ -36,14 +36,9 @@ fn dead_member_is_shown() {
     let doctor = run(&dir, &["doctor", "--agent", &at[0]], "").stdout;
     assert!(doctor.contains("web3: gone"), "{doctor}");
     if let Some(browser) = &browser {
-        let text = "All 2 members are online; gone: web3";
-        browser.wait(&format!("return document.querySelector('#health').textContent === {text:?}"));
+        browser.wait_health("All 2 members are online; gone: web3");
     }
-    let mut left = [web1, web2];
-    for agent in &left {
-        agent.signal("TERM");
-    }
-    all_leave(&mut left);
+    stop_all(&mut [web1, web2], "TERM");
 }
 
 #[test]

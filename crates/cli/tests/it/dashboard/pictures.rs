@@ -63,10 +63,7 @@ fn documentation_pictures() {
     let dir = Dir::new();
     let Some(browser) = Browser::start(&dir) else { return };
     let (mut play, playground) = playground(&dir, &["--seed", "3"]);
-    let prefer = |scheme: &str| {
-        let features = json!([{ "name": "prefers-color-scheme", "value": scheme }]);
-        browser.ask("Emulation.setEmulatedMedia", &json!({ "features": features }));
-    };
+    let prefer = |scheme| browser.prefer("prefers-color-scheme", scheme);
     let wait = |text: &str| {
         browser
             .wait(&format!("return document.querySelector('main')?.innerText.includes('{text}')"));

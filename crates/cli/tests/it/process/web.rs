@@ -147,6 +147,23 @@ impl Browser {
         }
     }
 
+    /// Waits until the dashboard describes its group with this text.
+    pub(crate) fn wait_health(&self, text: &str) {
+        self.wait(&format!("return document.querySelector('#health').textContent === {text:?}"));
+    }
+
+    /// Switches to a view of the dashboard.
+    pub(crate) fn show(&self, view: &str) {
+        self.run(&format!("location.hash = {view:?}"));
+        self.wait(&format!("return document.querySelector('main.{view}') !== null"));
+    }
+
+    /// Emulates a preference of the operating system.
+    pub(crate) fn prefer(&self, name: &str, value: &str) {
+        let features = json!([{ "name": name, "value": value }]);
+        self.ask("Emulation.setEmulatedMedia", &json!({ "features": features }));
+    }
+
     /// Types into the focused field. `\u{e007}` is the return key.
     pub(crate) fn type_keys(&self, text: &str) {
         let active = self.call("GET", &format!("{}/element/active", self.session), &Value::Null);
