@@ -10,6 +10,7 @@ mod playground;
 
 use crate::process::{
     Dir, Process, SOON, all_join, all_leave, free_ports, owned, run, start_all, stop_all,
+    wait_until,
     web::{Browser, ask},
 };
 use serde_json::{Value, json};
@@ -67,11 +68,7 @@ fn probes_and_metrics_work() {
     let mut second = Process::agent(&dir, "web2");
     first.first("view");
     second.first("view");
-    let deadline = Instant::now() + SOON;
-    while get("/readyz") != (200, "ready\n".into()) {
-        assert!(Instant::now() < deadline, "{:?}", get("/readyz"));
-        thread::sleep(Duration::from_millis(20));
-    }
+    wait_until("readiness", || get("/readyz") == (200, "ready\n".into()));
     command(&dir, port, &["send", "a message"]);
     command(&dir, port, &["lock", "nightly", "--", "true"]);
     let (status, metrics) = get("/metrics");
@@ -166,12 +163,9 @@ fn one_feed_covers_the_group() {
 
     // After the feed was closed, nothing of it remains, here or at the other agents.
     drop(feed);
-    let deadline = Instant::now() + SOON;
     for port in ports {
-        while !ask(port, "GET /metrics", &[], "").text().contains("\nroundelay_watchers 0\n") {
-            assert!(Instant::now() < deadline, "{port} is still watched");
-            thread::sleep(Duration::from_millis(50));
-        }
+        let metrics = || ask(port, "GET /metrics", &[], "").text();
+        wait_until("the end of the feed", || metrics().contains("\nroundelay_watchers 0\n"));
     }
     holder.say("go on");
     assert_eq!(holder.wait_end(SOON).0, Some(0));

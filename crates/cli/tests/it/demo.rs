@@ -1,6 +1,6 @@
 //! The demo: it checks real processes, and stops them at the end.
 
-use crate::process::{Dir, Process, SOON, lives, run, signal, web::ask};
+use crate::process::{Dir, Process, SOON, lives, run, signal, wait_until, web::ask};
 use std::{
     fs,
     os::unix::fs::PermissionsExt as _,
@@ -56,12 +56,8 @@ fn dashboard_opens_on_request() {
         &["demo", "--open", "--nodes", "3", "--for", "1h", "--output", "json"],
         &[("PATH", &path)],
     );
-    let deadline = Instant::now() + SOON;
     let read = || fs::read_to_string(dir.path().join("page")).unwrap_or_default();
-    while !read().starts_with("http://127.0.0.1:") {
-        assert!(Instant::now() < deadline, "{:?} was opened", read());
-        thread::sleep(Duration::from_millis(20));
-    }
+    wait_until("the browser", || read().starts_with("http://127.0.0.1:"));
     demo.signal("INT");
     assert_eq!(demo.wait_end(Duration::from_secs(10)).0, Some(0));
 }

@@ -52,7 +52,10 @@ fn settle(node: &mut Process) {
         let status = node.wait_for("status");
         if status["waiting"] == 0 {
             let own = |node: &Process| node.all("rumor").iter().filter(|r| r["hops"] == 0).count();
-            return node.read_until("its own rumors", |node| status["said"] == own(node));
+            for _ in own(node) as u64..status["said"].as_u64().unwrap() {
+                node.wait("an own rumor", |event| event["hops"] == 0);
+            }
+            return assert_eq!(status["said"], own(node));
         }
     }
 }
@@ -77,7 +80,7 @@ fn a_thousand_rumors(graph: &[(&str, &str); 5], strategy: &[&str]) {
     nodes.iter_mut().for_each(settle);
     let total = said(&nodes);
     for (name, node) in FIVE.iter().zip(&mut nodes) {
-        node.read_until("all rumors", |node| node.all("rumor").len() >= total);
+        node.wait_count("rumor", total);
         let heard = heard(name, node, "");
         assert_eq!(heard.values().map(BTreeMap::len).sum::<usize>(), total);
         assert_eq!(heard.len(), 5);
@@ -211,7 +214,7 @@ fn slow_reader_delays_nobody() {
     nodes[0].leave_unread(true);
     // Long enough to fill the pipe and all that comes before it; the other one hears on.
     let enough = nodes[1].all("rumor").len() + 3000;
-    nodes[1].read_until("many rumors", |node| node.all("rumor").len() > enough);
+    nodes[1].wait_count("rumor", enough);
     nodes[0].signal("TERM");
     let (code, _) = nodes[0].wait_end(Duration::from_secs(5));
     assert_eq!(code, Some(0));
@@ -277,7 +280,7 @@ fn paused_node_catches_up() {
     println!("all know that it is silent after {:?}", begun.elapsed());
     assert!(begun.elapsed() < Duration::from_secs(6));
     // More than fits into what is between two processes, and for ten seconds.
-    nodes[2].read_until("many rumors", |node| node.all("rumor").len() > 5000);
+    nodes[2].wait_count("rumor", 5000);
     let took = begun.elapsed();
     println!("5000 rumors, 500 a second, have come to the others after {took:?}");
     assert!(took < Duration::from_secs(20), "{took:?}: it slows the others down");
@@ -285,11 +288,11 @@ fn paused_node_catches_up() {
     settle(&mut nodes[1]);
     let total = nodes[1].all("rumor").len();
     for node in &mut nodes[..4] {
-        node.read_until("all rumors", |node| node.all("rumor").len() == total);
+        node.wait_count("rumor", total);
     }
     nodes[4].signal("CONT");
     for (name, node) in FIVE.iter().zip(&mut nodes) {
-        node.read_until("all rumors", |node| node.all("rumor").len() == total);
+        node.wait_count("rumor", total);
         assert_eq!(heard(name, node, "")["b"].len(), total);
     }
     stop_all(&mut nodes, "TERM");

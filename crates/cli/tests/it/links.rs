@@ -1,11 +1,8 @@
 //! Proxies between real processes check that no established connection is ever reset, in whichever
 //! order the processes start and exit.
 
-use crate::process::{Dir, Process, SOON, all_leave, free_ports, proxy::Proxy, stop_all};
-use std::{
-    thread,
-    time::{Duration, Instant},
-};
+use crate::process::{Dir, Process, all_leave, free_ports, proxy::Proxy, stop_all, wait_until};
+use std::{thread, time::Duration};
 
 const THREE: [&str; 3] = ["p1", "p2", "p3"];
 
@@ -41,11 +38,7 @@ impl Nodes {
 
     /// Waits until each node was called.
     fn wait_called(&self) {
-        let deadline = Instant::now() + SOON;
-        while self.proxies.iter().any(|proxy| proxy.passed() == 0) {
-            assert!(Instant::now() < deadline, "somebody is never called");
-            thread::sleep(Duration::from_millis(10));
-        }
+        wait_until("a call to each node", || self.proxies.iter().all(|proxy| proxy.passed() > 0));
     }
 
     fn check(&self, what: &str) {

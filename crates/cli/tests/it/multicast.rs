@@ -261,7 +261,7 @@ fn every_exit_is_clean() {
     for way in ["INT", "TERM"] {
         // While the question is open.
         let mut peer = Process::start(&dir, &["multicast", "p1", "--output", "json"]);
-        thread::sleep(Duration::from_millis(200));
+        peer.wait_handlers();
         peer.signal(way);
         all_leave([&mut peer]);
     }

@@ -187,6 +187,12 @@ impl Process {
         stdin.flush().unwrap();
     }
 
+    /// Repeats a line until the process has exited.
+    pub(crate) fn say_until_exit(&mut self, text: &str) {
+        let stdin = self.stdin.as_mut().expect("the input has not been closed");
+        wait_until("the exit", || writeln!(stdin, "{text}").is_err());
+    }
+
     /// Closes its standard input.
     pub(crate) fn end_input(&mut self) {
         self.stdin = None;
@@ -268,6 +274,22 @@ impl Process {
         self.all("view").last().unwrap()["number"].as_u64().unwrap()
     }
 
+    /// Waits until at least `count` events of this kind were read. It looks at each event once, so it keeps up with
+    /// thousands.
+    pub(crate) fn wait_count(&mut self, kind: &str, count: usize) {
+        for _ in self.all(kind).len()..count {
+            self.wait_for(kind);
+        }
+    }
+
+    /// Waits until the process handles SIGINT and SIGTERM. Before that, they would kill it.
+    pub(crate) fn wait_handlers(&self) {
+        const INT_AND_TERM: u64 = 0x4002;
+        wait_until("signal handlers", || {
+            u64::from_str_radix(&self.status("SigCgt"), 16).unwrap() & INT_AND_TERM == INT_AND_TERM
+        });
+    }
+
     /// Reads text output until a line contains this.
     pub(crate) fn wait_text(&mut self, text: &str) {
         let deadline = Instant::now() + SOON;
@@ -304,9 +326,14 @@ impl Process {
 
     /// The memory in KiB: current (`VmRSS`) or peak (`VmHWM`).
     pub(crate) fn memory(&self, which: &str) -> usize {
+        self.status(which).parse().unwrap()
+    }
+
+    /// A value of the kernel's status of the process, without its unit.
+    fn status(&self, which: &str) -> String {
         let status = fs::read_to_string(format!("/proc/{}/status", self.id())).unwrap();
         let line = status.lines().find_map(|line| line.strip_prefix(which)).unwrap();
-        line.trim_start_matches(':').trim().split(' ').next().unwrap().parse().unwrap()
+        line.trim_start_matches(':').trim().split(' ').next().unwrap().to_owned()
     }
 
     /// Reads events until `done` returns true.
@@ -415,6 +442,15 @@ pub(crate) fn start_all<const N: usize>(
         process.wait_for("ready");
     }
     processes
+}
+
+/// Polls a condition until it holds.
+pub(crate) fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
+    let deadline = Instant::now() + SOON;
+    while !holds() {
+        assert!(Instant::now() < deadline, "timed out waiting for {what}");
+        thread::sleep(Duration::from_millis(20));
+    }
 }
 
 /// Converts the arguments to owned strings.

@@ -2,7 +2,6 @@
 
 use crate::process::{Dir, Ended, Process, SOON, run};
 use serde_json::Value;
-use std::time::Duration;
 
 /// Runs `roundelay sim …` and expects this exit code.
 fn sim(args: &str, code: i32) -> Ended {
@@ -104,7 +103,7 @@ fn interrupted_sweep_prints_totals() {
     let dir = Dir::new();
     let args = ["sim", "sweep", "--seeds", "0..100000000", "--output", "json"];
     let mut sweep = Process::start(&dir, &args);
-    std::thread::sleep(Duration::from_millis(500));
+    sweep.wait_handlers();
     sweep.signal("INT");
     let summary = sweep.wait_for("summary");
     assert_eq!(summary["from"], 0);

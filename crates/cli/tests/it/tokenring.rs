@@ -248,7 +248,7 @@ fn every_exit_is_clean() {
     for way in ["INT", "TERM"] {
         let mut peer = Process::start(&dir, &["tokenring", "--output", "json"]);
         peer.say("p1");
-        thread::sleep(Duration::from_millis(200));
+        peer.wait_handlers();
         peer.signal(way);
         all_leave([&mut peer]);
     }
@@ -269,9 +269,7 @@ fn every_exit_is_clean() {
     let [mut peer] = start_all(&dir, ["p1"], |name| args(&THREE, name, &[]));
     peer.close_output();
     // The reader goes when it sees the first line; the next ones find nobody.
-    peer.say("status");
-    thread::sleep(Duration::from_millis(200));
-    peer.say("status\nstatus");
+    peer.say_until_exit("status");
     all_leave([&mut peer]);
     // With --stay the end of the input is not the end.
     let [mut peer] = start_all(&dir, ["p1"], |name| args(&THREE, name, &["--stay"]));
