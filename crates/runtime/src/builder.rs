@@ -132,6 +132,7 @@ impl Builder {
 
     /// Sets the credentials for mutual authentication. All traffic is then encrypted with TLS 1.3. Nodes can only
     /// connect to each other if both have credentials that the other one trusts, or if neither has any.
+    #[cfg(feature = "tls")]
     pub fn credentials(mut self, credentials: Credentials) -> Self {
         self.credentials = Some(credentials);
         self
@@ -149,6 +150,7 @@ impl Builder {
     ///
     /// The node waits for the disk when its view changes. With [`Builder::spawn`], other tasks of the same thread wait,
     /// too. If writing fails, or the directory disappears, the node stops, and [`Node::failure`] returns the reason.
+    #[cfg(feature = "disk")]
     pub fn data_dir(mut self, dir: impl Into<PathBuf>) -> Self {
         self.data_dir = Some(dir.into());
         self
@@ -159,6 +161,7 @@ impl Builder {
     ///
     /// After a restart, the retained messages ([`Limits::history_messages_max`]) are delivered again, at the same
     /// positions. Each batch of messages waits for one disk write at its sender, and for another one at its receivers.
+    #[cfg(feature = "disk")]
     pub fn durable(mut self, durable: bool) -> Self {
         self.durable = durable;
         self
@@ -195,6 +198,7 @@ impl Builder {
     ///
     /// The file contains all messages in plain text, and grows as long as the node runs. If writing fails, the recording
     /// ends with [`Event::RecordingEnded`](crate::Event::RecordingEnded), and the node continues.
+    #[cfg(feature = "recording")]
     pub fn record(mut self, path: impl Into<PathBuf>) -> Self {
         self.record = Some(path.into());
         self

@@ -12,6 +12,7 @@ mod lines;
 mod links;
 mod members;
 mod reading;
+#[cfg_attr(not(feature = "recording"), path = "disabled/recording.rs")]
 mod recording;
 mod replies;
 mod requests;

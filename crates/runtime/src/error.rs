@@ -1,6 +1,6 @@
-//! The errors that applications see, except those of files and credentials.
+//! The errors that applications see, except those of files.
 
-use crate::{limits::Limits, security::CredentialsError, storage::StorageError};
+use crate::{limits::Limits, storage::StorageError};
 use roundelay_core::{
     Name, change,
     gossip::{self, MEMBERS_MAX as NETWORK_MAX},
@@ -135,6 +135,38 @@ pub enum StartError {
     /// The system provided no thread or no random numbers.
     #[error("cannot get resources from the system: {0}")]
     System(io::Error),
+}
+
+/// The reason why credentials cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum CredentialsError {
+    /// A file cannot be read.
+    #[error("cannot read {}: {source}", path.display())]
+    Read {
+        /// The file.
+        path: PathBuf,
+        /// The error of the system.
+        source: io::Error,
+    },
+    /// The content of a file is not valid.
+    #[error("{} {problem}", path.display())]
+    Content {
+        /// The file.
+        path: PathBuf,
+        /// The problem.
+        problem: String,
+    },
+    /// The certificate is not valid for the name of this node.
+    #[error(
+        "the certificate in {} is not valid for {name}; add {name} to its subject alternative names",
+        path.display()
+    )]
+    OtherName {
+        /// The file.
+        path: PathBuf,
+        /// The name of this node.
+        name: String,
+    },
 }
 
 /// The reason why a node has stopped by itself. See [`Node::failure`](crate::Node::failure).

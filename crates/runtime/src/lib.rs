@@ -35,8 +35,21 @@
 //!
 //! The protocols are in [`core`], as state machines without I/O. This crate adds network, clock and storage. A node
 //! runs on a thread of its own ([`Builder::start`]) or as a task of the application ([`Builder::spawn`]).
+//!
+//! # Features
+//!
+//! All features are enabled by default.
+//!
+//! * `tls`: [`Credentials`] and [`Builder::credentials`]. Only this feature needs a C compiler.
+//! * `disk`: [`Builder::data_dir`] and [`Builder::durable`].
+//! * `recording`: [`Builder::record`].
 
 #![warn(missing_docs)]
+// Without a feature, the builder lacks its methods, and modules in `disabled` replace those that use its libraries.
+#![cfg_attr(
+    not(all(feature = "tls", feature = "disk", feature = "recording")),
+    allow(dead_code, unreachable_pub, reason = "some code is only reached through a feature")
+)]
 
 pub use roundelay_core as core;
 
@@ -58,6 +71,7 @@ mod plan;
 mod ready_flag;
 mod request;
 mod rumor;
+#[cfg_attr(not(feature = "tls"), path = "disabled/security.rs")]
 mod security;
 mod shared;
 mod storage;
@@ -70,8 +84,8 @@ pub use builder::{Builder, Gossip, Group};
 pub use delivered::{Delivered, SnapshotRequest};
 pub use driver::engine::{Engine, FrameError};
 pub use error::{
-    Failure, ForceError, ForgetError, LockError, Loss, PublishError, SendError, SnapshotError,
-    StartError,
+    CredentialsError, Failure, ForceError, ForgetError, LockError, Loss, PublishError, SendError,
+    SnapshotError, StartError,
 };
 pub use event::{Event, Events, Installed, LinkStatus};
 pub use gossip::{Rumors, Spread};
@@ -89,8 +103,11 @@ pub use roundelay_core::{
     tokenring::Mode,
 };
 pub use rumor::{Lagged, Reach, Rumor};
-pub use security::{Credentials, CredentialsError};
-pub use storage::{StorageError, forget_group, remembers_group};
+#[cfg(feature = "tls")]
+pub use security::Credentials;
+pub use storage::StorageError;
+#[cfg(feature = "disk")]
+pub use storage::{forget_group, remembers_group};
 pub use traffic::Traffic;
 pub use transport::{FailedLink, Guest, RefusedCalls};
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod tls;
 
+use crate::error::CredentialsError;
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType,
     ExtendedKeyUsagePurpose, IsCa, KeyPair, date_time_ymd,
@@ -41,38 +42,6 @@ pub struct Credentials(Source);
 enum Source {
     GroupKey(PathBuf),
     Own { authority: PathBuf, certificate: PathBuf, key: PathBuf },
-}
-
-/// The reason why credentials cannot be used.
-#[derive(Debug, thiserror::Error)]
-pub enum CredentialsError {
-    /// A file cannot be read.
-    #[error("cannot read {}: {source}", path.display())]
-    Read {
-        /// The file.
-        path: PathBuf,
-        /// The error of the system.
-        source: io::Error,
-    },
-    /// The content of a file is not valid.
-    #[error("{} {problem}", path.display())]
-    Content {
-        /// The file.
-        path: PathBuf,
-        /// The problem.
-        problem: String,
-    },
-    /// The certificate is not valid for the name of this node.
-    #[error(
-        "the certificate in {} is not valid for {name}; add {name} to its subject alternative names",
-        path.display()
-    )]
-    OtherName {
-        /// The file.
-        path: PathBuf,
-        /// The name of this node.
-        name: String,
-    },
 }
 
 impl Credentials {

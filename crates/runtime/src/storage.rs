@@ -5,6 +5,8 @@
 //! but could not distinguish an incomplete write from later damage. It might return an older record, and the
 //! node would forget a promise (V1).
 
+#[cfg_attr(not(feature = "disk"), path = "disabled/backend.rs")]
+mod backend;
 mod envelope;
 pub(crate) mod log;
 pub(crate) mod members;
@@ -14,7 +16,6 @@ pub(crate) mod tests;
 pub(crate) mod writer;
 
 use envelope::{Envelope, Unreadable};
-use redb::{Database, ReadableDatabase as _, TableDefinition};
 use roundelay_core::{Name, view::Record};
 use std::{
     fs::{self, File, TryLockError},
@@ -28,10 +29,6 @@ const FILE: &str = "view.redb";
 const UNFINISHED: &str = "view.redb.new";
 /// This file is locked while a process uses the directory.
 const LOCK: &str = "lock";
-const TABLE: TableDefinition<'static, &str, &[u8]> = TableDefinition::new("node");
-const KEY: &str = "view";
-/// The size of redb's cache, in bytes. A record needs less.
-const CACHE_BYTES: usize = 4 << 20;
 
 /// The reason why a data directory cannot be used. The message says what to do.
 #[derive(Debug, thiserror::Error)]
@@ -144,7 +141,7 @@ type Result<T> = std::result::Result<T, StorageError>;
 #[derive(Debug)]
 pub(crate) struct Storage {
     // Declared before the lock, so that it is closed first.
-    database: Database,
+    database: backend::Database,
     node: Name,
     path: PathBuf,
     lock: Option<Arc<File>>,
@@ -159,8 +156,7 @@ impl Storage {
         if !path.try_exists().map_err(failed("read", &path))? {
             begin(dir, node)?;
         }
-        let opened = settings().open(&path);
-        let database = opened.map_err(|error| explain(error.into(), "open", &path))?;
+        let database = backend::open(&path)?;
         let storage = Self { database, node: node.clone(), path, lock: Some(Arc::new(lock)) };
         storage.check_owner(dir)?;
         Ok(storage)
@@ -195,7 +191,7 @@ impl Storage {
     }
 
     fn envelope(&self) -> Result<Envelope> {
-        let bytes = self.read().map_err(|error| explain(error, "read", &self.path))?;
+        let bytes = backend::read(&self.database, &self.path)?;
         let envelope = bytes.ok_or(Unreadable::Missing).and_then(|bytes| Envelope::decode(&bytes));
         envelope.map_err(|error| self.unreadable(error))
     }
@@ -208,15 +204,8 @@ impl Storage {
         }
     }
 
-    fn read(&self) -> std::result::Result<Option<Vec<u8>>, redb::Error> {
-        let transaction = self.database.begin_read()?;
-        let table = transaction.open_table(TABLE)?;
-        Ok(table.get(KEY)?.map(|bytes| bytes.value().to_vec()))
-    }
-
     fn write(&self, envelope: &Envelope) -> Result<()> {
-        let written = replace(&self.database, &envelope.encode());
-        written.map_err(|error| explain(error, "write", &self.path))
+        backend::write(&self.database, &self.path, &envelope.encode())
     }
 }
 
@@ -239,22 +228,7 @@ pub fn remembers_group(dir: &Path, node: &Name) -> Result<bool> {
 pub fn forget_group(dir: &Path, node: &Name) -> Result<()> {
     // Checks that the node is not running, and that the directory belongs to it.
     let storage = Storage::open(dir, node)?;
-    fs::remove_file(dir.join(FILE)).map_err(|error| explain(error.into(), "remove", &storage.path))
-}
-
-/// Replaces the record in one transaction, which redb syncs to disk.
-fn replace(database: &Database, bytes: &[u8]) -> std::result::Result<(), redb::Error> {
-    let mut transaction = database.begin_write()?;
-    transaction.set_two_phase_commit(true);
-    transaction.open_table(TABLE)?.insert(KEY, bytes)?;
-    Ok(transaction.commit()?)
-}
-
-fn settings() -> redb::Builder {
-    let mut settings = Database::builder();
-    // Verifies all checksums. The file is small, and redb relies on unchecked parts.
-    settings.set_check_integrity_on_open(true).set_cache_size(CACHE_BYTES);
-    settings
+    fs::remove_file(dir.join(FILE)).map_err(failed("remove", &storage.path))
 }
 
 /// Creates the file for a new node. It gets its name when it is complete.
@@ -262,11 +236,7 @@ fn begin(dir: &Path, node: &Name) -> Result<()> {
     let (path, unfinished) = (dir.join(FILE), dir.join(UNFINISHED));
     let begun = File::create(&unfinished).map_err(failed("create", &unfinished));
     drop(begun?);
-    let made = settings().create(&unfinished);
-    let database = made.map_err(|error| explain(error.into(), "create", &unfinished))?;
-    let empty = Envelope::new(node, None).encode();
-    replace(&database, &empty).map_err(|error| explain(error, "write", &unfinished))?;
-    database.close().map_err(|error| explain(error.into(), "write", &unfinished))?;
+    backend::create(&unfinished, &Envelope::new(node, None).encode())?;
     fs::rename(&unfinished, &path).map_err(failed("create", &path))?;
     sync(dir)
 }
@@ -310,29 +280,4 @@ fn lock(dir: &Path) -> Result<File> {
 fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> StorageError {
     let path = path.to_owned();
     move |source| StorageError::Io { action, path, source }
-}
-
-fn explain(error: redb::Error, action: &'static str, path: &Path) -> StorageError {
-    use io::ErrorKind::{InvalidData, UnexpectedEof};
-    use redb::Error;
-    let path = path.to_owned();
-    match error {
-        // An older process may hold the file without our lock.
-        Error::DatabaseAlreadyOpen => {
-            StorageError::InUse { dir: path.parent().unwrap_or(&path).to_owned() }
-        }
-        Error::Io(source) if matches!(source.kind(), InvalidData | UnexpectedEof) => {
-            StorageError::Damaged { path, reason: source.to_string() }
-        }
-        Error::Io(source) => StorageError::Io { action, path, source },
-        Error::Corrupted(reason) => StorageError::Damaged { path, reason },
-        error @ (Error::UpgradeRequired(_)
-        | Error::TableDoesNotExist(_)
-        | Error::TableTypeMismatch { .. }
-        | Error::TableIsMultimap(_)
-        | Error::TypeDefinitionChanged { .. }) => {
-            StorageError::Damaged { path, reason: error.to_string() }
-        }
-        error => StorageError::Io { action, path, source: io::Error::other(error) },
-    }
 }

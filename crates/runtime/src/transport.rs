@@ -2,12 +2,14 @@
 //! node that cannot dial uses a [reverse connection](reverse).
 
 pub(crate) mod admission;
+#[cfg_attr(not(feature = "tls"), path = "disabled/channel.rs")]
 mod channel;
 pub(crate) mod dialer;
 pub(crate) mod failed;
 mod framing;
 pub(crate) mod graceful;
 mod guest;
+#[cfg_attr(not(feature = "tls"), path = "disabled/handshake.rs")]
 mod handshake;
 pub(crate) mod inbound;
 mod joining;
@@ -51,7 +53,7 @@ pub(crate) struct Identity {
 impl Identity {
     /// Returns whether the node at the other end of `io` may use this name.
     fn admits(&self, io: &channel::Channel, name: &Name) -> bool {
-        self.tls.as_ref().is_none_or(|tls| tls.configs().admits(io.shown(), name))
+        self.tls.as_ref().is_none_or(|tls| handshake::admits(tls, io, name))
     }
 }
 

@@ -3,6 +3,7 @@
 pub(crate) mod disk;
 
 use super::{
+    backend::{explain, replace, settings},
     envelope::{Envelope, Unreadable, seal},
     *,
 };

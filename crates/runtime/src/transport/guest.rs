@@ -1,24 +1,17 @@
 //! Connections of clients that are not peers.
 
 use super::{
-    channel::Buffered,
-    handshake::{Failed, anybody, in_turn},
+    handshake::{Begun, Unanswered},
     socket,
 };
-use crate::security::{
-    Credentials,
-    tls::{self, Tls},
-};
-use rustls::{ServerConfig, server::Accepted};
+use crate::security::tls::Tls;
 #[cfg(target_os = "linux")]
 use socket2::SockRef;
-use std::{io, net::SocketAddr, sync::Arc};
+use std::{io, net::SocketAddr};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::TcpStream,
-    sync::Semaphore,
 };
-use tokio_rustls::{StartHandshake, TlsConnector};
 use tokio_util::either::Either;
 
 /// A connection of a client to the port of a node. See [`Builder::guests`](crate::Builder::guests).
@@ -29,21 +22,10 @@ pub struct Guest {
     tls: Option<Box<Begun>>,
 }
 
-/// A TLS handshake that has not been answered.
-#[derive(Debug)]
-struct Begun {
-    accepted: Accepted,
-    config: Arc<ServerConfig>,
-    turns: Arc<Semaphore>,
-}
-
 impl Guest {
-    pub(super) fn with_tls(called: StartHandshake<Buffered>, tls: &Tls) -> Self {
-        let StartHandshake { accepted, io, .. } = called;
-        let (config, turns) = (tls.configs().guests.clone(), Arc::clone(&tls.turns));
-        // The client sends nothing else before the handshake is answered.
-        let tls = Some(Box::new(Begun { accepted, config, turns }));
-        Self { stream: io.into_inner().into_stream(), tls }
+    pub(super) fn with_tls(called: Unanswered, tls: &Tls) -> Self {
+        let (begun, stream) = Begun::new(called, tls);
+        Self { stream, tls: Some(Box::new(begun)) }
     }
 
     /// Returns the address of the client.
@@ -73,11 +55,9 @@ impl Guest {
             SockRef::from(&stream).set_tcp_user_timeout(None)?;
         }
         let Some(tls) = self.tls else { return Ok(Either::Left(stream)) };
-        let Begun { accepted, config, turns } = *tls;
-        let answering = StartHandshake::from_parts(accepted, stream).into_stream(config);
         // Boxed, because most clients are local and do not need the memory for TLS.
-        let secured = Box::pin(in_turn(&turns, answering)).await;
-        Ok(Either::Right(Box::new(secured.map_err(explained)?)))
+        let secured = Box::pin(tls.answer(stream)).await?;
+        Ok(Either::Right(Box::new(secured)))
     }
 }
 
@@ -85,25 +65,4 @@ impl From<TcpStream> for Guest {
     fn from(stream: TcpStream) -> Self {
         Self { stream, tls: None }
     }
-}
-
-impl Credentials {
-    /// Connects to a node as a client, over a TCP connection to its port. Both sides authenticate each other.
-    /// `protocol` is the ALPN name of the client's protocol, for example `h2`.
-    ///
-    /// # Errors
-    ///
-    /// The credentials cannot be used, or one side does not trust the other.
-    pub async fn call(
-        &self,
-        stream: TcpStream,
-        protocol: &[u8],
-    ) -> io::Result<impl AsyncRead + AsyncWrite + Send + Unpin + 'static> {
-        let config = tls::guest(self, protocol).map_err(io::Error::other)?;
-        TlsConnector::from(Arc::new(config)).connect(anybody(), stream).await.map_err(explained)
-    }
-}
-
-fn explained(error: io::Error) -> io::Error {
-    io::Error::new(error.kind(), Failed::from(error))
 }

@@ -1,14 +1,27 @@
-//! TLS handshakes between nodes with credentials.
+//! TLS handshakes with peers and clients.
 
 use super::{
     channel::{Buffered, Channel},
     graceful::GracefulStream,
 };
-use crate::security::tls::{PEERS, Tls};
-use rustls::{AlertDescription, CertificateError, Error, pki_types::ServerName, server::Acceptor};
-use std::{future::poll_fn, io, task::Poll};
-use tokio::{io::BufReader, sync::Semaphore, task::yield_now};
-use tokio_rustls::{LazyConfigAcceptor, StartHandshake, TlsConnector};
+use crate::security::{
+    Credentials,
+    tls::{self, PEERS, Tls},
+};
+use roundelay_core::Name;
+use rustls::{
+    AlertDescription, CertificateError, Error, ServerConfig,
+    pki_types::ServerName,
+    server::{Accepted, Acceptor},
+};
+use std::{future::poll_fn, io, sync::Arc, task::Poll};
+use tokio::{
+    io::{AsyncRead, AsyncWrite, BufReader},
+    net::TcpStream,
+    sync::Semaphore,
+    task::yield_now,
+};
+use tokio_rustls::{LazyConfigAcceptor, StartHandshake, TlsConnector, server::TlsStream};
 
 pub(super) const FIRST_BYTE: u8 = 22;
 /// The size of the read buffer, in bytes.
@@ -18,7 +31,17 @@ pub(super) enum Called {
     /// A trusted peer.
     Peer(Channel),
     /// A client, whose handshake has not been answered.
-    Guest(Box<StartHandshake<Buffered>>),
+    Guest(Box<Unanswered>),
+}
+
+pub(super) type Unanswered = StartHandshake<Buffered>;
+
+/// The handshake of a client, apart from its socket, which moves to another runtime.
+#[derive(Debug)]
+pub(super) struct Begun {
+    accepted: Accepted,
+    config: Arc<ServerConfig>,
+    turns: Arc<Semaphore>,
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -52,8 +75,48 @@ pub(super) async fn answer(tls: &Tls, io: GracefulStream, guests: bool) -> Resul
     Ok(Called::Peer(Channel::secured(answered.map_err(|(error, _io)| error)?)))
 }
 
+/// Returns whether the certificate of the other side allows this name.
+pub(super) fn admits(tls: &Tls, io: &Channel, name: &Name) -> bool {
+    tls.configs().admits(io.shown(), name)
+}
+
+impl Begun {
+    pub(super) fn new(called: Unanswered, tls: &Tls) -> (Self, TcpStream) {
+        let StartHandshake { accepted, io, .. } = called;
+        let (config, turns) = (tls.configs().guests.clone(), Arc::clone(&tls.turns));
+        // The client sends nothing else before the handshake is answered.
+        (Self { accepted, config, turns }, io.into_inner().into_stream())
+    }
+
+    pub(super) async fn answer(self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+        let answering = StartHandshake::from_parts(self.accepted, stream).into_stream(self.config);
+        in_turn(&self.turns, answering).await.map_err(explained)
+    }
+}
+
+impl Credentials {
+    /// Connects to a node as a client, over a TCP connection to its port. Both sides authenticate each other.
+    /// `protocol` is the ALPN name of the client's protocol, for example `h2`.
+    ///
+    /// # Errors
+    ///
+    /// The credentials cannot be used, or one side does not trust the other.
+    pub async fn call(
+        &self,
+        stream: TcpStream,
+        protocol: &[u8],
+    ) -> io::Result<impl AsyncRead + AsyncWrite + Send + Unpin + 'static> {
+        let config = tls::guest(self, protocol).map_err(io::Error::other)?;
+        TlsConnector::from(Arc::new(config)).connect(anybody(), stream).await.map_err(explained)
+    }
+}
+
+fn explained(error: io::Error) -> io::Error {
+    io::Error::new(error.kind(), Failed::from(error))
+}
+
 /// Answers a handshake when it is its turn. The first poll does most of the computation, so the turn ends after it.
-pub(super) async fn in_turn<T>(turns: &Semaphore, answering: impl Future<Output = T>) -> T {
+async fn in_turn<T>(turns: &Semaphore, answering: impl Future<Output = T>) -> T {
     let mut answering = Box::pin(answering);
     let turn = turns.acquire().await;
     let first = poll_fn(|cx| Poll::Ready(answering.as_mut().poll(cx))).await;

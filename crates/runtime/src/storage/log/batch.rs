@@ -1,6 +1,7 @@
 //! Entries that are written together.
 
 use super::format::{GUARD, HEADER, STRIDE, header, unguarded};
+use crate::storage::backend::{decode_entry, encode_entry};
 use roundelay_core::multicast::LogEntry;
 
 /// Entries that are written together.
@@ -28,8 +29,7 @@ impl Batch {
         self.last = entry.number;
         self.last_begins = self.bytes.len();
         self.bytes.extend_from_slice(&[0; 4]);
-        let encoded = postcard::to_extend(entry, std::mem::take(&mut self.bytes));
-        self.bytes = encoded.expect("every entry can be encoded");
+        self.bytes = encode_entry(entry, std::mem::take(&mut self.bytes));
         self.lengthen(0);
     }
 
@@ -85,7 +85,7 @@ pub(super) fn decode(entries: &[u8]) -> Option<Vec<LogEntry>> {
     while !bytes.is_empty() {
         let (length, rest) = bytes.split_first_chunk::<4>()?;
         let (entry, rest) = rest.split_at_checked(u32::from_be_bytes(*length) as usize)?;
-        entries.push(postcard::from_bytes(entry).ok()?);
+        entries.push(decode_entry(entry)?);
         bytes = rest;
     }
     Some(entries)

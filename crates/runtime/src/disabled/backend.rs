@@ -1,0 +1,34 @@
+//! Replaces `storage/backend.rs` without the feature `disk`.
+
+use super::Result;
+use roundelay_core::multicast::LogEntry;
+use std::path::Path;
+
+const DISABLED: &str = "the builder offers no data directory";
+
+#[derive(Debug)]
+pub(super) enum Database {}
+
+pub(super) fn create(_: &Path, _: &[u8]) -> Result<()> {
+    unreachable!("{DISABLED}")
+}
+
+pub(super) fn open(_: &Path) -> Result<Database> {
+    unreachable!("{DISABLED}")
+}
+
+pub(super) fn read(database: &Database, _: &Path) -> Result<Option<Vec<u8>>> {
+    match *database {}
+}
+
+pub(super) fn write(database: &Database, _: &Path, _: &[u8]) -> Result<()> {
+    match *database {}
+}
+
+pub(super) fn encode_entry(_: &LogEntry, _: Vec<u8>) -> Vec<u8> {
+    unreachable!("{DISABLED}")
+}
+
+pub(super) fn decode_entry(_: &[u8]) -> Option<LogEntry> {
+    unreachable!("{DISABLED}")
+}

@@ -1,0 +1,3 @@
+//! Replaces `transport/channel.rs` without the feature `tls`: every connection is plain TCP.
+
+pub(crate) type Channel = super::graceful::GracefulStream;

@@ -1,0 +1,53 @@
+//! Replaces `transport/handshake.rs` without the feature `tls`.
+
+use super::{channel::Channel, graceful::GracefulStream};
+use crate::security::tls::Tls;
+use roundelay_core::Name;
+use std::io;
+use tokio::net::TcpStream;
+
+/// The node still recognizes a caller with TLS, and tells it that there is no key here.
+pub(super) const FIRST_BYTE: u8 = 22;
+
+pub(super) enum Called {
+    Peer(Channel),
+    Guest(Box<Unanswered>),
+}
+
+pub(super) enum Failed {
+    Gone(io::ErrorKind),
+    Mistrust(String),
+}
+
+pub(super) struct Unanswered;
+
+#[derive(Debug)]
+pub(super) struct Begun(Tls);
+
+pub(super) async fn dial(tls: &Tls, _: GracefulStream) -> Result<Channel, Failed> {
+    match *tls {}
+}
+
+pub(super) async fn answer(tls: &Tls, _: GracefulStream, _: bool) -> Result<Called, Failed> {
+    match *tls {}
+}
+
+pub(super) fn admits(tls: &Tls, _: &Channel, _: &Name) -> bool {
+    match *tls {}
+}
+
+impl Begun {
+    pub(super) fn new(_: Unanswered, tls: &Tls) -> (Self, TcpStream) {
+        match *tls {}
+    }
+
+    pub(super) async fn answer(self, _: TcpStream) -> io::Result<TcpStream> {
+        match self.0 {}
+    }
+}
+
+impl From<io::Error> for Failed {
+    fn from(error: io::Error) -> Self {
+        Self::Gone(error.kind())
+    }
+}

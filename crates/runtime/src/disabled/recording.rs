@@ -1,0 +1,38 @@
+//! Replaces `driver/recording.rs` without the feature `recording`.
+
+use crate::{clock::Clock, error::StartError};
+use roundelay_core::{EffectOf, InputOf, Time, node};
+use std::{
+    convert::Infallible,
+    io,
+    path::{Path, PathBuf},
+};
+
+#[derive(Debug)]
+pub(crate) struct Recording {
+    pub(super) path: PathBuf,
+    never: Infallible,
+}
+
+impl Recording {
+    pub(crate) fn begin(
+        _: &Path,
+        _: node::Config,
+        _: [u8; 32],
+        _: Clock,
+    ) -> Result<Self, StartError> {
+        unreachable!("the builder offers no recording")
+    }
+
+    pub(super) fn input(&mut self, _: Time, _: &InputOf<node::Node>) -> io::Result<()> {
+        match self.never {}
+    }
+
+    pub(super) fn effects(&mut self, _: &[EffectOf<node::Node>]) -> io::Result<()> {
+        match self.never {}
+    }
+
+    pub(super) fn flush(&mut self) -> io::Result<()> {
+        match self.never {}
+    }
+}

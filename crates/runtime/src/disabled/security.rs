@@ -1,0 +1,25 @@
+//! Replaces `security.rs` without the feature `tls`. Its types have no values.
+
+#[derive(Clone, Debug)]
+pub(crate) enum Credentials {}
+
+pub(crate) mod tls {
+    use super::Credentials;
+    use crate::error::CredentialsError;
+    use roundelay_core::Name;
+    use std::sync::Arc;
+    use tokio::sync::watch;
+
+    #[derive(Debug)]
+    pub(crate) enum Tls {}
+
+    impl Tls {
+        pub(crate) fn open(credentials: Credentials, _: Name) -> Result<Self, CredentialsError> {
+            match credentials {}
+        }
+
+        pub(crate) async fn keep_up(self: Arc<Self>, _: watch::Receiver<()>) {
+            match *self {}
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! The libraries of the feature `disk`: redb keeps the record, and postcard encodes the entries of the log.
+
+pub(super) use redb::Database;
+
+use super::{Result, StorageError};
+use redb::{ReadableDatabase as _, TableDefinition};
+use roundelay_core::multicast::LogEntry;
+use std::{io, path::Path};
+
+const TABLE: TableDefinition<'static, &str, &[u8]> = TableDefinition::new("node");
+const KEY: &str = "view";
+/// The size of redb's cache, in bytes. A record needs less.
+const CACHE_BYTES: usize = 4 << 20;
+
+/// Creates a file with this record, and closes it.
+pub(super) fn create(path: &Path, record: &[u8]) -> Result<()> {
+    let database =
+        settings().create(path).map_err(|error| explain(error.into(), "create", path))?;
+    write(&database, path, record)?;
+    database.close().map_err(|error| explain(error.into(), "write", path))
+}
+
+pub(super) fn open(path: &Path) -> Result<Database> {
+    settings().open(path).map_err(|error| explain(error.into(), "open", path))
+}
+
+pub(super) fn read(database: &Database, path: &Path) -> Result<Option<Vec<u8>>> {
+    get(database).map_err(|error| explain(error, "read", path))
+}
+
+pub(super) fn write(database: &Database, path: &Path, record: &[u8]) -> Result<()> {
+    replace(database, record).map_err(|error| explain(error, "write", path))
+}
+
+/// Appends an entry to `bytes`.
+pub(super) fn encode_entry(entry: &LogEntry, bytes: Vec<u8>) -> Vec<u8> {
+    postcard::to_extend(entry, bytes).expect("every entry can be encoded")
+}
+
+pub(super) fn decode_entry(bytes: &[u8]) -> Option<LogEntry> {
+    postcard::from_bytes(bytes).ok()
+}
+
+fn get(database: &Database) -> std::result::Result<Option<Vec<u8>>, redb::Error> {
+    let transaction = database.begin_read()?;
+    let table = transaction.open_table(TABLE)?;
+    Ok(table.get(KEY)?.map(|bytes| bytes.value().to_vec()))
+}
+
+/// Replaces the record in one transaction, which redb syncs to disk.
+pub(super) fn replace(database: &Database, bytes: &[u8]) -> std::result::Result<(), redb::Error> {
+    let mut transaction = database.begin_write()?;
+    transaction.set_two_phase_commit(true);
+    transaction.open_table(TABLE)?.insert(KEY, bytes)?;
+    Ok(transaction.commit()?)
+}
+
+pub(super) fn settings() -> redb::Builder {
+    let mut settings = Database::builder();
+    // Verifies all checksums. The file is small, and redb relies on unchecked parts.
+    settings.set_check_integrity_on_open(true).set_cache_size(CACHE_BYTES);
+    settings
+}
+
+pub(super) fn explain(error: redb::Error, action: &'static str, path: &Path) -> StorageError {
+    use io::ErrorKind::{InvalidData, UnexpectedEof};
+    use redb::Error;
+    let path = path.to_owned();
+    match error {
+        // An older process may hold the file without our lock.
+        Error::DatabaseAlreadyOpen => {
+            StorageError::InUse { dir: path.parent().unwrap_or(&path).to_owned() }
+        }
+        Error::Io(source) if matches!(source.kind(), InvalidData | UnexpectedEof) => {
+            StorageError::Damaged { path, reason: source.to_string() }
+        }
+        Error::Io(source) => StorageError::Io { action, path, source },
+        Error::Corrupted(reason) => StorageError::Damaged { path, reason },
+        error @ (Error::UpgradeRequired(_)
+        | Error::TableDoesNotExist(_)
+        | Error::TableTypeMismatch { .. }
+        | Error::TableIsMultimap(_)
+        | Error::TypeDefinitionChanged { .. }) => {
+            StorageError::Damaged { path, reason: error.to_string() }
+        }
+        error => StorageError::Io { action, path, source: io::Error::other(error) },
+    }
+}
