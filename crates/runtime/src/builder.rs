@@ -118,7 +118,8 @@ impl Builder {
         self
     }
 
-    /// Enables gossip.
+    /// Enables gossip. [`Group::create`] and [`Group::join`] enable it, too, and always choose the neighbors as
+    /// [`Gossip::join`] does.
     pub fn gossip(mut self, gossip: Gossip) -> Self {
         self.gossip = Some(gossip);
         self

@@ -1,8 +1,8 @@
 //! What the total order delivers, and the queue between the driver and the application.
 
 use crate::{
-    bounded_queue::DriverWaker, error::SnapshotError, event::Installed, limits::Limits,
-    mailbox::Mailbox,
+    backlog::Backlog, bounded_queue::DriverWaker, error::SnapshotError, event::Installed,
+    limits::Limits, mailbox::Mailbox,
 };
 use bytes::Bytes;
 use roundelay_core::multicast::{Delivery, SNAPSHOT_BYTES_MAX};
@@ -120,6 +120,7 @@ impl Reading {
 #[derive(Debug)]
 pub(crate) struct Unread {
     mailbox: Mailbox<Delivered>,
+    pub(crate) backlog: Backlog,
     readers: AtomicUsize,
     /// Bytes that were read, and not yet reported to the core.
     read: AtomicUsize,
@@ -138,6 +139,7 @@ impl Unread {
         Self {
             // The core limits the unread bytes.
             mailbox: Mailbox::new(usize::MAX, usize::MAX),
+            backlog: Backlog::new(limits.unread_bytes_max),
             readers: AtomicUsize::new(0),
             read: AtomicUsize::new(0),
             report: (limits.unread_bytes_max / 4).min(256 * 1024),
@@ -150,6 +152,7 @@ impl Unread {
 
     /// Adds items with their sizes. The size is 0 if the core counts an item as read already.
     pub(crate) fn append(&self, delivered: &mut VecDeque<(Delivered, usize)>) {
+        self.backlog.add(delivered.iter().map(|(_, bytes)| bytes).sum());
         self.mailbox.append(delivered);
     }
 
@@ -167,6 +170,7 @@ impl Unread {
     }
 
     pub(crate) fn add_reader(&self) {
+        self.backlog.note_reader();
         self.readers.fetch_add(1, Ordering::AcqRel);
         self.wake_driver();
     }
@@ -188,14 +192,14 @@ impl Unread {
     }
 
     pub(crate) fn clear(&self) -> usize {
-        self.mailbox.clear()
+        self.backlog.remove(self.mailbox.clear())
     }
 
     /// Returns how many bytes were read since the last call, if the driver has something to do.
     pub(crate) fn take_read(&self) -> Option<usize> {
         let changed =
             self.changed.load(Ordering::Acquire) && self.changed.swap(false, Ordering::AcqRel);
-        changed.then(|| self.read.swap(0, Ordering::AcqRel))
+        changed.then(|| self.backlog.remove(self.read.swap(0, Ordering::AcqRel)))
     }
 
     pub(crate) fn close(&self) {
@@ -208,6 +212,7 @@ impl Unread {
         taken: &mut VecDeque<(Delivered, usize)>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<()>> {
+        self.backlog.note_reader();
         self.mailbox.poll_all(taken, cx)
     }
 
@@ -233,7 +238,7 @@ impl Unread {
         }
     }
 
-    fn wake_driver(&self) {
+    pub(crate) fn wake_driver(&self) {
         self.changed.store(true, Ordering::Release);
         self.driver.wake();
     }

@@ -37,7 +37,7 @@ pub enum StartError {
     /// The next node on the ring is not a member.
     #[error("the next node {0} is not in the group")]
     UnknownNext(String),
-    /// A neighbor has no address.
+    /// A neighbor has no address, or the list of [`Group::join`](crate::Group::join) is empty.
     #[error("the address of the neighbor {0} is missing")]
     UnknownNeighbor(String),
     /// The lease is too short or too long.
@@ -320,14 +320,17 @@ pub enum SendError {
         /// The limit, in bytes.
         limit: usize,
     },
-    /// The message is larger than the share of this node in [`Limits::unstable_bytes_max`].
-    #[error("the message is larger than the send window of this node")]
+    /// The message is larger than the share of this node in [`Limits::unstable_bytes_max`]. Or the window stays
+    /// full, because the sending task does not read its [deliveries](crate::Node::deliveries).
+    #[error(
+        "the message does not fit into the send window of this node: it is too large, or too many deliveries are unread"
+    )]
     WindowFull,
     /// This node is leaving the group.
     #[error("this node is leaving the group")]
     Leaving,
     /// The message may have been delivered. The group removed this node, and no longer retains the messages of
-    /// that time.
+    /// that time. Or the sending task has to read its [deliveries](crate::Node::deliveries) first.
     #[error("it is unknown whether the message was delivered")]
     Unknown,
     /// The node has stopped. If it had accepted the message, the message may still be delivered.

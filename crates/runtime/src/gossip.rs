@@ -6,6 +6,7 @@ use crate::{
     node::Node,
     request::{Request, Stopped},
     rumor::{Lagged, Reach, Rumor, Told, UNREAD_RUMOR_BYTES_MAX, UNREAD_RUMORS_MAX},
+    topic::IntoTopic,
 };
 use bytes::Bytes;
 use futures_core::Stream;
@@ -26,16 +27,21 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// Gossip is disabled, the rumor is too large, or the node has stopped. See [`PublishError`].
-    pub async fn publish(
+    /// Gossip is disabled, the rumor is too large, or the node has stopped. With a [`Topic`] the error is a
+    /// [`PublishError`], and with a string a [`TopicError`](crate::TopicError).
+    pub async fn publish<T: IntoTopic>(
         &self,
-        topic: Topic,
+        topic: T,
         payload: impl Into<Bytes>,
-    ) -> Result<u64, PublishError> {
+    ) -> Result<u64, T::Error> {
+        let topic = topic.into_topic()?;
+        Ok(self.publish_bytes(topic, payload.into()).await?)
+    }
+
+    async fn publish_bytes(&self, topic: Topic, payload: Bytes) -> Result<u64, PublishError> {
         if !self.shared().offers.gossip {
             return Err(PublishError::NoGossip);
         }
-        let payload = payload.into();
         let limit = self.shared().limits.rumor_bytes_max;
         if payload.len() > limit {
             return Err(PublishError::TooLarge { limit });
@@ -53,7 +59,7 @@ impl Node {
     ///
     /// ```no_run
     /// # async fn f(node: roundelay::Node) -> Result<(), Box<dyn std::error::Error>> {
-    /// let number = node.publish(roundelay::Topic::default(), "hello").await?;
+    /// let number = node.publish("news", "hello").await?;
     /// if let Some(mut spread) = node.spread(number).await {
     ///     let reach = spread.until(|reach| reach.heard >= 3).await?;
     ///     println!("{} nodes have the rumor, {} do not", reach.heard, reach.lacking);
@@ -77,15 +83,12 @@ impl Node {
         self.ask(|reply| Request::Unconfirmed { reply }).await.unwrap_or_default()
     }
 
-    /// Subscribes to the rumors of a topic from now on.
+    /// Subscribes to the rumors of a topic from now on. Returns [`Rumors`] for a [`Topic`], and a `Result` for a string.
     ///
     /// ```no_run
     /// # async fn f(node: roundelay::Node) -> Result<(), Box<dyn std::error::Error>> {
-    /// use roundelay::Topic;
-    ///
-    /// let deploys = Topic::new("deploys").expect("a short text");
-    /// let mut rumors = node.subscribe(deploys.clone());
-    /// node.publish(deploys, "web 2.1 is out").await?;
+    /// let mut rumors = node.subscribe("deploys")?;
+    /// node.publish("deploys", "web 2.1 is out").await?;
     /// while let Some(heard) = rumors.next().await {
     ///     match heard {
     ///         Ok(rumor) => println!("{}: {:?}", rumor.origin, rumor.payload),
@@ -95,8 +98,8 @@ impl Node {
     /// # Ok(())
     /// # }
     /// ```
-    pub fn subscribe(&self, topic: Topic) -> Rumors {
-        Rumors::about(Some(topic), &self.shared().rumors)
+    pub fn subscribe<T: IntoTopic>(&self, topic: T) -> T::Checked<Rumors> {
+        topic.map_topic(|topic| Rumors::about(Some(topic), &self.shared().rumors))
     }
 
     /// Subscribes to the rumors of all topics from now on.

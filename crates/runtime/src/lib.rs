@@ -22,7 +22,7 @@
 //!     .group(Group::of(["p1", "p2", "p3"]))
 //!     .start()
 //!     .await?;
-//! node.wait_installed().await;
+//! node.wait_ready(std::time::Duration::from_secs(30)).await?;
 //! let guard = node.lock("nightly").await?;
 //! println!("locked with fencing token {}", guard.fence());
 //! guard.release().await;
@@ -53,6 +53,7 @@
 
 pub use roundelay_core as core;
 
+mod backlog;
 mod bounded_queue;
 mod builder;
 mod clock;
@@ -68,6 +69,7 @@ mod mailbox;
 mod multicast;
 mod node;
 mod plan;
+mod readiness;
 mod ready_flag;
 mod request;
 mod rumor;
@@ -76,6 +78,7 @@ mod security;
 mod shared;
 mod storage;
 mod sync;
+mod topic;
 mod traffic;
 mod transport;
 mod wire;
@@ -93,6 +96,7 @@ pub use limits::{Limits, RUMOR_BYTES_MAX};
 pub use lock::Guard;
 pub use multicast::{Deliveries, Multicast};
 pub use node::Node;
+pub use readiness::NotReady;
 /// The former name of [`InstanceId`].
 #[doc(hidden)]
 pub use roundelay_core::InstanceId as Life;
@@ -108,10 +112,16 @@ pub use security::Credentials;
 pub use storage::StorageError;
 #[cfg(feature = "disk")]
 pub use storage::{forget_group, remembers_group};
+pub use topic::{IntoTopic, TopicError};
 pub use traffic::Traffic;
 pub use transport::{FailedLink, Guest, RefusedCalls};
 
 /// Compiles the example of the README with the documentation tests.
 #[cfg(doctest)]
-#[doc = include_str!("../../../README.md")]
+#[doc = include_str!(concat!("../", env!("CARGO_PKG_README")))]
 struct Readme;
+
+/// Compiles the examples of the manual. The file is a link, so that the package contains it.
+#[cfg(doctest)]
+#[doc = include_str!("../library.md")]
+struct Manual;

@@ -15,8 +15,14 @@ use std::{
     pin::Pin,
     sync::Arc,
     task::{Context, Poll, ready},
+    time::Duration,
 };
 use tokio::sync::oneshot;
+
+/// A send takes an advance if its own task has read nothing from a full backlog for this time.
+const STALL: Duration = Duration::from_millis(20);
+/// Once the advance is used up, the send fails after this time.
+const DEADLOCK: Duration = Duration::from_secs(5);
 
 impl Node {
     /// Returns a handle that sends totally ordered messages.
@@ -29,6 +35,9 @@ impl Node {
     /// The first reader starts with the oldest retained message, and each later one continues where the last reader
     /// stopped. While a reader exists, unread messages hold back the senders of the whole group, so keep reading or
     /// drop the stream.
+    ///
+    /// The task that reads may also send. While it waits for its own send, the node buffers up to 16 times
+    /// [`Limits::unread_bytes_max`](crate::Limits::unread_bytes_max) more. If that is not enough, the send fails.
     ///
     /// ```no_run
     /// # async fn f(node: roundelay::Node) -> Result<(), Box<dyn std::error::Error>> {
@@ -72,12 +81,13 @@ impl Multicast {
     ///
     /// # Errors
     ///
-    /// The message is too large, or the node is leaving. After [`SendError::Unknown`] and [`SendError::Stopped`], the
-    /// message may still be delivered.
+    /// The message is too large, the node is leaving, or this task has left too many [deliveries](Node::deliveries)
+    /// unread. After [`SendError::Unknown`] and [`SendError::Stopped`], the message may still be delivered.
     pub async fn send(&self, payload: impl Into<Bytes>) -> Result<u64, SendError> {
         let (placed, answer) = oneshot::channel();
         self.enqueue(payload.into(), Some(placed)).await?;
-        answer.await.unwrap_or(Err(SendError::Stopped))
+        let answer = self.unless_deadlocked(answer).await.ok_or(SendError::Unknown)?;
+        answer.unwrap_or(Err(SendError::Stopped))
     }
 
     /// Hands a message to this node, without waiting for its position. The messages of a node are delivered in the
@@ -88,7 +98,7 @@ impl Multicast {
     ///
     /// # Errors
     ///
-    /// The message is too large, or the node has stopped.
+    /// The message is too large, the node has stopped, or this task has left too many [deliveries](Node::deliveries) unread.
     pub async fn submit(&self, payload: impl Into<Bytes>) -> Result<(), SendError> {
         self.enqueue(payload.into(), None).await
     }
@@ -106,8 +116,47 @@ impl Multicast {
         if payload.len() > limit {
             return Err(SendError::TooLarge { limit });
         }
-        let sent = self.node.requests().send(payload, placed).await;
-        sent.map_err(|Stopped| SendError::Stopped)
+        let sent = self.unless_deadlocked(self.node.requests().send(payload, placed)).await;
+        sent.ok_or(SendError::WindowFull)?.map_err(|Stopped| SendError::Stopped)
+    }
+
+    /// Waits for a step of a send. Returns `None` if the step cannot complete until the current task reads.
+    async fn unless_deadlocked<T>(&self, step: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            done = step => Some(done),
+            () = self.relieve_reader() => None,
+        }
+    }
+
+    /// Keeps the deliveries going while the current task, their reader, waits. Returns when that is no longer possible.
+    async fn relieve_reader(&self) {
+        let unread = &self.node.shared().unread;
+        while unread.backlog.is_reader() {
+            unread.backlog.wait_full().await;
+            if !self.is_reader_stalled(STALL).await {
+                continue;
+            }
+            if unread.backlog.advance() {
+                unread.wake_driver();
+            } else if self.is_reader_stalled(DEADLOCK).await {
+                tracing::warn!(
+                    "a send has failed, because its task leaves too many deliveries unread; read them between \
+                     sends, or in another task"
+                );
+                return;
+            }
+        }
+        std::future::pending::<()>().await;
+    }
+
+    /// Waits for this time, and returns whether the current task has left the backlog full and untouched.
+    async fn is_reader_stalled(&self, time: Duration) -> bool {
+        let shared = self.node.shared();
+        let (unread, before) = (&shared.unread, shared.unread.next());
+        // Boxed, because few sends get here.
+        Box::pin(shared.sleep(time)).await;
+        unread.next() == before && unread.backlog.is_full() && unread.backlog.is_reader()
     }
 }
 

@@ -82,12 +82,10 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// This attempt has failed, but another member may have created the group. If the node stops first, the
-    /// error is [`StartError::NoGroup`](bootstrap::StartError::NoGroup).
+    /// This attempt has failed, but another member may have created the group. If the node stops first, or only
+    /// [joins](crate::Group::join), the error is [`StartError::NoGroup`](bootstrap::StartError::NoGroup).
     pub async fn start_group(&self) -> Result<View, bootstrap::StartError> {
-        self.ask(|reply| Request::Start { reply })
-            .await
-            .unwrap_or(Err(bootstrap::StartError::NoGroup))
+        self.create_group(|reply| Request::Start { reply }).await
     }
 
     /// Starts the group without these members, also if an earlier start waits for them. The others must be a strict
@@ -101,8 +99,7 @@ impl Node {
         absent: impl IntoIterator<Item = Name>,
     ) -> Result<View, bootstrap::StartError> {
         let absent = absent.into_iter().collect();
-        let answer = self.ask(|reply| Request::StartWithout { absent, reply }).await;
-        answer.unwrap_or(Err(bootstrap::StartError::NoGroup))
+        self.create_group(|reply| Request::StartWithout { absent, reply }).await
     }
 
     /// Agrees to starts without absent members. Do not call this on a node with a data directory: it could return to a group
@@ -163,7 +160,8 @@ impl Node {
         self.shared().installed.borrow().clone()
     }
 
-    /// Waits until this node is a member of a group, and returns the view. Does not return if that never happens.
+    /// Waits until this node is a member of a group, and returns the view. Does not return if that never happens:
+    /// [`Node::wait_ready`] has a time limit, and says what the node waits for.
     pub async fn wait_installed(&self) -> View {
         let mut installed = self.shared().installed.subscribe();
         let view = installed.wait_for(Option::is_some).await;
@@ -221,6 +219,16 @@ impl Node {
     /// Returns the reason, if this node has stopped by itself.
     pub fn failure(&self) -> Option<&Failure> {
         self.shared().failure.get()
+    }
+
+    async fn create_group(
+        &self,
+        request: impl FnOnce(oneshot::Sender<Result<View, bootstrap::StartError>>) -> Request,
+    ) -> Result<View, bootstrap::StartError> {
+        if self.shared().joins.is_some() {
+            return Err(bootstrap::StartError::NoGroup);
+        }
+        self.ask(request).await.unwrap_or(Err(bootstrap::StartError::NoGroup))
     }
 
     pub(crate) fn shared(&self) -> &Arc<Shared> {

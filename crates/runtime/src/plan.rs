@@ -44,6 +44,8 @@ pub(crate) struct Plan {
 #[derive(Clone, Debug)]
 pub(crate) struct GroupPlan {
     pub(crate) members: Vec<Name>,
+    /// The addresses of members, if this node only joins and never creates a group.
+    pub(crate) joins: Option<Vec<String>>,
     pub(crate) next: Option<Name>,
     pub(crate) trigger: Trigger,
     pub(crate) mode: Mode,

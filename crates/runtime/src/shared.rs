@@ -23,8 +23,9 @@ use std::{
         Arc, OnceLock, PoisonError, RwLock,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
+    time::Duration,
 };
-use tokio::sync::watch;
+use tokio::{runtime::Handle, sync::watch, task::JoinSet, time::sleep};
 
 /// The maximum number of names in memory. The view has those of its members in any case.
 const NAMES_MAX: usize = 2 * MEMBERS_MAX;
@@ -36,6 +37,8 @@ pub(crate) struct Shared {
     pub(crate) listen: SocketAddr,
     pub(crate) limits: Limits,
     pub(crate) offers: Offers,
+    /// The addresses of members, if this node only joins and never creates a group.
+    pub(crate) joins: Option<Vec<String>>,
     pub(crate) events: Subscribers<Event>,
     pub(crate) rumors: Subscribers<Told>,
     /// Subscribers that need the rumors of each node in FIFO order.
@@ -56,6 +59,7 @@ pub(crate) struct Shared {
     pub(crate) traffic: Arc<Counters>,
     pub(crate) failed: Arc<FailedLinks>,
     pub(crate) refusals: Arc<Refusals>,
+    runtime: Handle,
     tickets: AtomicU64,
     names: RwLock<BTreeMap<NodeId, Name>>,
 }
@@ -85,6 +89,7 @@ impl Shared {
                 order: plan.group.as_ref().is_some_and(|group| group.order),
                 gossip: plan.gossip.is_some(),
             },
+            joins: plan.group.as_ref().and_then(|group| group.joins.clone()),
             events: Subscribers::new(),
             rumors: Subscribers::new(),
             rumors_in_order: Subscribers::new(),
@@ -99,12 +104,21 @@ impl Shared {
             traffic: Arc::default(),
             failed: Arc::default(),
             refusals: Arc::default(),
+            runtime: Handle::current(),
             tickets: AtomicU64::new(1),
             names: RwLock::new(plan.names()),
         };
         plan.subscribed.events.iter().for_each(|mailbox| shared.events.adopt(mailbox, None));
         plan.subscribed.rumors.iter().for_each(|mailbox| shared.rumors.adopt(mailbox, None));
         shared
+    }
+
+    /// Sleeps on the runtime of the node, because that of the caller may have no timers. Returns early if the runtime ends.
+    pub(crate) async fn sleep(&self, duration: Duration) {
+        // Dropping the set cancels the task.
+        let mut timer = JoinSet::new();
+        timer.spawn_on(async move { sleep(duration).await }, &self.runtime);
+        timer.join_next().await;
     }
 
     /// Returns a number that identifies a request of this instance.

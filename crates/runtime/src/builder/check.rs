@@ -1,13 +1,18 @@
 //! Checks a configuration.
 
-use super::{Builder, Gossip, group::Group};
+use super::{
+    Builder, Gossip,
+    group::{Entry, Group},
+};
 use crate::{
     error::{FENCES_ABOVE_MAX, StartError},
     limits::{Limits, RUMOR_BYTES_MAX},
     plan::{GroupPlan, Neighbors, Plan},
     wire::{LEASE_MAX, MESSAGE_BYTES_MAX},
 };
-use roundelay_core::{Name, NodeId, tokenring::first_view_above, view::MEMBERS_MAX};
+use roundelay_core::{
+    Name, NodeId, bootstrap::Trigger, tokenring::first_view_above, view::MEMBERS_MAX,
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
@@ -26,8 +31,17 @@ impl Builder {
             }
         }
         book.remove(&name.id());
+        let gossip = match &self.group {
+            Some(group) => group.complete_gossip(self.gossip),
+            None => self.gossip,
+        };
         let group = self.group.map(|group| group.check(&name)).transpose()?;
-        let gossip = match self.gossip {
+        // A data directory may know the addresses of the members.
+        let joins = group.as_ref().and_then(|group| group.joins.as_ref());
+        if joins.is_some_and(Vec::is_empty) && self.data_dir.is_none() {
+            return Err(StartError::UnknownNeighbor("for Group::join".into()));
+        }
+        let gossip = match gossip {
             None => None,
             Some(gossip) => Some((gossip.check(&name, &book)?, gossip.strategy)),
         };
@@ -93,8 +107,43 @@ impl Limits {
 }
 
 impl Group {
-    fn check(self, me: &Name) -> Result<GroupPlan, StartError> {
-        let members = self.members.iter().map(|name| named(name)).collect::<Result<Vec<_>, _>>()?;
+    /// Returns the gossip through which the members of this group find each other.
+    fn complete_gossip(&self, gossip: Option<Gossip>) -> Option<Gossip> {
+        let given = match gossip.as_ref().map(|gossip| &gossip.neighbors) {
+            Some(Neighbors::Joined(addresses)) => &addresses[..],
+            _ => &[],
+        };
+        let joined = match &self.entry {
+            Entry::Create => Gossip::join(given),
+            Entry::Join(addresses) => Gossip::join(addresses.iter().chain(given)),
+            Entry::Listed(names) => {
+                if names.len() == 1 && self.trigger == Trigger::FirstOfList && !given.is_empty() {
+                    tracing::warn!(
+                        "this node lists only itself, so it creates a group of its own; to join the group at {}, \
+                         use Group::join",
+                        given.join(", ")
+                    );
+                }
+                return gossip;
+            }
+        };
+        Some(match gossip {
+            Some(gossip) => joined.strategy(gossip.strategy),
+            None => joined,
+        })
+    }
+
+    fn check(mut self, me: &Name) -> Result<GroupPlan, StartError> {
+        let (members, joins) = match self.entry {
+            Entry::Create => (vec![me.clone()], None),
+            Entry::Join(addresses) => {
+                (self.trigger, self.open) = (Trigger::Command, true);
+                (vec![me.clone()], Some(addresses))
+            }
+            Entry::Listed(names) => {
+                (names.iter().map(|name| named(name)).collect::<Result<_, _>>()?, None)
+            }
+        };
         if members.len() > MEMBERS_MAX {
             return Err(StartError::TooManyMembers(members.len()));
         }
@@ -122,7 +171,19 @@ impl Group {
         if first_view > 1 && members.len() > 1 {
             return Err(StartError::FencesOfSeveral);
         }
-        Ok(GroupPlan { members, next, trigger, mode, hold, lease, first_view, lock, order, open })
+        Ok(GroupPlan {
+            members,
+            joins,
+            next,
+            trigger,
+            mode,
+            hold,
+            lease,
+            first_view,
+            lock,
+            order,
+            open,
+        })
     }
 }
 

@@ -6,22 +6,20 @@ use std::time::Duration;
 
 /// A group, whose members share locks and a total order.
 ///
-/// With a fixed list, every member lists the same names in the same order. In an [open](Self::open) group, each
-/// node lists only itself. The first one creates the group, and the others join it.
+/// Either one node [creates](Self::create) the group and the others [join](Self::join) it, or all members have the
+/// same [fixed list](Self::of).
 ///
 /// ```
-/// use roundelay::{Gossip, Group, Node, Trigger};
+/// use roundelay::{Group, Node};
 ///
+/// let first = Node::builder("p1").group(Group::create());
+/// let other = Node::builder("p2").listen("127.0.0.1:7465").group(Group::join(["127.0.0.1:7464"]));
 /// let fixed = Node::builder("p1").group(Group::of(["p1", "p2", "p3"]));
-/// let first = Node::builder("p1").group(Group::of(["p1"]).open(true)).gossip(Gossip::join::<&str>([]));
-/// let other = Node::builder("p2")
-///     .group(Group::of(["p2"]).open(true).trigger(Trigger::Command))
-///     .gossip(Gossip::join(["127.0.0.1:7464"]));
 /// ```
 #[derive(Clone, Debug)]
 #[must_use = "a group is part of a builder"]
 pub struct Group {
-    pub(super) members: Vec<String>,
+    pub(super) entry: Entry,
     pub(super) next: Option<String>,
     pub(super) trigger: Trigger,
     pub(super) mode: Mode,
@@ -33,14 +31,49 @@ pub struct Group {
     pub(super) open: bool,
 }
 
+/// How a node gets into its group.
+#[derive(Clone, Debug)]
+pub(super) enum Entry {
+    Create,
+    /// Through a member at one of these addresses.
+    Join(Vec<String>),
+    /// Together with the nodes of these names.
+    Listed(Vec<String>),
+}
+
 impl Group {
     /// The largest value for [`Group::fences_above`]: half of all fencing tokens.
     pub const FENCES_ABOVE_MAX: u64 = FENCES_ABOVE_MAX;
 
-    /// A group that these nodes create together. The list has to contain this node.
+    /// Creates a group that others can [join](Self::join), and enables gossip among its members.
+    ///
+    /// With a [data directory](crate::Builder::data_dir), a restarted node returns to its group. Without one, each start
+    /// creates another group, so restart the node with [`Group::join`] while other members are running.
+    pub fn create() -> Self {
+        Self::new(Entry::Create).open(true)
+    }
+
+    /// Joins the group of a member at one of these addresses, `host:port`, and enables gossip among its members. The
+    /// list may contain the address of this node.
+    ///
+    /// The node never creates a group: it tries the addresses until a member admits it.
+    /// [`Node::wait_ready`](crate::Node::wait_ready) waits for that.
+    pub fn join<S: Into<String>>(addresses: impl IntoIterator<Item = S>) -> Self {
+        Self::new(Entry::Join(addresses.into_iter().map(Into::into).collect()))
+    }
+
+    /// A group that these nodes create together. Every member lists the same names in the same order, including its
+    /// own, and has the addresses of its [peers](crate::Builder::peer).
+    ///
+    /// The group begins once all of them are running, and then continues with any majority.
+    /// [`Node::wait_ready`](crate::Node::wait_ready) names the missing ones.
     pub fn of<S: Into<String>>(members: impl IntoIterator<Item = S>) -> Self {
+        Self::new(Entry::Listed(members.into_iter().map(Into::into).collect()))
+    }
+
+    fn new(entry: Entry) -> Self {
         Self {
-            members: members.into_iter().map(Into::into).collect(),
+            entry,
             next: None,
             trigger: Trigger::FirstOfList,
             mode: Mode::Rest,
@@ -103,11 +136,10 @@ impl Group {
         self
     }
 
-    /// Sets whether nodes that are not on the list can join. Default: no.
+    /// Sets whether nodes that are not on the [list](Self::of) can join. Default: no.
     ///
-    /// Members find each other by gossip, so this needs [`Gossip::join`](crate::Gossip::join). The node joins the group
-    /// of the node at that address. A node that lists only itself creates a group immediately, unless it has belonged to
-    /// another one. With [`Trigger::Command`] it waits to be admitted instead.
+    /// Members find each other by gossip, so this needs [`Gossip::join`](crate::Gossip::join). A node that lists only
+    /// itself creates a group of its own: use [`Group::join`] to join an existing one.
     pub fn open(mut self, open: bool) -> Self {
         self.open = open;
         self

@@ -1,0 +1,97 @@
+//! Creating and joining a group, and what a node says while it waits.
+
+use crate::{ports, soon};
+use roundelay::{Builder, Event, Group, Node, NotReady, TopicError, Trigger, core::bootstrap};
+use std::time::Duration;
+
+const MOMENT: Duration = Duration::from_millis(100);
+const LONG: Duration = Duration::from_mins(1);
+
+fn addresses<const N: usize>() -> [String; N] {
+    ports().map(|port| format!("127.0.0.1:{port}"))
+}
+
+fn builder(name: &str, address: &str, group: Group) -> Builder {
+    Node::builder(name).listen(address).group(group)
+}
+
+async fn member(builder: Builder) -> Node {
+    let node = builder.start().await.unwrap();
+    node.wait_ready(LONG).await.unwrap();
+    node
+}
+
+#[tokio::test]
+async fn joining_nodes_wait_for_the_creator() {
+    let all: [_; 3] = addresses();
+    let join = Group::join(&all[..1]).trigger(Trigger::FirstOfList);
+    let p2 = builder("p2", &all[1], join.clone()).start().await.unwrap();
+    assert_eq!(p2.start_group().await, Err(bootstrap::StartError::NoGroup));
+    assert_eq!(p2.wait_ready(MOMENT).await, Err(NotReady::Joining(all[..1].to_vec())));
+    let p3 = builder("p3", &all[2], join).start().await.unwrap();
+    assert!(p3.wait_ready(MOMENT).await.is_err());
+
+    let p1 = member(builder("p1", &all[0], Group::create())).await;
+    for node in [p2.clone(), p3.clone()] {
+        assert!(node.wait_ready(LONG).await.unwrap().position(p1.name().id()).is_some());
+    }
+}
+
+#[tokio::test]
+async fn joining_needs_an_address() {
+    let refused = builder("p1", "127.0.0.1:0", Group::join::<&str>([])).start().await;
+    assert!(refused.unwrap_err().to_string().contains("Group::join"));
+}
+
+#[tokio::test]
+async fn fixed_group_names_missing_members() {
+    let [own, second, third] = addresses();
+    let builder = builder("p1", &own, Group::of(["p1", "p2", "p3"]));
+    let node = builder.peer("p2", second).peer("p3", third).start().await.unwrap();
+    assert_eq!(
+        node.wait_ready(MOMENT).await,
+        Err(NotReady::WaitingFor(vec!["p2".into(), "p3".into()]))
+    );
+    node.leave().await;
+    assert_eq!(node.wait_ready(LONG).await, Err(NotReady::Stopped));
+}
+
+#[tokio::test]
+async fn restarted_creator_reports_no_other_group() {
+    let all: [_; 3] = addresses();
+    let p1 = member(builder("p1", &all[0], Group::create())).await;
+    let p2 = member(builder("p2", &all[1], Group::join(&all))).await;
+    let _p3 = member(builder("p3", &all[2], Group::join(&all))).await;
+    let mut until_stopped = p1.events();
+    drop(p1);
+    soon("the stop", async { while until_stopped.next().await.is_some() {} }).await;
+
+    let mut again = builder("p1", &all[0], Group::join(&all));
+    let events = [again.events(), p2.events()];
+    drop((member(again).await, p2));
+    for mut events in events {
+        while let Some(event) = soon("the stop", events.next()).await {
+            let is_alarm = match &event {
+                Event::MissedBy { .. } | Event::Founding(bootstrap::Event::OtherGroup { .. }) => {
+                    true
+                }
+                Event::Link(line) => line.contains("different group"),
+                _ => false,
+            };
+            assert!(!is_alarm, "{event:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn members_publish_on_named_topics() {
+    let all: [_; 2] = addresses();
+    let p1 = member(builder("p1", &all[0], Group::create())).await;
+    let p2 = member(builder("p2", &all[1], Group::join(&all))).await;
+    assert_eq!(p2.subscribe("").unwrap_err(), TopicError::BadName);
+    assert_eq!(p1.publish("a\n".to_owned(), "lost").await, Err(TopicError::BadName));
+    let mut rumors = p2.subscribe("deploys").unwrap();
+    let sender = p1.clone();
+    tokio::spawn(async move { sender.publish("deploys", "web 2.1").await }).await.unwrap().unwrap();
+    assert_eq!(soon("the rumor", rumors.next()).await.unwrap().unwrap().payload, "web 2.1");
+}
