@@ -7,26 +7,32 @@
 //! cargo run -p roundelay --example configuration -- p2 127.0.0.1:7002 127.0.0.1:7001
 //! ```
 //!
-//! To change the setting, type a new value. The other programs continue when one of them ends.
+//! To change the setting, type a new value. The other programs continue when one of them ends. Gossip forgets
+//! rumors after a while, so each node repeats the setting when it gets a new neighbor.
 
 #![allow(clippy::print_stdout, reason = "this is a program")]
 
-use roundelay::{Gossip, Node, Topic};
+use roundelay::{Event, Gossip, Limits, Node, Rumor};
 use std::{
     env,
     error::Error,
     io::{self, BufRead as _},
     thread,
-    time::{SystemTime, UNIX_EPOCH},
+    time::{Duration, SystemTime, UNIX_EPOCH},
 };
 use tokio::sync::mpsc;
+
+const TOPIC: &str = "setting";
 
 /// The time of the change, in milliseconds since 1970, and the value. The larger setting wins, so the order of
 /// arrival does not matter.
 type Setting = (u128, String);
 
-fn parse(rumor: &[u8]) -> Option<Setting> {
-    let (time, text) = str::from_utf8(rumor).ok()?.split_once(' ')?;
+fn parse(rumor: &Rumor) -> Option<Setting> {
+    if rumor.topic.as_str() != TOPIC {
+        return None;
+    }
+    let (time, text) = str::from_utf8(&rumor.payload).ok()?.split_once(' ')?;
     Some((time.parse().ok()?, text.to_owned()))
 }
 
@@ -36,26 +42,36 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let [name, listen, known @ ..] = &args[..] else {
         return Err("usage: configuration NAME HOST:PORT [HOST:PORT]…".into());
     };
-    let builder = Node::builder(name).listen(listen).gossip(Gossip::join(known));
-    let topic = Topic::new("setting").ok_or("it is the name of a topic")?;
+    // A short time, to show that newcomers do not depend on old rumors. The default is ten minutes.
+    let limits = Limits { retention_age: Duration::from_secs(1), ..Limits::default() };
+    let mut builder = Node::builder(name).listen(listen).gossip(Gossip::join(known)).limits(limits);
+    // Subscribes before the start, because the setting may arrive immediately.
+    let (mut rumors, mut events) = (builder.subscribe_all(), builder.events());
     let node = builder.start().await?;
-    let mut rumors = node.subscribe(topic.clone());
     let (mut setting, mut lines) = (Setting::default(), lines());
     loop {
-        tokio::select! {
+        let (time, value) = tokio::select! {
             // An error means that this program was too slow and has missed rumors.
             Some(heard) = rumors.next() => {
-                if let Some(newer) = heard.ok().and_then(|rumor| parse(&rumor.payload)).filter(|it| *it > setting) {
+                if let Some(newer) = heard.ok().as_ref().and_then(parse).filter(|it| *it > setting) {
                     println!("{}", newer.1);
                     setting = newer;
                 }
+                continue;
             }
+            // A new neighbor may have started, or been cut off, after the last change was forgotten.
+            Some(event) = events.next() => match event {
+                Event::NeighborUp(_) | Event::Missed(_) if setting != Setting::default() => setting.clone(),
+                _ => continue,
+            },
             line = lines.recv() => {
                 let Some(line) = line else { break };
                 let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis();
-                node.publish(topic.clone(), format!("{now} {line}")).await?;
+                // The change wins even if the clock of this machine is behind.
+                (now.max(setting.0 + 1), line)
             }
-        }
+        };
+        node.publish(TOPIC, format!("{time} {value}")).await?;
     }
     node.leave().await;
     Ok(())

@@ -10,15 +10,17 @@
 //! `set KEY VALUE` and `remove KEY` change the map of all members, and `show` prints it. To see a snapshot, end one
 //! program, change the map, and start the program again.
 
-#![allow(clippy::print_stdout, reason = "this is a program")]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "this is a program")]
 
-use roundelay::{Delivered, Group, Limits, Node};
+use roundelay::{Delivered, Group, Limits, Node, NotReady, SendError};
 use std::{
+    cell::RefCell,
     collections::BTreeMap,
     env,
     error::Error,
     io::{self, BufRead as _},
     thread,
+    time::Duration,
 };
 use tokio::sync::mpsc;
 
@@ -82,29 +84,41 @@ async fn main() -> Result<(), Box<dyn Error>> {
         builder = builder.peer(*peer, *address);
     }
     let node = builder.start().await?;
-    let multicast = node.multicast();
-    let mut deliveries = node.deliveries();
-    let mut map = Map::default();
-    let mut lines = lines();
-    loop {
-        let line = tokio::select! {
-            delivered = deliveries.next() => {
-                map.on_delivered(delivered.ok_or("the node has stopped")?);
-                continue;
-            }
-            line = lines.recv() => line,
-        };
-        match line.as_deref().map(|line| line.split_once(' ').unwrap_or((line, ""))) {
-            None => break,
-            Some(("set", change)) if change.contains(' ') => {
-                multicast.submit(change.to_owned()).await?;
-            }
-            Some(("remove", key)) if !key.contains(' ') => multicast.submit(key.to_owned()).await?,
-            Some(("show", _)) => println!("{:?}", map.entries),
-            Some(_) => println!("set KEY VALUE, remove KEY or show?"),
+    while let Err(reason) = node.wait_ready(Duration::from_secs(3)).await {
+        if reason == NotReady::Stopped {
+            return Err(reason.into());
         }
+        eprintln!("{reason}");
+    }
+    let map = RefCell::default();
+    // Both run at the same time, so the map stays current while a change waits to be sent.
+    tokio::select! {
+        () = follow(&node, &map) => return Err("the node has stopped".into()),
+        ended = run_commands(&node, &map) => ended?,
     }
     node.leave().await;
+    Ok(())
+}
+
+/// Applies the total order to the map, until the node stops.
+async fn follow(node: &Node, map: &RefCell<Map>) {
+    let mut deliveries = node.deliveries();
+    while let Some(delivered) = deliveries.next().await {
+        map.borrow_mut().on_delivered(delivered);
+    }
+}
+
+/// Runs the commands on standard input, until it ends.
+async fn run_commands(node: &Node, map: &RefCell<Map>) -> Result<(), SendError> {
+    let (multicast, mut lines) = (node.multicast(), lines());
+    while let Some(line) = lines.recv().await {
+        match line.split_once(' ').unwrap_or((&line, "")) {
+            ("set", change) if change.contains(' ') => multicast.submit(change.to_owned()).await?,
+            ("remove", key) if !key.contains(' ') => multicast.submit(key.to_owned()).await?,
+            ("show", _) => println!("{:?}", map.borrow().entries),
+            _ => println!("unknown command; use set KEY VALUE, remove KEY or show"),
+        }
+    }
     Ok(())
 }
 

@@ -2,6 +2,7 @@
 
 mod configuration;
 mod fenced_resource;
+mod open_group;
 mod replicated_map;
 
 use std::{
@@ -26,7 +27,8 @@ fn example(name: &str) -> PathBuf {
     let changed = ["examples", "src", "../core/src"].map(|dir| newest(&sources.join(dir)));
     if built < changed.into_iter().max() {
         let mut cargo = Command::new(env!("CARGO"));
-        cargo.args(["build", "--locked", "-p", "roundelay", "--example", name]);
+        // With the whole workspace, the dependencies have the same features as for the tests.
+        cargo.args(["build", "--locked", "--workspace", "--example", name]);
         cargo.arg("--target-dir").arg(profile.parent().unwrap());
         if profile.ends_with("release") {
             cargo.arg("--release");
@@ -83,6 +85,13 @@ impl Drop for Process {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
+}
+
+/// Starts one of these peers with its name and address. All but the first one also get the address of the first.
+fn start_joining(program: &Path, peers: &[String], peer: usize) -> Process {
+    let first = peers[0].split('=').skip(1).filter(|_| peer > 0);
+    let args: Vec<_> = peers[peer].split('=').chain(first).map(str::to_owned).collect();
+    Process::start(program, &args)
 }
 
 /// Returns three peers with free ports, `NAME=HOST:PORT`.

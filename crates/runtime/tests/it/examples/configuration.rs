@@ -1,23 +1,21 @@
 //! Tests the example `configuration`.
 
-use super::{Process, example, free_addresses};
+use super::{example, free_addresses, start_joining};
+use std::{thread, time::Duration};
+
+/// After this time, the example has forgotten a rumor.
+const FORGOTTEN: Duration = Duration::from_secs(5);
 
 #[test]
-fn newest_setting_reaches_all_nodes() {
-    let program = example("configuration");
-    let peers = free_addresses();
-    let address = |peer: usize| peers[peer].split_once('=').unwrap().1.to_owned();
-    let start = |peer: usize| {
-        let own = [format!("p{}", peer + 1), address(peer)];
-        let known = (peer > 0).then(|| address(0));
-        Process::start(&program, &own.into_iter().chain(known).collect::<Vec<_>>())
-    };
-    let mut all = [0, 1, 2].map(start);
-    // A node that joins later gets the setting from a neighbor.
-    for (peer, setting) in [(0, "green"), (2, "blue")] {
-        all[peer].say(setting);
-        for process in &all {
-            assert_eq!(process.next(), setting);
-        }
-    }
+fn newest_setting_reaches_late_nodes() {
+    let (program, peers) = (example("configuration"), free_addresses());
+    let start = |peer| start_joining(&program, &peers, peer);
+    let [mut p1, p2] = [0, 1].map(start);
+    p1.say("green");
+    assert_eq!([p1.next(), p2.next()], ["green"; 2]);
+    thread::sleep(FORGOTTEN);
+    let mut p3 = start(2);
+    assert_eq!(p3.next(), "green");
+    p3.say("blue");
+    assert_eq!([p1.next(), p2.next(), p3.next()], ["blue"; 3]);
 }

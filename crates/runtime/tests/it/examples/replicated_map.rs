@@ -40,3 +40,15 @@ fn restarted_node_restores_the_map() {
         shows(process, r#"{"Danube": "29", "Iller": "3"}"#);
     }
 }
+
+#[test]
+fn large_values_do_not_stall_the_group() {
+    let (program, peers) = (example("replicated_map"), free_addresses());
+    let start = |name: &str| Process::start(&program, &[&[name.to_owned()], &peers[..]].concat());
+    let [mut p1, _p2, _p3] = ["p1", "p2", "p3"].map(start);
+    // The key is long, and not the value, so that `show` stays short.
+    let change = format!("remove {}", "x".repeat(1 << 20));
+    (0..40).for_each(|_| p1.say(&change));
+    p1.say("set town Ulm");
+    shows(&mut p1, r#"{"town": "Ulm"}"#);
+}
