@@ -1,6 +1,7 @@
 //! The protocols of Roundelay, without any I/O.
 //!
-//! * [`tokenring`]: locks by a token on a ring, with fencing tokens.
+//! * [`tokenring`]: locks by a token on a ring, with fencing tokens. [`holders`] asks who has one.
+//! * [`jobs`]: records that let work under a lock run once per period.
 //! * [`gossip`]: messages that reach every connected node exactly once.
 //! * [`multicast`]: totally ordered messages by Lamport clocks.
 //! * [`bootstrap`] creates a group, [`change`] lets its members agree on each change, [`detector`]
@@ -20,7 +21,9 @@ pub mod bootstrap;
 pub mod change;
 pub mod detector;
 pub mod gossip;
+pub mod holders;
 pub mod id;
+pub mod jobs;
 pub mod multicast;
 pub mod mutation;
 pub mod node;

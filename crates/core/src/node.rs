@@ -11,7 +11,9 @@ use crate::{
     bootstrap, change,
     detector::{self, Detector},
     gossip::{self, Gossip},
+    holders,
     id::{InstanceId, Name, NodeId},
+    jobs::{self, Jobs},
     multicast::{self, Multicast},
     protocol::{Context, EffectOf, Input, InputOf, Protocol},
     time::Time,
@@ -68,6 +70,10 @@ pub enum Message {
     Order(multicast::Message),
     /// Of the gossip.
     Gossip(gossip::Message),
+    /// Records of jobs.
+    Jobs(jobs::Message),
+    /// A question about the holders of a lock, or its answer.
+    Holders(holders::Message),
 }
 
 /// The timers of a node.
@@ -86,6 +92,8 @@ pub enum Timer {
     Order(multicast::Timer),
     /// Of the gossip.
     Gossip(gossip::Timer),
+    /// The timer of jobs.
+    Jobs(jobs::Timer),
 }
 
 /// What the application can ask.
@@ -108,6 +116,10 @@ pub enum Command {
     StartWithout(Vec<Name>),
     /// Agree to such starts of others.
     AllowAbsent,
+    /// A request about a job.
+    Jobs(jobs::Command),
+    /// Ask who holds a lock, answered by one [`Event::Holders`] for each member that responds.
+    Holders(holders::Question),
 }
 
 /// What a node reports.
@@ -151,6 +163,10 @@ pub enum Event {
     Gossip(gossip::Event),
     /// Everything is handed over: the node may stop.
     LeaveDone,
+    /// An event of jobs.
+    Jobs(jobs::Event),
+    /// This member has these clients of a lock.
+    Holders(NodeId, holders::Clients),
 }
 
 /// What people may look at.
@@ -227,7 +243,7 @@ impl Node {
         Self {
             id: config.name.id(),
             detector: Child::new(Detector::new(config.detector)),
-            group: config.group.map(Group::new),
+            group: config.group.map(|group| Group::new(config.name.id(), group)),
             gossip: config.gossip.map(Gossip::new).map(Child::new),
             leaving: false,
         }
@@ -303,6 +319,11 @@ impl Node {
     /// The lock, to look at it.
     pub fn lock(&self) -> Option<&TokenRing> {
         Some(&self.group.as_ref()?.lock.as_ref()?.machine)
+    }
+
+    /// Returns the records of jobs.
+    pub fn jobs(&self) -> Option<&Jobs> {
+        Some(&self.group.as_ref()?.jobs.machine)
     }
 
     /// The gossip, to look at it.
@@ -417,6 +438,18 @@ impl Node {
                     group.on_lock_message(from, message, cx);
                 }
             }
+            Message::Jobs(message) => {
+                if let Some(group) = &mut self.group {
+                    group.on_jobs_message(from, message, cx);
+                }
+            }
+            Message::Holders(holders::Message::Ask { ticket, lock }) => {
+                let clients = holders::Clients::of(self.lock(), &lock, ticket, cx.now());
+                cx.send(from, Message::Holders(holders::Message::Answer(clients)));
+            }
+            Message::Holders(holders::Message::Answer(clients)) => {
+                cx.emit(Event::Holders(from, clients));
+            }
             Message::Order(message) => {
                 if let Some(group) = &mut self.group {
                     group.on_order_message(from, message, cx);
@@ -446,7 +479,11 @@ impl Node {
                     gossip.handle(Input::Timer(timer), cx);
                 }
             }
-            Timer::Bootstrap(_) | Timer::Change(_) | Timer::Lock(_) | Timer::Order(_) => {
+            Timer::Bootstrap(_)
+            | Timer::Change(_)
+            | Timer::Lock(_)
+            | Timer::Order(_)
+            | Timer::Jobs(_) => {
                 if let Some(group) = &mut self.group {
                     group.on_timer(timer, cx);
                 }
@@ -474,6 +511,14 @@ impl Node {
                     gossip.handle(Input::Command(command), cx);
                 }
             }
+            (Command::Holders(holders::Question { ticket, lock, members }), _) => {
+                let own = holders::Clients::of(self.lock(), &lock, ticket, cx.now());
+                cx.emit(Event::Holders(self.id, own));
+                cx.send_many(
+                    &members.into(),
+                    Message::Holders(holders::Message::Ask { ticket, lock }),
+                );
+            }
             (command, Some(group)) => group.on_command(command, cx),
             (Command::AllowAbsent, None) => {}
             (Command::Start | Command::StartWithout(_), None) => {
@@ -485,7 +530,7 @@ impl Node {
                 let error = change::ForceError::NotAMember;
                 cx.emit(Event::Change(change::Event::ForceRefused(error)));
             }
-            (Command::Lock(_) | Command::Order(_), None) => {}
+            (Command::Lock(_) | Command::Order(_) | Command::Jobs(_), None) => {}
         }
     }
 
@@ -557,7 +602,8 @@ lift!(
     Change from change,
     Lock from tokenring,
     Order from multicast,
-    Gossip from gossip
+    Gossip from gossip,
+    Jobs from jobs
 );
 
 impl Report for detector::Event {}
@@ -588,6 +634,8 @@ impl Report for multicast::Event {
 
 impl Report for gossip::Event {}
 
+impl Report for jobs::Event {}
+
 impl From<detector::Event> for Event {
     fn from(event: detector::Event) -> Self {
         let detector::Event::Changed { peer, state } = event;
@@ -610,5 +658,6 @@ lift_events!(
     Change from change,
     Lock from tokenring,
     Order from multicast,
-    Gossip from gossip
+    Gossip from gossip,
+    Jobs from jobs
 );

@@ -11,6 +11,7 @@ mod frames;
 mod lines;
 mod links;
 mod members;
+mod queries;
 mod reading;
 #[cfg_attr(not(feature = "recording"), path = "disabled/recording.rs")]
 mod recording;
@@ -115,6 +116,7 @@ struct Driver {
     link_events: (ReadyFlag, mpsc::Receiver<LinkEvent>),
     incoming: Incoming,
     replies: Replies,
+    queries: queries::Queries,
     shared: Arc<Shared>,
     phase: Phase,
     /// The current view, while this node is a member of it.
@@ -151,6 +153,7 @@ impl Driver {
             self.learn_saved(saved);
         }
         self.input(Input::Start(found.map(Box::new)));
+        self.restore_jobs();
         self.note_group();
         let is_single = Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread;
         while self.phase != Phase::Over {

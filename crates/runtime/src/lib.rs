@@ -3,7 +3,7 @@
 //! An application embeds a [`Node`], which connects to its peers and offers up to three services:
 //!
 //! * **Locks.** [`Node::lock`] gives one client at a time exclusive access. Each grant has a fencing token, and the
-//!   [`Guard`] reports when the lock is lost.
+//!   [`Guard`] reports when the lock is lost. [`Node::holders`] says who has it, and [`jobs`] run once per period.
 //! * **Gossip.** [`Node::publish`] sends a rumor to every connected node, and [`Node::subscribe`] receives rumors.
 //! * **Total order.** [`Node::multicast`] sends messages that all members deliver at the same positions
 //!   ([`Node::deliveries`]).
@@ -62,6 +62,8 @@ mod driver;
 mod error;
 mod event;
 mod gossip;
+mod holders;
+pub mod jobs;
 mod lease;
 mod limits;
 mod lock;
@@ -92,6 +94,7 @@ pub use error::{
 };
 pub use event::{Event, Events, Installed, LinkStatus};
 pub use gossip::{Rumors, Spread};
+pub use holders::{Holder, HolderChanges, Holders};
 pub use limits::{Limits, RUMOR_BYTES_MAX};
 pub use lock::Guard;
 pub use multicast::{Deliveries, Multicast};

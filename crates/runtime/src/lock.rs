@@ -190,6 +190,10 @@ impl Guard {
         let _ = released.await;
     }
 
+    pub(crate) fn node(&self) -> &Node {
+        &self.held.node
+    }
+
     fn lease(&self) -> &Lease {
         &self.held.node.shared().lease
     }

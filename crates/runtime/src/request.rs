@@ -12,11 +12,13 @@ use bytes::Bytes;
 use roundelay_core::{
     Name, NodeId, View, bootstrap, change,
     gossip::{self, FOLLOWED_MAX, Origin, Topic},
+    holders, jobs,
     multicast::Delivery,
     node::Status,
-    tokenring::{Access, LockName, Refusal, Wait},
+    tokenring::{Access, LockName, LockStatus, Refusal, Wait},
 };
 use std::{
+    ops::Bound,
     sync::Arc,
     task::{Poll, ready},
 };
@@ -59,6 +61,7 @@ pub(crate) enum Request {
         ticket: u64,
         done: Option<oneshot::Sender<()>>,
     },
+    Query(Query),
     Status {
         reply: oneshot::Sender<Status>,
     },
@@ -102,6 +105,42 @@ pub(crate) enum Request {
     Leave,
     /// Stops without leaving.
     Stop,
+}
+
+/// A request about jobs, or about the state of locks.
+#[derive(Debug)]
+pub(crate) enum Query {
+    Job {
+        ticket: u64,
+        command: Box<jobs::Command>,
+        reply: oneshot::Sender<jobs::Answer>,
+    },
+    Holders {
+        question: Box<holders::Question>,
+        replies: mpsc::Sender<(NodeId, holders::Clients)>,
+    },
+    /// Ends one of the two requests above.
+    End {
+        ticket: u64,
+    },
+    Jobs {
+        reply: oneshot::Sender<Vec<jobs::Record>>,
+    },
+    Locks {
+        from: Bound<LockName>,
+        limit: usize,
+        reply: oneshot::Sender<Vec<LockStatus>>,
+    },
+}
+
+/// Ends the query with this ticket when it is dropped.
+pub(crate) struct OpenQuery<'a>(pub(crate) &'a Requests, pub(crate) u64);
+
+impl Drop for OpenQuery<'_> {
+    fn drop(&mut self) {
+        // An error says that the node has stopped.
+        let _ = self.0.say(Request::Query(Query::End { ticket: self.1 }));
+    }
 }
 
 /// A message for the total order. The driver takes it when the window has room.

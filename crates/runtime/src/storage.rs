@@ -8,6 +8,7 @@
 #[cfg_attr(not(feature = "disk"), path = "disabled/backend.rs")]
 mod backend;
 mod envelope;
+pub(crate) mod jobs;
 pub(crate) mod log;
 pub(crate) mod members;
 pub(crate) mod presence;

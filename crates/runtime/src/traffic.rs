@@ -101,6 +101,7 @@ fn kind(message: &Message) -> Kind {
             tokenring::Body::Stamp { .. } => Kind::Lease,
             _ => Kind::Lock,
         },
+        Message::Jobs(_) | Message::Holders(_) => Kind::Lock,
         Message::Order(message) => match &message.body {
             multicast::Body::Data { .. } => Kind::OrderData,
             multicast::Body::Clock { .. } | multicast::Body::Clocks { .. } => Kind::OrderClock,

@@ -9,6 +9,7 @@ mod encode;
 mod fields;
 mod frame;
 mod hello;
+pub(crate) mod jobs;
 mod packing;
 mod parts;
 mod quick;

@@ -206,7 +206,10 @@ impl Goals {
                     self.leaving.remove(&who);
                     self.left.insert(who);
                 }
-                node::Event::Peer { .. } | node::Event::Change(_) => {}
+                node::Event::Peer { .. }
+                | node::Event::Change(_)
+                | node::Event::Jobs(_)
+                | node::Event::Holders(..) => {}
             },
             _ => {}
         }
@@ -579,13 +582,14 @@ pub fn is_background(message: &node::Message, scenario: &Scenario, stuck: bool) 
             };
             hopeless || scenario.mode == Mode::Circulate && circulates
         }
-        node::Message::Bootstrap(_) | node::Message::Change(_) | node::Message::Order(_) => {
-            hopeless
-        }
+        node::Message::Bootstrap(_)
+        | node::Message::Change(_)
+        | node::Message::Order(_)
+        | node::Message::Jobs(_) => hopeless,
         // Where rumors may be dropped, a publisher may wait forever until all nodes have one.
         node::Message::Gossip(
             gossip::Message::WhoHeard { .. } | gossip::Message::Hearers { .. },
         ) => !scenario.gossip_retains(),
-        node::Message::Gossip(_) => false,
+        node::Message::Gossip(_) | node::Message::Holders(_) => false,
     }
 }

@@ -18,6 +18,7 @@ mod kept_clocks;
 mod kept_rumors;
 mod no_duplicate_rumors;
 mod numbers;
+mod once_per_period;
 mod one_chain;
 mod one_group;
 mod one_order;
@@ -51,6 +52,7 @@ pub use integrity::Integrity;
 pub use kept_clocks::KeptClocks;
 pub use kept_rumors::KeptRumors;
 pub use no_duplicate_rumors::NoDuplicateRumors;
+pub use once_per_period::OncePerPeriod;
 pub use one_chain::OneChain;
 pub use one_group::OneGroup;
 pub use one_order::OneOrder;
@@ -150,7 +152,7 @@ pub struct Violation {
 }
 
 /// The number of invariants that gossip cannot violate.
-const NOT_OF_GOSSIP: usize = 20;
+const NOT_OF_GOSSIP: usize = 21;
 
 /// All invariants, with the state that they need. The model checker treats that as a part of its
 /// own states, so it can be cloned, compared and hashed.
@@ -165,6 +167,7 @@ pub struct Invariants {
     answers: Answers,
     exclusion: Exclusion,
     fences: Fences,
+    once_per_period: OncePerPeriod,
     recorded: Recorded,
     ring_order: RingOrder,
     bounded_turns: BoundedTurns,
@@ -202,6 +205,7 @@ impl Invariants {
             answers: Answers::default(),
             exclusion: Exclusion::default(),
             fences: Fences::default(),
+            once_per_period: OncePerPeriod::default(),
             recorded: Recorded::default(),
             ring_order: RingOrder::default(),
             bounded_turns: BoundedTurns::new(turn),
@@ -249,7 +253,7 @@ impl Invariants {
     }
 
     /// Returns all invariants, those about gossip last.
-    fn table(&mut self) -> [&mut dyn Invariant; 27] {
+    fn table(&mut self) -> [&mut dyn Invariant; 28] {
         [
             &mut self.one_chain,
             &mut self.one_group,
@@ -258,6 +262,7 @@ impl Invariants {
             &mut self.one_token,
             &mut self.exclusion,
             &mut self.fences,
+            &mut self.once_per_period,
             &mut self.recorded,
             &mut self.ring_order,
             &mut self.bounded_turns,

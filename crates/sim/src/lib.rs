@@ -21,6 +21,7 @@
 #![warn(missing_docs)]
 
 mod attempt;
+mod cron;
 pub mod dice;
 pub mod fault;
 pub mod goal;

@@ -1,6 +1,7 @@
 //! The wording of messages, timers, commands and events, which traces and transcripts share.
 
 mod events;
+mod jobs;
 mod messages;
 
 use bytes::Bytes;
@@ -51,6 +52,7 @@ impl Wording<'_> {
             node::Timer::Bootstrap(timer) => ("bootstrap", timer),
             node::Timer::Change(timer) => ("view change", timer),
             node::Timer::Lock(timer) => ("lock", timer),
+            node::Timer::Jobs(timer) => ("jobs", timer),
             node::Timer::Order(timer) => ("order", timer),
             node::Timer::Gossip(timer) => ("gossip", timer),
         };
@@ -65,6 +67,8 @@ impl Wording<'_> {
                 format!("start the group without {}", names(absent))
             }
             node::Command::AllowAbsent => "agree to starts without absent members".into(),
+            node::Command::Jobs(command) => jobs::command(command),
+            node::Command::Holders(question) => format!("ask who holds {}", question.lock),
             node::Command::Leave => "leave".into(),
             node::Command::Force(dead) => {
                 format!("continue without a quorum, without {}", names(dead))

@@ -1,6 +1,6 @@
 //! The simulated applications: their requests to the nodes, and their reactions to events.
 
-use crate::{dice::Dice, scenario::Protocols};
+use crate::{cron::Cron, dice::Dice, scenario::Protocols};
 use bytes::Bytes;
 use core::time::Duration;
 use roundelay_core::{
@@ -22,6 +22,8 @@ pub enum Task {
     Lock(LockName, Access, Wait, Duration),
     /// Get a lock. After this long, release it, or cancel the request.
     LockUntil(LockName, Access, Duration),
+    /// Run the job for this long if it is due.
+    Job(Duration),
     /// Send a totally ordered message of this size.
     Send(usize),
     /// Publish a rumor of this size.
@@ -140,6 +142,7 @@ impl Plan {
             let period = WorkPeriod { begin: Duration::ZERO, span: ms(3000) };
             let names = draw_lock_names(dice, Mode::Rest);
             plan.draw_locks(dice, &names, period);
+            plan.draw_jobs(dice, &names, period.span);
         }
         if protocols.order {
             plan.draw_sends(dice, ms(3000));
@@ -178,6 +181,9 @@ impl Plan {
             early.truncate(2);
             plan.from_start.extend(early);
         }
+        if protocols.lock {
+            plan.draw_jobs(dice, locks, fault_time);
+        }
         plan
     }
 
@@ -199,6 +205,16 @@ impl Plan {
                 _ => Task::LockUntil(name, access, dice.span(Duration::ZERO, ms(300))),
             };
             self.from_install.push((at, task));
+        }
+    }
+
+    /// Draws calls of the job, in the runs that have three other locks.
+    fn draw_jobs(&mut self, dice: &Dice, locks: &[LockName], span: Duration) {
+        // A separate stream leaves the other runs unchanged.
+        let mut dice = dice.named(3);
+        for _ in 0..if locks.len() == 3 { 6 } else { 0 } {
+            let work = dice.span(Duration::ZERO, Duration::from_millis(600));
+            self.from_install.push((dice.span(Duration::ZERO, span), Task::Job(work)));
         }
     }
 
@@ -234,6 +250,9 @@ pub struct Application {
     member: bool,
     /// The tickets of requested locks, each with how long the lock will be kept.
     keeps: Vec<(u64, Duration)>,
+    cron: Cron,
+    /// The time of the last event.
+    now: Time,
 }
 
 /// Commands with their delays.
@@ -242,7 +261,15 @@ pub type Agenda = Vec<(Duration, Command)>;
 impl Application {
     /// Creates the application of the node called `name`.
     pub fn new(name: &str, plan: Plan) -> Self {
-        Self { name: name.into(), plan, tickets: 0, member: false, keeps: Vec::new() }
+        Self {
+            name: name.into(),
+            plan,
+            tickets: 0,
+            member: false,
+            keeps: Vec::new(),
+            cron: Cron::default(),
+            now: Time::ZERO,
+        }
     }
 
     /// Returns the work that begins with the start of an instance.
@@ -257,6 +284,10 @@ impl Application {
 
     /// Returns the reaction to an event.
     pub fn on_event(&mut self, event: &Event, now: Time) -> Agenda {
+        self.now = now;
+        if let Some(next) = self.cron.on_event(&self.name, event, now) {
+            return vec![next];
+        }
         match event {
             Event::View { .. } => {
                 self.member = true;
@@ -334,6 +365,7 @@ impl Application {
                 agenda.push((after + until, unlock(lock, ticket)));
                 return;
             }
+            Task::Job(work) => self.cron.call(ticket, self.now + after, work),
             Task::Send(bytes) => {
                 let payload = self.text(bytes);
                 Command::Order(multicast::Command::Send { ticket, payload })

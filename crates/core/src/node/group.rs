@@ -9,6 +9,7 @@ use crate::{
     change::{self, ForceError, ViewChange},
     detector,
     id::{Name, NodeId},
+    jobs::{self, Jobs},
     multicast::{self, Multicast},
     protocol::{Context, Input},
     tokenring::{self, TokenRing},
@@ -25,6 +26,7 @@ pub(super) struct Group {
     pub(super) change: Child<ViewChange>,
     pub(super) lock: Option<Child<TokenRing>>,
     pub(super) order: Option<Child<Multicast>>,
+    pub(super) jobs: Child<Jobs>,
     /// The peers that are up.
     up: BTreeSet<NodeId>,
     /// The peers that are active in the same group.
@@ -57,12 +59,13 @@ enum Leaving {
 }
 
 impl Group {
-    pub(super) fn new(config: GroupConfig) -> Self {
+    pub(super) fn new(me: NodeId, config: GroupConfig) -> Self {
         Self {
             bootstrap: Child::new(Bootstrap::new(config.bootstrap)),
             change: Child::new(ViewChange::new(config.change)),
             lock: config.lock.map(TokenRing::new).map(Child::new),
             order: config.order.map(Multicast::new).map(Child::new),
+            jobs: Child::new(Jobs::new(me)),
             up: BTreeSet::new(),
             trusted: BTreeSet::new(),
             leaving: Leaving::No,
@@ -115,6 +118,7 @@ impl Group {
             Timer::Change(timer) => self.change.handle(Input::Timer(timer), cx),
             Timer::Lock(timer) => self.tell_lock(Input::Timer(timer), cx),
             Timer::Order(timer) => self.tell_order(Input::Timer(timer), cx),
+            Timer::Jobs(timer) => self.jobs.handle(Input::Timer(timer), cx),
             Timer::Detector(_) | Timer::Gossip(_) => {}
         }
     }
@@ -143,7 +147,8 @@ impl Group {
                 }
                 self.tell_order(Input::Command(command), cx);
             }
-            Command::Gossip(_) | Command::Leave => {}
+            Command::Jobs(command) => self.jobs.handle(Input::Command(command), cx),
+            Command::Gossip(_) | Command::Holders(_) | Command::Leave => {}
         }
     }
 
@@ -175,6 +180,17 @@ impl Group {
         if self.knows(from) {
             self.note_stray(from, message.view, cx);
             self.tell_lock(Input::Message { from, message }, cx);
+        }
+    }
+
+    pub(super) fn on_jobs_message(
+        &mut self,
+        from: NodeId,
+        message: jobs::Message,
+        cx: &mut Cx<'_>,
+    ) {
+        if self.knows(from) {
+            self.jobs.handle(Input::Message { from, message }, cx);
         }
     }
 
@@ -440,6 +456,7 @@ impl Group {
             change::Event::Installed { value, joins } => self.on_installed(*value, joins, cx),
             change::Event::Out { left, slow } => {
                 self.tell_lock(Input::Command(tokenring::Command::Out), cx);
+                self.jobs.handle(Input::Command(jobs::Command::Out), cx);
                 self.tell_order(Input::Command(multicast::Command::Out), cx);
                 if left || self.leaving == Leaving::No {
                     cx.emit(Event::Out { left, slow });
@@ -508,6 +525,7 @@ impl Group {
         }
         let command = tokenring::Command::Install { view: view.clone(), placement, joins };
         self.tell_lock(Input::Command(command), cx);
+        self.jobs.handle(Input::Command(jobs::Command::Install(view.clone())), cx);
         self.tell_order(Input::Command(multicast::Command::Install { view, cut: cut.into() }), cx);
         // A newcomer counts as behind until it reports otherwise.
         self.behind = joins;

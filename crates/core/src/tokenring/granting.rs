@@ -194,7 +194,7 @@ impl TokenRing {
         }
         let view = if cx.has(Mutation::ViewNotInFence) { 1 } else { view };
         let fence = (view - 1) << SEQUENCE_BITS | token.sequence;
-        let grant = Grant { ticket, fence, access, slot };
+        let grant = Grant { ticket, fence, access, slot, since: cx.now() };
         let has_permit = access != Access::Exclusive;
         if has_permit {
             lock.permits.push(grant);

@@ -5,7 +5,7 @@ use super::{
     state::TokenRing,
     types::{Event, Loss, Ticket},
 };
-use crate::protocol::Context;
+use crate::{protocol::Context, time::Time};
 use alloc::vec::Vec;
 
 impl TokenRing {
@@ -15,6 +15,21 @@ impl TokenRing {
         self.locks.iter().flat_map(|(name, lock)| {
             lock.guards().map(move |grant| (name, grant.ticket, grant.fence))
         })
+    }
+
+    /// Returns the fence and the time of the grant for each local client that holds this lock now.
+    pub(crate) fn valid_guards(
+        &self,
+        name: &LockName,
+        now: Time,
+    ) -> impl Iterator<Item = (u64, Time)> {
+        let lock = self.locks.get(name).filter(|_| self.has_lease(now));
+        lock.into_iter().flat_map(|lock| lock.guards().map(|grant| (grant.fence, grant.since)))
+    }
+
+    /// Returns how many local clients wait for this lock.
+    pub(crate) fn waiters_of(&self, name: &LockName) -> usize {
+        self.locks.get(name).map_or(0, |lock| lock.waiters.len())
     }
 
     /// Drops all guards if the lease is over, and serves others that want these locks.

@@ -59,6 +59,7 @@ pub(super) struct Grant {
     pub(super) fence: u64,
     pub(super) access: Access,
     pub(super) slot: u16,
+    pub(super) since: Time,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -14,6 +14,7 @@ use alloc::{
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
 };
+use core::ops::Bound;
 
 /// Whether this member leaves the group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -110,6 +111,19 @@ impl TokenRing {
     /// Returns the state for status reports.
     pub fn status(&self) -> Status {
         let ring = self.ring.as_ref();
+        Status {
+            locks: self.lock_statuses(Bound::Unbounded, usize::MAX),
+            unacknowledged: ring.map_or(0, Ring::unacknowledged),
+            waiting_for: self.waiting_for,
+            lease_until: ring.map_or(Time::ZERO, |ring| ring.lease.end().unwrap_or(Time::MAX)),
+            embargo_until: self.embargo,
+            ignored: self.ignored.count(),
+        }
+    }
+
+    /// Returns the state of up to `limit` locks from a name on, in the order of their names.
+    pub fn lock_statuses(&self, from: Bound<&LockName>, limit: usize) -> Vec<LockStatus> {
+        let ring = self.ring.as_ref();
         let id = |p: usize| ring.map(|ring| ring.view.members[p].id);
         let wanted_by = |token: &Token| {
             let order = ring.map_or(&[][..], |ring| &ring.order);
@@ -127,14 +141,7 @@ impl TokenRing {
             hops: lock.hops,
             passed_to: lock.passed_to.and_then(id),
         };
-        Status {
-            locks: self.locks.iter().map(lock).collect(),
-            unacknowledged: ring.map_or(0, Ring::unacknowledged),
-            waiting_for: self.waiting_for,
-            lease_until: ring.map_or(Time::ZERO, |ring| ring.lease.end().unwrap_or(Time::MAX)),
-            embargo_until: self.embargo,
-            ignored: self.ignored.count(),
-        }
+        self.locks.range((from, Bound::Unbounded)).take(limit).map(lock).collect()
     }
 
     /// Returns the holders of a lock, as far as this member knows.

@@ -26,6 +26,8 @@ impl Driver {
             }
             node::Event::Out { left, slow } => self.on_out(left, slow),
             node::Event::Lock(event) => self.on_lock(event),
+            node::Event::Jobs(event) => self.on_jobs(event),
+            node::Event::Holders(member, clients) => self.queries.on_holders(member, clients),
             node::Event::Order(event) => self.on_order(event),
             node::Event::Gossip(event) => self.on_gossip(event),
             node::Event::LeaveDone => self.phase = super::Phase::Over,

@@ -579,9 +579,13 @@ fn class(message: &Message) -> Class {
             Class::Urgent
         }
         Message::Gossip(_) => Class::Bulk,
-        Message::Detector(_) | Message::Bootstrap(_) | Message::Change(_) | Message::Lock(_) => {
-            Class::Urgent
-        }
+        Message::Jobs(message) if message.records.len() > 1 => Class::Bulk,
+        Message::Detector(_)
+        | Message::Bootstrap(_)
+        | Message::Change(_)
+        | Message::Lock(_)
+        | Message::Jobs(_)
+        | Message::Holders(_) => Class::Urgent,
     }
 }
 

@@ -95,6 +95,7 @@ impl Driver {
                     self.command(Command::Gossip(gossip::Command::Unfollow { sequence }));
                 }
             }
+            Request::Query(query) => self.on_query(query),
             Request::Status { reply } => drop(reply.send(self.node.status())),
             Request::Members { reply } => drop(reply.send(self.members())),
             Request::Links { reply } => drop(reply.send(self.link_statuses())),

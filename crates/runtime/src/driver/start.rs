@@ -1,6 +1,9 @@
 //! Starts a node, on a thread of its own or as a task.
 
-use super::{Alarm, Driver, Ending, Lines, Links, Phase, Recording, Replies, Saving, Timers, Told};
+use super::{
+    Alarm, Driver, Ending, Lines, Links, Phase, Recording, Replies, Saving, Timers, Told,
+    queries::Queries,
+};
 use crate::{
     bounded_queue::DriverWaker,
     clock::{Clock, Dial},
@@ -119,6 +122,7 @@ pub(super) async fn prepare(plan: Plan) -> Result<Prepared, StartError> {
         link_events: (ReadyFlag::new(&shared.driver), link_events),
         incoming,
         replies: Replies::default(),
+        queries: Queries::new(plan.data_dir.as_deref()),
         shared: Arc::clone(&shared),
         phase: Phase::Running,
         installed: None,

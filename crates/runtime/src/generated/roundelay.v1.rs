@@ -92,7 +92,7 @@ pub struct Frame {
 /// A message of one protocol.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Message {
-    #[prost(oneof = "message::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "message::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 12, 13, 14")]
     pub kind: ::core::option::Option<message::Kind>,
 }
 /// Nested message and enum types in `Message`.
@@ -115,6 +115,12 @@ pub mod message {
         Part(super::Part),
         #[prost(message, tag = "8")]
         Names(super::Names),
+        #[prost(message, tag = "12")]
+        Jobs(super::Jobs),
+        #[prost(message, tag = "13")]
+        WhoHolds(super::WhoHolds),
+        #[prost(message, tag = "14")]
+        Clients(super::Clients),
     }
 }
 /// The names of the senders of the deliveries in the next message.
@@ -139,6 +145,75 @@ pub struct Part {
 /// A message without content.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Empty {}
+/// Records of jobs for another member. The file "jobs" of a data directory has the same form, after a checksum.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Jobs {
+    #[prost(uint64, tag = "1")]
+    pub view: u64,
+    /// The number of the exchange at the member that began it.
+    #[prost(uint64, tag = "2")]
+    pub exchange: u64,
+    #[prost(bool, tag = "3")]
+    pub is_reply: bool,
+    #[prost(message, repeated, tag = "4")]
+    pub records: ::prost::alloc::vec::Vec<JobRecord>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobRecord {
+    #[prost(string, tag = "1")]
+    pub lock: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "2")]
+    pub last: ::core::option::Option<JobRun>,
+    #[prost(message, optional, tag = "3")]
+    pub success: ::core::option::Option<JobRun>,
+    /// Runs up to this number were forgotten on request.
+    #[prost(uint64, tag = "4")]
+    pub forgotten: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobRun {
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    #[prost(uint64, tag = "2")]
+    pub fence: u64,
+    #[prost(string, tag = "3")]
+    pub machine: ::prost::alloc::string::String,
+    /// The time of the call, in milliseconds since 1970.
+    #[prost(uint64, tag = "4")]
+    pub time_ms: u64,
+    #[prost(uint64, tag = "5")]
+    pub period_ms: u64,
+    #[prost(uint64, tag = "6")]
+    pub duration_ms: u64,
+    /// Not set until the run has reported back.
+    #[prost(uint32, optional, tag = "7")]
+    pub exit_code: ::core::option::Option<u32>,
+}
+/// Asks a member about its clients of a lock.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WhoHolds {
+    #[prost(uint64, tag = "1")]
+    pub ticket: u64,
+    #[prost(string, tag = "2")]
+    pub lock: ::prost::alloc::string::String,
+}
+/// Answers WhoHolds.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Clients {
+    #[prost(uint64, tag = "1")]
+    pub ticket: u64,
+    #[prost(message, repeated, tag = "2")]
+    pub holders: ::prost::alloc::vec::Vec<Holder>,
+    #[prost(uint64, tag = "3")]
+    pub waiting: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Holder {
+    #[prost(uint64, tag = "1")]
+    pub fence: u64,
+    #[prost(uint64, tag = "2")]
+    pub held_ms: u64,
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Detector {
     #[prost(oneof = "detector::Body", tags = "1, 2")]

@@ -10,6 +10,7 @@ use super::{
     },
     frame::MESSAGE_BYTES_MAX,
     hello::to_address,
+    jobs,
     packing::Packing,
     parts::Part,
     quick, v1,
@@ -74,6 +75,9 @@ pub(super) fn from_generated(message: v1::Message, packing: &mut Packing) -> Kno
         Kind::Founding(message) => to_bootstrap(message)?.map(Message::Bootstrap),
         Kind::Change(message) => to_change(message)?.map(Message::Change),
         Kind::Lock(message) => to_lock(message)?.map(Message::Lock),
+        Kind::Jobs(message) => Some(Message::Jobs(jobs::to_jobs(message)?)),
+        Kind::WhoHolds(message) => Some(Message::Holders(jobs::to_question(message)?)),
+        Kind::Clients(message) => Some(Message::Holders(jobs::to_clients(message)?)),
         Kind::Order(message) => to_order(message, packing)?.map(Message::Order),
         Kind::Gossip(message) => to_gossip(message, packing)?.map(Message::Gossip),
         // These are never split into parts.

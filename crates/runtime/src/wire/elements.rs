@@ -76,13 +76,23 @@ const CHANGE: Content = Items(&[
 ]);
 
 const NAMES: Content = Items(&[(1, LEAF)]);
+const JOBS: Content = Items(&[(4, LEAF)]);
+const CLIENTS: Content = Items(&[(2, LEAF)]);
 
 /// The field of `Message` for view changes.
 const CHANGE_FIELD: u32 = 6;
 
 /// The lists in a `Message`, by protocol.
-pub(super) const MESSAGE: Lists =
-    &[(2, FOUNDING), (3, LOCK), (4, ORDER), (5, GOSSIP), (CHANGE_FIELD, CHANGE), (8, NAMES)];
+pub(super) const MESSAGE: Lists = &[
+    (2, FOUNDING),
+    (3, LOCK),
+    (4, ORDER),
+    (5, GOSSIP),
+    (CHANGE_FIELD, CHANGE),
+    (8, NAMES),
+    (12, JOBS),
+    (14, CLIENTS),
+];
 
 /// Rejects an encoded message with too many elements.
 pub(super) fn check(message: &[u8]) -> Result<(), WireError> {

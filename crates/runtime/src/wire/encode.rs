@@ -4,7 +4,7 @@ mod change;
 
 use super::{
     fields::{from_kind, from_life, from_received, from_slots, from_taken, from_view},
-    quick, v1,
+    jobs, quick, v1,
 };
 use bytes::{Bytes, BytesMut};
 use change::from_change;
@@ -41,6 +41,8 @@ pub(super) fn from_message(message: &Message) -> v1::Message {
         Message::Bootstrap(message) => Kind::Founding(from_bootstrap(message)),
         Message::Change(message) => Kind::Change(from_change(message)),
         Message::Lock(message) => Kind::Lock(from_lock(message)),
+        Message::Jobs(message) => Kind::Jobs(jobs::from_jobs(message)),
+        Message::Holders(message) => jobs::from_holders(message),
         Message::Order(message) => Kind::Order(from_order(message)),
         Message::Gossip(message) => Kind::Gossip(from_gossip(message)),
     };

@@ -258,6 +258,7 @@ fn task_text(task: &Task) -> String {
         Task::LockUntil(lock, access, until) => {
             format!("lock {lock}{}, give up after {}", access_text(*access), Span(*until))
         }
+        Task::Job(work) => format!("run the job for {} ms if it is due", work.as_millis()),
         Task::Send(bytes) => format!("send {bytes} B"),
         Task::Publish(bytes) => format!("publish {bytes} B"),
         Task::Leave => "leave".into(),
@@ -272,7 +273,7 @@ fn summary(scenario: &Scenario, tasks: &[ScenarioPart]) -> String {
         let Kind::Task(node) = kind else { continue };
         let at = match scenario.nodes[*node].plan.tasks().nth(number - 1) {
             Some(Task::Start) => 0,
-            Some(Task::Lock(..) | Task::LockUntil(..)) => 1,
+            Some(Task::Lock(..) | Task::LockUntil(..) | Task::Job(_)) => 1,
             Some(Task::Send(_)) => 2,
             Some(Task::Publish(_)) => 3,
             Some(Task::Leave) => 4,

@@ -54,6 +54,10 @@ impl Wording<'_> {
             node::Event::Lock(event) => self.lock_event(event),
             node::Event::Order(event) => self.order_event(event),
             node::Event::Gossip(event) => self.gossip_event(event),
+            node::Event::Jobs(event) => super::jobs::event(event),
+            node::Event::Holders(_, clients) => {
+                format!("learned of {} holders", clients.holders.len())
+            }
             node::Event::LeaveDone => "finished leaving".into(),
         }
     }

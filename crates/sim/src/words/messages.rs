@@ -15,7 +15,7 @@ pub(crate) fn protocol(message: &node::Message) -> &'static str {
         node::Message::Detector(_) => "detector",
         node::Message::Bootstrap(_) => "bootstrap",
         node::Message::Change(_) => "change",
-        node::Message::Lock(_) => "lock",
+        node::Message::Lock(_) | node::Message::Jobs(_) | node::Message::Holders(_) => "lock",
         node::Message::Order(_) => "order",
         node::Message::Gossip(_) => "gossip",
     }
@@ -35,6 +35,8 @@ impl Wording<'_> {
             node::Message::Bootstrap(message) => self.bootstrap_message(message),
             node::Message::Change(message) => self.change_message(message),
             node::Message::Lock(message) => self.lock_message(message),
+            node::Message::Jobs(message) => super::jobs::message(message),
+            node::Message::Holders(_) => "holders".into(),
             node::Message::Order(message) => self.order_message(message),
             node::Message::Gossip(message) => self.gossip_message(message),
         }

@@ -1,0 +1,167 @@
+//! Jobs: work under a lock that one machine of the group does once per period.
+//!
+//! Every machine calls at the planned time. The first one finds the job due, and the others skip it.
+//!
+//! ```no_run
+//! # async fn f(node: roundelay::Node) -> Result<(), Box<dyn std::error::Error>> {
+//! # async fn back_up() {}
+//! use roundelay::jobs::Turn;
+//! use std::time::Duration;
+//!
+//! let call = node.job_call(Duration::from_hours(24));
+//! let guard = node.lock("nightly").await?;
+//! match guard.begin_job(call).await? {
+//!     Turn::Due(job) => {
+//!         back_up().await;
+//!         guard.finish_job(job, 0).await?;
+//!     }
+//!     Turn::Skipped(success) => println!("{} has done it", success.call.machine),
+//! }
+//! guard.release().await;
+//! # Ok(())
+//! # }
+//! ```
+
+use crate::{
+    lock::Guard,
+    node::Node,
+    request::{OpenQuery, Query, Request},
+};
+pub use roundelay_core::jobs::{Call, JOBS_MAX, Outcome, Record, Run, longest_wait};
+use roundelay_core::{
+    Name,
+    jobs::{Answer, Command, Refusal},
+    tokenring::{Access, LockName},
+};
+use std::time::{Duration, Instant, UNIX_EPOCH};
+
+/// Whether the holder of the lock has to run the job.
+#[derive(Debug)]
+#[must_use = "a job that is due has to be run and finished"]
+pub enum Turn {
+    /// The job is due. Run it, then call [`Guard::finish_job`].
+    Due(Running),
+    /// The job is not due, because this run has succeeded.
+    Skipped(Run),
+}
+
+/// A run that all members know of. If it is dropped, the next caller runs the job again.
+#[derive(Debug)]
+pub struct Running {
+    run: Box<Run>,
+    previous: Option<Box<Run>>,
+    since: Instant,
+}
+
+impl Running {
+    /// Returns the run before this one. If that has no outcome, it may have left its work half done.
+    pub fn previous(&self) -> Option<&Run> {
+        self.previous.as_deref()
+    }
+}
+
+/// The reason why the record of a job cannot be used.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum JobError {
+    /// The lock was lost, or the node has stopped. Another machine may run the job.
+    #[error("the lock was lost before all members had the record of the job")]
+    Lost,
+    /// The lock is shared, or has permits.
+    #[error("a job needs its lock exclusively")]
+    NotExclusive,
+    /// This member has to be upgraded first.
+    #[error("{0} runs a version that cannot remember jobs; upgrade it first")]
+    OldMember(Name),
+    /// The caller has waited longer than [`longest_wait`].
+    #[error(
+        "three quarters of the period have passed since the call, so the job waits for the next one"
+    )]
+    TooLate,
+    /// The group remembers [`JOBS_MAX`] other jobs, and none of them is due.
+    #[error("the group has {JOBS_MAX} jobs already; forget one that is no longer needed")]
+    TooMany,
+}
+
+impl Node {
+    /// Returns a call of this machine at the current time. Make it before you wait for the lock.
+    pub fn job_call(&self, period: Duration) -> Call {
+        let time_ms = millis(UNIX_EPOCH.elapsed().unwrap_or_default());
+        Call { machine: self.name().clone(), time_ms, period_ms: millis(period) }
+    }
+
+    /// Returns the records of all jobs that this node knows, in the order of their names.
+    pub async fn jobs(&self) -> Vec<Record> {
+        let records = self.ask(|reply| Request::Query(Query::Jobs { reply })).await;
+        records.into_iter().flatten().filter(|record| record.last.is_some()).collect()
+    }
+}
+
+impl Guard {
+    /// Finds out whether the job of this lock is due. It is, unless a call within nine tenths of the period has succeeded.
+    ///
+    /// # Errors
+    ///
+    /// See [`JobError`]. Do not run the job then.
+    pub async fn begin_job(&self, call: Call) -> Result<Turn, JobError> {
+        let (fence, call, waited) = (self.fence(), Box::new(call), self.waited());
+        match self.ask(|ticket, lock| Command::Begin { ticket, lock, fence, call, waited }).await? {
+            Answer::Started { run, previous } => {
+                Ok(Turn::Due(Running { run, previous, since: Instant::now() }))
+            }
+            Answer::Skipped(success) => Ok(Turn::Skipped(*success)),
+            answer => unreachable!("{answer:?} does not answer the beginning of a job"),
+        }
+    }
+
+    /// Records how a run has ended, and returns when all members know. Exit code 0 is a success.
+    ///
+    /// # Errors
+    ///
+    /// [`JobError::Lost`]: the job may run again.
+    pub async fn finish_job(&self, job: Running, exit_code: u32) -> Result<(), JobError> {
+        let Running { mut run, since, .. } = job;
+        run.outcome = Some(Outcome { duration_ms: millis(since.elapsed()), exit_code });
+        self.ask(|ticket, lock| Command::Finish { ticket, lock, run }).await.map(drop)
+    }
+
+    /// Removes the record of this lock's job. The next call runs it.
+    ///
+    /// # Errors
+    ///
+    /// [`JobError::Lost`]: the record may still be there.
+    pub async fn forget_job(&self) -> Result<(), JobError> {
+        let fence = self.fence();
+        self.ask(|ticket, lock| Command::Forget { ticket, lock, fence }).await.map(drop)
+    }
+
+    /// Makes a request. Its answer counts only if the lock was held all the time.
+    async fn ask(
+        &self,
+        command: impl FnOnce(u64, LockName) -> Command,
+    ) -> Result<Answer, JobError> {
+        if self.access() != Access::Exclusive {
+            return Err(JobError::NotExclusive);
+        }
+        let node = self.node();
+        let ticket = node.shared().ticket();
+        let _open = OpenQuery(node.requests(), ticket);
+        let command = Box::new(command(ticket, self.lock().clone()));
+        let answer = tokio::select! {
+            biased;
+            _ = self.lost() => None,
+            answer = node.ask(|reply| Request::Query(Query::Job { ticket, command, reply })) => answer.ok(),
+        };
+        match answer.filter(|_| self.is_valid()) {
+            None | Some(Answer::Refused(Refusal::Outside)) => Err(JobError::Lost),
+            Some(Answer::Refused(Refusal::OldMember(name))) => Err(JobError::OldMember(name)),
+            Some(Answer::Refused(Refusal::TooLate)) => Err(JobError::TooLate),
+            Some(Answer::Refused(Refusal::TooMany)) => Err(JobError::TooMany),
+            Some(answer) => Ok(answer),
+        }
+    }
+}
+
+fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}

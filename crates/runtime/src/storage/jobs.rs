@@ -1,0 +1,110 @@
+//! Keeps the records of jobs in the data directory, for a restart of all members.
+//!
+//! The file is written a moment after each change. Nothing waits for that: a record that is lost makes a job run once more.
+
+use crate::wire::{
+    jobs::{from_jobs, to_jobs},
+    v1,
+};
+use prost::Message as _;
+use roundelay_core::jobs::{Message, Record};
+use std::{
+    fs::{self, File},
+    io::{self, Write as _},
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex, PoisonError},
+    thread::{self, JoinHandle},
+};
+
+const FILE: &str = "jobs";
+
+/// The file of a running node. Dropping it waits until the last change is written.
+#[derive(Debug)]
+pub(crate) struct JobFile {
+    path: PathBuf,
+    /// The records that no thread has begun to write.
+    unwritten: Arc<Mutex<Option<Vec<Record>>>>,
+    writer: Option<JoinHandle<()>>,
+}
+
+impl JobFile {
+    pub(crate) fn new(dir: &Path) -> Self {
+        Self { path: dir.join(FILE), unwritten: Arc::default(), writer: None }
+    }
+
+    /// Reads the records of an earlier instance.
+    pub(crate) fn load(&self) -> Vec<Record> {
+        let records = match fs::read(&self.path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Vec::new(),
+            bytes => bytes.ok().and_then(|bytes| decode(&bytes)),
+        };
+        records.unwrap_or_else(|| {
+            let path = self.path.display();
+            tracing::warn!("cannot read the job records in {path}; those of the other members will replace them");
+            Vec::new()
+        })
+    }
+
+    /// Replaces the file on another thread, because a disk may be slow.
+    pub(crate) fn save(&mut self, records: Vec<Record>) {
+        let mut slot = self.unwritten.lock().unwrap_or_else(PoisonError::into_inner);
+        if slot.replace(records).is_some() && self.writer.is_some() {
+            return;
+        }
+        let (path, unwritten, earlier) =
+            (self.path.clone(), Arc::clone(&self.unwritten), self.writer.take());
+        let writer = thread::Builder::new().name("roundelay-jobs".into()).spawn(move || {
+            earlier.map(JoinHandle::join);
+            let records = unwritten.lock().unwrap_or_else(PoisonError::into_inner).take();
+            if let Some(Err(error)) = records.map(|records| write(&path, records)) {
+                tracing::warn!(%error, "cannot save the job records in {}", path.display());
+            }
+        });
+        self.writer =
+            writer.inspect_err(|error| tracing::warn!(%error, "cannot save the job records")).ok();
+    }
+}
+
+impl Drop for JobFile {
+    fn drop(&mut self) {
+        self.writer.take().map(JoinHandle::join);
+    }
+}
+
+fn decode(bytes: &[u8]) -> Option<Vec<Record>> {
+    let (checksum, body) = bytes.split_first_chunk()?;
+    let body = Some(body).filter(|body| crc32fast::hash(body) == u32::from_be_bytes(*checksum))?;
+    Some(to_jobs(v1::Jobs::decode(body).ok()?).ok()?.records)
+}
+
+fn write(path: &Path, records: Vec<Record>) -> io::Result<()> {
+    let body =
+        from_jobs(&Message { view: 0, exchange: 0, is_reply: false, records }).encode_to_vec();
+    let unfinished = path.with_extension("new");
+    let mut file = File::create(&unfinished)?;
+    file.write_all(&[&crc32fast::hash(&body).to_be_bytes()[..], &body].concat())?;
+    file.sync_data()?;
+    fs::rename(unfinished, path)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use roundelay_core::tokenring::LockName;
+
+    #[test]
+    fn last_change_is_saved_and_damage_is_noticed() {
+        let dir = tempfile::tempdir().unwrap();
+        let records =
+            |forgotten| vec![Record { forgotten, ..Record::new(LockName::default_lock()) }];
+        let mut file = JobFile::new(dir.path());
+        (1..=100).for_each(|number| file.save(records(number)));
+        drop(file);
+        let file = JobFile::new(dir.path());
+        assert_eq!(file.load(), records(100));
+        let mut bytes = fs::read(&file.path).unwrap();
+        *bytes.last_mut().unwrap() ^= 1;
+        fs::write(&file.path, bytes).unwrap();
+        assert_eq!(file.load(), []);
+    }
+}

@@ -1,0 +1,82 @@
+//! Encodes and validates records of jobs, and questions about the holders of a lock.
+
+use super::{
+    fields::{Checked, check, to_lock_name, to_name},
+    v1,
+};
+use roundelay_core::{
+    holders::{self, Clients, HOLDERS_MAX},
+    jobs::{Call, JOBS_MAX, Message, Outcome, Record, Run},
+};
+
+pub(crate) fn from_jobs(message: &Message) -> v1::Jobs {
+    let record = |record: &Record| v1::JobRecord {
+        lock: record.lock.to_string(),
+        last: record.last.as_ref().map(from_run),
+        success: record.success.as_ref().map(from_run),
+        forgotten: record.forgotten,
+    };
+    let Message { view, exchange, is_reply, .. } = *message;
+    v1::Jobs { view, exchange, is_reply, records: message.records.iter().map(record).collect() }
+}
+
+pub(crate) fn to_jobs(
+    v1::Jobs { view, exchange, is_reply, records }: v1::Jobs,
+) -> Checked<Message> {
+    check(records.len() <= JOBS_MAX, "number of jobs")?;
+    let record = |record: v1::JobRecord| {
+        Ok(Record {
+            lock: to_lock_name(&record.lock)?,
+            last: record.last.map(to_run).transpose()?,
+            success: record.success.map(to_run).transpose()?,
+            forgotten: record.forgotten,
+        })
+    };
+    let records = records.into_iter().map(record).collect::<Checked<_>>()?;
+    Ok(Message { view, exchange, is_reply, records })
+}
+
+fn from_run(run: &Run) -> v1::JobRun {
+    v1::JobRun {
+        number: run.number,
+        fence: run.fence,
+        machine: run.call.machine.to_string(),
+        time_ms: run.call.time_ms,
+        period_ms: run.call.period_ms,
+        duration_ms: run.outcome.map_or(0, |outcome| outcome.duration_ms),
+        exit_code: run.outcome.map(|outcome| outcome.exit_code),
+    }
+}
+
+fn to_run(run: v1::JobRun) -> Checked<Run> {
+    let v1::JobRun { number, fence, machine, time_ms, period_ms, duration_ms, exit_code } = run;
+    let call = Call { machine: to_name(&machine)?, time_ms, period_ms };
+    let outcome = exit_code.map(|exit_code| Outcome { duration_ms, exit_code });
+    Ok(Run { number, fence, call, outcome })
+}
+
+pub(super) fn from_holders(message: &holders::Message) -> v1::message::Kind {
+    match *message {
+        holders::Message::Ask { ticket, ref lock } => {
+            v1::message::Kind::WhoHolds(v1::WhoHolds { ticket, lock: lock.to_string() })
+        }
+        holders::Message::Answer(Clients { ticket, ref holders, waiting }) => {
+            let holders = holders.iter().map(|&(fence, held_ms)| v1::Holder { fence, held_ms });
+            v1::message::Kind::Clients(v1::Clients { ticket, holders: holders.collect(), waiting })
+        }
+    }
+}
+
+pub(super) fn to_question(
+    v1::WhoHolds { ticket, lock }: v1::WhoHolds,
+) -> Checked<holders::Message> {
+    Ok(holders::Message::Ask { ticket, lock: to_lock_name(&lock)? })
+}
+
+pub(super) fn to_clients(
+    v1::Clients { ticket, holders, waiting }: v1::Clients,
+) -> Checked<holders::Message> {
+    check(holders.len() <= HOLDERS_MAX, "number of holders")?;
+    let holders = holders.iter().map(|holder| (holder.fence, holder.held_ms)).collect();
+    Ok(holders::Message::Answer(Clients { ticket, holders, waiting }))
+}

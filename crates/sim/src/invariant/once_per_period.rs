@@ -1,0 +1,135 @@
+//! A job runs once per period: it is neither repeated nor skipped without a reason.
+
+use super::{Invariant, Seen, Who};
+use roundelay_core::{
+    jobs::{Answer, Call, Command, Event, Run},
+    node,
+    protocol::{Effect, Input},
+    rules,
+    tokenring::{LockName, Ticket},
+    view::{Member, View},
+};
+use std::collections::BTreeMap;
+
+/// A job that succeeded does not run again in its period while a member that knows of the success is in the group. A call
+/// is skipped only for a success in its period. It never runs late, nor beside a member that has no records.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct OncePerPeriod {
+    views: BTreeMap<Who, View>,
+    /// The newest success of each job, and the members that were promised to know it.
+    successes: BTreeMap<LockName, (Run, Vec<Member>)>,
+    calls: BTreeMap<(Who, Ticket), OpenCall>,
+    finishes: BTreeMap<(Who, Ticket), (LockName, Run)>,
+}
+
+/// A call that has no answer yet.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct OpenCall {
+    lock: LockName,
+    call: Call,
+    /// The newest success when the call was made.
+    success: Option<(Run, Vec<Member>)>,
+    /// Why the call must not run in any case.
+    obstacle: Option<&'static str>,
+}
+
+impl Invariant for OncePerPeriod {
+    fn name(&self) -> &'static str {
+        "once_per_period"
+    }
+
+    fn source(&self) -> &'static str {
+        "docs/protocols/jobs.md: J1 to J7"
+    }
+
+    fn paper(&self) -> &'static str {
+        "Attiya, Bar-Noy and Dolev 1995: a read returns the last completed write"
+    }
+
+    fn check(&mut self, who: Who, seen: &Seen<'_>) -> Result<(), String> {
+        match seen {
+            Seen::Input(Input::Command(node::Command::Jobs(command))) => {
+                self.on_command(who, command);
+            }
+            Seen::Effect(Effect::Emit(node::Event::View { view, .. })) => {
+                self.views.insert(who, view.clone());
+            }
+            Seen::Effect(Effect::Emit(node::Event::Jobs(Event::Answered { ticket, answer }))) => {
+                return self.on_answer(who, *ticket, answer);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+impl OncePerPeriod {
+    fn on_command(&mut self, who: Who, command: &Command) {
+        match command.clone() {
+            Command::Begin { ticket, lock, call, waited, .. } => {
+                let is_late = waited.as_millis() * 4 > u128::from(call.period_ms) * 3;
+                let has_old = !self.members(who).iter().all(has_records);
+                let obstacle = is_late.then_some("the call has waited too long");
+                let obstacle = obstacle.or(has_old.then_some("a member has no records"));
+                let success = self.successes.get(&lock).cloned();
+                self.calls.insert((who, ticket), OpenCall { lock, call: *call, success, obstacle });
+            }
+            Command::Finish { ticket, lock, run } if succeeded(&run) => {
+                if self.successes.get(&lock).is_none_or(|(newest, _)| *newest < *run) {
+                    self.successes.insert(lock.clone(), ((*run).clone(), Vec::new()));
+                }
+                self.finishes.insert((who, ticket), (lock, *run));
+            }
+            Command::Forget { lock, .. } => drop(self.successes.remove(&lock)),
+            _ => {}
+        }
+    }
+
+    fn on_answer(&mut self, who: Who, ticket: Ticket, answer: &Answer) -> Result<(), String> {
+        let members: Vec<Member> =
+            self.members(who).iter().filter(|it| has_records(it)).cloned().collect();
+        if let Some((lock, run)) = self.finishes.remove(&(who, ticket))
+            && let Some((newest, witnesses)) = self.successes.get_mut(&lock)
+            && (&run, answer) == (newest, &Answer::Recorded)
+        {
+            witnesses.clone_from(&members);
+        }
+        let Some(OpenCall { lock, call, success, obstacle }) = self.calls.remove(&(who, ticket))
+        else {
+            return Ok(());
+        };
+        match answer {
+            Answer::Skipped(run) if !succeeded(run) || !in_one_period(&call, run) => {
+                Err(format!("skips {lock} for {call:?}, because of {run:?}"))
+            }
+            Answer::Started { .. } => {
+                let is_repeated = success.is_some_and(|(run, witnesses)| {
+                    self.successes.get(&lock).is_some_and(|(newest, _)| *newest == run)
+                        && in_one_period(&call, &run)
+                        && witnesses.iter().any(|witness| members.contains(witness))
+                });
+                let obstacle =
+                    obstacle.or(is_repeated.then_some("it has succeeded in this period"));
+                obstacle
+                    .map_or(Ok(()), |why| Err(format!("runs {lock} for {call:?}, although {why}")))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn members(&self, who: Who) -> &[Member] {
+        self.views.get(&who).map_or(&[], |view| &view.members)
+    }
+}
+
+fn has_records(member: &Member) -> bool {
+    rules::known_to(member.life) >= rules::JOBS
+}
+
+fn succeeded(run: &Run) -> bool {
+    run.outcome.is_some_and(|outcome| outcome.exit_code == 0)
+}
+
+fn in_one_period(call: &Call, run: &Run) -> bool {
+    u128::from(call.time_ms.abs_diff(run.call.time_ms)) * 10 < u128::from(call.period_ms) * 9
+}
