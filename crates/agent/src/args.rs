@@ -4,10 +4,14 @@ pub mod agent;
 pub mod security;
 
 use clap::{Args, ValueEnum};
-use std::{path::PathBuf, time::Duration};
+use std::{ops::RangeInclusive, path::PathBuf, time::Duration};
 
 /// The longest duration that a flag accepts; anything longer is a mistake.
 const DURATION_MAX: Duration = Duration::from_hours(30 * 24);
+
+/// The periods that a job can have.
+pub(crate) const PERIODS: RangeInclusive<Duration> =
+    Duration::from_secs(1)..=Duration::from_hours(366 * 24);
 
 /// The shortest lease.
 const LEASE_MIN: Duration = Duration::from_secs(1);
@@ -51,7 +55,7 @@ pub enum Format {
     Json,
 }
 
-/// Parses a time like `500ms`, `1s`, `1.5s`, `2m` or `1h`; without a unit it is in seconds, as for sleep(1).
+/// Parses a time like `500ms`, `1s`, `1.5s`, `2m` or `1h30m`; without a unit it is in seconds, as for sleep(1).
 pub fn duration(text: &str) -> Result<Duration, String> {
     match time(text)? {
         Duration::ZERO => Err("the time must be longer than 0".into()),
@@ -61,20 +65,43 @@ pub fn duration(text: &str) -> Result<Duration, String> {
 
 /// Like [`duration`], but zero is valid, too.
 pub fn time(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("{text:?} is not a time; write it like 500ms, 1.5s, 2m or 1h");
-    let unit_at = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
-    let (number, unit) = text.split_at(unit_at);
-    let number: f64 = number.parse().map_err(|_| wrong())?;
-    let seconds = match unit {
-        "ms" => number / 1000.0,
-        "s" | "" => number,
-        "m" => number * 60.0,
-        "h" => number * 3600.0,
-        _ => return Err(wrong()),
-    };
-    match Duration::try_from_secs_f64(seconds) {
+    match Duration::try_from_secs_f64(seconds(text)?) {
         Ok(time) if time <= DURATION_MAX => Ok(time),
         _ => Err(format!("{text} is too long; the maximum is 720h (30 days)")),
+    }
+}
+
+/// Parses the period of a job.
+pub fn period(text: &str) -> Result<Duration, String> {
+    let period = Duration::try_from_secs_f64(seconds(text)?).ok();
+    period
+        .filter(|period| PERIODS.contains(period))
+        .ok_or_else(|| "a period must be between 1s and 366d".into())
+}
+
+/// Adds up the parts of a time. Their units have to get smaller, so that `1h30` and `1m30m` are mistakes.
+fn seconds(text: &str) -> Result<f64, String> {
+    let wrong = || format!("{text:?} is not a time; write it like 500ms, 1.5s, 2m, 1h30m or 7d");
+    let is_numeric = |c: char| c.is_ascii_digit() || c == '.';
+    let (mut rest, mut sum, mut larger) = (text.trim(), 0.0, f64::INFINITY);
+    loop {
+        let (number, tail) = rest.split_at(rest.find(|c| !is_numeric(c)).unwrap_or(rest.len()));
+        let (unit, tail) = tail.split_at(tail.find(is_numeric).unwrap_or(tail.len()));
+        let unit_ms = match unit.trim() {
+            "" if larger.is_infinite() && tail.is_empty() => 1e3,
+            "ms" => 1.0,
+            "s" => 1e3,
+            "m" | "min" => 60e3,
+            "h" => 3600e3,
+            "d" => 86_400e3,
+            "w" => 604_800e3,
+            _ => return Err(wrong()),
+        };
+        sum += number.parse::<f64>().ok().filter(|_| unit_ms < larger).ok_or_else(wrong)? * unit_ms;
+        if tail.is_empty() {
+            return Ok(sum / 1000.0);
+        }
+        (rest, larger) = (tail, unit_ms);
     }
 }
 
@@ -100,6 +127,13 @@ mod tests {
         assert_eq!(duration("1.5"), Ok(Duration::from_millis(1500)));
         assert_eq!(duration("2m"), Ok(Duration::from_mins(2)));
         assert_eq!(duration("1h"), Ok(Duration::from_hours(1)));
+        for text in ["1h30m", "1h 30m", "1 h 30 min", "1.5h", "89m59s1000ms"] {
+            assert_eq!(duration(text), Ok(Duration::from_mins(90)), "{text}");
+        }
+        assert_eq!(period("52w1d"), Ok(Duration::from_hours(365 * 24)));
+        for text in ["1h30", "1m30m", "30m1h", "1 5ms", "31d"] {
+            assert!(duration(text).is_err(), "{text}");
+        }
         for text in ["", ".", "s", "1x", "-1s", "1..2s", "0s", "1e9h", "99999999999h", "NaNs"] {
             assert!(duration(text).is_err(), "{text}");
         }

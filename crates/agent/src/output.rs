@@ -4,8 +4,11 @@
 //! the program can still be stopped.
 
 mod human;
+mod jobs;
 mod report;
 
+pub use human::describe;
+pub use jobs::{DrainLine, JobLine, RunLine};
 pub use report::{
     AgentStatus, Check, Clock, Finding, HeadWait, HolderLine, LockLine, MemberClock, MemberLine,
     Message, MissingLine, PeerLine, PeerState, Queue, Queued, QuorumState, Reach, Report,

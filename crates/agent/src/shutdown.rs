@@ -7,23 +7,32 @@ use tokio::{
 
 /// A request to exit. Any part of the program can make it or wait for it.
 #[derive(Clone, Debug, Default)]
-pub struct Shutdown(watch::Sender<bool>);
+pub struct Shutdown {
+    requested: watch::Sender<bool>,
+    /// While this has a receiver, SIGTERM goes there.
+    sigterm: watch::Sender<()>,
+}
 
 impl Shutdown {
     /// Creates one that is not requested yet.
     pub fn new() -> Self {
-        Self(watch::Sender::new(false))
+        Self::default()
     }
 
     /// Requests the exit.
     pub fn request(&self) {
-        self.0.send_replace(true);
+        self.requested.send_replace(true);
     }
 
     /// Waits for the request.
     pub async fn requested(&self) {
-        let wished = self.0.subscribe().wait_for(|wished| *wished).await.is_ok();
+        let wished = self.requested.subscribe().wait_for(|wished| *wished).await.is_ok();
         assert!(wished, "this holds a sender itself");
+    }
+
+    /// Receives SIGTERM, which no longer requests the exit until the receiver is dropped.
+    pub(crate) fn intercept_sigterm(&self) -> watch::Receiver<()> {
+        self.sigterm.subscribe()
     }
 
     /// Requests the exit on SIGINT and SIGTERM, and with a `terminal` also on SIGHUP. Without one,
@@ -38,7 +47,9 @@ impl Shutdown {
             let shutdown = self.clone();
             tokio::spawn(async move {
                 while signals.recv().await.is_some() {
-                    shutdown.request();
+                    if kind != SignalKind::terminate() || shutdown.sigterm.send(()).is_err() {
+                        shutdown.request();
+                    }
                 }
             });
         }

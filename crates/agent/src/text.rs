@@ -40,6 +40,16 @@ pub fn to_json(value: &impl Serialize) -> String {
     safe
 }
 
+/// Says roughly how long this number of milliseconds is.
+pub fn lasting(ms: u64) -> String {
+    match ms / 1000 {
+        seconds @ ..120 => format!("{seconds} s"),
+        seconds @ ..7200 => format!("{} min", seconds / 60),
+        seconds @ ..259_200 => format!("{} h", seconds / 3600),
+        seconds => format!("{} days", seconds / 86_400),
+    }
+}
+
 /// Control characters, and the ones that reorder the text around them.
 fn moves_the_cursor(c: char) -> bool {
     c.is_control()

@@ -15,7 +15,7 @@ use tokio::{
 };
 
 /// The size limit of the metrics of an agent, in bytes.
-const TEXT_BYTES_MAX: usize = 1 << 20;
+const TEXT_BYTES_MAX: usize = 8 << 20;
 
 /// The part of an agent's metrics that identifies it. Everybody who reaches its port can read them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,6 +28,8 @@ pub struct Introduction {
     pub hears: Vec<String>,
     /// The time of the answer by its clock.
     pub time: SystemTime,
+    /// Whether it waits for commands to end before it leaves.
+    pub drains: bool,
 }
 
 /// Identifies the agent at `address`.
@@ -57,6 +59,7 @@ fn parse(text: &str) -> Option<Introduction> {
         view,
         hears: links.filter_map(|link| label(link, "peer")).collect(),
         time,
+        drains: samples("roundelay_draining 1").next().is_some(),
     })
 }
 

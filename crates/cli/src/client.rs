@@ -4,6 +4,8 @@ mod doctor;
 mod front;
 mod guarded;
 mod lock;
+mod lock_request;
+mod locks;
 mod texts;
 mod voice;
 
@@ -13,13 +15,15 @@ pub(crate) use roundelay_agent::connection::Agent;
 
 use crate::{
     api::v1,
-    args::client::{Call, Client, Deliveries, Force, Forget, Locks, Look, Publish, Say, Subscribe},
+    args::client::{
+        Call, Client, Deliveries, Force, Forget, Jobs, Leave, Locks, Look, Publish, Say, Subscribe,
+    },
     failure::{NoAgent, TimedOut},
-    output::{AgentStatus, LockLine, MemberLine, Message, Output, Reach, Report, Rumor},
+    output::{AgentStatus, MemberLine, Message, Output, Reach, Report, Rumor},
     program::FORCED,
     shutdown::Shutdown,
 };
-use roundelay::{LockName, Topic};
+use roundelay::Topic;
 use std::{pin::pin, process::ExitCode, time::Duration};
 use texts::Texts;
 use tokio::time::{sleep, timeout};
@@ -44,7 +48,8 @@ pub(crate) async fn run(command: Client) -> anyhow::Result<ExitCode> {
         | Client::Members(Look { ref call, .. })
         | Client::Status(Look { ref call, .. })
         | Client::Subscribe(Subscribe { ref call, .. })
-        | Client::Leave(ref call)
+        | Client::Jobs(Jobs { look: Look { ref call, .. }, .. })
+        | Client::Leave(Leave { ref call, .. })
         | Client::Force(Force { ref call, .. })
         | Client::Forget(Forget { ref call, .. })
         | Client::Publish(Publish { say: Say { ref call, .. }, .. })
@@ -131,6 +136,7 @@ impl Talk {
             Client::Locks(Locks { name, look }) => {
                 return self.show(look.watch, async |talk| talk.locks(name.as_ref()).await).await;
             }
+            Client::Jobs(args) => return self.jobs(args).await,
             Client::Members(look) => {
                 return self.show(look.watch, async |talk| talk.members().await).await;
             }
@@ -173,11 +179,7 @@ impl Talk {
                 self.unless(answer)?;
                 self.output.note(format!("{member} is removed from the member list")).await;
             }
-            Client::Leave(_) => {
-                let answer = calls.leave(v1::LeaveRequest {}).await;
-                self.unless(answer)?;
-                self.output.note("the agent has left its group and exited").await;
-            }
+            Client::Leave(Leave { drain, .. }) => return self.leave(drain).await,
         }
         Ok(())
     }
@@ -203,20 +205,6 @@ impl Talk {
             }
             sleep(GLANCE).await;
         }
-    }
-
-    async fn locks(&mut self, name: Option<&LockName>) -> anyhow::Result<Report> {
-        let mut calls = self.agent.calls.clone();
-        let answer = soon(&self.agent, calls.locks(v1::LocksRequest::default())).await?;
-        let v1::LocksResponse { mut locks, silent, .. } = self.unless(answer)?;
-        if let Some(name) = name {
-            locks.retain(|lock| lock.lock == name.as_str());
-            if locks.is_empty() && silent.is_empty() {
-                // A lock that nobody knows is free.
-                locks.push(v1::LockInfo { lock: name.to_string(), ..Default::default() });
-            }
-        }
-        Ok(Report::Locks { locks: locks.into_iter().map(LockLine::from).collect(), silent })
     }
 
     async fn status(&mut self) -> anyhow::Result<Report> {
@@ -369,6 +357,7 @@ fn forget_times(report: &mut Report) {
             holders.for_each(|holder| holder.held_ms = None);
         }
         Report::AgentStatus(status) => {
+            status.draining.iter_mut().for_each(|drain| drain.left_ms = None);
             status.missing.iter_mut().for_each(|missing| missing.silent_ms = None);
             status.order_wait.iter_mut().for_each(|wait| wait.waited_ms = None);
         }

@@ -42,7 +42,7 @@ async fn tell(whom: &Whom, output: &Output) -> anyhow::Result<ExitCode> {
     let view = status.view.unwrap_or_default();
     output.report(Report::AgentStatus(status)).await;
     output.report(Report::Members { view, members }).await;
-    output.report(Report::Locks { locks, silent: Vec::new() }).await;
+    output.report(Report::Locks { locks, silent: Vec::new(), draining: Vec::new() }).await;
     Ok(ExitCode::SUCCESS)
 }
 

@@ -2,8 +2,13 @@
 
 use super::v1;
 use crate::output::{
-    AgentStatus, HolderLine, LockLine, MemberLine, MissingLine, PeerState, Reach, Role, WaitLine,
+    AgentStatus, DrainLine, HolderLine, JobLine, LockLine, MemberLine, MissingLine, PeerState,
+    Reach, Role, RunLine, WaitLine,
 };
+use crate::text::lasting;
+
+/// The most holders that a message names.
+const HOLDERS_MAX: usize = 3;
 
 impl From<v1::Reach> for Reach {
     fn from(v1::Reach { heard, lacking, missing, .. }: v1::Reach) -> Self {
@@ -82,6 +87,50 @@ impl From<v1::StatusResponse> for AgentStatus {
             position,
             order_wait,
             through,
+            draining: status.draining.map(DrainLine::from),
         }
+    }
+}
+
+impl From<v1::Draining> for DrainLine {
+    fn from(v1::Draining { locks, left_ms }: v1::Draining) -> Self {
+        Self { locks, left_ms: Some(left_ms) }
+    }
+}
+
+impl From<v1::JobInfo> for JobLine {
+    fn from(v1::JobInfo { lock, last, success, running }: v1::JobInfo) -> Self {
+        Self {
+            lock,
+            running,
+            last: last.unwrap_or_default().into(),
+            success: success.map(RunLine::from),
+        }
+    }
+}
+
+impl From<v1::Run> for RunLine {
+    fn from(run: v1::Run) -> Self {
+        let v1::Run { machine, called_ms, period_ms, fence, duration_ms, exit_code, next_due_ms } =
+            run;
+        Self { machine, called_ms, period_ms, fence, duration_ms, exit_code, next_due_ms }
+    }
+}
+
+impl v1::HoldersResponse {
+    /// Says who holds the lock, if anybody does: "held by web2 for 3 min; 1 other client waits".
+    pub fn describe(&self) -> Option<String> {
+        let holder =
+            |it: &v1::LockHolder| format!("by {} for {}", it.member, lasting(it.held_ms()));
+        let mut holders: Vec<String> = self.holders.iter().take(HOLDERS_MAX).map(holder).collect();
+        if self.holders.len() > HOLDERS_MAX {
+            holders.push(format!("and by {} more", self.holders.len() - HOLDERS_MAX));
+        }
+        let waiting = match self.waiting {
+            0 => String::new(),
+            1 => "; 1 other client waits".into(),
+            many => format!("; {many} other clients wait"),
+        };
+        (!holders.is_empty()).then(|| format!("held {}{waiting}", holders.join(", ")))
     }
 }

@@ -3,6 +3,7 @@
 use super::{
     Format, OutputArgs, lease,
     security::{Keys, Security},
+    time,
 };
 use crate::files::address::{Address, DEFAULT_PORT};
 use clap::Args;
@@ -73,6 +74,11 @@ pub struct Agent {
     /// How long an unreachable member keeps its locks; the agent that creates the group decides
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = lease)]
     pub lease: Duration,
+
+    /// On SIGTERM, wait up to this time for commands that hold locks, as `roundelay leave --drain` does [default: stop
+    /// them immediately]
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    pub drain: Option<Duration>,
 
     /// Start the fencing tokens of a new group above N, because a resource remembers tokens of a group that no
     /// longer exists

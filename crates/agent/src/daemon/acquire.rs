@@ -1,14 +1,21 @@
 //! Acquires locks for clients: from the node, or from a member if this agent is an observer.
 
 use super::{
-    grants::slot, group::GroupState, lock_table::LockTable, observer::Upstream,
-    relayed_lock::RelayedLock,
+    grants::slot,
+    group::GroupState,
+    jobs,
+    lock_table::LockTable,
+    observer::Upstream,
+    relayed_lock::{Acquired, RelayedLock},
 };
 use crate::api::{
-    outcome::refused,
+    outcome::{refused, unknown},
     v1::{self, lock_event::Kind},
 };
-use roundelay::{Access, Guard, LockError, LockName, Node};
+use roundelay::{
+    Access, Guard, LockError, LockName, Node,
+    jobs::{Running, Turn},
+};
 use std::{sync::Arc, time::Duration};
 use tokio::{
     sync::mpsc,
@@ -33,8 +40,8 @@ pub(super) type Answers = mpsc::Sender<Answer>;
 
 /// A lock that was granted to a client of this agent.
 pub(super) enum Lock {
-    /// By the node of this agent.
-    Own(Guard),
+    /// By the node of this agent, with the run of its job if it has one.
+    Own(Guard, Option<Running>),
     /// By a member, since this agent is an observer.
     Relayed(Box<RelayedLock>),
 }
@@ -42,7 +49,7 @@ pub(super) enum Lock {
 impl Lock {
     pub(super) fn fence(&self) -> u64 {
         match self {
-            Self::Own(guard) => guard.fence(),
+            Self::Own(guard, _) => guard.fence(),
             Self::Relayed(lock) => lock.granted.fence,
         }
     }
@@ -50,14 +57,14 @@ impl Lock {
     /// The number of the permit, if the lock has several.
     pub(super) fn slot(&self) -> Option<u32> {
         match self {
-            Self::Own(guard) => slot(guard.access(), guard.slot()),
+            Self::Own(guard, _) => slot(guard.access(), guard.slot()),
             Self::Relayed(lock) => lock.granted.slot,
         }
     }
 
     pub(super) fn waited(&self) -> Duration {
         match self {
-            Self::Own(guard) => guard.waited(),
+            Self::Own(guard, _) => guard.waited(),
             Self::Relayed(lock) => lock.waited,
         }
     }
@@ -65,7 +72,7 @@ impl Lock {
     /// How long it is held if nothing renews it.
     pub(super) fn valid_for(&self) -> Duration {
         match self {
-            Self::Own(guard) => guard.valid_for(),
+            Self::Own(guard, _) => guard.valid_for(),
             Self::Relayed(lock) => lock.valid_for(),
         }
     }
@@ -73,16 +80,33 @@ impl Lock {
     /// Waits until it is lost, and says why.
     pub(super) async fn lost(&mut self) -> String {
         match self {
-            Self::Own(guard) => guard.lost().await.to_string(),
+            Self::Own(guard, _) => guard.lost().await.to_string(),
             Self::Relayed(lock) => Box::pin(lock.lost()).await,
         }
     }
 
-    pub(super) async fn release(self) {
+    /// The event that tells the client to run its job.
+    pub(super) fn due(&self) -> Option<v1::Due> {
         match self {
-            Self::Own(guard) => guard.release().await,
-            Self::Relayed(lock) => Box::pin(lock.release()).await,
+            Self::Own(_, job) => {
+                Some(v1::Due { previous: job.as_ref()?.previous().map(Into::into) })
+            }
+            Self::Relayed(lock) => lock.due.clone(),
         }
+    }
+
+    /// Releases the lock in any case. Fails if the result of its job may not be recorded.
+    pub(super) async fn release(self, exit_code: Option<u32>) -> Result<(), Status> {
+        let (guard, job) = match self {
+            Self::Own(guard, job) => (guard, job),
+            Self::Relayed(lock) => return Box::pin(lock.release(exit_code)).await,
+        };
+        let recorded = match job.zip(exit_code) {
+            Some((job, code)) => Box::pin(guard.finish_job(job, code)).await.map_err(unknown),
+            None => Ok(()),
+        };
+        guard.release().await;
+        recorded
     }
 }
 
@@ -102,7 +126,7 @@ impl Acquirer {
         request: &v1::LockRequest,
         (lock, access): (&LockName, Access),
         answers: &Answers,
-    ) -> Result<Lock, Status> {
+    ) -> Result<Acquired<Lock>, Status> {
         let wait = request.wait_ms.map(Duration::from_millis);
         if let Some(upstream) = &self.upstream {
             if wait.is_some() {
@@ -110,8 +134,58 @@ impl Acquirer {
             }
             // What an observer does takes more room, which no client of a member should need.
             let relayed = Box::pin(RelayedLock::acquire(upstream, request)).await?;
-            return Ok(Lock::Relayed(Box::new(relayed)));
+            return Ok(relayed.map(|lock| Lock::Relayed(Box::new(lock))));
         }
+        match &request.job {
+            Some(job) => Box::pin(self.begin_job(job, lock, wait, answers)).await,
+            None => Ok(Acquired::Held(Lock::Own(
+                self.guard((lock, access), wait, answers).await?,
+                None,
+            ))),
+        }
+    }
+
+    /// Removes the record of a job, unless its lock is held.
+    pub(super) async fn forget_job(&self, lock: &LockName) -> Result<(), Status> {
+        if jobs::record(lock, &self.node).await.is_none() {
+            return Err(refused(
+                Code::NotFound,
+                "there is no such job; `roundelay jobs` lists them",
+            ));
+        }
+        let guard = self.attempt(lock, Access::Exclusive, &mpsc::channel(1).0).await?;
+        guard.forget_job().await.map_err(unknown)
+    }
+
+    /// Acquires the lock of a job if that is due.
+    async fn begin_job(
+        &self,
+        job: &v1::Job,
+        lock: &LockName,
+        wait: Option<Duration>,
+        answers: &Answers,
+    ) -> Result<Acquired<Lock>, Status> {
+        let call = jobs::call(job, &self.node)?;
+        let skipped = |success| Ok(Acquired::Skipped(Box::new(v1::Run::from(&success))));
+        // A success that is known here needs no lock to confirm it.
+        let known = jobs::record(lock, &self.node).await.and_then(|record| record.success);
+        if let Some(success) = known.filter(|success| !call.is_due_after(success.call.time_ms)) {
+            return skipped(success);
+        }
+        let guard = self.guard((lock, Access::Exclusive), wait, answers).await?;
+        match guard.begin_job(call).await.map_err(jobs::explain)? {
+            Turn::Due(job) => Ok(Acquired::Held(Lock::Own(guard, Some(job)))),
+            Turn::Skipped(success) => skipped(success),
+        }
+    }
+
+    /// Acquires a lock from the node.
+    async fn guard(
+        &self,
+        (lock, access): (&LockName, Access),
+        wait: Option<Duration>,
+        answers: &Answers,
+    ) -> Result<Guard, Status> {
         let patient = async {
             self.group.caution().await;
             self.node.lock_as(lock.clone(), access).await
@@ -129,7 +203,10 @@ impl Acquirer {
                 Err(_) => Err(LockError::NotAvailable),
             },
         };
-        granted.map(Lock::Own).map_err(|error| self.explain(&error))
+        match granted {
+            Ok(guard) => Ok(guard),
+            Err(error) => Err(Box::pin(self.explain(&error, lock)).await),
+        }
     }
 
     /// Acquires the lock if nobody holds it. After a change of the group, or while a member does not respond, nobody can
@@ -139,7 +216,7 @@ impl Acquirer {
         lock: &LockName,
         access: Access,
         answers: &Answers,
-    ) -> Result<Lock, Status> {
+    ) -> Result<Guard, Status> {
         let lease = self.node.view().map_or(Duration::ZERO, |view| view.lease);
         let (begun, patience) = (Instant::now(), 2 * lease + FAREWELL);
         let mut told = false;
@@ -155,7 +232,7 @@ impl Acquirer {
                     guard.release().await;
                     continue;
                 }
-                Ok(guard) => return Ok(Lock::Own(guard)),
+                Ok(guard) => return Ok(guard),
                 Err(error) => error,
             };
             // Mostly it is as simple as that: the holder has answered.
@@ -163,7 +240,7 @@ impl Acquirer {
                 || asked.elapsed() < SILENCE && self.group.is_at_rest().await
                 || self.is_taken(lock, access).await
             {
-                return Err(self.explain(&error));
+                return Err(self.explain(&error, lock).await);
             }
             let hope = if self.group.is_cut_off() { HOPE } else { patience };
             if begun.elapsed() >= hope {
@@ -185,7 +262,7 @@ impl Acquirer {
     }
 
     /// The error for a client that does not get the lock.
-    fn explain(&self, error: &LockError) -> Status {
+    async fn explain(&self, error: &LockError, lock: &LockName) -> Status {
         let code = match error {
             LockError::NotStarted => {
                 return refused(Code::Unavailable, "the agent is not in a group yet");
@@ -199,7 +276,17 @@ impl Acquirer {
             LockError::TooMany | LockError::FencesUsedUp => Code::ResourceExhausted,
             LockError::Leaving | LockError::Stopped => Code::Unavailable,
         };
-        refused(code, error)
+        let holders = match error {
+            LockError::NotAvailable | LockError::OtherKind { .. } => {
+                self.table.holders(lock).await.ok()
+            }
+            _ => None,
+        };
+        match holders.as_ref().and_then(v1::HoldersResponse::describe) {
+            Some(holders) if *error == LockError::NotAvailable => refused(code, holders),
+            Some(holders) => refused(code, format!("{error}; it is {holders}")),
+            None => refused(code, error),
+        }
     }
 
     fn cannot_know(&self) -> Status {

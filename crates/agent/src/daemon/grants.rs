@@ -3,7 +3,7 @@
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use roundelay::{Access, LockName};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::atomic::{AtomicU64, Ordering},
     time::UNIX_EPOCH,
 };
@@ -11,6 +11,7 @@ use tokio::{
     sync::{mpsc, oneshot, watch},
     time::Instant,
 };
+use tonic::Status;
 
 /// All locks that clients hold, by the tickets of their grants.
 #[derive(Debug)]
@@ -28,11 +29,17 @@ struct Held {
     lock: LockName,
     fence: u64,
     since: Instant,
-    release: mpsc::Sender<Released>,
+    release: mpsc::Sender<Release>,
 }
 
-/// Learns that the next client can have the lock.
-pub(super) type Released = oneshot::Sender<()>;
+/// A request to release a lock.
+#[derive(Debug)]
+pub(super) struct Release {
+    /// The result of the job, if the lock has one.
+    pub(super) exit_code: Option<u32>,
+    /// Learns that the next client can have the lock, and whether the result is recorded.
+    pub(super) done: oneshot::Sender<Result<(), Status>>,
+}
 
 /// How long clients of this agent wait for locks and hold them, and how long a release takes.
 #[derive(Debug)]
@@ -62,7 +69,7 @@ impl Grants {
         lock: LockName,
         fence: u64,
         since: Instant,
-    ) -> (u64, mpsc::Receiver<Released>) {
+    ) -> (u64, mpsc::Receiver<Release>) {
         let ticket = self.next.fetch_add(1, Ordering::Relaxed);
         let (release, releases) = mpsc::channel(1);
         let held = Held { lock, fence, since, release };
@@ -75,12 +82,21 @@ impl Grants {
         self.held.send_modify(|all| drop(all.remove(&ticket)));
     }
 
-    /// Releases the lock with this ticket. Returns false if there is none.
-    pub(super) async fn release(&self, ticket: u64) -> bool {
-        let held = self.held.borrow().get(&ticket).cloned();
-        let Some(Held { release, .. }) = held else { return false };
+    /// Releases the lock with this ticket. Returns None if there is no such lock.
+    pub(super) async fn release(
+        &self,
+        ticket: u64,
+        exit_code: Option<u32>,
+    ) -> Option<Result<(), Status>> {
+        let release = self.held.borrow().get(&ticket)?.release.clone();
         let (done, released) = oneshot::channel();
-        release.send(done).await.is_ok() && released.await.is_ok()
+        release.send(Release { exit_code, done }).await.ok()?;
+        released.await.ok()
+    }
+
+    /// The locks that clients hold.
+    pub(super) fn names(&self) -> BTreeSet<LockName> {
+        self.held.borrow().values().map(|held| held.lock.clone()).collect()
     }
 
     /// Waits until clients hold no locks.
@@ -95,11 +111,12 @@ impl Grants {
         self.next.load(Ordering::Relaxed) - self.first
     }
 
-    /// For how long a client has held a lock with this fencing token, in milliseconds, if one holds it.
-    pub(super) fn held_ms(&self, lock: &LockName, fence: u64) -> Option<u64> {
-        let all = self.held.borrow();
-        let held = all.values().find(|held| held.fence == fence && held.lock == *lock)?;
-        u64::try_from(held.since.elapsed().as_millis()).ok()
+    /// For how many milliseconds clients have held their locks, by lock and fencing token.
+    pub(super) fn ages(&self) -> BTreeMap<(LockName, u64), u64> {
+        let age = |held: &Held| {
+            ((held.lock.clone(), held.fence), held.since.elapsed().as_millis() as u64)
+        };
+        self.held.borrow().values().map(age).collect()
     }
 }
 

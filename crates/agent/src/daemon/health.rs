@@ -1,6 +1,6 @@
 //! Whether the agent works, and whether its group does: for probes, the service manager and `roundelay status`.
 
-use super::{group::GroupState, observer::Upstream};
+use super::{drain::Drain, group::GroupState, observer::Upstream};
 use crate::shutdown::Shutdown;
 use futures_util::FutureExt as _;
 use roundelay::{Node, core::node};
@@ -16,6 +16,7 @@ pub(super) struct Health {
     pub(super) node: Node,
     pub(super) group: Arc<GroupState>,
     pub(super) upstream: Option<Arc<Upstream>>,
+    pub(super) drain: Arc<Drain>,
     pub(super) shutdown: Shutdown,
 }
 
@@ -43,6 +44,9 @@ impl Health {
     pub(super) async fn is_ready(&self) -> Result<(), String> {
         if self.shutdown.requested().now_or_never().is_some() {
             return Err("leaving the group".into());
+        }
+        if self.drain.is_on() {
+            return Err("draining: leaving the group when the running commands have ended".into());
         }
         let Ok(status) = timeout(LIVELY, self.node.status()).await else {
             return Err("the node does not respond".into());

@@ -6,7 +6,9 @@
 
 use super::{
     acquire::{Acquirer, Answers, FAREWELL, Lock, event},
-    grants::{Grants, Released},
+    drain::Drain,
+    grants::{Grants, Release},
+    relayed_lock::Acquired,
 };
 use crate::{
     api::{
@@ -45,8 +47,9 @@ pub(super) type Cut = Arc<AtomicBool>;
 /// The calls of clients that want a lock or hold one.
 #[derive(Debug)]
 pub(super) struct LockSessions {
-    acquirer: Acquirer,
+    pub(super) acquirer: Acquirer,
     grants: Arc<Grants>,
+    drain: Arc<Drain>,
     leaving: Shutdown,
 }
 
@@ -61,8 +64,8 @@ struct Session {
 }
 
 impl LockSessions {
-    pub(super) fn new(acquirer: Acquirer, grants: Arc<Grants>) -> Self {
-        Self { acquirer, grants, leaving: Shutdown::new() }
+    pub(super) fn new(acquirer: Acquirer, grants: Arc<Grants>, drain: Arc<Drain>) -> Self {
+        Self { acquirer, grants, drain, leaving: Shutdown::new() }
     }
 
     /// Makes all clients end what they hold a lock for. Returns whether they have.
@@ -84,13 +87,26 @@ impl LockSessions {
         if request.wait_ms != Some(0) && answers.try_send(waiting).is_err() {
             return;
         }
+        let asked = Instant::now();
+        let acquired = async {
+            tokio::select! {
+                biased;
+                // A command that holds a lock may need another one to finish.
+                () = self.drain.started(), if !request.nested => Err(Box::pin(postpone(request, asked)).await),
+                acquired = self.acquirer.acquire(request, (lock, access), answers) => acquired,
+            }
+        };
         let granted = tokio::select! {
-            granted = self.acquirer.acquire(request, (lock, access), answers) => granted,
+            granted = acquired => granted,
             () = answers.closed() => return,
             () = self.leaving.requested() => Err(refused(Code::Unavailable, LEAVING)),
         };
         match granted {
-            Ok(granted) => {
+            // An error says that the client is gone.
+            Ok(Acquired::Skipped(success)) => {
+                drop(answers.try_send(event(Kind::Skipped(*success))))
+            }
+            Ok(Acquired::Held(granted)) => {
                 // It is unknown when a client of an observer ends.
                 let is_relayed = request.relayed;
                 let cut = if is_relayed { Arc::new(true.into()) } else { Arc::clone(cut) };
@@ -104,7 +120,7 @@ impl LockSessions {
     async fn hold(&self, name: &LockName, lock: Lock, answers: &Answers, cut: Cut) {
         let lease = match &lock {
             // A node that holds a lock is in a view, or has just lost both.
-            Lock::Own(_) => self.acquirer.node.view().map_or(Duration::ZERO, |view| view.lease),
+            Lock::Own(..) => self.acquirer.node.view().map_or(Duration::ZERO, |view| view.lease),
             Lock::Relayed(lock) => Duration::from_millis(lock.granted.lease_ms),
         };
         let times = &self.grants.times;
@@ -119,12 +135,12 @@ impl LockSessions {
         let (ticket, mut releases) = self.grants.add(name.clone(), session.lock.fence(), since);
         let asked = self.keep(&mut session, ticket, answers, &mut releases).await;
         let released = Instant::now();
-        session.lock.release().await;
+        let recorded = session.lock.release(asked.as_ref().and_then(|asked| asked.exit_code)).await;
         times.releases.observe(released.elapsed().as_secs_f64());
         times.holds.observe(since.elapsed().as_secs_f64());
         self.grants.remove(ticket);
         // An error says that nobody waits for it any more.
-        asked.map(|done| done.send(()));
+        asked.map(|asked| asked.done.send(recorded));
     }
 
     /// Returns when the lock may be released, with the request to release it if there is one.
@@ -133,14 +149,16 @@ impl LockSessions {
         session: &mut Session,
         ticket: u64,
         answers: &Answers,
-        releases: &mut mpsc::Receiver<Released>,
-    ) -> Option<Released> {
+        releases: &mut mpsc::Receiver<Release>,
+    ) -> Option<Release> {
         let deadline_ns = session.renew();
         let lease_ms = u64::try_from(session.lease.as_millis()).unwrap_or(u64::MAX);
         let (fence, slot) = (session.lock.fence(), session.lock.slot());
         let granted = v1::Granted { fence, ticket, deadline_ns, lease_ms, slot };
         // An error says that the client is gone, which is noticed below.
-        let _ = answers.try_send(event(Kind::Granted(granted)));
+        for kind in session.lock.due().map(Kind::Due).into_iter().chain([Kind::Granted(granted)]) {
+            let _ = answers.try_send(event(kind));
+        }
         let mut beat = interval((session.lease / RENEWALS).max(Duration::from_millis(1)));
         let reason = loop {
             tokio::select! {
@@ -193,6 +211,18 @@ impl Session {
             reached(self.told).await;
         }
     }
+}
+
+/// Keeps a request waiting while the agent drains. Its client asks again after the restart, unless its time is over before.
+async fn postpone(request: &v1::LockRequest, asked: Instant) -> Status {
+    const DRAINS: &str = "the agent is draining, and grants no locks until it is restarted";
+    if request.relayed {
+        // An error without an outcome makes the observer ask another member.
+        return Status::unavailable(DRAINS);
+    }
+    let wait = request.wait_ms.map_or(Duration::MAX, Duration::from_millis);
+    sleep(wait.saturating_sub(asked.elapsed())).await;
+    refused(Code::Unavailable, DRAINS)
 }
 
 /// Waits for a time on the boot clock, which timers do not go by.

@@ -1,6 +1,7 @@
 //! The holders of all locks, combined from what each member knows about its own clients.
 
 use super::{
+    drain::Drain,
     grants::{Grants, slot},
     group::GroupState,
 };
@@ -12,9 +13,10 @@ use crate::{
 };
 use futures_util::future::join_all;
 use prost::Message as _;
-use roundelay::{Access, LockName, Node, core::gossip::MemberState};
+use roundelay::{Access, Holders, LockError, LockName, Node, core::gossip::MemberState};
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ops::Bound,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -22,6 +24,8 @@ use tokio::time::timeout;
 
 /// How long another member may take to answer.
 const ANSWER: Duration = Duration::from_secs(1);
+/// The most locks that one member contributes to a page, so that the node is not kept busy.
+const PAGE_LOCKS: usize = 2000;
 /// The locks of one page, in bytes. gRPC libraries accept answers of 4 MiB by default, silent members included.
 const PAGE_BYTES_MAX: usize = 3 << 20;
 /// What an answer needs for each lock beside its fields: a tag and a length.
@@ -33,15 +37,24 @@ pub(super) struct LockTable {
     pub(super) node: Node,
     pub(super) group: Arc<GroupState>,
     pub(super) grants: Arc<Grants>,
+    pub(super) drain: Arc<Drain>,
     /// The credentials for the other members.
     pub(super) keys: Keys,
 }
 
 impl LockTable {
-    /// The locks that this member knows.
-    pub(super) async fn own(&self) -> Vec<v1::LockInfo> {
+    /// The requested locks, as far as this member knows them.
+    pub(super) async fn own(&self, request: &v1::LocksRequest) -> v1::LocksResponse {
         let node = &self.node;
-        let status = node.status().await.lock.unwrap_or_default();
+        let name = |text: &Option<String>| text.as_deref().map(LockName::new);
+        let (from, limit) = match (name(&request.lock), name(&request.after)) {
+            (Some(Some(lock)), _) => (Bound::Included(lock), 1),
+            (_, Some(Some(after))) => (Bound::Excluded(after), PAGE_LOCKS),
+            _ if request.after.as_deref() == Some("") => (Bound::Unbounded, PAGE_LOCKS),
+            _ => (Bound::Unbounded, usize::MAX),
+        };
+        let known = node.known_locks(from, limit).await;
+        let (more, ages) = (limit == PAGE_LOCKS && known.len() == limit, self.grants.ages());
         let lease_ms = self.group.leases_end().map(|(left, _)| left.as_millis() as u64);
         let info = |lock: roundelay::core::tokenring::LockStatus| v1::LockInfo {
             lease_ms: lease_ms.filter(|_| waits_for_lease(&lock)),
@@ -66,18 +79,20 @@ impl LockTable {
                     member: node.name_of(holder.member),
                     fence: holder.fence,
                     slot: slot(lock.access, holder.slot),
-                    held_ms: self.grants.held_ms(&lock.lock, holder.fence),
+                    held_ms: ages.get(&(lock.lock.clone(), holder.fence)).copied(),
                 })
                 .collect(),
         };
-        status.locks.into_iter().map(info).collect()
+        let locks = known.into_iter().map(info).collect();
+        let draining = self.drain.is_on().then(|| node.name().to_string()).into_iter().collect();
+        selected(v1::LocksResponse { locks, silent: Vec::new(), more, draining }, request)
     }
 
-    /// The locks that all members of the view know, as far as they answer soon.
-    pub(super) async fn of_group(&self) -> v1::LocksResponse {
+    /// The requested locks according to all members of the view, as far as they answer soon.
+    pub(super) async fn of_group(&self, request: &v1::LocksRequest) -> v1::LocksResponse {
         let (node, keys) = (&self.node, &self.keys);
         let me = node.name().to_string();
-        let known = node.status().await.gossip.into_iter().flat_map(|gossip| gossip.group);
+        let known = node.members().await.into_iter().filter(|member| member.in_group);
         let alive = known.filter(|member| member.state == MemberState::Alive);
         let places: BTreeMap<String, String> =
             alive.map(|member| (member.name.to_string(), member.address)).collect();
@@ -86,9 +101,9 @@ impl LockTable {
         let others = members.map(|member| member.name.to_string()).filter(|name| *name != me);
         let asked = join_all(others.map(async |name| {
             let whom = places.get(&name).map(|at| Whom { address: at.clone(), keys: keys.clone() });
-            (name, timeout(ANSWER, ask(whom)).await.ok().flatten())
+            (name, timeout(ANSWER, ask(whom, request)).await.ok().flatten())
         }));
-        let (own, asked) = tokio::join!(self.own(), asked);
+        let (own, asked) = tokio::join!(self.own(request), asked);
         let (mut told, mut silent) = (vec![(me, own)], Vec::new());
         for (name, answer) in asked {
             match answer {
@@ -96,14 +111,28 @@ impl LockTable {
                 None => silent.push(name),
             }
         }
-        v1::LocksResponse { locks: put_together(told), silent, more: false }
+        selected(v1::LocksResponse { silent, ..join_pages(told) }, request)
+    }
+
+    /// The clients of one lock.
+    pub(super) async fn holders(&self, lock: &LockName) -> Result<v1::HoldersResponse, LockError> {
+        let Holders { holders, waiting, silent, .. } = self.node.holders(lock.clone()).await?;
+        let holders = holders.into_iter().map(|holder| v1::LockHolder {
+            member: holder.member.to_string(),
+            fence: holder.fence,
+            slot: None,
+            held_ms: Some(holder.held_for.as_millis() as u64),
+        });
+        let silent = silent.iter().map(ToString::to_string).collect();
+        Ok(v1::HoldersResponse { holders: holders.collect(), waiting, silent })
     }
 
     /// Whether somebody holds this lock in a way that excludes `access`, or waits for it. None if a member cannot be
     /// asked. A member that does not answer for long is suspended, and loses its locks.
     pub(super) async fn is_taken(&self, lock: &LockName, access: Access) -> Option<bool> {
         let begun = Instant::now();
-        let v1::LocksResponse { locks, silent, .. } = self.of_group().await;
+        let request = v1::LocksRequest { lock: Some(lock.to_string()), ..Default::default() };
+        let v1::LocksResponse { locks, silent, .. } = self.of_group(&request).await;
         let excludes = |info: v1::LockInfo| {
             let is_used = info.fence.is_some() || !info.holders.is_empty();
             let is_alike = match access {
@@ -116,14 +145,36 @@ impl LockTable {
             };
             info.waiting > 0 || is_used && !is_alike
         };
-        let is_taken = locks.into_iter().any(|info| info.lock == lock.as_str() && excludes(info));
+        let is_taken = locks.into_iter().any(excludes);
         let is_known = is_taken || silent.is_empty() || begun.elapsed() >= ANSWER;
         is_known.then_some(is_taken)
     }
 }
 
+/// Reduces an answer to the requested locks. Members of version 0.1 always send all.
+fn selected(mut answer: v1::LocksResponse, request: &v1::LocksRequest) -> v1::LocksResponse {
+    if let Some(lock) = &request.lock {
+        answer.locks.retain(|info| info.lock == *lock);
+    }
+    if let Some(after) = &request.after {
+        keep_page(&mut answer, after);
+    }
+    answer
+}
+
+/// Combines the pages of all members, up to the end of the first one that has a continuation.
+fn join_pages(pages: Vec<(String, v1::LocksResponse)>) -> v1::LocksResponse {
+    let unfinished = pages.iter().filter(|(_, page)| page.more);
+    let end = unfinished.filter_map(|(_, page)| Some(page.locks.last()?.lock.clone())).min();
+    let draining = pages.iter().flat_map(|(_, page)| page.draining.clone()).collect();
+    let mut locks =
+        put_together(pages.into_iter().map(|(name, page)| (name, page.locks)).collect());
+    locks.retain(|info| end.as_ref().is_none_or(|end| info.lock <= *end));
+    v1::LocksResponse { locks, silent: Vec::new(), more: end.is_some(), draining }
+}
+
 /// Reduces an answer to the page that follows this name.
-pub(super) fn keep_page(answer: &mut v1::LocksResponse, after: &str) {
+fn keep_page(answer: &mut v1::LocksResponse, after: &str) {
     answer.locks.retain(|info| info.lock.as_str() > after);
     answer.locks.sort_by(|a, b| a.lock.cmp(&b.lock));
     let mut bytes = 0;
@@ -133,14 +184,14 @@ pub(super) fn keep_page(answer: &mut v1::LocksResponse, after: &str) {
     };
     // A page is never empty while there are more locks.
     let kept = answer.locks.iter().take_while(|info| fits(info)).count().max(1);
-    answer.more = kept < answer.locks.len();
+    answer.more |= kept < answer.locks.len();
     answer.locks.truncate(kept);
 }
 
-async fn ask(whom: Option<Whom>) -> Option<Vec<v1::LockInfo>> {
+async fn ask(whom: Option<Whom>, request: &v1::LocksRequest) -> Option<v1::LocksResponse> {
     let Agent { mut calls, .. } = Agent::reach(&whom?).await.ok()?;
-    let request = v1::LocksRequest { own: true, after: None };
-    Some(calls.locks(request).await.ok()?.into_inner().locks)
+    let request = v1::LocksRequest { own: true, ..request.clone() };
+    Some(calls.locks(request).await.ok()?.into_inner())
 }
 
 /// Combines the answers of all members. Each member knows its own clients best.

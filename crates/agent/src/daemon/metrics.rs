@@ -2,7 +2,7 @@
 //! read from the node at each request.
 
 use super::{
-    admission::Admission, examine::free_bytes, feed::Source, grants::Grants, health::Health,
+    admission::Admission, examine::free_bytes, feed::Source, grants::Grants, health::Health, jobs,
     message_log::MessageLog,
 };
 use prometheus_client::{
@@ -51,6 +51,7 @@ pub(super) async fn text(metrics: &Metrics) -> String {
     let mut registry = Registry::with_prefix("roundelay");
     group(&mut registry, metrics, &status);
     lock(&mut registry, metrics, &status);
+    jobs::register(&mut registry, &metrics.node.jobs().await);
     order(&mut registry, metrics, &status);
     gossip(&mut registry, &status);
     links(&mut registry, metrics, metrics.node.links().await);
@@ -95,6 +96,8 @@ fn group(registry: &mut Registry, metrics: &Metrics, status: &Status) {
         "1 if the agent can reach a majority of the members, else 0",
         u8::from(quorum),
     );
+    let help = "1 while the agent waits for commands to end before it leaves, else 0";
+    gauge(registry, "draining", help, u8::from(metrics.health.drain.is_on()));
     let links = Family::<Peer, Gauge>::default();
     // A peer that has left properly is not missing.
     let expected = status.peers.iter().filter(|(_, state)| *state != PeerState::Left);

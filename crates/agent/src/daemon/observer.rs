@@ -63,6 +63,16 @@ impl Upstream {
         self.current.borrow().clone()
     }
 
+    /// The member to ask for a lock: the current one, or all in turn while that drains.
+    pub(super) async fn member_for_locks(&self, turn: usize) -> Option<Whom> {
+        let UpstreamMember { whom, status, .. } = self.current()?;
+        if status.draining.is_none() {
+            return Some(whom);
+        }
+        let mut members = self.members().await;
+        Some(Whom { address: members.swap_remove(turn.checked_rem(members.len())?), ..whom })
+    }
+
     /// The calls of the current member.
     pub(super) fn member(&self) -> Result<AgentClient<Connection>, Status> {
         self.current().map(|member| member.calls).ok_or_else(|| {

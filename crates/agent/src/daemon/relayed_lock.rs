@@ -8,9 +8,10 @@ use super::observer::{Upstream, relayed};
 use crate::{
     api::{
         OUTCOME,
-        outcome::refused,
+        outcome::{refused, unknown},
         v1::{self, agent_client::AgentClient, lock_event::Kind},
     },
+    args::agent::Whom,
     boot,
     connection::{Agent, Connection},
     log::TARGET,
@@ -30,10 +31,27 @@ const ANSWER: Duration = Duration::from_secs(3);
 /// The interval between checks of the clock. Timers stand still while the machine sleeps.
 const LOOK: Duration = Duration::from_millis(250);
 
+/// The answer to a request that was not refused.
+pub(super) enum Acquired<T> {
+    Held(T),
+    /// The job of the lock is not due, because this run has succeeded.
+    Skipped(Box<v1::Run>),
+}
+
+impl<T> Acquired<T> {
+    pub(super) fn map<U>(self, convert: impl FnOnce(T) -> U) -> Acquired<U> {
+        match self {
+            Self::Held(lock) => Acquired::Held(convert(lock)),
+            Self::Skipped(success) => Acquired::Skipped(success),
+        }
+    }
+}
+
 /// A lock that a member holds for a client of this machine.
 #[derive(Debug)]
 pub(super) struct RelayedLock {
     pub(super) granted: v1::Granted,
+    pub(super) due: Option<v1::Due>,
     pub(super) waited: Duration,
     calls: AgentClient<Connection>,
     /// A task receives the events of the member as long as this exists.
@@ -58,16 +76,18 @@ impl RelayedLock {
     pub(super) async fn acquire(
         upstream: &Upstream,
         request: &v1::LockRequest,
-    ) -> Result<Self, Status> {
+    ) -> Result<Acquired<Self>, Status> {
         let begun = Instant::now();
         let wait = request.wait_ms.map(Duration::from_millis);
         let end = wait.and_then(|wait| begun.checked_add((wait + ANSWER).max(Self::PATIENCE)));
         let attempts = async {
+            let mut turn = 0;
             loop {
+                turn += 1;
                 let left = wait.map(|wait| wait.saturating_sub(begun.elapsed()));
                 let wait_ms = left.map(|left| u64::try_from(left.as_millis()).unwrap_or(u64::MAX));
                 let request = v1::LockRequest { wait_ms, relayed: true, ..request.clone() };
-                match Self::attempt(upstream, request).await {
+                match Self::attempt(upstream.member_for_locks(turn).await, request).await {
                     // The member has granted nothing, and another one may be available.
                     Err(error) if !error.metadata().contains_key(OUTCOME) => {
                         tracing::debug!(target: TARGET, %error, "the member that should grant the lock is gone");
@@ -83,20 +103,24 @@ impl RelayedLock {
             }),
             None => attempts.await,
         };
-        lock.map(|lock| Self { waited: begun.elapsed(), ..lock })
+        Ok(lock?.map(|lock| Self { waited: begun.elapsed(), ..lock }))
     }
 
-    /// An error without an outcome means that the member is gone.
-    async fn attempt(upstream: &Upstream, request: v1::LockRequest) -> Result<Self, Status> {
+    /// An error without an outcome means that the member is gone, or drains.
+    async fn attempt(
+        member: Option<Whom>,
+        request: v1::LockRequest,
+    ) -> Result<Acquired<Self>, Status> {
         let gone = |error: anyhow::Error| Status::unavailable(error.to_string());
-        let Some(member) = upstream.current() else {
+        let Some(member) = member else {
             return Err(Status::unavailable("no member is reachable"));
         };
         // A connection of its own: that of all calls would run out of streams.
-        let Agent { mut calls, .. } = Agent::reach(&member.whom).await.map_err(gone)?;
+        let Agent { mut calls, .. } = Agent::reach(&member).await.map_err(gone)?;
         // It accepts the call at once, and reports the grant later.
         let called = timeout(ANSWER, calls.lock(request)).await;
         let mut events = called.map_err(|_| Status::unavailable("no answer"))??.into_inner();
+        let mut due = None;
         let granted = loop {
             let event = tokio::select! {
                 event = events.message() => event?,
@@ -108,6 +132,10 @@ impl RelayedLock {
             };
             match event {
                 Some(v1::LockEvent { kind: Some(Kind::Granted(granted)) }) => break granted,
+                Some(v1::LockEvent { kind: Some(Kind::Due(job)) }) => due = Some(job),
+                Some(v1::LockEvent { kind: Some(Kind::Skipped(success)) }) => {
+                    return Ok(Acquired::Skipped(success.into()));
+                }
                 Some(_) => {}
                 None => return Err(Status::unavailable("it ended the call")),
             }
@@ -115,7 +143,7 @@ impl RelayedLock {
         let deadline = here(&mut calls, granted.deadline_ns).await?;
         let (hears, held) = watch::channel(Held { deadline, lost: None });
         tokio::spawn(hear(events, calls.clone(), hears));
-        Ok(Self { granted, waited: Duration::ZERO, calls, held })
+        Ok(Acquired::Held(Self { granted, due, waited: Duration::ZERO, calls, held }))
     }
 
     /// How long it is held if nothing renews it.
@@ -135,13 +163,15 @@ impl RelayedLock {
         "the member that granted the lock does not renew it".into()
     }
 
-    /// Releases the lock.
-    pub(super) async fn release(mut self) {
-        let request = v1::UnlockRequest { ticket: self.granted.ticket };
-        let released = timeout(ANSWER, self.calls.unlock(request)).await;
-        if !released.is_ok_and(|answer| relayed(answer).is_ok()) {
-            tracing::debug!(target: TARGET, "the lock becomes available when its deadline has passed");
-        }
+    /// Releases the lock. Fails if the result of its job may not be recorded.
+    pub(super) async fn release(mut self, exit_code: Option<u32>) -> Result<(), Status> {
+        let request = v1::UnlockRequest { ticket: self.granted.ticket, exit_code };
+        let limit = if exit_code.is_some() { Self::PATIENCE } else { ANSWER };
+        let released = timeout(limit, self.calls.unlock(request)).await;
+        let silent = |_| Err(unknown("the member that granted the lock does not respond"));
+        let Err(error) = released.map_or_else(silent, relayed) else { return Ok(()) };
+        tracing::debug!(target: TARGET, "the lock becomes available when its deadline has passed");
+        exit_code.map_or(Ok(()), |_| Err(error))
     }
 }
 

@@ -2,10 +2,12 @@
 
 use super::{
     acquire::Answer,
+    drain::Drain,
     examine::{self, Examiner},
     grants::Grants,
+    jobs,
     lock_sessions::{Cut, LockSessions},
-    lock_table::{self, LockTable},
+    lock_table::LockTable,
     message_log::MessageLog,
     messages::Messages,
     observer::{Upstream, relayed, soon},
@@ -20,7 +22,7 @@ use crate::{
     program::answering,
     shutdown::Shutdown,
 };
-use futures_util::{Stream, stream};
+use futures_util::{Stream, StreamExt as _, stream};
 use roundelay::{
     Access, FailedLink, ForgetError, LockName, Name, Node, PublishError, SendError, Topic,
 };
@@ -28,6 +30,7 @@ use std::{
     pin::Pin,
     sync::Arc,
     task::{Context, Poll},
+    time::Duration,
 };
 use tokio::sync::mpsc;
 use tonic::{Code, Request, Response, Status};
@@ -41,6 +44,7 @@ pub(super) struct Calls {
     pub(super) node: Node,
     pub(super) sessions: Arc<LockSessions>,
     pub(super) grants: Arc<Grants>,
+    pub(super) drain: Arc<Drain>,
     pub(super) table: Arc<LockTable>,
     pub(super) messages: Arc<Messages>,
     pub(super) log: Arc<MessageLog>,
@@ -65,6 +69,7 @@ type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 #[tonic::async_trait]
 impl v1::agent_server::Agent for Service {
+    type DrainStream = Answers<v1::Draining>;
     type LockStream = LockAnswers;
     type SubscribeStream = Answers<v1::Rumor>;
     type DeliveriesStream = Answers<v1::Delivery>;
@@ -73,11 +78,9 @@ impl v1::agent_server::Agent for Service {
         &self,
         request: Request<v1::LockRequest>,
     ) -> Result<Response<LockAnswers>, Status> {
-        let request = request.into_inner();
-        let lock = LockName::new(&request.lock).ok_or_else(|| {
-            let reason = "a lock name must have 1 to 255 bytes and no control characters";
-            refused(Code::InvalidArgument, reason)
-        })?;
+        let mut request = request.into_inner();
+        let lock = to_lock(&request.lock)?;
+        jobs::complete(&mut request, &self.calls.node)?;
         let access = access(&request)?;
         let (answers, stream) = mpsc::channel(ANSWERS);
         let Self { calls, cut } = self.clone();
@@ -91,10 +94,10 @@ impl v1::agent_server::Agent for Service {
         &self,
         request: Request<v1::UnlockRequest>,
     ) -> Result<Response<v1::UnlockResponse>, Status> {
-        if self.calls.grants.release(request.into_inner().ticket).await {
-            return Ok(Response::new(v1::UnlockResponse {}));
-        }
-        Err(refused(Code::NotFound, "the lock is no longer held"))
+        let v1::UnlockRequest { ticket, exit_code } = request.into_inner();
+        let released = self.calls.grants.release(ticket, exit_code).await;
+        released.ok_or_else(|| refused(Code::NotFound, "the lock is no longer held"))??;
+        Ok(Response::new(v1::UnlockResponse {}))
     }
 
     async fn locks(
@@ -104,16 +107,54 @@ impl v1::agent_server::Agent for Service {
         if let Some(upstream) = &self.calls.upstream {
             return relayed(soon(upstream.member()?.locks(request)).await);
         }
-        let v1::LocksRequest { own, after } = request.into_inner();
-        let mut answer = if own {
-            v1::LocksResponse { locks: self.calls.table.own().await, ..Default::default() }
+        let (request, table) = (request.get_ref(), &self.calls.table);
+        Ok(Response::new(if request.own {
+            table.own(request).await
         } else {
-            self.calls.table.of_group().await
-        };
-        if let Some(after) = after {
-            lock_table::keep_page(&mut answer, &after);
+            table.of_group(request).await
+        }))
+    }
+
+    async fn holders(
+        &self,
+        request: Request<v1::HoldersRequest>,
+    ) -> Result<Response<v1::HoldersResponse>, Status> {
+        if let Some(upstream) = &self.calls.upstream {
+            return relayed(soon(upstream.member()?.holders(request)).await);
         }
-        Ok(Response::new(answer))
+        let holders = self.calls.table.holders(&to_lock(&request.get_ref().lock)?).await;
+        holders.map(Response::new).map_err(|error| refused(Code::Unavailable, error))
+    }
+
+    async fn jobs(
+        &self,
+        request: Request<v1::JobsRequest>,
+    ) -> Result<Response<v1::JobsResponse>, Status> {
+        if let Some(upstream) = &self.calls.upstream {
+            return relayed(soon(upstream.member()?.jobs(request)).await);
+        }
+        Ok(Response::new(jobs::list(&self.calls.node).await))
+    }
+
+    async fn forget_job(
+        &self,
+        request: Request<v1::ForgetJobRequest>,
+    ) -> Result<Response<v1::ForgetJobResponse>, Status> {
+        if let Some(upstream) = &self.calls.upstream {
+            return relayed(upstream.member()?.forget_job(request).await);
+        }
+        self.calls.sessions.acquirer.forget_job(&to_lock(&request.get_ref().lock)?).await?;
+        Ok(Response::new(v1::ForgetJobResponse {}))
+    }
+
+    async fn drain(
+        &self,
+        request: Request<v1::DrainRequest>,
+    ) -> Result<Response<Self::DrainStream>, Status> {
+        let (drain, left) = (Arc::clone(&self.calls.drain), self.calls.left.clone());
+        drain.start(Duration::from_millis(request.get_ref().limit_ms));
+        let changes = drain.changes().take_until(async move { left.requested().await });
+        Ok(Response::new(Box::pin(changes.map(Ok))))
     }
 
     async fn members(
@@ -310,6 +351,11 @@ impl Stream for LockAnswers {
 
 fn to_topic(text: &str) -> Result<Topic, Status> {
     topic(text).map_err(|reason| refused(Code::InvalidArgument, reason))
+}
+
+fn to_lock(text: &str) -> Result<LockName, Status> {
+    let reason = "a lock name must have 1 to 255 bytes and no control characters";
+    LockName::new(text).ok_or_else(|| refused(Code::InvalidArgument, reason))
 }
 
 /// The kind of access that a client requests.

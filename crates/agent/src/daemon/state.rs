@@ -4,6 +4,7 @@ use super::{
     acquire::Acquirer,
     admission::Admission,
     discovery,
+    drain::Drain,
     examine::Examiner,
     feed::Source,
     grants::Grants,
@@ -71,13 +72,16 @@ impl AgentState {
         let group = Arc::new(group);
         let upstream = || Upstream::new(node.clone(), Arc::clone(&log), keys.clone());
         let upstream = is_observer.then(upstream).map(Arc::new);
+        let drain = Arc::new(Drain::new(Arc::clone(&grants), shutdown.clone()));
         let health = Arc::new(Health {
+            drain: Arc::clone(&drain),
             node: node.clone(),
             group: Arc::clone(&group),
             upstream: upstream.clone(),
             shutdown: shutdown.clone(),
         });
         let table = Arc::new(LockTable {
+            drain: Arc::clone(&drain),
             node: node.clone(),
             group: Arc::clone(&group),
             grants: Arc::clone(&grants),
@@ -89,7 +93,7 @@ impl AgentState {
             table: Arc::clone(&table),
             upstream: upstream.clone(),
         };
-        let sessions = Arc::new(LockSessions::new(acquirer, Arc::clone(&grants)));
+        let sessions = Arc::new(LockSessions::new(acquirer, Arc::clone(&grants), drain));
         let messages =
             Messages::new(node.clone(), Arc::clone(&group), upstream.clone(), shutdown.clone());
         let feed = Source::new(node.clone(), Arc::clone(&log), Arc::clone(&group));
@@ -133,6 +137,7 @@ impl AgentState {
             sessions: Arc::clone(&self.sessions),
             grants: Arc::clone(&self.grants),
             table: Arc::clone(&self.table),
+            drain: Arc::clone(&self.health.drain),
             messages: Arc::clone(&self.messages),
             log: Arc::clone(&self.log),
             status: StatusSource {

@@ -88,6 +88,7 @@ impl StatusSource {
             clock_ns: u64::try_from(boot::now().as_nanos()).unwrap_or(u64::MAX),
             missing,
             order_wait,
+            draining: self.health.drain.status(),
         }
     }
 }

@@ -19,10 +19,106 @@ pub struct LockRequest {
     /// last deadline, because the client may still be running.
     #[prost(bool, tag = "5")]
     pub relayed: bool,
+    /// Grant the lock only if its job is due; otherwise the last event is "skipped". The wait ends after three quarters of
+    /// the period at the latest. Report the result with Unlock. Not with shared, permits, or a wait_ms of 0.
+    #[prost(message, optional, tag = "6")]
+    pub job: ::core::option::Option<Job>,
+    /// Set if the caller already holds another lock through this agent. An agent that drains still serves it.
+    #[prost(bool, tag = "7")]
+    pub nested: bool,
+}
+/// A call of a job that one machine runs once per period.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Job {
+    /// The period in milliseconds, at least 1000. The job is due nine tenths of it after the last call that succeeded.
+    #[prost(uint64, tag = "1")]
+    pub period_ms: u64,
+    /// Time of this call in milliseconds since 1970. Not set: now.
+    #[prost(uint64, optional, tag = "2")]
+    pub called_ms: ::core::option::Option<u64>,
+    /// Set by an observer to its own name.
+    #[prost(string, tag = "3")]
+    pub machine: ::prost::alloc::string::String,
+}
+/// One run of a job.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Run {
+    /// Name of the agent whose client ran the job.
+    #[prost(string, tag = "1")]
+    pub machine: ::prost::alloc::string::String,
+    /// Time of the call in milliseconds since 1970, on the clock of that machine.
+    #[prost(uint64, tag = "2")]
+    pub called_ms: u64,
+    #[prost(uint64, tag = "3")]
+    pub period_ms: u64,
+    #[prost(uint64, tag = "4")]
+    pub fence: u64,
+    /// Both are set once the run has reported back.
+    #[prost(uint64, optional, tag = "5")]
+    pub duration_ms: ::core::option::Option<u64>,
+    #[prost(uint32, optional, tag = "6")]
+    pub exit_code: ::core::option::Option<u32>,
+    /// When the job is due again, in milliseconds since 1970, if this run has succeeded.
+    #[prost(uint64, optional, tag = "7")]
+    pub next_due_ms: ::core::option::Option<u64>,
+}
+/// The job is due. An agent that does not know jobs grants the lock without this event: do not run the job then.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Due {
+    /// The run before this one, if there was one. Without an exit code, it may have left its work half done.
+    #[prost(message, optional, tag = "1")]
+    pub previous: ::core::option::Option<Run>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobsRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct JobsResponse {
+    /// Sorted by name.
+    #[prost(message, repeated, tag = "1")]
+    pub jobs: ::prost::alloc::vec::Vec<JobInfo>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobInfo {
+    /// Name of its lock.
+    #[prost(string, tag = "1")]
+    pub lock: ::prost::alloc::string::String,
+    /// The last run that was started.
+    #[prost(message, optional, tag = "2")]
+    pub last: ::core::option::Option<Run>,
+    /// The last run that succeeded, if any has.
+    #[prost(message, optional, tag = "3")]
+    pub success: ::core::option::Option<Run>,
+    /// Whether the last run still holds the lock.
+    #[prost(bool, tag = "4")]
+    pub running: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ForgetJobRequest {
+    #[prost(string, tag = "1")]
+    pub lock: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ForgetJobResponse {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HoldersRequest {
+    #[prost(string, tag = "1")]
+    pub lock: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct HoldersResponse {
+    /// In the order of their grants.
+    #[prost(message, repeated, tag = "1")]
+    pub holders: ::prost::alloc::vec::Vec<LockHolder>,
+    /// Number of clients that wait for the lock.
+    #[prost(uint64, tag = "2")]
+    pub waiting: u64,
+    /// Members that did not answer, or whose version cannot.
+    #[prost(string, repeated, tag = "3")]
+    pub silent: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LockEvent {
-    #[prost(oneof = "lock_event::Kind", tags = "1, 2, 3, 4")]
+    #[prost(oneof = "lock_event::Kind", tags = "1, 2, 3, 4, 5, 6")]
     pub kind: ::core::option::Option<lock_event::Kind>,
 }
 /// Nested message and enum types in `LockEvent`.
@@ -37,6 +133,12 @@ pub mod lock_event {
         Renewed(super::Renewed),
         #[prost(message, tag = "4")]
         Lost(super::Lost),
+        /// Only for a job: comes before "granted".
+        #[prost(message, tag = "5")]
+        Due(super::Due),
+        /// Only for a job: it is not due, because this run has succeeded.
+        #[prost(message, tag = "6")]
+        Skipped(super::Run),
     }
 }
 /// The request is queued.
@@ -91,6 +193,10 @@ pub struct UnlockRequest {
     /// Ticket of the grant.
     #[prost(uint64, tag = "1")]
     pub ticket: u64,
+    /// Result of the job, 0 for a success. An answer means that all members have recorded it. After an error, or without a
+    /// result, the job may run again.
+    #[prost(uint32, optional, tag = "2")]
+    pub exit_code: ::core::option::Option<u32>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UnlockResponse {}
@@ -103,6 +209,9 @@ pub struct LocksRequest {
     /// text, then use the last name of the page before. Not set: return all locks, whatever the size of the answer.
     #[prost(string, optional, tag = "2")]
     pub after: ::core::option::Option<::prost::alloc::string::String>,
+    /// Return only this lock.
+    #[prost(string, optional, tag = "3")]
+    pub lock: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LocksResponse {
@@ -114,6 +223,9 @@ pub struct LocksResponse {
     /// Whether more locks follow on the next page.
     #[prost(bool, tag = "3")]
     pub more: bool,
+    /// Members that drain: they leave when their clients have released their locks.
+    #[prost(string, repeated, tag = "4")]
+    pub draining: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// State of a lock, according to the members that answered.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -283,6 +395,9 @@ pub struct StatusResponse {
     /// Member that the next ordered message waits for, if it waits for long.
     #[prost(message, optional, tag = "13")]
     pub order_wait: ::core::option::Option<OrderWait>,
+    /// Set while the agent drains.
+    #[prost(message, optional, tag = "20")]
+    pub draining: ::core::option::Option<Draining>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OrderWait {
@@ -534,6 +649,22 @@ pub struct ForgetResponse {}
 pub struct LeaveRequest {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LeaveResponse {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DrainRequest {
+    /// After this time, in milliseconds, the agent stops the remaining commands. It replaces an earlier limit.
+    #[prost(uint64, tag = "1")]
+    pub limit_ms: u64,
+}
+/// The state of an agent that drains.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Draining {
+    /// The locks that its clients hold, at most 100.
+    #[prost(string, repeated, tag = "1")]
+    pub locks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Time until it stops their commands, in milliseconds.
+    #[prost(uint64, tag = "2")]
+    pub left_ms: u64,
+}
 /// Generated client implementations.
 pub mod agent_client {
     #![allow(
@@ -687,6 +818,79 @@ pub mod agent_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Locks"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Asks the members who holds one lock. It takes one round trip, or half a second if a member does not answer.
+        pub async fn holders(
+            &mut self,
+            request: impl tonic::IntoRequest<super::HoldersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::HoldersResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Holders",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Holders"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the jobs, see LockRequest.job.
+        pub async fn jobs(
+            &mut self,
+            request: impl tonic::IntoRequest<super::JobsRequest>,
+        ) -> std::result::Result<tonic::Response<super::JobsResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Jobs",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Jobs"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Removes the record of a job, so that the next call runs it. Fails with NOT_FOUND if there is none, and with
+        /// DEADLINE_EXCEEDED while its lock is held.
+        pub async fn forget_job(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ForgetJobRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ForgetJobResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/ForgetJob",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "ForgetJob"));
             self.inner.unary(req, path, codec).await
         }
         /// Lists the members of the group and the other nodes that this agent knows.
@@ -931,6 +1135,32 @@ pub mod agent_client {
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Leave"));
             self.inner.unary(req, path, codec).await
         }
+        /// Makes the agent grant no more locks, and leave when its clients have released theirs. The stream says what the
+        /// agent waits for, and ends when it has left. Cancelling the call does not stop the agent from leaving.
+        pub async fn drain(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DrainRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::Draining>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Drain",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Drain"));
+            self.inner.server_streaming(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -972,6 +1202,25 @@ pub mod agent_server {
             &self,
             request: tonic::Request<super::LocksRequest>,
         ) -> std::result::Result<tonic::Response<super::LocksResponse>, tonic::Status>;
+        /// Asks the members who holds one lock. It takes one round trip, or half a second if a member does not answer.
+        async fn holders(
+            &self,
+            request: tonic::Request<super::HoldersRequest>,
+        ) -> std::result::Result<tonic::Response<super::HoldersResponse>, tonic::Status>;
+        /// Lists the jobs, see LockRequest.job.
+        async fn jobs(
+            &self,
+            request: tonic::Request<super::JobsRequest>,
+        ) -> std::result::Result<tonic::Response<super::JobsResponse>, tonic::Status>;
+        /// Removes the record of a job, so that the next call runs it. Fails with NOT_FOUND if there is none, and with
+        /// DEADLINE_EXCEEDED while its lock is held.
+        async fn forget_job(
+            &self,
+            request: tonic::Request<super::ForgetJobRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ForgetJobResponse>,
+            tonic::Status,
+        >;
         /// Lists the members of the group and the other nodes that this agent knows.
         async fn members(
             &self,
@@ -1041,6 +1290,18 @@ pub mod agent_server {
             &self,
             request: tonic::Request<super::LeaveRequest>,
         ) -> std::result::Result<tonic::Response<super::LeaveResponse>, tonic::Status>;
+        /// Server streaming response type for the Drain method.
+        type DrainStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::Draining, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Makes the agent grant no more locks, and leave when its clients have released theirs. The stream says what the
+        /// agent waits for, and ends when it has left. Cancelling the call does not stop the agent from leaving.
+        async fn drain(
+            &self,
+            request: tonic::Request<super::DrainRequest>,
+        ) -> std::result::Result<tonic::Response<Self::DrainStream>, tonic::Status>;
     }
     /// An agent, which is a member or an observer of a group.
     #[derive(Debug)]
@@ -1236,6 +1497,135 @@ pub mod agent_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = LocksSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/Holders" => {
+                    #[allow(non_camel_case_types)]
+                    struct HoldersSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::HoldersRequest>
+                    for HoldersSvc<T> {
+                        type Response = super::HoldersResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::HoldersRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::holders(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = HoldersSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/Jobs" => {
+                    #[allow(non_camel_case_types)]
+                    struct JobsSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::JobsRequest>
+                    for JobsSvc<T> {
+                        type Response = super::JobsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::JobsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::jobs(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = JobsSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/ForgetJob" => {
+                    #[allow(non_camel_case_types)]
+                    struct ForgetJobSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::ForgetJobRequest>
+                    for ForgetJobSvc<T> {
+                        type Response = super::ForgetJobResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ForgetJobRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::forget_job(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ForgetJobSvc(inner);
                         let codec = super::super::Codec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -1683,6 +2073,52 @@ pub mod agent_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/Drain" => {
+                    #[allow(non_camel_case_types)]
+                    struct DrainSvc<T: Agent>(pub Arc<T>);
+                    impl<
+                        T: Agent,
+                    > tonic::server::ServerStreamingService<super::DrainRequest>
+                    for DrainSvc<T> {
+                        type Response = super::Draining;
+                        type ResponseStream = T::DrainStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DrainRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::drain(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DrainSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

@@ -5,7 +5,10 @@ use super::report::{
     PeerLine, PeerState, Queue, Queued, QuorumState, Reach, Report, RingStatus, Role, Rumor,
     RumorStatus, Setting, WaitLine,
 };
-use crate::{log, text::escape};
+use crate::{
+    log,
+    text::{escape, lasting},
+};
 use std::iter;
 
 /// How many messages or rumors of a long list are shown.
@@ -14,7 +17,7 @@ const LIST_MAX: usize = 100;
 const WIDTH: usize = 80;
 
 /// Formats a report.
-pub(super) fn describe(report: &Report) -> String {
+pub fn describe(report: &Report) -> String {
     match report {
         Report::Ready { node, listen } => format!("{} listens on {listen}", escape(node)),
         Report::View { shown, .. } => escape(shown),
@@ -53,11 +56,12 @@ pub(super) fn describe(report: &Report) -> String {
         Report::Clock(clock) => describe_clock(clock),
         Report::Queue(queue) => describe_queue(queue),
         Report::History { messages } => list(messages, "no messages yet", describe_message),
-        Report::Locks { locks, silent } => describe_locks(locks, silent),
-        Report::Members { view, members } => {
-            let view = if *view == 0 { "no view yet".into() } else { format!("view {view}") };
-            format!("{view}\n{}", list(members, "", describe_member))
-        }
+        Report::Locks { locks, silent, draining } => describe_locks(locks, silent, draining),
+        Report::Jobs { jobs } => super::jobs::table(jobs),
+        Report::Skipped { lock, success } => success.skipped(lock),
+        Report::Unfinished { lock, run } => run.unfinished(lock),
+        Report::Draining(drain) => drain.to_string(),
+        Report::Members { view, members } => describe_members(*view, members),
         Report::AgentStatus(status) => agent_status(status),
         Report::Checked(finding) => describe_finding(finding),
         Report::Settings { file, settings } => describe_settings(file.as_deref(), settings),
@@ -258,16 +262,35 @@ fn rumor_status(status: &RumorStatus) -> String {
     )
 }
 
-fn describe_locks(locks: &[LockLine], silent: &[String]) -> String {
-    let known = list(locks, "no locks are in use", |lock| describe_lock(lock, silent));
-    match names(silent) {
-        silent if silent.is_empty() => known,
-        silent => {
-            format!(
-                "{known}\nno answer from {silent}; locks held there may be missing from the list"
-            )
-        }
+fn describe_locks(locks: &[LockLine], silent: &[String], draining: &[String]) -> String {
+    // A terminal shows the end of a long list, so the locks in use come last.
+    let is_idle =
+        |lock: &&LockLine| lock.holders.is_empty() && lock.fence.is_none() && lock.waiting == 0;
+    let mut sorted: Vec<&LockLine> = locks.iter().collect();
+    if locks.len() > LIST_MAX {
+        sorted.sort_by_key(|lock| !is_idle(lock));
     }
+    let mut lines: Vec<String> =
+        sorted.into_iter().map(|lock| describe_lock(lock, silent)).collect();
+    if lines.is_empty() {
+        lines.push("no locks are in use".into());
+    }
+    let drains = |name: &String| {
+        format!("{} is draining: it leaves when its locks are released", escape(name))
+    };
+    lines.extend(draining.iter().map(drains));
+    if !silent.is_empty() {
+        lines.push(format!(
+            "no answer from {}; locks held there may be missing from the list",
+            names(silent)
+        ));
+    }
+    lines.join("\n")
+}
+
+fn describe_members(view: u64, members: &[MemberLine]) -> String {
+    let view = if view == 0 { "no view yet".into() } else { format!("view {view}") };
+    iter::once(view).chain(members.iter().map(describe_member)).collect::<Vec<_>>().join("\n")
 }
 
 fn describe_lock(lock: &LockLine, silent: &[String]) -> String {
@@ -309,14 +332,6 @@ fn held_for(holder: &HolderLine) -> String {
     holder.held_ms.map(|ms| format!(", for {}", lasting(ms))).unwrap_or_default()
 }
 
-fn lasting(ms: u64) -> String {
-    match ms / 1000 {
-        seconds @ ..120 => format!("{seconds} s"),
-        seconds @ ..7200 => format!("{} min", seconds / 60),
-        seconds => format!("{} h", seconds / 3600),
-    }
-}
-
 fn describe_member(member: &MemberLine) -> String {
     let MemberLine { name, address, role, state } = member;
     let role = match role {
@@ -340,6 +355,7 @@ fn agent_status(status: &AgentStatus) -> String {
         position,
         order_wait,
         through,
+        draining,
     } = status;
     let listen = escape(listen);
     let mut lines = vec![format!("{} at {listen}, version {}", escape(node), escape(version))];
@@ -350,6 +366,7 @@ fn agent_status(status: &AgentStatus) -> String {
         }
         (None, _) => "not in a group at the moment".into(),
     });
+    lines.extend(draining.as_ref().map(ToString::to_string));
     let (unheard, gone): (Vec<_>, Vec<_>) = missing.iter().partition(|missing| missing.member);
     lines.extend(match (quorum, unheard.is_empty()) {
         (true, true) => None,

@@ -1,5 +1,6 @@
 //! What can be reported. The events and fields are a contract that scripts rely on.
 
+use super::jobs::{DrainLine, JobLine, RunLine};
 use serde::{Deserialize, Serialize, Serializer};
 
 /// Something that happened, or the answer to a command.
@@ -82,7 +83,26 @@ pub enum Report {
         /// Members that did not answer.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         silent: Vec<String>,
+        /// Members that leave when their clients have released their locks.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        draining: Vec<String>,
     },
+    /// Answers `jobs`.
+    Jobs { jobs: Vec<JobLine> },
+    /// The job is not due, because this run has succeeded.
+    Skipped {
+        lock: String,
+        #[serde(flatten)]
+        success: RunLine,
+    },
+    /// The job runs again, because this run did not report back.
+    Unfinished {
+        lock: String,
+        #[serde(flatten)]
+        run: RunLine,
+    },
+    /// The agent waits for commands before it leaves.
+    Draining(DrainLine),
     /// Answers `members`.
     Members { view: u64, members: Vec<MemberLine> },
     /// Answers `status` of an agent.
@@ -376,6 +396,8 @@ pub struct AgentStatus {
     /// The member that it uses, if it is an observer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub through: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub draining: Option<DrainLine>,
 }
 
 /// A member that the order waits for.

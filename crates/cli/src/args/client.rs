@@ -7,6 +7,7 @@ use super::{
 };
 use clap::{Args, Subcommand};
 use roundelay::{LockName, Topic, core::tokenring::PERMITS_MAX};
+use roundelay_agent::args::{period, time};
 use std::{ffi::OsString, time::Duration};
 
 /// The most permits of a lock.
@@ -43,10 +44,6 @@ Examples:
 The command prints the position of the message when a majority of the members has it. `roundelay \
 deliveries` prints the messages.";
 
-const LEAVE: &str = "\
-The agent stops the commands that hold locks through it, releases these locks, and exits. The group \
-continues without it. To rejoin, start the agent again.";
-
 /// The commands that talk to an agent.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Client {
@@ -54,6 +51,8 @@ pub(crate) enum Client {
     Lock(Lock),
     /// List locks with their holders and waiters
     Locks(Locks),
+    /// List the jobs of `lock --every` with their last runs
+    Jobs(Jobs),
     /// List the members of the group and whether they respond
     #[command(after_help = MEMBERS)]
     Members(Look),
@@ -77,8 +76,7 @@ pub(crate) enum Client {
     /// Remove a dead member from the member list
     Forget(Forget),
     /// Make the local agent leave its group and exit
-    #[command(after_help = LEAVE)]
-    Leave(Call),
+    Leave(Leave),
 }
 
 /// `roundelay lock`
@@ -87,8 +85,12 @@ pub(crate) enum Client {
 Examples:
   roundelay lock nightly -- ./backup.sh            wait for the lock, then run
   roundelay lock nightly --try -- ./backup.sh      run only if nobody holds it
+  roundelay lock db --every 24h -- ./backup.sh     run once a day in the group
   roundelay lock catalog --shared -- ./search.sh   run along with other readers
   roundelay lock gpu --permits 4 -- ./train.sh     run at most four at once
+
+With --every, put the same line into the crontab of every machine. One machine runs COMMAND, and the \
+others skip it. If it fails, the next one runs it.
 
 COMMAND finds the name of the lock in $ROUNDELAY_LOCK and a fencing token in $ROUNDELAY_FENCE. The \
 token grows with every grant, so storage can reject writes from a previous holder.
@@ -107,9 +109,13 @@ pub(crate) struct Lock {
     #[arg(long = "try", conflicts_with = "timeout")]
     pub(crate) try_only: bool,
 
-    /// Fail if the lock is not acquired within this time (30s, 5m, 1h)
-    #[arg(long, value_name = "TIME", value_parser = duration)]
+    /// Fail if the lock is not acquired within this time (30s, 1h30m); 0 is the same as --try
+    #[arg(long, value_name = "TIME", value_parser = time)]
     pub(crate) timeout: Option<Duration>,
+
+    /// Run COMMAND only if no machine has completed it in this period (15m, 24h, 7d)
+    #[arg(long, value_name = "PERIOD", value_parser = period, conflicts_with_all = ["try_only", "shared", "permits"])]
+    pub(crate) every: Option<Duration>,
 
     /// Share the lock with other --shared holders, such as readers
     #[arg(long, conflicts_with = "permits")]
@@ -131,6 +137,14 @@ pub(crate) struct Lock {
     #[arg(long, value_name = "CODE", default_value_t = 76)]
     pub(crate) lost_exit_code: u8,
 
+    /// Exit code if --every skips COMMAND
+    #[arg(long, value_name = "CODE", default_value_t = 0, requires = "every")]
+    pub(crate) skipped_exit_code: u8,
+
+    /// Print nothing if --every skips COMMAND, so that cron sends no mail
+    #[arg(long, requires = "every")]
+    pub(crate) quiet: bool,
+
     /// Print events on stderr as text for people, or as one JSON object per line
     #[arg(long = "output", value_enum, default_value_t = Format::Human)]
     pub(crate) format: Format,
@@ -141,6 +155,46 @@ pub(crate) struct Lock {
     /// Command to run, with its arguments
     #[arg(value_name = "COMMAND", last = true, required = true)]
     pub(crate) command: Vec<OsString>,
+}
+
+/// `roundelay jobs`
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  roundelay jobs
+  roundelay jobs nightly --output json
+  roundelay jobs nightly --forget      retire the job, or let it run again now")]
+pub(crate) struct Jobs {
+    /// Job to show [default: all]
+    #[arg(value_name = "NAME", value_parser = lock_name)]
+    pub(crate) name: Option<LockName>,
+
+    /// Remove the record of this job from all members, so that the next call runs it
+    #[arg(long, requires = "name", conflicts_with = "watch")]
+    pub(crate) forget: bool,
+
+    #[command(flatten)]
+    pub(crate) look: Look,
+}
+
+/// `roundelay leave`
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  roundelay leave               stop the commands that hold locks here
+  roundelay leave --drain 6h    wait for them instead
+
+The group continues without the agent. To rejoin, start the agent again.
+
+An agent that drains grants no new locks, and leaves when its last command has ended. It goes on \
+draining if you interrupt this command. Call it again to change the time limit.")]
+pub(crate) struct Leave {
+    /// Wait up to this time for the commands that hold locks through the agent, then stop them
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    pub(crate) drain: Option<Duration>,
+
+    #[command(flatten)]
+    pub(crate) call: Call,
 }
 
 /// The agent to use, and the output format.

@@ -5,7 +5,7 @@ use crate::{
     api::v1,
     args::client::Ask,
     failure::without_codes,
-    output::{Check, Finding, Output, Report, grouped},
+    output::{Check, DrainLine, Finding, Output, Report, grouped},
     shutdown::Shutdown,
     web,
 };
@@ -118,6 +118,8 @@ fn group(
         ))
     } else if !status.quorum {
         Err("cannot reach a majority of the group; locks and messages wait until it can".into())
+    } else if let Some(drain) = &status.draining {
+        Err(format!("{}; start the agent again when it has left", DrainLine::from(drain.clone())))
     } else {
         Ok(format!("in the group (view {}), with a majority", status.view))
     };
@@ -133,6 +135,7 @@ struct Seen {
     hears: bool,
     /// Whether it belongs to a group.
     in_group: bool,
+    drains: bool,
     /// The minimum difference between its clock and the local one.
     apart: Duration,
 }
@@ -158,7 +161,14 @@ async fn ask(member: &v1::Member, from: &str) -> io::Result<Seen> {
     }
     let hears = said.hears.iter().any(|peer| peer == from);
     let apart = apart(said.time, clock, took);
-    Ok(Seen { took, version: said.version, hears, in_group: said.view > 0, apart })
+    Ok(Seen {
+        took,
+        version: said.version,
+        hears,
+        in_group: said.view > 0,
+        drains: said.drains,
+        apart,
+    })
 }
 
 /// The minimum difference between two clocks, given that the remote one was read at some time
@@ -196,6 +206,9 @@ fn reach(
         (Err(why), _) => Err(format!(
             "not reachable at {address}: {why}; check that it is running and that no firewall blocks the port"
         )),
+        (Ok(seen), _) if seen.drains => {
+ Err("draining: it leaves when its commands have ended; restart no other member until it is back".into())
+ }
         // An observer has no links to most members.
         (Ok(_), _) if !status.through.is_empty() => Ok(format!("reachable at {address}")),
         (Ok(seen), _) if status.view == 0 && seen.in_group => {

@@ -4,33 +4,28 @@
 //! ends the command before that, even if the agent has died, is stopped or is cut off (H11).
 
 use super::{
-    Agent, PATIENCE,
+    Agent,
     front::{Front, Streams, Word, end_by},
     guarded::{self, TIDY, signal_all},
-    patiently, soon,
+    lock_request::{GRACE, Grant, LOCK, Refused, Request, Skipped},
     voice::Voice,
 };
 use crate::{
-    api::{
-        OUTCOME,
-        v1::{self, lock_event::Kind},
-    },
+    api::v1::{self, lock_event::Kind},
     args::{Format, client::Lock},
     boot,
-    failure::{NoAgent, Usage, exit_code, in_words},
+    failure::{exit_code, in_words},
     log,
     output::Report,
 };
 use futures_util::FutureExt as _;
-use roundelay::LockName;
 use rustix::{
     io::{Errno, FdFlags, fcntl_setfd},
     process::{Signal, setsid},
 };
 use std::{
-    env,
     ffi::OsString,
-    io::{self, IsTerminal as _, Write as _},
+    io::{self, IsTerminal as _},
     net::Shutdown,
     os::unix::process::ExitStatusExt as _,
     process::{ExitCode, ExitStatus},
@@ -42,19 +37,13 @@ use tokio::{
     task::yield_now,
     time::{sleep, timeout},
 };
-use tonic::{Code, Status, Streaming};
+use tonic::{Status, Streaming};
 
-/// The command receives SIGTERM this fraction of a lease before SIGKILL.
-const GRACE: u32 = 5;
 /// SIGKILL is sent this fraction of a lease before the deadline. The margin suffices even if all
 /// locks of an agent are lost at once.
 const MARGIN: u32 = 25;
 /// The interval between checks of the clock. Timers stand still while the machine sleeps.
 const LOOK: Duration = Duration::from_millis(250);
-/// A waiting command survives an absence of the agent of this length, such as a restart.
-const AWAY: Duration = Duration::from_secs(30);
-/// The interval between attempts to reach the agent again.
-const AGAIN: Duration = Duration::from_millis(250);
 /// A repeated signal counts as a second request only after this time, because `timeout` sends its
 /// signal twice.
 const TWICE: Duration = Duration::from_secs(1);
@@ -62,15 +51,12 @@ const TWICE: Duration = Duration::from_secs(1);
 const FOREVER: Duration = Duration::from_hours(24 * 365);
 /// The time limit for the agent to confirm the release.
 const RELEASE: Duration = Duration::from_secs(2);
+/// The same for a job. All members confirm its record, so the group may have to remove a silent one first.
+const RECORD: Duration = Duration::from_secs(30);
 
 /// Printed if the command cannot be stopped.
 const FOREIGN: &str = "the command runs as another user, so roundelay cannot stop it and waits for it to exit; run \
                        roundelay as that user instead: `sudo roundelay lock …`";
-
-/// The environment variable that tells the command which lock it runs under.
-const LOCK: &str = "ROUNDELAY_LOCK";
-/// Printed if such a command requests the same lock again.
-const OWN: &str = "the command that started this one holds the same lock, so this may wait forever; lock only once";
 
 /// Waits for the lock and runs the command of the front.
 pub(crate) async fn keep() -> anyhow::Result<ExitCode> {
@@ -82,6 +68,15 @@ pub(crate) async fn keep() -> anyhow::Result<ExitCode> {
         Err(error) if error.is::<Refused>() => {
             voice.complain(&format!("cannot acquire the lock {}: {error}", args.name));
             Ok(ExitCode::from(args.conflict_exit_code))
+        }
+        Err(error) if let Some(Skipped(success)) = error.downcast_ref() => {
+            if !args.quiet {
+                voice.tell(&Report::Skipped {
+                    lock: args.name.to_string(),
+                    success: success.clone().into(),
+                });
+            }
+            Ok(ExitCode::from(args.skipped_exit_code))
         }
         Err(error) if voice.format == Format::Json => {
             voice.complain(&in_words(&error));
@@ -121,20 +116,25 @@ async fn run_locked(
             }
         });
     }
-    let (code, report) = match (held.lost.take(), ended) {
+    // J2: a command that was stopped has not succeeded, whatever its exit code is.
+    let result = ended.filter(|_| args.every.is_some() && held.lost.is_none());
+    let unrecorded = held.release(front, result).await.filter(|_| result == Some(0));
+    let (code, report) = match (held.lost.take().or(unrecorded), ended) {
         (None, Some(code)) => (code, Report::Released { lock, fence }),
         (reason, ended) => {
-            let outcome = if ended.is_some() { "stopped" } else { "not run" };
-            let reason = reason.unwrap_or_default();
+            let outcome = match (result, ended) {
+                (Some(_), _) => "success of the command may not be recorded",
+                (None, Some(_)) => "command was stopped",
+                (None, None) => "command was not run",
+            };
+            let again = if args.every.is_some() { "; it may run again elsewhere" } else { "" };
+            let reason = reason.unwrap_or_default() + again;
             if voice.format == Format::Human {
-                voice.complain(&format!(
-                    "lost the lock {lock}, and the command was {outcome}: {reason}"
-                ));
+                voice.complain(&format!("lost the lock {lock}, and the {outcome}: {reason}"));
             }
             (args.lost_exit_code, Report::Lost { lock, fence, reason })
         }
     };
-    held.release(front).await;
     voice.report(&report);
     if is_interrupted {
         end_by(Signal::INT);
@@ -145,171 +145,29 @@ async fn run_locked(
 /// Acquires the lock unless the front exits. While the front is stopped, for instance by Ctrl-Z,
 /// the lock is released for others.
 async fn acquire(front: &mut Front, args: &Lock, voice: Voice) -> anyhow::Result<Option<HeldLock>> {
-    let asked = Instant::now();
-    let until = args.timeout.map(|wait| asked + wait);
+    let request = Request::new(args, voice)?;
     loop {
-        let mut held = tokio::select! {
-            held = request_until_granted(args, until, voice) => held?,
+        let (agent, Grant { granted, due, events }) = tokio::select! {
+            granted = request.until_granted() => granted?,
             _ = front.next() => return Ok(None),
         };
+        let mut held = HeldLock::new(agent, granted, events, args.close)?;
         let (lock, fence) = (args.name.to_string(), held.granted.fence);
-        let waited_ms = asked.elapsed().as_secs_f64() * 1000.0;
+        let waited_ms = request.waited().as_secs_f64() * 1000.0;
         voice.report(&Report::Acquired { lock: lock.clone(), fence, waited_ms });
+        if let Some(run) = due.and_then(|due| due.previous).filter(|run| run.exit_code.is_none()) {
+            voice.tell(&Report::Unfinished { lock: lock.clone(), run: run.into() });
+        }
         match front.prepare(&held.agent.socket).await {
             Some(Word::Ready) => return Ok(Some(held)),
             Some(_) => return Ok(None),
-            None => held.release(front).await,
+            None => drop(held.release(front, None).await),
         }
         voice.report(&Report::Released { lock, fence });
         if front.next().await != Word::Ready {
             return Ok(None);
         }
     }
-}
-
-/// Requests the lock until the agent grants it. If the agent restarts meanwhile, the request is repeated.
-async fn request_until_granted(
-    args: &Lock,
-    until: Option<Instant>,
-    voice: Voice,
-) -> anyhow::Result<HeldLock> {
-    // With `--shared` or several permits, a nested request can succeed.
-    let is_own = env::var(LOCK).is_ok_and(|outer| outer == args.name.as_str())
-        && !args.shared
-        && args.permits.is_none();
-    let mut away: Option<Instant> = None;
-    loop {
-        let asked = Instant::now();
-        let left = until.map(|until| until.saturating_duration_since(asked));
-        let wait = if args.try_only { Some(Duration::ZERO) } else { left };
-        let requested = async {
-            let agent = local_agent(args).await?;
-            let tell = async |reason: Option<_>| {
-                tell_waiting(&args.name, reason.or(is_own.then_some(OWN)), voice);
-            };
-            let (granted, events) = patiently(&agent, request(&agent, args, wait), tell).await??;
-            HeldLock::new(agent, granted, events, args.close)
-        };
-        let error = match requested.await {
-            Err(error) if error.is::<Away>() || away.is_some() && error.is::<NoAgent>() => error,
-            answered => return answered,
-        };
-        // The agent was back and has accepted the request.
-        away = away.filter(|_| error.is::<NoAgent>() || asked.elapsed() < PATIENCE);
-        let is_over = args.try_only || until.is_some_and(|until| until <= Instant::now());
-        if is_over || away.is_some_and(|since| since.elapsed() >= AWAY) {
-            let text =
-                format!("cannot acquire the lock {}: {error}; the command was not run", args.name);
-            return Err(NoAgent(text).into());
-        }
-        if away.is_none() {
-            away = Some(Instant::now());
-            let reason = format!("{error}; trying again when it is back");
-            tell_waiting(&args.name, Some(&reason), voice);
-        }
-        sleep(AGAIN).await;
-    }
-}
-
-/// Connects to the agent. It has to be on this machine, because deadlines refer to its clock.
-async fn local_agent(args: &Lock) -> anyhow::Result<Agent> {
-    let agent = Agent::reach(&args.whom).await?;
-    if !agent.is_here {
-        let text = "`roundelay lock` needs an agent on the machine where the command runs; start one here, and omit \
-                    --agent";
-        return Err(Usage(text.into()).into());
-    }
-    if !has_clock_of_this_machine(&agent).await? {
-        let text = "the agent runs on another machine or has its own clock (a tunnel or a virtual machine?), but \
-                    `roundelay lock` needs an agent on the machine where the command runs; start one here";
-        return Err(Usage(text.into()).into());
-    }
-    Ok(agent)
-}
-
-/// The agent refuses the lock.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-struct Refused(String);
-
-/// The agent does not know who holds the lock, or has exited. Both may soon change.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-struct Away(String);
-
-/// Requests the lock, and waits until the agent grants it.
-async fn request(
-    agent: &Agent,
-    args: &Lock,
-    wait: Option<Duration>,
-) -> anyhow::Result<(v1::Granted, Streaming<v1::LockEvent>)> {
-    let wait_ms = wait.map(|wait| u64::try_from(wait.as_millis()).unwrap_or(u64::MAX));
-    let (lock, permits) = (args.name.to_string(), args.permits.unwrap_or(0).into());
-    let shared = args.shared;
-    let request = v1::LockRequest { lock, wait_ms, shared, permits, relayed: false };
-    let ended = || Away(format!("the agent at {} has stopped", agent.address));
-    let failed = |status: Status| match status.metadata().get(OUTCOME) {
-        // Waiting would not help.
-        Some(_) if status.code() == Code::FailedPrecondition => {
-            Usage(format!("cannot acquire the lock {}: {}", args.name, status.message())).into()
-        }
-        // Perhaps nobody holds the lock, so the caller must not conclude that the work is done
-        // elsewhere.
-        Some(_) if status.code() == Code::Unavailable => Away(status.message().to_owned()).into(),
-        Some(_) => Refused(status.message().to_owned()).into(),
-        None if status.code() == Code::Unimplemented => agent.explain(&status),
-        None => ended().into(),
-    };
-    let mut calls = agent.calls.clone();
-    let mut events = calls.lock(request).await.map_err(failed)?.into_inner();
-    let mut granted: Option<v1::Granted> = None;
-    while let Some(event) = events.message().await.map_err(failed)? {
-        match event.kind {
-            Some(Kind::Granted(now)) => granted = Some(now),
-            Some(Kind::Renewed(renewed)) => {
-                if let Some(granted) = &mut granted {
-                    granted.deadline_ns = renewed.deadline_ns.max(granted.deadline_ns);
-                }
-            }
-            // CMD has not run yet. The agent may acquire the lock again when it reaches the others.
-            Some(Kind::Lost(lost)) => return Err(Away(lost.reason).into()),
-            Some(Kind::Waiting(_)) | None => {}
-        }
-        if let Some(granted) = granted.take_if(|granted| leaves_time_for_work(granted)) {
-            return Ok((granted, events));
-        }
-    }
-    Err(ended().into())
-}
-
-/// Whether enough of the lease remains to start CMD. An agent that was just cut off grants locks
-/// until its lease expires, but cannot renew them.
-fn leaves_time_for_work(granted: &v1::Granted) -> bool {
-    let left = Duration::from_nanos(granted.deadline_ns).saturating_sub(boot::now());
-    left > Duration::from_millis(granted.lease_ms) / GRACE
-}
-
-/// Reports that the lock is not free, if a user watches or if something is wrong.
-fn tell_waiting(lock: &LockName, reason: Option<&str>, voice: Voice) {
-    let reason = match reason {
-        Some(reason) => format!(": {reason}"),
-        None if voice.format == Format::Human && voice.is_watched => "…".into(),
-        None => return,
-    };
-    let text = format!("waiting for the lock {lock}{reason}");
-    match voice.format {
-        Format::Json => voice.complain(&text),
-        Format::Human => drop(writeln!(io::stderr(), "{}", log::note(&text))),
-    }
-}
-
-/// Whether the deadlines of this agent refer to the boot clock of this machine.
-async fn has_clock_of_this_machine(agent: &Agent) -> anyhow::Result<bool> {
-    let (asked, mut calls) = (boot::now(), agent.calls.clone());
-    let status = soon(agent, calls.status(v1::StatusRequest {})).await?;
-    let status = status.map_err(|status| agent.explain(&status))?;
-    let read = Duration::from_nanos(status.into_inner().clock_ns);
-    Ok(read.is_zero() || (asked..=boot::now()).contains(&read))
 }
 
 /// Starts the command in the process group of the front, because only that group can read from the
@@ -386,16 +244,23 @@ impl HeldLock {
         })
     }
 
-    /// Releases the lock. The next command on this machine finds it free.
-    async fn release(&mut self, front: &Front) {
+    /// Releases the lock. The next command on this machine finds it free. Returns the reason if the agent has not
+    /// confirmed that, and so may not have recorded the exit code of the job.
+    async fn release(&mut self, front: &Front, exit_code: Option<u8>) -> Option<String> {
         // From now on, typed signals are meant for the front only.
         front.dismiss();
         // If the agent does not confirm the release, closing the connection has the same effect.
-        let request = v1::UnlockRequest { ticket: self.granted.ticket };
-        let _ = timeout(RELEASE, self.agent.calls.unlock(request)).await;
+        let request =
+            v1::UnlockRequest { ticket: self.granted.ticket, exit_code: exit_code.map(u32::from) };
+        let limit = if exit_code.is_some() { RECORD } else { RELEASE };
+        let answer = timeout(limit, self.agent.calls.unlock(request)).await;
         // The front and remaining processes of the command have copies of the socket, so dropping it
         // would not close the connection.
         let _ = self.agent.socket.shutdown(Shutdown::Both);
+        match answer {
+            Ok(answer) => answer.err().map(|status| self.agent.explain(&status).to_string()),
+            Err(_) => Some(self.agent.silent().to_string()),
+        }
     }
 
     /// Waits for the command to exit. If the lock is lost, ends the command with all of its
@@ -513,7 +378,7 @@ impl HeldLock {
                 self.deadline = self.deadline.min(Duration::from_nanos(lost.deadline_ns));
                 self.lost.get_or_insert(lost.reason);
             }
-            Ok(Some(Kind::Waiting(_) | Kind::Granted(_))) => {}
+            Ok(Some(Kind::Waiting(_) | Kind::Granted(_) | Kind::Due(_) | Kind::Skipped(_))) => {}
             Ok(None) | Err(_) => {
                 self.open = false;
                 self.lost.get_or_insert("the agent has stopped".into());

@@ -3,7 +3,7 @@
 use crate::{
     args::Format,
     log,
-    output::{Report, to_json},
+    output::{Report, describe, to_json},
 };
 use std::io::{self, Write as _};
 
@@ -21,6 +21,14 @@ impl Voice {
         if self.format == Format::Json {
             // A closed stderr is ignored.
             let _ = writeln!(io::stderr(), "{}", to_json(report));
+        }
+    }
+
+    /// Reports an event for users, too.
+    pub(super) fn tell(self, report: &Report) {
+        match self.format {
+            Format::Json => self.report(report),
+            Format::Human => drop(writeln!(io::stderr(), "{}", log::note(&describe(report)))),
         }
     }
 

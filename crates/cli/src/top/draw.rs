@@ -172,6 +172,7 @@ mod tests {
 
     fn look(at: Instant, position: u64, fence: u64) -> Look {
         let status = AgentStatus {
+            draining: None,
             node: "web1".into(),
             listen: "10.0.0.4:7464".into(),
             version: "1".into(),

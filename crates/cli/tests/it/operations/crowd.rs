@@ -42,11 +42,13 @@ async fn hand_over(locks: &mut [VecDeque<Client>]) -> Duration {
         let ticket = first.granted().await;
         let next = locks[lock].front_mut().unwrap();
         let since = Instant::now();
-        let (unlocked, elapsed) =
-            tokio::join!(first.calls.unlock(v1::UnlockRequest { ticket }), async {
+        let (unlocked, elapsed) = tokio::join!(
+            first.calls.unlock(v1::UnlockRequest { ticket, exit_code: None }),
+            async {
                 next.granted().await;
                 since.elapsed()
-            });
+            }
+        );
         unlocked.unwrap();
         took.push(elapsed);
         locks[lock].push_back(Client::new(first.calls, &name(lock)).await);
@@ -160,7 +162,7 @@ async fn free_lock_takes_one_call() {
         lock.push(since.elapsed());
         // A call that does almost nothing.
         let since = Instant::now();
-        calls.unlock(v1::UnlockRequest { ticket }).await.unwrap();
+        calls.unlock(v1::UnlockRequest { ticket, exit_code: None }).await.unwrap();
         call.push(since.elapsed());
     }
     let (lock, call) = (median(lock), median(call));

@@ -35,7 +35,7 @@ async fn killed_client_frees_its_lock() {
         let ticket = timeout(SOON, next.granted()).await.expect("the lock is never free");
         best = best.min(since.elapsed());
         assert!(!lives(&command), "the command goes on without the lock");
-        calls.unlock(v1::UnlockRequest { ticket }).await.unwrap();
+        calls.unlock(v1::UnlockRequest { ticket, exit_code: None }).await.unwrap();
     }
     println!("{best:?} from the death of a client to the next one");
     assert!(best <= PROMPT, "{best:?}");

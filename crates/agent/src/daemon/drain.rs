@@ -1,0 +1,86 @@
+//! Draining: the agent grants no more locks, and leaves when its clients have released theirs.
+
+use super::grants::Grants;
+use crate::{api::v1, shutdown::Shutdown};
+use futures_util::{Stream, stream};
+use std::{sync::Arc, time::Duration};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, sleep_until},
+};
+
+/// The most locks that a report names.
+const NAMES_MAX: usize = 100;
+/// The interval between checks for a change to report.
+const LOOK: Duration = Duration::from_millis(200);
+/// A longer limit is as good as none.
+const LIMIT_MAX: Duration = Duration::from_hours(365 * 24);
+
+/// Whether the agent drains, and until when.
+#[derive(Debug)]
+pub(super) struct Drain {
+    grants: Arc<Grants>,
+    shutdown: Shutdown,
+    deadline: watch::Sender<Option<Instant>>,
+}
+
+impl Drain {
+    pub(super) fn new(grants: Arc<Grants>, shutdown: Shutdown) -> Self {
+        Self { grants, shutdown, deadline: watch::Sender::new(None) }
+    }
+
+    /// Starts to drain, or changes the time limit.
+    pub(super) fn start(self: &Arc<Self>, limit: Duration) {
+        if self.deadline.send_replace(Some(Instant::now() + limit.min(LIMIT_MAX))).is_none() {
+            tokio::spawn(Arc::clone(self).leave_when_done());
+        }
+    }
+
+    pub(super) fn is_on(&self) -> bool {
+        self.deadline.borrow().is_some()
+    }
+
+    /// Waits until the agent drains.
+    pub(super) async fn started(&self) {
+        // An error would say that the sender is gone, which this keeps.
+        let _ = self.deadline.subscribe().wait_for(Option::is_some).await;
+    }
+
+    /// Says what the agent waits for, if it drains.
+    pub(super) fn status(&self) -> Option<v1::Draining> {
+        let left = (*self.deadline.borrow())?.saturating_duration_since(Instant::now());
+        let locks = self.grants.names().iter().take(NAMES_MAX).map(ToString::to_string).collect();
+        Some(v1::Draining { locks, left_ms: left.as_millis() as u64 })
+    }
+
+    /// Reports what the agent waits for, after each change of the locks or the time limit, and when the time is over.
+    pub(super) fn changes(self: Arc<Self>) -> impl Stream<Item = v1::Draining> {
+        stream::unfold((self, None), |(drain, told)| async move {
+            drain.started().await;
+            loop {
+                let (status, deadline) = (drain.status()?, (*drain.deadline.borrow())?);
+                let now = Some((status.locks.clone(), deadline, status.left_ms == 0));
+                if now != told && !status.locks.is_empty() {
+                    return Some((status, (drain, now)));
+                }
+                match status.left_ms {
+                    0 => sleep(LOOK).await,
+                    _ => sleep_until(deadline.min(Instant::now() + LOOK)).await,
+                }
+            }
+        })
+    }
+
+    async fn leave_when_done(self: Arc<Self>) {
+        let mut deadline = self.deadline.subscribe();
+        loop {
+            let end = deadline.borrow_and_update().expect("a drain is never cancelled");
+            tokio::select! {
+                () = self.grants.all_released() => break,
+                () = sleep_until(end) => break,
+                _ = deadline.changed() => {}
+            }
+        }
+        self.shutdown.request();
+    }
+}

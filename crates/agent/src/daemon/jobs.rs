@@ -1,0 +1,138 @@
+//! Jobs for clients and for Prometheus: their calls, their records and their errors.
+
+use crate::{
+    api::{outcome::refused, v1},
+    args::PERIODS,
+};
+use futures_util::future::join_all;
+use prometheus_client::{
+    metrics::{family::Family, gauge::Gauge},
+    registry::Registry,
+};
+use roundelay::{
+    LockName, Name, Node,
+    core::jobs::Jobs,
+    jobs::{Call, JobError, Record, Run, longest_wait},
+};
+use std::{sync::atomic::AtomicU64, time::Duration};
+use tonic::{Code, Status};
+
+/// Checks the job of a request, fills in its machine and time, and limits its wait (J4).
+pub(super) fn complete(request: &mut v1::LockRequest, node: &Node) -> Result<(), Status> {
+    let Some(job) = &mut request.job else { return Ok(()) };
+    let period = Duration::from_millis(job.period_ms);
+    if !PERIODS.contains(&period) {
+        return Err(refused(
+            Code::InvalidArgument,
+            "a period must be between 1 second and 366 days",
+        ));
+    }
+    if request.shared || request.permits > 0 || request.wait_ms == Some(0) && !request.relayed {
+        return Err(refused(
+            Code::InvalidArgument,
+            "a job has to wait for its lock, and hold it exclusively",
+        ));
+    }
+    job.called_ms.get_or_insert(node.job_call(period).time_ms);
+    if !request.relayed {
+        job.machine = node.name().to_string();
+    }
+    let longest = longest_wait(period).as_millis() as u64;
+    request.wait_ms = Some(request.wait_ms.map_or(longest, |wait| wait.min(longest)));
+    Ok(())
+}
+
+/// Returns the call of a completed request, unless a member has to be upgraded first (J7).
+pub(super) fn call(job: &v1::Job, node: &Node) -> Result<Call, Status> {
+    if let Some(old) = node.view().as_ref().and_then(Jobs::old_member) {
+        return Err(explain(JobError::OldMember(old.name.clone())));
+    }
+    let machine = Name::new(&job.machine).map_err(|error| refused(Code::InvalidArgument, error))?;
+    Ok(Call { machine, time_ms: job.called_ms(), period_ms: job.period_ms })
+}
+
+/// Returns the record that this node has of a job.
+pub(super) async fn record(lock: &LockName, node: &Node) -> Option<Record> {
+    node.jobs().await.into_iter().find(|record| record.lock == *lock)
+}
+
+/// The error for a client whose job has not started.
+pub(super) fn explain(error: JobError) -> Status {
+    let code = match error {
+        JobError::Lost => Code::Unavailable,
+        JobError::TooLate => Code::DeadlineExceeded,
+        _ => Code::FailedPrecondition,
+    };
+    refused(code, error)
+}
+
+/// Lists the jobs.
+pub(super) async fn list(node: &Node) -> v1::JobsResponse {
+    let info = async |Record { lock, last, success, .. }| {
+        let running = match last.as_ref().filter(|run| run.outcome.is_none()) {
+            Some(run) => {
+                let holders = node.holders(lock.clone()).await.unwrap_or_default().holders;
+                holders.iter().any(|holder| holder.fence == run.fence)
+            }
+            None => false,
+        };
+        let (last, success) = (last.as_ref().map(Into::into), success.as_ref().map(Into::into));
+        v1::JobInfo { lock: lock.to_string(), last, success, running }
+    };
+    v1::JobsResponse { jobs: join_all(node.jobs().await.into_iter().map(info)).await }
+}
+
+impl From<&Run> for v1::Run {
+    fn from(Run { fence, call, outcome, .. }: &Run) -> Self {
+        Self {
+            machine: call.machine.to_string(),
+            called_ms: call.time_ms,
+            period_ms: call.period_ms,
+            fence: *fence,
+            duration_ms: outcome.map(|outcome| outcome.duration_ms),
+            exit_code: outcome.map(|outcome| outcome.exit_code),
+            next_due_ms: outcome
+                .filter(|outcome| outcome.exit_code == 0)
+                .map(|_| call.next_due_ms()),
+        }
+    }
+}
+
+/// Adds the metrics of all jobs. Their label is `lock`, because Prometheus uses `job` itself.
+pub(super) fn register(registry: &mut Registry, records: &[Record]) {
+    type Value = fn(&Record) -> Option<f64>;
+    fn seconds(ms: u64) -> f64 {
+        Duration::from_millis(ms).as_secs_f64()
+    }
+    let metrics: [(&str, &str, Value); 6] = [
+        ("job_last_run_timestamp_seconds", "Time of the call that started the last run", |it| {
+            Some(seconds(it.last.as_ref()?.call.time_ms))
+        }),
+        ("job_period_seconds", "Period of the job", |it| {
+            Some(seconds(it.last.as_ref()?.call.period_ms))
+        }),
+        ("job_duration_seconds", "Duration of the last run, once it has ended", |it| {
+            Some(seconds(it.last.as_ref()?.outcome?.duration_ms))
+        }),
+        ("job_exit_code", "Exit code of the last run, once it has ended", |it| {
+            Some(it.last.as_ref()?.outcome?.exit_code.into())
+        }),
+        ("job_last_success_timestamp_seconds", "Time of the last call that succeeded", |it| {
+            Some(seconds(it.success.as_ref()?.call.time_ms))
+        }),
+        ("job_next_due_timestamp_seconds", "Time from which a call runs the job again", |it| {
+            Some(seconds(it.success.as_ref()?.call.next_due_ms()))
+        }),
+    ];
+    for (index, (name, help, value)) in metrics.into_iter().enumerate() {
+        let family = Family::<Vec<(&str, String)>, Gauge<f64, AtomicU64>>::default();
+        for (record, value) in records.iter().filter_map(|record| Some((record, value(record)?))) {
+            let mut labels = vec![("lock", record.lock.to_string())];
+            // Only the first metric names the machine, so that the series of the others continue.
+            let last = record.last.as_ref().filter(|_| index == 0);
+            labels.extend(last.map(|run| ("machine", run.call.machine.to_string())));
+            family.get_or_create(&labels).set(value);
+        }
+        registry.register(name, help, family);
+    }
+}

@@ -1,0 +1,44 @@
+//! Lets SIGTERM drain the agent, and reports the progress of a drain to the log and the service manager.
+
+use super::{drain::Drain, systemd};
+use crate::{
+    output::{DrainLine, Output, Report},
+    shutdown::Shutdown,
+};
+use futures_util::{StreamExt as _, future::OptionFuture};
+use sd_notify::NotifyState;
+use std::{pin::pin, sync::Arc, time::Duration};
+use tokio::sync::watch;
+
+/// The time for leaving the group after a drain, with a reserve.
+const LEAVE_MS: u64 = 10_000;
+
+/// Runs as long as the agent does. With a `limit`, SIGTERM starts a drain instead of stopping the commands.
+pub(super) async fn drain(
+    drain: Arc<Drain>,
+    limit: Option<Duration>,
+    shutdown: Shutdown,
+    output: Output,
+) {
+    let mut signals = limit.map(|_| shutdown.intercept_sigterm());
+    let mut changes = pin!(Arc::clone(&drain).changes());
+    loop {
+        let status = tokio::select! {
+            Some(_) = OptionFuture::from(signals.as_mut().map(watch::Receiver::changed)) => {
+                if let Some(limit) = limit.filter(|_| !drain.is_on()) {
+                    drain.start(limit);
+                }
+                drain.status().unwrap_or_default()
+            }
+            Some(status) = changes.next() => {
+                let line = DrainLine::from(status.clone());
+                systemd::describe(&line.to_string());
+                output.report(Report::Draining(line)).await;
+                status
+            }
+        };
+        // The variant of the library for this has only 32 bits, which are 71 minutes.
+        let extension = format!("EXTEND_TIMEOUT_USEC={}", (status.left_ms + LEAVE_MS) * 1000);
+        systemd::tell(&[NotifyState::Custom(&extension)]);
+    }
+}

@@ -1,0 +1,139 @@
+//! Jobs and drains, for scripts and for people.
+
+use crate::text::{escape, lasting};
+use serde::Serialize;
+use std::{fmt, time::UNIX_EPOCH};
+
+/// A job with its last run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct JobLine {
+    pub lock: String,
+    pub running: bool,
+    pub last: RunLine,
+    pub success: Option<RunLine>,
+}
+
+/// One run of a job. Times are in milliseconds, those of the calendar since 1970.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct RunLine {
+    pub machine: String,
+    pub called_ms: u64,
+    pub period_ms: u64,
+    pub fence: u64,
+    pub duration_ms: Option<u64>,
+    pub exit_code: Option<u32>,
+    pub next_due_ms: Option<u64>,
+}
+
+/// The locks that an agent waits for before it leaves.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct DrainLine {
+    pub locks: Vec<String>,
+    /// The time until it stops their commands.
+    pub left_ms: Option<u64>,
+}
+
+impl RunLine {
+    /// Says why a call was skipped after this success.
+    pub(super) fn skipped(&self, lock: &str) -> String {
+        let Self { machine, called_ms, duration_ms, next_due_ms, .. } = self;
+        let (took, due) = (took(*duration_ms), due(*next_due_ms));
+        let (lock, machine, when) = (escape(lock), escape(machine), ago(*called_ms));
+        format!(
+            "skipped {lock}: {machine} ran it {when} (exit code 0 after {took}); it is due again {due}"
+        )
+    }
+
+    /// Says why a job runs again after this run.
+    pub(super) fn unfinished(&self, lock: &str) -> String {
+        let (lock, machine, when) = (escape(lock), escape(&self.machine), ago(self.called_ms));
+        format!("running {lock} again: the run on {machine} {when} did not report back")
+    }
+}
+
+impl fmt::Display for DrainLine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let locks = escape(&self.locks.join(", "));
+        match self.left_ms {
+            _ if locks.is_empty() => write!(f, "draining: all locks are released"),
+            None => write!(f, "draining: waiting for the commands that hold {locks}"),
+            Some(0) => {
+                write!(f, "draining: the time is over; stopping the commands that hold {locks}")
+            }
+            Some(ms) => {
+                let left = lasting(ms.next_multiple_of(1000));
+                write!(f, "draining: waiting up to {left} for the commands that hold {locks}")
+            }
+        }
+    }
+}
+
+/// Formats the jobs as a table.
+pub(super) fn table(jobs: &[JobLine]) -> String {
+    if jobs.is_empty() {
+        return "no jobs; `roundelay lock NAME --every 24h -- COMMAND` creates one".into();
+    }
+    let titles = ["JOB", "EVERY", "LAST RUN", "MACHINE", "TOOK", "RESULT", "DUE"].map(String::from);
+    let rows: Vec<[String; 7]> = [titles].into_iter().chain(jobs.iter().map(row)).collect();
+    let width =
+        |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
+    let widths: [usize; 7] = std::array::from_fn(width);
+    let line = |row: &[String; 7]| {
+        let cells: Vec<String> =
+            row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}")).collect();
+        cells.join("  ").trim_end().to_owned()
+    };
+    rows.iter().map(line).collect::<Vec<_>>().join("\n")
+}
+
+fn row(JobLine { lock, running, last, success }: &JobLine) -> [String; 7] {
+    let result = match last.exit_code {
+        Some(code) => format!("exit code {code}"),
+        None if *running => "running".into(),
+        None => "did not report back".into(),
+    };
+    let due = match success {
+        _ if *running => "-".into(),
+        Some(run) if now_ms().saturating_sub(run.called_ms) / 2 > last.period_ms => {
+            format!("overdue: last success {}", ago(run.called_ms))
+        }
+        _ => due(success.as_ref().and_then(|run| run.next_due_ms)),
+    };
+    let (every, when) = (exactly(last.period_ms), ago(last.called_ms));
+    [escape(lock), every, when, escape(&last.machine), took(last.duration_ms), result, due]
+}
+
+/// Writes a time as a flag takes it: `1h30m`.
+fn exactly(mut ms: u64) -> String {
+    let units = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000), ("ms", 1)];
+    let parts = units.map(|(name, unit)| {
+        let count = ms / unit;
+        ms %= unit;
+        if count == 0 { String::new() } else { format!("{count}{name}") }
+    });
+    parts.concat()
+}
+
+fn took(ms: Option<u64>) -> String {
+    match ms {
+        None => "-".into(),
+        Some(ms @ ..1000) => format!("{ms} ms"),
+        Some(ms) => lasting(ms),
+    }
+}
+
+fn due(time_ms: Option<u64>) -> String {
+    let left = time_ms.and_then(|time| time.checked_sub(now_ms()));
+    left.map_or_else(|| "now".into(), |ms| format!("in {}", lasting(ms.saturating_add(999))))
+}
+
+fn ago(time_ms: u64) -> String {
+    match now_ms().saturating_sub(time_ms) {
+        ..1000 => "just now".into(),
+        ms => format!("{} ago", lasting(ms)),
+    }
+}
+
+fn now_ms() -> u64 {
+    UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
+}

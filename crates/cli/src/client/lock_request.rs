@@ -1,0 +1,292 @@
+//! Requests the lock of `roundelay lock`, and explains waits and refusals.
+
+use super::{Agent, PATIENCE, patiently, soon, voice::Voice};
+use crate::{
+    api::{
+        OUTCOME,
+        v1::{self, lock_event::Kind},
+    },
+    args::{Format, client::Lock},
+    boot,
+    failure::{NoAgent, Usage},
+    log,
+};
+use roundelay::jobs::{JobError, longest_wait};
+use std::{
+    env,
+    io::{self, Write as _},
+    time::{Duration, Instant, UNIX_EPOCH},
+};
+use tokio::time::sleep;
+use tonic::{Code, Status, Streaming};
+
+/// The command receives SIGTERM this fraction of a lease before SIGKILL.
+pub(super) const GRACE: u32 = 5;
+/// A waiting command survives an absence of the agent of this length, such as a restart.
+const AWAY: Duration = Duration::from_secs(30);
+/// The interval between attempts to reach the agent again.
+const AGAIN: Duration = Duration::from_millis(250);
+
+/// The environment variable that tells the command which lock it runs under.
+pub(super) const LOCK: &str = "ROUNDELAY_LOCK";
+/// Printed if such a command requests the same lock again.
+const OWN: &str = "the command that started this one holds the same lock";
+
+/// The agent refuses the lock.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct Refused(String);
+
+/// The job is not due, because this run has succeeded.
+#[derive(Debug, thiserror::Error)]
+#[error("the job is not due")]
+pub(super) struct Skipped(pub(super) v1::Run);
+
+/// The agent does not know who holds the lock, or has exited. Both may soon change.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct Away(String);
+
+/// A lock that an agent has just granted.
+pub(super) struct Grant {
+    pub(super) granted: v1::Granted,
+    pub(super) due: Option<v1::Due>,
+    pub(super) events: Streaming<v1::LockEvent>,
+}
+
+/// The request of one call of `roundelay lock`. It keeps its time when it is repeated.
+pub(super) struct Request<'a> {
+    args: &'a Lock,
+    voice: Voice,
+    /// The time of the call, on the boot clock and in milliseconds since 1970.
+    called: Duration,
+    called_ms: u64,
+    /// The longest wait.
+    limit: Option<Duration>,
+}
+
+impl<'a> Request<'a> {
+    pub(super) fn new(args: &'a Lock, voice: Voice) -> Result<Self, Usage> {
+        if args.every.is_some() && args.timeout == Some(Duration::ZERO) {
+            let text = "--every cannot be used with --timeout 0: a job waits, so that it can take over if the run before it fails";
+            return Err(Usage(text.into()));
+        }
+        let limits =
+            [args.try_only.then_some(Duration::ZERO), args.timeout, args.every.map(longest_wait)];
+        let called_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+        Ok(Self {
+            args,
+            voice,
+            called: boot::now(),
+            called_ms,
+            limit: limits.into_iter().flatten().min(),
+        })
+    }
+
+    pub(super) fn waited(&self) -> Duration {
+        boot::now().saturating_sub(self.called)
+    }
+
+    /// Requests the lock until the agent grants it. If the agent restarts meanwhile, the request is repeated.
+    pub(super) async fn until_granted(&self) -> anyhow::Result<(Agent, Grant)> {
+        let mut away: Option<Instant> = None;
+        loop {
+            let asked = Instant::now();
+            let requested = async {
+                let agent = local_agent(self.args).await?;
+                let tell = async |reason| self.explain_wait(&agent, reason).await;
+                let grant = patiently(&agent, self.once(&agent), tell).await??;
+                anyhow::Ok((agent, grant))
+            };
+            let error = match requested.await {
+                Err(error) if error.is::<Away>() || away.is_some() && error.is::<NoAgent>() => {
+                    error
+                }
+                answered => return answered,
+            };
+            // The agent was back and has accepted the request.
+            away = away.filter(|_| error.is::<NoAgent>() || asked.elapsed() < PATIENCE);
+            if self.wait_ms() == Some(0) || away.is_some_and(|since| since.elapsed() >= AWAY) {
+                return Err(
+                    NoAgent(self.failure(&format!("{error}; the command was not run"))).into()
+                );
+            }
+            if away.is_none() {
+                away = Some(Instant::now());
+                self.tell_waiting(&format!(": {error}; trying again when it is back"));
+            }
+            sleep(AGAIN).await;
+        }
+    }
+
+    /// Requests the lock, and waits until the agent grants it.
+    async fn once(&self, agent: &Agent) -> anyhow::Result<Grant> {
+        let failed = |status| self.explain(agent, &status);
+        let mut calls = agent.calls.clone();
+        let mut events = calls.lock(self.message()).await.map_err(failed)?.into_inner();
+        let (mut granted, mut due) = (None::<v1::Granted>, None);
+        while let Some(event) = events.message().await.map_err(failed)? {
+            match event.kind {
+                Some(Kind::Granted(now)) => granted = Some(now),
+                Some(Kind::Renewed(renewed)) => {
+                    if let Some(granted) = &mut granted {
+                        granted.deadline_ns = renewed.deadline_ns.max(granted.deadline_ns);
+                    }
+                }
+                Some(Kind::Due(job)) => due = Some(job),
+                Some(Kind::Skipped(success)) => return Err(Skipped(success).into()),
+                // The command has not run yet. The agent may acquire the lock again when it reaches the others.
+                Some(Kind::Lost(lost)) => return Err(Away(lost.reason).into()),
+                Some(Kind::Waiting(_)) | None => {}
+            }
+            let Some(granted) = granted.take_if(|granted| leaves_time_for_work(granted)) else {
+                continue;
+            };
+            return match self.args.every {
+                Some(_) if due.is_none() => Err(self.too_old(agent).await),
+                Some(period) if self.waited() > longest_wait(period) => {
+                    Err(Refused(JobError::TooLate.to_string()).into())
+                }
+                _ => Ok(Grant { granted, due, events }),
+            };
+        }
+        Err(stopped(agent))
+    }
+
+    fn message(&self) -> v1::LockRequest {
+        let Self { args, called_ms, .. } = *self;
+        let job = args.every.map(|period| v1::Job {
+            period_ms: period.as_millis() as u64,
+            called_ms: Some(called_ms),
+            machine: String::new(),
+        });
+        v1::LockRequest {
+            lock: args.name.to_string(),
+            // A job always waits.
+            wait_ms: self.wait_ms().map(|wait| wait.max(job.is_some().into())),
+            shared: args.shared,
+            permits: args.permits.unwrap_or(0).into(),
+            relayed: false,
+            nested: env::var_os(LOCK).is_some(),
+            job,
+        }
+    }
+
+    /// The rest of the time limit.
+    fn wait_ms(&self) -> Option<u64> {
+        self.limit.map(|limit| limit.saturating_sub(self.waited()).as_millis() as u64)
+    }
+
+    /// Whether this runs under the lock that it requests. With `--shared` or permits, that can succeed.
+    fn is_own(&self) -> bool {
+        let Lock { name, shared, permits, .. } = self.args;
+        env::var(LOCK).is_ok_and(|outer| outer == name.as_str()) && !shared && permits.is_none()
+    }
+
+    fn explain(&self, agent: &Agent, status: &Status) -> anyhow::Error {
+        let reason = status.message();
+        match (status.metadata().get(OUTCOME), status.code()) {
+            // Waiting would not help.
+            (Some(_), Code::FailedPrecondition) => Usage(self.failure(reason)).into(),
+            // Perhaps nobody holds the lock, so the caller must not conclude that the work is done elsewhere.
+            (Some(_), Code::Unavailable) => Away(reason.into()).into(),
+            (Some(_), Code::DeadlineExceeded) if self.is_own() => {
+                Refused(format!("{OWN}; lock only once")).into()
+            }
+            (Some(_), _) => Refused(reason.into()).into(),
+            (None, Code::Unimplemented) => agent.explain(status),
+            (None, _) => stopped(agent),
+        }
+    }
+
+    /// The error for an agent that has ignored the job.
+    async fn too_old(&self, agent: &Agent) -> anyhow::Error {
+        let v1::StatusResponse { node, through, .. } = status(agent).await.unwrap_or_default();
+        let name = if through.is_empty() { node } else { format!("{node} or {through}") };
+        Usage(
+            self.failure(&format!(
+                "{name} runs a version that cannot remember jobs; upgrade it first"
+            )),
+        )
+        .into()
+    }
+
+    fn failure(&self, reason: &str) -> String {
+        format!("cannot acquire the lock {}: {reason}", self.args.name)
+    }
+
+    /// Says why the lock does not come, if a user watches or if something is wrong.
+    async fn explain_wait(&self, agent: &Agent, hindrance: Option<&str>) {
+        if let Some(reason) = hindrance {
+            self.tell_waiting(&format!(": {reason}"));
+        } else if self.is_own() {
+            self.tell_waiting(&format!(": {OWN}, so this may wait forever; lock only once"));
+        } else if env::var_os(LOCK).is_none()
+            && status(agent).await.is_ok_and(|it| it.draining.is_some())
+        {
+            self.tell_waiting(": the agent is draining; trying again after its restart");
+        } else if self.voice.format == Format::Human && self.voice.is_watched {
+            let holders = self.holders(agent).await;
+            self.tell_waiting(
+                &holders.map_or_else(|| "…".into(), |holders| format!(": {holders}")),
+            );
+        }
+    }
+
+    async fn holders(&self, agent: &Agent) -> Option<String> {
+        let (mut calls, lock) = (agent.calls.clone(), self.args.name.to_string());
+        let mut holders =
+            soon(agent, calls.holders(v1::HoldersRequest { lock })).await.ok()?.ok()?.into_inner();
+        // One of them is this request.
+        holders.waiting = holders.waiting.saturating_sub(1);
+        holders.describe()
+    }
+
+    fn tell_waiting(&self, details: &str) {
+        let text = format!("waiting for the lock {}{details}", self.args.name);
+        match self.voice.format {
+            Format::Json => self.voice.complain(&text),
+            Format::Human => drop(writeln!(io::stderr(), "{}", log::note(&text))),
+        }
+    }
+}
+
+fn stopped(agent: &Agent) -> anyhow::Error {
+    Away(format!("the agent at {} has stopped", agent.address)).into()
+}
+
+/// Connects to the agent. It has to be on this machine, because deadlines refer to its clock.
+async fn local_agent(args: &Lock) -> anyhow::Result<Agent> {
+    let agent = Agent::reach(&args.whom).await?;
+    if !agent.is_here {
+        let text = "`roundelay lock` needs an agent on the machine where the command runs; start one here, and omit \
+                    --agent";
+        return Err(Usage(text.into()).into());
+    }
+    if !has_clock_of_this_machine(&agent).await? {
+        let text = "the agent runs on another machine or has its own clock (a tunnel or a virtual machine?), but \
+                    `roundelay lock` needs an agent on the machine where the command runs; start one here";
+        return Err(Usage(text.into()).into());
+    }
+    Ok(agent)
+}
+
+/// Whether enough of the lease remains to start CMD. An agent that was just cut off grants locks
+/// until its lease expires, but cannot renew them.
+fn leaves_time_for_work(granted: &v1::Granted) -> bool {
+    let left = Duration::from_nanos(granted.deadline_ns).saturating_sub(boot::now());
+    left > Duration::from_millis(granted.lease_ms) / GRACE
+}
+
+/// Whether the deadlines of this agent refer to the boot clock of this machine.
+async fn has_clock_of_this_machine(agent: &Agent) -> anyhow::Result<bool> {
+    let asked = boot::now();
+    let read = Duration::from_nanos(status(agent).await?.clock_ns);
+    Ok(read.is_zero() || (asked..=boot::now()).contains(&read))
+}
+
+async fn status(agent: &Agent) -> anyhow::Result<v1::StatusResponse> {
+    let mut calls = agent.calls.clone();
+    let status = soon(agent, calls.status(v1::StatusRequest {})).await?;
+    Ok(status.map_err(|status| agent.explain(&status))?.into_inner())
+}
