@@ -34,7 +34,9 @@ spec:
         prometheus.io/scrape: "true"
         prometheus.io/port: "7464"
     spec:
-      terminationGracePeriodSeconds: 15
+      # The time of --drain, and 15 s to leave the group. Other containers get SIGTERM at the same time as the agent:
+      # one that runs commands under a lock has to wait for them, too.
+      terminationGracePeriodSeconds: 3615
       # With the securityContext of the container, this satisfies the "restricted" Pod Security Standard.
       securityContext:
         runAsUser: 7464
@@ -63,6 +65,7 @@ spec:
             - --listen=0.0.0.0
             - --join=dns:roundelay
             - --expect=3 # the number of replicas when the group is created; later ones join it
+            - --drain=1h
             - --group-key=/etc/roundelay/group.key
             - --data-dir=/var/lib/roundelay/data
           env:

@@ -73,3 +73,23 @@ groups:
           description: >-
             A message is delivered once every member has acknowledged it. `roundelay status` names the member that is
             missing.
+      - alert: RoundelayJobOverdue
+        expr: >-
+          time() - max by (lock) (roundelay_job_last_success_timestamp_seconds)
+          > 2 * max by (lock) (roundelay_job_period_seconds)
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The job {{ $labels.lock }} has not succeeded for twice its period
+          description: >-
+            `roundelay jobs` shows its last run. If the job is no longer needed, run
+            `roundelay jobs {{ $labels.lock }} --forget`.
+      - alert: RoundelayJobNeverSucceeded
+        expr: >-
+          max by (lock) (roundelay_job_exit_code)
+          unless max by (lock) (roundelay_job_last_success_timestamp_seconds)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The job {{ $labels.lock }} has failed, and has never succeeded
+          description: "`roundelay jobs` shows the machine and the exit code."

@@ -10,6 +10,7 @@ use crate::{
 use http::Uri;
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use roundelay::CredentialsError;
 use std::{
     io, net,
     pin::Pin,
@@ -68,6 +69,11 @@ impl Agent {
             let credentials = whom.keys.credentials().ok_or_else(|| Usage(no_key(&address)))?;
             let secured = timeout(CONNECT, credentials.call(stream, b"h2")).await;
             let secured = secured.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
+            if let Some(error) = secured.as_ref().err().and_then(io::Error::get_ref)
+                && error.is::<CredentialsError>()
+            {
+                return Err(Usage(error.to_string()).into());
+            }
             let refused = |error: io::Error| {
                 NoAgent(format!("cannot connect to the agent at {address}: {error}"))
             };

@@ -3,6 +3,7 @@
 use crate::{
     args::{
         Cli,
+        client::Lock,
         config::{Config, ConfigCommand, Show},
     },
     failure::Usage,
@@ -11,11 +12,12 @@ use crate::{
 };
 use clap::CommandFactory as _;
 use roundelay_agent::config::{self as settings, show};
-use std::{ffi::OsString, process::ExitCode};
+use std::{env, ffi::OsString, process::ExitCode};
 
 /// The command line, extended by the settings of the environment and the configuration file.
 pub(crate) fn command_line() -> Result<Vec<OsString>, Usage> {
-    settings::command_line(&Cli::command())
+    let is_lock = env::args_os().nth(1).is_some_and(|word| word == "lock");
+    settings::command_line(&if is_lock { Lock::program() } else { Cli::command() })
 }
 
 /// Runs `roundelay config`.

@@ -18,6 +18,7 @@ mod words;
 
 use args::{
     Cli, Command, Format, Program,
+    client::{Client, Lock},
     sim::{SimCommand, TraceCommand},
 };
 use clap::{CommandFactory as _, Parser};
@@ -40,7 +41,10 @@ fn main() -> ExitCode {
         return end(perform(client::keep()));
     }
     let cli = match config::command_line() {
-        Ok(line) => Cli::parse_from(line),
+        Ok(line) => match Lock::parse(&line) {
+            Some(lock) => Cli { command: Command::Client(Client::Lock(lock)) },
+            None => Cli::parse_from(line),
+        },
         Err(error) => return complain(&error.into()),
     };
     let cli = match cli.command {

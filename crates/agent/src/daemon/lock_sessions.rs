@@ -104,7 +104,7 @@ impl LockSessions {
         match granted {
             // An error says that the client is gone.
             Ok(Acquired::Skipped(success)) => {
-                drop(answers.try_send(event(Kind::Skipped(*success))))
+                drop(answers.try_send(event(Kind::Skipped(*success))));
             }
             Ok(Acquired::Held(granted)) => {
                 // It is unknown when a client of an observer ends.

@@ -5,7 +5,7 @@ use super::{
     agent::{Whom, topic},
     duration,
 };
-use clap::{Args, Subcommand};
+use clap::{Args, Command, FromArgMatches as _, Subcommand};
 use roundelay::{LockName, Topic, core::tokenring::PERMITS_MAX};
 use roundelay_agent::args::{period, time};
 use std::{ffi::OsString, time::Duration};
@@ -155,6 +155,19 @@ pub(crate) struct Lock {
     /// Command to run, with its arguments
     #[arg(value_name = "COMMAND", last = true, required = true)]
     pub(crate) command: Vec<OsString>,
+}
+
+impl Lock {
+    /// The program with this command alone. Building all commands would take longer than acquiring a lock.
+    pub(crate) fn program() -> Command {
+        Command::new("roundelay").subcommand(Self::augment_args(Command::new("lock")))
+    }
+
+    /// Parses a command line. Returns None for a mistake, a request for help, or another command.
+    pub(crate) fn parse(line: &[OsString]) -> Option<Self> {
+        let matches = Self::program().try_get_matches_from(line).ok()?;
+        Self::from_arg_matches(matches.subcommand_matches("lock")?).ok()
+    }
 }
 
 /// `roundelay jobs`

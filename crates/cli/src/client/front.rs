@@ -8,15 +8,8 @@
 //! cannot be granted to anyone else before.
 
 use super::{guarded, voice::Voice};
-use crate::{
-    args::{Cli, Command as Parsed, client::Client, client::Lock},
-    config,
-    output::Output,
-    program::own_program,
-    shutdown::Shutdown,
-};
+use crate::{args::client::Lock, config, output::Output, program::own_program, shutdown::Shutdown};
 use anyhow::Context as _;
-use clap::Parser as _;
 use futures_util::{
     StreamExt as _,
     future::join,
@@ -301,9 +294,7 @@ impl Front {
         let mut line = vec![0; u32::from_ne_bytes(length) as usize];
         link.read_exact(&mut line)?;
         let words = line.split(|byte| *byte == 0).map(|word| OsString::from_vec(word.to_vec()));
-        let Parsed::Client(Client::Lock(args)) = Cli::parse_from(words).command else {
-            anyhow::bail!(ALONE);
-        };
+        let args = Lock::parse(&words.collect::<Vec<_>>()).context(ALONE)?;
         // The output of this process uses the same link, which must not block while the front is
         // stopped.
         link.set_nonblocking(true)?;

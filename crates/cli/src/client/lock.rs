@@ -69,7 +69,7 @@ pub(crate) async fn keep() -> anyhow::Result<ExitCode> {
             voice.complain(&format!("cannot acquire the lock {}: {error}", args.name));
             Ok(ExitCode::from(args.conflict_exit_code))
         }
-        Err(error) if let Some(Skipped(success)) = error.downcast_ref() => {
+        Err(ref error) if let Some(Skipped(success)) = error.downcast_ref() => {
             if !args.quiet {
                 voice.tell(&Report::Skipped {
                     lock: args.name.to_string(),

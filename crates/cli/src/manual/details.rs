@@ -18,6 +18,9 @@ Shared locks: a caller without --shared waits for the readers that hold the lock
 Permits: $ROUNDELAY_SLOT is the number of the permit, starting at 0. Compare a fencing token only with tokens of the same \
 slot.
 
+Jobs: with --every, COMMAND is due nine tenths of the period after the last call that succeeded. A call waits for at most \
+three quarters of the period. Exit code 0 means that all members have recorded the success, or that COMMAND was not due.
+
 Restarts: a waiting command survives a restart of its agent of up to 30 seconds. When the members of the group have just \
 changed, --try can take a few seconds to answer.
 
@@ -25,6 +28,8 @@ Output: stdin, stdout and stderr belong to COMMAND. With --output json, stderr a
   {\"event\":\"acquired\",\"lock\":\"nightly\",\"fence\":4,\"waited_ms\":12.3}
   {\"event\":\"released\",\"lock\":\"nightly\",\"fence\":4}
   {\"event\":\"lost\",\"lock\":\"nightly\",\"fence\":4,\"reason\":\"…\"}
+  {\"event\":\"skipped\",\"lock\":\"nightly\",\"machine\":\"web2\",\"called_ms\":…}
+  {\"event\":\"unfinished\",\"lock\":\"nightly\",\"machine\":\"web2\",\"called_ms\":…}
   {\"event\":\"error\",\"message\":\"…\"}
 
 Exit code: if a signal ended COMMAND, the exit code is 128 plus the number of the signal. After SIGINT, roundelay ends by \
@@ -34,7 +39,8 @@ SIGINT as well.";
 pub(super) const AGENT: &str = "\
 Restarts: an agent with --data-dir returns to its group by itself, with or without --join. One without it should always \
 have --join with the addresses of other members. If an agent dies, the group removes it and continues. It joins again when \
-it restarts under the same name. An agent that leaves first stops the commands that hold locks through it.
+it restarts under the same name. An agent that leaves first stops the commands that hold locks through it, unless it drains: \
+see --drain and `roundelay leave --drain`.
 
 Settings: an agent without a terminal reads its settings again on SIGHUP. It applies a new log level immediately and lists \
 the settings that need a restart. Keys and certificates are read again every ten seconds.

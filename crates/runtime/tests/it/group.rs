@@ -46,6 +46,26 @@ async fn leaving_node_keeps_held_lock_for_a_lease() {
 }
 
 #[tokio::test]
+async fn followers_learn_their_leader() {
+    let [p1, p2, p3] = group_of_three(Limits::default()).await;
+    let mut changes = p3.watch_holders("leader").unwrap();
+    assert_eq!(soon("no leader", changes.next()).await.unwrap().newest(), None);
+    for node in [&p1, &p2] {
+        let guard = soon("lock", node.lock("leader")).await.unwrap();
+        let leader = loop {
+            let holders = soon("a leader", changes.next()).await.unwrap();
+            if let Some(leader) = holders.newest() {
+                break (leader.member.clone(), leader.fence);
+            }
+        };
+        assert_eq!(leader, (node.name().clone(), guard.fence()));
+        guard.release().await;
+    }
+    p3.leave().await;
+    assert_eq!(soon("the end", changes.next()).await, None);
+}
+
+#[tokio::test]
 async fn two_nodes_link_and_leave() {
     let [a, b] = ports();
     let p1 = Node::builder("p1")

@@ -115,6 +115,9 @@ fn metrics(port: u16) -> BTreeMap<String, BTreeSet<String>> {
 #[test]
 fn rules_use_existing_metrics() {
     let pair = Pair::start();
+    let job =
+        run(&pair.dir, &["lock", "x", "--every", "1h", "--agent", &pair.at(0), "--", "true"], "");
+    assert_eq!(job.code, Some(0), "{}", job.stderr);
     let known = metrics(pair.ports[0]);
     let name = Regex::new("roundelay_[a-z_]+").unwrap();
     let label = Regex::new(LABELS).unwrap();
@@ -168,10 +171,20 @@ fn systemd_unit_is_valid() {
     // systemd checks that the program exists.
     let unit = unit.replace("/usr/bin/roundelay", env!("CARGO_BIN_EXE_roundelay"));
     let path = dir.write("roundelay.service", unit);
-    let checked = Command::new("systemd-analyze").args(["verify", "--man=no"]).arg(path).output();
+    let job =
+        read("nightly.service").replace("/usr/bin/roundelay", env!("CARGO_BIN_EXE_roundelay"));
+    let paths = [
+        path,
+        dir.write("nightly.service", job),
+        dir.write("nightly.timer", read("nightly.timer")),
+    ];
+    let checked = Command::new("systemd-analyze").args(["verify", "--man=no"]).args(paths).output();
     let checked = checked.unwrap();
     let said = String::from_utf8_lossy(&checked.stderr).into_owned();
-    let about_it: Vec<&str> = said.lines().filter(|line| line.contains("roundelay")).collect();
+    let about_it: Vec<&str> = said
+        .lines()
+        .filter(|line| line.contains("roundelay") || line.contains("nightly"))
+        .collect();
     assert!(checked.status.success() && about_it.is_empty(), "{said}");
 }
 
@@ -203,6 +216,9 @@ fn kubernetes_manifests_are_consistent() {
     check_arguments(&Dir::new(), &args);
     let name = service["metadata"]["name"].as_str().unwrap();
     assert!(args.contains(&format!("--join=dns:{name}").as_str()), "{args:?}");
+    let drain = args.iter().find_map(|arg| arg.strip_prefix("--drain=")).unwrap();
+    let drain = roundelay_agent::args::time(drain).unwrap().as_secs();
+    assert!(pod["terminationGracePeriodSeconds"].as_u64().unwrap() >= drain + 10);
     let replicas = spec["replicas"].as_i64().unwrap();
     assert!(args.contains(&format!("--expect={replicas}").as_str()), "{args:?}");
 }

@@ -237,6 +237,14 @@ fn rolling_upgrade_and_downgrade() {
     let work = Work::begin(&fleet.places);
     fleet.gossip();
     fleet.restart(2, now, "TERM");
+    let job = ["lock", "nightly", "--every", "1h", "--", "echo", "done"];
+    for place in [0, 2] {
+        let Ended { code, stdout, stderr } = fleet.places[place].run(false, &job);
+        assert!(
+            code == Some(2) && stdout.is_empty() && stderr.contains("web1 runs a version"),
+            "{stderr}"
+        );
+    }
     // An agent of either version has a message that is sent in chunks.
     publish_large(fleet.places[0].port);
     publish_large(fleet.places[2].port);
@@ -244,6 +252,7 @@ fn rolling_upgrade_and_downgrade() {
     fleet.restart(0, &before, "KILL");
     fleet.restart(0, now, "TERM");
     fleet.restart(1, now, "TERM");
+    assert_eq!([1, 2].map(|place| fleet.places[place].run(false, &job).stdout), ["done\n", ""]);
     // Back to the release, with data written by this version.
     for agent in [2, 0, 1] {
         fleet.restart(agent, &before, "TERM");

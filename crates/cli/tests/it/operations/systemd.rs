@@ -77,3 +77,23 @@ fn service_manager_is_notified() {
         "{said}"
     );
 }
+
+#[test]
+fn drain_extends_the_time_to_stop() {
+    let (dir, [port]) = (Dir::new(), free_ports());
+    let manager = Manager::start(&dir);
+    let listen = format!("127.0.0.1:{port}");
+    let args =
+        ["agent", "--name", "web1", "--listen", &listen, "--data-dir", "state", "--drain", "6h"];
+    let mut agent = Process::start_with(&dir, &args, &VARIABLES[..1]);
+    manager.wait_for("READY=1");
+    let mut command = Process::start(&dir, &["lock", "x", "--agent", &listen, "--", "cat"]);
+    command.say("running");
+    command.wait_text("running");
+    agent.signal("TERM");
+    let extension = manager.wait_for("EXTEND_TIMEOUT_USEC=");
+    let micros: u64 = extension.trim().split_once('=').unwrap().1.parse().unwrap();
+    assert!(micros > 6 * 3_600_000_000, "{extension}");
+    command.end_input();
+    assert_eq!([command.wait_end(SOON).0, agent.wait_end(SOON).0], [Some(0); 2]);
+}
