@@ -1,0 +1,100 @@
+"""The gRPC API of the agent.
+
+The message classes are built from the descriptors of client.proto. Generated code would tie applications to
+one version of protobuf.
+"""
+
+import os
+import re
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import lru_cache
+from importlib.resources import files
+from typing import Any, TypeAlias
+
+import grpc
+from google.protobuf.descriptor_pb2 import FileDescriptorSet
+from google.protobuf.descriptor_pool import DescriptorPool
+from google.protobuf.message_factory import GetMessageClass
+
+from ._errors import Error, LockBusy, NoAgent, OutcomeUnknown, Refused
+
+#: A message of client.proto.
+Proto: TypeAlias = Any
+#: A call in progress. Its class depends on the method and the channel.
+Call: TypeAlias = Any
+
+DEFAULT_PORT = 7464
+OPTIONS = [
+    ("grpc.max_receive_message_length", 65 << 20),
+    ("grpc.enable_http_proxy", 0),
+    # A new channel connects immediately, even if another one has just failed to.
+    ("grpc.use_local_subchannel_pool", 1),
+]
+
+_pool = DescriptorPool()
+for _file in FileDescriptorSet.FromString(files("roundelay").joinpath("client.binpb").read_bytes()).file:
+    _pool.Add(_file)
+_service = _pool.FindServiceByName("roundelay.client.v1.Agent")
+
+
+def address_of(agent: str | None) -> str:
+    address = agent or os.environ.get("ROUNDELAY_AGENT") or "127.0.0.1"
+    if address.count(":") > 1 and not address.startswith("["):
+        address = f"[{address}]"
+    return address if re.search(r":[^\]]*$", address) else f"{address}:{DEFAULT_PORT}"
+
+
+def connect(address: str) -> grpc.Channel:
+    return grpc.insecure_channel(address, OPTIONS)
+
+
+#: Short calls share one connection. Each lock and each stream has its own.
+shared_channel = lru_cache(maxsize=32)(connect)
+os.register_at_fork(after_in_child=shared_channel.cache_clear)
+
+
+def start(
+    channel: grpc.Channel | grpc.aio.Channel,
+    name: str,
+    fields: dict[str, object],
+    timeout: float | None = None,
+) -> Call:
+    """Starts a call. Returns the stream of its answers, or the future of its only answer."""
+    method = _service.methods_by_name[name]
+    request, response = GetMessageClass(method.input_type), GetMessageClass(method.output_type)
+    kind: Callable[..., Any] = channel.unary_stream if method.server_streaming else channel.unary_unary
+    stub = kind(f"/{_service.full_name}/{name}", request.SerializeToString, response.FromString)
+    return (stub if method.server_streaming else stub.future)(request(**fields), timeout=timeout)
+
+
+@contextmanager
+def explained(address: str) -> Iterator[None]:
+    """Converts the errors of gRPC."""
+    try:
+        yield
+    except grpc.RpcError as failed:
+        error = _explain(failed, address)
+        if isinstance(error, NoAgent):
+            # The channel would keep failing for a while after the agent is back.
+            shared_channel.cache_clear()
+        raise error from None
+
+
+def stopped(address: str) -> NoAgent:
+    return NoAgent(f"the agent at {address} has stopped")
+
+
+def _explain(failed: Call, address: str) -> Error:
+    outcome = dict(tuple(failed.trailing_metadata() or ())).get("roundelay-outcome")
+    is_late = failed.code() == grpc.StatusCode.DEADLINE_EXCEEDED
+    if outcome == "refused":
+        return (LockBusy if is_late else Refused)(failed.details())
+    if outcome is not None:
+        return OutcomeUnknown(failed.details())
+    if is_late:
+        return OutcomeUnknown(f"the agent at {address} did not answer in time; run `roundelay doctor`")
+    return NoAgent(
+        f"no connection to an agent at {address}; start one with `roundelay agent --name NAME`, "
+        f"or set ROUNDELAY_AGENT ({failed.details()})"
+    )

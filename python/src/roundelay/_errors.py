@@ -1,0 +1,37 @@
+"""The exceptions of the client."""
+
+
+class Error(Exception):
+    """The base class of all errors of Roundelay."""
+
+
+class Refused(Error):
+    """The request did not take effect, and never will."""
+
+
+class LockBusy(Refused):
+    """Another client held the lock until the timeout."""
+
+
+class OutcomeUnknown(Error):
+    """The request may have taken effect: a message may still arrive. A lock is not held."""
+
+
+class NoAgent(OutcomeUnknown):
+    """The agent cannot be reached, or has stopped during the call."""
+
+
+class LockLost(Error):
+    """The lock was lost before its block ended. Another client may hold it by now."""
+
+
+class MessagesMissed(Error):
+    """The ordered messages from `first` to `last` are not available. The stream continues after them."""
+
+    def __init__(self, first: int, last: int) -> None:
+        super().__init__(first, last)
+        self.first = first
+        self.last = last
+
+    def __str__(self) -> str:
+        return f"messages {self.first} to {self.last} are no longer available"

@@ -1,0 +1,68 @@
+"""Interrupts the main thread when it loses a lock, as Ctrl-C would.
+
+Only a signal ends a blocking call, such as a sleep or a read. SIGURG has hardly any other use.
+"""
+
+import signal
+import threading
+import time
+import traceback
+from collections.abc import Callable
+from types import CodeType, FrameType
+from typing import TypeVar
+
+from ._errors import LockLost
+
+#: Seconds after which a signal that has arrived in protected code is sent again.
+RETRY = 0.01
+
+_F = TypeVar("_F", bound=Callable[..., object])
+_protected: set[CodeType] = set()
+#: The interrupters of nested blocks, the outermost first.
+_armed: list["Interrupter"] = []
+
+
+class Interrupted(BaseException):
+    """Ends the block of a lost lock. An `except Exception` in the block does not catch it."""
+
+
+def protected(function: _F) -> _F:
+    """Delays interruptions while this function runs, from its very first instruction."""
+    _protected.add(function.__code__)
+    return function
+
+
+class Interrupter:
+    """Raises `exception` in the main thread, at most once and only while it is armed."""
+
+    def __init__(self) -> None:
+        self.exception = Interrupted()
+        self.is_due = False
+
+    def arm(self) -> None:
+        signal.signal(signal.SIGURG, _on_signal)
+        self._thread = threading.get_ident()
+        _armed.append(self)
+
+    @protected
+    def disarm(self) -> None:
+        if self in _armed:
+            _armed.remove(self)
+
+    def fire(self, error: LockLost) -> None:
+        """Interrupts the main thread from another one."""
+        self.exception.args = error.args
+        self.is_due = True
+        while self in _armed:
+            signal.pthread_kill(self._thread, signal.SIGURG)
+            time.sleep(RETRY)
+
+
+def _on_signal(_number: int, frame: FrameType | None) -> None:
+    if any(caller.f_code in _protected for caller, _ in traceback.walk_stack(frame)):
+        return
+    for depth, interrupter in enumerate(_armed):
+        if interrupter.is_due:
+            # Inner blocks end, too. Their exceptions must not replace this one.
+            del _armed[depth:]
+            raise interrupter.exception

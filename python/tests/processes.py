@@ -1,0 +1,83 @@
+"""Runs agents and other programs for the tests."""
+
+import os
+import shutil
+import socket
+import subprocess
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import pytest
+
+ROOT = Path(__file__).resolve().parents[2]
+PROGRAM = Path(os.environ.get("PROGRAM", ROOT / "target/debug/roundelay")).resolve()
+
+
+def require(*tools: str) -> None:
+    """Skips the test unless these programs are installed. CI has to have them."""
+    for tool in tools:
+        if not shutil.which(tool):
+            (pytest.fail if os.environ.get("CI") else pytest.skip)(f"{tool} is not installed")
+
+
+def run(*command: str | Path, cwd: Path = ROOT, **env: str) -> str:
+    """Runs a command that has to succeed, and returns its output."""
+    done = subprocess.run(command, cwd=cwd, env=os.environ | env, capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+@contextmanager
+def reserved(count: int) -> Iterator[list[str]]:
+    """Reserves addresses on loopback. Agents can listen there, but the system does not assign the ports."""
+    with ExitStack() as stack:
+        sockets = [stack.enter_context(socket.socket()) for _ in range(count)]
+        for each in sockets:
+            each.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            each.bind(("127.0.0.1", 0))
+        yield [f"127.0.0.1:{each.getsockname()[1]}" for each in sockets]
+
+
+class Process(subprocess.Popen[str]):
+    """A program that is killed at the end of its `with` block."""
+
+    def __init__(self, *command: str | Path, **env: str) -> None:
+        super().__init__(
+            command, env=os.environ | env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+        )
+
+    def __exit__(self, *error: object) -> None:
+        self.kill()
+        super().__exit__(*error)
+
+    def say(self, line: str) -> None:
+        print(line, file=self.stdin, flush=True)
+
+    def wait_for(self, text: str) -> str:
+        """Returns the next line that contains this text."""
+        line = next((line for line in self.stdout if text in line), None)
+        assert line, f"{self.args} has ended without printing {text!r}"
+        return line
+
+
+class Agent(Process):
+    """An agent that is in its group."""
+
+    def __init__(self, name: str, address: str, *flags: str) -> None:
+        super().__init__(PROGRAM, "agent", "--name", name, "--listen", address, *flags)
+        self.address = address
+        self.wait_for("in the group")
+
+
+@contextmanager
+def group(size: int, lease: float = 20) -> Iterator[list[Agent]]:
+    """Starts a group. With the default lease, even an overloaded machine loses no lock."""
+    with reserved(size) as addresses, TemporaryDirectory() as home, ExitStack() as stack:
+        agents = []
+        for number, address in enumerate(addresses, 1):
+            flags = [f"--lease={lease}s", f"--data-dir={home}/{number}"]
+            join = ["--join", addresses[0]] if agents else []
+            agents.append(stack.enter_context(Agent(f"web{number}", address, *flags, *join)))
+        yield agents

@@ -1,0 +1,129 @@
+"""Locks, at real agents."""
+
+import asyncio
+import queue
+import threading
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+
+import pytest
+
+import roundelay
+from processes import Agent, group
+from roundelay import aio
+
+
+@pytest.fixture
+def agent(monkeypatch: pytest.MonkeyPatch) -> Iterator[Agent]:
+    """The default agent, which the test may end."""
+    with group(2) as (_, agent):
+        monkeypatch.setenv("ROUNDELAY_AGENT", agent.address)
+        yield agent
+
+
+def test_lock_excludes_others_until_its_block_ends(other: str) -> None:
+    with roundelay.lock("nightly") as first:
+        first.check()
+        with pytest.raises(roundelay.LockBusy), roundelay.lock("nightly", timeout=0, agent=other):
+            pass
+    assert not first.held
+    with pytest.raises(KeyError), roundelay.lock("nightly", agent=other) as second:
+        raise KeyError
+    with roundelay.lock("nightly", timeout=0, agent=other) as third:
+        assert first.fence < second.fence < third.fence
+
+
+def test_readers_and_permits_hold_together(other: str) -> None:
+    with roundelay.lock("list", shared=True), roundelay.lock("list", shared=True, agent=other) as reader:
+        assert reader.slot is None
+    with roundelay.lock("gpu", permits=2) as one, roundelay.lock("gpu", permits=2, agent=other) as two:
+        assert {one.slot, two.slot} == {0, 1}
+
+
+@pytest.mark.usefixtures("other")
+def test_bad_requests_are_explained() -> None:
+    with pytest.raises(roundelay.Refused, match="1 to 255 bytes"), roundelay.lock(""):
+        pass
+    with pytest.raises(ValueError, match="timeout"):
+        roundelay.lock("nightly", timeout=-1)
+    with pytest.raises(ValueError, match="permits"):
+        roundelay.lock("nightly", permits=0)
+
+
+def test_loss_interrupts_a_block_that_catches_exceptions(agent: Agent) -> None:
+    def work() -> None:
+        agent.terminate()
+        while True:
+            with suppress(Exception):
+                time.sleep(600)
+
+    with pytest.raises(roundelay.LockLost, match="leaving"), roundelay.lock("outer"), roundelay.lock("inner"):
+        work()
+
+
+def test_inner_block_cannot_hide_the_outer_loss(agent: Agent) -> None:
+    def work() -> None:
+        with suppress(roundelay.LockLost), roundelay.lock("inner"):
+            try:
+                agent.kill()
+                time.sleep(600)
+            finally:
+                time.sleep(0.1)
+        time.sleep(600)
+
+    with pytest.raises(roundelay.LockLost, match="outer"), roundelay.lock("outer"):
+        work()
+
+
+def test_callback_replaces_the_interruption(agent: Agent) -> None:
+    losses: queue.Queue[roundelay.LockLost] = queue.Queue()
+    with suppress(roundelay.LockLost), roundelay.lock("nightly", on_lost=losses.put) as lock:
+        agent.kill()
+        seen = str(losses.get()), lock.held
+    assert seen == ("lost the lock nightly: the connection to the agent has ended", False)
+
+
+def test_other_threads_learn_of_the_loss(agent: Agent) -> None:
+    def work() -> None:
+        with roundelay.lock("nightly") as lock:
+            agent.kill()
+            while lock.held:
+                time.sleep(0.01)
+
+    with ThreadPoolExecutor() as pool, pytest.raises(roundelay.LockLost):
+        pool.submit(work).result()
+
+
+def test_loss_cancels_an_async_block(agent: Agent) -> None:
+    async def work() -> None:
+        async with aio.lock("outer"), aio.lock("inner"):
+            agent.kill()
+            await asyncio.sleep(600)
+
+    with pytest.raises(roundelay.LockLost):
+        asyncio.run(work())
+
+
+def test_cancelled_tasks_leave_nothing_behind(other: str) -> None:
+    async def hold(entered: asyncio.Event) -> None:
+        async with aio.lock("cancelled"):
+            entered.set()
+            await asyncio.sleep(600)
+
+    async def main() -> None:
+        entered = asyncio.Event()
+        tasks = [asyncio.create_task(hold(entered)) for _ in range(5)]
+        await entered.wait()
+        for task in tasks:
+            task.cancel()
+        await asyncio.wait(tasks)
+        assert all(task.cancelled() for task in tasks)
+        async with aio.lock("cancelled", agent=other) as lock:
+            assert lock.held
+
+    asyncio.run(main())
+    for thread in threading.enumerate():
+        if thread.name.startswith("roundelay"):
+            thread.join()
