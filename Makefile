@@ -13,15 +13,48 @@ SKIP ?=
 LONGEST = one_of_three_wants_it_again all_three_want_it one_sends_and_another_leaves \
   a_reader_is_left_out a_sender_is_restarted two_suspect one_suspects_and_two_send two_of_four_start
 # The program of the tests: its protocols are optimized, too, and a release takes minutes.
-TESTED = ROUNDELAY="$${CARGO_TARGET_DIR:-target}/debug/roundelay"
+TARGET_DIR = $(or $(CARGO_TARGET_DIR),target)
+DEBUG_PROGRAM = $(TARGET_DIR)/debug/roundelay
+TESTED = ROUNDELAY='$(DEBUG_PROGRAM)'
+
+# Packages (docs/install.md). With PROGRAM=FILE, they contain that program instead of a new build.
+PROGRAM ?=
+DIST ?= $(TARGET_DIR)/dist
+GLIBC ?= 2.17
+TRIPLE = $(shell uname -m)-unknown-linux-gnu
+ENGINE ?= podman
+IMAGE ?= roundelay
+
+PYTHON ?= python3
+PYTHON_FILES = --config python/pyproject.toml python packaging docs/clients
+PYTEST = $(PYTHON) -m pytest --quiet -c python/pyproject.toml --rootdir python python/tests packaging/tests
+# Skips the rest of a recipe line unless Python has these modules. CI has to have them.
+with_modules = $(PYTHON) -c 'import $(1)' 2>/dev/null || \
+  { echo 'skipped: $@ needs `pip install -r python/requirements-dev.txt`'; [ -z "$$CI" ]; exit; };
+TEST_MODULES = grpc, google.protobuf, hatchling, pytest_timeout
+LINT_MODULES = mypy, ruff
 
 .PHONY: help test suite model ci fix fmt clippy doc deny proto demo sim chaos fuzz upgrade released before instructions
+.PHONY: compiled test-python lint-python test-packages program wheel deb image crates
 
 help:                                ## this list
-	@sed -n 's/^\([a-z]*\):.*##/  \1\t/p' $(MAKEFILE_LIST)
+	@sed -n 's/^\([a-z-]*\):.*##/  \1\t/p' $(MAKEFILE_LIST) | expand -t 16
 
-test: suite                          ## the tests, and ten thousand storms
-	$(MAKE) sim $(TESTED)
+# The tests mostly wait, so whatever only computes runs beside them at the lowest priority.
+BESIDE = sim
+test: compiled                       ## the tests, and ten thousand storms
+	nice -n 19 $(MAKE) $(BESIDE) $(TESTED) & beside=$$!; trap 'kill $$beside 2>/dev/null' INT TERM; \
+	  $(MAKE) suite && $(MAKE) test-python PROGRAM='$(DEBUG_PROGRAM)' && \
+	  wait $$beside || { kill $$beside 2>/dev/null; exit 1; }
+
+compiled:
+	$(CARGO) test --workspace --locked --no-run
+
+test-python: $(if $(PROGRAM),,compiled) ## the Python client, the wheel and the Debian package, with the debug program
+	@$(call with_modules,$(TEST_MODULES)) PROGRAM='$(or $(PROGRAM),$(DEBUG_PROGRAM))' $(PYTEST) -m 'not slow'
+
+test-packages: program               ## installs and uses every package, and runs the samples in all languages
+	PROGRAM='$(DIST)/roundelay' $(PYTEST)
 
 suite:                               ## the tests alone
 	$(CARGO) test --workspace --locked
@@ -30,23 +63,26 @@ model:                               ## all states of small groups, with their c
 	$(CARGO) test --workspace --locked --test simulator -- model --include-ignored --nocapture \
 	  $(SKIP:%=--skip %)
 
-ci: fmt clippy doc deny before       ## what CI runs
-	$(CARGO) test --workspace --locked --no-run
-	@# The tests wait for time to pass, half of it. What only computes runs beside them, and lets them go first.
-	nice -n 19 $(MAKE) model instructions sim SKIP='$(LONGEST)' $(TESTED) & beside=$$!; \
-	  if [ -e $(FORMER) ]; then export ROUNDELAY_BEFORE=$(FORMER); fi; \
-	  $(MAKE) suite && wait $$beside || { kill $$beside 2>/dev/null; exit 1; }
+ci: fmt clippy doc deny lint-python before ## what CI runs
+	if [ -e $(FORMER) ]; then export ROUNDELAY_BEFORE=$(FORMER); fi; \
+	  $(MAKE) test BESIDE='model instructions sim' SKIP='$(LONGEST)'
 	$(MAKE) demo $(TESTED)
 
 fix:                                 ## format, and apply what clippy can repair itself
 	$(CARGO) fmt --all
 	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
+	@$(call with_modules,ruff) $(PYTHON) -m ruff format $(PYTHON_FILES) && $(PYTHON) -m ruff check --fix $(PYTHON_FILES)
 
 fmt:
 	$(CARGO) fmt --all --check
 
 clippy:
 	$(CARGO) clippy --workspace --all-targets --locked -- -D warnings
+
+lint-python:
+	@$(call with_modules,$(LINT_MODULES)) $(PYTHON) -m ruff format --check $(PYTHON_FILES) && \
+	  $(PYTHON) -m ruff check $(PYTHON_FILES) && \
+	  $(PYTHON) -m mypy --config-file python/pyproject.toml python/src docs/clients
 
 doc:
 	RUSTDOCFLAGS='-D warnings' $(CARGO) doc --workspace --no-deps --locked
@@ -108,3 +144,26 @@ instructions:                        ## counts the instructions of the core's pa
 	  $(CARGO) bench -p roundelay-core --bench instructions --locked --quiet; \
 	elif [ -n "$$CI" ]; then echo 'valgrind is missing in CI'; exit 1; \
 	else echo 'skipped: valgrind is not installed'; fi
+
+program:                             ## the program for all packages, for an old glibc (needs cargo-zigbuild)
+ifeq ($(PROGRAM),)
+	@command -v cargo-zigbuild >/dev/null || \
+	  { echo 'cargo-zigbuild is missing; run `pip install cargo-zigbuild ziglang`, or set PROGRAM=FILE'; exit 1; }
+	$(CARGO) zigbuild --release --locked --target $(TRIPLE).$(GLIBC)
+endif
+	mkdir -p '$(DIST)'
+	strip -o '$(DIST)/roundelay' '$(or $(PROGRAM),$(TARGET_DIR)/$(TRIPLE)/release/roundelay)'
+
+wheel: program                       ## the Python wheel, with program and client (needs hatchling)
+	dist=$$(realpath '$(DIST)') && glibc=$$(packaging/glibc.sh "$$dist/roundelay") && cd python && \
+	  WHEEL_PROGRAM="$$dist/roundelay" WHEEL_GLIBC=$$glibc $(PYTHON) -m hatchling build --target wheel --directory "$$dist"
+
+deb: program                         ## the Debian package
+	packaging/debian/build.sh '$(DIST)/roundelay' '$(DIST)'
+
+image: program                       ## the container image (ENGINE=docker for Docker)
+	$(ENGINE) build --tag $(IMAGE) --file deploy/Containerfile '$(DIST)'
+
+crates:                              ## the package of each crate, verified by a build
+	$(CARGO) package --workspace --locked
+	mkdir -p '$(DIST)' && cp '$(TARGET_DIR)'/package/*.crate '$(DIST)'

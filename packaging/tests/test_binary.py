@@ -1,0 +1,88 @@
+"""The packages that contain the program, each installed in an empty directory."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from processes import PROGRAM, ROOT, group, require, run
+from walking import WALK, walk
+
+
+def build(target: str, dist: Path, *more: str) -> None:
+    require("strip", "readelf")
+    run("make", target, f"PROGRAM={PROGRAM}", f"DIST={dist}", f"PYTHON={sys.executable}", *more, MAKEFLAGS="")
+
+
+def skip_unless_works(*command: str) -> None:
+    if subprocess.run(["env", *command], capture_output=True).returncode != 0:
+        pytest.skip(f"`{' '.join(command)}` does not work here")
+
+
+@pytest.fixture(scope="module")
+def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    build("wheel", dist := tmp_path_factory.mktemp("dist"))
+    return next(dist.glob("*manylinux*.whl"))
+
+
+@pytest.fixture(scope="module")
+def deb(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    require("dpkg-deb")
+    build("deb", dist := tmp_path_factory.mktemp("dist"))
+    return next(dist.glob("*.deb"))
+
+
+def test_wheel_has_program_and_client(wheel: Path, tmp_path: Path) -> None:
+    run(sys.executable, "-m", "pip", "install", "--no-index", "--no-deps", "--target", tmp_path, wheel)
+    run(sys.executable, "-c", "from roundelay import lock", cwd=tmp_path)
+    assert (tmp_path / "roundelay/py.typed").exists()
+    assert len(list(tmp_path.glob("*.dist-info/licenses/LICENSE-*"))) == 2
+    walk(tmp_path / "bin/roundelay")
+
+
+@pytest.mark.slow
+def test_wheel_brings_its_dependencies(wheel: Path, tmp_path: Path) -> None:
+    run(sys.executable, "-m", "venv", tmp_path)
+    run(tmp_path / "bin/pip", "install", wheel)
+    walk(tmp_path / "bin/roundelay")
+    with group(1) as (agent,):
+        sample = ROOT / "docs/clients/backup.py"
+        assert "saved" in run(
+            tmp_path / "bin/python", sample, "1", cwd=tmp_path, ROUNDELAY_AGENT=agent.address
+        )
+
+
+def test_deb_has_its_files(deb: Path, tmp_path: Path) -> None:
+    run("dpkg-deb", "--extract", deb, tmp_path)
+    for path in [
+        "etc/roundelay/roundelay.toml",
+        "lib/systemd/system/roundelay.service",
+        "usr/share/bash-completion/completions/roundelay",
+        "usr/share/doc/roundelay/copyright",
+        "usr/share/man/man1/roundelay-agent.1.gz",
+    ]:
+        assert (tmp_path / path).stat().st_size > 0
+    version = run("dpkg-deb", "--field", deb, "Version").strip().replace("~", "-")
+    assert version in run(tmp_path / "usr/bin/roundelay", "--version").split()
+
+
+@pytest.mark.slow
+def test_deb_installs_upgrades_and_purges(deb: Path, tmp_path: Path) -> None:
+    require("ip", "systemctl")
+    skip_unless_works("unshare", "--mount", "--net", "true")
+    assert run(WALK.with_name("install-deb.sh"), deb, cwd=tmp_path).count("saved\n") == 3
+
+
+@pytest.mark.slow
+def test_image_runs_the_walk(tmp_path: Path) -> None:
+    engine, image = os.environ.get("ENGINE", "podman"), f"roundelay-test-{os.getpid()}"
+    skip_unless_works(engine, "info")
+    build("image", tmp_path, f"IMAGE={image}")
+    try:
+        shell = [engine, "run", "--rm", "--network=none", "--entrypoint=sh", image]
+        addresses = [f"127.0.0.1:{port}" for port in (7001, 7002, 7003)]
+        assert run(*shell, "-c", WALK.read_text(), "walk", *addresses).count("saved\n") == 3
+    finally:
+        run(engine, "rmi", image)
