@@ -161,6 +161,8 @@ except grpc.RpcError as error: print(error.code().name)";
     let members = site.run(2, &with_key);
     assert_eq!(members.code, Some(0), "{}", members.stderr);
     assert!(members.stdout.contains("web1"), "{}", members.stdout);
+    let bad_key = site.run(2, &["members", "--agent", "10.0.0.4", "--group-key", "missing.key"]);
+    assert_eq!(bad_key.code, Some(2), "{}", bad_key.stderr);
     agent.signal("TERM");
     all_leave([&mut agent]);
 
