@@ -86,10 +86,10 @@ groups:
             `roundelay jobs {{ $labels.lock }} --forget`.
       - alert: RoundelayJobNeverSucceeded
         expr: >-
-          max by (lock) (roundelay_job_exit_code)
+          max by (lock) (roundelay_job_period_seconds)
           unless max by (lock) (roundelay_job_last_success_timestamp_seconds)
-        for: 15m
+        for: 12h
         labels: {severity: warning}
         annotations:
-          summary: The job {{ $labels.lock }} has failed, and has never succeeded
-          description: "`roundelay jobs` shows the machine and the exit code."
+          summary: The job {{ $labels.lock }} has never succeeded
+          description: "`roundelay jobs` shows whether it has failed, still runs, or did not report back."

@@ -104,7 +104,12 @@ impl Guard {
     ///
     /// See [`JobError`]. Do not run the job then.
     pub async fn begin_job(&self, call: Call) -> Result<Turn, JobError> {
-        let (fence, call, waited) = (self.fence(), Box::new(call), self.waited());
+        // The call may be older than the request for the lock. Only the clock that made it can tell.
+        let now = self.node().job_call(Duration::ZERO);
+        let age =
+            if now.machine == call.machine { now.time_ms.saturating_sub(call.time_ms) } else { 0 };
+        let waited = self.waited().max(Duration::from_millis(age));
+        let (fence, call) = (self.fence(), Box::new(call));
         match self.ask(|ticket, lock| Command::Begin { ticket, lock, fence, call, waited }).await? {
             Answer::Started { run, previous } => {
                 Ok(Turn::Due(Running { run, previous, since: Instant::now() }))

@@ -157,6 +157,17 @@ impl Acquirer {
         guard.forget_job().await.map_err(unknown)
     }
 
+    /// The success that makes this call unnecessary, if this member knows one. It needs no lock to confirm it.
+    pub(super) async fn known_success(
+        &self,
+        job: &v1::Job,
+        lock: &LockName,
+    ) -> Option<Box<v1::Run>> {
+        let call = jobs::call(job, &self.node).ok()?;
+        let success = jobs::record(lock, &self.node).await?.success?;
+        (!call.is_due_after(success.call.time_ms)).then(|| Box::new((&success).into()))
+    }
+
     /// Acquires the lock of a job if that is due.
     async fn begin_job(
         &self,
@@ -166,16 +177,13 @@ impl Acquirer {
         answers: &Answers,
     ) -> Result<Acquired<Lock>, Status> {
         let call = jobs::call(job, &self.node)?;
-        let skipped = |success| Ok(Acquired::Skipped(Box::new(v1::Run::from(&success))));
-        // A success that is known here needs no lock to confirm it.
-        let known = jobs::record(lock, &self.node).await.and_then(|record| record.success);
-        if let Some(success) = known.filter(|success| !call.is_due_after(success.call.time_ms)) {
-            return skipped(success);
+        if let Some(success) = self.known_success(job, lock).await {
+            return Ok(Acquired::Skipped(success));
         }
         let guard = self.guard((lock, Access::Exclusive), wait, answers).await?;
         match guard.begin_job(call).await.map_err(jobs::explain)? {
             Turn::Due(job) => Ok(Acquired::Held(Lock::Own(guard, Some(job)))),
-            Turn::Skipped(success) => skipped(success),
+            Turn::Skipped(success) => Ok(Acquired::Skipped(Box::new((&success).into()))),
         }
     }
 

@@ -92,7 +92,7 @@ impl LockSessions {
             tokio::select! {
                 biased;
                 // A command that holds a lock may need another one to finish.
-                () = self.drain.started(), if !request.nested => Err(Box::pin(postpone(request, asked)).await),
+                () = self.drain.started(), if !request.nested => Box::pin(self.postpone(request, lock, asked)).await,
                 acquired = self.acquirer.acquire(request, (lock, access), answers) => acquired,
             }
         };
@@ -113,6 +113,34 @@ impl LockSessions {
                 Box::pin(self.hold(lock, granted, answers, cut)).await;
             }
             Err(status) => refuse(answers, status).await,
+        }
+    }
+
+    /// Keeps a request waiting while the agent drains. Its client asks again after the restart, unless its time is over
+    /// before, or another machine runs its job.
+    async fn postpone(
+        &self,
+        request: &v1::LockRequest,
+        lock: &LockName,
+        asked: Instant,
+    ) -> Result<Acquired<Lock>, Status> {
+        const DRAINS: &str = "the agent is draining, and grants no locks until it is restarted";
+        const LOOK: Duration = Duration::from_secs(1);
+        if request.relayed {
+            // An error without an outcome makes the observer ask another member.
+            return Err(Status::unavailable(DRAINS));
+        }
+        let wait = request.wait_ms.map_or(Duration::MAX, Duration::from_millis);
+        loop {
+            if let Some(job) = &request.job
+                && let Some(success) = self.acquirer.known_success(job, lock).await
+            {
+                return Ok(Acquired::Skipped(success));
+            }
+            let left = wait
+                .checked_sub(asked.elapsed())
+                .ok_or_else(|| refused(Code::Unavailable, DRAINS))?;
+            sleep(left.min(LOOK)).await;
         }
     }
 
@@ -211,18 +239,6 @@ impl Session {
             reached(self.told).await;
         }
     }
-}
-
-/// Keeps a request waiting while the agent drains. Its client asks again after the restart, unless its time is over before.
-async fn postpone(request: &v1::LockRequest, asked: Instant) -> Status {
-    const DRAINS: &str = "the agent is draining, and grants no locks until it is restarted";
-    if request.relayed {
-        // An error without an outcome makes the observer ask another member.
-        return Status::unavailable(DRAINS);
-    }
-    let wait = request.wait_ms.map_or(Duration::MAX, Duration::from_millis);
-    sleep(wait.saturating_sub(asked.elapsed())).await;
-    refused(Code::Unavailable, DRAINS)
 }
 
 /// Waits for a time on the boot clock, which timers do not go by.

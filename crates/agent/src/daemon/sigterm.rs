@@ -31,6 +31,8 @@ pub(super) async fn drain(
                 drain.status().unwrap_or_default()
             }
             Some(status) = changes.next() => {
+                // A drain that was requested in another way survives SIGTERM, too.
+                signals.get_or_insert_with(|| shutdown.intercept_sigterm());
                 let line = DrainLine::from(status.clone());
                 systemd::describe(&line.to_string());
                 output.report(Report::Draining(line)).await;

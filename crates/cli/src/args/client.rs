@@ -100,6 +100,7 @@ before, they receive SIGTERM, and SIGKILL before anybody else can acquire the lo
 
 Exit codes: that of COMMAND; 75 lock not available; 76 lock lost; 2 invalid usage; 3 no agent, or the \
 agent cannot reach a majority. `man roundelay-lock` describes signals, sudo, permits and JSON events.")]
+#[expect(clippy::struct_excessive_bools, reason = "each one is a flag")]
 pub(crate) struct Lock {
     /// Name of the lock
     #[arg(value_name = "NAME", value_parser = lock_name)]

@@ -351,6 +351,7 @@ mod tests {
             version: version.into(),
             hears: true,
             in_group: true,
+            drains: false,
             apart: Duration::ZERO,
         };
         let (new, old) = (other("0.2.0"), other("0.1.0"));

@@ -261,6 +261,8 @@ impl Signals {
 pub(super) struct Front {
     link: UnixStream,
     is_gone: bool,
+    /// The first signal that asked the command to exit.
+    stop: Option<Signal>,
 }
 
 /// A message of the front.
@@ -299,7 +301,7 @@ impl Front {
         // stopped.
         link.set_nonblocking(true)?;
         let link = UnixStream::from_std(link)?;
-        Ok((Self { link, is_gone: false }, args, streams))
+        Ok((Self { link, is_gone: false, stop: None }, args, streams))
     }
 
     /// Tells the front that this connection holds the lock, and waits until the front forwards
@@ -308,6 +310,15 @@ impl Front {
         // An error means that the front has exited.
         let _ = send(&self.link, &[READY], &[connection.as_fd()]);
         timeout(STOPPED, self.next()).await.ok()
+    }
+
+    /// Returns the signal that asked the command to exit, if there was one. A service manager signals all processes at
+    /// once, so the command may have exited before the front has reported it. The front answers after that report.
+    pub(super) async fn stop_signal(&mut self, connection: impl AsFd) -> Option<Signal> {
+        if self.stop.is_none() {
+            self.prepare(connection).await;
+        }
+        self.stop
     }
 
     /// Tells the front that the lock was released and that no process remains.
@@ -325,7 +336,12 @@ impl Front {
         let heard = self.link.async_io(Interest::READABLE, || receive(&self.link, &mut byte));
         let heard = heard.await.is_ok_and(|(length, _)| length > 0);
         match Signal::from_named_raw((byte[0] & !TYPED).into()) {
-            Some(signal) if heard => Word::Signal { signal, typed: byte[0] & TYPED != 0 },
+            Some(signal) if heard => {
+                if ![Signal::USR1, Signal::USR2].contains(&signal) {
+                    self.stop.get_or_insert(signal);
+                }
+                Word::Signal { signal, typed: byte[0] & TYPED != 0 }
+            }
             None if heard => Word::Ready,
             _ => {
                 self.is_gone = true;

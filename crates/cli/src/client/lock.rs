@@ -7,7 +7,7 @@ use super::{
     Agent,
     front::{Front, Streams, Word, end_by},
     guarded::{self, TIDY, signal_all},
-    lock_request::{GRACE, Grant, LOCK, Refused, Request, Skipped},
+    lock_request::{GRACE, Grant, LOCK, LOCKS, Refused, Request, Skipped},
     voice::Voice,
 };
 use crate::{
@@ -24,6 +24,7 @@ use rustix::{
     process::{Signal, setsid},
 };
 use std::{
+    env,
     ffi::OsString,
     io::{self, IsTerminal as _},
     net::Shutdown,
@@ -117,6 +118,14 @@ async fn run_locked(
         });
     }
     // J2: a command that was stopped has not succeeded, whatever its exit code is.
+    if args.every.is_some()
+        && held.lost.is_none()
+        && ended == Some(0)
+        && let Some(signal) = front.stop_signal(&held.agent.socket).await
+    {
+        voice.complain("the command was asked to stop, so this run does not count as a success");
+        ended = Some(code(ExitStatus::from_raw(signal.as_raw())));
+    }
     let result = ended.filter(|_| args.every.is_some() && held.lost.is_none());
     let unrecorded = held.release(front, result).await.filter(|_| result == Some(0));
     let (code, report) = match (held.lost.take().or(unrecorded), ended) {
@@ -186,6 +195,7 @@ fn start(
             .stdout(stdout.try_clone()?)
             .stderr(stderr.try_clone()?)
             .env(LOCK, args.name.as_str())
+            .env(LOCKS, format!("{}{}\n", env::var(LOCKS).unwrap_or_default(), args.name))
             .env("ROUNDELAY_FENCE", granted.fence.to_string())
             .envs(granted.slot.map(|slot| ("ROUNDELAY_SLOT", slot.to_string())))
             .spawn()

@@ -29,6 +29,8 @@ const AGAIN: Duration = Duration::from_millis(250);
 
 /// The environment variable that tells the command which lock it runs under.
 pub(super) const LOCK: &str = "ROUNDELAY_LOCK";
+/// The same for nested commands: all their locks, one per line.
+pub(super) const LOCKS: &str = "ROUNDELAY_LOCKS";
 /// Printed if such a command requests the same lock again.
 const OWN: &str = "the command that started this one holds the same lock";
 
@@ -180,7 +182,10 @@ impl<'a> Request<'a> {
     /// Whether this runs under the lock that it requests. With `--shared` or permits, that can succeed.
     fn is_own(&self) -> bool {
         let Lock { name, shared, permits, .. } = self.args;
-        env::var(LOCK).is_ok_and(|outer| outer == name.as_str()) && !shared && permits.is_none()
+        let lists_it = |variable| {
+            env::var(variable).is_ok_and(|outer| outer.lines().any(|it| it == name.as_str()))
+        };
+        (lists_it(LOCK) || lists_it(LOCKS)) && !shared && permits.is_none()
     }
 
     fn explain(&self, agent: &Agent, status: &Status) -> anyhow::Error {

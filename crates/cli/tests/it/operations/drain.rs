@@ -1,7 +1,7 @@
 //! Agents that wait for their commands before they leave.
 
 use super::trio::{Trio, UNTIL_GO, ends};
-use crate::process::{PROGRAM, web};
+use crate::process::{PROGRAM, finish, web};
 
 #[test]
 fn command_survives_a_rolling_restart() {
@@ -20,7 +20,8 @@ fn command_survives_a_rolling_restart() {
     trio.expect(2, "doctor", 1, "for the commands that hold backup");
     assert!(web::ask(trio.ports[2], "GET /readyz", &[], "").text().contains("draining"));
     trio.expect(2, "lock other --try -- true", 3, "the agent is draining");
-    trio.expect(1, "lock other -- true", 0, "");
+    trio.expect(1, "lock other --every 1h -- true", 0, "");
+    trio.expect(2, "lock other --every 1h -- false", 0, "web2 ran it");
     trio.dir.write("go", "");
     ends(backup, 0, "complete");
     trio.start_again(2);
@@ -39,4 +40,19 @@ fn drain_ends_at_its_limit() {
     ends(backup, 76, "the agent is leaving");
     trio.start_again(1);
     ends(waiter, 0, "next");
+}
+
+#[test]
+fn observer_avoids_members_that_drain() {
+    let mut trio = Trio::start();
+    let _observer = trio.agent(3, &["--observer", "--join", &trio.address(0)]);
+    trio.wait_shown(3, "status", "observer through");
+    let status = finish(trio.spawn(3, "status"), "").stdout;
+    let used = (0..3).find(|at| status.contains(&format!("through web{}", at + 1))).unwrap();
+    let backup = trio.hold(used, &format!("lock backup -- {UNTIL_GO}"));
+    trio.agents[used].signal("TERM");
+    trio.agents[used].wait_for("draining");
+    trio.expect(3, "lock other -- echo granted", 0, "granted");
+    trio.dir.write("go", "");
+    ends(backup, 0, "");
 }

@@ -31,12 +31,13 @@ fn waits_and_refusals_name_the_holder() {
     });
     trio.expect(
         0,
-        &format!("lock y -- '{PROGRAM}' lock y --try -- true"),
+        &format!("lock y -- '{PROGRAM}' lock z -- '{PROGRAM}' lock y --try -- true"),
         75,
         "the command that started this one holds",
     );
     trio.dir.write("go", "");
-    [holder, waiter].into_iter().for_each(|process| ends(process, 0, ""));
+    ends(holder, 0, "");
+    ends(waiter, 0, "");
     drop(terminal);
 }
 

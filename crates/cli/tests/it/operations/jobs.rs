@@ -45,15 +45,19 @@ fn next_machine_repeats_a_failed_or_lost_run() {
     trio.expect(0, "lock nightly --every 1h -- exit 7", 7, "");
     trio.expect(1, "jobs", 0, "exit code 7");
     // It ends with 0 when it is stopped, which is no success.
-    let lost = trio.hold(2, &format!("lock nightly --every 1h -- trap 'exit 0' TERM; {UNTIL_GO}"));
+    let stoppable = format!("lock nightly --every 1h -- trap 'exit 0' TERM; {UNTIL_GO}");
+    let stopped = trio.hold(1, &stoppable);
+    stopped.signal("TERM");
+    ends(stopped, 143, "does not count as a success");
+    let lost = trio.hold(2, &stoppable);
     trio.wait_shown(0, "jobs", "running");
-    trio.expect(0, "lock nightly --every 1s -- true", 75, "cannot acquire");
+    trio.expect(2, "lock nightly --every 1s -- true", 75, "cannot acquire");
     let next = trio.spawn(1, JOB);
     trio.agents[2].signal("KILL");
     ends(lost, 76, "it may run again elsewhere");
     ends(next, 0, "the run on web3");
     trio.expect(0, JOB, 0, "web2 ran it");
-    assert_eq!(trio.runs(), 2);
+    assert_eq!(trio.runs(), 3);
 
     // The command succeeds, but no other member can confirm that.
     let cut_off = format!("lock other --every 1h -- kill -KILL {}", trio.agents[0].id());

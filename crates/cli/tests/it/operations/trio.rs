@@ -46,12 +46,12 @@ impl Trio {
 
     fn wait_whole(&mut self) {
         let count = self.agents.len();
-        let is_whole = |view: &&Value| view["members"].as_array().unwrap().len() == count;
-        for agent in &mut self.agents {
-            agent.read_until("a view of all", |agent| {
-                agent.all("view").last().is_some_and(is_whole)
-            });
-        }
+        wait_until("one view of all", || {
+            self.agents.iter_mut().for_each(Process::drain);
+            let views: Vec<_> = self.agents.iter().map(|agent| agent.all("view").pop()).collect();
+            let is_whole = |view: &Value| view["members"].as_array().unwrap().len() == count;
+            views[0].is_some_and(is_whole) && views.iter().all(|view| *view == views[0])
+        });
     }
 
     pub(super) fn address(&self, at: usize) -> String {
