@@ -142,11 +142,7 @@ fn exit_code_is_passed_on() {
         for wait in [&["--try"][..], &["--timeout", "50ms"]] {
             let mut other = agents.lock(index, &[wait, &["--", "true"]].concat());
             assert_eq!(other.wait_end(SOON).0, Some(75), "{wait:?} at {index}");
-            assert!(
-                other
-                    .rest()
-                    .contains("cannot acquire the lock nightly: another client holds the lock")
-            );
+            assert!(other.rest().contains("cannot acquire the lock nightly: held by web1 for "));
         }
     }
     let mut other = agents.lock(1, &["--try", "--conflict-exit-code", "9", "--", "true"]);
@@ -194,7 +190,8 @@ fn lock_events_go_to_stderr() {
     let mut other = agents.lock(1, &[&json[..], &["--try", "--", "true"]].concat());
     assert_eq!(other.wait_end(SOON).0, Some(75));
     let [error] = told(&mut other);
-    assert_eq!(error["message"], "cannot acquire the lock nightly: another client holds the lock");
+    let message = error["message"].as_str().unwrap();
+    assert!(message.starts_with("cannot acquire the lock nightly: held by web1 for "), "{message}");
     let mut missing = agents.lock_named("other", 0, &[&json[..], &["--", "no-such"]].concat());
     assert_eq!(missing.wait_end(SOON).0, Some(127));
     let [_, error, _] = told(&mut missing);
@@ -424,10 +421,10 @@ fn command_ends_when_agent_dies() {
         let told = fs::read_to_string(agents.dir.path().join("term")).expect("it got SIGTERM");
         let grace = Duration::from_nanos(last - told.trim().parse::<u64>().unwrap());
         assert!(grace > Duration::from_millis(200), "{signal}: {grace:?} to end in order");
-        // The command may continue until the end of its lease, which was renewed recently.
+        // The command may continue until the end of its lease, not only for the grace period of 400 ms.
         let lasted = Duration::from_nanos(last).saturating_sub(silent);
         println!("{signal}: it went on for {lasted:?}, of which {grace:?} after SIGTERM");
-        assert!(lasted > Duration::from_secs(1), "{signal}: ended after {lasted:?}");
+        assert!(lasted > Duration::from_millis(600), "{signal}: ended after {lasted:?}");
         println!("{signal}: {} ms between the two", (begun - last) / 1_000_000);
         if signal == "STOP" {
             agents.all[0].signal("CONT");

@@ -70,7 +70,9 @@ fn agent(dir: &Dir) -> (Process, u16) {
     let [port] = free_ports();
     let listen = format!("127.0.0.1:{port}");
     let args = ["agent", "--name", "web1", "--listen", &listen, "--output", "json"];
-    let mut agent = Process::start(dir, &args);
+    // The clients do not read renewals, and their HTTP/2 library gives up if too many pile up.
+    let rare_renewals = ["--lease", "10m", "--data-dir", "state"];
+    let mut agent = Process::start(dir, &[&args[..], &rare_renewals].concat());
     agent.first("view");
     (agent, port)
 }
