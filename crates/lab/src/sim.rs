@@ -10,6 +10,7 @@ mod progress;
 mod replay;
 mod run;
 mod stdout;
+mod step;
 mod stories;
 mod sweep;
 

@@ -1,6 +1,6 @@
 //! `roundelay sim replay`: repeats recorded runs of real nodes.
 
-use super::{INTERRUPTED, Stdout, Stop, run::print_step};
+use super::{INTERRUPTED, Stdout, Stop, step::print_step};
 use crate::{
     args::{Format, sim::Replay},
     failure::Usage,

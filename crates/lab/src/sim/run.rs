@@ -6,14 +6,14 @@ use super::{
     Case, Stdout,
     counts::{self, Numbers},
     failure,
+    step::print_step,
 };
 use crate::{
     args::{Format, sim::Run},
     failure::Usage,
 };
 use page::Recorder;
-use roundelay_core::{node::Node, time::Time};
-use roundelay_sim::{NodeNames, Step, attempt, run::Report, trace};
+use roundelay_sim::{attempt, run::Report, trace};
 use serde::Serialize;
 use std::{collections::BTreeSet, process::ExitCode};
 
@@ -74,25 +74,6 @@ fn print_heading(case: &Case, format: Format, out: &mut Stdout) {
     });
 }
 
-/// Prints the input of a node and its effects.
-pub(super) fn print_step(
-    names: &dyn NodeNames,
-    step: &Step<'_, Node>,
-    format: Format,
-    out: &mut Stdout,
-) {
-    let told = trace::tell(names, step);
-    if format == Format::Human {
-        return out.line(&told.to_string());
-    }
-    out.object(&Happened {
-        seconds: told.time.since(Time::ZERO).as_secs_f64(),
-        node: told.node.trim_end(),
-        input: told.input,
-        effects: told.effects,
-    });
-}
-
 fn print(report: &Report, format: Format, out: &mut Stdout) {
     let Report { hash, steps, time, healing, counts, faults } = report;
     if format == Format::Json {
@@ -133,16 +114,6 @@ struct Begin<'a> {
     seed: u64,
     nodes: Vec<&'a str>,
     ingredients: Vec<String>,
-}
-
-/// One event.
-#[derive(Serialize)]
-#[serde(tag = "event", rename = "step")]
-struct Happened<'a> {
-    seconds: f64,
-    node: &'a str,
-    input: String,
-    effects: Vec<String>,
 }
 
 #[cfg(test)]
