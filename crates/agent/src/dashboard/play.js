@@ -15,23 +15,23 @@ const AFTERMATH = 10_000;
 
 const button = (text, label, onclick) => h("button", { type: "button", "aria-label": label, title: label, onclick }, text);
 
-let stage;
+let player;
 
 /** Messages typed on the page are sent by the member that the page shows. */
 export async function send(path, text) {
   const verb = path.endsWith("/send") ? "send" : "publish";
-  await stage.add(`${stage.group.self}: ${verb} ${text.replace(/\s+/g, " ")}`);
+  await player.add(`${player.group.self}: ${verb} ${text.replace(/\s+/g, " ")}`);
   return null;
 }
 
 /** Simulated members have no metrics. */
 export const metrics = null;
 
-export const views = { script: { title: "Script", open: (...given) => stage.openScript(...given) } };
+export const views = { script: { title: "Script", open: (...given) => player.openScript(...given) } };
 
 export async function begin(given) {
-  stage = new Stage(given);
-  await stage.begin();
+  player = new Player(given);
+  await player.begin();
 }
 
 const seconds = (ms) => `${(ms / 1000).toFixed(2)} s`;
@@ -41,7 +41,7 @@ const parse = (text) => parseInt(text, 10) * (text.endsWith("ms") ? 1 : 1000);
 const seedOf = (script) => /^# Seed (\d+)/.exec(script)?.[1] ?? "";
 const timeOf = (line) => (line.startsWith("at ") ? parse(line.split(" ")[1]) : null);
 
-class Stage {
+class Player {
   script = "";
   run = null;
   /** The transcript, one line per event. */
@@ -192,7 +192,7 @@ class Stage {
   build() {
     const { stories, rules } = this.programme;
     this.verdict = h("p", { class: "verdict", role: "status" });
-    this.cast = h("div", { class: "cast", role: "group", "aria-label": "Member" });
+    this.picker = h("div", { class: "picker", role: "group", "aria-label": "Member" });
     this.kill = button("Kill", "Kill or restart this member", () => {
       const name = this.chosen;
       return this.add(`${name} ${this.isGone(name) ? "restarts" : "crashes"}`, new RegExp(` ${name} (crashes|restarts)$`));
@@ -216,9 +216,9 @@ class Stage {
     this.rule = h("select", { "aria-label": "Leave out a rule", onchange: () => this.leaveOut(this.rule.value) },
       h("option", { value: "" }, "All rules active"), this.fitting = h("optgroup", { label: "Rules that this story shows" }),
       ...groups(rules, (rule) => rule.text.split(/[,:]/)[0], (rule) => h("option", { value: rule.name }, rule.text)));
-    this.main.before(h("section", { class: "stage", "aria-label": "Playground" },
+    this.main.before(h("section", { class: "player", "aria-label": "Playground" },
       h("div", { class: "bar" }, this.story, this.buildSeeds(), this.rule),
-      h("div", { class: "bar" }, this.cast, ...this.deeds, this.link), this.verdict));
+      h("div", { class: "bar" }, this.picker, ...this.deeds, this.link), this.verdict));
     // A click on a member selects it.
     this.main.addEventListener("click", (event) => {
       const name = event.target.closest(".member")?.querySelector("title")?.textContent;
@@ -266,7 +266,7 @@ class Stage {
     }
     const { nodes, begin, until, steps, promises, broken } = this.run;
     if (!nodes.includes(this.chosen)) this.chosen = nodes[Math.min(2, nodes.length - 1)];
-    keyed(this.cast, nodes, (name) => name, (name) => {
+    keyed(this.picker, nodes, (name) => name, (name) => {
       const one = h("button", { type: "button", onclick: () => { this.chosen = name; } }, chip(this.group, name));
       return one;
     }, (one, name) => set(one, { "aria-pressed": String(name === this.chosen), class: this.isGone(name) ? "gone" : null }));

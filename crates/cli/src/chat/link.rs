@@ -23,13 +23,13 @@ const NEWS: usize = 1024;
 /// The number of texts that may wait to be sent.
 pub(super) const TEXTS: usize = 1024;
 /// The interval between requests for the status.
-const ASK: Duration = Duration::from_secs(1);
+const POLL: Duration = Duration::from_secs(1);
 /// The interval while a text has a position but some members still lack it.
-const ASK_SOON: Duration = Duration::from_millis(100);
+const POLL_FAST: Duration = Duration::from_millis(100);
 /// The time within which a working agent answers.
 const ANSWER: Duration = Duration::from_secs(5);
 /// The interval between attempts to reconnect.
-const AGAIN: Duration = Duration::from_millis(500);
+const RECONNECT: Duration = Duration::from_millis(500);
 
 /// Displayed when the messages of another group begin.
 pub(super) const NEW_GROUP: &str = "the whole group was restarted; numbering starts again";
@@ -46,7 +46,7 @@ pub(super) enum News {
     },
     Delivered(v1::delivery::Kind),
     /// The former group no longer exists, and the messages of a new one begin.
-    Anew,
+    NewGroup,
     State(State),
     /// The result for the oldest unconfirmed text: its position, or the reason for the failure.
     Sent(Result<u64, String>),
@@ -77,23 +77,23 @@ impl Link {
     /// Connects to this agent, and reconnects when it exits. Reads the total order from position
     /// `from`, or only new messages if that is 0.
     pub(super) fn start(whom: Whom, agent: Agent, from: u64) -> Self {
-        let (texts, said) = mpsc::channel(TEXTS);
-        let (heard, news) = mpsc::channel(NEWS);
-        let line = Line { from, texts: said, news: heard };
-        tokio::spawn(line.keep(whom, agent));
+        let (texts, outgoing) = mpsc::channel(TEXTS);
+        let (incoming, news) = mpsc::channel(NEWS);
+        let connection = Connection { from, texts: outgoing, news: incoming };
+        tokio::spawn(connection.run(whom, agent));
         Self { texts, news }
     }
 }
 
 /// The connection's ends of the queues.
-struct Line {
+struct Connection {
     from: u64,
     texts: Receiver<String>,
     news: Sender<News>,
 }
 
-impl Line {
-    async fn keep(mut self, whom: Whom, first: Agent) {
+impl Connection {
+    async fn run(mut self, whom: Whom, first: Agent) {
         let mut reached = Ok(first);
         loop {
             let reason = match reached {
@@ -113,7 +113,7 @@ impl Line {
             if self.news.is_closed() {
                 return;
             }
-            sleep(AGAIN).await;
+            sleep(RECONNECT).await;
             reached = Agent::reach(&whom).await;
         }
     }
@@ -128,11 +128,11 @@ impl Line {
         let request = v1::DeliveriesRequest { from: self.from };
         let order = soon(agent, calls.deliveries(request)).await?;
         let Self { texts, news, .. } = self;
-        let placed = watch::Sender::new(0);
+        let last_sent = watch::Sender::new(0);
         tokio::select! {
-            ended = receive(agent, order, news, &placed) => ended,
-            ended = ask(agent, news, placed.subscribe()) => ended,
-            ended = submit(agent, texts, news, &placed, pending) => ended,
+            ended = receive(agent, order, news, &last_sent) => ended,
+            ended = poll_status(agent, news, last_sent.subscribe()) => ended,
+            ended = submit(agent, texts, news, &last_sent, pending) => ended,
         }
     }
 
@@ -152,12 +152,12 @@ async fn soon<T>(
     Ok(answer.map_err(|status| agent.explain(&status))?.into_inner())
 }
 
-/// Receives the total order. `placed` is reset when another group begins.
+/// Receives the total order. `last_sent` is reset when another group begins.
 async fn receive(
     agent: &Agent,
     mut order: tonic::Streaming<v1::Delivery>,
     news: &Sender<News>,
-    placed: &watch::Sender<u64>,
+    last_sent: &watch::Sender<u64>,
 ) -> anyhow::Result<Infallible> {
     loop {
         match order.message().await {
@@ -171,8 +171,8 @@ async fn receive(
                 return Err(NoAgent(format!("the agent at {} has stopped", agent.address)).into());
             }
             Err(status) if status.code() == Code::Aborted => {
-                placed.send_replace(0);
-                let _ = news.send(News::Anew).await;
+                last_sent.send_replace(0);
+                let _ = news.send(News::NewGroup).await;
                 let all = v1::DeliveriesRequest { from: 1 };
                 order = soon(agent, agent.calls.clone().deliveries(all)).await?;
             }
@@ -181,15 +181,15 @@ async fn receive(
     }
 }
 
-/// Requests the status repeatedly, more often until all members have the message at `placed`.
-async fn ask(
+/// Requests the status repeatedly, more often until all members have the message at `last_sent`.
+async fn poll_status(
     agent: &Agent,
     news: &Sender<News>,
-    mut placed: watch::Receiver<u64>,
+    mut last_sent: watch::Receiver<u64>,
 ) -> anyhow::Result<Infallible> {
     let mut calls = agent.calls.clone();
     loop {
-        let last = *placed.borrow_and_update();
+        let last = *last_sent.borrow_and_update();
         let status = soon(agent, calls.status(v1::StatusRequest {})).await?;
         let members = soon(agent, calls.members(v1::MembersRequest {})).await?.members;
         let state = State {
@@ -200,9 +200,9 @@ async fn ask(
             members: members.into_iter().map(MemberLine::from).collect(),
         };
         let _ = news.send(News::State(state)).await;
-        let pause = if (1..last).contains(&status.stable) { ASK_SOON } else { ASK };
-        if timeout(pause, placed.changed()).await.is_ok() {
-            sleep(ASK_SOON).await; // By then it is at all members, mostly.
+        let pause = if (1..last).contains(&status.stable) { POLL_FAST } else { POLL };
+        if timeout(pause, last_sent.changed()).await.is_ok() {
+            sleep(POLL_FAST).await; // By then it is at all members, mostly.
         }
     }
 }
@@ -212,7 +212,7 @@ async fn submit(
     agent: &Agent,
     texts: &mut Receiver<String>,
     news: &Sender<News>,
-    placed: &watch::Sender<u64>,
+    last_sent: &watch::Sender<u64>,
     pending: &mut bool,
 ) -> anyhow::Result<Infallible> {
     let mut calls = agent.calls.clone();
@@ -228,7 +228,7 @@ async fn submit(
         };
         *pending = false;
         if let Ok(position) = sent {
-            placed.send_replace(position);
+            last_sent.send_replace(position);
         }
         let _ = news.send(News::Sent(sent)).await;
     }

@@ -82,7 +82,7 @@ impl Page {
                 self.gone = None;
             }
             News::Delivered(kind) => self.conversation.deliver(kind, &self.node),
-            News::Anew => {
+            News::NewGroup => {
                 self.conversation.rejoin();
                 self.conversation.switch_group();
             }

@@ -63,7 +63,7 @@ pub(super) async fn run(
                     last = client::reached(&kind).max(last);
                     output.report(client::delivered(kind)).await;
                 }
-                Some(News::Anew) => {
+                Some(News::NewGroup) => {
                     // The expected positions belonged to the former group.
                     (last, awaited) = (0, 0);
                     output.note(NEW_GROUP).await;

@@ -11,7 +11,7 @@ use std::{
 };
 
 const FIVE: [&str; 5] = ["a", "b", "c", "d", "e"];
-/// Only one of two neighbours names the other: links go both ways all the same.
+/// Only one of two neighbours names the other: links still work in both directions.
 const LINE: [(&str, &str); 5] = [("a", "b"), ("b", "c"), ("c", "d"), ("d", "e"), ("e", "")];
 const STAR: [(&str, &str); 5] = [("a", ""), ("b", "a"), ("c", "a"), ("d", "a"), ("e", "a")];
 
@@ -22,7 +22,7 @@ fn args(graph: &[(&str, &str)], name: &str, more: &[&str]) -> Vec<String> {
 }
 
 /// The rumors that a node has heard, per origin and number. Each must have been heard once, with
-/// hops 0 where it was said and more elsewhere. `but` is left out: a node with two instances numbers
+/// hops 0 at its origin and more elsewhere. `but` is left out: a node with two instances numbers
 /// its rumors twice.
 fn heard(name: &str, process: &Process, but: &str) -> BTreeMap<String, BTreeMap<u64, String>> {
     let mut heard: BTreeMap<String, BTreeMap<u64, String>> = BTreeMap::new();

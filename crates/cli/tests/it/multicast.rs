@@ -30,7 +30,7 @@ fn order(process: &Process) -> Vec<Value> {
 
 /// Checks that positions have no gaps, that stamps increase, and that the messages of one sender
 /// are in their order; returns how many each sent. A member that is slow on a busy machine may
-/// have been left out and taken in again: then its messages count from 1 anew, once for each of
+/// have been removed and have rejoined: then its messages count from 1 again, once for each of
 /// these `views`.
 fn check_order(order: &[Value], views: usize) -> BTreeMap<String, u64> {
     let mut again = 0;
@@ -187,7 +187,7 @@ fn killed_member_returns_and_catches_up() {
 
     let [mut again] = start_all(&dir, ["p3"], generate);
     let number = again.wait_view(&["p1", "p2", "p4", "p5", "p3"]);
-    // It reads of the view first, then of all that was said before.
+    // The view is shown before the earlier messages.
     let ready = again.seen[0].0;
     let joined = again.seen.last().unwrap().0 - ready;
     println!("{joined:?} from ready to the view");
@@ -200,7 +200,7 @@ fn killed_member_returns_and_catches_up() {
         peer.say("/stop");
     }
     settle(&mut peers);
-    // The same from the first message on, also for who was killed.
+    // All members have the whole order, including the one that was killed.
     let first = order(&peers[0]);
     check_positions(&first);
     assert!(first.len() > 500, "{}", first.len());

@@ -143,7 +143,7 @@ fn start_waits_for_absent_peers() {
 #[test]
 fn broken_ring_is_explained() {
     for (nexts, starter, reason) in [
-        // Who starts is on a circle that leaves p3 out.
+        // The starting node is on a ring that leaves p3 out.
         ([("p1", "p2"), ("p2", "p1"), ("p3", "p1")], 0, "leave out p3"),
         // The same ring, found from outside of the circle.
         ([("p1", "p2"), ("p2", "p1"), ("p3", "p1")], 2, "both have p1 as their next node"),
@@ -316,11 +316,11 @@ fn ring_survives_killed_holder() {
         peers[2].say("unlock");
         // The others go on.
         contend(&mut peers, 2);
-        // A script sees that the token was lost: one of them has made it anew.
+        // A script sees that the token was lost: one node has replaced it.
         let tokens = peers.iter().flat_map(|peer| peer.all("token"));
-        let anew: Vec<&Value> = tokens.filter(|token| token["hop"] == 0).collect();
-        assert_eq!(anew.len(), 1, "{mode}: {anew:?}");
-        assert!(anew[0]["view"].as_u64().unwrap() > 1, "{mode}: {anew:?}");
+        let replaced: Vec<&Value> = tokens.filter(|token| token["hop"] == 0).collect();
+        assert_eq!(replaced.len(), 1, "{mode}: {replaced:?}");
+        assert!(replaced[0]["view"].as_u64().unwrap() > 1, "{mode}: {replaced:?}");
 
         let [mut again] = start_all(&dir, ["p3"], |name| args(&FIVE, name, &more));
         let number = again.wait_view(&["p1", "p2", "p4", "p5", "p3"]);

@@ -76,7 +76,7 @@ fn documentation_pictures() {
         wait("has the lock default;");
         browser.wait("return document.querySelectorAll('.score rect[width]').length > 30");
         browser.run(
-            "document.querySelectorAll('.stage, .transport, nav a[href=\"#script\"]').forEach((one) => one.remove())",
+            "document.querySelectorAll('.player, .transport, nav a[href=\"#script\"]').forEach((one) => one.remove())",
         );
         picture(&browser, &format!("dashboard-{scheme}"), (1180, 905));
     }

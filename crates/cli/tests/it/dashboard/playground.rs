@@ -124,9 +124,10 @@ fn killed_member_returns_on_rewind() {
 
     // A click kills a member. The others continue without violations.
     browser.run("[...document.querySelectorAll('.member')].find((one) => one.querySelector('title').textContent === 'p2').dispatchEvent(new MouseEvent('click', { bubbles: true }))");
-    browser.wait("return document.querySelector('.cast [aria-pressed=true]').textContent === 'p2'");
+    browser
+        .wait("return document.querySelector('.picker [aria-pressed=true]').textContent === 'p2'");
     player.press("Kill or restart this member");
-    browser.wait("return document.querySelector('.cast .gone')?.textContent === 'p2'");
+    browser.wait("return document.querySelector('.picker .gone')?.textContent === 'p2'");
     player.go_to(15_000);
     player.wait_health("All 4 members are online; gone: p2");
     player.wait_verdict();
