@@ -235,7 +235,7 @@ pub enum Event {
         /// Which group.
         run: u64,
     },
-    /// A listed node is in another group. The two groups never merge (V9).
+    /// A listed node is in another group. If both have the same origin, one of them gives way (V12).
     OtherGroup {
         /// Which node.
         peer: NodeId,

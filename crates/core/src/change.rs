@@ -25,6 +25,7 @@ mod tests;
 pub use machine::ViewChange;
 
 use crate::{
+    branch::Branch,
     id::{InstanceId, Name, NodeId},
     multicast, tokenring,
     view::{Ballot, Value, View},
@@ -142,6 +143,32 @@ pub enum Body {
     },
     /// "Leave me out of the next view." My clients are gone and my messages have positions.
     Leave,
+    /// "I am on this branch." Sent to nodes that may be on another one, in whatever group (V12).
+    Claim(Box<Claim>),
+}
+
+/// The branch of a node, and whether it works there (V12).
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub struct Claim {
+    /// Its newest view, with the history.
+    pub branch: Branch,
+    /// Whether the view lists the node.
+    pub is_listed: bool,
+    /// Whether it works.
+    pub condition: Condition,
+}
+
+/// Whether a node can grant locks and order messages (V12).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub enum Condition {
+    /// It is a member with a quorum and a lease.
+    Working,
+    /// It does not work at present.
+    Waiting,
+    /// It has waited for too long beside a branch that works, and is ready to give way.
+    Stalled,
 }
 
 impl Body {
@@ -266,6 +293,8 @@ pub enum Command {
     Leave,
     /// Continue without a quorum, as another group. These members are lost for good (V9).
     Force(Vec<Name>),
+    /// Another branch has reached this view. End the current one, to get larger fences (V12).
+    Exceed(u64),
 }
 
 /// An event of the view change.
@@ -313,6 +342,13 @@ pub enum Event {
     JoinRefused(JoinRefusal),
     /// The recovery without a quorum was refused.
     ForceRefused(ForceError),
+    /// This instance has given up its branch and its locks, and takes no further part in a group
+    /// (V12). The driver sets the stored data aside before the next record replaces it, and ends
+    /// the instance. The next one joins the other branch.
+    GaveWay {
+        /// A member of the other branch.
+        to: NodeId,
+    },
 }
 
 /// The reason why a recovery without a quorum is refused (V9).
@@ -361,7 +397,7 @@ pub struct Status {
     pub mute: bool,
     /// Whether this node and a quorum can hear each other.
     pub quorum: bool,
-    /// The members that this node cannot hear.
+    /// The members that this node cannot hear, or that run without knowing of the view.
     pub unheard: Vec<NodeId>,
     /// Whether every member has reported in this view that it has caught up (V4).
     pub complete: bool,

@@ -18,6 +18,7 @@
 extern crate alloc;
 
 pub mod bootstrap;
+pub mod branch;
 pub mod change;
 pub mod detector;
 pub mod gossip;

@@ -125,6 +125,10 @@ mutations! {
     RestartForgets,
     /// View change, V10: no member completes a view change whose coordinator has failed.
     NobodyDrives,
+    /// View change, V12: two branches of a group continue after they have met.
+    NobodyGivesWay,
+    /// View change, V12: a branch gives way to one with smaller fences.
+    FencesNotLifted,
 
     /// Failure detector: a late message over a closed link makes its sender up.
     UpWithoutLink,

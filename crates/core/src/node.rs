@@ -4,11 +4,14 @@
 //! reaches the lock and the order: see `node/group.rs`.
 
 mod group;
+mod rivals;
 #[cfg(test)]
 mod tests;
 
 use crate::{
-    bootstrap, change,
+    bootstrap,
+    branch::Branch,
+    change,
     detector::{self, Detector},
     gossip::{self, Gossip},
     holders,
@@ -311,6 +314,11 @@ impl Node {
         self.group.as_ref()?.bootstrap.machine.open_group()
     }
 
+    /// The branch of its group that this node is on.
+    pub fn branch(&self) -> Option<&Branch> {
+        self.group.as_ref()?.rivals.branch.as_ref()
+    }
+
     /// The order, to look at its history.
     pub fn order(&self) -> Option<&Multicast> {
         Some(&self.group.as_ref()?.order.as_ref()?.machine)
@@ -428,6 +436,12 @@ impl Node {
                     self.review(from, cx);
                 }
             }
+            Message::Change(change::Message {
+                cluster, body: change::Body::Claim(claim), ..
+            }) => {
+                // An instance that has given way takes no further part in a group.
+                self.group.take_if(|group| group.on_claim(from, cluster, *claim, cx).is_break());
+            }
             Message::Change(message) => {
                 if let Some(group) = &mut self.group {
                     group.on_change_message(from, message, cx);
@@ -537,6 +551,9 @@ impl Node {
     fn on_link(&mut self, link: &Link, cx: &mut Context<'_, Self>) {
         self.detector.handle(link.input(), cx);
         if let Some(group) = &mut self.group {
+            if let Link::Up(peer) = link {
+                group.introduce(*peer, cx);
+            }
             group.bootstrap.handle(link.input(), cx);
         }
         if let Some(gossip) = &mut self.gossip {

@@ -10,11 +10,14 @@ use crate::id::InstanceId;
 ///
 /// * 1: a record says that no message was sent yet (V5).
 /// * 2: only the older members are homes of locks, and a token waits only for the loss that concerns it (H2).
-/// * 3: members store the records of jobs, and answer who holds a lock.
+/// * 3: members store the records of jobs, and answer who holds a lock. One of two branches gives way (V12).
 pub const CURRENT: u8 = 3;
 
 /// The first rules with [`jobs`](crate::jobs) and [`holders`](crate::holders).
 pub const JOBS: u8 = 3;
+
+/// The first rules with a history of [branches](crate::branch).
+pub const BRANCHES: u8 = 3;
 
 /// The lowest bit of the number in the id of an instance. A mark precedes the number. These bits are random in version
 /// 0.1.

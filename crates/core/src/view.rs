@@ -32,6 +32,12 @@ pub const EPOCH_VIEWS: u64 = 1 << 16;
 /// How far assigned positions may exceed the last saved one (V5).
 pub const POSITIONS_AHEAD: u64 = 1 << 20;
 
+/// Whether view `next` can directly follow `view`. A group skips whole epochs to lift its fences
+/// above those of another branch (V12).
+pub const fn is_successor(view: u64, next: u64) -> bool {
+    next > view && (next - view) % EPOCH_VIEWS == 1
+}
+
 /// A member of a view.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -96,8 +102,8 @@ pub struct Value {
     pub loss: bool,
     /// Set in the first view of a group that was recovered without a quorum (V9).
     pub recovery: Option<Recovery>,
-    /// Data of later versions. Members that cannot interpret it must still pass it on unchanged
-    /// (V3).
+    /// The encoded [`Branch`](crate::branch::Branch), followed by data of later versions. Members
+    /// that cannot interpret it must still pass it on unchanged (V3).
     pub later: Bytes,
 }
 
@@ -134,6 +140,11 @@ impl Record {
         let lease = Duration::from_secs(1);
         let view = View { number: 0, members, ring, mode: Mode::Rest, lease };
         Self { ceiling: 0, ..Self::of(cluster, lives, Value::first(view, 0)) }
+    }
+
+    /// Whether an earlier instance gave way to another branch, which this node has yet to join (V12).
+    pub fn gave_way(&self) -> bool {
+        self.is_blank() && !self.installed.later.is_empty()
     }
 
     /// The bootstrap leader, as long as it matters: a circulating token starts there in view 1

@@ -8,6 +8,7 @@ mod effects;
 mod emitted;
 pub(crate) mod engine;
 mod frames;
+mod giving_way;
 mod lines;
 mod links;
 mod members;

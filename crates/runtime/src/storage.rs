@@ -183,6 +183,15 @@ impl Storage {
         self.write(&Envelope::new(&self.node, Some(record)))
     }
 
+    /// Keeps the record and the log in a new subdirectory, which is a data directory itself, and returns it.
+    pub(crate) fn set_aside(&self) -> Result<PathBuf> {
+        let mut names = (1..=u64::MAX).map(|n| self.path.with_file_name(format!("set-aside-{n}")));
+        let aside = names.find(|name| !name.exists()).expect("not all numbers are taken");
+        Self::open(&aside, &self.node)?.write(&self.envelope()?)?;
+        log::copy(&self.path.with_file_name("."), &aside)?;
+        Ok(aside)
+    }
+
     fn check_owner(&self, dir: &Path) -> Result<()> {
         let owner = self.envelope()?.node;
         if owner == self.node {

@@ -37,11 +37,15 @@ pub enum Fault {
     RestartWithDisk,
     /// A node restarted on a new machine.
     RestartWithoutDisk,
+    /// An operator declared unreachable members dead.
+    Force,
+    /// An operator replaced a disk with a backup.
+    Restore,
 }
 
 impl Fault {
     /// All kinds.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 18] = [
         Self::Loss,
         Self::Burst,
         Self::Duplication,
@@ -58,6 +62,8 @@ impl Fault {
         Self::FailedSave,
         Self::RestartWithDisk,
         Self::RestartWithoutDisk,
+        Self::Force,
+        Self::Restore,
     ];
 }
 

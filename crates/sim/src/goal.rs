@@ -82,7 +82,9 @@ const ANSWERED_START: Goal = goal("start_answered", "docs/protocols/token-ring.m
 const FOUNDED: Goal = goal("group_founded", "docs/protocols/token-ring.md, founding");
 const ONE_VIEW: Goal = goal("one_view", "crates/core/src/change.rs: liveness");
 const LEFT: Goal = goal("leave_done", "docs/protocols/token-ring.md, leaving");
-const GRANTED: Goal = goal("lock_granted", "docs/protocols/token-ring.md: bounded waiting");
+pub(crate) const REUNITED: Goal = goal("branches_reunite", "docs/protocols/views.md: branches");
+pub(crate) const GRANTED: Goal =
+    goal("lock_granted", "docs/protocols/token-ring.md: bounded waiting");
 const RELEASED: Goal = goal("lock_released", "docs/protocols/token-ring.md: bounded waiting");
 const SENT: Goal = goal("send_answered", "docs/protocols/multicast.md: validity");
 const DELIVERED: Goal = goal("all_delivered", "docs/protocols/multicast.md: uniform agreement");
@@ -572,7 +574,10 @@ pub fn is_background(message: &node::Message, scenario: &Scenario, stuck: bool) 
             | gossip::Message::Ping { .. }
             | gossip::Message::Ack { .. },
         ) => true,
-        node::Message::Change(change::Message { body: change::Body::Beat { .. }, .. }) => true,
+        node::Message::Change(change::Message {
+            body: change::Body::Beat { .. } | change::Body::Claim(_),
+            ..
+        }) => true,
         node::Message::Lock(message) => {
             let circulates = match &message.body {
                 tokenring::Body::Stamp { .. } => return true,

@@ -5,6 +5,7 @@
 
 mod instances;
 mod links;
+mod operator;
 mod outcome;
 
 use crate::{
@@ -21,6 +22,7 @@ use crate::{
 };
 use core::time::Duration;
 use links::Links;
+use operator::Operator;
 pub use outcome::{Failure, Report};
 use roundelay_core::{
     gossip,
@@ -68,6 +70,12 @@ pub fn run<P: SystemUnderTest>(
     run.advance(settled + QUIET, watch)?;
     run.expect_nothing_left()?;
     run.say_once_more(watch)?;
+    if scenario.has_operator()
+        && !run.stuck
+        && !Operator::new(scenario, &mut run.sim, watch).run()?
+    {
+        run.goals.count_stuck();
+    }
     Ok(Report {
         hash: run.sim.trace_hash(),
         steps: run.sim.steps(),

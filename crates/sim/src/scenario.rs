@@ -80,6 +80,8 @@ const DURABLE: u64 = 0x6475_7261_626c_6521;
 const POWER: u64 = 0x706f_7765_7263_7574;
 /// The name of the random stream for applications that stop reading.
 const STALL: u64 = 0x7374_616c_6c65_6421;
+/// The name of the random stream for operators.
+const OPERATOR: u64 = 0x6861_6e64_735f_6f6e;
 
 impl NodeNames for Scenario {
     fn name(&self, node: NodeId) -> String {
@@ -251,6 +253,23 @@ impl Scenario {
             patience,
             names,
         }
+        .draw_operator()
+    }
+
+    /// Adds an operator to some runs with locks. Only the current version survives one (V12).
+    fn draw_operator(mut self) -> Self {
+        let mut dice = Dice::new(self.seed ^ OPERATOR);
+        if !self.protocols.lock || self.mode != Mode::Rest || !dice.chance(100) {
+            return self;
+        }
+        (self.fault_plan.forces, self.fault_plan.restores) =
+            dice.pick(&[(true, false), (false, true), (true, true)]);
+        self.with_versions(Versions::Current)
+    }
+
+    /// Whether an operator splits the group at the end of the run.
+    pub(crate) fn has_operator(&self) -> bool {
+        (self.fault_plan.forces || self.fault_plan.restores) && self.group_prospers()
     }
 
     /// Ends the faults after `limit`, if that is earlier.

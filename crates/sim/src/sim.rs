@@ -252,6 +252,17 @@ impl<P: Protocol> Simulator<P> {
         self.begin_life(node, machine, start);
     }
 
+    /// Replaces the disk of a stopped node with an earlier copy.
+    pub fn restore_disk(&mut self, node: NodeId, backup: Disk) {
+        self.tally.count(Fault::Restore);
+        self.nodes[self.index[&node]].disk = backup;
+    }
+
+    /// Counts a fault that reaches a node as a command.
+    pub(crate) fn count(&mut self, fault: Fault) {
+        self.tally.count(fault);
+    }
+
     fn begin_life(&mut self, node: NodeId, machine: P, start: Time) {
         let slot = &mut self.nodes[self.index[&node]];
         assert!(matches!(slot.state, State::Absent), "a node has one life at a time");

@@ -30,7 +30,7 @@ fn scenario(seed: u64, versions: Versions) -> Option<Scenario> {
         return None;
     }
     let faults = "skew,lateness,loss,duplication,straggling,bursts,blackout,partition,jam,slowness,\
-                  pause,outage,power";
+                  pause,outage,power,force,restore";
     scenario = scenario.without(&scenario.find(faults).expect("these are all faults"));
     scenario = scenario.with_versions(versions);
     scenario.fault_time = FAULT_TIME;

@@ -14,5 +14,6 @@ mod golden;
 mod gossip;
 mod model;
 mod mutations;
+mod operator;
 mod random_runs;
 mod replay;

@@ -153,7 +153,7 @@ fn assert_injected(faults: &Tally) {
     for fault in Fault::ALL {
         let least = match fault {
             Fault::Crash | Fault::RestartWithDisk | Fault::RestartWithoutDisk => 20,
-            Fault::CrashBetweenEffects => 20,
+            Fault::CrashBetweenEffects | Fault::Force | Fault::Restore => 20,
             Fault::PowerCut => 100,
             // A save can fail only during the bootstrap, in a group that can lose a member.
             Fault::FailedSave => 5,

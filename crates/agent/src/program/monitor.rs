@@ -178,18 +178,19 @@ fn unheard_text(of: &str, by: &str) -> String {
 fn other_group_text(peer: &str, its: u64, own: u64, kin: Kin) -> String {
     let groups =
         format!("{peer} belongs to a different group ({its:016x}) than this node ({own:016x})");
+    let wait = "one of them gives way by itself. Only if both are still there after a minute:";
     match kin {
         Kin::Newer => format!(
-            "{groups}, which `force` created without this node; to keep the group of {peer}, stop this \
-             process, move its data directory away, and start it again"
+            "{groups}, which `force` created without this node; {wait} to keep the group of {peer}, stop \
+             this process, move its data directory away, and start it again"
         ),
         Kin::Older => format!(
-            "{groups}, which `force` created without {peer}; to keep the group of this node, stop {peer}, move \
-             its data directory away, and start it again; to keep the other group, do the same here"
+            "{groups}, which `force` created without {peer}; {wait} to keep the group of this node, stop \
+             {peer}, move its data directory away, and start it again"
         ),
         Kin::Apart => format!(
-            "{groups}; to merge them, choose the group to keep, stop every member of the other one, move \
-             their data directories away, and start them again"
+            "{groups}; if both are still there after a minute, choose the group to keep, stop every member of the \
+             other one, move their data directories away, and start them again"
         ),
     }
 }

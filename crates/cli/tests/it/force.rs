@@ -69,12 +69,10 @@ fn order_continues_after_force() {
     let after = say(&mut cluster, "after");
     assert!(after > before, "{after} after {before}");
 
-    // A member that returns with its old disk belongs to the former group.
+    // A member that returns with its old disk gives way, and joins with its next start.
     cluster.start(3);
-    wait_error(&mut cluster, 3, "move its data directory away");
-    wait_error(&mut cluster, 0, "stop p4, move its data directory away");
-    cluster.kill(&[3]);
-    cluster.lose_disk(3);
+    wait_error(&mut cluster, 3, "After a restart, it joins as a new member");
+    assert_eq!(cluster.at(3).wait_end(SOON).0, Some(1));
     cluster.start(3);
     cluster.wait_view(&[0, 1, 3], SOON);
     assert!(say(&mut cluster, "with p4") > after);

@@ -194,6 +194,9 @@ impl ViewChange {
         }
         let reports = attempt.reports(seat.view().len());
         let question = merge::Question {
+            cluster: self.cluster,
+            instance: self.config.life,
+            number: merge::number_towards(seat.view(), seat.rival_view)?,
             installed: &seat.installed,
             me: seat.me,
             reports: &reports,

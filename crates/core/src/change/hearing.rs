@@ -4,6 +4,7 @@
 use super::{
     Body, Event, Timer,
     machine::{Cx, ViewChange},
+    merge,
     seat::{Gathering, Seat, Standing},
 };
 use crate::{
@@ -275,6 +276,15 @@ impl ViewChange {
         }
     }
 
+    /// Ends the view, if that leads to fences above those of this view of another branch (V12).
+    pub(super) fn on_exceed(&mut self, rival_view: u64, cx: &mut Cx<'_>) {
+        let Some(seat) = self.seat_mut() else { return };
+        if merge::number_towards(seat.view(), rival_view).is_some() {
+            seat.rival_view = seat.rival_view.max(rival_view);
+            self.on_renew(cx);
+        }
+    }
+
     /// Whether the view must end: a member is wedged, unreachable, leaving or joining, or the
     /// fences are used up.
     ///
@@ -336,7 +346,7 @@ impl ViewChange {
     fn may_start(&self, seat: &Seat, keep: u64, cx: &Cx<'_>) -> bool {
         let asks = seat.beats_due.is_some();
         keep >> seat.me & 1 == 1
-            && !(seat.mute && (asks || self.superseded == Some(self.cluster)))
+            && !(seat.mute && (asks || self.replaced || self.superseded == Some(self.cluster)))
             && seat.decides(keep, cx)
             && self.needs_change(seat, keep)
     }

@@ -10,7 +10,7 @@ use crate::{
     id::NodeId,
     multicast::Holder,
     mutation::Mutation,
-    view::{POSITIONS_AHEAD, Record, Value},
+    view::{POSITIONS_AHEAD, Record, Value, is_successor},
 };
 use alloc::{boxed::Box, collections::BTreeSet, vec, vec::Vec};
 
@@ -37,7 +37,7 @@ impl ViewChange {
                 if value.view.number <= number {
                     return;
                 }
-                let is_next = value.view.number == number + 1;
+                let is_next = is_successor(number, value.view.number);
                 if is_next && !follows(&value, &seat.installed) {
                     return self.ignored.add();
                 }
@@ -115,7 +115,8 @@ impl ViewChange {
                 // saved the view first. So nothing was forgotten if the previous messages are
                 // present (T9). Before the first view there are none.
                 let seat = self.seat().filter(|seat| seat.remembers() && !value.loss);
-                let knows = seat.is_some_and(|seat| value.view.number == seat.view().number + 1);
+                let knows =
+                    seat.is_some_and(|seat| is_successor(seat.view().number, value.view.number));
                 let is_first = value.view.number == 1;
                 self.remembered = (knows || is_first).then(|| value.order.beginning());
                 let begin = value.order.position;
@@ -237,7 +238,7 @@ impl ViewChange {
 /// Whether a value can decide the end of this installed view.
 pub(super) fn follows(value: &Value, installed: &Value) -> bool {
     let view = &installed.view;
-    value.view.number == view.number + 1
+    is_successor(view.number, value.view.number)
         && value.order.follows(&installed.order)
         && value.recovery.is_none()
         && value.order.stable.len() == view.len()

@@ -44,6 +44,8 @@ pub struct ViewChange {
     pub(super) forced: Option<Box<Value>>,
     /// The group of this node, if others have recovered it without this node (V9).
     pub(super) superseded: Option<u64>,
+    /// Whether another branch works in place of this one (V12).
+    pub(super) replaced: bool,
     /// Whether this node last had a quorum, in this view or an earlier one.
     pub(super) quorum: bool,
     /// The progress of leaving.
@@ -82,6 +84,7 @@ impl ViewChange {
             remembered: None,
             forced: None,
             superseded: None,
+            replaced: false,
             quorum: true,
             leaving: Leaving::No,
             farewell: Time::ZERO,
@@ -100,6 +103,26 @@ impl ViewChange {
     /// Others have recovered the group without this node.
     pub(crate) fn note_superseded(&mut self) {
         self.superseded = Some(self.cluster);
+    }
+
+    /// Notes whether another branch works in place of this one.
+    pub(crate) fn note_replaced(&mut self, replaced: bool) {
+        self.replaced = replaced;
+    }
+
+    /// The id of this instance.
+    pub(crate) fn instance(&self) -> InstanceId {
+        self.config.life
+    }
+
+    /// Whether the installed view lists this instance or an earlier one.
+    pub(crate) fn is_listed(&self) -> bool {
+        self.seat().is_some()
+    }
+
+    /// Whether this node and a quorum could hear each other at the last check.
+    pub(crate) fn reaches_quorum(&self) -> bool {
+        self.quorum
     }
 
     /// The group, or 0 before there is one.
@@ -130,7 +153,8 @@ impl ViewChange {
     /// The current status.
     pub fn status(&self) -> Status {
         let Standing::Member(seat) = &self.standing else { return Status::default() };
-        let unheard = seat.peers.iter().copied().filter(|peer| !self.hearing.hears(*peer));
+        let hears = self.hears();
+        let unheard = (0..seat.view().len()).filter(|p| hears >> p & 1 == 0).map(|p| seat.id(p));
         let has_all = |p: usize| !seat.paces[p].behind && (p == seat.me || seat.hears[p].is_some());
         Status {
             view: Some(seat.view().clone()),
@@ -244,7 +268,11 @@ impl ViewChange {
             Body::Accept { ballot, value } => self.on_accept(position, ballot, *value, cx),
             Body::Accepted { ballot } => self.on_accepted(position, ballot, cx),
             Body::Leave => self.on_peer_leaves(position, cx),
-            Body::Ask | Body::Decided { .. } | Body::Join { .. } | Body::JoinRefused { .. } => {}
+            Body::Ask
+            | Body::Claim(_)
+            | Body::Decided { .. }
+            | Body::Join { .. }
+            | Body::JoinRefused { .. } => {}
         }
     }
 
@@ -350,6 +378,7 @@ impl Protocol for ViewChange {
             Input::Command(Command::Stray { peer, view }) => self.on_stray(peer, view, cx),
             Input::Command(Command::Raise { position }) => self.on_raise(position, cx),
             Input::Command(Command::Renew) => self.on_renew(cx),
+            Input::Command(Command::Exceed(view)) => self.on_exceed(view, cx),
             Input::Command(Command::Ready) => self.on_ready(cx),
             Input::Command(Command::Leave) => self.on_leave(cx),
             Input::Command(Command::Force(names)) => self.on_force(&names, cx),

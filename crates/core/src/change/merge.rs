@@ -2,16 +2,39 @@
 
 use super::{Report, joining::Candidate, machine::Cx};
 use crate::{
-    id::NodeId,
+    branch::{self, Branch},
+    id::{InstanceId, NodeId},
     multicast::{self, Cut},
+    rules,
     tokenring::{self, Placement},
-    view::{Member, Recovery, Value, View},
+    view::{EPOCH_VIEWS, Member, Recovery, VIEWS_MAX, Value, View},
 };
 use alloc::vec::Vec;
 use bytes::Bytes;
 
+/// A group passes up to this number of views one by one, because there are only 128 epochs to skip.
+const STEPS_MAX: u64 = 32;
+
+/// The number of the view after this one, on the way to a number above `rival` (V12). Returns
+/// `None` if the group would have to skip epochs and cannot.
+pub(super) fn number_towards(view: &View, rival: u64) -> Option<u64> {
+    let gap = rival.saturating_sub(view.number);
+    if gap < STEPS_MAX {
+        return Some(view.number + 1);
+    }
+    let known = rules::known_to_all(view.members.iter().map(|member| member.life));
+    let number = gap.checked_next_multiple_of(EPOCH_VIEWS)?.checked_add(view.number + 1)?;
+    (known >= rules::BRANCHES && number <= VIEWS_MAX).then_some(number)
+}
+
 /// The input for computing the next view.
 pub(super) struct Question<'a> {
+    /// The group.
+    pub(super) cluster: u64,
+    /// The instance of the coordinator.
+    pub(super) instance: InstanceId,
+    /// The number of the next view.
+    pub(super) number: u64,
     /// The value that created the current view.
     pub(super) installed: &'a Value,
     /// The position of the coordinator.
@@ -41,17 +64,19 @@ impl Question<'_> {
         if !complete && !all {
             return None;
         }
-        if complete {
-            return Some(self.value(self.view(&self.survivors()), cx));
-        }
-        Some(self.value_with_loss(self.view_anew(old.number + 1), cx))
+        let value = if complete {
+            self.value(self.view(&self.survivors()), cx)
+        } else {
+            self.value_with_loss(self.view_anew(), cx)
+        };
+        Some(self.with_history(value, cx))
     }
 
     /// The value of a recovery without a quorum: exactly the members that reported continue as
     /// another group (V9). What the others delivered is unknown, so this is a loss.
-    pub(super) fn force(&self, number: u64, recovery: Recovery, cx: &Cx<'_>) -> Value {
-        let value = self.value_with_loss(self.view_anew(number), cx);
-        Value { recovery: Some(recovery), ..value }
+    pub(super) fn force(&self, recovery: Recovery, cx: &Cx<'_>) -> Value {
+        let value = self.value_with_loss(self.view_anew(), cx);
+        self.with_history(Value { recovery: Some(recovery), ..value }, cx)
     }
 
     /// Computes the value that begins with this view.
@@ -65,6 +90,20 @@ impl Question<'_> {
             (0..n).map(|p| self.lock_memory(p)).collect();
         let lock = Placement::of(old, lock, &locks, &view);
         Value { view, order, lock, loss: false, recovery: None, later: Bytes::new() }
+    }
+
+    /// Adds the history of the branch. It forks if the decision needs an operator, or a restarted
+    /// member, which may have forgotten that it has decided another value (V12).
+    fn with_history(&self, mut value: Value, cx: &Cx<'_>) -> Value {
+        if rules::known_to(self.instance) >= rules::BRANCHES {
+            let old = &self.installed.view;
+            let running = (0..old.len()).filter(|p| self.report(*p).is_some()).map(|p| 1 << p);
+            let forks = value.recovery.is_some() || !old.is_quorum(running.sum());
+            let mark = forks.then(|| branch::mark(self.instance, cx.now()));
+            let branch = Branch::of(self.cluster, self.installed);
+            value.later = branch.next(self.number, value.order.position, mark).encode();
+        }
+        value
     }
 
     /// V5: a remaining message may have been delivered at another position by members that have
@@ -97,10 +136,7 @@ impl Question<'_> {
         let listed = self.installed.view.members[position].clone();
         let life = self.reports[position].and_then(|report| report.life);
         match life.filter(|life| *life != listed.life) {
-            Some(life) => {
-                let incarnation = self.installed.view.number + 1;
-                Member { life, incarnation, ..listed }
-            }
+            Some(life) => Member { life, incarnation: self.number, ..listed },
             None => listed,
         }
     }
@@ -149,8 +185,7 @@ impl Question<'_> {
     /// V4: the surviving members in their old order, followed by at most as many newcomers. So the
     /// survivors are a quorum of the new view.
     fn view(&self, survivors: &[usize]) -> View {
-        let old = &self.installed.view;
-        let number = old.number + 1;
+        let (old, number) = (&self.installed.view, self.number);
         let mut members: Vec<Member> = survivors.iter().map(|p| self.survivor(*p)).collect();
         let is_new = |id: NodeId| survivors.iter().all(|p| old.members[*p].id != id);
         let fits = |joiner: &&Candidate| joiner.shares || !self.has_permits();
@@ -175,8 +210,8 @@ impl Question<'_> {
     /// After a permanent loss of memory, all members that reported start anew. Even a member that
     /// remembers cannot know what the others delivered (V5). Without a forced recovery, these are
     /// all members.
-    fn view_anew(&self, number: u64) -> View {
-        let old = &self.installed.view;
+    fn view_anew(&self) -> View {
+        let (old, number) = (&self.installed.view, self.number);
         let positions: Vec<usize> = (0..old.len()).filter(|p| self.reports[*p].is_some()).collect();
         let member = |p: &usize| {
             let listed = &old.members[*p];

@@ -128,6 +128,9 @@ impl ViewChange {
         }
         let Some(number) = self.next_lineage() else { return };
         let question = merge::Question {
+            cluster: self.cluster,
+            instance: self.config.life,
+            number,
             installed: &seat.installed,
             me: seat.me,
             reports: &attempt.reports(n),
@@ -137,7 +140,7 @@ impl ViewChange {
         };
         let (former, after) = (self.cluster, seat.view().number);
         let cluster = cx.random() | 1;
-        let value = question.force(number, Recovery { cluster, former, after }, cx);
+        let value = question.force(Recovery { cluster, former, after }, cx);
         let others = value.view.peers(self.me);
         // Saved before it is announced (V8).
         self.install(value.clone(), cx);

@@ -79,6 +79,8 @@ pub(super) struct Seat {
     /// Whether the view must end although all members are reachable: another member is wedged, or
     /// the fences are used up (H10).
     pub(super) must_end: bool,
+    /// The largest view of another branch whose fences this group has to exceed, or 0 (V12).
+    pub(super) rival_view: u64,
     /// The largest known ballot.
     pub(super) largest: Ballot,
     /// The time at which this member starts a ballot if no other one has succeeded.
@@ -146,6 +148,7 @@ impl Seat {
             joiners: BTreeMap::new(),
             awaited_until: Time::ZERO,
             must_end: false,
+            rival_view: 0,
             largest: Ballot::default(),
             turn: None,
             failures: 0,

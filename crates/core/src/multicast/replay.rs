@@ -6,7 +6,7 @@ use super::{
     stream::{Limits, Received, Stream},
     types::{Config, Cut, Delivery, Line, LogEntry},
 };
-use crate::view::View;
+use crate::view::{View, is_successor};
 use alloc::{boxed::Box, vec, vec::Vec};
 
 /// The logged messages of a view.
@@ -50,7 +50,7 @@ impl Segment {
     /// Whether `view` follows this one at `cut`, and the segment has all messages up to there.
     pub(super) fn ends_with(&self, view: &View, cut: &Cut) -> bool {
         let n = self.view.len();
-        view.number == self.view.number + 1
+        is_successor(self.view.number, view.number)
             && cut.ends.len() == n
             && (0..n).all(|p| self.begins[p] <= cut.ends[p] && cut.ends[p] <= self.received(p))
     }

@@ -13,7 +13,10 @@ use super::{
     stream::{Fragment, Limits, Received, Stream, fragments},
     types::{Cut, Event, Holder, Message, Report, Timer},
 };
-use crate::{id::NodeId, view::View};
+use crate::{
+    id::NodeId,
+    view::{View, is_successor},
+};
 use alloc::{vec, vec::Vec};
 use bytes::Bytes;
 
@@ -339,7 +342,7 @@ impl Membership {
     /// (T9), and returns whether it does.
     pub(super) fn close_restored(self, next: u64, cut: &Cut, cx: &mut Cx<'_>) -> (Order, bool) {
         if self.role.restored == Some(Memory::Complete) {
-            let is_next = self.view + 1 == next && !cut.lost;
+            let is_next = is_successor(self.view, next) && !cut.lost;
             return if is_next && self.has_all(cut) {
                 (self.close(cut, cx), true)
             } else {

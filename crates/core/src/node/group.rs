@@ -3,7 +3,9 @@
 //! Events of one protocol that another one must handle pass through here. A decided view reaches
 //! the lock and the total order, and their state enters the next decision.
 
-use super::{Child, Command, Event, GroupConfig, Node, Timer};
+mod branches;
+
+use super::{Child, Command, Event, GroupConfig, Node, Timer, rivals::Rivals};
 use crate::{
     bootstrap::{self, Bootstrap},
     change::{self, ForceError, ViewChange},
@@ -27,6 +29,7 @@ pub(super) struct Group {
     pub(super) lock: Option<Child<TokenRing>>,
     pub(super) order: Option<Child<Multicast>>,
     pub(super) jobs: Child<Jobs>,
+    pub(super) rivals: Rivals,
     /// The peers that are up.
     up: BTreeSet<NodeId>,
     /// The peers that are active in the same group.
@@ -66,6 +69,7 @@ impl Group {
             lock: config.lock.map(TokenRing::new).map(Child::new),
             order: config.order.map(Multicast::new).map(Child::new),
             jobs: Child::new(Jobs::new(me)),
+            rivals: Rivals::default(),
             up: BTreeSet::new(),
             trusted: BTreeSet::new(),
             leaving: Leaving::No,
@@ -95,6 +99,9 @@ impl Group {
         self.tell_order(Input::Start(saved.map(Box::new)), cx);
         if let Some(record) = record.as_ref().filter(|record| !record.is_blank()) {
             self.remember(record, cx);
+        }
+        if let Some(record) = record.as_ref().filter(|record| record.gave_way()) {
+            self.enter_branch(&record.installed);
         }
         self.change.handle(Input::Start(alone()), cx);
     }
@@ -135,7 +142,7 @@ impl Group {
             Command::AllowAbsent => {
                 self.bootstrap.handle(Input::Command(bootstrap::Command::AllowAbsent), cx);
             }
-            Command::Force(names) => match self.alive_elsewhere(&names) {
+            Command::Force(names) => match self.objection_to_force(&names, cx) {
                 Some(error) => cx.emit(Event::Change(change::Event::ForceRefused(error))),
                 None => self.change.handle(Input::Command(change::Command::Force(names)), cx),
             },
@@ -154,6 +161,7 @@ impl Group {
 
     /// A heartbeat is due. All additions to it leave in one frame.
     pub(super) fn on_beat(&mut self, cx: &mut Cx<'_>) {
+        self.repeat_claim(cx);
         self.say_pace(cx);
         self.change.handle(Input::Command(change::Command::Beat), cx);
         self.tell_lock(Input::Command(tokenring::Command::Beat), cx);
@@ -202,8 +210,12 @@ impl Group {
     ) {
         use multicast::Body;
         match message.body {
-            // A joiner is not active yet.
-            Body::Learn { .. } | Body::Load { .. } => {}
+            // A joiner is not active yet. A rival would carry these messages into its branch (V12).
+            Body::Learn { .. } | Body::Load { .. } => {
+                if self.rivals.all(self.local(cx)).any(|(rival, _)| rival == from) {
+                    return;
+                }
+            }
             _ if !self.knows(from) => return,
             Body::Lesson { .. }
             | Body::Loaded { .. }
@@ -218,19 +230,24 @@ impl Group {
         self.tell_order(Input::Message { from, message }, cx);
     }
 
-    /// A member that was declared dead but is active in another group (V9).
-    fn alive_elsewhere(&self, dead: &[Name]) -> Option<ForceError> {
+    /// Refuses a recovery if a member that was declared dead is active elsewhere (V9), or if another
+    /// branch works (V12).
+    fn objection_to_force(&self, dead: &[Name], cx: &Cx<'_>) -> Option<ForceError> {
         let is_alive = |name: &&Name| {
             let id = name.id();
-            self.up.contains(&id) && self.bootstrap.machine.is_active_elsewhere(id)
+            self.up.contains(&id)
+                && (self.bootstrap.machine.is_active_elsewhere(id) || self.rivals.is_apart(id))
         };
-        let name = dead.iter().find(is_alive)?.clone();
+        let Some(name) = dead.iter().find(is_alive).cloned() else {
+            return self.rivals.is_replaced(self.local(cx)).then_some(ForceError::Majority);
+        };
         Some(ForceError::Alive { name, by: self.change.machine.name().clone() })
     }
 
-    /// Lock and total order accept only messages of nodes that are active in the same group.
+    /// Lock and total order accept only messages of nodes that are active in the same group, and on
+    /// the same branch.
     fn knows(&self, peer: NodeId) -> bool {
-        self.bootstrap.machine.is_active_with(peer)
+        self.bootstrap.machine.is_active_with(peer) && !self.rivals.is_apart(peer)
     }
 
     /// Tells the view change about a message of another view or of a frozen one (V1, V10).
@@ -247,6 +264,9 @@ impl Group {
         message: bootstrap::Message,
         cx: &mut Cx<'_>,
     ) {
+        if self.rivals.is_apart(from) && !self.change.machine.is_listed() {
+            return; // A joiner must not be led to another branch.
+        }
         let before = self.bootstrap.machine.run();
         let asks = match message {
             bootstrap::Message::Active { run, answer } => answer && before == Some(run),
@@ -257,6 +277,7 @@ impl Group {
             self.change.machine.note_superseded();
         }
         if self.bootstrap.machine.run() != before {
+            self.update_branch(cx);
             self.review_up(cx);
         }
         // The peer may have missed that view 1 has begun and ended.
@@ -272,6 +293,12 @@ impl Group {
         message: change::Message,
         cx: &mut Cx<'_>,
     ) {
+        self.update_branch(cx);
+        let decided = self.decided_branch(&message);
+        if self.rivals.is_apart(from) || decided.as_ref().is_some_and(|it| self.rivals.diverges(it))
+        {
+            return;
+        }
         // The successor of view 1 was decided by members that used view 1.
         let follows = matches!(message.body, change::Body::Decided { .. }) || message.view > 1;
         if follows && self.bootstrap.machine.run() == Some(message.cluster) {
@@ -287,6 +314,9 @@ impl Group {
             }
         }
         self.change.handle(Input::Message { from, message }, cx);
+        if let Some(branch) = decided.filter(|_| self.change.machine.is_outside()) {
+            self.rivals.follow(branch);
+        }
     }
 
     fn has_permits(&self) -> bool {
@@ -437,6 +467,7 @@ impl Group {
     fn on_change_event(&mut self, event: change::Event, cx: &mut Cx<'_>) {
         match event {
             change::Event::Restored { value } => {
+                self.enter_branch(&value);
                 self.change_group(&value, cx);
                 let Value { view, order: cut, .. } = *value;
                 let command = multicast::Command::Restore { view: view.clone(), cut };
@@ -453,7 +484,11 @@ impl Group {
                 let command = multicast::Command::Gather { cut, holders, insists };
                 self.tell_order(Input::Command(command), cx);
             }
-            change::Event::Installed { value, joins } => self.on_installed(*value, joins, cx),
+            change::Event::Installed { value, joins } => {
+                self.enter_branch(&value);
+                self.on_installed(*value, joins, cx);
+                self.claim_view(cx);
+            }
             change::Event::Out { left, slow } => {
                 self.tell_lock(Input::Command(tokenring::Command::Out), cx);
                 self.jobs.handle(Input::Command(jobs::Command::Out), cx);
@@ -471,6 +506,7 @@ impl Group {
             }
             change::Event::Quorum { .. }
             | change::Event::JoinRefused(_)
+            | change::Event::GaveWay { .. }
             | change::Event::ForceRefused(_) => {}
         }
     }

@@ -66,6 +66,9 @@ impl Driver {
     /// Saves the record, and returns whether the node continues. A node that cannot remember a promise must not make it
     /// (V1).
     fn save(&mut self, record: &Record) -> bool {
+        if self.saving.has_failed() {
+            return false;
+        }
         self.write_recording();
         let Err(error) = self.saving.save(record) else { return true };
         self.stop_unsaved(error);

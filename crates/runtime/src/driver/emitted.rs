@@ -53,6 +53,7 @@ impl Driver {
             change::Event::Quorum { regained } => self.tell(&Event::Quorum { regained }),
             change::Event::JoinRefused(reason) => self.tell(&Event::JoinRefused(reason)),
             change::Event::ForceRefused(error) => self.replies.force_refused(&error),
+            change::Event::GaveWay { to } => self.give_way(to),
             // The other events are for the protocols of the node.
             _ => {}
         }

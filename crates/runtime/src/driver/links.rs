@@ -140,8 +140,13 @@ impl Links {
     }
 
     /// Sets the group of this node, if others can join it. Nodes of other groups are refused.
-    pub(crate) fn set_group(&self, group: Option<GroupId>) {
-        self.dialing.me.admission.set_group(group);
+    pub(crate) fn set_group(&self, group: Option<GroupId>, origin: u64) {
+        self.dialing.me.admission.set_group(group, origin);
+    }
+
+    /// Returns the address at which this node dials a peer.
+    pub(crate) fn address(&self, id: NodeId) -> Option<String> {
+        self.peers.get(&id)?.dialer.as_ref().map(DialerHandle::address)
     }
 
     /// Notes whether this peer has sent anything recently. If so, no other node can use its name.

@@ -29,7 +29,8 @@ impl Driver {
 
     /// Tells the links which group this node is in, and saves its members for the next start.
     pub(super) fn note_group(&mut self) {
-        self.links.set_group(self.node.open_group());
+        let origin = self.node.branch().map_or(0, |branch| branch.origin);
+        self.links.set_group(self.node.open_group(), origin);
         self.save_members(Vec::new());
     }
 

@@ -26,6 +26,7 @@ use roundelay_core::{
 use std::{
     future::poll_fn,
     io,
+    path::PathBuf,
     task::{self, Poll},
     thread,
     time::Duration,
@@ -226,6 +227,11 @@ impl Saving {
             // An error says that there is no thread. Then the files are closed here.
             drop(thread::Builder::new().spawn(move || drop(saving)));
         }
+    }
+
+    /// Keeps the record and the log in a new subdirectory, and returns it.
+    pub(super) fn set_aside(&self) -> Result<Option<PathBuf>, StorageError> {
+        self.storage.as_ref().map(Storage::set_aside).transpose()
     }
 
     pub(super) fn save(&mut self, record: &Record) -> Result<(), StorageError> {

@@ -56,6 +56,9 @@ pub struct Group {
     /// The recovery epoch.
     #[prost(uint64, tag = "2")]
     pub lineage: u64,
+    /// The group with which its history began, or 0 if that is unknown.
+    #[prost(fixed64, tag = "3")]
+    pub origin: u64,
 }
 /// The introduction of the called node.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -685,7 +688,10 @@ pub struct Change {
     /// The view that ends, or that is installed.
     #[prost(uint64, tag = "2")]
     pub view: u64,
-    #[prost(oneof = "change::Body", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14")]
+    #[prost(
+        oneof = "change::Body",
+        tags = "3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15"
+    )]
     pub body: ::core::option::Option<change::Body>,
 }
 /// Nested message and enum types in `Change`.
@@ -718,7 +724,25 @@ pub mod change {
         /// The joiner is refused, because a link is missing.
         #[prost(message, tag = "14")]
         Unheard(super::Unheard),
+        #[prost(message, tag = "15")]
+        Claim(super::Claim),
     }
+}
+/// The branch of the sender. It also concerns nodes in other groups of the same origin.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Claim {
+    /// Encoded as in a Value.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub branch: ::prost::bytes::Bytes,
+    /// Whether the view lists the sender.
+    #[prost(bool, tag = "2")]
+    pub listed: bool,
+    /// Whether the sender has a quorum and a lease.
+    #[prost(bool, tag = "3")]
+    pub works: bool,
+    /// Whether the sender is ready to give way to any branch that works.
+    #[prost(bool, tag = "4")]
+    pub stalled: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Beat {

@@ -227,6 +227,16 @@ pub(crate) fn check_record(record: &Record, entries: &[LogEntry], path: &Path) -
     Err(StorageError::Damaged { path: path.to_owned(), reason: reason.into() })
 }
 
+/// Copies the log to another directory, by hard links where the file system has them.
+pub(super) fn copy(dir: &Path, target: &Path) -> Result<()> {
+    for first in files(dir)? {
+        let (from, to) = (path(dir, first), path(target, first));
+        let copy = |_| fs::copy(&from, &to).and_then(|_| File::open(&to)?.sync_all());
+        fs::hard_link(&from, &to).or_else(copy).map_err(failed("create", &to))?;
+    }
+    sync(target)
+}
+
 fn path(dir: &Path, first: u64) -> PathBuf {
     dir.join(format!("{}{first:020}{}", NAME.0, NAME.1))
 }

@@ -15,6 +15,8 @@ pub(crate) struct Admission(RwLock<Known>);
 struct Known {
     /// The group of this node, if others can join it.
     group: Option<GroupId>,
+    /// The origin of that group, or 0 if it is unknown.
+    origin: u64,
     /// The peers with a link from this node.
     reached: BTreeMap<NodeId, Reached>,
 }
@@ -27,15 +29,27 @@ struct Reached {
     speaks: bool,
 }
 
+impl Known {
+    /// Returns the groups of this node and the caller, if they have nothing in common. Groups of one origin keep their
+    /// links, so that one of them can give way (V12).
+    fn unrelated(&self, hello: &Hello) -> Option<(GroupId, GroupId)> {
+        let is_related = self.origin != 0 && self.origin == hello.origin;
+        self.group.zip(hello.group).filter(|(own, its)| !is_related && own.is_apart_from(*its))
+    }
+}
+
 impl Admission {
     pub(crate) fn group(&self) -> Option<GroupId> {
         self.read().group
     }
 
-    pub(crate) fn set_group(&self, group: Option<GroupId>) {
-        if self.group() != group {
-            self.write().group = group;
-        }
+    pub(crate) fn origin(&self) -> u64 {
+        self.read().origin
+    }
+
+    pub(crate) fn set_group(&self, group: Option<GroupId>, origin: u64) {
+        let mut known = self.write();
+        (known.group, known.origin) = (group, origin);
     }
 
     pub(crate) fn reached(&self, peer: NodeId, life: InstanceId, address: String) {
@@ -59,17 +73,14 @@ impl Admission {
 
     /// Returns whether a caller from another group mistakes this node for one of its members.
     pub(crate) fn is_taken_for_another(&self, hello: &Hello) -> bool {
-        let groups = self.group().zip(hello.group);
-        hello.callee.is_some() && groups.is_some_and(|(own, its)| own.is_apart_from(its))
+        hello.callee.is_some() && self.read().unrelated(hello).is_some()
     }
 
     /// Returns why a caller that listens at `dial` is refused, if it is.
     pub(crate) fn refuses(&self, hello: &Hello, dial: Option<&str>) -> Option<String> {
         let known = self.read();
-        if let (Some(own), Some(its)) = (known.group, hello.group)
-            && own.is_apart_from(its)
-        {
-            return Some(apart(&hello.name, its, own));
+        if let Some((own, its)) = known.unrelated(hello) {
+            return Some(apart(hello, its, own));
         }
         // A restarted node has the same address as before, or its earlier instance is silent. A node that only
         // asks where it can join waits until the earlier one is gone.
@@ -95,8 +106,15 @@ fn taken(name: &Name, address: &str) -> String {
     )
 }
 
-fn apart(caller: &Name, its: GroupId, own: GroupId) -> String {
-    let (its, own) = (its.run, own.run);
+fn apart(hello: &Hello, its: GroupId, own: GroupId) -> String {
+    let (caller, its, own) = (&hello.name, its.run, own.run);
+    if let Some(callee) = &hello.callee {
+        // The caller knows this node, which has probably restarted without its data directory.
+        return format!(
+            "{callee} is no longer in the group of {caller}; an agent that has just restarted rejoins by itself. \
+             Only if this persists, restart {callee} with an empty data directory and let it join {caller}"
+        );
+    }
     format!(
         "{caller} belongs to a different group ({its:016x}) than this node ({own:016x}); to merge them, choose the \
          group to keep, stop every member of the other one, move their data directories away, and let them join \
@@ -117,6 +135,7 @@ mod tests {
             callee: callee.map(name),
             listen,
             group,
+            origin: 0,
             reverse: false,
             stays: false,
         }
@@ -148,10 +167,12 @@ mod tests {
         let group = |run, epoch| Some(GroupId { run, epoch });
         let refuses = |group| admission.refuses(&hello(1, Some("b"), group), None).is_some();
         assert!(!refuses(group(7, 0)));
-        admission.set_group(group(8, 0));
+        admission.set_group(group(8, 0), 5);
         assert!(refuses(group(7, 0)));
         assert!(admission.is_taken_for_another(&hello(1, Some("b"), group(7, 0))));
         assert!(!admission.is_taken_for_another(&hello(1, None, group(7, 0))), "it only asks");
+        let sibling = Hello { origin: 5, ..hello(1, Some("b"), group(7, 0)) };
+        assert_eq!(admission.refuses(&sibling, None), None);
         assert!(!refuses(None) && !refuses(group(8, 0)) && !refuses(group(7, 1)));
         assert!(!admission.is_taken_for_another(&hello(1, Some("b"), group(8, 0))));
     }

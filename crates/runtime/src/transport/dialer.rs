@@ -172,6 +172,7 @@ impl Dialing {
             callee: callee.cloned(),
             listen: self.me.listen.clone(),
             group: self.me.admission.group(),
+            origin: self.me.admission.origin(),
             reverse,
             // A node that has peers does not need the link that this asks for.
             stays: callee.is_none() && self.me.admission.reaches_nobody(),

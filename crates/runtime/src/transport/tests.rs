@@ -127,6 +127,7 @@ fn hello(node: &Node, caller: &str, life: u128) -> v1::Hello {
         callee: Some(node.name().clone()),
         listen: String::new(),
         group: None,
+        origin: 0,
         reverse: false,
         stays: false,
     })

@@ -25,6 +25,8 @@ pub(crate) struct Hello {
     pub(crate) listen: String,
     /// The group of the caller, if others can join it.
     pub(crate) group: Option<GroupId>,
+    /// The origin of that group, or 0 if it is unknown.
+    pub(crate) origin: u64,
     /// Whether the called node sends on this connection, and the caller receives.
     pub(crate) reverse: bool,
     /// Whether a caller without a `callee` wants a link.
@@ -48,7 +50,11 @@ pub(crate) fn encode_hello(hello: &Hello) -> v1::Hello {
         life: from_life(hello.life),
         callee: hello.callee.as_ref().map(Name::to_string).unwrap_or_default(),
         listen: hello.listen.clone(),
-        group: hello.group.map(|GroupId { run, epoch }| v1::Group { run, lineage: epoch }),
+        group: hello.group.map(|GroupId { run, epoch }| v1::Group {
+            run,
+            lineage: epoch,
+            origin: hello.origin,
+        }),
         lends: hello.reverse,
         stays: hello.stays,
     }
@@ -63,7 +69,8 @@ pub(crate) fn decode_hello(hello: v1::Hello) -> Checked<Hello> {
             callee => Some(to_name(callee)?),
         },
         listen: to_address(hello.listen)?,
-        group: hello.group.map(|v1::Group { run, lineage: epoch }| GroupId { run, epoch }),
+        group: hello.group.map(|v1::Group { run, lineage: epoch, .. }| GroupId { run, epoch }),
+        origin: hello.group.map_or(0, |group| group.origin),
         reverse: hello.lends,
         stays: hello.stays,
     })

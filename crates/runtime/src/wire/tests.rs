@@ -141,7 +141,9 @@ fn introductions_survive_encoding() {
     check(500, introduction, |(name, life, callee, listen, [reverse, stays])| {
         let callee = Some(callee).filter(|callee| *callee != name);
         let group = Some(GroupId { run: 7, epoch: 1 }).filter(|_| callee.is_none());
-        let hello = Hello { name: name.clone(), life, callee, listen, group, reverse, stays };
+        let origin = if group.is_some() { 9 } else { 0 };
+        let hello =
+            Hello { name: name.clone(), life, callee, listen, group, origin, reverse, stays };
         prop_assert_eq!(decode_hello(encode_hello(&hello)), Ok(hello));
         let welcome = Welcome { name, life, stands: stays };
         prop_assert_eq!(decode_welcome(&encode_welcome(&welcome)), Ok(welcome));

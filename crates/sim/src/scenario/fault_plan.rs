@@ -41,6 +41,10 @@ pub struct FaultPlan {
     pub outages: Vec<Outage>,
     /// Power cuts that affect all nodes.
     pub power_cuts: Vec<PowerCut>,
+    /// Whether an operator uses `force` during partitions, at the end of the run.
+    pub forces: bool,
+    /// Whether an operator restores backups during partitions, at the end of the run.
+    pub restores: bool,
 }
 
 /// An interrupted link, and the reports that its sender gets.
@@ -134,6 +138,8 @@ impl FaultPlan {
             pauses: Vec::new(),
             outages: Vec::new(),
             power_cuts: Vec::new(),
+            forces: false,
+            restores: false,
         };
         if dice.chance(600) {
             fault_plan.draw_blackouts(dice, nodes, fault_time);

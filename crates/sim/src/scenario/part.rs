@@ -48,6 +48,10 @@ pub enum Kind {
     Outage,
     /// Power cuts that affect all nodes.
     PowerCut,
+    /// An operator who uses `force`.
+    Force,
+    /// An operator who restores backups.
+    Restore,
     /// The tasks of the application on the node with this index.
     Task(usize),
 }
@@ -88,6 +92,8 @@ impl Kind {
             Self::Pause,
             Self::Outage,
             Self::PowerCut,
+            Self::Force,
+            Self::Restore,
         ];
         all.extend((0..scenario.nodes.len()).map(Self::Task));
         all
@@ -110,6 +116,8 @@ impl Kind {
             Self::Pause => "pause",
             Self::Outage => "outage",
             Self::PowerCut => "power",
+            Self::Force => "force",
+            Self::Restore => "restore",
             Self::Task(_) => "task",
         }
     }
@@ -141,6 +149,8 @@ impl Kind {
             Self::Pause => fault_plan.pauses.len(),
             Self::Outage => fault_plan.outages.len(),
             Self::PowerCut => fault_plan.power_cuts.len(),
+            Self::Force => usize::from(fault_plan.forces),
+            Self::Restore => usize::from(fault_plan.restores),
             Self::Task(node) => scenario.nodes[node].plan.tasks().count(),
         }
     }
@@ -181,6 +191,8 @@ impl Scenario {
         if gone(Kind::Bursts, 1) {
             fault_plan.bursts = None;
         }
+        fault_plan.forces &= !gone(Kind::Force, 1);
+        fault_plan.restores &= !gone(Kind::Restore, 1);
         retain(&mut fault_plan.blackouts, |number| !gone(Kind::Blackout, number));
         retain(&mut fault_plan.splits, |number| !gone(Kind::Partition, number));
         retain(&mut fault_plan.jams, |number| !gone(Kind::Jam, number));

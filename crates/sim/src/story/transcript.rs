@@ -126,7 +126,7 @@ impl TranscriptWriter<'_> {
 
     fn is_shown(&self, protocol: &str, kind: &str) -> bool {
         // Messages that accompany heartbeats are shown only by their kind.
-        let is_routine = matches!(kind, "stamp" | "beat");
+        let is_routine = matches!(kind, "stamp" | "beat" | "claim");
         !is_routine && self.script.show.contains(protocol) || self.script.show.contains(kind)
     }
 }

@@ -196,6 +196,8 @@ fn describe(scenario: &Scenario, ScenarioPart { kind, number }: ScenarioPart) ->
             let (name, span) = (scenario.name(node), Span(span));
             format!("{}  {name} {how} and restarts after {span} {disk} its disk", Clocked(at))
         }
+        Kind::Force => "at the end, an operator uses force during partitions".into(),
+        Kind::Restore => "at the end, an operator restores backups during partitions".into(),
         Kind::PowerCut => power_cut(scenario, number),
         Kind::Task(node) => task(&scenario.nodes[node], number),
     }

@@ -87,6 +87,7 @@ impl Wording<'_> {
             E::JoinRefused(reason) => {
                 format!("the group refuses this node: {}", self.refused_join(reason))
             }
+            E::GaveWay { to } => format!("gave way to the branch of {}", self.names.name(*to)),
             E::ForceRefused(error) => format!("force refused: {error}"),
             other => lower(other),
         }

@@ -89,6 +89,9 @@ impl Wording<'_> {
                 let state = if wedged.is_some() { "wedged " } else { "" };
                 format!("beat: {state}in view {view}, reaches members {hears:b}")
             }
+            B::Claim(claim) => {
+                format!("claim: {:?} in view {view}", claim.condition).to_lowercase()
+            }
             B::Prepare { ballot: this } => format!("prepare {}", ballot(this)),
             B::Promise { ballot: this, accepted: None, .. } => format!("promise {}", ballot(this)),
             B::Promise { ballot: this, accepted: Some(before), .. } => {

@@ -461,7 +461,9 @@ fn recall<K: Eq + Hash, V: Clone>(table: &Table<K, V>, key: K, make: impl FnOnce
 fn is_routine(message: &Message) -> bool {
     match message {
         Message::Lock(message) => matches!(message.body, tokenring::Body::Stamp { .. }),
-        Message::Change(message) => matches!(message.body, change::Body::Beat { .. }),
+        Message::Change(message) => {
+            matches!(message.body, change::Body::Beat { .. } | change::Body::Claim(_))
+        }
         _ => false,
     }
 }

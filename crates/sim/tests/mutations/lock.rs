@@ -29,6 +29,8 @@ super::mutations! {
     a_job_with_old_members_is_found: JobsWithOldMembers breaks "once_per_period" within 400 seeds,
     a_yes_that_is_not_kept_is_found: YesNotKept breaks "consent" within 200 seeds,
     a_view_used_early_is_found: UsedEarly breaks "active_majority" within 200 seeds,
+    lasting_split_is_found: NobodyGivesWay never_reaches "still split" within 1000 seeds,
+    smaller_fences_after_a_split_are_found: FencesNotLifted breaks "branch_fences" within 1000 seeds,
     a_peer_up_without_a_link_is_found: UpWithoutLink breaks "peer_states" within 200 seeds,
 }
 

@@ -124,11 +124,6 @@ impl Cluster {
         self.lives[index].push(process);
     }
 
-    /// Deletes the disk of a member.
-    pub(crate) fn lose_disk(&self, index: usize) {
-        fs::remove_dir_all(self.dir.path().join(format!("{}.data", NAMES[index]))).unwrap();
-    }
-
     /// Disconnects these members from the others in both directions. If `closes` is set, their
     /// connections are closed, so they notice at once.
     pub(crate) fn cut_off(&self, members: &[usize], closes: bool) {

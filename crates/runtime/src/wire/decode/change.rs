@@ -9,7 +9,8 @@ use crate::wire::{
 };
 use roundelay_core::{
     InstanceId, NodeId,
-    change::{Body as Core, JoinRefusal, Message, Report},
+    branch::Branch,
+    change::{Body as Core, Claim, Condition, JoinRefusal, Message, Report},
     multicast::{self, Cut, Pace},
     tokenring::{self, LockName, Permits, Placed, Placement, Sent},
     view::{Ballot, MEMBERS_MAX, Record, Recovery, Value},
@@ -50,6 +51,7 @@ pub(super) fn to_change(message: v1::Change) -> Known<Message> {
             Ok(v1::JoinRefusal::Full) => Core::JoinRefused { reason: JoinRefusal::Full },
             Ok(v1::JoinRefusal::Unknown) | Err(_) => return Ok(None),
         },
+        Body::Claim(claim) => to_claim(&claim)?,
         Body::Leave(_) => Core::Leave,
         Body::Unheard(v1::Unheard { of, by }) => {
             let (of, by) = (NodeId::from_raw(of), NodeId::from_raw(by));
@@ -78,6 +80,16 @@ fn to_join(join: v1::Join) -> Checked<Core> {
         hears: join.hears.into_iter().map(NodeId::from_raw).collect(),
         shares: join.shares,
     })
+}
+
+fn to_claim(claim: &v1::Claim) -> Checked<Core> {
+    let branch = required(Branch::decode(&claim.branch), "branch")?;
+    let condition = match (claim.works, claim.stalled) {
+        (true, _) => Condition::Working,
+        (false, true) => Condition::Stalled,
+        (false, false) => Condition::Waiting,
+    };
+    Ok(Core::Claim(Box::new(Claim { branch, is_listed: claim.listed, condition })))
 }
 
 fn to_lives(lives: &[bytes::Bytes]) -> Checked<Vec<InstanceId>> {

@@ -5,7 +5,7 @@ use crate::wire::{
     v1,
 };
 use roundelay_core::{
-    change::{Body as Core, JoinRefusal, Message, Report},
+    change::{Body as Core, Condition, JoinRefusal, Message, Report},
     multicast::{self, Cut},
     tokenring::{self, Known, LockName, Permits, Placement},
     view::{Ballot, Record, Value},
@@ -50,6 +50,12 @@ pub(super) fn from_change(message: &Message) -> v1::Change {
                 }
             }
         }
+        Core::Claim(claim) => Body::Claim(v1::Claim {
+            branch: claim.branch.encode(),
+            listed: claim.is_listed,
+            works: claim.condition == Condition::Working,
+            stalled: claim.condition == Condition::Stalled,
+        }),
         Core::Leave => Body::Leave(v1::Empty {}),
     };
     v1::Change { cluster: message.cluster, view: message.view, body: Some(body) }

@@ -5,7 +5,8 @@ use super::{
     *,
 };
 use roundelay_core::{
-    change::{Body, JoinRefusal, Message, Report},
+    branch::Branch,
+    change::{Body, Claim, Condition, JoinRefusal, Message, Report},
     multicast::{Cut, Pace},
     tokenring::{Known, Permits, Placed, Placement, Sent},
     view::{Ballot, INSTANCES_MAX, Record, Recovery, Value},
@@ -44,12 +45,24 @@ pub(super) fn change() -> impl Strategy<Value = Message> {
             Body::JoinRefused { reason: JoinRefusal::Unheard { of, by } }
         }),
         Just(Body::Leave),
+        claim().prop_map(|claim| Body::Claim(Box::new(claim))),
     ];
     (any::<u64>(), any::<u64>(), body).prop_map(|(cluster, view, body)| Message {
         cluster,
         view,
         body,
     })
+}
+
+fn claim() -> impl Strategy<Value = Claim> {
+    let condition = select(&[Condition::Working, Condition::Waiting, Condition::Stalled]);
+    (any::<(u64, bool)>(), value(), condition).prop_map(
+        |((cluster, is_listed), value, condition)| Claim {
+            branch: Branch::of(cluster, &value),
+            is_listed,
+            condition,
+        },
+    )
 }
 
 fn ballot() -> impl Strategy<Value = Ballot> {

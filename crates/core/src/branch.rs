@@ -1,0 +1,161 @@
+//! Branches: the history of a group, as far as it can split (V12).
+//!
+//! A quorum that remembers its promises decides only one successor of a view. A second successor needs a recovery
+//! without a quorum, or a restarted member whose disk is an old copy. No member can tell such a copy from a current
+//! disk. So each decision that depends on restarted members, or on an operator, adds a *fork* to the history. Two
+//! views are on different branches if one of them has passed a fork of the other.
+
+use crate::{id::InstanceId, time::Time, view::Value};
+use alloc::vec::Vec;
+use bytes::Bytes;
+
+/// The number of forks that a history keeps.
+const FORKS_MAX: usize = 64;
+
+/// A view, and the forks that lead to it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub struct Branch {
+    /// The group with which the history began. A recovery without a quorum does not change it.
+    pub origin: u64,
+    /// The number of the view.
+    pub view: u64,
+    /// The last position that is known to be delivered in the view, or 0.
+    pub(crate) delivered: u64,
+    /// Forks before this view are unknown.
+    since: u64,
+    /// The known forks, the oldest first.
+    forks: Vec<Fork>,
+}
+
+/// A decision that may not be the only successor of its view. Earlier forks compare as smaller.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+struct Fork {
+    mark: u64,
+    /// The view that the decision ended.
+    after: u64,
+    /// The position at which it ended that view.
+    position: u64,
+}
+
+/// Returns the mark of a fork that this instance proposes now: the time of day in milliseconds, and 20 random bits.
+///
+/// The id of an instance begins with the time of its start. A wrong clock only changes which branch gives way.
+pub(crate) fn mark(instance: InstanceId, now: Time) -> u64 {
+    let millis = (instance.0 >> 80) as u64 + now.as_nanos() / 1_000_000;
+    millis << 20 | instance.0 as u64 & 0xf_ffff
+}
+
+impl Branch {
+    /// Returns the branch of a value of this group. The history begins anew with a value of an earlier version.
+    pub fn of(cluster: u64, value: &Value) -> Self {
+        let view = value.view.number;
+        let origin = value.recovery.map_or(cluster, |recovery| recovery.cluster);
+        let first = Self { origin, view, delivered: 0, since: view, forks: Vec::new() };
+        Self::decode(&value.later).unwrap_or(first)
+    }
+
+    /// Returns the branch of the next view, which begins after `position`. A mark adds a fork.
+    pub(crate) fn next(mut self, view: u64, position: u64, mark: Option<u64>) -> Self {
+        self.forks.extend(mark.map(|mark| Fork { mark, after: self.view, position }));
+        if self.forks.len() > FORKS_MAX {
+            self.since = self.forks.remove(0).after.saturating_add(1);
+        }
+        Self { view, delivered: 0, ..self }
+    }
+
+    /// Whether this view is the other one or leads to it, as far as both histories reach back.
+    pub fn leads_to(&self, other: &Self) -> bool {
+        let is_passed = |fork: &&Fork| (fork.after, fork.position) < (self.view, self.delivered);
+        let passed = other.forks_since(self.since).filter(is_passed);
+        self.origin == other.origin
+            && self.view <= other.view
+            && self.forks_since(other.since).eq(passed)
+    }
+
+    /// Whether both views have the same origin, but neither leads to the other.
+    pub fn diverges_from(&self, other: &Self) -> bool {
+        self.origin == other.origin && !self.leads_to(other) && !other.leads_to(self)
+    }
+
+    /// Whether this branch stays if both work: it is the older one, or the other one is too far behind to compare.
+    pub(crate) fn prevails_over(&self, other: &Self) -> bool {
+        let is_older = self.forks_since(other.since).lt(other.forks_since(self.since));
+        other.view < self.since || (self.view >= other.since && is_older)
+    }
+
+    fn forks_since(&self, view: u64) -> impl Iterator<Item = &Fork> {
+        self.forks.iter().filter(move |fork| fork.after >= view)
+    }
+
+    /// Encodes the branch as little-endian words of 64 bits: origin, view, delivered position, first known view,
+    /// number of forks, and then mark, view and position of each fork.
+    pub fn encode(&self) -> Bytes {
+        let head = [self.origin, self.view, self.delivered, self.since, self.forks.len() as u64];
+        let forks = self.forks.iter().flat_map(|fork| [fork.mark, fork.after, fork.position]);
+        head.into_iter().chain(forks).flat_map(u64::to_le_bytes).collect()
+    }
+
+    /// Decodes a branch. Later versions may append further data.
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        let mut words = bytes.as_chunks().0.iter().copied().map(u64::from_le_bytes);
+        let mut word = || words.next();
+        let (origin, view, delivered, since) = (word()?, word()?, word()?, word()?);
+        let count = word().filter(|count| *count <= FORKS_MAX as u64)?;
+        let forks =
+            (0..count).map(|_| Some(Fork { mark: word()?, after: word()?, position: word()? }));
+        Some(Self { origin, view, delivered, since, forks: forks.collect::<Option<_>>()? })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn trunk(view: u64) -> Branch {
+        Branch { origin: 7, view, delivered: 0, since: 1, forks: Vec::new() }
+    }
+
+    #[test]
+    fn view_diverges_after_passing_a_fork() {
+        let forked = trunk(5).next(6, 0, Some(100)).next(7, 0, None);
+        assert!(trunk(4).leads_to(&forked) && trunk(5).leads_to(&forked));
+        assert!([6, 7, 8].iter().all(|view| trunk(*view).diverges_from(&forked)));
+        assert!(!Branch { origin: 8, ..trunk(6) }.diverges_from(&forked));
+    }
+
+    #[test]
+    fn view_diverges_after_delivering_past_a_fork() {
+        let forked = trunk(5).next(6, 20, Some(100));
+        assert!(Branch { delivered: 20, ..trunk(5) }.leads_to(&forked));
+        assert!(Branch { delivered: 21, ..trunk(5) }.diverges_from(&forked));
+    }
+
+    #[test]
+    fn earlier_fork_prevails() {
+        let (early, late) = (trunk(5).next(6, 0, Some(100)), trunk(9).next(10, 0, Some(200)));
+        let restarted = early.clone().next(7, 0, Some(300));
+        for (older, younger) in [(&trunk(6), &early), (&early, &late), (&restarted, &late)] {
+            assert!(older.prevails_over(younger) && !younger.prevails_over(older));
+        }
+    }
+
+    #[test]
+    fn forgotten_forks_split_nothing() {
+        let after = |last: u64| (2..=last).fold(trunk(1), |it, view| it.next(view, 0, Some(view)));
+        let long = after(200);
+        assert_eq!(long.forks.len(), FORKS_MAX);
+        assert!((1..=200).all(|last| after(last).leads_to(&long)));
+        assert!(after(150).next(151, 0, Some(999)).diverges_from(&long));
+        assert!(long.prevails_over(&trunk(3)) && !trunk(3).prevails_over(&long));
+    }
+
+    #[test]
+    fn encoding_allows_additions_but_no_gaps() {
+        let branch = trunk(5).next(6, 0, Some(100));
+        let bytes = branch.encode();
+        assert_eq!(Branch::decode(&[&bytes[..], b"more"].concat()), Some(branch));
+        assert!((0..bytes.len()).all(|end| Branch::decode(&bytes[..end]).is_none()));
+    }
+}

@@ -1,0 +1,151 @@
+//! Exchanges claims with nodes that may be on another branch, and acts on them (V12).
+
+use super::{Cx, Group};
+use crate::{
+    branch::Branch,
+    change::{self, Body, Claim},
+    id::NodeId,
+    multicast,
+    mutation::Mutation,
+    node::{Event, rivals::Local},
+    protocol::Input,
+    rules, tokenring,
+    view::{Record, Value, View},
+};
+use alloc::{collections::BTreeSet, vec};
+use core::ops::ControlFlow;
+
+impl Group {
+    /// Sends the claim as the first message of a link, so that the peer has it before it trusts this node.
+    pub(in crate::node) fn introduce(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
+        self.rivals.forget(peer);
+        self.send_claim([peer], cx);
+    }
+
+    /// Handles the claim of a peer in this group. Breaks if this instance has given way.
+    pub(in crate::node) fn on_claim(
+        &mut self,
+        from: NodeId,
+        cluster: u64,
+        claim: Claim,
+        cx: &mut Cx<'_>,
+    ) -> ControlFlow<()> {
+        if !self.knows_branches() {
+            return ControlFlow::Continue(());
+        }
+        self.rivals.hear(from, cluster, claim);
+        self.update_branch(cx);
+        let local = self.local(cx);
+        let view = self.rivals.branch.as_ref().map_or(0, |own| own.view);
+        if let Some(winner) = self.rivals.winner(from, local).cloned()
+            && (winner.view > view || cx.has(Mutation::FencesNotLifted))
+            && !cx.has(Mutation::NobodyGivesWay)
+        {
+            self.give_way(from, cluster, &winner, cx);
+            return ControlFlow::Break(());
+        }
+        self.change.machine.note_replaced(self.rivals.is_replaced(local));
+        self.review_up(cx);
+        self.lift_fences(cx);
+        ControlFlow::Continue(())
+    }
+
+    /// Sends the claim with a heartbeat.
+    pub(super) fn repeat_claim(&mut self, cx: &mut Cx<'_>) {
+        self.update_branch(cx);
+        let local = self.local(cx);
+        self.rivals.on_beat(local);
+        self.change.machine.note_replaced(self.rivals.is_replaced(local));
+        // A member that does not work may have rivals even in its view.
+        self.claim_beyond(self.change.machine.view().filter(|_| local.works), cx);
+    }
+
+    /// Sends the claim to all rivals, and to all peers outside of this view.
+    fn claim_beyond(&self, view: Option<&View>, cx: &mut Cx<'_>) {
+        let is_outside = |peer: &NodeId| view.is_none_or(|view| view.position(*peer).is_none());
+        let mut peers: BTreeSet<NodeId> = self.up.iter().copied().filter(is_outside).collect();
+        peers.extend(self.rivals.all(self.local(cx)).map(|(peer, _)| peer));
+        self.send_claim(peers, cx);
+    }
+
+    /// Tells rivals and joiners of a new view at once, and ends it again if its fences are still too small.
+    pub(super) fn claim_view(&mut self, cx: &mut Cx<'_>) {
+        self.claim_beyond(self.change.machine.view(), cx);
+        self.lift_fences(cx);
+    }
+
+    /// Puts this node on the branch of a value that it has installed or restored.
+    pub(super) fn enter_branch(&mut self, value: &Value) {
+        if self.knows_branches() {
+            self.rivals.enter(Branch::of(self.change.machine.cluster(), value), self.position());
+        }
+    }
+
+    /// Brings the branch of this node up to date. A joiner follows the members of one branch, catches up with them, and
+    /// may then join only that branch.
+    pub(super) fn update_branch(&mut self, cx: &Cx<'_>) {
+        let local = self.local(cx);
+        if !local.is_listed {
+            self.rivals.follow_members(local.cluster);
+        } else if self.change.machine.view().is_some() {
+            self.rivals.deliver(self.position());
+        }
+    }
+
+    fn position(&self) -> u64 {
+        self.order.as_ref().map_or(0, |order| order.machine.position())
+    }
+
+    /// The branch of the value that a message of this group announces as decided.
+    pub(super) fn decided_branch(&self, message: &change::Message) -> Option<Branch> {
+        let Body::Decided { value } = &message.body else { return None };
+        let counts = self.knows_branches() && message.cluster == self.change.machine.cluster();
+        counts.then(|| Branch::of(message.cluster, value))
+    }
+
+    pub(super) fn local(&self, cx: &Cx<'_>) -> Local {
+        let change = &self.change.machine;
+        let has_lease = |view: &View| match &self.lock {
+            Some(lock) => cx.now() < lock.machine.lease_until(cx.now()),
+            None => change.is_open(view.number),
+        };
+        Local {
+            cluster: self.bootstrap.machine.run().unwrap_or(0),
+            is_listed: change.is_listed(),
+            works: change.reaches_quorum() && change.view().is_some_and(has_lease),
+        }
+    }
+
+    fn knows_branches(&self) -> bool {
+        rules::known_to(self.change.machine.instance()) >= rules::BRANCHES
+    }
+
+    fn send_claim(&self, peers: impl IntoIterator<Item = NodeId>, cx: &mut Cx<'_>) {
+        let local = self.local(cx);
+        let Some(claim) = self.rivals.claim(local) else { return };
+        let (cluster, view) = (local.cluster, claim.branch.view);
+        let message = change::Message { cluster, view, body: Body::Claim(claim.into()) };
+        cx.send_many(&peers.into_iter().collect(), message);
+    }
+
+    fn lift_fences(&mut self, cx: &mut Cx<'_>) {
+        if let Some(view) = self.rivals.view_to_exceed(self.local(cx))
+            && !cx.has(Mutation::FencesNotLifted)
+        {
+            self.change.handle(Input::Command(change::Command::Exceed(view)), cx);
+        }
+    }
+
+    /// Drops all guards, and replaces the record by one that leads the next instance to the winner.
+    fn give_way(&mut self, to: NodeId, cluster: u64, winner: &Branch, cx: &mut Cx<'_>) {
+        self.tell_lock(Input::Command(tokenring::Command::Out), cx);
+        self.tell_order(Input::Command(multicast::Command::Out), cx);
+        cx.emit(Event::Change(change::Event::GaveWay { to }));
+        let change = &self.change.machine;
+        let mut record = Record::of_lives(cluster, change.name(), vec![change.instance()]);
+        // The next instance must not vote in place of this one, whose promises it does not know.
+        record.lives.clear();
+        record.installed.later = winner.encode();
+        cx.save(record);
+    }
+}

@@ -1,0 +1,60 @@
+//! Stops a node whose branch has given way to another one (V12).
+//!
+//! The application has seen messages and locks that no longer count, so it has to start anew with the node.
+
+use super::Driver;
+use crate::{error::Failure, storage::StorageError};
+use roundelay_core::NodeId;
+use std::{fmt, io, path::PathBuf};
+
+/// The details of the failure.
+#[derive(Debug, thiserror::Error)]
+struct GaveWay {
+    /// The name of a member of the other branch.
+    to: String,
+    address: Option<String>,
+    /// The directory with the former data of this node.
+    aside: Option<PathBuf>,
+}
+
+impl Driver {
+    pub(super) fn give_way(&mut self, to: NodeId) {
+        let aside = match self.saving.set_aside() {
+            Ok(aside) => aside,
+            Err(error) => return self.stop_unsaved(error),
+        };
+        let (to, address) = (self.shared.name_of(to), self.links.address(to));
+        // Programs match all variants of `Failure` and `StorageError`, so neither can get another one.
+        let source = io::Error::other(GaveWay { to, address, aside });
+        let path = self.shared.name.as_str().into();
+        self.stop_now(StorageError::Io { action: "keep the state of", path, source }.into());
+        self.shared.lease.stop();
+    }
+}
+
+impl Failure {
+    /// Returns the addresses at which to join again, if the node has stopped because its group had split and it has
+    /// given way to the other part. The list is empty if the node knows no address.
+    ///
+    /// Discard the state that the application has built from ordered messages, and start a new node. With the same
+    /// data directory, it joins the other part. Without one, it must not create a group.
+    pub fn rejoin_addresses(&self) -> Option<&[String]> {
+        let Self::Storage(StorageError::Io { source, .. }) = self else { return None };
+        Some(source.get_ref()?.downcast_ref::<GaveWay>()?.address.as_slice())
+    }
+}
+
+impl fmt::Display for GaveWay {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "the group had split, by `force` or an old copy of a data directory, and this node gave way to the part \
+             of {}. Its locks have ended, and messages that only its own part delivered no longer count. ",
+            self.to
+        )?;
+        if let Some(aside) = &self.aside {
+            write!(f, "Its former data is in {}. ", aside.display())?;
+        }
+        f.write_str("After a restart, it joins as a new member")
+    }
+}

@@ -1,0 +1,356 @@
+//! The last part of some runs: an operator splits the group, and its branches have to become one again (V12).
+//!
+//! The operator restarts machines, restores backups, and uses `force` wherever a node advises it, although the missing
+//! members are only cut off. That breaks the single chain of views on which the other invariants rely, so this part
+//! has checks of its own.
+
+mod ledger;
+
+use super::Failure;
+use crate::{
+    dice::Dice,
+    fault::Fault,
+    goal::{GRANTED, REUNITED},
+    network::{Duplication, Loss, Partition, Shape, Straggling},
+    scenario::{Scenario, draw_life, set_instance},
+    sim::{Disk, Simulator, Step},
+    system::SystemUnderTest,
+    work::{Application, Plan},
+};
+use core::time::Duration;
+use ledger::Ledger;
+use roundelay_core::{
+    change::{self, ForceError},
+    id::{Name, NodeId},
+    multicast,
+    node::{Command, Event},
+    protocol::{Effect, Input},
+    time::Time,
+    tokenring::{self, Access, LockName, Refusal, Wait},
+};
+use std::collections::BTreeSet;
+
+/// The interval between two requests of the applications, and between two looks at the group.
+const TICK: Duration = Duration::from_millis(400);
+/// The longest time between two actions of the operator.
+const PAUSE_MAX: Duration = Duration::from_secs(12);
+/// The time for which an application keeps the lock.
+const KEEP: Duration = Duration::from_millis(50);
+/// The name of the random stream. It is also larger than all tickets of the run so far.
+const STREAM: u64 = 0x6f70_6572_6174_6f72;
+
+pub(super) struct Operator<'a, P: SystemUnderTest> {
+    scenario: &'a Scenario,
+    sim: &'a mut Simulator<P>,
+    watch: &'a mut dyn FnMut(&Step<'_, P>),
+    dice: Dice,
+    nodes: Vec<NodeId>,
+    /// The nodes that are cut off from the others.
+    island: Vec<NodeId>,
+    backups: Vec<(NodeId, Disk)>,
+    /// The nodes whose disks were replaced.
+    restored: BTreeSet<NodeId>,
+    /// The running nodes because of which `force` was refused.
+    obstacles: BTreeSet<NodeId>,
+    /// Reads the deliveries of all nodes.
+    reader: Application,
+    ticket: u64,
+    ledger: Ledger,
+}
+
+impl<'a, P: SystemUnderTest> Operator<'a, P> {
+    pub(super) fn new(
+        scenario: &'a Scenario,
+        sim: &'a mut Simulator<P>,
+        watch: &'a mut dyn FnMut(&Step<'_, P>),
+    ) -> Self {
+        Self {
+            nodes: sim.running().map(|(node, _)| node).collect(),
+            scenario,
+            sim,
+            watch,
+            dice: Dice::new(scenario.seed ^ STREAM),
+            island: Vec::new(),
+            backups: Vec::new(),
+            restored: BTreeSet::new(),
+            obstacles: BTreeSet::new(),
+            reader: Application::new("operator", Plan::default()),
+            ticket: STREAM,
+            ledger: Ledger::default(),
+        }
+    }
+
+    /// Returns false if the group has stopped for good, as specified.
+    pub(super) fn run(mut self) -> Result<bool, Failure> {
+        if self.nodes.len() < 2 {
+            return Ok(true);
+        }
+        for _ in 0..self.dice.between(1, 3) {
+            self.interfere()?;
+        }
+        self.cut_off(Vec::new());
+        self.sim.heal();
+        let is_whole = self.reunite()?;
+        if is_whole {
+            self.expect_larger_fences()?;
+        }
+        Ok(is_whole)
+    }
+
+    /// Takes backups, restarts some machines, and then acts during a partition.
+    fn interfere(&mut self) -> Result<(), Failure> {
+        self.backups.extend(self.nodes.iter().map(|node| (*node, self.sim.disk(*node).clone())));
+        let share = self.dice.pick(&[0, 300, 1000]);
+        for node in self.nodes.clone() {
+            if self.dice.chance(share) {
+                self.restart(node, None);
+            }
+        }
+        self.work()?;
+        let mut island = self.nodes.clone();
+        self.dice.shuffle(&mut island);
+        island.truncate(1 + self.dice.index(self.nodes.len() - 1));
+        self.cut_off(island.clone());
+        self.work()?;
+        if self.scenario.fault_plan.restores {
+            let round = self.dice.index(self.backups.len() / self.nodes.len());
+            let share = self.dice.pick(&[500, 1000]);
+            for node in island {
+                let backup = self.backups.iter().filter(|(of, _)| *of == node).nth(round).cloned();
+                if self.dice.chance(share) {
+                    self.restart(node, backup.map(|(_, disk)| disk));
+                }
+            }
+            self.work()?;
+        }
+        if self.scenario.fault_plan.forces {
+            for node in self.nodes.clone() {
+                if !self.status(node).quorum && self.dice.chance(700) {
+                    self.force(node);
+                }
+            }
+            self.work()?;
+        }
+        Ok(())
+    }
+
+    /// Waits until all nodes are in one view. The operator helps only while no branch works.
+    fn reunite(&mut self) -> Result<bool, Failure> {
+        for _ in 0..self.nodes.len() {
+            if self.wait_until(Self::is_whole)? {
+                return Ok(true);
+            }
+            let states = || self.nodes.iter().map(|node| (self.status(*node), *node));
+            if states().any(|(it, _)| it.member && it.quorum && !it.wedged) {
+                break;
+            }
+            let is_current = |node| !self.restored.contains(&node);
+            let listed =
+                states().filter_map(|(it, node)| Some((it.view?.number, is_current(node), node)));
+            match listed.max() {
+                Some((.., newest)) => self.recover_at(newest)?,
+                // Backups have replaced all records of the newest view.
+                None if !self.restored.is_empty() => return Ok(false),
+                None => break,
+            }
+        }
+        let describe = |node: &NodeId| {
+            let view = self.status(*node).view.map_or(0, |view| view.number);
+            format!("{} in view {view}", self.scenario.name(*node))
+        };
+        let views: Vec<String> = self.nodes.iter().map(describe).collect();
+        let what = format!("the group is still split: {}", views.join(", "));
+        Err(Failure::Unreached(vec![REUNITED.open(what)]))
+    }
+
+    /// Uses `force`, and switches off the nodes because of which it is refused until it has succeeded.
+    fn recover_at(&mut self, node: NodeId) -> Result<(), Failure> {
+        self.obstacles.clear();
+        loop {
+            self.force(node);
+            self.advance(PAUSE_MAX)?;
+            let mut obstacles = core::mem::take(&mut self.obstacles);
+            obstacles.retain(|other| *other != node && self.sim.runs(*other));
+            if obstacles.is_empty() {
+                break;
+            }
+            for obstacle in obstacles {
+                self.stop(obstacle);
+            }
+            self.advance(PAUSE_MAX)?;
+        }
+        for node in self.nodes.clone() {
+            if !self.sim.runs(node) {
+                self.restart(node, None);
+            }
+        }
+        Ok(())
+    }
+
+    /// Every node must get the lock, with a fence that no resource rejects.
+    fn expect_larger_fences(&mut self) -> Result<(), Failure> {
+        self.ledger.reunite();
+        for node in self.nodes.clone() {
+            self.lock(node);
+        }
+        if self.wait_until(|this| this.ledger.served() == this.nodes.len())? {
+            return Ok(());
+        }
+        let what = "a member of the reunited group does not get the lock".into();
+        Err(Failure::Unreached(vec![GRANTED.open(what)]))
+    }
+
+    fn status(&self, node: NodeId) -> change::Status {
+        let machine = self.sim.running().find(|(id, _)| *id == node);
+        machine.and_then(|(_, machine)| machine.node().status().change).unwrap_or_default()
+    }
+
+    fn is_whole(&self) -> bool {
+        let view = self.status(self.nodes[0]).view;
+        let is_in = |it: change::Status| it.member && it.complete && !it.wedged && it.view == view;
+        self.nodes.iter().all(|node| is_in(self.status(*node)))
+    }
+
+    /// Declares the members dead that this node cannot reach.
+    fn force(&mut self, node: NodeId) {
+        let change::Status { view: Some(view), unheard, .. } = self.status(node) else { return };
+        let dead = view.members.iter().filter(|member| unheard.contains(&member.id));
+        let command = Command::Force(dead.map(|member| member.name.clone()).collect());
+        self.sim.count(Fault::Force);
+        self.sim.command_at(self.sim.now(), node, command);
+    }
+
+    /// Replaces the partition of the network, and reports the links that change.
+    fn cut_off(&mut self, island: Vec<NodeId>) {
+        let (now, plan) = (self.sim.now(), &self.scenario.fault_plan);
+        let rest = self.nodes.iter().copied().filter(|node| !island.contains(node)).collect();
+        let shape = Shape::Islands(vec![island.clone(), rest]);
+        let network = self.sim.network();
+        network.heal();
+        network.fault(Partition { shape, since: now, until: Time::MAX });
+        network.fault(Loss { per_mille: plan.loss });
+        network.fault(Duplication { per_mille: plan.duplication });
+        network.fault(Straggling { per_mille: plan.straggling.0, max: plan.straggling.1 });
+        let before = core::mem::replace(&mut self.island, island);
+        for (node, peer) in self.nodes.iter().flat_map(|a| self.nodes.iter().map(move |b| (a, b))) {
+            let is_linked = |island: &[NodeId]| island.contains(node) == island.contains(peer);
+            match (is_linked(&before), is_linked(&self.island)) {
+                (true, false) => self.sim.input_at(now, *node, Input::LinkDown(*peer)),
+                (false, true) => self.sim.input_at(now, *node, Input::LinkUp(*peer)),
+                _ => {}
+            }
+        }
+    }
+
+    fn neighbors(&self, node: NodeId) -> Vec<NodeId> {
+        let is_linked = |peer: &NodeId| self.island.contains(peer) == self.island.contains(&node);
+        self.nodes.iter().copied().filter(|peer| *peer != node).filter(is_linked).collect()
+    }
+
+    fn stop(&mut self, node: NodeId) {
+        self.sim.stop(node);
+        for peer in self.neighbors(node) {
+            self.sim.input_at(self.sim.now(), peer, Input::LinkDown(node));
+        }
+    }
+
+    /// Starts a new instance at once, with its disk or with a backup.
+    fn restart(&mut self, node: NodeId, backup: Option<Disk>) {
+        self.stop(node);
+        if let Some(backup) = backup {
+            self.sim.restore_disk(node, backup);
+            self.restored.insert(node);
+            self.ledger.forget(node);
+        }
+        let plan = self.scenario.nodes.iter().find(|plan| plan.id() == node);
+        let mut config = plan.expect("a node of the scenario").config.clone();
+        set_instance(&mut config, self.scenario.versions.instance(draw_life(&mut self.dice)));
+        let now = self.sim.now();
+        self.sim.restart(node, P::new(config), now);
+        for peer in self.neighbors(node) {
+            self.sim.input_at(now, node, Input::LinkUp(peer));
+            self.sim.input_at(now, peer, Input::LinkUp(node));
+        }
+    }
+
+    /// Lets the applications use the lock and the total order for a while.
+    fn work(&mut self) -> Result<(), Failure> {
+        let until = self.sim.now() + self.dice.span(TICK, PAUSE_MAX);
+        let sends = self.dice.chance(500);
+        while self.sim.now() < until {
+            let node = self.dice.pick(&self.nodes);
+            self.lock(node);
+            if sends {
+                let (ticket, payload) = (self.ticket, self.ticket.to_string().into());
+                let send = multicast::Command::Send { ticket, payload };
+                self.sim.command_at(self.sim.now(), node, Command::Order(send));
+            }
+            self.advance(TICK)?;
+        }
+        Ok(())
+    }
+
+    fn lock(&mut self, node: NodeId) {
+        self.ticket += 1;
+        let (lock, ticket) = (LockName::default_lock(), self.ticket);
+        let (access, wait) = (Access::Exclusive, Wait::Queue);
+        let command = tokenring::Command::Lock { lock, ticket, access, wait };
+        self.sim.command_at(self.sim.now(), node, Command::Lock(command));
+    }
+
+    /// Returns whether the condition came true within the patience of the scenario.
+    fn wait_until(&mut self, is_done: impl Fn(&Self) -> bool) -> Result<bool, Failure> {
+        let until = self.sim.now() + self.scenario.patience;
+        while !is_done(self) && self.sim.now() < until {
+            self.advance(TICK)?;
+        }
+        Ok(is_done(self))
+    }
+
+    fn advance(&mut self, span: Duration) -> Result<(), Failure> {
+        let until = self.sim.now() + span;
+        while let Some(step) = self.sim.step_until(until) {
+            (self.watch)(&step);
+            let emitted = step.effects.iter().filter_map(|effect| match effect {
+                Effect::Emit(event) => Some(event.clone()),
+                _ => None,
+            });
+            let (node, events) = (step.node, emitted.collect::<Vec<_>>());
+            for event in events {
+                self.on_event(node, event)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn on_event(&mut self, node: NodeId, event: Event) -> Result<(), Failure> {
+        let now = self.sim.now();
+        match event {
+            Event::Lock(tokenring::Event::Granted { lock, ticket, fence, .. }) => {
+                let name = self.scenario.name(node).into();
+                let checked = self.ledger.grant(node, fence, now);
+                checked.map_err(|violation| Failure::Violation { violation, name })?;
+                let unlock = tokenring::Command::Unlock { lock, ticket };
+                self.sim.command_at(now + KEEP, node, Command::Lock(unlock));
+            }
+            Event::Change(change::Event::GaveWay { .. }) => self.restart(node, None),
+            Event::Change(change::Event::ForceRefused(error)) => match error {
+                ForceError::Alive { name, .. } => self.obstacles.extend([name.id()]),
+                ForceError::Unanswered(names) => self.obstacles.extend(names.iter().map(Name::id)),
+                // A quorum waits for ever for a member whose log lacks what it has acknowledged.
+                ForceError::Majority => self.obstacles.extend(&self.restored),
+                _ => {}
+            },
+            // The first part of the run may have filled the table of locks.
+            Event::Lock(tokenring::Event::Refused { reason: Refusal::TooMany, .. }) => {
+                self.ledger.serve(node)
+            }
+            event => {
+                for (after, command) in self.reader.on_event(&event, now) {
+                    self.sim.command_at(now + after, node, command);
+                }
+            }
+        }
+        Ok(())
+    }
+}
