@@ -107,7 +107,8 @@ pub(super) async fn prepare(plan: Plan) -> Result<Prepared, StartError> {
     let recording = plan.record.as_deref().map(record).transpose()?;
     let shared = Arc::new(Shared::new(&plan, address, clock, saving.presence(), waker));
     let (requests, incoming) = Requests::new(&shared.driver);
-    let (name, admission) = (plan.name.clone(), Admission::default());
+    let wants_group = plan.group.as_ref().is_some_and(|group| group.open);
+    let (name, admission) = (plan.name.clone(), Admission::new(wants_group));
     let me = Identity { name, life, listen: reach, admission, tls };
     let (links, link_events, ending) = link(&plan, me, listener, random()?, &shared);
     let driver = Driver {

@@ -17,6 +17,8 @@ struct Known {
     group: Option<GroupId>,
     /// The origin of that group, or 0 if it is unknown.
     origin: u64,
+    /// Whether this node is to be a member of such a group.
+    wants_group: bool,
     /// The peers with a link from this node.
     reached: BTreeMap<NodeId, Reached>,
 }
@@ -39,6 +41,16 @@ impl Known {
 }
 
 impl Admission {
+    pub(crate) fn new(wants_group: bool) -> Self {
+        Self(RwLock::new(Known { wants_group, ..Known::default() }))
+    }
+
+    /// Returns whether this node still has to find its group.
+    pub(crate) fn lacks_group(&self) -> bool {
+        let known = self.read();
+        known.wants_group && known.group.is_none()
+    }
+
     pub(crate) fn group(&self) -> Option<GroupId> {
         self.read().group
     }

@@ -6,8 +6,11 @@ use super::{
     outbox::Outbox,
 };
 use crate::wire::Welcome;
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 use tokio::{sync::watch, time::sleep};
+
+/// How long a node that was found has to lead this one to a group.
+const CONTACT_PATIENCE: Duration = Duration::from_secs(2);
 
 impl Dialing {
     /// Asks at these addresses in turn until another node answers. A newer instance with the name of this node
@@ -25,6 +28,14 @@ impl Dialing {
             }
         });
         stop
+    }
+
+    /// Returns whether the search has to continue, because the node that was found may be waiting to join, too.
+    async fn stays_without_group(&self) -> bool {
+        if self.me.admission.lacks_group() {
+            sleep(CONTACT_PATIENCE).await;
+        }
+        self.me.admission.lacks_group()
     }
 
     async fn ask_at(&self, mut addresses: Vec<String>) {
@@ -67,7 +78,10 @@ impl Dialing {
                 };
                 let is_found = matches!(event, LinkEvent::Found { .. });
                 // An error says that the node has stopped.
-                if self.events.send(event).await.is_err() || is_found {
+                if self.events.send(event).await.is_err() {
+                    return;
+                }
+                if is_found && (addresses.len() == 1 || !self.stays_without_group().await) {
                     return;
                 }
             }

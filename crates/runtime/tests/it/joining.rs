@@ -24,11 +24,13 @@ async fn member(builder: Builder) -> Node {
 #[tokio::test]
 async fn joining_nodes_wait_for_the_creator() {
     let all: [_; 3] = addresses();
-    let join = Group::join(&all[..1]).trigger(Trigger::FirstOfList);
+    let join = Group::join(&all).trigger(Trigger::FirstOfList);
     let p2 = builder("p2", &all[1], join.clone()).start().await.unwrap();
     assert_eq!(p2.start_group().await, Err(bootstrap::StartError::NoGroup));
-    assert_eq!(p2.wait_ready(MOMENT).await, Err(NotReady::Joining(all[..1].to_vec())));
+    assert_eq!(p2.wait_ready(MOMENT).await, Err(NotReady::Joining(all.to_vec())));
+    // The two find each other first, and have to keep looking for a member.
     let p3 = builder("p3", &all[2], join).start().await.unwrap();
+    crate::sees(&p3, "p2", roundelay::PeerState::Up).await;
     assert!(p3.wait_ready(MOMENT).await.is_err());
 
     let p1 = member(builder("p1", &all[0], Group::create())).await;
