@@ -132,6 +132,22 @@ impl Gossip {
         self.members.iter().flat_map(|members| members.table().living())
     }
 
+    /// The members that have died or left, as far as they are remembered.
+    pub fn former_members(&self) -> impl Iterator<Item = &Member> {
+        let records = self.members.iter().flat_map(|members| members.table().records());
+        records.filter(|member| member.state != MemberState::Alive)
+    }
+
+    /// For each origin, the number up to which all rumors were delivered or given up.
+    pub fn settled(&self) -> impl Iterator<Item = (Origin, u64)> {
+        // The chunks of an own rumor are known before the rumor is delivered.
+        let chunks = self.chunked.as_ref().map_or(0, |chunked| u64::from(chunked.sent));
+        let settled = self.store.settled().map(move |(origin, last)| {
+            (origin, if origin == self.own { last - chunks } else { last })
+        });
+        settled.filter(|(_, last)| *last > 0)
+    }
+
     /// The record of a member or former member.
     pub fn member(&self, id: NodeId) -> Option<&Member> {
         self.members.as_ref()?.get(id)

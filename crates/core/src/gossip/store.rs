@@ -8,6 +8,7 @@ use super::{
 };
 use crate::{
     id::{InstanceId, Name, NodeId, hash_words},
+    rules,
     time::Time,
 };
 use alloc::{
@@ -15,11 +16,17 @@ use alloc::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     vec::Vec,
 };
+use bytes::Bytes;
 use core::{ops::RangeInclusive, time::Duration};
 use incomplete::{IncompleteRumors, span};
 
 /// The memory that a retained rumor counts for beside its payload, so that empty rumors are limited too.
 pub(super) const RUMOR_COST: usize = 64;
+
+/// The further memory that a retained rumor takes in the structures of the store.
+const INDEX_BYTES: usize = 320;
+/// [`INDEX_BYTES`] counts beyond this number of rumors, so that a small limit still leaves room for repair.
+const INDEXED_FREE: usize = 4096;
 
 /// How much of a large rumor is sent before a neighbour confirms some of it.
 const AHEAD_BYTES: usize = 8 << 20;
@@ -314,14 +321,15 @@ impl Store {
 
     /// Drops rumors that are too old or exceed the size limit, oldest first.
     pub(super) fn expire(&mut self, now: Time) {
-        if self.bytes <= self.bytes_max && now < self.expires_at {
+        if self.memory(self.retained, self.bytes) <= self.bytes_max && now < self.expires_at {
             return;
         }
         self.expires_at = Time::ZERO;
         while let Some((origin, sequence)) = self.droppable.front().copied() {
+            let fits = self.memory(self.retained, self.bytes) <= self.bytes_max;
             let stream = self.streams.get_mut(&origin).expect("its stream is known");
             let retained = stream.retained.get(&sequence).expect("droppable rumors are retained");
-            if self.bytes <= self.bytes_max && now.since(retained.arrived) < self.age_max {
+            if fits && now.since(retained.arrived) < self.age_max {
                 self.expires_at = retained.arrived + self.age_max;
                 break;
             }
@@ -330,6 +338,13 @@ impl Store {
             stream.retained.remove(&sequence);
             self.droppable.pop_front();
         }
+    }
+
+    /// The memory of this number of rumors, which cost `bytes` together.
+    fn memory(&self, rumors: usize, bytes: usize) -> usize {
+        // Version 0.1 did not count the index, and its recordings keep their results.
+        let is_counted = rumors > INDEXED_FREE && rules::known_to(self.own.life) > 0;
+        if is_counted { bytes + (rumors - INDEXED_FREE) * INDEX_BYTES } else { bytes }
     }
 
     /// Counts rumors as known that nobody retains, if there is room.
@@ -368,7 +383,20 @@ impl Store {
             // Some chunks were given up, or dropped before the last ones arrived.
             self.note_given_up(origin, first, last);
         }
+        if let Some(Content::User { payload, .. }) = &content {
+            self.share_chunks(origin, first..=last, payload.clone());
+        }
         Some(Rumor { sequence: last, content: content?, ..chunk.clone() })
+    }
+
+    /// Lets the chunks of a rumor refer to its whole payload, so that the memory holds it once.
+    fn share_chunks(&mut self, origin: Origin, chunks: RangeInclusive<u64>, mut whole: Bytes) {
+        let Some(stream) = self.streams.get_mut(&origin) else { return };
+        for (_, retained) in stream.retained.range_mut(chunks) {
+            if let Content::Piece { payload, .. } = &mut retained.rumor.content {
+                *payload = whole.split_to(payload.len());
+            }
+        }
     }
 
     /// Stops holding the chunks of rumors for which no chunk has arrived for this long.
@@ -436,7 +464,8 @@ impl Store {
     pub(super) fn needs_confirmation(&self, is_sending_chunks: bool) -> bool {
         let quarter = self.bytes_max / 4;
         let limit = if is_sending_chunks { quarter.min(AHEAD_BYTES / 2) } else { quarter };
-        self.unconfirmed_bytes >= limit && !self.unconfirmed.is_empty()
+        self.memory(self.unconfirmed.len(), self.unconfirmed_bytes) >= limit
+            && !self.unconfirmed.is_empty()
     }
 
     /// The number after the last own rumor.
@@ -536,6 +565,15 @@ impl Store {
             Some((false, _)) => from,
             None => u64::MAX, // The stream was retired and forgotten.
         }
+    }
+
+    /// For each stream, the last number before a rumor that is missing, incomplete or held back.
+    pub(super) fn settled(&self) -> impl Iterator<Item = (Origin, u64)> {
+        let origins = self.streams.keys().filter(|origin| !self.unnamed.contains_key(origin));
+        origins.map(|origin| {
+            let incomplete = self.incomplete.first(*origin).unwrap_or(u64::MAX);
+            (*origin, self.first_missing(*origin, 1).min(incomplete) - 1)
+        })
     }
 
     /// The streams whose rumors are delivered on arrival.

@@ -162,3 +162,15 @@ fn impossible_pieces_are_ignored() {
         assert_eq!(one.gossip.status().ignored, count);
     }
 }
+
+#[test]
+fn incomplete_rumors_are_not_settled() {
+    let mut one = one(8 * SIZE, &[1]);
+    one.publish(text(6 * SIZE + 1));
+    one.message(1, Message::Rumor(record(1, 1)));
+    one.message(1, piece(1, 1, 0));
+    one.message(1, piece(1, 1, 1));
+    assert_eq!(one.gossip.settled().count(), 0);
+    one.message(1, piece(1, 1, 2));
+    assert!(one.gossip.settled().eq([(origin(1), 3)]));
+}

@@ -650,3 +650,20 @@ fn given_directly_a_rumor_shows_what_was_lost_before_it() {
     let late = one.message(1, Message::Rumor(rumor(1, 7, 1)));
     assert!(late.contains(&send(1, Message::Hash(one.hash()))), "{late:?}");
 }
+
+#[test]
+fn retention_counts_the_memory_of_small_rumors() {
+    let retained = |life| {
+        let config = Config { life, retention_bytes: 1 << 20, ..config(Strategy::Tree) };
+        let mut one = One::new(config, &[]);
+        one.input(Input::LinkUp(peer(1)));
+        one.message(1, Message::call(0, false));
+        one.message(1, Message::Rumor(record(1, 1)));
+        for sequence in 1..=8000 {
+            one.message(1, Message::Rumor(rumor(1, sequence, 1)));
+        }
+        one.gossip.status().retained
+    };
+    assert!((5000..7000).contains(&retained(crate::rules::instance(InstanceId(1)))));
+    assert_eq!(retained(InstanceId(1)), 8000, "recordings of version 0.1 keep their results");
+}
