@@ -12,7 +12,7 @@ use bytes::Bytes;
 use futures_core::Stream;
 use roundelay_core::{
     NodeId,
-    gossip::{Origin, Topic},
+    gossip::{Member, Origin, Topic},
 };
 use std::{
     pin::Pin,
@@ -35,10 +35,20 @@ impl Node {
         payload: impl Into<Bytes>,
     ) -> Result<u64, T::Error> {
         let topic = topic.into_topic()?;
-        Ok(self.publish_bytes(topic, payload.into()).await?)
+        Ok(self.enqueue_rumor(topic, payload.into()).await?.await?)
     }
 
-    async fn publish_bytes(&self, topic: Topic, payload: Bytes) -> Result<u64, PublishError> {
+    /// Hands a rumor to this node, and returns a future for the result of [`Node::publish`]. Rumors get their numbers
+    /// in the order of these calls, so a task can have many of them under way.
+    ///
+    /// # Errors
+    ///
+    /// The same as for [`Node::publish`].
+    pub async fn enqueue_rumor(
+        &self,
+        topic: Topic,
+        payload: Bytes,
+    ) -> Result<impl Future<Output = Result<u64, PublishError>> + use<>, PublishError> {
         if !self.shared().offers.gossip {
             return Err(PublishError::NoGossip);
         }
@@ -49,7 +59,7 @@ impl Node {
         let (reply, answer) = oneshot::channel();
         let published = self.requests().publish(topic, payload, reply).await;
         published.map_err(|Stopped| PublishError::Stopped)?;
-        answer.await.unwrap_or(Err(PublishError::Stopped))
+        Ok(async { answer.await.unwrap_or(Err(PublishError::Stopped)) })
     }
 
     /// Tracks how many nodes receive a rumor of this instance, given the number that [`Node::publish`] returned.
@@ -81,6 +91,17 @@ impl Node {
     /// later call may return less. After the node has stopped, the number is 0.
     pub async fn unconfirmed(&self) -> usize {
         self.ask(|reply| Request::Unconfirmed { reply }).await.unwrap_or_default()
+    }
+
+    /// Returns, for each origin, the number up to which this node has delivered all rumors or given them up. A
+    /// subscriber that has read all waiting rumors and lacks one of these will never receive it.
+    pub async fn settled_rumors(&self) -> Vec<(Origin, u64)> {
+        self.ask(|reply| Request::SettledRumors { reply }).await.unwrap_or_default()
+    }
+
+    /// Returns the members of the joined network that have died or left, as far as this node remembers them.
+    pub async fn former_members(&self) -> Vec<Member> {
+        self.ask(|reply| Request::FormerMembers { reply }).await.unwrap_or_default()
     }
 
     /// Subscribes to the rumors of a topic from now on. Returns [`Rumors`] for a [`Topic`], and a `Result` for a string.

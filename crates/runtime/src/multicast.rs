@@ -85,9 +85,8 @@ impl Multicast {
     /// unread. After [`SendError::Unknown`] and [`SendError::Stopped`], the message may still be delivered.
     pub async fn send(&self, payload: impl Into<Bytes>) -> Result<u64, SendError> {
         let (placed, answer) = oneshot::channel();
-        self.enqueue(payload.into(), Some(placed)).await?;
-        let answer = self.unless_deadlocked(answer).await.ok_or(SendError::Unknown)?;
-        answer.unwrap_or(Err(SendError::Stopped))
+        self.push(payload.into(), Some(placed)).await?;
+        self.position(answer).await
     }
 
     /// Hands a message to this node, without waiting for its position. The messages of a node are delivered in the
@@ -100,10 +99,34 @@ impl Multicast {
     ///
     /// The message is too large, the node has stopped, or this task has left too many [deliveries](Node::deliveries) unread.
     pub async fn submit(&self, payload: impl Into<Bytes>) -> Result<(), SendError> {
-        self.enqueue(payload.into(), None).await
+        self.push(payload.into(), None).await
     }
 
-    async fn enqueue(
+    /// Like [`Multicast::submit`], but returns a future for the result of [`Multicast::send`]. This lets a task have many
+    /// messages under way, which keep their order.
+    ///
+    /// # Errors
+    ///
+    /// The same as for [`Multicast::submit`].
+    pub async fn enqueue(
+        &self,
+        payload: Bytes,
+    ) -> Result<impl Future<Output = Result<u64, SendError>> + use<>, SendError> {
+        let (placed, answer) = oneshot::channel();
+        self.push(payload, Some(placed)).await?;
+        let this = self.clone();
+        Ok(async move { this.position(answer).await })
+    }
+
+    async fn position(
+        &self,
+        answer: oneshot::Receiver<Result<u64, SendError>>,
+    ) -> Result<u64, SendError> {
+        let answer = self.unless_deadlocked(answer).await.ok_or(SendError::Unknown)?;
+        answer.unwrap_or(Err(SendError::Stopped))
+    }
+
+    async fn push(
         &self,
         payload: Bytes,
         placed: Option<oneshot::Sender<Result<u64, SendError>>>,

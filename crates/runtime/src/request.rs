@@ -68,6 +68,12 @@ pub(crate) enum Request {
     Members {
         reply: oneshot::Sender<Vec<gossip::Member>>,
     },
+    FormerMembers {
+        reply: oneshot::Sender<Vec<gossip::Member>>,
+    },
+    SettledRumors {
+        reply: oneshot::Sender<Vec<(Origin, u64)>>,
+    },
     Links {
         reply: oneshot::Sender<Vec<LinkStatus>>,
     },

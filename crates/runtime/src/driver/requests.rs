@@ -98,6 +98,8 @@ impl Driver {
             Request::Query(query) => self.on_query(query),
             Request::Status { reply } => drop(reply.send(self.node.status())),
             Request::Members { reply } => drop(reply.send(self.members())),
+            Request::FormerMembers { reply } => drop(reply.send(self.former_members())),
+            Request::SettledRumors { reply } => drop(reply.send(self.settled_rumors())),
             Request::Links { reply } => drop(reply.send(self.link_statuses())),
             Request::History { reply } => drop(reply.send(self.history())),
             Request::Unconfirmed { reply } => drop(reply.send(self.unconfirmed())),
@@ -115,6 +117,14 @@ impl Driver {
 
     fn members(&self) -> Vec<gossip::Member> {
         self.node.gossip().into_iter().flat_map(gossip::Gossip::members).cloned().collect()
+    }
+
+    fn former_members(&self) -> Vec<gossip::Member> {
+        self.node.gossip().into_iter().flat_map(gossip::Gossip::former_members).cloned().collect()
+    }
+
+    fn settled_rumors(&self) -> Vec<(gossip::Origin, u64)> {
+        self.node.gossip().into_iter().flat_map(gossip::Gossip::settled).collect()
     }
 
     fn history(&self) -> Vec<multicast::Delivery> {
