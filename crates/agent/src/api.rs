@@ -1,8 +1,11 @@
 //! The API between agents and their clients: `proto/client.proto`.
 
+pub mod cursor;
 pub mod outcome;
 mod reports;
+mod topics;
 
+use bytes::Bytes;
 use prost::Message;
 use std::marker::PhantomData;
 use tonic::codec::{self, BufferSettings};
@@ -31,8 +34,21 @@ pub const REFUSED: &str = "refused";
 /// It is unknown whether the request was carried out.
 pub const UNKNOWN: &str = "unknown";
 
-/// The size limit of a request or answer, in bytes: a rumor with its metadata.
+/// The metadata key under which `Deliveries` reports its first position.
+pub const FROM: &str = "roundelay-from";
+
+/// The size limit of a request, in bytes: a rumor with its metadata.
 pub const MESSAGE_BYTES_MAX: usize = roundelay::RUMOR_BYTES_MAX + (4 << 10);
+/// The size limit of an answer, in bytes: the same with a cursor.
+pub const ANSWER_BYTES_MAX: usize = MESSAGE_BYTES_MAX + (8 << 20);
+
+/// A payload of this size fills most of the buffer in which it has arrived.
+const LARGE_BYTES: usize = roundelay::RUMOR_BYTES_MAX / 2;
+
+/// Copies a payload that will be stored. Otherwise it would keep the whole buffer of its call in memory.
+pub(crate) fn detached(payload: Bytes) -> Bytes {
+    if payload.len() < LARGE_BYTES { Bytes::copy_from_slice(&payload) } else { payload }
+}
 
 /// Encodes calls as protobuf, into small buffers: thousands of clients may each wait for one short
 /// answer.

@@ -1,7 +1,7 @@
 //! Connects to an agent.
 
 use crate::{
-    api::{MESSAGE_BYTES_MAX, OUTCOME, v1::agent_client::AgentClient},
+    api::{ANSWER_BYTES_MAX, MESSAGE_BYTES_MAX, OUTCOME, v1::agent_client::AgentClient},
     args::agent::Whom,
     failure::{NoAgent, Usage},
     files::address::{Address, DEFAULT_PORT},
@@ -12,6 +12,7 @@ use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use roundelay::CredentialsError;
 use std::{
+    error::Error,
     io, net,
     pin::Pin,
     task::{Context, Poll},
@@ -109,6 +110,12 @@ impl Agent {
     }
 }
 
+/// Whether a call has failed because the machine of the agent has stopped answering pings.
+pub fn is_unreachable(status: &Status) -> bool {
+    let mut causes = std::iter::successors(status.source(), |&cause| cause.source());
+    causes.any(|cause| cause.downcast_ref().is_some_and(hyper::Error::is_timeout))
+}
+
 fn absent(address: &Address, error: &io::Error) -> String {
     format!(
         "no agent at {address} ({error}); start one with `roundelay agent --name NAME`, or name another \
@@ -143,7 +150,7 @@ async fn greet(
     });
     let origin = Uri::from_static("http://agent");
     let calls = AgentClient::with_origin(Connection { calls }, origin)
-        .max_decoding_message_size(MESSAGE_BYTES_MAX)
+        .max_decoding_message_size(ANSWER_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     Ok(calls)
 }

@@ -23,11 +23,14 @@ mod observer;
 mod rejoin;
 mod relayed_lock;
 mod reload;
+mod rumor_log;
 mod server;
 mod service;
 mod sigterm;
 mod state;
 mod status;
+mod streaming;
+mod subscription;
 mod systemd;
 
 pub use http::guarded;
@@ -84,14 +87,15 @@ pub async fn run(
     server::allow_connections();
     let Some(plan) = Plan::make(&args, &context).await? else { return Ok(()) };
     let (guests, callers) = mpsc::channel(GUESTS);
-    let (node, events) = plan.start(&context, guests.clone()).await?;
+    let (node, events, rumors) = plan.start(&context, guests.clone()).await?;
     let deliveries = node.deliveries();
 
     let clients = server::accept(node.listen_addr(), guests).await.map_err(|error| {
         let listen = node.listen_addr();
         Usage(format!("cannot listen on 127.0.0.1:{} for local commands: {error}", listen.port()))
     })?;
-    let state = Arc::new(AgentState::new(&node, plan.options(), &context.shutdown));
+    let state =
+        Arc::new(AgentState::new(&node, plan.options(), &context.shutdown).with_rumors(rumors));
     let serving = tokio::spawn({
         let state = Arc::clone(&state);
         async move { state.serve(callers).await }

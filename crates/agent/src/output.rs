@@ -10,14 +10,15 @@ mod report;
 pub use human::describe;
 pub use jobs::{DrainLine, JobLine, RunLine};
 pub use report::{
-    AgentStatus, Check, Clock, Finding, HeadWait, HolderLine, LockLine, MemberClock, MemberLine,
-    Message, MissingLine, PeerLine, PeerState, Queue, Queued, QuorumState, Reach, Report,
-    RingStatus, Role, Rumor, RumorStatus, Setting, WaitLine,
+    AgentStatus, Check, Clock, Finding, Handled, HeadWait, HolderLine, LockLine, MemberClock,
+    MemberLine, Message, MissingLine, PeerLine, PeerState, Queue, Queued, QuorumState, Reach,
+    Report, RingStatus, Role, Rumor, RumorStatus, Setting, WaitLine, text_and_base64,
 };
 
 pub use crate::text::{escape, escape_lines, to_json};
 
 use crate::{args::Format, log, shutdown::Shutdown};
+use bytes::Bytes;
 use std::{
     io::{self, Write},
     sync::{
@@ -69,6 +70,8 @@ pub struct Output {
 enum Line {
     /// A line for stdout.
     Out(String),
+    /// Bytes for stdout, which are written unchanged.
+    Bytes(Bytes),
     /// A line for stderr.
     Err(String),
     /// Confirms that everything before it was written.
@@ -111,6 +114,7 @@ impl Output {
             while let Some(line) = queue.blocking_recv() {
                 match line {
                     Line::Out(text) | Line::Err(text) => drop(tell.send(text)),
+                    Line::Bytes(bytes) => drop(tell.send(String::from_utf8_lossy(&bytes).into())),
                     Line::Flush(done) => drop(done.send(())),
                 }
             }
@@ -130,14 +134,34 @@ impl Output {
 
     /// Prints a report.
     pub async fn report(&self, report: Report) {
-        let line = match self.format {
-            Format::Json => Line::Out(to_json(&report)),
-            Format::Human if matches!(report, Report::Error { .. }) => {
-                Line::Err(human::describe(&report))
+        self.send(self.render(&report)).await;
+    }
+
+    /// Prints many reports, and wakes the writer once for them.
+    pub async fn report_all(&self, reports: impl Iterator<Item = Report>) {
+        let mut lines = Vec::new();
+        for report in reports {
+            match (lines.last_mut(), self.render(&report)) {
+                (Some(Line::Out(earlier)), Line::Out(text)) => earlier.extend(["\n", &text]),
+                (_, line) => lines.push(line),
             }
-            Format::Human => Line::Out(human::describe(&report)),
-        };
-        self.send(line).await;
+        }
+        for line in lines {
+            self.send(line).await;
+        }
+    }
+
+    /// Prints a report that people read on stderr, because stdout has other content.
+    pub async fn report_aside(&self, report: Report) {
+        match self.render(&report) {
+            Line::Out(text) if self.is_human() => self.aside(text).await,
+            line => self.send(line).await,
+        }
+    }
+
+    /// Writes bytes to stdout unchanged.
+    pub async fn bytes(&self, bytes: Bytes) {
+        self.send(Line::Bytes(bytes)).await;
     }
 
     /// Reports something about a fence, which people read as `shown`.
@@ -196,6 +220,23 @@ impl Output {
         }
     }
 
+    /// Waits for the writer however long it takes. Returns false if some output was lost.
+    pub async fn is_written(&self) -> bool {
+        let (done, written) = oneshot::channel();
+        self.send(Line::Flush(done)).await;
+        written.await.is_ok()
+    }
+
+    fn render(&self, report: &Report) -> Line {
+        match self.format {
+            Format::Json => Line::Out(to_json(report)),
+            Format::Human if matches!(report, Report::Error { .. }) => {
+                Line::Err(human::describe(report))
+            }
+            Format::Human => Line::Out(human::describe(report)),
+        }
+    }
+
     async fn send(&self, line: Line) {
         // An error means that the output is closed, so the program is already stopping.
         if self.hurried.load(Ordering::Relaxed) {
@@ -229,6 +270,10 @@ fn write(queue: &mut mpsc::Receiver<Line>) -> io::Result<()> {
                 Line::Out(text) => {
                     batch.push_str(&text);
                     batch.push('\n');
+                }
+                Line::Bytes(bytes) => {
+                    flush(&mut stdout, &mut batch)?;
+                    stdout.write_all(&bytes)?;
                 }
                 Line::Err(text) => {
                     flush(&mut stdout, &mut batch)?;
@@ -272,6 +317,7 @@ fn print(
             Line::Out(text) | Line::Err(text) => {
                 printer(format!("{text}\n"))?;
             }
+            Line::Bytes(bytes) => printer(String::from_utf8_lossy(&bytes).into())?,
             Line::Flush(done) => {
                 let _ = done.send(());
             }

@@ -24,6 +24,11 @@ impl Shutdown {
         self.requested.send_replace(true);
     }
 
+    /// Whether the exit was requested.
+    pub fn is_requested(&self) -> bool {
+        *self.requested.borrow()
+    }
+
     /// Waits for the request.
     pub async fn requested(&self) {
         let wished = self.requested.subscribe().wait_for(|wished| *wished).await.is_ok();

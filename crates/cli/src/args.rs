@@ -3,6 +3,7 @@
 pub(crate) mod client;
 pub(crate) mod config;
 pub(crate) mod manual;
+pub(crate) mod receive;
 pub(crate) mod screen;
 
 pub(crate) use roundelay_agent::args::{

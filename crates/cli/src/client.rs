@@ -3,31 +3,30 @@
 mod doctor;
 mod front;
 mod guarded;
+mod incoming;
 mod lock;
 mod lock_request;
 mod locks;
+mod outgoing;
 mod texts;
 mod voice;
 
 pub(crate) use front::is_keeper;
+pub(crate) use incoming::{delivered, reached};
 pub(crate) use lock::keep;
 pub(crate) use roundelay_agent::connection::Agent;
 
 use crate::{
     api::v1,
-    args::client::{
-        Call, Client, Deliveries, Force, Forget, Jobs, Leave, Locks, Look, Publish, Say, Subscribe,
-    },
+    args::client::{Call, Client, Force, Forget, Jobs, Leave, Locks, Look, Members, Publish, Say},
     failure::{NoAgent, TimedOut},
-    output::{AgentStatus, MemberLine, Message, Output, Reach, Report, Rumor},
+    output::{AgentStatus, MemberLine, Output, Report},
     program::FORCED,
     shutdown::Shutdown,
 };
-use roundelay::Topic;
 use std::{pin::pin, process::ExitCode, time::Duration};
-use texts::Texts;
 use tokio::time::{sleep, timeout};
-use tonic::{Response, Status, Streaming};
+use tonic::{Response, Status};
 
 /// The time within which a working agent reports its status.
 const ANSWER: Duration = Duration::from_secs(5);
@@ -44,20 +43,21 @@ pub(crate) async fn run(command: Client) -> anyhow::Result<ExitCode> {
     let Call { timeout: limit, ref ask } = *match command {
         Client::Lock(args) => return front::run(args).await,
         Client::Doctor(args) => return doctor::run(args).await,
+        Client::Subscribe(args) => return incoming::subscribe(args).await,
+        Client::Deliveries(args) => return incoming::deliveries(args).await,
+        Client::Members(args) if args.handle.exec.is_some() => {
+            return incoming::members(args).await;
+        }
         Client::Locks(Locks { look: Look { ref call, .. }, .. })
-        | Client::Members(Look { ref call, .. })
+        | Client::Members(Members { look: Look { ref call, .. }, .. })
         | Client::Status(Look { ref call, .. })
-        | Client::Subscribe(Subscribe { ref call, .. })
         | Client::Jobs(Jobs { look: Look { ref call, .. }, .. })
         | Client::Leave(Leave { ref call, .. })
         | Client::Force(Force { ref call, .. })
         | Client::Forget(Forget { ref call, .. })
         | Client::Publish(Publish { say: Say { ref call, .. }, .. })
-        | Client::Send(Say { ref call, .. })
-        | Client::Deliveries(Deliveries { ref call, .. }) => call,
+        | Client::Send(Say { ref call, .. }) => call,
     };
-    // A reader that wants no more lines, such as `head`, ends these commands.
-    let listens = matches!(command, Client::Subscribe(_) | Client::Deliveries(_));
     // The agent reports how many nodes a rumor reached within the time limit.
     let is_told = matches!(command, Client::Publish(Publish { wait: Some(_), .. }));
     let limit = limit.map(|limit| if is_told { limit + ANSWER } else { limit });
@@ -70,9 +70,7 @@ pub(crate) async fn run(command: Client) -> anyhow::Result<ExitCode> {
         talk.about(command).await
     };
     let ended = tokio::select! {
-        ended = within(limit, work) => ended.unwrap_or_else(|late| {
-            Err(if listens { TimedOut("the time given with --timeout is over".into()) } else { late }.into())
-        }),
+        ended = within(limit, work) => ended.unwrap_or_else(|late| Err(late.into())),
         () = shutdown.requested() => Ok(()),
     };
     crate::tell(ended.map(|()| ExitCode::SUCCESS), &output).await
@@ -137,38 +135,15 @@ impl Talk {
                 return self.show(look.watch, async |talk| talk.locks(name.as_ref()).await).await;
             }
             Client::Jobs(args) => return self.jobs(args).await,
-            Client::Members(look) => {
+            Client::Members(Members { look, .. }) => {
                 return self.show(look.watch, async |talk| talk.members().await).await;
             }
             Client::Status(look) => {
                 return self.show(look.watch, async |talk| talk.status().await).await;
             }
-            Client::Publish(Publish { topic, say, wait }) => {
-                let within_ms = say.call.timeout.map(|limit| limit.as_millis() as u64);
-                let audience = wait.map(|nodes| v1::Audience { nodes, within_ms });
-                let mut texts = Texts::of(say.text, &self.output).await;
-                while let Some(text) = texts.next().await? {
-                    self.publish(&topic, text, audience).await.map_err(|it| texts.place(it))?;
-                }
-            }
-            Client::Send(Say { text, .. }) => {
-                let mut texts = Texts::of(text, &self.output).await;
-                while let Some(text) = texts.next().await? {
-                    self.send(text).await.map_err(|it| texts.place(it))?;
-                }
-            }
-            Client::Subscribe(Subscribe { topic, fifo, .. }) => {
-                return self.subscribe(topic, fifo).await;
-            }
-            Client::Deliveries(Deliveries { from, once: false, .. }) => {
-                return self.deliveries(from.unwrap_or_default(), None).await;
-            }
-            Client::Deliveries(Deliveries { from, once: true, .. }) => {
-                let mut calls = calls.clone();
-                let answer = soon(&self.agent, calls.status(v1::StatusRequest {})).await?;
-                let last = self.unless(answer)?.position;
-                return self.deliveries(from.unwrap_or(1), Some(last)).await;
-            }
+            Client::Publish(args) => outgoing::publish(&self.agent, &self.output, args).await?,
+            Client::Send(args) => outgoing::send(&self.agent, &self.output, args).await?,
+            Client::Subscribe(_) | Client::Deliveries(_) => unreachable!("they never get here"),
             Client::Force(Force { dead, anyway, .. }) => {
                 let answer = calls.force(v1::ForceRequest { dead, anyway }).await;
                 let view = self.unless(answer)?.view;
@@ -221,130 +196,9 @@ impl Talk {
         Ok(Report::Members { view, members })
     }
 
-    async fn publish(
-        &mut self,
-        topic: &Topic,
-        text: String,
-        audience: Option<v1::Audience>,
-    ) -> anyhow::Result<()> {
-        let request =
-            v1::PublishRequest { topic: topic.to_string(), payload: text.into(), audience };
-        let mut calls = self.agent.calls.clone();
-        let answer = self.patiently(calls.publish(request), async |_| ()).await?;
-        let v1::PublishResponse { sequence, reach } = answer;
-        let enough = reach.as_ref().is_none_or(|reach| reach.enough);
-        let reach = reach.map(Reach::from);
-        self.output.report(Report::Published { sequence, reach }).await;
-        if !enough {
-            let reason = "too few nodes received the message in time; it keeps spreading";
-            return Err(TimedOut(reason.into()).into());
-        }
-        Ok(())
-    }
-
-    async fn send(&mut self, text: String) -> anyhow::Result<()> {
-        let request = v1::SendRequest { payload: text.into() };
-        let mut calls = self.agent.calls.clone();
-        let tell = async |reason| {
-            if let Some(reason) = reason {
-                self.output.error(format!("the message is waiting: {reason}")).await;
-            }
-        };
-        let position = self.patiently(calls.send(request), tell).await?.position;
-        self.output.report(Report::Sent { position }).await;
-        Ok(())
-    }
-
-    async fn subscribe(&mut self, topic: Option<Topic>, fifo: bool) -> anyhow::Result<()> {
-        let all = topic.is_none();
-        let request = v1::SubscribeRequest { topic: topic.map(String::from), fifo };
-        let answer = self.agent.calls.subscribe(request).await;
-        let mut rumors = self.unless(answer)?;
-        while let Some(rumor) = self.next(&mut rumors).await? {
-            self.on_rumor(rumor, all).await;
-        }
-        Err(self.ended())
-    }
-
-    /// Prints the total order from a position on, up to position `last` if there is one.
-    async fn deliveries(&mut self, from: u64, last: Option<u64>) -> anyhow::Result<()> {
-        if last.is_some_and(|last| last < from) {
-            return Ok(());
-        }
-        let answer = self.agent.calls.deliveries(v1::DeliveriesRequest { from }).await;
-        let mut order = self.unless(answer)?;
-        while let Some(delivery) = self.next(&mut order).await? {
-            // An event of a newer agent, which this version cannot interpret.
-            let Some(kind) = delivery.kind else { continue };
-            let position = reached(&kind);
-            self.output.report(delivered(kind)).await;
-            if last.is_some_and(|last| last <= position) {
-                return Ok(());
-            }
-        }
-        Err(self.ended())
-    }
-
-    /// Waits for an answer that may take long, and explains the delay.
-    async fn patiently<T>(
-        &self,
-        call: impl Future<Output = Result<Response<T>, Status>>,
-        tell: impl AsyncFnOnce(Option<&'static str>),
-    ) -> anyhow::Result<T> {
-        let answer = patiently(&self.agent, call, tell).await.map_err(|silent| {
-            NoAgent(format!("{silent}; it may still deliver the message when it continues"))
-        });
-        self.unless(answer?)
-    }
-
     /// Returns the answer or prints why there is none.
     fn unless<T>(&self, answer: Result<Response<T>, Status>) -> anyhow::Result<T> {
         answer.map(Response::into_inner).map_err(|status| self.agent.explain(&status))
-    }
-
-    async fn next<T>(&self, stream: &mut Streaming<T>) -> anyhow::Result<Option<T>> {
-        stream.message().await.map_err(|status| self.agent.explain(&status))
-    }
-
-    /// The error for a stream that ended although it should not.
-    fn ended(&self) -> anyhow::Error {
-        NoAgent(format!("the agent at {} has stopped", self.agent.address)).into()
-    }
-
-    /// Prints a rumor. The topic is omitted if only one was requested.
-    async fn on_rumor(&self, rumor: v1::Rumor, all: bool) {
-        let v1::Rumor { origin, sequence, hops, payload, missed, topic } = rumor;
-        let topic = (all || !self.output.is_human()).then_some(topic);
-        if missed > 0 {
-            let text = "messages are missing: they arrived too fast to print, or no node stores them any longer";
-            self.output.error(format!("{missed} {text}")).await;
-        }
-        let text = String::from_utf8_lossy(&payload).into_owned();
-        self.output.report(Report::Rumor(Rumor { origin, sequence, hops, topic, text })).await;
-    }
-}
-
-/// The last position that is known after this event.
-pub(crate) fn reached(kind: &v1::delivery::Kind) -> u64 {
-    use v1::delivery::Kind;
-    match kind {
-        Kind::Message(message) => message.position,
-        Kind::Missed(missed) => missed.to,
-        Kind::Loss(loss) => loss.to,
-    }
-}
-
-/// Describes an event of the total order.
-pub(crate) fn delivered(kind: v1::delivery::Kind) -> Report {
-    use v1::delivery::Kind;
-    match kind {
-        Kind::Message(message) => {
-            let v1::Message { position, time, sender, sequence, payload } = message;
-            let text = String::from_utf8_lossy(&payload).into_owned();
-            Report::Delivered(Message { position, time, sender, sequence, text })
-        }
-        Kind::Missed(v1::Missed { from, to }) => Report::Missed { from, to },
-        Kind::Loss(v1::Loss { after, .. }) => Report::Loss { after },
     }
 }
 

@@ -16,7 +16,9 @@ use crate::{
     },
     program::{Context, keep},
 };
-use roundelay::{Builder, Events, Gossip, Group, Guest, Name, Node, Trigger, remembers_group};
+use roundelay::{
+    Builder, Events, Gossip, Group, Guest, Name, Node, Rumors, Trigger, remembers_group,
+};
 use std::path::{Path, PathBuf};
 use tokio::sync::mpsc;
 
@@ -74,8 +76,10 @@ impl Plan {
         &self,
         context: &Context,
         guests: mpsc::Sender<Guest>,
-    ) -> anyhow::Result<(Node, Events)> {
+    ) -> anyhow::Result<(Node, Events, Rumors)> {
+        let mut rumors = None;
         let configure = |mut builder: Builder| {
+            rumors = Some(builder.subscribe_all());
             if let Some(group) = &self.group {
                 builder = builder.group(group.clone());
             }
@@ -86,7 +90,8 @@ impl Plan {
             keep(builder, self.data_dir.clone())
         };
         let own = self.peers.named(self.name.as_str())?;
-        context.launch(&self.peers, own, &self.shared, configure).await
+        let (node, events) = context.launch(&self.peers, own, &self.shared, configure).await?;
+        Ok((node, events, rumors.expect("a node is configured before it starts")))
     }
 
     /// The settings of the agent's state.

@@ -1,16 +1,22 @@
 //! The last ordered messages, which clients read at their own pace.
 
-use crate::api::v1;
+use crate::api::{detached, v1};
 use roundelay::{Delivered, Delivery};
 use std::{
     collections::VecDeque,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError, Weak,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 use tokio::sync::watch;
 
-/// The limits of the log.
+/// The most entries, unless a connected client has not read the older ones.
 const ENTRIES_MAX: usize = 10_000;
-const BYTES_MAX: usize = 64 << 20;
+/// The memory of the log.
+const BYTES_MAX: usize = (64 << 20) + ENTRIES_MAX * ENTRY_BYTES;
+/// The memory of an entry beside its payload, with spare capacity and the headers of allocations.
+const ENTRY_BYTES: usize = 192;
 
 /// The last ordered messages. Every position from the first entry on is in exactly one entry.
 #[derive(Debug)]
@@ -47,8 +53,20 @@ pub(super) struct Cursor {
     pub(super) position: u64,
 }
 
+/// The next position of a reader. The log keeps the messages from there on while it has memory, because a burst can
+/// be longer than [`ENTRIES_MAX`].
+#[derive(Debug)]
+pub(super) struct Bookmark(AtomicU64);
+
+impl Bookmark {
+    pub(super) fn set(&self, position: u64) {
+        self.0.store(position, Ordering::Relaxed);
+    }
+}
+
 #[derive(Debug, Default)]
 struct Kept {
+    bookmarks: Vec<Weak<Bookmark>>,
     entries: VecDeque<Entry>,
     bytes: usize,
     /// Messages that were ever added.
@@ -91,11 +109,12 @@ impl Entry {
     }
 
     fn bytes(&self) -> usize {
-        match self {
-            Self::Message(delivery) => delivery.payload.len(),
-            Self::Heard(message) => message.payload.len(),
-            Self::Missed { .. } | Self::Lost { .. } => 0,
-        }
+        ENTRY_BYTES
+            + match self {
+                Self::Message(delivery) => delivery.payload.len(),
+                Self::Heard(message) => message.payload.len(),
+                Self::Missed { .. } | Self::Lost { .. } => 0,
+            }
     }
 }
 
@@ -113,6 +132,15 @@ impl MessageLog {
     pub(super) fn reached(&self) -> u64 {
         let end = self.end.borrow();
         end.last.max(end.past.unwrap_or_default())
+    }
+
+    /// Registers a reader, until the result is dropped.
+    pub(super) fn bookmark(&self, position: u64) -> Arc<Bookmark> {
+        let bookmark = Arc::new(Bookmark(position.into()));
+        let bookmarks = &mut self.kept().bookmarks;
+        bookmarks.retain(|bookmark| bookmark.strong_count() > 0);
+        bookmarks.push(Arc::downgrade(&bookmark));
+        bookmark
     }
 
     /// This position in the current order.
@@ -186,7 +214,9 @@ impl MessageLog {
     pub(super) fn add_relayed(&self, kind: v1::delivery::Kind) -> Option<u64> {
         use v1::delivery::Kind;
         let (entry, loss) = match kind {
-            Kind::Message(message) => (Entry::Heard(message), None),
+            Kind::Message(message) => {
+                (Entry::Heard(v1::Message { payload: detached(message.payload), ..message }), None)
+            }
             Kind::Missed(v1::Missed { from, to }) => (Entry::Missed { from, to }, None),
             Kind::Loss(v1::Loss { after, to }) => (Entry::Lost { after, to }, Some(after)),
         };
@@ -204,7 +234,11 @@ impl MessageLog {
         kept.bytes += entry.bytes();
         kept.count += u64::from(matches!(entry, Entry::Message(_) | Entry::Heard(_)));
         kept.entries.push_back(entry);
-        while kept.entries.len() > ENTRIES_MAX || kept.bytes > BYTES_MAX {
+        let bookmarks = kept.bookmarks.iter().filter_map(Weak::upgrade);
+        let unread = bookmarks.map(|it| it.0.load(Ordering::Relaxed)).min().unwrap_or(u64::MAX);
+        while kept.bytes > BYTES_MAX
+            || kept.entries.len() > ENTRIES_MAX && kept.entries[0].last() < unread
+        {
             let oldest = kept.entries.pop_front().expect("it has more than it may");
             kept.bytes -= oldest.bytes();
         }
@@ -225,9 +259,10 @@ impl MessageLog {
         name: impl Fn(&Delivery) -> String,
     ) -> Option<(v1::delivery::Kind, Cursor)> {
         let Cursor { order, position } = cursor;
-        let mut end = self.end.subscribe();
         let is_there = |end: &End| end.is_over || end.orders != order || end.last >= position;
-        drop(end.wait_for(is_there).await.expect("this keeps the sender"));
+        if !is_there(&self.end.borrow()) {
+            drop(self.end.subscribe().wait_for(is_there).await.expect("this keeps the sender"));
+        }
         let entry = {
             let kept = self.kept();
             // `start_over` holds this lock, too.
@@ -281,6 +316,17 @@ mod tests {
             sequence: position,
             payload: vec![0; 3].into(),
         })
+    }
+
+    #[test]
+    fn burst_is_kept_for_a_connected_reader() {
+        let log = MessageLog::new();
+        let bookmark = log.bookmark(5);
+        (1..20_000).for_each(|position| _ = log.add(message(position)));
+        assert_eq!(log.kept().entries[0].first(), 5);
+        drop(bookmark);
+        log.add(message(20_000));
+        assert_eq!(log.kept().entries.len(), ENTRIES_MAX);
     }
 
     #[tokio::test]

@@ -3,12 +3,15 @@
 use super::{group::GroupState, observer::Upstream};
 use crate::{
     api::{
+        detached,
         outcome::{refused, unknown},
         v1,
     },
+    args::agent::topic,
     shutdown::Shutdown,
 };
 use bytes::Bytes;
+use futures_util::TryFutureExt as _;
 use roundelay::{Node, NodeId, PublishError, Reach, SendError, Topic};
 use std::{
     collections::BTreeSet,
@@ -66,18 +69,41 @@ impl Messages {
     }
 
     /// Publishes a rumor. Returns its sequence number.
-    pub(super) async fn publish(&self, topic: Topic, payload: Bytes) -> Result<u64, PublishError> {
-        // Counted first, because the message is published even if the client does not wait for the
+    pub(super) async fn publish(
+        self: &Arc<Self>,
+        topic: Topic,
+        payload: Bytes,
+    ) -> Result<u64, PublishError> {
+        self.enqueue_rumor(topic, payload).await?.await
+    }
+
+    /// Hands a rumor to the node. The returned future waits for its sequence number.
+    pub(super) async fn enqueue_rumor(
+        self: &Arc<Self>,
+        topic: Topic,
+        payload: Bytes,
+    ) -> Result<impl Future<Output = Result<u64, PublishError>> + use<>, PublishError> {
+        let receipt = self.node.enqueue_rumor(topic, detached(payload)).await?;
+        // Counted now, because the message is published even if the client does not wait for the
         // answer.
         self.published.fetch_add(1, Ordering::Relaxed);
-        let published = self.node.publish(topic, payload).await;
-        self.published.fetch_sub(u64::from(published.is_err()), Ordering::Relaxed);
-        published
+        let this = Arc::clone(self);
+        Ok(receipt.inspect_err(move |_| _ = this.published.fetch_sub(1, Ordering::Relaxed)))
     }
 
     /// Sends an ordered message. Returns its position.
-    pub(super) async fn send(&self, payload: Bytes) -> Result<u64, SendError> {
-        self.count(self.node.multicast().send(payload)).await
+    pub(super) async fn send(self: &Arc<Self>, payload: Bytes) -> Result<u64, SendError> {
+        self.enqueue(payload).await?.await
+    }
+
+    /// Hands an ordered message to the node. The returned future waits for its position.
+    pub(super) async fn enqueue(
+        self: &Arc<Self>,
+        payload: Bytes,
+    ) -> Result<impl Future<Output = Result<u64, SendError>> + use<>, SendError> {
+        let receipt = self.count(self.node.multicast().enqueue(detached(payload))).await?;
+        let this = Arc::clone(self);
+        Ok(receipt.inspect_err(move |_| _ = this.sent.fetch_sub(1, Ordering::SeqCst)))
     }
 
     /// Sends an ordered message without waiting for its position.
@@ -180,5 +206,32 @@ impl Messages {
             }
             sleep(LOOK).await;
         }
+    }
+}
+
+/// The topic of a message that a client publishes.
+pub(super) fn to_topic(text: &str) -> Result<Topic, Status> {
+    if text.is_empty() {
+        return Ok(Topic::default());
+    }
+    topic(text).map_err(|reason| refused(Code::InvalidArgument, reason))
+}
+
+pub(super) fn publish_error(error: PublishError) -> Status {
+    match error {
+        PublishError::TooLarge { .. } => refused(Code::InvalidArgument, error),
+        PublishError::Full => refused(Code::ResourceExhausted, error),
+        PublishError::NoGossip => refused(Code::FailedPrecondition, error),
+        PublishError::Stopped => unknown(error),
+    }
+}
+
+pub(super) fn send_error(error: SendError) -> Status {
+    match error {
+        SendError::Unknown | SendError::Stopped => unknown(error),
+        SendError::TooLarge { .. } => refused(Code::InvalidArgument, error),
+        SendError::WindowFull => refused(Code::ResourceExhausted, error),
+        SendError::NoOrder => refused(Code::FailedPrecondition, error),
+        SendError::Leaving => refused(Code::Unavailable, error),
     }
 }

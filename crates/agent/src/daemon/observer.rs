@@ -174,15 +174,18 @@ pub(super) async fn soon<T>(answer: impl Future<Output = Result<T, Status>>) -> 
 
 /// Converts the answer of a member for a client of this agent.
 pub(super) fn relayed<T>(answer: Result<Response<T>, Status>) -> Result<Response<T>, Status> {
-    answer.map_err(|error| {
-        if error.metadata().contains_key(OUTCOME) {
-            return error;
-        }
-        unknown(format!(
-            "the member that this observer uses closed the connection: {}",
-            error.message()
-        ))
-    })
+    answer.map_err(relay_error)
+}
+
+/// Converts the error of a call to a member.
+pub(super) fn relay_error(error: Status) -> Status {
+    if error.metadata().contains_key(OUTCOME) {
+        return error;
+    }
+    unknown(format!(
+        "the member that this observer uses closed the connection: {}",
+        error.message()
+    ))
 }
 
 /// Reads the status of a member. An error means that the observer should use another one.

@@ -6,7 +6,10 @@ use super::{
     service::{Calls, Service},
 };
 use crate::{
-    api::{MESSAGE_BYTES_MAX, OUTCOME, outcome::refused, v1::agent_server::AgentServer},
+    api::{
+        ANSWER_BYTES_MAX, MESSAGE_BYTES_MAX, OUTCOME, outcome::refused,
+        v1::agent_server::AgentServer,
+    },
     log::TARGET,
     shutdown::Shutdown,
 };
@@ -175,7 +178,7 @@ async fn connection(guest: Guest, server: Server) {
     let cut = Arc::clone(&service.cut);
     let calls = AgentServer::new(service)
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
-        .max_encoding_message_size(MESSAGE_BYTES_MAX);
+        .max_encoding_message_size(ANSWER_BYTES_MAX);
     let mut connection = pin!(speak(stream, ConnectionRouter { calls, pages, tools, caller }));
     if let Some(over) = over {
         // This is enough for a probe.

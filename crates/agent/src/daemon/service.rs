@@ -9,12 +9,16 @@ use super::{
     lock_sessions::{Cut, LockSessions},
     lock_table::LockTable,
     message_log::MessageLog,
-    messages::Messages,
+    messages::{Messages, publish_error, send_error, to_topic},
     observer::{Upstream, relayed, soon},
+    rumor_log::RumorLog,
     status::StatusSource,
+    streaming, subscription,
 };
 use crate::{
     api::{
+        FROM,
+        cursor::instance_bytes,
         outcome::{refused, unknown},
         v1,
     },
@@ -22,10 +26,8 @@ use crate::{
     program::answering,
     shutdown::Shutdown,
 };
-use futures_util::{Stream, StreamExt as _, stream};
-use roundelay::{
-    Access, FailedLink, ForgetError, LockName, Name, Node, PublishError, SendError, Topic,
-};
+use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use roundelay::{Access, FailedLink, ForgetError, LockName, Name, Node};
 use std::{
     pin::Pin,
     sync::Arc,
@@ -33,7 +35,7 @@ use std::{
     time::Duration,
 };
 use tokio::sync::mpsc;
-use tonic::{Code, Request, Response, Status};
+use tonic::{Code, Request, Response, Status, Streaming};
 
 /// The limit of unread answers per call. Further renewals are dropped.
 const ANSWERS: usize = 8;
@@ -48,6 +50,7 @@ pub(super) struct Calls {
     pub(super) table: Arc<LockTable>,
     pub(super) messages: Arc<Messages>,
     pub(super) log: Arc<MessageLog>,
+    pub(super) rumors: Arc<RumorLog>,
     pub(super) status: StatusSource,
     pub(super) examiner: Examiner,
     /// The member that an observer passes calls on to.
@@ -73,6 +76,9 @@ impl v1::agent_server::Agent for Service {
     type LockStream = LockAnswers;
     type SubscribeStream = Answers<v1::Rumor>;
     type DeliveriesStream = Answers<v1::Delivery>;
+    type ListenStream = Answers<v1::ListenEvent>;
+    type PublishStreamStream = Answers<v1::PublishedBatch>;
+    type SendStreamStream = Answers<v1::SentBatch>;
 
     async fn lock(
         &self,
@@ -186,32 +192,38 @@ impl v1::agent_server::Agent for Service {
         request: Request<v1::PublishRequest>,
     ) -> Result<Response<v1::PublishResponse>, Status> {
         let v1::PublishRequest { topic, payload, audience } = request.into_inner();
-        let topic = if topic.is_empty() { Topic::default() } else { to_topic(&topic)? };
-        match self.calls.messages.publish(topic, payload).await {
-            Ok(sequence) => {
-                let reach = match audience {
-                    Some(audience) => {
-                        Some(self.calls.messages.wait_delivered(sequence, audience).await?)
-                    }
-                    None => None,
-                };
-                Ok(Response::new(v1::PublishResponse { sequence, reach }))
-            }
-            Err(error @ PublishError::TooLarge { .. }) => {
-                Err(refused(Code::InvalidArgument, error))
-            }
-            Err(error @ PublishError::Full) => Err(refused(Code::ResourceExhausted, error)),
-            Err(error @ PublishError::NoGossip) => Err(refused(Code::FailedPrecondition, error)),
-            Err(error @ PublishError::Stopped) => Err(unknown(error)),
-        }
+        let messages = &self.calls.messages;
+        let sequence = messages.publish(to_topic(&topic)?, payload).await.map_err(publish_error)?;
+        let reach = match audience {
+            Some(audience) => Some(messages.wait_delivered(sequence, audience).await?),
+            None => None,
+        };
+        Ok(Response::new(v1::PublishResponse { sequence, reach }))
+    }
+
+    async fn publish_stream(
+        &self,
+        request: Request<Streaming<v1::PublishBatch>>,
+    ) -> Result<Response<Self::PublishStreamStream>, Status> {
+        let answers = streaming::publish(Arc::clone(&self.calls.messages), request.into_inner());
+        Ok(Response::new(answers.map_ok(|sequences| v1::PublishedBatch { sequences }).boxed()))
+    }
+
+    async fn listen(
+        &self,
+        request: Request<v1::ListenRequest>,
+    ) -> Result<Response<Self::ListenStream>, Status> {
+        let events = subscription::listen(&self.calls.rumors, request.into_inner()).await?;
+        Ok(Response::new(events.map(Ok).boxed()))
     }
 
     async fn subscribe(
         &self,
         request: Request<v1::SubscribeRequest>,
     ) -> Result<Response<Self::SubscribeStream>, Status> {
-        let v1::SubscribeRequest { topic, fifo } = request.into_inner();
-        let topic = topic.as_deref().map(to_topic).transpose()?;
+        let v1::SubscribeRequest { topic: text, fifo } = request.into_inner();
+        let topic = text.as_deref().map(topic).transpose();
+        let topic = topic.map_err(|reason| refused(Code::InvalidArgument, reason))?;
         let rumors = match topic {
             topic if fifo => self.calls.node.subscribe_fifo(topic),
             Some(topic) => self.calls.node.subscribe(topic),
@@ -230,6 +242,7 @@ impl v1::agent_server::Agent for Service {
                             payload: rumor.payload,
                             missed,
                             topic: rumor.topic.to_string(),
+                            instance: instance_bytes(rumor.life),
                         };
                         return Some((Ok(rumor), rumors));
                     }
@@ -246,14 +259,20 @@ impl v1::agent_server::Agent for Service {
         if let Some(upstream) = &self.calls.upstream {
             return relayed(upstream.member()?.send(request).await);
         }
-        match self.calls.messages.send(request.into_inner().payload).await {
-            Ok(position) => Ok(Response::new(v1::SendResponse { position })),
-            Err(error @ (SendError::Unknown | SendError::Stopped)) => Err(unknown(error)),
-            Err(error @ SendError::TooLarge { .. }) => Err(refused(Code::InvalidArgument, error)),
-            Err(error @ SendError::WindowFull) => Err(refused(Code::ResourceExhausted, error)),
-            Err(error @ SendError::NoOrder) => Err(refused(Code::FailedPrecondition, error)),
-            Err(error @ SendError::Leaving) => Err(refused(Code::Unavailable, error)),
-        }
+        let sent = self.calls.messages.send(request.into_inner().payload).await;
+        Ok(Response::new(v1::SendResponse { position: sent.map_err(send_error)? }))
+    }
+
+    async fn send_stream(
+        &self,
+        request: Request<Streaming<v1::SendBatch>>,
+    ) -> Result<Response<Self::SendStreamStream>, Status> {
+        let batches = request.into_inner();
+        let answers = match &self.calls.upstream {
+            Some(upstream) => streaming::relay(Arc::clone(upstream), batches).boxed(),
+            None => streaming::send(Arc::clone(&self.calls.messages), batches).boxed(),
+        };
+        Ok(Response::new(answers.map_ok(|positions| v1::SentBatch { positions }).boxed()))
     }
 
     async fn deliveries(
@@ -267,8 +286,10 @@ impl v1::agent_server::Agent for Service {
             0 => calls.log.next(),
             from => Some(calls.log.cursor(from)),
         };
-        let order = stream::unfold(Some((calls, from)), |state| async move {
-            let (calls, from) = state?;
+        let first = from.map_or(0, |from| from.position);
+        let bookmark = calls.log.bookmark(first);
+        let order = stream::unfold(Some((calls, from, bookmark)), |state| async move {
+            let (calls, from, bookmark) = state?;
             let cursor = match from {
                 Some(cursor) => cursor,
                 None => calls.log.begin().await?,
@@ -276,7 +297,9 @@ impl v1::agent_server::Agent for Service {
             let name = |delivery: &roundelay::Delivery| calls.node.name_of(delivery.sender);
             match calls.log.read(cursor, name).await {
                 Some((kind, next)) => {
-                    Some((Ok(v1::Delivery { kind: Some(kind) }), Some((calls, Some(next)))))
+                    bookmark.set(next.position);
+                    let delivery = v1::Delivery { kind: Some(kind) };
+                    Some((Ok(delivery), Some((calls, Some(next), bookmark))))
                 }
                 None if calls.log.is_past(cursor) => {
                     let reason =
@@ -286,7 +309,9 @@ impl v1::agent_server::Agent for Service {
                 None => None,
             }
         });
-        Ok(Response::new(Box::pin(order)))
+        let mut response = Response::new(order.boxed());
+        response.metadata_mut().insert(FROM, first.into());
+        Ok(response)
     }
 
     async fn force(
@@ -347,10 +372,6 @@ impl Stream for LockAnswers {
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         self.0.poll_recv(cx).map(|answer| answer.map(|answer| *answer))
     }
-}
-
-fn to_topic(text: &str) -> Result<Topic, Status> {
-    topic(text).map_err(|reason| refused(Code::InvalidArgument, reason))
 }
 
 fn to_lock(text: &str) -> Result<LockName, Status> {

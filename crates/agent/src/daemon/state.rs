@@ -18,13 +18,14 @@ use super::{
     messages::Messages,
     metrics::Metrics,
     observer::Upstream,
+    rumor_log::RumorLog,
     server::{self, REMOTE_MAX, Server},
     service::Calls,
     status::StatusSource,
 };
 use crate::{args::security::Security, dashboard::update::Story, shutdown::Shutdown};
 use bytes::Bytes;
-use roundelay::{Delivered, Guest, Name, Node, SendError, View};
+use roundelay::{Delivered, Guest, Name, Node, Rumors, SendError, View};
 use std::{path::PathBuf, sync::Arc};
 use tokio::sync::mpsc;
 
@@ -54,6 +55,7 @@ pub struct AgentState {
     table: Arc<LockTable>,
     sessions: Arc<LockSessions>,
     log: Arc<MessageLog>,
+    rumors: Arc<RumorLog>,
     messages: Arc<Messages>,
     feed: Arc<Source>,
     /// The wish to leave the group, and its fulfilment.
@@ -98,6 +100,7 @@ impl AgentState {
             Messages::new(node.clone(), Arc::clone(&group), upstream.clone(), shutdown.clone());
         let feed = Source::new(node.clone(), Arc::clone(&log), Arc::clone(&group));
         let (messages, feed) = (Arc::new(messages), Arc::new(feed));
+        let rumors = Arc::new(RumorLog::new(node.clone(), node.subscribe_all()));
         let left = Shutdown::new();
         Self {
             node,
@@ -109,11 +112,17 @@ impl AgentState {
             table,
             sessions,
             log,
+            rumors,
             messages,
             feed,
             shutdown,
             left,
         }
+    }
+
+    /// Uses a subscription that began before the node started, so that clients get its first rumors, too.
+    pub(super) fn with_rumors(self, rumors: Rumors) -> Self {
+        Self { rumors: Arc::new(RumorLog::new(self.node.clone(), rumors)), ..self }
     }
 
     /// Serves clients until [`AgentState::close`].
@@ -127,7 +136,10 @@ impl AgentState {
             admission,
             left: self.left.clone(),
         };
+        let rumors = Arc::clone(&self.rumors);
+        let filling = tokio::spawn(async move { rumors.fill().await });
         server::serve(guests, server).await;
+        filling.abort();
     }
 
     /// What programs call.
@@ -140,6 +152,7 @@ impl AgentState {
             drain: Arc::clone(&self.health.drain),
             messages: Arc::clone(&self.messages),
             log: Arc::clone(&self.log),
+            rumors: Arc::clone(&self.rumors),
             status: StatusSource {
                 node: self.node.clone(),
                 listed: self.options.listed.iter().map(|(name, _)| name.id()).collect(),

@@ -2,7 +2,7 @@
 
 use super::{health::Health, message_log::MessageLog};
 use crate::{api::v1, boot, dashboard::update};
-use roundelay::{Node, NodeId, PeerState, Time, core::node};
+use roundelay::{MemberState, Node, NodeId, PeerState, Time, core::node};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 /// The delay of an ordered message after which the status names the member that causes it.
@@ -28,21 +28,26 @@ impl StatusSource {
         let listed = self.listed.iter().filter(|_| view.is_none());
         let mut known: BTreeMap<NodeId, PeerState> =
             listed.map(|id| (*id, PeerState::Down)).collect();
+        let hears_anybody = status.peers.iter().any(|(_, state)| *state == PeerState::Up);
         known.extend(status.peers);
         let in_view = view.iter().flat_map(|view| view.members.iter());
         for member in in_view {
             known.entry(member.id).or_insert(PeerState::Down);
         }
         known.insert(node.name().id(), PeerState::Up);
-        let gossip = status.gossip.unwrap_or_default();
-        let network = node.members().await.into_iter().chain(gossip.gone);
-        let mut places: BTreeMap<NodeId, (String, bool)> =
-            network.map(|member| (member.name.id(), (member.address, !member.in_group))).collect();
-        // This agent is connected to a few observers only, so a closed connection does not mean
-        // that one has left.
-        let observers = places.iter().filter(|(_, (_, observes))| *observes);
-        for (id, _) in observers {
-            known.insert(*id, PeerState::Up);
+        let mut places = BTreeMap::new();
+        for member in node.members().await.into_iter().chain(node.former_members().await) {
+            let id = member.name.id();
+            // This agent is connected to a few observers only, so the gossip knows their state. It learns
+            // nothing while this agent is cut off.
+            match member.state {
+                _ if member.in_group => {}
+                MemberState::Alive if hears_anybody => _ = known.insert(id, PeerState::Up),
+                MemberState::Alive => _ = known.insert(id, PeerState::Suspect),
+                MemberState::Dead => _ = known.insert(id, PeerState::Down),
+                MemberState::Left => _ = known.entry(id).and_modify(|it| *it = PeerState::Left),
+            }
+            places.insert(id, (member.address, !member.in_group));
         }
         let mut members: Vec<v1::Member> = known
             .into_iter()

@@ -550,6 +550,88 @@ pub struct Rumor {
     /// Topic of the message.
     #[prost(string, tag = "6")]
     pub topic: ::prost::alloc::string::String,
+    /// Identifies the run of the node that published the message: 16 bytes. No other message has the same instance and
+    /// sequence.
+    #[prost(bytes = "bytes", tag = "7")]
+    pub instance: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PublishBatch {
+    /// Topic of these messages, as in PublishRequest.
+    #[prost(string, tag = "1")]
+    pub topic: ::prost::alloc::string::String,
+    /// Contents of the messages, at most 64 MiB together.
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub payloads: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PublishedBatch {
+    /// Numbers of the next messages, as in PublishResponse.
+    #[prost(uint64, repeated, tag = "1")]
+    pub sequences: ::prost::alloc::vec::Vec<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListenRequest {
+    /// As in SubscribeRequest.
+    #[prost(bool, tag = "6")]
+    pub fifo: bool,
+    /// Most messages in one event. 0 means 1, so that each message has a cursor of its own.
+    #[prost(uint32, tag = "7")]
+    pub batch: u32,
+    /// Not set: all topics.
+    #[prost(oneof = "listen_request::Topics", tags = "1, 2")]
+    pub topics: ::core::option::Option<listen_request::Topics>,
+    /// Not set: the messages that arrive from now on.
+    #[prost(oneof = "listen_request::Start", tags = "3, 4, 5")]
+    pub start: ::core::option::Option<listen_request::Start>,
+}
+/// Nested message and enum types in `ListenRequest`.
+pub mod listen_request {
+    /// Not set: all topics.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Topics {
+        /// Exactly this topic.
+        #[prost(string, tag = "1")]
+        Topic(::prost::alloc::string::String),
+        /// All topics that match. A "\*" stands for any text, which may be empty or contain "/".
+        #[prost(string, tag = "2")]
+        Pattern(::prost::alloc::string::String),
+    }
+    /// Not set: the messages that arrive from now on.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Start {
+        /// Continue after the event with this cursor. Ask for the same topics as before.
+        #[prost(bytes, tag = "3")]
+        Cursor(::prost::bytes::Bytes),
+        /// Begin with the messages that this agent has received within this time, in milliseconds.
+        #[prost(uint64, tag = "4")]
+        SinceMs(u64),
+        /// Begin with this number of earlier messages on the topics.
+        #[prost(uint64, tag = "5")]
+        Last(u64),
+    }
+}
+/// An event can have neither gaps nor messages. Its cursor has then moved past messages on other topics.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListenEvent {
+    #[prost(message, repeated, tag = "1")]
+    pub gaps: ::prost::alloc::vec::Vec<Gap>,
+    /// Their field "missed" is always 0.
+    #[prost(message, repeated, tag = "2")]
+    pub rumors: ::prost::alloc::vec::Vec<Rumor>,
+    /// Opaque. Store it when the messages of this event are handled.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub cursor: ::prost::bytes::Bytes,
+}
+/// Messages that the subscriber has not received and that are no longer stored. Their topics are unknown.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Gap {
+    /// Name of the node that published them.
+    #[prost(string, tag = "1")]
+    pub origin: ::prost::alloc::string::String,
+    /// Upper limit of their number: messages on all topics count, and a large message counts once per 60 KiB.
+    #[prost(uint64, tag = "2")]
+    pub count: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SendRequest {
@@ -561,6 +643,18 @@ pub struct SendResponse {
     /// Position of the message, counted from 1.
     #[prost(uint64, tag = "1")]
     pub position: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SendBatch {
+    /// Contents of the messages: at most 16 MiB each, and 64 MiB together.
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    pub payloads: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SentBatch {
+    /// Positions of the next messages, as in SendResponse.
+    #[prost(uint64, repeated, tag = "1")]
+    pub positions: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeliveriesRequest {
@@ -1015,6 +1109,58 @@ pub mod agent_client {
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Subscribe"));
             self.inner.server_streaming(req, path, codec).await
         }
+        /// Publishes many messages in the given order, without waiting for each answer. See SendStream for answers and errors.
+        pub async fn publish_stream(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::PublishBatch>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::PublishedBatch>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/PublishStream",
+            );
+            let mut req = request.into_streaming_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "PublishStream"));
+            self.inner.streaming(req, path, codec).await
+        }
+        /// Like Subscribe, with topic patterns, earlier messages, and a cursor in each event. A call with that cursor
+        /// continues after the event, also at a restarted agent or at another one. The first event comes immediately and has
+        /// only a cursor.
+        pub async fn listen(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListenRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::ListenEvent>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Listen",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Listen"));
+            self.inner.server_streaming(req, path, codec).await
+        }
         /// Sends a totally ordered message, and returns once it has its position, which never changes.
         pub async fn send(
             &mut self,
@@ -1037,8 +1183,37 @@ pub mod agent_client {
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Send"));
             self.inner.unary(req, path, codec).await
         }
+        /// Sends many messages in the given order, without waiting for each answer. Each message gets the answer of Send, in
+        /// the same order, but the batches of answers can have other sizes. An error ends the call, and its outcome applies to
+        /// all messages without an answer. Read the answers while sending.
+        pub async fn send_stream(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::SendBatch>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::SentBatch>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/SendStream",
+            );
+            let mut req = request.into_streaming_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "SendStream"));
+            self.inner.streaming(req, path, codec).await
+        }
         /// Returns the ordered messages from a position on, as far back as this agent stores them, and then new ones as
-        /// they arrive.
+        /// they arrive. The position is the cursor: to continue after a restart, ask for the next one, and compare the group
+        /// in Status. The initial metadata entry "roundelay-from" has the first position of the stream, or 0 if the agent
+        /// does not know it yet.
         pub async fn deliveries(
             &mut self,
             request: impl tonic::IntoRequest<super::DeliveriesRequest>,
@@ -1252,11 +1427,51 @@ pub mod agent_server {
             &self,
             request: tonic::Request<super::SubscribeRequest>,
         ) -> std::result::Result<tonic::Response<Self::SubscribeStream>, tonic::Status>;
+        /// Server streaming response type for the PublishStream method.
+        type PublishStreamStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::PublishedBatch, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Publishes many messages in the given order, without waiting for each answer. See SendStream for answers and errors.
+        async fn publish_stream(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::PublishBatch>>,
+        ) -> std::result::Result<
+            tonic::Response<Self::PublishStreamStream>,
+            tonic::Status,
+        >;
+        /// Server streaming response type for the Listen method.
+        type ListenStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::ListenEvent, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Like Subscribe, with topic patterns, earlier messages, and a cursor in each event. A call with that cursor
+        /// continues after the event, also at a restarted agent or at another one. The first event comes immediately and has
+        /// only a cursor.
+        async fn listen(
+            &self,
+            request: tonic::Request<super::ListenRequest>,
+        ) -> std::result::Result<tonic::Response<Self::ListenStream>, tonic::Status>;
         /// Sends a totally ordered message, and returns once it has its position, which never changes.
         async fn send(
             &self,
             request: tonic::Request<super::SendRequest>,
         ) -> std::result::Result<tonic::Response<super::SendResponse>, tonic::Status>;
+        /// Server streaming response type for the SendStream method.
+        type SendStreamStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::SentBatch, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Sends many messages in the given order, without waiting for each answer. Each message gets the answer of Send, in
+        /// the same order, but the batches of answers can have other sizes. An error ends the call, and its outcome applies to
+        /// all messages without an answer. Read the answers while sending.
+        async fn send_stream(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::SendBatch>>,
+        ) -> std::result::Result<tonic::Response<Self::SendStreamStream>, tonic::Status>;
         /// Server streaming response type for the Deliveries method.
         type DeliveriesStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::Delivery, tonic::Status>,
@@ -1264,7 +1479,9 @@ pub mod agent_server {
             + std::marker::Send
             + 'static;
         /// Returns the ordered messages from a position on, as far back as this agent stores them, and then new ones as
-        /// they arrive.
+        /// they arrive. The position is the cursor: to continue after a restart, ask for the next one, and compare the group
+        /// in Status. The initial metadata entry "roundelay-from" has the first position of the stream, or 0 if the agent
+        /// does not know it yet.
         async fn deliveries(
             &self,
             request: tonic::Request<super::DeliveriesRequest>,
@@ -1859,6 +2076,98 @@ pub mod agent_server {
                     };
                     Box::pin(fut)
                 }
+                "/roundelay.client.v1.Agent/PublishStream" => {
+                    #[allow(non_camel_case_types)]
+                    struct PublishStreamSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::StreamingService<super::PublishBatch>
+                    for PublishStreamSvc<T> {
+                        type Response = super::PublishedBatch;
+                        type ResponseStream = T::PublishStreamStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                tonic::Streaming<super::PublishBatch>,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::publish_stream(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PublishStreamSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/Listen" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListenSvc<T: Agent>(pub Arc<T>);
+                    impl<
+                        T: Agent,
+                    > tonic::server::ServerStreamingService<super::ListenRequest>
+                    for ListenSvc<T> {
+                        type Response = super::ListenEvent;
+                        type ResponseStream = T::ListenStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListenRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::listen(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListenSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/roundelay.client.v1.Agent/Send" => {
                     #[allow(non_camel_case_types)]
                     struct SendSvc<T: Agent>(pub Arc<T>);
@@ -1898,6 +2207,50 @@ pub mod agent_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/SendStream" => {
+                    #[allow(non_camel_case_types)]
+                    struct SendStreamSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::StreamingService<super::SendBatch>
+                    for SendStreamSvc<T> {
+                        type Response = super::SentBatch;
+                        type ResponseStream = T::SendStreamStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<tonic::Streaming<super::SendBatch>>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::send_stream(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SendStreamSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.streaming(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

@@ -1,9 +1,9 @@
 //! Reports as text for people. Texts from other nodes are escaped.
 
 use super::report::{
-    AgentStatus, Check, Clock, Finding, HolderLine, LockLine, MemberLine, Message, MissingLine,
-    PeerLine, PeerState, Queue, Queued, QuorumState, Reach, Report, RingStatus, Role, Rumor,
-    RumorStatus, Setting, WaitLine,
+    AgentStatus, Check, Clock, Finding, Handled, HolderLine, LockLine, MemberLine, Message,
+    MissingLine, PeerLine, PeerState, Queue, Queued, QuorumState, Reach, Report, RingStatus, Role,
+    Rumor, RumorStatus, Setting, WaitLine,
 };
 use crate::{
     log,
@@ -37,17 +37,14 @@ pub fn describe(report: &Report) -> String {
             format!("you have lost the lock (fence {fence}): {}", escape(reason))
         }
         Report::Rumor(rumor) => describe_rumor(rumor),
-        Report::Delivered(message) => describe_message(message),
+        Report::Delivered(message) | Report::DeliveredBytes { message, .. } => {
+            describe_message(message)
+        }
+        Report::Saved { path, .. } => escape(path),
+        Report::Handled(handled) => describe_handled(handled),
         Report::Peer { name, state } => format!("{} {}", escape(name), state_words(*state)),
         Report::Error { message } => log::error(message),
-        Report::Waiting { names, addresses } => {
-            let shown: Vec<String> = names
-                .iter()
-                .zip(addresses)
-                .map(|(name, address)| format!("{} ({address})", escape(name)))
-                .collect();
-            format!("waiting for {}…", shown.join(", "))
-        }
+        Report::Waiting { names, addresses } => describe_waiting(names, addresses),
         Report::Ring { members, started, next } => describe_ring(members, *started, next),
         Report::RingStatus(status) => ring_status(status),
         Report::RumorStatus(status) => rumor_status(status),
@@ -162,6 +159,22 @@ fn describe_rumor(rumor: &Rumor) -> String {
 fn describe_message(message: &Message) -> String {
     let Message { position, time, sender, text, .. } = message;
     format!("{position:>5}  {}: {}   (time {time})", escape(sender), escape(text))
+}
+
+fn describe_handled(handled: &Handled) -> String {
+    let end = match (handled.code, handled.signal) {
+        _ if handled.timed_out => "exceeded --exec-timeout and was stopped".into(),
+        (Some(code), _) => format!("exited with code {code}"),
+        (None, signal) => format!("died of signal {}", signal.unwrap_or_default()),
+    };
+    let retry = handled.retry_ms.map(|ms| format!("; trying again in {} s", ms / 1000));
+    let (subject, ms) = (escape(&handled.subject), handled.took_ms);
+    format!("{subject}: the handler {end} after {ms} ms{}", retry.unwrap_or_default())
+}
+
+fn describe_waiting(names: &[String], addresses: &[String]) -> String {
+    let shown = names.iter().zip(addresses).map(|(name, at)| format!("{} ({at})", escape(name)));
+    format!("waiting for {}…", shown.collect::<Vec<_>>().join(", "))
 }
 
 fn describe_queue(queue: &Queue) -> String {
@@ -500,8 +513,14 @@ mod tests {
     fn texts_of_others_are_escaped() {
         let text = "\x1b]0;gotcha\x07".to_owned();
         let topic = Some("a\u{202e}b".into());
-        let rumor =
-            Rumor { origin: "p\u{9b}".into(), sequence: 1, hops: 2, topic, text: text.clone() };
+        let rumor = Rumor {
+            origin: "p\u{9b}".into(),
+            sequence: 1,
+            hops: 2,
+            topic,
+            text: text.clone(),
+            base64: None,
+        };
         let message = Message { position: 1, time: 1, sender: "a\x1b".into(), sequence: 1, text };
         for report in [
             Report::Rumor(rumor.clone()),
@@ -520,6 +539,7 @@ mod tests {
     fn long_lists_show_their_end() {
         let rumors = (1..=150)
             .map(|sequence| Rumor {
+                base64: None,
                 origin: "a".into(),
                 sequence,
                 hops: 1,

@@ -1,6 +1,7 @@
 //! What can be reported. The events and fields are a contract that scripts rely on.
 
 use super::jobs::{DrainLine, JobLine, RunLine};
+use base64::{Engine as _, prelude::BASE64_STANDARD};
 use serde::{Deserialize, Serialize, Serializer};
 
 /// Something that happened, or the answer to a command.
@@ -46,6 +47,23 @@ pub enum Report {
     Rumor(Rumor),
     /// The next message of the order.
     Delivered(Message),
+    /// The next message of the order, if it is not UTF-8.
+    #[serde(rename = "delivered")]
+    DeliveredBytes {
+        #[serde(flatten)]
+        message: Message,
+        base64: String,
+    },
+    /// A message was written to a file.
+    Saved {
+        path: String,
+        bytes: usize,
+        origin: String,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        topic: Option<String>,
+    },
+    /// A handler has exited.
+    Handled(Handled),
     /// A peer's state changed.
     Peer { name: String, state: PeerState },
     /// Something was refused, or went wrong.
@@ -167,18 +185,50 @@ pub struct Rumor {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topic: Option<String>,
     pub text: String,
+    /// The exact content, if it is not UTF-8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub base64: Option<String>,
 }
 
 impl From<roundelay::Rumor> for Rumor {
     fn from(rumor: roundelay::Rumor) -> Self {
+        let (text, base64) = text_and_base64(&rumor.payload);
         Self {
             origin: rumor.origin,
             sequence: rumor.sequence,
             hops: rumor.hops,
             topic: (!rumor.topic.is_default()).then(|| rumor.topic.to_string()),
-            text: String::from_utf8_lossy(&rumor.payload).into_owned(),
+            text,
+            base64,
         }
     }
+}
+
+/// A payload as text, and also in Base64 if the text cannot represent it.
+pub fn text_and_base64(payload: &[u8]) -> (String, Option<String>) {
+    match str::from_utf8(payload) {
+        Ok(text) => (text.to_owned(), None),
+        Err(_) => (String::from_utf8_lossy(payload).into(), Some(BASE64_STANDARD.encode(payload))),
+    }
+}
+
+/// One run of a handler.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Handled {
+    /// The node that has sent the message, or that has come or gone.
+    pub origin: String,
+    pub id: Option<String>,
+    pub attempt: u64,
+    pub ok: bool,
+    pub code: Option<i32>,
+    pub signal: Option<i32>,
+    pub timed_out: bool,
+    pub took_ms: u64,
+    /// The pause before the next attempt, if there is one.
+    pub retry_ms: Option<u64>,
+    /// Names the message for people.
+    #[serde(skip)]
+    pub subject: String,
 }
 
 /// How many nodes have received a rumor.
@@ -487,10 +537,13 @@ mod tests {
         }
     }
 
+    fn rumor(topic: Option<String>, text: String) -> Rumor {
+        Rumor { origin: "p2".into(), sequence: 3, hops: 2, topic, text, base64: None }
+    }
+
     #[test]
     fn the_contract() {
         let text = "a \"b\"\u{1b}[2J\u{7f}\u{9b}\u{202e}".to_owned();
-        let rumor = |topic, text| Rumor { origin: "p2".into(), sequence: 3, hops: 2, topic, text };
         let delivered =
             Message { position: 9, time: 31, sender: "p2".into(), sequence: 4, text: "x".into() };
         let unheard = || vec!["p3".into()];

@@ -4,11 +4,12 @@ use super::{
     Format, OutputArgs,
     agent::{Whom, topic},
     duration,
+    receive::{Handle, Receive},
 };
 use clap::{Args, Command, FromArgMatches as _, Subcommand};
 use roundelay::{LockName, Topic, core::tokenring::PERMITS_MAX};
 use roundelay_agent::args::{period, time};
-use std::{ffi::OsString, time::Duration};
+use std::{ffi::OsString, path::PathBuf, time::Duration};
 
 /// The most permits of a lock.
 const PERMITS: i64 = PERMITS_MAX as i64;
@@ -27,7 +28,11 @@ const MEMBERS: &str = "\
 Examples:
   roundelay members
   roundelay members --watch
-  roundelay members --output json | jq -r '.members[].name'";
+  roundelay members --output json | jq -r '.members[].name'
+  roundelay members --watch --exec ./update-proxy.sh
+
+The program of --exec runs once for each known node, and then whenever one comes or goes. It finds the node in \
+$ROUNDELAY_MEMBER and $ROUNDELAY_MEMBER_ADDRESS, and up, down or left in $ROUNDELAY_MEMBER_STATE.";
 
 const STATUS: &str = "\
 Examples:
@@ -55,7 +60,7 @@ pub(crate) enum Client {
     Jobs(Jobs),
     /// List the members of the group and whether they respond
     #[command(after_help = MEMBERS)]
-    Members(Look),
+    Members(Members),
     /// Show the state of the local agent
     #[command(after_help = STATUS)]
     Status(Look),
@@ -239,6 +244,7 @@ Examples:
   roundelay publish deploys 'web 2.1 is out'
   roundelay publish deploys 'web 2.1 is out' --wait all --timeout 5s
   tail -f access.log | roundelay publish log/web1    one message per line
+  roundelay publish config --file nginx.conf         any content, up to 64 MiB
 
 Topics need no setup: `roundelay subscribe TOPIC` on any machine receives the messages. They arrive \
 once at each connected node, in no particular order; use `roundelay send` if the order matters.
@@ -263,10 +269,18 @@ pub(crate) struct Publish {
 #[command(after_help = "\
 Examples:
   roundelay subscribe deploys
-  roundelay subscribe log/web1 --fifo              lines of a log, in order
-  roundelay subscribe --output json | jq .topic    all topics")]
+  roundelay subscribe 'log/*' --fifo               lines of all logs, in order
+  roundelay subscribe --output json | jq .topic    all topics
+  roundelay subscribe deploys --as deployer --exec ./deploy.sh
+  roundelay subscribe config --last 1 --count 1 --raw > nginx.conf
+
+The command survives a restart of its agent of up to 30 seconds, with --as of any length. A restarted agent gets the \
+messages of the last ten minutes from the others. The command reports messages that are no longer stored.
+
+The program of --exec reads the message from stdin. It finds the topic in $ROUNDELAY_TOPIC, the publisher in \
+$ROUNDELAY_ORIGIN, and a unique id in $ROUNDELAY_ID.")]
 pub(crate) struct Subscribe {
-    /// Topic to print [default: all]
+    /// Topic to print, in which * stands for any text [default: all]
     #[arg(value_name = "TOPIC", value_parser = topic)]
     pub(crate) topic: Option<Topic>,
 
@@ -274,11 +288,42 @@ pub(crate) struct Subscribe {
     #[arg(long)]
     pub(crate) fifo: bool,
 
+    /// Treat * in TOPIC as an ordinary character
+    #[arg(long, requires = "topic")]
+    pub(crate) exact: bool,
+
+    /// Begin with the messages that the agent has received within this time (30s, 5m, 1h)
+    #[arg(long, value_name = "TIME", value_parser = duration, conflicts_with = "last")]
+    pub(crate) since: Option<Duration>,
+
+    /// Begin with the last N messages
+    #[arg(long, value_name = "N")]
+    pub(crate) last: Option<u64>,
+
+    #[command(flatten)]
+    pub(crate) receive: Receive,
+
+    /// Run the program for up to N messages at a time
+    #[arg(long, value_name = "N", default_value_t = 1, requires = "exec")]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=256))]
+    pub(crate) parallel: u16,
+
     #[command(flatten)]
     pub(crate) call: Call,
 }
 
-/// `roundelay members`, `roundelay status`, and a part of `roundelay locks`
+/// `roundelay members`
+#[derive(Debug, Args)]
+#[command(mut_arg("exec", |exec| exec.requires("watch")))]
+pub(crate) struct Members {
+    #[command(flatten)]
+    pub(crate) look: Look,
+
+    #[command(flatten)]
+    pub(crate) handle: Handle,
+}
+
+/// `roundelay status`, and a part of `roundelay members` and `roundelay locks`
 #[derive(Debug, Args)]
 pub(crate) struct Look {
     /// Keep running, and print again after each change
@@ -310,6 +355,10 @@ pub(crate) struct Say {
     /// Text to send [default: each line of stdin is a message]
     pub(crate) text: Option<String>,
 
+    /// Send this file as one message, whatever it contains; - is stdin
+    #[arg(long, value_name = "FILE", conflicts_with = "text")]
+    pub(crate) file: Option<PathBuf>,
+
     #[command(flatten)]
     pub(crate) call: Call,
 }
@@ -322,6 +371,8 @@ Examples:
   roundelay deliveries --once > chat.txt
   roundelay deliveries --once --output json > chat.json
       save the messages so far, with positions and times
+  roundelay deliveries --as applier --exec ./apply.sh
+      run a program for each message, which it reads from stdin
 
 An agent keeps the last 10,000 messages in memory and fetches them from the other members after a \
 restart. With --data-dir and --durable they are also on disk and survive a restart of all agents.")]
@@ -333,6 +384,9 @@ pub(crate) struct Deliveries {
     /// Print the messages that the agent has now, and exit
     #[arg(long)]
     pub(crate) once: bool,
+
+    #[command(flatten)]
+    pub(crate) receive: Receive,
 
     #[command(flatten)]
     pub(crate) call: Call,

@@ -59,7 +59,8 @@ async fn look(ask: &Ask, output: &Output) -> anyhow::Result<bool> {
         .into_inner();
 
     let failed = examined.failed_links;
-    // Observers are not checked: there may be many of them, and no other node depends on them.
+    let dead_observers: Vec<Finding> = members.iter().filter_map(dead_observer).collect();
+    // Observers are not visited: there may be many of them, and no other node depends on them.
     let others = members.into_iter().filter(|it| it.name != status.node && !it.observer);
     // A member that has left is not missing.
     let others = others.filter(|other| other.member || other.state() != v1::member::State::Left);
@@ -77,6 +78,7 @@ async fn look(ask: &Ask, output: &Output) -> anyhow::Result<bool> {
         finding(Check::Member, &link.address, Err(text))
     }));
     findings.extend(visits.iter().map(|(member, seen)| reach(member, seen, &status, &failed)));
+    findings.extend(dead_observers);
     findings.push(versions(&status, &seen));
     findings.push(clocks(&seen));
     findings.push(certificate(examined.certificate.as_ref(), SystemTime::now()));
@@ -230,6 +232,17 @@ fn reach(
         }
     };
     finding(Check::Member, name, found)
+}
+
+fn dead_observer(member: &v1::Member) -> Option<Finding> {
+    let v1::Member { name, address, observer, .. } = member;
+    (*observer && member.state() == v1::member::State::Down).then(|| {
+        let text = format!(
+            "gone; this observer was last at {address}. Start it, or check the network. If it is not coming back: \
+             roundelay forget {name}"
+        );
+        finding(Check::Member, name, Err(text))
+    })
 }
 
 fn versions(status: &v1::StatusResponse, seen: &[(&str, &Seen)]) -> Finding {

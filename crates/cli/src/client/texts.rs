@@ -1,4 +1,4 @@
-//! The text to send: an argument, or the lines of standard input.
+//! The content to send: an argument, a file, or the lines of standard input.
 
 use crate::{
     args::Format,
@@ -7,48 +7,66 @@ use crate::{
     output::Output,
     terminal::Terminal,
 };
+use bytes::Bytes;
+use std::{
+    fs::File,
+    io::{self, Read},
+    path::PathBuf,
+};
+use tokio::task::spawn_blocking;
 
-/// The texts that a command sends, one after the other.
-pub(super) enum Texts {
-    Given(Option<String>),
-    Lines { input: Input, read: u64 },
+/// The lines of standard input.
+pub(super) struct Lines {
+    input: Input,
+    /// The number of the last line that was read.
+    pub(super) read: u64,
 }
 
-impl Texts {
-    /// Uses this text, or the lines of standard input.
-    pub(super) async fn of(text: Option<String>, output: &Output) -> Self {
-        if text.is_some() {
-            return Self::Given(text);
-        }
+impl Lines {
+    pub(super) async fn start(output: &Output) -> Self {
         // Without a line editor, which would interfere with the printed output.
         let (input, _) = Input::start(Format::Json, &Terminal::find());
         if !input.is_script() {
             output.aside("type one message per line; Ctrl-D ends the input").await;
         }
-        Self::Lines { input, read: 0 }
+        Self { input, read: 0 }
     }
 
-    /// The next text, or `None` after the last one.
-    pub(super) async fn next(&mut self) -> Result<Option<String>, Usage> {
-        let (input, read) = match self {
-            Self::Given(text) => return Ok(text.take()),
-            Self::Lines { input, read } => (input, read),
-        };
-        *read += 1;
-        match input.line().await {
-            Command::Line(text) => Ok(Some(text)),
+    /// The next line, or `None` after the last one. Nothing is lost if the caller stops waiting.
+    pub(super) async fn next(&mut self) -> Result<Option<Bytes>, Usage> {
+        match self.input.line().await {
+            Command::Line(text) => {
+                self.read += 1;
+                Ok(Some(text.into()))
+            }
             Command::Flawed(flaw) => Err(Usage(format!(
-                "line {read}: {flaw}; this line and the following ones were not sent"
+                "line {}: {flaw}; this line and the following ones were not sent. `--file -` sends any input as \
+                 one message",
+                self.read + 1
             ))),
             Command::Quit { .. } | Command::End => Ok(None),
         }
     }
+}
 
-    /// Adds the line number to an error if the texts are lines of standard input.
-    pub(super) fn place(&self, error: anyhow::Error) -> anyhow::Error {
-        match self {
-            Self::Given(_) => error,
-            Self::Lines { read, .. } => error.context(format!("line {read}")),
-        }
-    }
+/// Reads a file of at most `limit` bytes. The path `-` stands for standard input.
+pub(super) async fn read_file(path: PathBuf, limit: usize) -> anyhow::Result<Bytes> {
+    let is_stdin = path.as_os_str() == "-";
+    let name = if is_stdin { "the input".into() } else { path.display().to_string() };
+    let read = spawn_blocking(move || {
+        let file: Box<dyn Read> =
+            if is_stdin { Box::new(io::stdin()) } else { Box::new(File::open(path)?) };
+        let mut content = Vec::new();
+        file.take(limit as u64 + 1).read_to_end(&mut content).map(|_| content)
+    });
+    let content =
+        read.await?.map_err(|error| Usage(format!("cannot read {name}: {error}; check --file")))?;
+    let mib = limit >> 20;
+    anyhow::ensure!(
+        content.len() <= limit,
+        Usage(format!(
+            "{name} is larger than {mib} MiB, the limit of a message; compress or split it"
+        ))
+    );
+    Ok(content.into())
 }

@@ -1,0 +1,249 @@
+//! The last rumors in the order of their arrival, which subscribers read at their own pace.
+
+use crate::{
+    api::{cursor, v1},
+    boot,
+};
+use bytes::Bytes;
+use futures_util::FutureExt as _;
+use rangemap::RangeSet;
+use roundelay::{InstanceId, Node, RUMOR_BYTES_MAX, Rumor, Rumors, Topic};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    ops::Range,
+    sync::Arc,
+    time::Duration,
+};
+use tokio::{
+    sync::{Mutex, mpsc, oneshot, watch},
+    time::{MissedTickBehavior, interval},
+};
+
+/// The memory of the log, which has room for two of the largest rumors.
+const BYTES_MAX: usize = 2 * RUMOR_BYTES_MAX + (1 << 20);
+/// The memory of an entry beside its payload and topic, with spare capacity and the headers of allocations.
+const ENTRY_BYTES: usize = 256;
+const AGE_MAX: Duration = Duration::from_hours(24);
+/// The most instances that are remembered, unless all of them have entries.
+const STREAMS_MAX: usize = 200_000;
+/// How often the node is asked for rumors that it has given up, while there are subscribers.
+const SETTLE: Duration = Duration::from_secs(1);
+
+/// Keeps the rumors that the node delivers.
+#[derive(Debug)]
+pub(super) struct RumorLog {
+    node: Node,
+    stored: watch::Sender<Stored>,
+    updates: mpsc::Sender<Updated>,
+    inputs: Mutex<(Rumors, mpsc::Receiver<Updated>)>,
+}
+
+/// Learns that the log has everything that the node knows.
+type Updated = oneshot::Sender<()>;
+
+/// The content of the log. Entries are numbered from 0.
+#[derive(Debug, Default)]
+pub(super) struct Stored {
+    pub(super) entries: VecDeque<Entry>,
+    /// The number of the first entry.
+    pub(super) first: u64,
+    pub(super) streams: BTreeMap<InstanceId, Stream>,
+    /// Grows when rumors are gone that never had an entry.
+    pub(super) losses: u64,
+    /// Whether the node has stopped.
+    pub(super) is_over: bool,
+    bytes: usize,
+}
+
+/// The rumors of one instance.
+#[derive(Debug)]
+pub(super) struct Stream {
+    pub(super) origin: Arc<Origin>,
+    /// The sequence numbers that have an entry or are gone.
+    pub(super) known: RangeSet<u64>,
+    pub(super) gone: RangeSet<u64>,
+}
+
+#[derive(Debug)]
+pub(super) struct Origin {
+    pub(super) name: String,
+    pub(super) instance: InstanceId,
+}
+
+#[derive(Debug)]
+pub(super) struct Entry {
+    pub(super) origin: Arc<Origin>,
+    pub(super) topic: Topic,
+    /// The time of arrival on the boot clock.
+    pub(super) arrived_ms: u64,
+    sequence: u64,
+    hops: u32,
+    payload: Bytes,
+}
+
+impl RumorLog {
+    pub(super) fn new(node: Node, rumors: Rumors) -> Self {
+        let (updates, requests) = mpsc::channel(1);
+        let inputs = Mutex::new((rumors, requests));
+        Self { node, stored: watch::Sender::default(), updates, inputs }
+    }
+
+    /// Fills the log until the node stops.
+    pub(super) async fn fill(&self) {
+        let (rumors, requests) = &mut *self.inputs.lock().await;
+        let mut tick = interval(SETTLE);
+        tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                rumor = rumors.next() => {
+                    let Some(rumor) = rumor else { break };
+                    self.add_waiting(rumor.ok(), rumors);
+                    tokio::task::yield_now().await;
+                }
+                Some(updated) = requests.recv() => {
+                    self.settle(rumors).await;
+                    // An error means that the subscriber is gone.
+                    let _ = updated.send(());
+                }
+                _ = tick.tick() => {
+                    self.stored.send_modify(|stored| stored.expire(now_ms()));
+                    if !self.stored.is_closed() {
+                        self.settle(rumors).await;
+                    }
+                }
+            }
+        }
+        self.stored.send_modify(|stored| stored.is_over = true);
+        requests.close();
+        while requests.recv().await.is_some() {}
+    }
+
+    /// Returns the log once it is up to date. It reports a change at least once a second.
+    pub(super) async fn open(&self) -> watch::Receiver<Stored> {
+        let (updated, done) = oneshot::channel();
+        // Errors mean that the node has stopped, which the log says, too.
+        let _ = self.updates.send(updated).await;
+        let _ = done.await;
+        self.stored.subscribe()
+    }
+
+    /// Adds the rumors that have arrived. Those that the node has dropped are found by `settle`.
+    fn add_waiting(&self, first: Option<Rumor>, rumors: &mut Rumors) {
+        let waiting = std::iter::from_fn(|| rumors.next().now_or_never()?).flatten();
+        let now = now_ms();
+        self.stored.send_modify(|stored| {
+            first.into_iter().chain(waiting).for_each(|rumor| stored.add(rumor, now));
+        });
+    }
+
+    /// Finds the rumors that will never arrive.
+    async fn settle(&self, rumors: &mut Rumors) {
+        let settled = self.node.settled_rumors().await;
+        // The node has delivered these before it answered.
+        self.add_waiting(None, rumors);
+        self.stored.send_modify(|stored| {
+            for (origin, last) in settled {
+                stored.settle(origin.life, last, || self.node.name_of(origin.node));
+            }
+        });
+    }
+}
+
+impl Stored {
+    pub(super) fn get(&self, number: u64) -> Option<&Entry> {
+        self.entries.get(number.checked_sub(self.first)? as usize)
+    }
+
+    /// The number of the next entry.
+    pub(super) fn end(&self) -> u64 {
+        self.first + self.entries.len() as u64
+    }
+
+    pub(super) fn add(&mut self, rumor: Rumor, arrived_ms: u64) {
+        let Rumor { origin, life, sequence, hops, topic, payload } = rumor;
+        let stream = self.stream(life, || origin.clone());
+        if stream.origin.name != origin {
+            // The name was not known when the first rumors were given up.
+            stream.origin = Arc::new(Origin { name: origin, instance: life });
+        }
+        let origin = Arc::clone(&stream.origin);
+        let entry = Entry { origin, topic, arrived_ms, sequence, hops, payload };
+        stream.known.insert(entry.sequences());
+        self.bytes += entry.bytes();
+        self.entries.push_back(entry);
+        self.expire(arrived_ms);
+    }
+
+    /// Notes that no further rumor of this instance up to `last` arrives.
+    pub(super) fn settle(
+        &mut self,
+        instance: InstanceId,
+        last: u64,
+        name: impl FnOnce() -> String,
+    ) {
+        let stream = self.stream(instance, name);
+        let lost: Vec<_> = stream.known.gaps(&(1..last.saturating_add(1))).collect();
+        stream.known.extend(lost.iter().cloned());
+        stream.gone.extend(lost.iter().cloned());
+        self.losses += lost.len() as u64;
+    }
+
+    /// Drops the oldest entries beyond the limits.
+    pub(super) fn expire(&mut self, now_ms: u64) {
+        let oldest = now_ms.saturating_sub(AGE_MAX.as_millis() as u64);
+        while let Some(entry) =
+            self.entries.pop_front_if(|entry| self.bytes > BYTES_MAX || entry.arrived_ms < oldest)
+        {
+            self.first += 1;
+            self.bytes -= entry.bytes();
+            if let Some(stream) = self.streams.get_mut(&entry.origin.instance) {
+                stream.gone.insert(entry.sequences());
+            }
+        }
+    }
+
+    fn stream(&mut self, instance: InstanceId, name: impl FnOnce() -> String) -> &mut Stream {
+        if self.streams.len() >= STREAMS_MAX && !self.streams.contains_key(&instance) {
+            self.streams.extract_if(.., |_, stream| stream.is_expired()).next();
+        }
+        self.streams.entry(instance).or_insert_with(|| Stream {
+            origin: Arc::new(Origin { name: name(), instance }),
+            known: RangeSet::new(),
+            gone: RangeSet::new(),
+        })
+    }
+}
+
+impl Stream {
+    /// Whether none of its rumors has an entry.
+    pub(super) fn is_expired(&self) -> bool {
+        self.known == self.gone
+    }
+}
+
+impl Entry {
+    pub(super) fn sequences(&self) -> Range<u64> {
+        cursor::sequences(self.sequence, self.payload.len())
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        ENTRY_BYTES + self.topic.as_str().len() + self.payload.len()
+    }
+
+    pub(super) fn to_rumor(&self) -> v1::Rumor {
+        v1::Rumor {
+            origin: self.origin.name.clone(),
+            sequence: self.sequence,
+            hops: self.hops,
+            payload: self.payload.clone(),
+            missed: 0,
+            topic: self.topic.as_str().to_owned(),
+            instance: cursor::instance_bytes(self.origin.instance),
+        }
+    }
+}
+
+/// The boot clock, in milliseconds.
+pub(super) fn now_ms() -> u64 {
+    boot::now().as_millis() as u64
+}

@@ -1,0 +1,62 @@
+//! The flags that say what a command does with the messages that it receives.
+
+use super::duration;
+use clap::Args;
+use std::{ffi::OsString, path::PathBuf, time::Duration};
+
+/// The longest name of a subscription, in bytes.
+const NAME_BYTES_MAX: usize = 64;
+
+/// Flags of `roundelay subscribe` and `roundelay deliveries`.
+#[derive(Debug, Default, Args)]
+pub(crate) struct Receive {
+    /// Continue where the subscription of this name stopped, also after a restart of the machine
+    #[arg(long = "as", value_name = "NAME", value_parser = name)]
+    pub(crate) name: Option<String>,
+
+    /// Directory in which --as keeps its place [default: ~/.local/state/roundelay]
+    #[arg(long, value_name = "DIR", env = "ROUNDELAY_STATE_DIR", hide_env_values = true)]
+    pub(crate) state_dir: Option<PathBuf>,
+
+    /// Exit after N messages
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) count: Option<u64>,
+
+    /// Write only the bytes of each message, with nothing between them
+    #[arg(long, conflicts_with_all = ["save", "exec", "format"])]
+    pub(crate) raw: bool,
+
+    /// Write each message to a new file in this directory, and print its path
+    #[arg(long, value_name = "DIR", conflicts_with = "exec")]
+    pub(crate) save: Option<PathBuf>,
+
+    #[command(flatten)]
+    pub(crate) handle: Handle,
+}
+
+/// The program that handles each message or change.
+#[derive(Debug, Default, Args)]
+pub(crate) struct Handle {
+    /// Run this program for each event, without a shell
+    #[arg(long, value_name = "PROGRAM")]
+    pub(crate) exec: Option<PathBuf>,
+
+    /// Stop the program if one run takes longer
+    #[arg(long, value_name = "TIME", value_parser = duration, default_value = "10m", requires = "exec")]
+    pub(crate) exec_timeout: Duration,
+
+    /// Repeat a failed run up to N times, after 1s, 2s, 4s and so on
+    #[arg(long, value_name = "N", default_value_t = 0, requires = "exec")]
+    pub(crate) retries: u32,
+
+    /// Pass this argument to the program; can be repeated
+    #[arg(long = "arg", value_name = "ARGUMENT", allow_hyphen_values = true, requires = "exec")]
+    pub(crate) arguments: Vec<OsString>,
+}
+
+fn name(text: &str) -> Result<String, String> {
+    if (1..=NAME_BYTES_MAX).contains(&text.len()) && !text.contains(char::is_control) {
+        return Ok(text.to_owned());
+    }
+    Err(format!("a name must have 1 to {NAME_BYTES_MAX} bytes and no control characters"))
+}

@@ -1,0 +1,158 @@
+//! The items that a source passes to the consumer, and the position after them.
+
+use crate::{
+    api::{
+        cursor::{Cursor, RumorId},
+        v1::{self, delivery::Kind},
+    },
+    output::{MemberLine, Message, Report, Rumor, text_and_base64},
+};
+use anyhow::Context as _;
+use base64::{Engine as _, prelude::BASE64_STANDARD};
+use bytes::Bytes;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
+
+#[derive(Debug)]
+pub(super) struct Batch {
+    pub(super) items: Vec<Item>,
+    /// The position after the items, if the source knows it.
+    pub(super) position: Option<Position>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum Item {
+    Rumor(v1::Rumor),
+    Message(v1::Message),
+    /// A node has come or gone.
+    Member(MemberLine),
+    /// Some messages are missing.
+    Notice(Box<Report>),
+}
+
+/// The point at which a subscription continues.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Position {
+    Cursor(#[serde(serialize_with = "to_base64", deserialize_with = "from_base64")] Bytes),
+    Order { group: Group, next: u64 },
+}
+
+/// Identifies the group whose order a position belongs to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Group {
+    pub(super) id: u64,
+    /// The number of recoveries without a quorum.
+    pub(super) epoch: u64,
+}
+
+impl Item {
+    pub(super) fn notice(message: String) -> Self {
+        Self::Notice(Report::Error { message }.into())
+    }
+
+    pub(super) fn payload(&self) -> Option<&Bytes> {
+        match self {
+            Self::Rumor(v1::Rumor { payload, .. }) | Self::Message(v1::Message { payload, .. }) => {
+                Some(payload)
+            }
+            Self::Member(_) | Self::Notice(_) => None,
+        }
+    }
+
+    /// The node that has sent a message, or whose state has changed.
+    pub(super) fn origin(&self) -> &str {
+        match self {
+            Self::Rumor(rumor) => &rumor.origin,
+            Self::Message(message) => &message.sender,
+            Self::Member(member) => &member.name,
+            Self::Notice(_) => "",
+        }
+    }
+
+    /// Identifies a message on all machines. It contains no text that the sender has chosen.
+    pub(super) fn id(&self) -> Option<String> {
+        match self {
+            Self::Rumor(rumor) => Some(match RumorId::of(rumor) {
+                Some(id) => id.to_string(),
+                None => format!("{:010}", rumor.sequence),
+            }),
+            Self::Message(message) => Some(format!("{:010}", message.position)),
+            Self::Member(_) | Self::Notice(_) => None,
+        }
+    }
+
+    pub(super) fn into_report(self, shows_topic: bool) -> Report {
+        match self {
+            Self::Rumor(v1::Rumor { origin, sequence, hops, payload, topic, .. }) => {
+                let (text, base64) = text_and_base64(&payload);
+                let topic = shows_topic.then_some(topic);
+                Report::Rumor(Rumor { origin, sequence, hops, topic, text, base64 })
+            }
+            Self::Message(message) => delivered(Kind::Message(message)),
+            Self::Member(MemberLine { name, state, .. }) => Report::Peer { name, state },
+            Self::Notice(report) => *report,
+        }
+    }
+}
+
+impl Position {
+    /// The position from which a subscriber receives these earlier items again.
+    pub(super) fn before<'a>(&self, items: impl Iterator<Item = &'a Item>) -> anyhow::Result<Self> {
+        let mut items = items.peekable();
+        match *self {
+            _ if items.peek().is_none() => Ok(self.clone()),
+            Self::Cursor(ref cursor) => {
+                let mut cursor = Cursor::decode(cursor)
+                    .context("the agent uses a newer kind of cursor; upgrade this command")?;
+                for item in items {
+                    if let Item::Rumor(rumor) = item
+                        && let Some(id) = RumorId::of(rumor)
+                    {
+                        cursor.rewind(&id);
+                    }
+                }
+                Ok(Self::Cursor(cursor.encode()))
+            }
+            Self::Order { group, next } => {
+                let positions = items.filter_map(|item| match item {
+                    Item::Message(message) => Some(message.position),
+                    _ => None,
+                });
+                Ok(Self::Order { group, next: positions.min().unwrap_or(next) })
+            }
+        }
+    }
+}
+
+/// The last position that is known after this event.
+pub(crate) fn reached(kind: &Kind) -> u64 {
+    match kind {
+        Kind::Message(message) => message.position,
+        Kind::Missed(missed) => missed.to,
+        Kind::Loss(loss) => loss.to,
+    }
+}
+
+/// Describes an event of the total order.
+pub(crate) fn delivered(kind: Kind) -> Report {
+    match kind {
+        Kind::Message(v1::Message { position, time, sender, sequence, payload }) => {
+            let (text, base64) = text_and_base64(&payload);
+            let message = Message { position, time, sender, sequence, text };
+            match base64 {
+                Some(base64) => Report::DeliveredBytes { message, base64 },
+                None => Report::Delivered(message),
+            }
+        }
+        Kind::Missed(v1::Missed { from, to }) => Report::Missed { from, to },
+        Kind::Loss(v1::Loss { after, .. }) => Report::Loss { after },
+    }
+}
+
+fn to_base64<S: Serializer>(bytes: &Bytes, to: S) -> Result<S::Ok, S::Error> {
+    to.serialize_str(&BASE64_STANDARD.encode(bytes))
+}
+
+fn from_base64<'de, D: Deserializer<'de>>(from: D) -> Result<Bytes, D::Error> {
+    BASE64_STANDARD.decode(String::deserialize(from)?).map(Bytes::from).map_err(D::Error::custom)
+}

@@ -1,0 +1,58 @@
+//! Files that appear completely or not at all, even after a power failure.
+
+use crate::failure::Usage;
+use anyhow::Context as _;
+use std::{
+    fs::{self, File},
+    io::Write as _,
+    path::{Path, PathBuf},
+};
+
+/// Content that is on the disk, but does not have its name yet.
+#[derive(Debug)]
+pub(super) struct Staged {
+    temporary: PathBuf,
+    path: PathBuf,
+}
+
+impl Staged {
+    pub(super) fn write(temporary: PathBuf, path: &Path, content: &[u8]) -> anyhow::Result<Self> {
+        let staged = Self { temporary, path: path.to_owned() };
+        File::create(&staged.temporary)
+            .and_then(|mut file| file.write_all(content).and_then(|()| file.sync_data()))
+            .with_context(|| format!("cannot write {}", path.display()))?;
+        Ok(staged)
+    }
+
+    pub(super) fn commit(self) -> anyhow::Result<()> {
+        fs::rename(&self.temporary, &self.path)
+            .and_then(|()| File::open(self.path.with_file_name("."))?.sync_all())
+            .with_context(|| format!("cannot write {}", self.path.display()))
+    }
+}
+
+impl Drop for Staged {
+    fn drop(&mut self) {
+        // The file is gone after a commit.
+        let _ = fs::remove_file(&self.temporary);
+    }
+}
+
+/// Creates the directory that a flag names.
+pub(super) fn create_dir(dir: &Path, flag: &str) -> Result<(), Usage> {
+    fs::create_dir_all(dir).map_err(|error| {
+        Usage(format!("cannot create {}: {error}; choose another {flag}", dir.display()))
+    })
+}
+
+/// Saves a message, and returns its path. A file with other content is never replaced.
+pub(super) fn save(dir: &Path, name: &str, content: &[u8]) -> anyhow::Result<PathBuf> {
+    let (mut path, mut number) = (dir.join(name), 0);
+    while path.exists() && !fs::read(&path).is_ok_and(|found| found == content) {
+        number += 1;
+        path = dir.join(format!("{name}.{number}"));
+    }
+    let temporary = dir.join(format!(".{name}.{}", std::process::id()));
+    Staged::write(temporary, &path, content)?.commit()?;
+    Ok(path)
+}

@@ -1,0 +1,196 @@
+//! Runs the program of `--exec` for one message or change.
+
+use super::batch::Item;
+use crate::{
+    args::receive::Handle,
+    failure::Usage,
+    output::{Handled, Output, Report, to_json},
+    shutdown::Shutdown,
+};
+use rustix::{
+    fs::{Access, access},
+    process::{Pid, Signal, kill_process_group},
+};
+use serde::Serialize;
+use std::{
+    env, io,
+    os::unix::process::ExitStatusExt as _,
+    path::Path,
+    process::{ExitStatus, Stdio},
+    time::{Duration, Instant},
+};
+use tokio::{
+    io::AsyncWriteExt as _,
+    process::{Child, Command},
+    time::{sleep, timeout},
+};
+
+/// The time between SIGTERM and SIGKILL.
+const GRACE: Duration = Duration::from_secs(2);
+/// The pause before the first retry. It doubles up to the maximum.
+const PAUSE: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_mins(1);
+
+pub(super) struct Handler<'a> {
+    program: &'a Path,
+    args: &'a Handle,
+    output: &'a Output,
+    stop: &'a Shutdown,
+}
+
+impl<'a> Handler<'a> {
+    /// Checks the program now, because the first message may come much later.
+    pub(super) fn new(
+        args: &'a Handle,
+        output: &'a Output,
+        stop: &'a Shutdown,
+    ) -> Result<Option<Self>, Usage> {
+        let Some(program) = &args.exec else { return Ok(None) };
+        if !is_program(program) {
+            return Err(Usage(format!(
+                "--exec: \"{}\" is not an executable file; name one, such as ./deploy.sh, and pass each of its \
+                 arguments with --arg",
+                program.display()
+            )));
+        }
+        Ok(Some(Self { program, args, output, stop }))
+    }
+
+    /// Runs the program until it succeeds or has no retry left. Returns false if the command stops before that.
+    pub(super) async fn handle(&self, item: &Item) -> anyhow::Result<bool> {
+        let (mut attempt, mut pause) = (1, PAUSE);
+        loop {
+            let begun = Instant::now();
+            let (status, timed_out) = self.run(item, attempt).await?;
+            let (ok, is_stopping) = (status.success() && !timed_out, self.stop.is_requested());
+            let retries = !ok && !is_stopping && attempt <= self.args.retries.into();
+            let handled = Handled {
+                origin: item.origin().to_owned(),
+                id: item.id(),
+                attempt,
+                ok,
+                code: status.code(),
+                signal: status.signal(),
+                timed_out,
+                took_ms: begun.elapsed().as_millis() as u64,
+                retry_ms: retries.then_some(pause.as_millis() as u64),
+                subject: subject(item),
+            };
+            self.output.report_aside(Report::Handled(handled)).await;
+            if !retries {
+                return Ok(ok || !is_stopping);
+            }
+            if timeout(pause, self.stop.requested()).await.is_ok() {
+                return Ok(false);
+            }
+            (attempt, pause) = (attempt + 1, PAUSE_MAX.min(2 * pause));
+        }
+    }
+
+    /// Returns how the program ended, and whether it exceeded its time.
+    async fn run(&self, item: &Item, attempt: u64) -> anyhow::Result<(ExitStatus, bool)> {
+        let mut command = Command::new(self.program);
+        command.args(&self.args.arguments).stdin(Stdio::piped()).process_group(0);
+        command.envs(variables(item)).env("ROUNDELAY_ATTEMPT", attempt.to_string());
+        if !self.output.is_human() {
+            command.stdout(io::stderr());
+        }
+        let mut child = command.spawn().map_err(|error| {
+            let program = self.program.display();
+            Usage(format!("cannot run {program}: {error}; check the file and its #! line"))
+        })?;
+        let mut group = Group(child.id().and_then(|id| Pid::from_raw(id.cast_signed())));
+        let input = match item {
+            Item::Member(member) => (to_json(member) + "\n").into(),
+            _ => item.payload().cloned().unwrap_or_default(),
+        };
+        let mut stdin = child.stdin.take();
+        // The pipe stays open after the time limit, so that the program cannot take a part for the whole message.
+        let feed = async {
+            if let Some(pipe) = &mut stdin {
+                // A program need not read its input.
+                let _ = pipe.write_all(&input).await;
+            }
+            stdin = None;
+            std::future::pending::<()>().await;
+        };
+        tokio::select! {
+            status = child.wait() => {
+                // Services that the program has started keep running.
+                group.0 = None;
+                Ok((status?, false))
+            }
+            _ = timeout(self.args.exec_timeout, feed) => Ok((group.end(&mut child).await?, true)),
+        }
+    }
+}
+
+/// The process group of a running handler. Dropping it kills the processes.
+struct Group(Option<Pid>);
+
+impl Group {
+    async fn end(self, child: &mut Child) -> io::Result<ExitStatus> {
+        self.signal(Signal::TERM);
+        tokio::select! {
+            status = child.wait() => return status,
+            () = sleep(GRACE) => drop(self),
+        }
+        child.wait().await
+    }
+
+    fn signal(&self, signal: Signal) {
+        // An error means that all processes have exited.
+        let _ = self.0.map(|group| kill_process_group(group, signal));
+    }
+}
+
+impl Drop for Group {
+    fn drop(&mut self) {
+        self.signal(Signal::KILL);
+    }
+}
+
+fn is_program(program: &Path) -> bool {
+    let is_executable = |path: &Path| path.is_file() && access(path, Access::EXEC_OK).is_ok();
+    if program.components().count() > 1 {
+        return is_executable(program);
+    }
+    env::var_os("PATH")
+        .is_none_or(|dirs| env::split_paths(&dirs).any(|dir| is_executable(&dir.join(program))))
+}
+
+fn variables(item: &Item) -> Vec<(&'static str, String)> {
+    let mut variables = match item {
+        Item::Rumor(rumor) => vec![
+            ("ROUNDELAY_TOPIC", rumor.topic.clone()),
+            ("ROUNDELAY_SEQUENCE", rumor.sequence.to_string()),
+        ],
+        Item::Message(message) => vec![("ROUNDELAY_POSITION", message.position.to_string())],
+        Item::Member(member) => vec![
+            ("ROUNDELAY_MEMBER", member.name.clone()),
+            ("ROUNDELAY_MEMBER_STATE", word(member.state)),
+            ("ROUNDELAY_MEMBER_ROLE", word(member.role)),
+            ("ROUNDELAY_MEMBER_ADDRESS", member.address.clone().unwrap_or_default()),
+        ],
+        Item::Notice(_) => Vec::new(),
+    };
+    if let Some(id) = item.id() {
+        variables.extend([("ROUNDELAY_ID", id), ("ROUNDELAY_ORIGIN", item.origin().to_owned())]);
+    }
+    variables
+}
+
+/// Names an item in the log.
+fn subject(item: &Item) -> String {
+    match item {
+        Item::Rumor(it) => format!("message {} of {} on {}", it.sequence, it.origin, it.topic),
+        Item::Message(it) => format!("message {} from {}", it.position, it.sender),
+        Item::Member(it) => format!("{} {}", it.name, word(it.state)),
+        Item::Notice(_) => String::new(),
+    }
+}
+
+/// The word that JSON output uses for a state or a role.
+fn word(value: impl Serialize) -> String {
+    to_json(&value).trim_matches('"').to_owned()
+}

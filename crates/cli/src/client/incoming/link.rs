@@ -1,0 +1,108 @@
+//! A connection to the agent that survives its restart.
+
+use crate::{api::v1, args::agent::Whom, client::soon, failure::NoAgent, output::Output};
+use roundelay_agent::connection::{Agent, is_unreachable};
+use std::time::{Duration, Instant};
+use tokio::time::sleep;
+use tonic::{Code, Status};
+
+/// How long a command without a name waits for its agent to return.
+const RESTART: Duration = Duration::from_secs(30);
+/// The pause between two attempts.
+pub(super) const AGAIN: Duration = Duration::from_millis(200);
+
+pub(super) struct Link {
+    pub(super) agent: Agent,
+    whom: Whom,
+    output: Output,
+    /// Whether the command waits for the agent indefinitely.
+    is_patient: bool,
+    lost_at: Option<Instant>,
+    /// Whether the next error ends the command.
+    pub(super) is_final: bool,
+}
+
+impl Link {
+    /// Connects to the agent. A patient command may start before it, as services do when a machine boots.
+    pub(super) async fn open(
+        whom: &Whom,
+        is_patient: bool,
+        output: &Output,
+    ) -> anyhow::Result<Self> {
+        let mut lost_at = None;
+        let agent = loop {
+            match Agent::reach(whom).await {
+                Err(error) if is_patient && error.is::<NoAgent>() => {
+                    if lost_at.replace(Instant::now()).is_none() {
+                        output.aside(format!("waiting: {error}")).await;
+                    }
+                    sleep(AGAIN).await;
+                }
+                reached => break reached?,
+            }
+        };
+        let (whom, output) = (whom.clone(), output.clone());
+        Ok(Self { agent, whom, output, is_patient, lost_at, is_final: false })
+    }
+
+    /// Runs `work`, and runs it again on a new connection whenever it loses the agent.
+    pub(super) async fn persist<T>(
+        &mut self,
+        mut work: impl AsyncFnMut(&mut Self) -> anyhow::Result<T>,
+    ) -> anyhow::Result<T> {
+        loop {
+            match work(self).await {
+                Err(error) if error.is::<NoAgent>() && !self.is_final => {
+                    self.reconnect(error).await?;
+                }
+                ended => return ended,
+            }
+        }
+    }
+
+    /// Notes that the agent works.
+    pub(super) async fn confirm(&mut self) {
+        if self.lost_at.take().is_some() {
+            self.output.aside(format!("connected to the agent at {}", self.agent.address)).await;
+        }
+    }
+
+    pub(super) async fn status(&mut self) -> anyhow::Result<v1::StatusResponse> {
+        let mut calls = self.agent.calls.clone();
+        let answer = soon(&self.agent, calls.status(v1::StatusRequest {})).await?;
+        Ok(self.check(answer)?.into_inner())
+    }
+
+    /// Explains the error of a call.
+    pub(super) fn check<T>(&mut self, answer: Result<T, Status>) -> anyhow::Result<T> {
+        answer.map_err(|status| {
+            // The pings have already waited for a machine that is unreachable.
+            self.is_final |=
+                status.code() == Code::Unimplemented || !self.is_patient && is_unreachable(&status);
+            self.agent.explain(&status)
+        })
+    }
+
+    /// The next item of a stream that should not end.
+    pub(super) fn expect<T>(&mut self, next: Result<Option<T>, Status>) -> anyhow::Result<T> {
+        let next = self.check(next)?;
+        Ok(next
+            .ok_or_else(|| NoAgent(format!("the agent at {} has stopped", self.agent.address)))?)
+    }
+
+    async fn reconnect(&mut self, cause: anyhow::Error) -> anyhow::Result<()> {
+        if self.lost_at.is_none() {
+            let address = &self.agent.address;
+            self.output.aside(format!("lost the agent at {address}; waiting for it")).await;
+        }
+        let lost_at = *self.lost_at.get_or_insert_with(Instant::now);
+        while self.is_patient || lost_at.elapsed() < RESTART {
+            sleep(AGAIN).await;
+            if let Ok(agent) = Agent::reach(&self.whom).await {
+                self.agent = agent;
+                return Ok(());
+            }
+        }
+        Err(cause)
+    }
+}

@@ -1,0 +1,86 @@
+//! Finds the nodes that come and go, by comparing member lists.
+
+use super::{
+    batch::{Batch, Item},
+    link::Link,
+};
+use crate::{
+    api::{OUTCOME, v1},
+    client::{GLANCE, soon},
+    output::{MemberLine, PeerState, Role},
+};
+use std::collections::BTreeMap;
+use tokio::{sync::mpsc, time::sleep};
+use tonic::Code;
+
+/// The last reported state of each node that has not left.
+type Known = BTreeMap<String, MemberLine>;
+
+pub(super) async fn read(mut link: Link, batches: mpsc::Sender<Batch>) -> anyhow::Result<()> {
+    let mut known = Known::new();
+    link.persist(async |link| {
+        loop {
+            if let Some(members) = look(link).await? {
+                let items: Vec<_> = changes(&mut known, members).map(Item::Member).collect();
+                if !items.is_empty() {
+                    batches.send(Batch { items, position: None }).await?;
+                }
+            }
+            sleep(GLANCE).await;
+        }
+    })
+    .await
+}
+
+/// The member list. None while the agent is outside its group, and so knows little about the others.
+async fn look(link: &mut Link) -> anyhow::Result<Option<Vec<MemberLine>>> {
+    let mut calls = link.agent.calls.clone();
+    let answer = soon(&link.agent, calls.members(v1::MembersRequest {})).await?;
+    if let Err(error) = &answer
+        && error.metadata().contains_key(OUTCOME)
+        && matches!(error.code(), Code::Unavailable | Code::Unknown)
+    {
+        // An observer is looking for another member.
+        return Ok(None);
+    }
+    let v1::MembersResponse { view, members } = link.check(answer)?.into_inner();
+    link.confirm().await;
+    Ok((view > 0).then(|| members.into_iter().map(MemberLine::from).collect()))
+}
+
+fn changes(
+    known: &mut Known,
+    members: Vec<MemberLine>,
+) -> impl Iterator<Item = MemberLine> + use<> {
+    let (mut before, mut changes) = (std::mem::take(known), Vec::new());
+    for member in members.into_iter().filter(|member| member.state != PeerState::Left) {
+        let old = before.remove(&member.name);
+        let is_joining = member.state == PeerState::Up && member.role == Role::Outside;
+        if member.state == PeerState::Suspect || is_joining {
+            known.extend(old.map(|old| (member.name, old)));
+            continue;
+        }
+        if old.is_none_or(|old| old.state != member.state) {
+            changes.push(member.clone());
+        }
+        known.insert(member.name.clone(), member);
+    }
+    let left = before.into_values().map(|old| MemberLine { state: PeerState::Left, ..old });
+    changes.into_iter().chain(left)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use PeerState::{Down, Left, Suspect, Up};
+
+    #[test]
+    fn suspicion_is_no_change() {
+        let mut known = Known::new();
+        let line =
+            |state| MemberLine { name: "a".into(), address: None, role: Role::Member, state };
+        let states = [Left, Up, Suspect, Up, Suspect, Down, Down, Up, Left, Left].into_iter();
+        let found = states.flat_map(|state| changes(&mut known, vec![line(state)]));
+        assert_eq!(found.map(|it| it.state).collect::<Vec<_>>(), [Up, Down, Up, Left]);
+    }
+}

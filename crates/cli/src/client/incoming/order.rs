@@ -1,0 +1,156 @@
+//! Reads totally ordered messages from the agent.
+
+use super::{
+    batch::{Batch, Group, Item, Position, delivered, reached},
+    link::{AGAIN, Link},
+};
+use crate::{
+    api::{
+        FROM,
+        v1::{self, agent_client::AgentClient, delivery::Kind},
+    },
+    args::client::Deliveries,
+    failure::NoAgent,
+};
+use futures_util::FutureExt as _;
+use roundelay::core::view::EPOCH_VIEWS;
+use roundelay_agent::connection::Connection;
+use std::pin::pin;
+use tokio::{sync::mpsc, time::sleep};
+use tonic::{Code, Status, Streaming};
+
+/// The limits of a batch.
+const BATCH: usize = 1024;
+const BATCH_BYTES: usize = 1 << 20;
+
+pub(super) async fn read(
+    args: &Deliveries,
+    mut link: Link,
+    saved: Option<Position>,
+    batches: mpsc::Sender<Batch>,
+) -> anyhow::Result<()> {
+    let (group, next) = match saved {
+        Some(Position::Order { group, next }) => (Some(group), Some(next)),
+        _ => (None, args.from.or(args.once.then_some(1))),
+    };
+    let is_named = args.receive.name.is_some();
+    link.is_final = args.once;
+    let mut reader = Reader { group, next, last: None, is_named, batches };
+    link.persist(async |link| reader.read(link, args.once).await).await
+}
+
+struct Reader {
+    /// Both may be unknown until the agent is in a group.
+    group: Option<Group>,
+    next: Option<u64>,
+    /// The position at which `--once` ends.
+    last: Option<u64>,
+    is_named: bool,
+    batches: mpsc::Sender<Batch>,
+}
+
+impl Reader {
+    async fn read(&mut self, link: &mut Link, once: bool) -> anyhow::Result<()> {
+        if self.group.is_some() || self.is_named {
+            // A position means nothing without its group.
+            let status = link.check(joined(link.agent.calls.clone()).await)?;
+            self.enter(&status).await?;
+        }
+        if once {
+            self.last = Some(link.status().await?.position);
+        }
+        let request = v1::DeliveriesRequest { from: self.next.unwrap_or(0) };
+        let answer = link.agent.calls.deliveries(request).await;
+        let (metadata, mut order, _) = link.check(answer)?.into_parts();
+        let first = metadata.get(FROM).and_then(|first| first.to_str().ok()?.parse().ok());
+        self.next = self.next.or(first.filter(|first| *first > 0));
+        // An agent of version 0.1 does not say where its stream begins, so the command ends with it.
+        link.is_final |= first.is_none() && self.group.is_none();
+        link.confirm().await;
+        let mut joining = pin!(joined(link.agent.calls.clone()));
+        while !self.is_complete() {
+            tokio::select! {
+                biased;
+                status = &mut joining, if self.group.is_none() && !link.is_final => {
+                    self.enter(&link.check(status)?).await?;
+                }
+                first = order.message() => {
+                    let mut items = Vec::new();
+                    let ended = self.gather(first, &mut order, &mut items, link);
+                    self.pass(items).await?;
+                    ended?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Learns the group of the agent. The positions of a new group start again, unless it was recovered from the old one.
+    async fn enter(&mut self, status: &v1::StatusResponse) -> anyhow::Result<()> {
+        let now = Group { id: status.group, epoch: status.view / EPOCH_VIEWS };
+        let mut items = Vec::new();
+        if self.group.replace(now).is_some_and(|old| old.id != now.id && old.epoch >= now.epoch) {
+            let text = "a new group has replaced the old one, whose last messages may be missing; positions start \
+                        at 1 again";
+            items.push(Item::notice(text.into()));
+            self.next = Some(1);
+        }
+        self.next.get_or_insert(status.position + 1);
+        self.pass(items).await
+    }
+
+    /// Collects the messages that have arrived.
+    fn gather(
+        &mut self,
+        first: Result<Option<v1::Delivery>, Status>,
+        order: &mut Streaming<v1::Delivery>,
+        items: &mut Vec<Item>,
+        link: &mut Link,
+    ) -> anyhow::Result<()> {
+        let mut bytes = 0;
+        for next in [first].into_iter().chain(std::iter::from_fn(|| order.message().now_or_never()))
+        {
+            if let Err(error) = &next
+                && error.code() == Code::Aborted
+                && self.is_named
+            {
+                // The next connection finds the new group.
+                anyhow::bail!(NoAgent(error.message().into()));
+            }
+            // An event of a newer agent, which this version cannot interpret.
+            let Some(kind) = link.expect(next)?.kind else { continue };
+            self.next = Some(reached(&kind) + 1);
+            let Kind::Message(message) = kind else {
+                items.push(Item::Notice(delivered(kind).into()));
+                break;
+            };
+            bytes += message.payload.len();
+            items.push(Item::Message(message));
+            if items.len() == BATCH || bytes >= BATCH_BYTES || self.is_complete() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn pass(&self, items: Vec<Item>) -> anyhow::Result<()> {
+        let position =
+            self.group.zip(self.next).map(|(group, next)| Position::Order { group, next });
+        Ok(self.batches.send(Batch { items, position }).await?)
+    }
+
+    fn is_complete(&self) -> bool {
+        self.last.is_some() && self.last < self.next
+    }
+}
+
+/// Waits until the agent is in a group, and returns its status.
+async fn joined(mut calls: AgentClient<Connection>) -> Result<v1::StatusResponse, Status> {
+    loop {
+        let status = calls.status(v1::StatusRequest {}).await?.into_inner();
+        if status.view > 0 && status.group != 0 {
+            return Ok(status);
+        }
+        sleep(AGAIN).await;
+    }
+}

@@ -1,0 +1,102 @@
+//! The file in which a named subscription keeps its position.
+
+use super::{
+    batch::Position,
+    files::{Staged, create_dir},
+};
+use crate::failure::Usage;
+use serde::{Deserialize, Serialize};
+use std::{
+    env,
+    fs::{self, File, TryLockError},
+    io,
+    path::{Path, PathBuf},
+};
+
+/// The place of a subscription, which only this process uses.
+#[derive(Debug)]
+pub(super) struct Place {
+    pub(super) path: PathBuf,
+    /// The position at the start. None for a new subscription.
+    pub(super) saved: Option<Position>,
+    subject: String,
+    _lock: File,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Record {
+    /// The command and its topic. A cursor also passes the messages on other topics, so they would be lost.
+    subject: String,
+    position: Position,
+}
+
+impl Place {
+    /// Each agent has a directory of its own, because machines may share a home directory.
+    pub(super) fn open(
+        dir: Option<&Path>,
+        agent: &str,
+        name: &str,
+        subject: &str,
+    ) -> Result<Self, Usage> {
+        let dir = dir.map(Path::to_owned).or_else(default_dir).ok_or_else(|| {
+            Usage("--as needs a directory, and this user has no home; add --state-dir DIR".into())
+        })?;
+        let dir = dir.join("subscriptions").join(file_name(agent));
+        create_dir(&dir, "--state-dir")?;
+        let path = dir.join(format!("{}.json", file_name(name)));
+        let shown = path.display();
+        let unusable = |error| Usage(format!("cannot use {shown}: {error}; check its permissions"));
+        let lock = File::create(path.with_extension("lock")).map_err(unusable)?;
+        lock.try_lock().map_err(|error| match error {
+            TryLockError::WouldBlock => Usage(format!(
+                "another process uses the subscription {name}; stop it, or choose another name"
+            )),
+            TryLockError::Error(error) => unusable(error),
+        })?;
+        let record: Option<Record> = match fs::read(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            read => Some(serde_json::from_slice(&read.map_err(unusable)?).map_err(|error| {
+                Usage(format!(
+                    "{shown} is damaged ({error}); restore it, or remove it if the subscription may start anew"
+                ))
+            })?),
+        };
+        if let Some(Record { subject, .. }) = record.as_ref().filter(|it| it.subject != subject) {
+            return Err(Usage(format!(
+                "the name {name} belongs to `roundelay {subject}`; choose another name, or remove {shown} if \
+                 that subscription is no longer needed"
+            )));
+        }
+        let saved = record.map(|record| record.position);
+        Ok(Self { path, saved, subject: subject.to_owned(), _lock: lock })
+    }
+
+    pub(super) fn stage(&self, position: Position) -> anyhow::Result<Staged> {
+        let record = serde_json::to_vec(&Record { subject: self.subject.clone(), position })?;
+        Staged::write(self.path.with_extension("new"), &self.path, &record)
+    }
+}
+
+/// The state directory of a systemd service, or that of the user.
+fn default_dir() -> Option<PathBuf> {
+    let variable = |name| env::split_paths(&env::var_os(name)?).find(|path| path.is_absolute());
+    let user = variable("XDG_STATE_HOME").or_else(|| Some(env::home_dir()?.join(".local/state")));
+    variable("STATE_DIRECTORY").or_else(|| Some(user?.join("roundelay")))
+}
+
+/// Escapes the characters that have a meaning in a path.
+fn file_name(name: &str) -> String {
+    let name = name.replace('%', "%25").replace('/', "%2F");
+    name.strip_prefix('.').map_or_else(|| name.clone(), |rest| format!("%2E{rest}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_stay_inside_the_directory() {
+        let names = ["web.1", "..", "/a", "%2Fa"].map(file_name);
+        assert_eq!(names, ["web.1", "%2E.", "%2Fa", "%252Fa"]);
+    }
+}

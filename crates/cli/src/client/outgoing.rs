@@ -1,0 +1,207 @@
+//! `roundelay publish` and `roundelay send`.
+
+use super::{
+    Agent, patiently,
+    texts::{Lines, read_file},
+};
+use crate::{
+    api::v1,
+    args::client::{Publish, Say},
+    failure::{NoAgent, TimedOut, Usage},
+    output::{Output, Reach, Report},
+};
+use bytes::Bytes;
+use futures_util::{
+    FutureExt as _, StreamExt as _, TryStreamExt as _,
+    stream::{self, BoxStream},
+};
+use roundelay::{Limits, Topic};
+use std::pin::pin;
+use tokio::sync::{mpsc, watch};
+use tonic::{Code, Status};
+
+/// The most lines that are under way, beside one batch.
+const WINDOW: u64 = 4096;
+/// The limits of a batch.
+const BATCH: usize = 1024;
+const BATCH_BYTES: usize = 64 << 10;
+
+/// The sequence numbers or positions of the messages in a stream.
+type Answers = BoxStream<'static, Result<Vec<u64>, Status>>;
+
+pub(super) async fn publish(agent: &Agent, output: &Output, args: Publish) -> anyhow::Result<()> {
+    let Publish { topic, say, wait } = args;
+    let within_ms = say.call.timeout.map(|limit| limit.as_millis() as u64);
+    let audience = wait.map(|nodes| v1::Audience { nodes, within_ms });
+    let sender = Sender { agent, output, topic: Some(topic), audience };
+    sender.run(say, Limits::default().rumor_bytes_max).await
+}
+
+pub(super) async fn send(agent: &Agent, output: &Output, say: Say) -> anyhow::Result<()> {
+    let sender = Sender { agent, output, topic: None, audience: None };
+    sender.run(say, Limits::default().message_bytes_max).await
+}
+
+struct Sender<'a> {
+    agent: &'a Agent,
+    output: &'a Output,
+    /// None for ordered messages.
+    topic: Option<Topic>,
+    audience: Option<v1::Audience>,
+}
+
+/// The lines of a stream so far.
+#[derive(Clone, Copy, Default)]
+struct Progress {
+    sent: u64,
+    answered: u64,
+    is_all_sent: bool,
+}
+
+impl Sender<'_> {
+    async fn run(&self, say: Say, bytes_max: usize) -> anyhow::Result<()> {
+        let ended = match (say.text, say.file) {
+            (Some(text), _) => self.send_one(text.into()).await,
+            (None, Some(path)) => self.send_one(read_file(path, bytes_max).await?).await,
+            (None, None) => self.send_lines(Lines::start(self.output).await).await,
+        };
+        self.output.flush().await;
+        ended
+    }
+
+    async fn send_one(&self, payload: Bytes) -> anyhow::Result<()> {
+        let mut calls = self.agent.calls.clone();
+        let Some(topic) = &self.topic else {
+            let sent = self.answer(calls.send(v1::SendRequest { payload })).await?.into_inner();
+            self.output.report(Report::Sent { position: sent.position }).await;
+            return Ok(());
+        };
+        let request =
+            v1::PublishRequest { topic: topic.to_string(), payload, audience: self.audience };
+        let v1::PublishResponse { sequence, reach } =
+            self.answer(calls.publish(request)).await?.into_inner();
+        let enough = reach.as_ref().is_none_or(|reach| reach.enough);
+        self.output.report(Report::Published { sequence, reach: reach.map(Reach::from) }).await;
+        let reason = "too few nodes received the message in time; it keeps spreading";
+        anyhow::ensure!(enough, TimedOut(reason.into()));
+        Ok(())
+    }
+
+    async fn send_lines(&self, mut lines: Lines) -> anyhow::Result<()> {
+        let (batches, queue) = mpsc::channel(1);
+        let Some(answers) = self.answer(self.open(queue)).await? else {
+            while let Some(line) = lines.next().await? {
+                self.send_one(line)
+                    .await
+                    .map_err(|it| it.context(format!("line {}", lines.read)))?;
+            }
+            return Ok(());
+        };
+        let progress = watch::Sender::default();
+        let mut printing = pin!(self.print_answers(answers, &progress));
+        tokio::select! {
+            printed = &mut printing => printed,
+            fed = feed(&mut lines, batches, &progress) => {
+                progress.send_modify(|it| it.is_all_sent = true);
+                printing.await?;
+                Ok(fed?)
+            }
+        }
+    }
+
+    /// Opens a stream. None if each line needs a call: to wait for its audience, or because the agent is older.
+    async fn open(&self, mut queue: mpsc::Receiver<Vec<Bytes>>) -> Result<Option<Answers>, Status> {
+        let mut calls = self.agent.calls.clone();
+        let batches = stream::poll_fn(move |cx| queue.poll_recv(cx));
+        let opened = match self.topic.clone() {
+            Some(_) if self.audience.is_some() => return Ok(None),
+            Some(topic) => {
+                let batch = move |payloads| v1::PublishBatch { topic: topic.to_string(), payloads };
+                let call = calls.publish_stream(batches.map(batch)).await;
+                call.map(|call| call.into_inner().map_ok(|it| it.sequences).boxed())
+            }
+            None => {
+                let call =
+                    calls.send_stream(batches.map(|payloads| v1::SendBatch { payloads })).await;
+                call.map(|call| call.into_inner().map_ok(|it| it.positions).boxed())
+            }
+        };
+        match opened {
+            Err(error) if error.code() == Code::Unimplemented => Ok(None),
+            opened => opened.map(Some),
+        }
+    }
+
+    /// Prints the answer for each line, until all lines have one.
+    async fn print_answers(
+        &self,
+        mut answers: Answers,
+        progress: &watch::Sender<Progress>,
+    ) -> anyhow::Result<()> {
+        let mut changes = progress.subscribe();
+        loop {
+            let now = *changes.wait_for(|it| it.answered < it.sent || it.is_all_sent).await?;
+            if now.answered >= now.sent {
+                return Ok(());
+            }
+            let next =
+                answers.next().map(|it| it.unwrap_or_else(|| Err(Status::aborted("no answer"))));
+            let numbers = self.answer(next).await.map_err(|error| {
+                let (first, last) = (now.answered + 1, progress.borrow().sent);
+                error.context(if first == last {
+                    format!("line {first}")
+                } else {
+                    format!("lines {first} to {last}")
+                })
+            })?;
+            progress.send_modify(|it| it.answered += numbers.len() as u64);
+            let report = |number| match self.topic {
+                Some(_) => Report::Published { sequence: number, reach: None },
+                None => Report::Sent { position: number },
+            };
+            self.output.report_all(numbers.into_iter().map(report)).await;
+        }
+    }
+
+    /// Waits for an answer that may take long, and explains the delay of an ordered message.
+    async fn answer<T>(&self, call: impl Future<Output = Result<T, Status>>) -> anyhow::Result<T> {
+        let tell = async |reason: Option<&str>| {
+            if let Some(reason) = reason.filter(|_| self.topic.is_none()) {
+                self.output.error(format!("the message is waiting: {reason}")).await;
+            }
+        };
+        let answer = patiently(self.agent, call, tell).await.map_err(|silent| {
+            NoAgent(format!("{silent}; it may still deliver the message when it continues"))
+        });
+        answer?.map_err(|status| self.agent.explain(&status))
+    }
+}
+
+/// Passes the lines to the call. A batch has the lines that are available, so none waits for later ones.
+async fn feed(
+    lines: &mut Lines,
+    batches: mpsc::Sender<Vec<Bytes>>,
+    progress: &watch::Sender<Progress>,
+) -> Result<(), Usage> {
+    let mut changes = progress.subscribe();
+    while let Some(first) = lines.next().await? {
+        let (mut bytes, mut batch, mut ended) = (first.len(), vec![first], Ok(()));
+        while batch.len() < BATCH && bytes < BATCH_BYTES && ended.is_ok() {
+            match lines.next().now_or_never() {
+                Some(Ok(Some(line))) => {
+                    bytes += line.len();
+                    batch.push(line);
+                }
+                Some(Err(flaw)) => ended = Err(flaw),
+                Some(Ok(None)) | None => break,
+            }
+        }
+        progress.send_modify(|it| it.sent = lines.read);
+        // The answers say why a call has ended.
+        if batches.send(batch).await.is_err() || ended.is_err() {
+            return ended;
+        }
+        drop(changes.wait_for(|it| it.sent < it.answered + WINDOW).await);
+    }
+    Ok(())
+}
