@@ -9,7 +9,8 @@
     reason = "figures for people, from counts far below 2^52 and clocks that are never negative"
 )]
 
-mod assertion;
+mod agent;
+pub(crate) mod assertion;
 mod fleet;
 mod gossip;
 mod lock;
@@ -43,6 +44,7 @@ pub async fn run(args: Bench, shutdown: Shutdown) -> anyhow::Result<ExitCode> {
             Workload::Lock(args) => lock::run(args).await,
             Workload::Multicast(args) => multicast::run(args).await,
             Workload::Gossip(args) => gossip::run(args).await,
+            Workload::Agent(args) => Box::pin(agent::run(args)).await,
         }
     };
     tokio::select! {

@@ -1,7 +1,7 @@
 //! The command line of `roundelay bench`.
 
 use super::{OutputArgs, duration, security::Security};
-use crate::bench::Assertion;
+use crate::bench::assertion::Assertion;
 use clap::{Args, Subcommand, ValueEnum};
 use std::{path::PathBuf, time::Duration};
 
@@ -15,6 +15,8 @@ Examples:
       let three processes send messages of 1 KiB
   roundelay bench gossip
       publish rumors among 32 nodes in one process
+  roundelay bench agent
+      send, publish and lock through the API of three agents
   roundelay bench lock --assert 'p50<40us' --assert 'fairness>0.95'
       fail if the lock is slower or less fair
   roundelay bench lock --html lock.html
@@ -38,6 +40,8 @@ pub enum Workload {
     Multicast(BenchMulticast),
     /// Measure how fast rumors reach every node, and how many per second
     Gossip(BenchGossip),
+    /// Measure the throughput and latency that a client of an agent gets
+    Agent(BenchAgent),
 }
 
 /// The nodes of a benchmark, and where they run.
@@ -286,6 +290,40 @@ pub struct BenchGossip {
     #[arg(long, value_name = "N", default_value_t = 1000)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=50_000))]
     pub burst: u32,
+
+    #[command(flatten)]
+    pub judge: Judge,
+}
+
+/// `roundelay bench agent`
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "\
+Examples:
+  roundelay bench agent
+  roundelay bench agent --size 1024 --assert 'send_rate>50000'
+
+The benchmark starts its own agents on this machine. A client streams messages to the first one, and checks that the last \
+one delivers each of them once, unchanged and in order. Then it measures single calls.")]
+pub struct BenchAgent {
+    /// Number of agents
+    #[arg(long, value_name = "N", default_value_t = 3)]
+    #[arg(value_parser = clap::value_parser!(u16).range(2..=33))]
+    pub nodes: u16,
+
+    /// Size of a message in bytes
+    #[arg(long, value_name = "BYTES", default_value_t = 64)]
+    #[arg(value_parser = clap::value_parser!(u32).range(8..=(1 << 20)))]
+    pub size: u32,
+
+    /// Number of messages in each stream
+    #[arg(long, value_name = "N", default_value_t = 100_000)]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=10_000_000))]
+    pub count: u64,
+
+    /// Number of single calls of each kind
+    #[arg(long, value_name = "N", default_value_t = 2000)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..))]
+    pub calls: u32,
 
     #[command(flatten)]
     pub judge: Judge,

@@ -19,7 +19,12 @@ pub(super) fn cpu_us() -> u64 {
 
 /// The resident memory of this process in kB, or 0 if the system does not report it.
 pub(super) fn rss_kb() -> u64 {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    rss_kb_of(std::process::id())
+}
+
+/// The same of any process.
+pub(super) fn rss_kb_of(pid: u32) -> u64 {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
     line.and_then(|line| line.split_whitespace().next()?.parse().ok()).unwrap_or(0)
 }

@@ -1,0 +1,276 @@
+//! `roundelay bench agent`: what a client of the gRPC API gets. It writes to one agent and reads at another.
+
+use super::{
+    finish, histogram, machine, micros, per,
+    table::{Table, number},
+};
+use crate::{args::bench::BenchAgent, ports::free_addresses};
+use anyhow::{Context as _, bail, ensure};
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use roundelay_agent::{
+    api::v1::{self, agent_client::AgentClient},
+    args::{agent::Whom, security::Keys},
+    connection::{Agent, Connection},
+};
+use serde::Serialize;
+use std::{
+    env,
+    pin::pin,
+    process::{ExitCode, Stdio},
+    time::{Duration, Instant},
+};
+use tokio::{
+    process::{Child, Command},
+    sync::watch,
+    time::{sleep, timeout},
+};
+
+/// The longest time without progress.
+const STALLED: Duration = Duration::from_secs(30);
+/// The limits of a batch.
+const BATCH: u32 = 512;
+const BATCH_BYTES: u32 = 256 << 10;
+/// The most batches that the reader may be behind.
+const WINDOW: u64 = 16;
+
+type Calls = AgentClient<Connection>;
+
+#[derive(Serialize)]
+struct Figures {
+    sys: &'static str,
+    what: &'static str,
+    n: u16,
+    size: u32,
+    msgs: u64,
+    send_rate: f64,
+    publish_rate: f64,
+    send_p50us: f64,
+    send_p99us: f64,
+    publish_p50us: f64,
+    publish_p99us: f64,
+    lock_p50us: f64,
+    lock_p99us: f64,
+    rss_kb: u64,
+}
+
+pub(super) async fn run(args: BenchAgent) -> anyhow::Result<ExitCode> {
+    let addresses = free_addresses(args.nodes.into())?;
+    let mut agents = Vec::new();
+    for index in 0..addresses.len() {
+        agents.push(soon("the start of an agent", Box::pin(start(&addresses, index))).await??);
+    }
+    let (mut writer, mut reader) = (agents[0].1.clone(), agents[agents.len() - 1].1.clone());
+    let load = Load { count: args.count, size: args.size };
+    // The first message of a new group waits for a moment.
+    let single = v1::SendRequest { payload: load.payload(0) };
+    soon("the first message", writer.send(single.clone())).await??;
+
+    let send_rate = send(&mut writer, &mut reader, load).await.context("ordered messages")?;
+    let publish_rate = publish(&mut writer, &mut reader, load).await.context("rumors")?;
+    let rss_kb = agents[0].0.id().map_or(0, machine::rss_kb_of);
+
+    let rumor = v1::PublishRequest { payload: load.payload(0), ..Default::default() };
+    let send = async || Ok(writer.send(single.clone()).await?.into_inner().position);
+    let [send_p50us, send_p99us] = latency("position", args.calls, send).await?;
+    let publish = async || Ok(writer.publish(rumor.clone()).await?.into_inner().sequence);
+    let [publish_p50us, publish_p99us] = latency("sequence number", args.calls, publish).await?;
+    let [lock_p50us, lock_p99us] =
+        latency("fencing token", args.calls, async || lock(&mut writer).await).await?;
+
+    let figures = Figures {
+        sys: "roundelay",
+        what: "agent",
+        n: args.nodes,
+        size: args.size,
+        msgs: args.count,
+        send_rate,
+        publish_rate,
+        send_p50us,
+        send_p99us,
+        publish_p50us,
+        publish_p99us,
+        lock_p50us,
+        lock_p99us,
+        rss_kb,
+    };
+    finish(&figures, Some(&figures.table()), &[], &args.judge)
+}
+
+impl Figures {
+    fn table(&self) -> Table {
+        let Self { n, size, msgs, .. } = self;
+        let rate = |rate| {
+            format!("{} messages per second, until another agent has delivered them", number(rate))
+        };
+        Table::new(format!("agent: {n} agents, {msgs} messages of {size} bytes"), &["p50", "p99"])
+            .times("one send", &[self.send_p50us, self.send_p99us])
+            .times("one publish", &[self.publish_p50us, self.publish_p99us])
+            .times("lock and unlock", &[self.lock_p50us, self.lock_p99us])
+            .note("send stream", rate(self.send_rate))
+            .note("publish stream", rate(self.publish_rate))
+            .note(
+                "memory",
+                format!("{} MiB in the first agent after both streams", self.rss_kb >> 10),
+            )
+            .note(
+                "verified",
+                "each message arrived once, unchanged, in order and as answered".into(),
+            )
+    }
+}
+
+/// Starts an agent without the settings of this machine, and waits until it is in the group.
+async fn start(addresses: &[String], index: usize) -> anyhow::Result<(Child, Calls)> {
+    let (name, address) = (format!("p{}", index + 1), addresses[index].clone());
+    let mut command = Command::new(env::current_exe()?);
+    command.args(["agent", "--config", "/dev/null", "--name", &name, "--listen", &address]);
+    if index > 0 {
+        command.args(["--join", &addresses[0]]);
+    }
+    command.env_clear().stdin(Stdio::null()).stdout(Stdio::null()).kill_on_drop(true);
+    let mut child = command.spawn().context("cannot start an agent")?;
+    let whom = Whom { address, keys: Keys::default() };
+    while child.try_wait()?.is_none() {
+        if let Ok(Agent { mut calls, .. }) = Agent::reach(&whom).await
+            && calls.status(v1::StatusRequest {}).await?.into_inner().view > 0
+        {
+            return Ok((child, calls));
+        }
+        sleep(Duration::from_millis(20)).await;
+    }
+    bail!("the agent {name} has exited")
+}
+
+async fn send(writer: &mut Calls, reader: &mut Calls, load: Load) -> anyhow::Result<f64> {
+    let order = reader.deliveries(v1::DeliveriesRequest { from: 2 }).await?.into_inner();
+    let arrivals = order.map(|delivery| match delivery?.kind {
+        Some(v1::delivery::Kind::Message(message)) => Ok(vec![(message.position, message.payload)]),
+        _ => bail!("some messages are missing"),
+    });
+    let (begun, arrived) = (Instant::now(), watch::Sender::new(0));
+    let batches = load.batches(arrived.subscribe()).map(|payloads| v1::SendBatch { payloads });
+    let answers = writer.send_stream(batches).await?.into_inner();
+    load.verify(answers.map(|it| Ok(it?.positions)), arrivals, &arrived).await?;
+    Ok(per(load.count as f64, begun.elapsed().as_secs_f64()))
+}
+
+async fn publish(writer: &mut Calls, reader: &mut Calls, load: Load) -> anyhow::Result<f64> {
+    let request = v1::ListenRequest { fifo: true, batch: BATCH, ..Default::default() };
+    let events = reader.listen(request).await?.into_inner();
+    let arrivals =
+        events.map(|it| Ok(it?.rumors.into_iter().map(|it| (it.sequence, it.payload)).collect()));
+    let (begun, arrived) = (Instant::now(), watch::Sender::new(0));
+    let batch = |payloads| v1::PublishBatch { topic: "bench".into(), payloads };
+    let answers = writer.publish_stream(load.batches(arrived.subscribe()).map(batch)).await?;
+    load.verify(answers.into_inner().map(|it| Ok(it?.sequences)), arrivals, &arrived).await?;
+    Ok(per(load.count as f64, begun.elapsed().as_secs_f64()))
+}
+
+/// Acquires and releases a lock. Returns the fencing token.
+async fn lock(calls: &mut Calls) -> anyhow::Result<u64> {
+    let request = v1::LockRequest { lock: "bench".into(), ..Default::default() };
+    let mut events = calls.lock(request).await?.into_inner();
+    let mut fence = None;
+    while let Some(event) = events.message().await? {
+        if let Some(v1::lock_event::Kind::Granted(granted)) = event.kind {
+            calls.unlock(v1::UnlockRequest { ticket: granted.ticket, exit_code: None }).await?;
+            fence = Some(granted.fence);
+        }
+    }
+    fence.context("the lock was not granted")
+}
+
+/// The median and the 99th percentile of a call, each of whose results must exceed the one before.
+async fn latency(
+    what: &str,
+    count: u32,
+    mut call: impl AsyncFnMut() -> anyhow::Result<u64>,
+) -> anyhow::Result<[f64; 2]> {
+    let (mut times, mut last) = (histogram(), 0);
+    for _ in 0..count {
+        let begun = Instant::now();
+        let result = soon("an answer", call()).await??;
+        times.saturating_record(begun.elapsed().as_nanos() as u64);
+        ensure!(result > last, "the {what} {result} came after {last}");
+        last = result;
+    }
+    Ok([0.5, 0.99].map(|quantile| micros(&times, quantile)))
+}
+
+async fn soon<F: Future>(what: &str, work: F) -> anyhow::Result<F::Output> {
+    timeout(STALLED, work).await.ok().with_context(|| format!("waited {STALLED:?} for {what}"))
+}
+
+/// The messages of a stream.
+#[derive(Clone, Copy)]
+struct Load {
+    count: u64,
+    size: u32,
+}
+
+impl Load {
+    fn payload(self, index: u64) -> Bytes {
+        let mut payload = index.to_le_bytes().repeat(self.size.div_ceil(8) as usize);
+        payload.truncate(self.size as usize);
+        payload.into()
+    }
+
+    fn batches(self, arrived: watch::Receiver<u64>) -> impl Stream<Item = Vec<Bytes>> {
+        let batch = u64::from((BATCH_BYTES / self.size).clamp(1, BATCH));
+        stream::unfold((0, arrived), move |(first, mut arrived)| async move {
+            arrived.wait_for(|arrived| first < arrived + WINDOW * batch).await.ok()?;
+            let end = self.count.min(first + batch);
+            let payloads = (first..end).map(|index| self.payload(index)).collect();
+            (first < end).then_some((payloads, (end, arrived)))
+        })
+    }
+
+    /// Checks that all messages arrive in their order, with the numbers that the writer was told.
+    async fn verify(
+        self,
+        answers: impl Stream<Item = anyhow::Result<Vec<u64>>>,
+        arrivals: impl Stream<Item = anyhow::Result<Vec<(u64, Bytes)>>>,
+        arrived: &watch::Sender<u64>,
+    ) -> anyhow::Result<()> {
+        let read = async {
+            let (mut arrivals, mut numbers) = (pin!(arrivals), Vec::new());
+            while (numbers.len() as u64) < self.count {
+                let next = soon("the next message", arrivals.next()).await?;
+                for (number, payload) in next.context("the agent has stopped")?? {
+                    let index = numbers.len() as u64;
+                    ensure!(
+                        payload == self.payload(index),
+                        "message {index} is missing, altered or out of order"
+                    );
+                    numbers.push(number);
+                }
+                arrived.send_replace(numbers.len() as u64);
+            }
+            Ok(numbers)
+        };
+        let (answered, numbers) = tokio::try_join!(answers.try_concat(), read)?;
+        ensure!(answered == numbers, "the writer and the reader got different numbers");
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn wrong_arrivals_fail_the_run() {
+        let load = Load { count: 2, size: 9 };
+        let is_ok = async |arrivals: &[(u64, u64)]| {
+            let arrivals =
+                arrivals.iter().map(|&(number, at)| Ok(vec![(number, load.payload(at))]));
+            let answers = stream::iter([Ok(vec![5, 6])]);
+            load.verify(answers, stream::iter(arrivals), &watch::Sender::new(0)).await.is_ok()
+        };
+        assert!(is_ok(&[(5, 0), (6, 1)]).await);
+        for wrong in [&[(5, 0)][..], &[(5, 0), (6, 0)], &[(5, 1), (6, 0)], &[(5, 0), (7, 1)]] {
+            assert!(!is_ok(wrong).await, "{wrong:?}");
+        }
+    }
+}
