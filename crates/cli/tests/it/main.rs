@@ -21,6 +21,7 @@ mod input;
 mod joining;
 mod links;
 mod maelstrom;
+mod messages;
 mod multicast;
 mod operations;
 mod partition;
