@@ -2,10 +2,10 @@
 
 pub mod cursor;
 pub mod outcome;
+pub(crate) mod payloads;
 mod reports;
 mod topics;
 
-use bytes::Bytes;
 use prost::Message;
 use std::marker::PhantomData;
 use tonic::codec::{self, BufferSettings};
@@ -41,14 +41,6 @@ pub const FROM: &str = "roundelay-from";
 pub const MESSAGE_BYTES_MAX: usize = roundelay::RUMOR_BYTES_MAX + (4 << 10);
 /// The size limit of an answer, in bytes: the same with a cursor.
 pub const ANSWER_BYTES_MAX: usize = MESSAGE_BYTES_MAX + (8 << 20);
-
-/// A payload of this size fills most of the buffer in which it has arrived.
-const LARGE_BYTES: usize = roundelay::RUMOR_BYTES_MAX / 2;
-
-/// Copies a payload that will be stored. Otherwise it would keep the whole buffer of its call in memory.
-pub(crate) fn detached(payload: Bytes) -> Bytes {
-    if payload.len() < LARGE_BYTES { Bytes::copy_from_slice(&payload) } else { payload }
-}
 
 /// Encodes calls as protobuf, into small buffers: thousands of clients may each wait for one short
 /// answer.

@@ -1,6 +1,6 @@
 //! The last ordered messages, which clients read at their own pace.
 
-use crate::api::{detached, v1};
+use crate::api::{payloads::Payloads, v1};
 use roundelay::{Delivered, Delivery};
 use std::{
     collections::VecDeque,
@@ -23,6 +23,7 @@ const ENTRY_BYTES: usize = 192;
 pub(super) struct MessageLog {
     kept: Mutex<Kept>,
     end: watch::Sender<End>,
+    relayed: Payloads,
 }
 
 /// The end of the log.
@@ -120,7 +121,7 @@ impl Entry {
 
 impl MessageLog {
     pub(super) fn new() -> Self {
-        Self { kept: Mutex::default(), end: watch::Sender::default() }
+        Self { kept: Mutex::default(), end: watch::Sender::default(), relayed: Payloads::default() }
     }
 
     /// The last position.
@@ -215,7 +216,8 @@ impl MessageLog {
         use v1::delivery::Kind;
         let (entry, loss) = match kind {
             Kind::Message(message) => {
-                (Entry::Heard(v1::Message { payload: detached(message.payload), ..message }), None)
+                let payload = self.relayed.detach(message.payload);
+                (Entry::Heard(v1::Message { payload, ..message }), None)
             }
             Kind::Missed(v1::Missed { from, to }) => (Entry::Missed { from, to }, None),
             Kind::Loss(v1::Loss { after, to }) => (Entry::Lost { after, to }, Some(after)),

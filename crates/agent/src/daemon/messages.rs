@@ -3,8 +3,8 @@
 use super::{group::GroupState, observer::Upstream};
 use crate::{
     api::{
-        detached,
         outcome::{refused, unknown},
+        payloads::Payloads,
         v1,
     },
     args::agent::topic,
@@ -43,6 +43,8 @@ pub(super) struct Messages {
     is_given_up: watch::Sender<bool>,
     published: AtomicU64,
     sent: AtomicU64,
+    rumor_payloads: Payloads,
+    ordered_payloads: Payloads,
 }
 
 impl Messages {
@@ -60,6 +62,8 @@ impl Messages {
             is_given_up: watch::Sender::new(false),
             published: AtomicU64::new(0),
             sent: AtomicU64::new(0),
+            rumor_payloads: Payloads::default(),
+            ordered_payloads: Payloads::default(),
         }
     }
 
@@ -83,7 +87,7 @@ impl Messages {
         topic: Topic,
         payload: Bytes,
     ) -> Result<impl Future<Output = Result<u64, PublishError>> + use<>, PublishError> {
-        let receipt = self.node.enqueue_rumor(topic, detached(payload)).await?;
+        let receipt = self.node.enqueue_rumor(topic, self.rumor_payloads.detach(payload)).await?;
         // Counted now, because the message is published even if the client does not wait for the
         // answer.
         self.published.fetch_add(1, Ordering::Relaxed);
@@ -101,7 +105,9 @@ impl Messages {
         self: &Arc<Self>,
         payload: Bytes,
     ) -> Result<impl Future<Output = Result<u64, SendError>> + use<>, SendError> {
-        let receipt = self.count(self.node.multicast().enqueue(detached(payload))).await?;
+        let receipt = self
+            .count(self.node.multicast().enqueue(self.ordered_payloads.detach(payload)))
+            .await?;
         let this = Arc::clone(self);
         Ok(receipt.inspect_err(move |_| _ = this.sent.fetch_sub(1, Ordering::SeqCst)))
     }
