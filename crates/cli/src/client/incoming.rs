@@ -38,6 +38,8 @@ use tokio::{
 
 /// How long a stopping command waits for its output, and ignores further signals.
 const GRACE: Duration = Duration::from_secs(1);
+/// A named subscription waits longer for its output and the disk, because it would repeat the messages.
+const LAST_BATCH: Duration = Duration::from_secs(5);
 /// The most changes of the member list that wait for the handler. Later ones are combined.
 const CHANGES_MAX: usize = 1024;
 
@@ -166,6 +168,8 @@ impl<'a> Command<'a> {
         if self.receive.handle.exec.is_some() {
             let notice = output.aside("waiting for the running handlers; Ctrl-C kills them");
             tokio::join!(biased; next_signal(), notice).0?;
+        } else if self.receive.name.is_some() {
+            sleep(LAST_BATCH).await;
         }
         Ok(())
     }

@@ -263,3 +263,26 @@ fn rolling_upgrade_and_downgrade() {
     }
     all_leave(&mut fleet.agents);
 }
+
+/// The released agent has neither streaming calls nor patterns.
+#[test]
+fn commands_fall_back_to_released_calls() {
+    let Some(before) = before() else { return };
+    let place = Place { dir: Arc::new(Dir::new()), port: free_ports::<1>()[0], before };
+    let listen = format!("--listen=127.0.0.1:{}", place.port);
+    let mut agent = place.start(&place.before, &["agent", "--name=web1", "--output=json", &listen]);
+    agent.wait_for("view");
+    let start = |args: &[&str]| place.start(Path::new(PROGRAM), args);
+    assert_eq!(finish(start(&["send"]), "a\nb\n").stdout, "1\n2\n");
+    let mut subscriber = start(&["subscribe", "log/*", "--output=json"]);
+    while subscriber.all("rumor").len() < 2 {
+        assert!(subscriber.is_running(), "{}", subscriber.rest());
+        for topic in ["other", "log/web1"] {
+            assert_eq!(finish(start(&["publish", topic]), "line\n").code, Some(0));
+        }
+        subscriber.drain();
+    }
+    assert!(subscriber.all("rumor").iter().all(|rumor| rumor["topic"] == "log/web1"));
+    let refused = place.run(false, &["subscribe", "--last=1"]);
+    assert!(refused.code == Some(3) && refused.stderr.contains("too old"), "{}", refused.stderr);
+}
