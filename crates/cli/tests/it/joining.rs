@@ -98,7 +98,7 @@ fn three_machines_form_a_group() {
     });
     let typed: Vec<String> = typed.collect();
     assert_eq!(typed.len(), 3, "{typed:?}");
-    let lock = lines("roundelay lock nightly").next().unwrap();
+    let lock = lines("roundelay lock nightly -- ").next().unwrap();
 
     let machines = Machines::new();
     assert!(readme.lines().any(|line| line.starts_with("roundelay key generate ")));
