@@ -11,7 +11,7 @@ from contextlib import suppress
 import pytest
 
 import roundelay
-from processes import Agent, group
+from processes import PROGRAM, Agent, Process, group
 from roundelay import aio
 
 
@@ -50,6 +50,19 @@ def test_bad_requests_are_explained() -> None:
         roundelay.lock("nightly", timeout=-1)
     with pytest.raises(ValueError, match="permits"):
         roundelay.lock("nightly", permits=0)
+
+
+def test_draining_agent_grants_nested_locks(agent: Agent) -> None:
+    def lock_until_refused() -> None:
+        while True:
+            with roundelay.lock("unrelated", timeout=0):
+                time.sleep(0.01)
+
+    with roundelay.lock("outer"), Process(PROGRAM, "leave", "--drain=10m"), ThreadPoolExecutor() as pool:
+        assert isinstance(pool.submit(lock_until_refused).exception(), roundelay.Refused)
+        with roundelay.lock("inner") as inner:
+            assert inner.held
+    assert agent.wait() == 0
 
 
 def test_loss_interrupts_a_block_that_catches_exceptions(agent: Agent) -> None:

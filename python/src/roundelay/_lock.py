@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import suppress
+from contextvars import ContextVar
 
 import grpc
 
@@ -84,6 +85,14 @@ class Lock:
         return None if self._loss is None else LockLost(f"lost the lock {self.name}: {self._loss}")
 
 
+#: The locks that the current thread or task has acquired, with the addresses of their agents.
+_acquired: ContextVar[tuple[tuple[str, Lock], ...]] = ContextVar("acquired", default=())
+
+
+def _still_held() -> list[tuple[str, Lock]]:
+    return [(address, lock) for address, lock in _acquired.get() if lock.held]
+
+
 class Session:
     """One request for a lock, until it is released."""
 
@@ -111,6 +120,8 @@ class Session:
         if self._granted.running() or self._granted.done():
             raise RuntimeError("this request was already used; call lock() for each block")
         self._granted.set_running_or_notify_cancel()
+        # An agent that drains waits for the outer lock, so it has to grant this one.
+        self._request["nested"] = any(address == self._address for address, _ in _still_held())
         self._channel = _api.connect(self._address)
         threading.Thread(target=self._run, name=f"roundelay lock {self._name}", daemon=True).start()
         return self._granted
@@ -121,6 +132,7 @@ class Session:
     def watch(self, on_lost: Callable[[LockLost], object]) -> None:
         """Calls `on_lost` in another thread if the granted lock is lost."""
         lock = self._granted.result()
+        _acquired.set((*_still_held(), (self._address, lock)))
 
         def run() -> None:
             while lock.held:
