@@ -26,6 +26,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     node.wait_ready(Duration::from_secs(30)).await.map_err(|reason| reason.to_string())?;
     tokio::select! {
         ended = campaign(&node) => ended?,
+        ended = print_leaders(&node) => ended?,
         interrupted = tokio::signal::ctrl_c() => interrupted?,
     }
     node.leave().await;
@@ -44,6 +45,17 @@ async fn campaign(node: &Node) -> Result<(), LockError> {
             () = lead(guard.fence()) => {}
         }
     }
+}
+
+/// Follows the leader, for example to forward requests to it. Only the guard proves that a member leads.
+async fn print_leaders(node: &Node) -> Result<(), LockError> {
+    let mut changes = node.watch_holders("leader")?;
+    while let Some(holders) = changes.next().await {
+        if let Some(leader) = holders.newest() {
+            println!("the leader is {}", leader.member);
+        }
+    }
+    Ok(())
 }
 
 /// Does the work of the leader. Each leader has a larger term, so a resource can reject late writes of earlier ones.

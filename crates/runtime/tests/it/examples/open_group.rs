@@ -25,7 +25,7 @@ fn next_leader_has_a_larger_term() {
     let first = start_joining(&program, &peers, 0);
     let first_term = term(&first);
     let second = start_joining(&program, &peers, 1);
-    assert_eq!(second.next(), "standing by");
+    assert_eq!(after(&second, "the leader is "), "p1");
     first.signal("INT");
     assert!(term(&second) > first_term);
 }
