@@ -68,7 +68,10 @@ class Agent(Process):
     def __init__(self, name: str, address: str, *flags: str) -> None:
         super().__init__(PROGRAM, "agent", "--name", name, "--listen", address, *flags)
         self.address = address
-        self.wait_for("in the group")
+        with ExitStack() as on_failure:
+            on_failure.callback(self.kill)
+            self.wait_for("in the group")
+            on_failure.pop_all()
 
 
 @contextmanager

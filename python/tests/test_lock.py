@@ -67,7 +67,9 @@ def test_draining_agent_grants_nested_locks(agent: Agent) -> None:
 
 def test_loss_interrupts_a_block_that_catches_exceptions(agent: Agent) -> None:
     def work() -> None:
-        agent.terminate()
+        with suppress(BaseException):
+            agent.terminate()
+            time.sleep(600)
         while True:
             with suppress(Exception):
                 time.sleep(600)
@@ -113,6 +115,8 @@ def test_loss_cancels_an_async_block(agent: Agent) -> None:
     async def work() -> None:
         async with aio.lock("outer"), aio.lock("inner"):
             agent.kill()
+            with suppress(asyncio.CancelledError):
+                await asyncio.sleep(600)
             await asyncio.sleep(600)
 
     with pytest.raises(roundelay.LockLost):

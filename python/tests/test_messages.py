@@ -20,6 +20,15 @@ def test_subscriber_gets_its_topic(other: str) -> None:
         assert list(rumors) == []
 
 
+@pytest.mark.usefixtures("other")
+def test_pattern_matches_new_and_earlier_rumors() -> None:
+    with roundelay.subscribe("log/*") as rumors:
+        roundelay.publish("login", "no")
+        roundelay.publish("log/web", "yes")
+        assert next(rumors).topic == "log/web"
+    assert next(roundelay.subscribe("log/web", last=1)).text == "yes"
+
+
 def test_messages_keep_position_and_bytes(other: str) -> None:
     payloads = [b"", b"\xff\0"]
     sent = [roundelay.Message(payload, roundelay.send(payload), "web1") for payload in payloads]

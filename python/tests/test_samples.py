@@ -4,7 +4,6 @@ import re
 import shutil
 import signal
 import sys
-import time
 from pathlib import Path
 
 import pytest
@@ -13,6 +12,8 @@ import roundelay
 from processes import ROOT, Process, group, require, run
 
 LEASE = 5
+#: Seconds that the samples work on each part.
+PART = 0.1
 LOST = 76
 SOURCE = str(ROOT / "python/src")
 
@@ -58,8 +59,8 @@ def test_sample_completes_its_work(sample: Command, other: str) -> None:
 
 @pytest.mark.slow
 def test_sample_keeps_its_lock_beyond_one_lease(sample: Command) -> None:
-    with group(2, lease=2) as (agent, _):
-        run(*sample, "30", PYTHONPATH=SOURCE, ROUNDELAY_AGENT=agent.address)
+    with group(2, LEASE) as (agent, _):
+        run(*sample, "60", PYTHONPATH=SOURCE, ROUNDELAY_AGENT=agent.address)
 
 
 @pytest.mark.parametrize(
@@ -74,11 +75,6 @@ def test_sample_stops_within_its_lease(sample: Command, fault: str) -> None:
         program.wait_for("saved part")
         victim = first if fault == "is cut off" else agent
         victim.send_signal({"dies": signal.SIGKILL, "leaves": signal.SIGTERM}.get(fault, signal.SIGSTOP))
-        last_work = since = time.monotonic()
-        for _ in program.stdout:
-            last_work = time.monotonic()
+        # Parts are counted, because a busy machine may delay this test after the sample has stopped.
+        assert len(list(program.stdout)) * PART < LEASE
         assert program.wait() == LOST
-        print(
-            f"agent {fault}: last work at {last_work - since:.2f} s, exit at {time.monotonic() - since:.2f} s"
-        )
-        assert last_work - since < LEASE

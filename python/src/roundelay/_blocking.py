@@ -10,7 +10,7 @@ from . import _api
 from ._errors import Error, LockLost
 from ._interrupt import Interrupter, protected
 from ._lock import Lock, Session, log_loss
-from ._messages import Message, Rumor, encode, to_message, to_rumor
+from ._messages import Message, Rumor, encode, first_position, subscription, to_message
 
 T = TypeVar("T")
 
@@ -35,7 +35,7 @@ def lock(
         permits: Lets this many clients hold the lock. All of them have to give the same number.
         on_lost: Replaces the interruption. It runs in another thread, and has to end the work.
     """
-    return _Block(Session(name, timeout, shared, permits, agent), on_lost)
+    return _LockContextManager(Session(name, timeout, shared, permits, agent), on_lost)
 
 
 def publish(
@@ -45,12 +45,15 @@ def publish(
     return int(_ask("Publish", {"topic": topic, "payload": encode(payload)}, timeout, agent).sequence)
 
 
-def subscribe(topic: str | None = None, *, fifo: bool = False, agent: str | None = None) -> "Stream[Rumor]":
+def subscribe(
+    topic: str | None = None, *, fifo: bool = False, last: int | None = None, agent: str | None = None
+) -> "Stream[Rumor]":
     """Returns the messages on a topic, or on all topics, that arrive from now on.
 
+    A "*" in the topic stands for any text. With `last`, the stream begins with that many earlier messages.
     With `fifo`, the messages of each machine arrive in the order of their publication.
     """
-    return Stream("Subscribe", {"topic": topic, "fifo": fifo}, to_rumor, agent)
+    return Stream(*subscription(topic, fifo, last), agent)
 
 
 def send(payload: bytes | str, *, timeout: float | None = None, agent: str | None = None) -> int:
@@ -63,7 +66,7 @@ def deliveries(start: int | None = None, *, agent: str | None = None) -> "Stream
 
     At a gap, the stream raises `MessagesMissed`. Iterate again to continue after the gap.
     """
-    return Stream("Deliveries", {"from": start}, to_message, agent)
+    return Stream("Deliveries", {"from": first_position(start)}, to_message, agent)
 
 
 class Stream(Iterator[T]):
@@ -108,7 +111,7 @@ class Stream(Iterator[T]):
         self.close()
 
 
-class _Block:
+class _LockContextManager:
     def __init__(self, session: Session, on_lost: Callable[[LockLost], object] | None) -> None:
         self._session = session
         self._on_lost = on_lost

@@ -3,6 +3,7 @@
 Only a signal ends a blocking call, such as a sleep or a read. SIGURG has hardly any other use.
 """
 
+import math
 import signal
 import threading
 import time
@@ -15,6 +16,8 @@ from ._errors import LockLost
 
 #: Seconds after which a signal that has arrived in protected code is sent again.
 RETRY = 0.01
+#: Seconds after which a block that continues is interrupted again. It may have swallowed the exception.
+REPEAT = 1.0
 
 _F = TypeVar("_F", bound=Callable[..., object])
 _protected: set[CodeType] = set()
@@ -22,8 +25,8 @@ _protected: set[CodeType] = set()
 _armed: list["Interrupter"] = []
 
 
-class Interrupted(BaseException):
-    """Ends the block of a lost lock. An `except Exception` in the block does not catch it."""
+class Interrupted(KeyboardInterrupt):
+    """Ends the block of a lost lock. Neither `except Exception` nor an event loop catches it."""
 
 
 def protected(function: _F) -> _F:
@@ -33,11 +36,11 @@ def protected(function: _F) -> _F:
 
 
 class Interrupter:
-    """Raises `exception` in the main thread, at most once and only while it is armed."""
+    """Raises `exception` in the main thread, until it is disarmed."""
 
     def __init__(self) -> None:
         self.exception = Interrupted()
-        self.is_due = False
+        self.due = math.inf
 
     def arm(self) -> None:
         signal.signal(signal.SIGURG, _on_signal)
@@ -52,9 +55,10 @@ class Interrupter:
     def fire(self, error: LockLost) -> None:
         """Interrupts the main thread from another one."""
         self.exception.args = error.args
-        self.is_due = True
+        self.due = 0
         while self in _armed:
-            signal.pthread_kill(self._thread, signal.SIGURG)
+            if self.due <= time.monotonic():
+                signal.pthread_kill(self._thread, signal.SIGURG)
             time.sleep(RETRY)
 
 
@@ -62,7 +66,8 @@ def _on_signal(_number: int, frame: FrameType | None) -> None:
     if any(caller.f_code in _protected for caller, _ in traceback.walk_stack(frame)):
         return
     for depth, interrupter in enumerate(_armed):
-        if interrupter.is_due:
+        if interrupter.due <= time.monotonic():
+            interrupter.due = time.monotonic() + REPEAT
             # Inner blocks end, too. Their exceptions must not replace this one.
-            del _armed[depth:]
+            del _armed[depth + 1 :]
             raise interrupter.exception

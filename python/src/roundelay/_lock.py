@@ -6,6 +6,7 @@ the agent. The other one watches the clock, because an agent that hangs cannot r
 
 import logging
 import math
+import os
 import threading
 import time
 from collections.abc import Callable
@@ -29,6 +30,8 @@ CATCH_UP = 0.05
 PATIENCE = 30.0
 #: Seconds for the agent to confirm a release.
 RELEASE_TIMEOUT = 2.0
+
+_log = logging.getLogger("roundelay")
 
 
 def _now() -> float:
@@ -99,8 +102,8 @@ class Session:
     def __init__(
         self, name: str, timeout: float | None, shared: bool, permits: int | None, agent: str | None
     ) -> None:
-        if timeout is not None and not 0 <= timeout < math.inf:
-            raise ValueError(f"timeout is {timeout}; use seconds from 0, or None to wait indefinitely")
+        if timeout is not None and not (isinstance(timeout, int | float) and 0 <= timeout < math.inf):
+            raise ValueError(f"timeout is {timeout!r}; use seconds from 0, or None to wait indefinitely")
         if permits is not None and permits < 1:
             raise ValueError(f"permits is {permits}, but must be at least 1")
         wait_ms = None if timeout is None else math.ceil(timeout * 1e3)
@@ -111,6 +114,7 @@ class Session:
             "permits": permits,
         }
         self._name = name
+        self._may_deadlock = timeout is None and not shared and permits is None
         self._address = _api.address_of(agent)
         self._granted: Future[Lock] = Future()
         self.patience = None if timeout is None else timeout + PATIENCE
@@ -120,8 +124,13 @@ class Session:
         if self._granted.running() or self._granted.done():
             raise RuntimeError("this request was already used; call lock() for each block")
         self._granted.set_running_or_notify_cancel()
+        outer = [lock.name for address, lock in _still_held() if address == self._address]
+        if of_command := os.environ.get("ROUNDELAY_LOCK"):
+            outer.append(of_command)
+        if self._may_deadlock and self._name in outer:
+            _log.warning("the caller already holds the lock %s, so this may wait forever", self._name)
         # An agent that drains waits for the outer lock, so it has to grant this one.
-        self._request["nested"] = any(address == self._address for address, _ in _still_held())
+        self._request["nested"] = bool(outer)
         self._channel = _api.connect(self._address)
         threading.Thread(target=self._run, name=f"roundelay lock {self._name}", daemon=True).start()
         return self._granted
@@ -202,6 +211,4 @@ class Session:
 
 
 def log_loss(error: LockLost) -> None:
-    logging.getLogger("roundelay").warning(
-        "%s; its thread cannot be interrupted, and has to call check()", error
-    )
+    _log.warning("%s; its thread cannot be interrupted, and has to call check()", error)

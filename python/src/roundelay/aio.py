@@ -4,7 +4,7 @@ import asyncio
 import inspect
 import weakref
 from collections.abc import AsyncIterator, Callable
-from concurrent.futures import Future
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import AbstractAsyncContextManager, suppress
 from typing import TypeVar
 
@@ -12,8 +12,9 @@ import grpc
 
 from . import _api
 from ._errors import LockLost
+from ._interrupt import REPEAT
 from ._lock import Lock, Session
-from ._messages import Message, Rumor, encode, to_message, to_rumor
+from ._messages import Message, Rumor, encode, first_position, subscription, to_message
 
 __all__ = ["Stream", "deliveries", "lock", "publish", "send", "subscribe"]
 
@@ -38,7 +39,7 @@ def lock(
         raise TypeError(
             "on_lost is not awaited; pass a plain function, which may set an event or cancel a task"
         )
-    return _Block(Session(name, timeout, shared, permits, agent), on_lost)
+    return _LockContextManager(Session(name, timeout, shared, permits, agent), on_lost)
 
 
 async def publish(
@@ -48,9 +49,11 @@ async def publish(
     return int((await _ask("Publish", {"topic": topic, "payload": encode(payload)}, timeout, agent)).sequence)
 
 
-def subscribe(topic: str | None = None, *, fifo: bool = False, agent: str | None = None) -> "Stream[Rumor]":
+def subscribe(
+    topic: str | None = None, *, fifo: bool = False, last: int | None = None, agent: str | None = None
+) -> "Stream[Rumor]":
     """Returns the messages on a topic, or on all topics, that arrive once the stream has begun."""
-    return Stream("Subscribe", {"topic": topic, "fifo": fifo}, to_rumor, agent)
+    return Stream(*subscription(topic, fifo, last), agent)
 
 
 async def send(payload: bytes | str, *, timeout: float | None = None, agent: str | None = None) -> int:
@@ -60,7 +63,7 @@ async def send(payload: bytes | str, *, timeout: float | None = None, agent: str
 
 def deliveries(start: int | None = None, *, agent: str | None = None) -> "Stream[Message]":
     """Returns the ordered messages from `start` on, or new ones. A gap raises `MessagesMissed`."""
-    return Stream("Deliveries", {"from": start}, to_message, agent)
+    return Stream("Deliveries", {"from": first_position(start)}, to_message, agent)
 
 
 class Stream(AsyncIterator[T]):
@@ -116,12 +119,12 @@ class Stream(AsyncIterator[T]):
         await self.aclose()
 
 
-class _Block:
+class _LockContextManager:
     def __init__(self, session: Session, on_lost: Callable[[LockLost], object] | None) -> None:
         self._session = session
         self._on_lost = on_lost
         self._task: asyncio.Task[object] | None = None
-        self._has_cancelled = False
+        self._own_cancellations = 0
 
     async def __aenter__(self) -> Lock:
         granted = self._session.request()
@@ -144,15 +147,22 @@ class _Block:
     def _report(self, loss: LockLost) -> None:
         if self._on_lost:
             self._on_lost(loss)
-        elif self._task:
-            self._has_cancelled = self._task.cancel()
+        elif self._task and self._task.cancel():
+            self._own_cancellations += 1
+            asyncio.get_running_loop().call_later(REPEAT, self._report, loss)
 
     async def __aexit__(self, _type: object, error: BaseException | None, _traceback: object) -> None:
         task, self._task = self._task, None
         loss = self._session.finish()
-        # Another cancellation, by the application or an outer lock, takes precedence.
-        is_own = self._has_cancelled and task and task.uncancel() <= self._cancellations
-        await asyncio.shield(asyncio.get_running_loop().run_in_executor(None, self._session.release))
+        is_own = False
+        for _ in range(self._own_cancellations):
+            # Another cancellation, by the application or an outer lock, takes precedence.
+            is_own = task is not None and task.uncancel() <= self._cancellations
+        # The default executor may be full of jobs that wait for this lock.
+        executor = ThreadPoolExecutor(1)
+        released = executor.submit(self._session.release)
+        executor.shutdown(wait=False)
+        await _completion(released)
         if loss and (error is None or (is_own and isinstance(error, asyncio.CancelledError))):
             raise loss from error
 
