@@ -155,10 +155,12 @@ endif
 	strip -o '$(DIST)/roundelay' '$(or $(PROGRAM),$(TARGET_DIR)/$(TRIPLE)/release/roundelay)'
 
 wheel: program                       ## the Python wheel, with program and client (needs hatchling)
+	rm -f '$(DIST)'/roundelay-*.whl
 	dist=$$(realpath '$(DIST)') && glibc=$$(packaging/glibc.sh "$$dist/roundelay") && cd python && \
 	  WHEEL_PROGRAM="$$dist/roundelay" WHEEL_GLIBC=$$glibc $(PYTHON) -m hatchling build --target wheel --directory "$$dist"
 
 deb: program                         ## the Debian package
+	rm -f '$(DIST)'/roundelay_*.deb
 	packaging/debian/build.sh '$(DIST)/roundelay' '$(DIST)'
 
 image: program                       ## the container image (ENGINE=docker for Docker)

@@ -37,7 +37,7 @@ Version: $("$program" --version | cut -d ' ' -f 2 | tr - '~')
 Architecture: $(dpkg --print-architecture)
 Maintainer: ${DEBFULLNAME:-The Roundelay project}${DEBEMAIL:+ <$DEBEMAIL>}
 Installed-Size: $(du -sk "$root" | cut -f 1)
-Depends: libc6 (>= $glibc), passwd
+Depends: libc6 (>= $glibc), passwd, procps
 Section: net
 Priority: optional
 Homepage: https://github.com/roundelay/roundelay
