@@ -8,7 +8,7 @@
 //! ```
 //!
 //! To change the setting, type a new value. The other programs continue when one of them ends. Gossip forgets
-//! rumors after a while, so each node repeats the setting when it gets a new neighbor.
+//! rumors after ten minutes (or `$RETENTION_SECONDS`), so each node repeats the setting when it gets a new neighbor.
 
 #![allow(clippy::print_stdout, reason = "this is a program")]
 
@@ -42,8 +42,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let [name, listen, known @ ..] = &args[..] else {
         return Err("usage: configuration NAME HOST:PORT [HOST:PORT]…".into());
     };
-    // A short time, to show that newcomers do not depend on old rumors. The default is ten minutes.
-    let limits = Limits { retention_age: Duration::from_secs(1), ..Limits::default() };
+    let mut limits = Limits::default();
+    if let Ok(seconds) = env::var("RETENTION_SECONDS") {
+        limits.retention_age = Duration::from_secs(seconds.parse()?);
+    }
     let mut builder = Node::builder(name).listen(listen).gossip(Gossip::join(known)).limits(limits);
     // Subscribes before the start, because the setting may arrive immediately.
     let (mut rumors, mut events) = (builder.subscribe_all(), builder.events());
@@ -71,7 +73,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
                 (now.max(setting.0 + 1), line)
             }
         };
-        node.publish(TOPIC, format!("{time} {value}")).await?;
+        node.publish_to(TOPIC, format!("{time} {value}")).await?;
     }
     node.leave().await;
     Ok(())

@@ -3,7 +3,7 @@
 use crate::{limits::Limits, storage::StorageError};
 use roundelay_core::{
     Name, change,
-    gossip::{self, MEMBERS_MAX as NETWORK_MAX},
+    gossip::{self, MEMBERS_MAX as NETWORK_MAX, TOPIC_BYTES_MAX},
     id::NameError,
     multicast::{self, SNAPSHOT_BYTES_MAX},
     tokenring::{self, Access, BadLockName, Kind, PERMITS_MAX},
@@ -392,6 +392,18 @@ impl PublishError {
             gossip::Refusal::Full => Self::Full,
         }
     }
+}
+
+/// The reason why a call that names its topic with a string has failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum TopicError {
+    /// The name of the topic is not valid.
+    #[error("a topic must have 1 to {TOPIC_BYTES_MAX} bytes and no control characters")]
+    BadName,
+    /// The topic is valid, but the rumor was not published.
+    #[error(transparent)]
+    Publish(#[from] PublishError),
 }
 
 /// The reason why [`Node::force`](crate::Node::force) did not recover a group. The group is unchanged.

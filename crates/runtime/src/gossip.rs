@@ -1,12 +1,11 @@
 //! Gossip: methods of the node, and the streams that they return.
 
 use crate::{
-    error::PublishError,
+    error::{PublishError, TopicError},
     mailbox::{Mailbox, Subscribers, Taken, Wanted},
     node::Node,
     request::{Request, Stopped},
     rumor::{Lagged, Reach, Rumor, Told, UNREAD_RUMOR_BYTES_MAX, UNREAD_RUMORS_MAX},
-    topic::IntoTopic,
 };
 use bytes::Bytes;
 use futures_core::Stream;
@@ -27,15 +26,26 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// Gossip is disabled, the rumor is too large, or the node has stopped. With a [`Topic`] the error is a
-    /// [`PublishError`], and with a string a [`TopicError`](crate::TopicError).
-    pub async fn publish<T: IntoTopic>(
+    /// Gossip is disabled, the rumor is too large, or the node has stopped. See [`PublishError`].
+    pub async fn publish(
         &self,
-        topic: T,
+        topic: Topic,
         payload: impl Into<Bytes>,
-    ) -> Result<u64, T::Error> {
-        let topic = topic.into_topic()?;
-        Ok(self.enqueue_rumor(topic, payload.into()).await?.await?)
+    ) -> Result<u64, PublishError> {
+        self.enqueue_rumor(topic, payload.into()).await?.await
+    }
+
+    /// Like [`Node::publish`], with the name of the topic.
+    ///
+    /// # Errors
+    ///
+    /// The name is not valid, or [`Node::publish`] fails.
+    pub async fn publish_to(
+        &self,
+        topic: &str,
+        payload: impl Into<Bytes>,
+    ) -> Result<u64, TopicError> {
+        Ok(self.publish(Topic::new(topic).ok_or(TopicError::BadName)?, payload).await?)
     }
 
     /// Hands a rumor to this node, and returns a future for the result of [`Node::publish`]. Rumors get their numbers
@@ -69,7 +79,7 @@ impl Node {
     ///
     /// ```no_run
     /// # async fn f(node: roundelay::Node) -> Result<(), Box<dyn std::error::Error>> {
-    /// let number = node.publish("news", "hello").await?;
+    /// let number = node.publish_to("news", "hello").await?;
     /// if let Some(mut spread) = node.spread(number).await {
     ///     let reach = spread.until(|reach| reach.heard >= 3).await?;
     ///     println!("{} nodes have the rumor, {} do not", reach.heard, reach.lacking);
@@ -104,12 +114,21 @@ impl Node {
         self.ask(|reply| Request::FormerMembers { reply }).await.unwrap_or_default()
     }
 
-    /// Subscribes to the rumors of a topic from now on. Returns [`Rumors`] for a [`Topic`], and a `Result` for a string.
+    /// Subscribes to the rumors of a topic from now on.
+    pub fn subscribe(&self, topic: Topic) -> Rumors {
+        Rumors::about(Some(topic), &self.shared().rumors)
+    }
+
+    /// Like [`Node::subscribe`], with the name of the topic.
+    ///
+    /// # Errors
+    ///
+    /// The name is not valid.
     ///
     /// ```no_run
     /// # async fn f(node: roundelay::Node) -> Result<(), Box<dyn std::error::Error>> {
-    /// let mut rumors = node.subscribe("deploys")?;
-    /// node.publish("deploys", "web 2.1 is out").await?;
+    /// let mut rumors = node.subscribe_to("deploys")?;
+    /// node.publish_to("deploys", "web 2.1 is out").await?;
     /// while let Some(heard) = rumors.next().await {
     ///     match heard {
     ///         Ok(rumor) => println!("{}: {:?}", rumor.origin, rumor.payload),
@@ -119,8 +138,8 @@ impl Node {
     /// # Ok(())
     /// # }
     /// ```
-    pub fn subscribe<T: IntoTopic>(&self, topic: T) -> T::Checked<Rumors> {
-        topic.map_topic(|topic| Rumors::about(Some(topic), &self.shared().rumors))
+    pub fn subscribe_to(&self, topic: &str) -> Result<Rumors, TopicError> {
+        Ok(self.subscribe(Topic::new(topic).ok_or(TopicError::BadName)?))
     }
 
     /// Subscribes to the rumors of all topics from now on.
@@ -200,7 +219,7 @@ impl Drop for Spread {
     }
 }
 
-/// A stream of rumors. [`Node::subscribe`] has an example.
+/// A stream of rumors. [`Node::subscribe_to`] has an example.
 #[derive(Debug)]
 pub struct Rumors {
     pub(crate) mailbox: Arc<Mailbox<Told>>,

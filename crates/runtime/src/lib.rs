@@ -80,7 +80,6 @@ mod security;
 mod shared;
 mod storage;
 mod sync;
-mod topic;
 mod traffic;
 mod transport;
 mod wire;
@@ -90,7 +89,7 @@ pub use delivered::{Delivered, SnapshotRequest};
 pub use driver::engine::{Engine, FrameError};
 pub use error::{
     CredentialsError, Failure, ForceError, ForgetError, LockError, Loss, PublishError, SendError,
-    SnapshotError, StartError,
+    SnapshotError, StartError, TopicError,
 };
 pub use event::{Event, Events, Installed, LinkStatus};
 pub use gossip::{Rumors, Spread};
@@ -115,7 +114,6 @@ pub use security::Credentials;
 pub use storage::StorageError;
 #[cfg(feature = "disk")]
 pub use storage::{forget_group, remembers_group};
-pub use topic::{IntoTopic, TopicError};
 pub use traffic::Traffic;
 pub use transport::{FailedLink, Guest, RefusedCalls};
 

@@ -56,6 +56,8 @@ impl Process {
     fn start(program: &Path, args: &[String]) -> Self {
         let mut command = Command::new(program);
         command.args(args).stdin(Stdio::piped()).stdout(Stdio::piped());
+        // Lets the example `configuration` forget its rumors soon.
+        command.env("RETENTION_SECONDS", "1");
         let mut child = command.spawn().unwrap();
         let output = BufReader::new(child.stdout.take().unwrap());
         let (send, lines) = channel();

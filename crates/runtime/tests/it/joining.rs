@@ -90,10 +90,13 @@ async fn members_publish_on_named_topics() {
     let all: [_; 2] = addresses();
     let p1 = member(builder("p1", &all[0], Group::create())).await;
     let p2 = member(builder("p2", &all[1], Group::join(&all))).await;
-    assert_eq!(p2.subscribe("").unwrap_err(), TopicError::BadName);
-    assert_eq!(p1.publish("a\n".to_owned(), "lost").await, Err(TopicError::BadName));
-    let mut rumors = p2.subscribe("deploys").unwrap();
+    assert_eq!(p2.subscribe_to("").unwrap_err(), TopicError::BadName);
+    assert_eq!(p1.publish_to("a\n", "lost").await, Err(TopicError::BadName));
+    let mut rumors = p2.subscribe_to("deploys").unwrap();
     let sender = p1.clone();
-    tokio::spawn(async move { sender.publish("deploys", "web 2.1").await }).await.unwrap().unwrap();
+    tokio::spawn(async move { sender.publish_to("deploys", "web 2.1").await })
+        .await
+        .unwrap()
+        .unwrap();
     assert_eq!(soon("the rumor", rumors.next()).await.unwrap().unwrap().payload, "web 2.1");
 }

@@ -79,6 +79,12 @@ async fn rumors(node: &Node, mut rumors: Rumors, mut spread: Spread, topic: Topi
     let _: Result<Reach, PublishError> = is_send(spread.until(|reach| reach.heard > 1)).await;
 }
 
+/// The type of a topic is inferred from the call.
+async fn inferred_topics(node: &Node) {
+    let _ = node.publish(String::new().try_into().unwrap(), "a").await;
+    let _: Rumors = node.subscribe(String::new().try_into().unwrap());
+}
+
 async fn order(node: &Node, order: Multicast, mut deliveries: Deliveries, mut events: Events) {
     let _: Result<u64, SendError> = is_send(order.send("a")).await;
     let _: Result<u64, SendError> = is_send(order.send(vec![0])).await;
