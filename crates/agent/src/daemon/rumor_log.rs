@@ -23,6 +23,10 @@ use tokio::{
 const BYTES_MAX: usize = 2 * RUMOR_BYTES_MAX + (1 << 20);
 /// The memory of an entry beside its payload and topic, with spare capacity and the headers of allocations.
 const ENTRY_BYTES: usize = 256;
+/// A topic with at most this many bytes in the log is quiet. When busy topics fill the log, the entries of quiet ones
+/// move to a reserve.
+const QUIET_BYTES: usize = 2 << 20;
+const RESERVE_BYTES: usize = 8 << 20;
 const AGE_MAX: Duration = Duration::from_hours(24);
 /// The most instances that are remembered, unless all of them have entries.
 const STREAMS_MAX: usize = 200_000;
@@ -44,9 +48,15 @@ type Updated = oneshot::Sender<()>;
 /// The content of the log. Entries are numbered from 0.
 #[derive(Debug, Default)]
 pub(super) struct Stored {
-    pub(super) entries: VecDeque<Entry>,
-    /// The number of the first entry.
+    entries: VecDeque<Entry>,
+    /// The number of the first of `entries`.
     pub(super) first: u64,
+    /// Earlier entries of quiet topics, with their numbers.
+    reserve: VecDeque<(u64, Entry)>,
+    reserve_bytes: usize,
+    topic_bytes: BTreeMap<Topic, usize>,
+    /// The number of entries that were dropped.
+    pub(super) dropped: u64,
     pub(super) streams: BTreeMap<InstanceId, Stream>,
     /// Grows when rumors are gone that never had an entry.
     pub(super) losses: u64,
@@ -151,7 +161,21 @@ impl RumorLog {
 
 impl Stored {
     pub(super) fn get(&self, number: u64) -> Option<&Entry> {
-        self.entries.get(number.checked_sub(self.first)? as usize)
+        self.starting_at(number)
+            .next()
+            .filter(|(found, _)| *found == number)
+            .map(|(_, entry)| entry)
+    }
+
+    /// The entries from this number on, with their numbers.
+    pub(super) fn starting_at(
+        &self,
+        number: u64,
+    ) -> impl DoubleEndedIterator<Item = (u64, &Entry)> {
+        let reserve = self.reserve.range(self.reserve.partition_point(|(it, _)| *it < number)..);
+        let numbers = number.max(self.first)..self.end();
+        let entries = numbers.map(|number| (number, &self.entries[(number - self.first) as usize]));
+        reserve.map(|(number, entry)| (*number, entry)).chain(entries)
     }
 
     /// The number of the next entry.
@@ -170,6 +194,7 @@ impl Stored {
         let entry = Entry { origin, topic, arrived_ms, sequence, hops, payload };
         stream.known.insert(entry.sequences());
         self.bytes += entry.bytes();
+        *self.topic_bytes.entry(entry.topic.clone()).or_default() += entry.bytes();
         self.entries.push_back(entry);
         self.expire(arrived_ms);
     }
@@ -194,11 +219,33 @@ impl Stored {
         while let Some(entry) =
             self.entries.pop_front_if(|entry| self.bytes > BYTES_MAX || entry.arrived_ms < oldest)
         {
-            self.first += 1;
             self.bytes -= entry.bytes();
-            if let Some(stream) = self.streams.get_mut(&entry.origin.instance) {
-                stream.gone.insert(entry.sequences());
+            if self.topic_bytes[&entry.topic] <= QUIET_BYTES {
+                self.reserve_bytes += entry.bytes();
+                self.reserve.push_back((self.first, entry));
+            } else {
+                self.discard(&entry);
             }
+            self.first += 1;
+        }
+        while let Some((_, entry)) = self
+            .reserve
+            .pop_front_if(|(_, it)| self.reserve_bytes > RESERVE_BYTES || it.arrived_ms < oldest)
+        {
+            self.reserve_bytes -= entry.bytes();
+            self.discard(&entry);
+        }
+    }
+
+    fn discard(&mut self, entry: &Entry) {
+        self.dropped += 1;
+        let bytes = self.topic_bytes.get_mut(&entry.topic).expect("each entry is counted");
+        *bytes -= entry.bytes();
+        if *bytes == 0 {
+            self.topic_bytes.remove(&entry.topic);
+        }
+        if let Some(stream) = self.streams.get_mut(&entry.origin.instance) {
+            stream.gone.insert(entry.sequences());
         }
     }
 

@@ -21,7 +21,7 @@ use tonic::{Code, Status};
 /// The size limit of an event with several rumors, in bytes.
 const EVENT_BYTES: usize = 1 << 20;
 /// The most entries that are examined before other calls get their turn.
-const STEP_ENTRIES: u64 = 4096;
+const STEP_ENTRIES: usize = 4096;
 /// The shortest time between events that have only a cursor.
 const PROGRESS_MS: u64 = 2_000;
 /// How long rumors wait for an earlier one of their origin.
@@ -37,7 +37,11 @@ pub(super) async fn listen(
     request: v1::ListenRequest,
 ) -> Result<impl Stream<Item = v1::ListenEvent> + use<>, Status> {
     let log = log.open().await;
-    let subscription = Subscription::new(request, &log.borrow(), now_ms())?;
+    let is_new = !matches!(request.start, Some(Start::Cursor(_)));
+    let mut subscription = Subscription::new(request, &log.borrow(), now_ms())?;
+    if is_new {
+        subscription.shorten_cursor(&log.borrow(), now_ms());
+    }
     let first = v1::ListenEvent { cursor: subscription.cursor.encode(), ..Default::default() };
     let events = stream::unfold((subscription, log), |(mut subscription, mut log)| async {
         loop {
@@ -64,8 +68,9 @@ struct Subscription {
     cursor: Cursor,
     /// The next entry to examine.
     next: u64,
-    /// The losses of the log when gaps were last searched.
+    /// The losses and dropped entries of the log when gaps were last searched.
     losses: Option<u64>,
+    dropped: u64,
     waiting: BTreeMap<InstanceId, Waiting>,
     /// The next event, and the size of its rumors.
     event: v1::ListenEvent,
@@ -96,18 +101,19 @@ impl Subscription {
             Some(Start::Cursor(bytes)) => {
                 let reason = "the cursor is invalid; pass the cursor of an event unchanged";
                 let cursor = Cursor::decode(&bytes);
-                (cursor.ok_or_else(|| refused(Code::InvalidArgument, reason))?, log.first)
+                (cursor.ok_or_else(|| refused(Code::InvalidArgument, reason))?, 0)
             }
             Some(Start::SinceMs(age)) => {
                 let since = now_ms.saturating_sub(age);
-                before(log, log.entries.partition_point(|entry| entry.arrived_ms < since))
+                let older = log.starting_at(0).rfind(|(_, entry)| entry.arrived_ms < since);
+                before(log, older.map_or(0, |(number, _)| number + 1))
             }
             Some(Start::Last(count @ 1..)) => {
-                let all = log.entries.iter().enumerate().rev();
+                let all = log.starting_at(0).rev();
                 let mut wanted = all.filter(|(_, entry)| is_wanted(topics.as_ref(), entry));
-                before(log, wanted.nth((count - 1) as usize).map_or(0, |(index, _)| index))
+                before(log, wanted.nth((count - 1) as usize).map_or(0, |(number, _)| number))
             }
-            Some(Start::Last(0)) | None => before(log, log.entries.len()),
+            Some(Start::Last(0)) | None => before(log, log.end()),
         };
         Ok(Self {
             topics,
@@ -116,6 +122,7 @@ impl Subscription {
             cursor,
             next,
             losses: None,
+            dropped: 0,
             waiting: BTreeMap::new(),
             event: v1::ListenEvent::default(),
             bytes: 0,
@@ -127,14 +134,14 @@ impl Subscription {
 
     /// Examines further entries. Returns an event if there is something to report.
     fn step(&mut self, log: &Stored, now_ms: u64) -> Option<v1::ListenEvent> {
-        if self.losses.replace(log.losses) != Some(log.losses) || self.next < log.first {
-            self.next = self.next.max(log.first);
+        if self.losses != Some(log.losses) || self.next < log.first && self.dropped != log.dropped {
             self.find_gaps(log);
         }
-        let end = log.end().min(self.next + STEP_ENTRIES);
-        while self.next < end && self.examine(log) {
-            self.next += 1;
-        }
+        let mut entries = log.starting_at(self.next).enumerate();
+        let rest = entries.find(|(count, (number, entry))| {
+            *count == STEP_ENTRIES || !self.examine(*number, entry, log)
+        });
+        self.next = rest.map_or(log.end(), |(_, (number, _))| number);
         let mut waiting = std::mem::take(&mut self.waiting);
         waiting.retain(|instance, waiting| {
             self.release(*instance, waiting, log, now_ms);
@@ -152,8 +159,7 @@ impl Subscription {
     }
 
     /// Handles the next entry. Returns false if it has to wait for the next event.
-    fn examine(&mut self, log: &Stored) -> bool {
-        let entry = log.get(self.next).expect("the caller has checked the number");
+    fn examine(&mut self, number: u64, entry: &Entry, log: &Stored) -> bool {
         let (instance, sequences) = (entry.origin.instance, entry.sequences());
         let is_wanted = is_wanted(self.topics.as_ref(), entry);
         let is_fifo = self.is_fifo;
@@ -165,7 +171,7 @@ impl Subscription {
             passed.insert(sequences);
             self.has_moved = true;
         } else if is_fifo && passed.gaps(&(1..sequences.start)).next().is_some() {
-            self.waiting.entry(instance).or_default().entries.insert(sequences.start, self.next);
+            self.waiting.entry(instance).or_default().entries.insert(sequences.start, number);
         } else {
             return self.deliver(entry, log);
         }
@@ -188,7 +194,7 @@ impl Subscription {
     fn release(&mut self, instance: InstanceId, waiting: &mut Waiting, log: &Stored, now_ms: u64) {
         while let Some((&sequence, &number)) = waiting.entries.first_key_value() {
             let Some(entry) = log.get(number) else {
-                waiting.entries.retain(|_, number| *number >= log.first);
+                waiting.entries.retain(|_, number| log.get(*number).is_some());
                 self.find_gaps(log);
                 continue;
             };
@@ -211,6 +217,7 @@ impl Subscription {
 
     /// Reports the rumors that are gone and that the subscriber has not passed.
     fn find_gaps(&mut self, log: &Stored) {
+        (self.losses, self.dropped) = (Some(log.losses), log.dropped);
         for (instance, stream) in &log.streams {
             for gone in stream.gone.iter() {
                 self.skip(*instance, gone.clone(), log);
@@ -256,14 +263,14 @@ fn is_wanted(topics: Option<&Topics>, entry: &Entry) -> bool {
     topics.is_none_or(|topics| topics.matches(entry.topic.as_str()))
 }
 
-/// The cursor before the entry at this index, and the number of the entry.
-fn before(log: &Stored, index: usize) -> (Cursor, u64) {
+/// The cursor before the entry with this number, and that number.
+fn before(log: &Stored, number: u64) -> (Cursor, u64) {
     let known = log.streams.iter().map(|(instance, stream)| (*instance, stream.known.clone()));
     let mut cursor = Cursor { passed: known.collect(), horizon: None };
-    for entry in log.entries.range(index..) {
+    for (_, entry) in log.starting_at(number) {
         cursor.passed.entry(entry.origin.instance).or_default().remove(entry.sequences());
     }
-    (cursor, log.first + index as u64)
+    (cursor, number)
 }
 
 #[cfg(test)]

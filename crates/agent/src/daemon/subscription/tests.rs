@@ -72,6 +72,19 @@ fn log_holds_two_of_the_largest_rumors() {
 }
 
 #[test]
+fn busy_topic_does_not_displace_a_quiet_one() {
+    let mut slow = subscribe(&log_of(&[]), None, 0);
+    let mut log = log_of(&[1, 2]);
+    let payload = Bytes::from(vec![0; RUMOR_BYTES_MAX]);
+    for sequence in [1095, 2188, 3281] {
+        log.add(Rumor { payload: payload.clone(), ..rumor(sequence, "files") }, 0);
+    }
+    log.add(rumor(3282, "news"), 0);
+    assert_eq!(read(&mut slow, &log, 0), "(1093 gone) 1 2 3282");
+    assert_eq!(read(&mut subscribe(&log, Some(Start::Last(2)), 0), &log, 0), "2 3282");
+}
+
+#[test]
 fn earlier_rumors_are_selected_by_age_or_count() {
     let mut log = Stored::default();
     for (sequence, topic) in (1..).zip(["news", "news", "other", "news", "other"]) {
