@@ -272,7 +272,7 @@ Examples:
   roundelay subscribe 'log/*' --fifo               lines of all logs, in order
   roundelay subscribe --output json | jq .topic    all topics
   roundelay subscribe deploys --as deployer --exec ./deploy.sh
-  roundelay subscribe config --last 1 --count 1 --raw > nginx.conf
+  roundelay subscribe reports --save inbox         one file per message
 
 The command survives a restart of its agent of up to 30 seconds, with --as of any length. A restarted agent gets the \
 messages of the last ten minutes from the others. The command reports messages that are no longer stored.

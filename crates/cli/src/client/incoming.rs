@@ -132,7 +132,10 @@ impl<'a> Command<'a> {
         });
         tokio::select! {
             ended = &mut consume => ended,
-            ended = source(link, saved, sender) => consume.await.and(ended),
+            ended = source(link, saved, sender) => {
+                let consumed = consume.await;
+                ended.and(consumed)
+            }
         }
     }
 

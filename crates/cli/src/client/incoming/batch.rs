@@ -5,12 +5,19 @@ use crate::{
         cursor::{Cursor, RumorId},
         v1::{self, delivery::Kind},
     },
+    args::receive::Receive,
     output::{MemberLine, Message, Report, Rumor, text_and_base64},
 };
 use anyhow::Context as _;
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use bytes::Bytes;
+use roundelay::NodeId;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
+
+/// The most messages in a batch. A stopping command finishes its batch, and each saved file waits for the disk.
+pub(super) fn batch_max(receive: &Receive) -> u32 {
+    if receive.save.is_some() { 1 } else { 1024 }
+}
 
 #[derive(Debug)]
 pub(super) struct Batch {
@@ -74,7 +81,11 @@ impl Item {
         match self {
             Self::Rumor(rumor) => Some(match RumorId::of(rumor) {
                 Some(id) => id.to_string(),
-                None => format!("{:010}", rumor.sequence),
+                None => format!(
+                    "{:016x}-{:010}",
+                    NodeId::from_name(&rumor.origin).raw(),
+                    rumor.sequence
+                ),
             }),
             Self::Message(message) => Some(format!("{:010}", message.position)),
             Self::Member(_) | Self::Notice(_) => None,

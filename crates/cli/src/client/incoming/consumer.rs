@@ -39,7 +39,11 @@ impl Consumer<'_> {
             if !self.output.is_written().await {
                 break;
             }
-            staged.map_or(Ok(()), Staged::commit)?;
+            if let Some(staged) = staged {
+                // This fails for pipes and terminals, which have nothing to make durable.
+                let _ = rustix::fs::fsync(std::io::stdout());
+                staged.commit()?;
+            }
         }
         Ok(())
     }
@@ -66,7 +70,10 @@ impl Consumer<'_> {
                 }
                 None => {
                     let staged = self.stage(position.as_ref(), started.values().chain(&waiting));
-                    staged?.map_or(Ok(()), Staged::commit)?;
+                    if let Err(error) = staged.and_then(|it| it.map_or(Ok(()), Staged::commit)) {
+                        ended = Err(error);
+                        self.stop.request();
+                    }
                     tokio::select! {
                         Some((number, handled)) = running.next() => match handled {
                             Ok(true) => drop(started.remove(&number)),
@@ -86,7 +93,13 @@ impl Consumer<'_> {
             }
         }
         self.output.flush().await;
-        ended
+        ended?;
+        let failures = handler.failures.get();
+        anyhow::ensure!(
+            failures == 0 || self.stop.is_requested(),
+            "the handler has failed for {failures} of {number} messages"
+        );
+        Ok(())
     }
 
     /// The next batch, or None if the command ends.

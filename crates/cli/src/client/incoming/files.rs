@@ -4,7 +4,8 @@ use crate::failure::Usage;
 use anyhow::Context as _;
 use std::{
     fs::{self, File},
-    io::Write as _,
+    io::{self, Seek as _, Write as _},
+    os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
 };
 
@@ -55,4 +56,23 @@ pub(super) fn save(dir: &Path, name: &str, content: &[u8]) -> anyhow::Result<Pat
     let temporary = dir.join(format!(".{name}.{}", std::process::id()));
     Staged::write(temporary, &path, content)?.commit()?;
     Ok(path)
+}
+
+/// A file without a name that has this content. Unlike a pipe, it stays complete if this process is killed.
+pub(super) fn anonymous(content: &[u8]) -> io::Result<File> {
+    let mut file = create_anonymous()?;
+    file.write_all(content)?;
+    file.rewind()?;
+    Ok(file)
+}
+
+fn create_anonymous() -> io::Result<File> {
+    #[cfg(target_os = "linux")]
+    if let Ok(file) = rustix::fs::memfd_create("message", rustix::fs::MemfdFlags::CLOEXEC) {
+        return Ok(file.into());
+    }
+    let path = std::env::temp_dir().join(format!("roundelay-message-{}", std::process::id()));
+    let file = File::options().read(true).write(true).create_new(true).mode(0o600).open(&path)?;
+    fs::remove_file(path)?;
+    Ok(file)
 }

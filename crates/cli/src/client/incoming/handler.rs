@@ -1,26 +1,27 @@
 //! Runs the program of `--exec` for one message or change.
 
-use super::batch::Item;
+use super::{batch::Item, files};
 use crate::{
     args::receive::Handle,
     failure::Usage,
     output::{Handled, Output, Report, to_json},
     shutdown::Shutdown,
 };
+use anyhow::Context as _;
 use rustix::{
     fs::{Access, access},
     process::{Pid, Signal, kill_process_group},
 };
 use serde::Serialize;
 use std::{
+    cell::Cell,
     env, io,
     os::unix::process::ExitStatusExt as _,
     path::Path,
-    process::{ExitStatus, Stdio},
+    process::ExitStatus,
     time::{Duration, Instant},
 };
 use tokio::{
-    io::AsyncWriteExt as _,
     process::{Child, Command},
     time::{sleep, timeout},
 };
@@ -36,6 +37,8 @@ pub(super) struct Handler<'a> {
     args: &'a Handle,
     output: &'a Output,
     stop: &'a Shutdown,
+    /// The number of items whose last attempt has failed.
+    pub(super) failures: Cell<u64>,
 }
 
 impl<'a> Handler<'a> {
@@ -47,13 +50,17 @@ impl<'a> Handler<'a> {
     ) -> Result<Option<Self>, Usage> {
         let Some(program) = &args.exec else { return Ok(None) };
         if !is_program(program) {
+            let remedy = if program.is_file() {
+                "allow it with chmod +x, and begin a relative path with ./"
+            } else {
+                "name one, such as ./deploy.sh, and pass each of its arguments with --arg"
+            };
+            let program = program.display();
             return Err(Usage(format!(
-                "--exec: \"{}\" is not an executable file; name one, such as ./deploy.sh, and pass each of its \
-                 arguments with --arg",
-                program.display()
+                "--exec: \"{program}\" is not an executable file; {remedy}"
             )));
         }
-        Ok(Some(Self { program, args, output, stop }))
+        Ok(Some(Self { program, args, output, stop, failures: Cell::new(0) }))
     }
 
     /// Runs the program until it succeeds or has no retry left. Returns false if the command stops before that.
@@ -77,6 +84,12 @@ impl<'a> Handler<'a> {
                 subject: subject(item),
             };
             self.output.report_aside(Report::Handled(handled)).await;
+            if !ok && !retries && !is_stopping {
+                self.failures.update(|count| count + 1);
+                self.output
+                    .aside(format!("{}: skipped, because no --retries are left", subject(item)))
+                    .await;
+            }
             if !retries {
                 return Ok(ok || !is_stopping);
             }
@@ -89,8 +102,13 @@ impl<'a> Handler<'a> {
 
     /// Returns how the program ended, and whether it exceeded its time.
     async fn run(&self, item: &Item, attempt: u64) -> anyhow::Result<(ExitStatus, bool)> {
+        let input = match item {
+            Item::Member(member) => (to_json(member) + "\n").into(),
+            _ => item.payload().cloned().unwrap_or_default(),
+        };
+        let input = files::anonymous(&input).context("cannot store the input of the handler")?;
         let mut command = Command::new(self.program);
-        command.args(&self.args.arguments).stdin(Stdio::piped()).process_group(0);
+        command.args(&self.args.arguments).stdin(input).process_group(0);
         command.envs(variables(item)).env("ROUNDELAY_ATTEMPT", attempt.to_string());
         if !self.output.is_human() {
             command.stdout(io::stderr());
@@ -100,27 +118,13 @@ impl<'a> Handler<'a> {
             Usage(format!("cannot run {program}: {error}; check the file and its #! line"))
         })?;
         let mut group = Group(child.id().and_then(|id| Pid::from_raw(id.cast_signed())));
-        let input = match item {
-            Item::Member(member) => (to_json(member) + "\n").into(),
-            _ => item.payload().cloned().unwrap_or_default(),
-        };
-        let mut stdin = child.stdin.take();
-        // The pipe stays open after the time limit, so that the program cannot take a part for the whole message.
-        let feed = async {
-            if let Some(pipe) = &mut stdin {
-                // A program need not read its input.
-                let _ = pipe.write_all(&input).await;
-            }
-            stdin = None;
-            std::future::pending::<()>().await;
-        };
         tokio::select! {
             status = child.wait() => {
                 // Services that the program has started keep running.
                 group.0 = None;
                 Ok((status?, false))
             }
-            _ = timeout(self.args.exec_timeout, feed) => Ok((group.end(&mut child).await?, true)),
+            () = sleep(self.args.exec_timeout) => Ok((group.end(&mut child).await?, true)),
         }
     }
 }

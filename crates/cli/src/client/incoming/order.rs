@@ -1,7 +1,7 @@
 //! Reads totally ordered messages from the agent.
 
 use super::{
-    batch::{Batch, Group, Item, Position, delivered, reached},
+    batch::{Batch, Group, Item, Position, batch_max, delivered, reached},
     link::{AGAIN, Link},
 };
 use crate::{
@@ -19,8 +19,7 @@ use std::pin::pin;
 use tokio::{sync::mpsc, time::sleep};
 use tonic::{Code, Status, Streaming};
 
-/// The limits of a batch.
-const BATCH: usize = 1024;
+/// The size at which a batch is full.
 const BATCH_BYTES: usize = 1 << 20;
 
 pub(super) async fn read(
@@ -35,7 +34,8 @@ pub(super) async fn read(
     };
     let is_named = args.receive.name.is_some();
     link.is_final = args.once;
-    let mut reader = Reader { group, next, last: None, is_named, batches };
+    let batch_max = batch_max(&args.receive) as usize;
+    let mut reader = Reader { group, next, last: None, is_named, batch_max, batches };
     link.persist(async |link| reader.read(link, args.once).await).await
 }
 
@@ -46,6 +46,7 @@ struct Reader {
     /// The position at which `--once` ends.
     last: Option<u64>,
     is_named: bool,
+    batch_max: usize,
     batches: mpsc::Sender<Batch>,
 }
 
@@ -126,7 +127,7 @@ impl Reader {
             };
             bytes += message.payload.len();
             items.push(Item::Message(message));
-            if items.len() == BATCH || bytes >= BATCH_BYTES || self.is_complete() {
+            if items.len() == self.batch_max || bytes >= BATCH_BYTES || self.is_complete() {
                 break;
             }
         }

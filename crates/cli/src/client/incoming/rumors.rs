@@ -1,7 +1,7 @@
 //! Reads published messages from the agent.
 
 use super::{
-    batch::{Batch, Item, Position},
+    batch::{Batch, Item, Position, batch_max},
     link::Link,
 };
 use crate::{
@@ -14,9 +14,6 @@ use crate::{
 };
 use tokio::sync::mpsc;
 use tonic::Code;
-
-/// The most messages in a batch.
-const BATCH: u32 = 1024;
 
 /// The words of the command that select its messages.
 pub(super) fn subject(args: &Subscribe) -> String {
@@ -38,8 +35,12 @@ pub(super) async fn read(
         Some(Position::Cursor(cursor)) => Some(Start::Cursor(cursor)),
         _ => since.or(args.last.map(Start::Last)),
     };
-    let mut request =
-        v1::ListenRequest { topics: topics(args), start, fifo: args.fifo, batch: BATCH };
+    let mut request = v1::ListenRequest {
+        topics: topics(args),
+        start,
+        fifo: args.fifo,
+        batch: batch_max(&args.receive),
+    };
     link.persist(async |link| {
         let answer = link.agent.calls.listen(request.clone()).await;
         if answer.as_ref().is_err_and(|error| error.code() == Code::Unimplemented) {
@@ -51,7 +52,8 @@ pub(super) async fn read(
         loop {
             let room = batches.reserve().await?;
             let v1::ListenEvent { gaps, rumors, cursor } = link.expect(events.message().await)?;
-            let items = gaps.iter().map(gone).chain(rumors.into_iter().map(Item::Rumor)).collect();
+            let gaps = gaps.iter().map(|gap| gone(gap, args.fifo));
+            let items = gaps.chain(rumors.into_iter().map(Item::Rumor)).collect();
             room.send(Batch { items, position: Some(Position::Cursor(cursor.clone())) });
             request.start = Some(Start::Cursor(cursor));
         }
@@ -104,12 +106,13 @@ fn topics(args: &Subscribe) -> Option<Topics> {
     })
 }
 
-fn gone(v1::Gap { origin, count }: &v1::Gap) -> Item {
+fn gone(v1::Gap { origin, count }: &v1::Gap, is_fifo: bool) -> Item {
     let what = match count {
         1 => "1 message is missing".to_owned(),
         _ => format!("up to {count} messages are missing"),
     };
+    let late = if is_fifo { " or too late for --fifo" } else { "" };
     Item::notice(format!(
-        "{what}: published by {origin} on this or another topic, and no longer stored"
+        "{what}: published by {origin} on this or another topic, and no longer stored{late}"
     ))
 }

@@ -20,22 +20,35 @@ fn handlers_get_the_message_one_at_a_time() {
 fn failing_handler_is_repeated_and_then_skipped() {
     let fleet = Fleet::new(1, 0);
     fleet.ok(0, "publish codes", "7\n0\n");
-    let mut subscriber = fleet.handle(0, "subscribe --last 2 --retries 1", "exit $(cat)");
+    let mut subscriber = fleet.handle(0, "subscribe --last 2 --count 2 --retries 1", "exit $(cat)");
     for expected in [json!([1, 7, 1000]), json!([2, 7, null]), json!([1, 0, null])] {
         let run = subscriber.wait_for("handled");
         assert_eq!(json!([run["attempt"], run["code"], run["retry_ms"]]), expected);
     }
+    assert_eq!(subscriber.wait_end(SOON).0, Some(1));
 }
 
 #[test]
 fn hanging_handler_is_killed_with_its_children() {
     let fleet = Fleet::new(1, 0);
-    // The message does not fit into the pipe, and the handler does not read it.
-    fleet.ok(0, "publish large --file -", &"x".repeat(200_000));
+    fleet.ok(0, "publish news x", "");
     let script = "trap '' TERM; sleep 100 & echo $! >child; wait";
-    let mut subscriber = fleet.handle(0, "subscribe --last 1 --exec-timeout 300ms", script);
-    assert_eq!(subscriber.wait_for("handled")["timed_out"], true);
+    // On a busy machine, the time may be over before the child has started.
+    until("a child", || {
+        let mut subscriber = fleet.handle(0, "subscribe --last 1 --exec-timeout 300ms", script);
+        assert_eq!(subscriber.wait_for("handled")["timed_out"], true);
+        !fleet.read("child").is_empty()
+    });
     until("the end of the child", || !lives(&fleet.read("child")));
+}
+
+#[test]
+fn handler_of_a_killed_subscriber_gets_the_whole_message() {
+    let fleet = Fleet::new(1, 0);
+    fleet.ok(0, "publish large --file -", &"x".repeat(200_000));
+    let _subscriber = fleet.handle(0, "subscribe --last 1", "kill -9 $PPID; wc -c >size");
+    until("the handler", || fleet.read("size").ends_with('\n'));
+    assert_eq!(fleet.read("size").trim(), "200000");
 }
 
 #[test]

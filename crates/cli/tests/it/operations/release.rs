@@ -275,7 +275,9 @@ fn commands_fall_back_to_released_calls() {
     let start = |args: &[&str]| place.start(Path::new(PROGRAM), args);
     assert_eq!(finish(start(&["send"]), "a\nb\n").stdout, "1\n2\n");
     let mut subscriber = start(&["subscribe", "log/*", "--output=json"]);
+    let begun = std::time::Instant::now();
     while subscriber.all("rumor").len() < 2 {
+        assert!(begun.elapsed() < SOON, "no message arrives");
         assert!(subscriber.is_running(), "{}", subscriber.rest());
         for topic in ["other", "log/web1"] {
             assert_eq!(finish(start(&["publish", topic]), "line\n").code, Some(0));
