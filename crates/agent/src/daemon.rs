@@ -47,6 +47,7 @@ use crate::{
 };
 use bootstrap_plan::Plan;
 use clap::Command;
+use futures_util::FutureExt as _;
 use observer::Upstream;
 use reload::Reload;
 use roundelay::{
@@ -124,16 +125,27 @@ pub async fn run(
         () = follow(upstream, &context.output) => Ok(()),
     };
     let ending = member.ending.take();
-    let returns = matches!(ending, Some(Ending::MissedBy(_)));
+    let winners = member.node.failure().and_then(|it| it.rejoin_addresses()).map(<[_]>::to_vec);
+    let returns = winners.is_some() || matches!(ending, Some(Ending::MissedBy(_)));
     systemd::tell(&[if returns { NotifyState::Reloading } else { NotifyState::Stopping }]);
     let ended = member.leave().await;
     watching.abort();
     // An error means that it has ended already.
     let _ = serving.await;
+    if let (Some(winners), Err(reason)) = (winners, &ended)
+        && context.shutdown.requested().now_or_never().is_none()
+    {
+        context.output.error(format!("{reason}; restarting…")).await;
+        context.output.flush().await;
+        return rejoin::restart(&winners);
+    }
     ended.and(ran)?;
     match ending {
         Some(Ending::MissedBy(group)) => {
-            rejoin::start_anew(&group, &plan.name, plan.data_dir.as_deref())
+            if let Some(dir) = &plan.data_dir {
+                roundelay::forget_group(dir, &plan.name)?;
+            }
+            rejoin::restart(&[group.to_string()])
         }
         Some(Ending::OldFences(reason)) => Err(reason.into()),
         None => Ok(()),

@@ -2,6 +2,7 @@
 
 use super::{
     dns_bootstrap::{DnsBootstrap, Found},
+    rejoin,
     state::Options,
 };
 use crate::{
@@ -37,7 +38,8 @@ pub(super) struct Plan {
     creates_alone: bool,
     /// None for an observer.
     group: Option<Group>,
-    gossip: Gossip,
+    /// The addresses at which this agent looks for others.
+    contacts: Vec<String>,
     /// Where the others reach this agent, if that is not where it listens.
     advertise: Option<Address>,
     /// The group has only fencing tokens above this one, or the agent ends.
@@ -50,6 +52,17 @@ pub(super) struct Plan {
 impl Plan {
     /// Makes the plan. With `--join dns:NAME`, this waits for the other agents. None if the program should end instead.
     pub(super) async fn make(args: &Agent, context: &Context) -> anyhow::Result<Option<Self>> {
+        let Some(mut plan) = Self::from_args(args, context).await? else { return Ok(None) };
+        if let Some(addresses) = rejoin::addresses() {
+            plan.contacts.retain(|contact| !addresses.contains(contact));
+            plan.contacts.splice(0..0, addresses);
+            plan.group = plan.group.map(|group| group.trigger(Trigger::Command));
+            plan.creates_alone = false;
+        }
+        Ok(Some(plan))
+    }
+
+    async fn from_args(args: &Agent, context: &Context) -> anyhow::Result<Option<Self>> {
         let file = args.join.iter().find(|target| is_file(target));
         if (args.expect.is_some() || file.is_some()) && args.fence_above.is_some() {
             let text = "--fence-above does not work for a group that several agents create together; start one agent \
@@ -86,7 +99,10 @@ impl Plan {
             if let Some(address) = &self.advertise {
                 builder = builder.advertise(address.to_string());
             }
-            let builder = builder.gossip(self.gossip.clone()).guests(guests).durable(self.durable);
+            let builder = builder
+                .gossip(Gossip::join(self.contacts.clone()))
+                .guests(guests)
+                .durable(self.durable);
             keep(builder, self.data_dir.clone())
         };
         let own = self.peers.named(self.name.as_str())?;
@@ -107,14 +123,14 @@ impl Plan {
         }
     }
 
-    fn new(args: &Agent, name: Name, peers: Peers, gossip: Gossip) -> Self {
+    fn new(args: &Agent, name: Name, peers: Peers, contacts: Vec<String>) -> Self {
         Self {
             name,
             peers,
             is_listed: false,
             creates_alone: false,
             group: None,
-            gossip,
+            contacts,
             advertise: None,
             fence_above: args.fence_above.unwrap_or(0),
             data_dir: args.data_dir.clone(),
@@ -155,13 +171,13 @@ impl Plan {
             let names =
                 args.join.iter().filter_map(|target| address(target.strip_prefix(DNS)?, "").ok());
             let places = found.others.iter().map(|peer| peer.address.clone()).chain(names);
-            let gossip = Gossip::join(places.map(|place| place.to_string()));
+            let contacts = places.map(|place| place.to_string()).collect();
             let group = Group::of([name.as_str()]).trigger(Trigger::Command);
             let group = Some(group.open(true).lease(args.lease));
             return Self {
                 group,
                 advertise,
-                ..Self::new(args, name, Peers::of(vec![own]), gossip)
+                ..Self::new(args, name, Peers::of(vec![own]), contacts)
             };
         }
         let mut all = found.others;
@@ -174,7 +190,7 @@ impl Plan {
     fn together(args: &Agent, name: Name, peers: Peers, advertise: Option<Address>) -> Self {
         let names = peers.list().iter().map(|peer| peer.name.as_str());
         let group = Group::of(names).trigger(Trigger::FirstOfList).open(true).lease(args.lease);
-        let plan = Self::new(args, name, peers, Gossip::join::<String>([]));
+        let plan = Self::new(args, name, peers, Vec::new());
         Self { is_listed: true, group: Some(group), advertise, ..plan }
     }
 
@@ -195,10 +211,10 @@ impl Plan {
         let trigger = if targets.is_empty() { Trigger::FirstOfList } else { Trigger::Command };
         let group = Group::of([own.name.as_str()]).trigger(trigger).open(true).lease(args.lease);
         let group = group.fences_above(args.fence_above.unwrap_or(0));
-        let gossip = Gossip::join(targets.iter().map(ToString::to_string));
+        let contacts = targets.iter().map(ToString::to_string).collect();
         let group = (!args.observer).then_some(group);
         let creates_alone = targets.is_empty() && !returns(args, &own.name)?;
-        let plan = Self::new(args, own.name.clone(), Peers::of(vec![own]), gossip);
+        let plan = Self::new(args, own.name.clone(), Peers::of(vec![own]), contacts);
         Ok(Self { creates_alone, group, advertise, ..plan })
     }
 }

@@ -23,6 +23,7 @@ mod ready;
 mod release;
 mod rotation;
 mod settings;
+mod split;
 mod stopped;
 mod strangers;
 mod systemd;

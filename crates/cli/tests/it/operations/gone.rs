@@ -3,22 +3,22 @@
 use super::Pair;
 use crate::process::{Dir, Ended, Process, SOON, all_leave, free_ports, run, web};
 
-fn start(dir: &Dir, name: &str, port: u16, more: &[&str]) -> Process {
+pub(super) fn start(dir: &Dir, name: &str, port: u16, more: &[&str]) -> Process {
     start_forgetful(dir, name, port, &[&["--data-dir", name], more].concat())
 }
 
-fn start_forgetful(dir: &Dir, name: &str, port: u16, more: &[&str]) -> Process {
+pub(super) fn start_forgetful(dir: &Dir, name: &str, port: u16, more: &[&str]) -> Process {
     let listen = format!("127.0.0.1:{port}");
     let args = ["agent", "--output", "json", "--name", name, "--listen", &listen];
     Process::start(dir, &[&args[..], more].concat())
 }
 
-fn ask(dir: &Dir, port: u16, words: &[&str]) -> Ended {
+pub(super) fn ask(dir: &Dir, port: u16, words: &[&str]) -> Ended {
     run(dir, &[words, &["--agent", &format!("127.0.0.1:{port}")]].concat(), "")
 }
 
 /// Waits for a view with this number of members.
-fn wait_view(agent: &mut Process, members: usize) {
+pub(super) fn wait_view(agent: &mut Process, members: usize) {
     agent.wait("a view of so many", |event| {
         event["event"] == "view" && event["members"].as_array().unwrap().len() == members
     });
