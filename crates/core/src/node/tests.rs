@@ -1,5 +1,6 @@
 //! Properties that only the combination of the protocols can violate.
 
+mod branches;
 mod durable;
 mod endings;
 mod force;

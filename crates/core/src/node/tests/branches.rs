@@ -1,0 +1,121 @@
+//! Two branches of one group meet (V12).
+
+use super::*;
+use crate::{rules, view::EPOCH_VIEWS};
+
+/// An instance of this version that starts now.
+fn instance(group: &Group<Node>, i: usize) -> u128 {
+    rules::instance(InstanceId(u128::from(group.now.as_nanos() / 1_000_000) << 80 | i as u128)).0
+}
+
+fn current_group(n: usize) -> Group<Node> {
+    let mut group = Group::new([], 1);
+    group.machines = (0..n).map(|i| (id(i), machine(i, n, instance(&group, i)))).collect();
+    group.start();
+    group.input(id(0), Input::Command(Command::Start));
+    group.run(3000 * MS);
+    group
+}
+
+fn reboot(group: &mut Group<Node>, i: usize, n: usize) {
+    kill(group, i);
+    restart(group, i, n, instance(group, i), group.records.get(&id(i)).cloned());
+    group.run(8000 * MS);
+}
+
+fn isolate(group: &mut Group<Node>, i: usize, n: usize) {
+    group.cut.extend((0..n).flat_map(|peer| [(id(i), id(peer)), (id(peer), id(i))]));
+    group.run(6000 * MS);
+}
+
+fn force(group: &mut Group<Node>, i: usize, dead: &[usize]) {
+    group.input(id(i), Input::Command(Command::Force(dead.iter().copied().map(name).collect())));
+    group.run(1000 * MS);
+}
+
+fn hold(group: &mut Group<Node>, i: usize) -> u64 {
+    group.events.clear();
+    group.input(id(i), lock(1));
+    group.run(2 * LEASE);
+    fences(group, i)[0]
+}
+
+/// Heals the network, and returns the nodes that give way.
+fn meet(group: &mut Group<Node>) -> Vec<NodeId> {
+    group.cut.clear();
+    group.run(8000 * MS);
+    let gave_way = |event: &Event| matches!(event, Event::Change(change::Event::GaveWay { .. }));
+    group.events.iter().filter(|(_, event)| gave_way(event)).map(|(node, _)| *node).collect()
+}
+
+fn view(group: &Group<Node>, i: usize) -> &View {
+    group.machines[&id(i)].view().expect("a member")
+}
+
+#[test]
+fn mistaken_force_gives_way_to_the_majority() {
+    let mut group = current_group(3);
+    isolate(&mut group, 2, 3);
+    force(&mut group, 2, &[0, 1]);
+    let forced = hold(&mut group, 2);
+    assert_eq!(meet(&mut group), [id(2)]);
+    let is_lost = |event: &Event| matches!(event, Event::Lock(tokenring::Event::Lost { .. }));
+    assert!(group.events.iter().any(|(node, event)| *node == id(2) && is_lost(event)));
+    assert!(hold(&mut group, 0) > forced);
+    reboot(&mut group, 2, 3);
+    assert_eq!(view(&group, 2).len(), 3);
+}
+
+#[test]
+fn side_without_a_lease_gives_way() {
+    let mut group = current_group(2);
+    kill(&mut group, 0);
+    group.run(3000 * MS);
+    force(&mut group, 1, &[0]);
+    reboot(&mut group, 0, 2);
+    assert_eq!(meet(&mut group), [id(0)]);
+    assert_eq!(view(&group, 1).number, EPOCH_VIEWS);
+}
+
+#[test]
+fn later_of_two_forces_gives_way() {
+    let mut group = current_group(3);
+    isolate(&mut group, 2, 3);
+    kill(&mut group, 0);
+    force(&mut group, 2, &[0, 1]);
+    group.run(3000 * MS);
+    force(&mut group, 1, &[0]);
+    assert_eq!(view(&group, 1).number, view(&group, 2).number);
+    assert_eq!(meet(&mut group), [id(1)]);
+}
+
+#[test]
+fn old_copy_with_a_larger_view_gives_way() {
+    let mut group = current_group(2);
+    let backup = group.records[&id(0)].clone();
+    group.input(id(0), Input::Command(Command::Leave));
+    group.run(3000 * MS);
+    isolate(&mut group, 0, 2);
+    group.records.insert(id(0), backup);
+    (0..3).for_each(|_| reboot(&mut group, 0, 2));
+    assert!(view(&group, 0).number > view(&group, 1).number);
+    let copied = hold(&mut group, 0);
+    assert_eq!(meet(&mut group), [id(0)]);
+    assert!(group.events.iter().all(|(_, event)| !matches!(event, Event::Out { .. })));
+    assert!(hold(&mut group, 1) > copied && view(&group, 1).number < EPOCH_VIEWS);
+}
+
+#[test]
+fn node_that_gave_way_creates_no_group() {
+    let mut group = current_group(2);
+    isolate(&mut group, 1, 2);
+    force(&mut group, 1, &[0]);
+    assert_eq!(meet(&mut group), [id(1)]);
+    let mut config = config(1, 2, instance(&group, 1), false);
+    let bootstrap = &mut config.group.as_mut().unwrap().bootstrap;
+    (bootstrap.list, bootstrap.trigger) = (vec![name(1)], bootstrap::Trigger::FirstOfList);
+    let mut alone = Group::new([(id(1), Node::new(config))], 1);
+    alone.input(id(1), Input::Start(Some(Box::new(group.records[&id(1)].clone().into()))));
+    alone.run(3000 * MS);
+    assert_eq!(alone.machines[&id(1)].view(), None);
+}
