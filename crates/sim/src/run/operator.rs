@@ -343,7 +343,7 @@ impl<'a, P: SystemUnderTest> Operator<'a, P> {
             },
             // The first part of the run may have filled the table of locks.
             Event::Lock(tokenring::Event::Refused { reason: Refusal::TooMany, .. }) => {
-                self.ledger.serve(node)
+                self.ledger.serve(node);
             }
             event => {
                 for (after, command) in self.reader.on_event(&event, now) {
