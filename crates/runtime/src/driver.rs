@@ -12,6 +12,7 @@ mod giving_way;
 mod lines;
 mod links;
 mod members;
+mod pauses;
 mod queries;
 mod reading;
 #[cfg_attr(not(feature = "recording"), path = "disabled/recording.rs")]
@@ -37,6 +38,7 @@ use crate::{
 use bytes::Bytes;
 use lines::Lines;
 use links::{Before, Links};
+use pauses::Pauses;
 use recording::Recording;
 use replies::Replies;
 use roundelay_core::{
@@ -110,6 +112,7 @@ struct Driver {
     rng: Rng,
     clock: Clock,
     dial: Dial,
+    pauses: Pauses,
     now: Time,
     effects: Vec<Effect<Message, Timer, node::Event>>,
     timers: Timers<Timer>,

@@ -1,7 +1,7 @@
 //! Starts a node, on a thread of its own or as a task.
 
 use super::{
-    Alarm, Driver, Ending, Lines, Links, Phase, Recording, Replies, Saving, Timers, Told,
+    Alarm, Driver, Ending, Lines, Links, Pauses, Phase, Recording, Replies, Saving, Timers, Told,
     queries::Queries,
 };
 use crate::{
@@ -116,6 +116,7 @@ pub(super) async fn prepare(plan: Plan) -> Result<Prepared, StartError> {
         rng: Rng::from_seed(seed),
         clock,
         dial: Dial::new(clock),
+        pauses: Pauses::default(),
         now: Time::ZERO,
         effects: Vec::new(),
         timers: Timers::new(),

@@ -50,6 +50,7 @@ impl Driver {
     pub(super) fn fire_due(&mut self) {
         let now = self.now;
         while let Some(timer) = self.timers.take_due(now) {
+            self.check_for_pause();
             self.input(Input::Timer(timer));
         }
         if let Err(error) = self.saving.check(now) {
