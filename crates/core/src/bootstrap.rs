@@ -8,12 +8,13 @@
 
 mod absent;
 mod machine;
+mod state;
 mod strangers;
 #[cfg(test)]
 mod tests;
 mod walk;
 
-pub use machine::Bootstrap;
+pub use state::Bootstrap;
 
 use crate::{
     id::{InstanceId, Name, NodeId},

@@ -5,7 +5,7 @@
 
 use super::{
     Message, Refusal, Start, Step,
-    machine::{Active, Bootstrap, State},
+    state::{Active, Bootstrap, State},
 };
 use crate::{
     id::{Name, NodeId, mix64},
@@ -13,17 +13,6 @@ use crate::{
     view::{EPOCH_VIEWS, Member, View},
 };
 use alloc::vec::Vec;
-
-/// The members that a start leaves out.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct Absent {
-    /// In a start of this node, a bit for each position in the list,
-    pub(super) named: u64,
-    /// and in the walk that this node has said yes to.
-    pub(super) agreed: u64,
-    /// Whether this node agrees to such walks.
-    pub(super) allowed: bool,
-}
 
 impl Bootstrap {
     /// Starts without these members, also if a start of this node waits for them. If too few are left, it waits for all.

@@ -3,7 +3,7 @@
 
 use super::{
     Event, GroupId, Kin, Message, Timer,
-    machine::{Active, Bootstrap, REPEAT, State},
+    state::{Active, Bootstrap, REPEAT, State},
 };
 use crate::{
     id::NodeId,
@@ -14,17 +14,6 @@ use core::cmp::Ordering;
 
 /// A node that is changing from one group to the other has the time of this many questions to arrive there.
 const QUESTIONS: u32 = 40;
-
-/// A listed node that is active in another group.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct Stranger {
-    /// How often it has been asked for its group.
-    asked: u32,
-    /// Whether it has been reported.
-    told: bool,
-    /// Whether recovery without quorum created its group after the one of this node.
-    newer: bool,
-}
 
 impl Bootstrap {
     /// The group that this node is active in, or was active in before the others removed it.

@@ -3,7 +3,7 @@
 use super::{
     Event, Message, Refusal, Start, StartError, Step, Timer, Trigger,
     absent::{digest_without, walk},
-    machine::{Bootstrap, FORGOTTEN_MAX, REPEAT, State},
+    state::{Bootstrap, FORGOTTEN_MAX, REPEAT, State},
 };
 use crate::{
     id::{Name, NodeId},
