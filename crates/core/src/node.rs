@@ -371,16 +371,10 @@ impl Protocol for Node {
                 }
             }
         }
-        let Some(group) = &mut self.group else { return };
-        loop {
-            group.note_behind(cx);
-            group.raise_ceiling(cx);
-            if !group.has_events() {
-                return;
-            }
+        if let Some(group) = self.group.as_mut().filter(|group| group.has_events()) {
             group.on_events(cx);
             if group.has_left() {
-                return self.finish_leave(cx);
+                self.finish_leave(cx);
             }
         }
     }
@@ -645,7 +639,15 @@ impl Report for tokenring::Event {
 
 impl Report for multicast::Event {
     fn is_for_node(&self) -> bool {
-        matches!(self, Self::Gathered | Self::Lacking | Self::Learned | Self::Drained)
+        matches!(
+            self,
+            Self::Gathered
+                | Self::Lacking
+                | Self::Learned
+                | Self::Drained
+                | Self::CaughtUp
+                | Self::Advanced { .. }
+        )
     }
 }
 

@@ -1,246 +1,250 @@
-//! Installs decided values.
+//! Installs decided values. Only they change the role of a node in its group.
 
 use super::{
-    Event, Report, Timer,
-    joining::Outside,
-    machine::{Cx, ViewChange},
-    seat::{Gathering, Seat, Standing},
+    connectivity::Links,
+    positions::{contains, each},
+    state::{Cx, FAREWELL, MemberState, Outside, Role, ViewChange},
+    types::{Body, Event, ForceError, Message, Report, Timer},
+    validity::{follows, is_consistent},
 };
 use crate::{
     id::NodeId,
-    multicast::Holder,
     mutation::Mutation,
-    view::{POSITIONS_AHEAD, Record, Value, is_successor},
+    time::Time,
+    view::{Record, Value, is_successor},
 };
-use alloc::{boxed::Box, collections::BTreeSet, vec, vec::Vec};
-
-/// The others wait this many times the patience for a newcomer to catch up (V4).
-const CATCHING_UP: u32 = 16;
 
 impl ViewChange {
     pub(super) fn on_decided(&mut self, from: NodeId, value: Value, cx: &mut Cx<'_>) {
-        if value.order.begins.len() != value.view.len() {
-            return self.ignored.add();
+        let (number, is_listed) = (value.view.number, self.is_listed_in(&value));
+        let own = self.node.position_in(&value).map(|p| &value.view.members[p]);
+        let known = match &self.role {
+            Role::None => return,
+            Role::Outside(outside) => outside.since(),
+            Role::Member(member) => member.view().number,
+        };
+        // A view keeps only instances that reported from the previous one.
+        let is_kept = own.is_some_and(|own| number > 1 && !own.is_new(number));
+        let is_in_view = self.member().is_some_and(|member| !member.mute);
+        if !is_consistent(&value) || (number > known && is_kept && !is_in_view) {
+            return self.node.ignored.add();
         }
-        if value.recovery.is_some_and(|recovery| recovery.cluster != self.cluster) {
+        if value.recovery.is_some_and(|recovery| recovery.cluster != self.node.cluster) {
             return self.on_forced(value, cx);
         }
-        match &self.standing {
-            Standing::Nothing => {}
-            Standing::Outside(outside) => {
-                if value.view.number > outside.since && self.is_listed_in(&value) {
-                    self.install(value, cx);
-                }
+        let is_next = is_successor(known, number);
+        match &mut self.role {
+            _ if number <= known => {}
+            Role::Member(member) if is_next && !follows(&value, &member.installed) => {
+                self.node.ignored.add();
             }
-            Standing::Member(seat) => {
-                let number = seat.view().number;
-                if value.view.number <= number {
-                    return;
-                }
-                let is_next = is_successor(number, value.view.number);
-                if is_next && !follows(&value, &seat.installed) {
-                    return self.ignored.add();
-                }
-                if seat.mute {
-                    if is_next && seat.remembers() && self.is_listed_in(&value) && !value.loss {
-                        return self.install_from(from, value, cx);
-                    }
-                    return self.install(value, cx);
-                }
-                if value.view.position_of(self.me, self.config.life).is_none() {
-                    // A member that missed two views is not a member of the later one.
-                    return self.leave_group(&value, cx);
-                }
-                if self.is_admitted_anew(&value) {
-                    // It was left out in between, unless all members start anew (V5).
-                    if !value.loss {
-                        self.leave_group(&value, cx);
-                    }
-                    return self.install(value, cx);
-                }
-                if !is_next {
-                    return self.ignored.add();
-                }
-                self.install_from(from, value, cx);
+            Role::Member(member) if is_next && member.remembers() && is_listed && !value.loss => {
+                member.learn(from, value, cx);
             }
+            Role::Member(member) if member.mute => self.install(value, cx),
+            Role::Member(_) if own.is_none() => self.leave_group(&value, cx),
+            Role::Member(_) if !is_kept => {
+                // This member is admitted anew (V7). It was left out in between, unless all start anew (V5).
+                if !value.loss {
+                    self.leave_group(&value, cx);
+                }
+                self.install(value, cx);
+            }
+            Role::Member(member) if is_next => member.learn(from, value, cx),
+            Role::Member(_) => self.node.ignored.add(),
+            Role::Outside(_) if is_listed => self.install(value, cx),
+            Role::Outside(_) | Role::None => {}
         }
     }
 
-    /// The end of the view is decided, as this member reports. Any member may have the messages of
-    /// the cut.
-    fn install_from(&mut self, from: NodeId, value: Value, cx: &mut Cx<'_>) {
-        let Some(seat) = self.seat() else { return };
-        let received = value.order.ends.clone();
-        let mut holders = vec![Holder { node: from, received: received.clone() }];
-        let members = value.view.members.iter().chain(seat.view().members.iter());
-        let others: BTreeSet<NodeId> = members.map(|member| member.id).collect();
-        let others = others.into_iter().filter(|id| *id != self.me && *id != from);
-        holders.extend(others.map(|node| Holder { node, received: received.clone() }));
-        self.install_gathered(value, holders, cx);
+    /// The value of a recovery follows the view here if it lists this node, which proves that this node agreed, and if
+    /// no other successor is known (V9).
+    fn on_forced(&mut self, value: Value, cx: &mut Cx<'_>) {
+        let Some((recovery, member)) = value.recovery.zip(self.member()) else { return };
+        let number = value.view.number;
+        let follows = (recovery.former, recovery.after) == (member.cluster, member.view().number)
+            && number > recovery.after
+            && value.loss
+            && value.view.members.iter().all(|member| member.is_new(number));
+        if !follows || member.paxos.decided().is_some() || !self.is_listed_in(&value) {
+            return self.node.ignored.add();
+        }
+        self.install(value, cx);
     }
 
-    /// Whether the value admits this current member as a new one (V7).
-    fn is_admitted_anew(&self, value: &Value) -> bool {
-        let Some(seat) = self.seat() else { return false };
-        let listed = value.view.position_of(self.me, self.config.life);
-        listed.is_some_and(|p| {
-            let incarnation = value.view.members[p].incarnation;
-            incarnation == value.view.number
-                && incarnation != seat.view().members[seat.me].incarnation
-        })
+    /// Messages of other groups are ignored (V9). But a member of the former group that agreed to this one may not have
+    /// heard of it.
+    pub(super) fn on_other_group(&mut self, from: NodeId, message: &Message, cx: &mut Cx<'_>) {
+        let forced = self.node.forced.as_deref().filter(|it| it.view.position(from).is_some());
+        let is_for = |it: &Message| (it.cluster, it.view) == (message.cluster, message.view);
+        let Some(announcement) = forced.and_then(announcement).filter(is_for) else {
+            return self.node.ignored.add();
+        };
+        if let Role::Member(member) = &mut self.role
+            && member.told.insert(from)
+        {
+            cx.send(from, announcement);
+        }
     }
 
-    /// The end of the view is decided, so nothing more happens in it.
-    fn install_gathered(&mut self, value: Value, holders: Vec<Holder>, cx: &mut Cx<'_>) {
-        let Some(seat) = self.seat_mut() else { return };
-        seat.attempt = None;
-        if seat.gathering.as_ref() == Some(&Gathering::Install(value.clone())) {
-            // The sender may hold the messages that are still missing.
-            let cut = value.order.into();
-            return cx.emit(Event::Gather { cut, holders, insists: false });
+    /// Installs the value that the last input has decided or completed here, if there is one.
+    pub(super) fn install_successor(&mut self, cx: &mut Cx<'_>) {
+        let Role::Member(member) = &mut self.role else { return };
+        let Some(value) = member.ending.successor.take() else { return };
+        // A recovery is saved before it is announced (V8).
+        let announcement = announcement(&value).map(|it| (value.view.peers(self.node.id), it));
+        self.install(*value, cx);
+        if let Some((peers, announcement)) = announcement {
+            cx.send_many(&peers, announcement);
         }
-        if seat.report.is_none() {
-            // No ballot needs the report any more.
-            seat.report = Some(Report::default());
-            cx.emit(Event::Wedged);
-        }
-        self.gather(Gathering::Install(value), holders, cx);
     }
 
     pub(super) fn install(&mut self, value: Value, cx: &mut Cx<'_>) {
-        self.end_force(&value, cx);
-        let Some(me) = value.view.position_of(self.me, self.config.life) else {
-            if self.is_mute_in(&value) {
-                // This member received nothing in the view, because an earlier instance would have
-                // saved the view first. So nothing was forgotten if the previous messages are
-                // present (T9). Before the first view there are none.
-                let seat = self.seat().filter(|seat| seat.remembers() && !value.loss);
-                let knows =
-                    seat.is_some_and(|seat| is_successor(seat.view().number, value.view.number));
-                let is_first = value.view.number == 1;
-                self.remembered = (knows || is_first).then(|| value.order.beginning());
-                let begin = value.order.position;
-                let mut record = Record::of(self.cluster, self.lives(), value);
-                record.ceiling = begin;
-                return self.restore(record, cx);
+        if let Some(recovery) = value.recovery {
+            // In a recovered group, members count as reachable only after they have sent a message in it.
+            if core::mem::replace(&mut self.node.cluster, recovery.cluster) != recovery.cluster {
+                self.node.links = Links::default();
             }
-            return self.leave_group(&value, cx);
-        };
+            self.node.forced = Some(value.clone().into());
+        } else {
+            self.cancel_force(cx);
+        }
+        match self.node.position_in(&value) {
+            Some(me) => self.begin_view(value, me, cx),
+            None if self.is_listed_in(&value) => self.begin_mute(value, cx),
+            None => self.leave_group(&value, cx),
+        }
+    }
+
+    fn begin_view(&mut self, value: Value, me: usize, cx: &mut Cx<'_>) {
         let joins = value.view.members[me].is_new(value.view.number);
-        self.note_dismissed(&value, cx.now());
-        let peers = value.view.peers(self.me);
-        let stays = |id: &NodeId| value.view.position(*id).is_some();
-        let before = self.seat().map(|seat| seat.peers.clone()).unwrap_or_default();
-        let gone: Vec<NodeId> = before.iter().copied().filter(|id| !stays(id)).collect();
-        self.note_farewell(&value, cx.now());
-        self.hearing.expect(&peers, cx.now() + self.config.patience);
-        let mut seat = Seat::new(value.clone(), me, peers);
-        seat.beats_due = Some(cx.now() + self.config.patience);
-        seat.awaited_until = cx.now() + self.config.patience * CATCHING_UP;
-        self.standing = Standing::Member(seat.into());
-        self.earlier.clear(); // No view lists one of them any more.
-        self.save(cx);
+        let before = self.member().into_iter().flat_map(|member| member.peers.iter().copied());
+        let gone = before.filter(|id| value.view.position(*id).is_none()).collect();
+        self.note_departures(&value, cx.now());
+        let node = &mut self.node;
+        let mut member = MemberState::new(value.clone(), me, node, cx.now());
+        node.earlier.clear(); // No view lists one of them any more.
+        member.save(node, cx);
         cx.emit(Event::Installed { value: value.into(), joins });
-        self.arm_grace(cx);
-        self.beat(cx);
+        node.arm_grace(member.connectivity.beats_due, cx);
+        member.send_beats(node, cx);
         // Leaving members wait for this message.
-        cx.send_many(&gone.into(), self.message(self.beat_body()));
-        self.go_on_leaving(cx);
-        self.consider(cx);
+        cx.send_many(&gone, member.beat(node));
+        member.continue_leaving(node, cx);
+        member.consider(node, cx);
+        self.role = Role::Member(member.into());
     }
 
-    /// Whether the value lists this instance or an earlier one that it replaces.
-    pub(super) fn is_listed_in(&self, value: &Value) -> bool {
-        value.view.position_of(self.me, self.config.life).is_some() || self.is_mute_in(value)
+    /// Notes the members that the next view leaves out. The last member stays for those that may want to return.
+    fn note_departures(&mut self, next: &Value, now: Time) {
+        let Self { node, role: Role::Member(member) } = self else { return };
+        let (listed, leavers) = (&member.view().members, member.ending.leavers);
+        if let Some(wait) = node.config.evict_slow {
+            let slow = each(member.paces.slow & !leavers).map(|p| &listed[p]);
+            let slow = slow.filter(|it| next.view.position_of(it.id, it.life).is_none());
+            node.evictions.add(slow.map(|it| it.life), wait, now);
+        }
+        let is_out = |p: usize| next.view.position(listed[p].id).is_none();
+        let for_slow = u32::from(node.evictions.waiting(now).next().is_some());
+        let times = if each(member.all() & !leavers).any(is_out) { FAREWELL } else { for_slow };
+        node.farewell = now + node.config.patience * times;
+        node.parting = each(leavers).map(|p| listed[p].id).collect();
     }
 
-    /// Whether the value lists an earlier instance. Then this one takes part in deciding the end of
-    /// that view, and in nothing else (V6).
-    fn is_mute_in(&self, value: &Value) -> bool {
-        let restored = self.seat().filter(|seat| seat.mute);
-        let listed = restored.map(|seat| seat.view().members[seat.me].life);
-        let is_listed = |life| value.view.position_of(self.me, life).is_some();
-        // An earlier instance may have been admitted and have ended before it could save that. It
-        // has promised nothing in that view.
-        listed.into_iter().chain(self.earlier.iter().copied()).any(is_listed)
+    /// Whether the value lists this instance or an earlier one. That one may have been admitted, and have ended before
+    /// it could save the view or promise anything in it (V6).
+    fn is_listed_in(&self, value: &Value) -> bool {
+        let listed = self.member().map(|member| member.view().members[member.me].life);
+        let mut own =
+            self.node.earlier.iter().copied().chain(listed).chain([self.node.config.life]);
+        own.any(|instance| value.view.position_of(self.node.id, instance).is_some())
+    }
+
+    /// Represents an earlier instance that received nothing in the view, since it would have saved the view first. So
+    /// nothing was forgotten if the previous messages are present (T9). Before the first view there are none.
+    fn begin_mute(&mut self, value: Value, cx: &mut Cx<'_>) {
+        let (number, ceiling) = (value.view.number, value.order.position);
+        let before = self.member().filter(|member| member.remembers() && !value.loss);
+        let knows = number == 1 || before.is_some_and(|it| is_successor(it.view().number, number));
+        self.node.remembered = knows.then(|| value.order.beginning());
+        let record = Record::of(self.node.cluster, self.node.instances(), value);
+        self.restore(Record { ceiling, ..record }, cx);
     }
 
     /// Restores the membership of an earlier instance without its memory (V6).
     pub(super) fn restore(&mut self, record: Record, cx: &mut Cx<'_>) {
-        let value = record.installed;
+        let (node, value) = (&mut self.node, record.installed);
         if value.recovery.is_some() {
-            self.forced = Some(Box::new(value.clone()));
+            node.forced = Some(value.clone().into());
         }
-        let Some(me) = value.view.position(self.me) else { return };
-        let peers = value.view.peers(self.me);
-        self.cluster = record.cluster;
-        self.hearing.expect(&peers, cx.now() + self.config.patience);
-        let mut seat = Seat::new(value.clone(), me, peers);
-        seat.mute = true;
+        let Some(me) = value.view.position(node.id) else { return };
+        node.cluster = record.cluster;
+        let mut member = MemberState::new(value.clone(), me, node, cx.now());
+        (member.mute, member.stopped) = (true, record.stopped);
         if !cx.has(Mutation::RestartForgets) {
-            seat.promised = record.promised;
-            seat.accepted = record.accepted;
+            (member.paxos.promised, member.paxos.accepted) = (record.promised, record.accepted);
         }
-        seat.largest = record.promised.unwrap_or_default();
-        seat.stopped = record.stopped;
-        seat.silent &= record.ceiling == 0;
-        if !seat.silent {
-            seat.ceiling = record.ceiling;
+        member.paxos.largest = record.promised.unwrap_or_default();
+        member.silent &= record.ceiling == 0;
+        if !member.silent {
+            member.ceiling = record.ceiling;
         }
-        seat.beats_due = Some(cx.now() + self.config.patience);
-        let (life, ceiling) = (Some(self.config.life), seat.ceiling);
         // Before the first message, there is nothing to forget (V5).
-        let nothing = seat.silent.then(|| value.order.beginning());
-        let order = self.remembered.take().or(nothing);
-        seat.report = Some(Report { life, order, ceiling, ..Report::default() });
-        self.standing = Standing::Member(seat.into());
-        self.save(cx);
+        let order = node.remembered.take().or(member.silent.then(|| value.order.beginning()));
+        let (life, ceiling) = (Some(node.config.life), member.ceiling);
+        member.ending.report = Some(Report { life, order, ceiling, ..Report::default() });
+        member.save(node, cx);
         cx.emit(Event::Restored { value: value.into() });
-        self.arm_grace(cx);
-        self.beat(cx);
-        self.consider(cx);
+        node.arm_grace(member.connectivity.beats_due, cx);
+        member.send_beats(node, cx);
+        member.consider(node, cx);
+        self.role = Role::Member(member.into());
     }
 
-    /// Saves a higher ceiling before the current one is reached.
-    pub(super) fn on_raise(&mut self, position: u64, cx: &mut Cx<'_>) {
-        if let Some(seat) = self.seat_mut() {
-            seat.ceiling = seat.ceiling.max(position + POSITIONS_AHEAD);
-            seat.silent = false;
-            self.save(cx);
+    /// Some messages of the decided cut are missing everywhere, because the members that had them restarted without
+    /// memory. This member continues without memory like them (V5, V6).
+    pub(super) fn on_lacking(&mut self, cx: &mut Cx<'_>) {
+        let Some(member) = self.member() else { return };
+        let (Some(value), mute) = (member.paxos.decided().cloned(), member.mute) else { return };
+        // A member that cannot be heard may still have them.
+        if value.view.peers(self.node.id).iter().all(|id| self.node.links.trusted.contains(id)) {
+            self.cancel_force(cx);
+            if !mute {
+                cx.emit(Event::Out { left: false, slow: false });
+            }
+            self.restore(Record::of(self.node.cluster, self.node.instances(), value), cx);
         }
     }
 
     fn leave_group(&mut self, value: &Value, cx: &mut Cx<'_>) {
-        let slow = self.is_too_slow();
-        self.forget_force(cx);
-        let mut outside = Outside::new(Some(value.clone()));
-        outside.succeeded = self.seat().is_some_and(|seat| seat.heard_of >= value.view.number);
-        self.standing = Standing::Outside(outside);
-        for timer in [Timer::Patience, Timer::Repeat] {
-            cx.cancel_timer(timer);
-        }
-        self.repeating = false;
+        self.cancel_force(cx);
+        let too_slow = |it: &MemberState| it.paces.too_slow(it.view(), it.heard(&self.node));
+        let slow = self.member().is_some_and(|member| contains(too_slow(member), member.me));
+        let succeeded = self.member().is_some_and(|it| it.ending.heard_of >= value.view.number);
+        let decided = Some(value.clone().into());
+        let outside = Outside { decided, succeeded, ..Outside::default() };
+        cx.cancel_timer(Timer::Patience);
+        cx.cancel_timer(Timer::Repeat);
+        self.node.repeating = false;
         cx.emit(Event::Out { left: false, slow });
-        if self.leaves() {
-            self.on_leave(cx);
+        if self.node.leaves() {
+            outside.leave(&mut self.node, cx);
         }
+        self.role = Role::Outside(outside);
     }
 
-    pub(super) fn on_found(&mut self, cluster: u64, value: Value, cx: &mut Cx<'_>) {
-        if self.seat().is_none() {
-            self.cluster = cluster;
-            self.standing = Standing::Nothing;
-            self.install(value, cx);
+    /// Ends a recovery, because there was a quorum after all.
+    fn cancel_force(&mut self, cx: &mut Cx<'_>) {
+        if let Role::Member(member) = &mut self.role
+            && member.ending.forcing.take().is_some()
+        {
+            cx.emit(Event::ForceRefused(ForceError::Majority));
         }
     }
 }
 
-/// Whether a value can decide the end of this installed view.
-pub(super) fn follows(value: &Value, installed: &Value) -> bool {
-    let view = &installed.view;
-    is_successor(view.number, value.view.number)
-        && value.order.follows(&installed.order)
-        && value.recovery.is_none()
-        && value.order.stable.len() == view.len()
-        && value.order.begins.len() == value.view.len()
+/// The message that tells members of the former group about a recovery, if the value is one.
+fn announcement(value: &Value) -> Option<Message> {
+    let (recovery, value) = (value.recovery?, value.clone().into());
+    Some(Message { cluster: recovery.former, view: recovery.after, body: Body::Decided { value } })
 }

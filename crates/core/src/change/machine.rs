@@ -1,348 +1,19 @@
-//! The state machine of [`super`]: its state, and the routing of inputs.
+//! Routes each input to its handler, by the role of the node.
 
 use super::{
-    Body, Command, Config, Event, Message, Status, Timer,
-    attempt::is_possible,
-    hearing::Hearing,
-    joining::Candidate,
-    pace::Dismissal,
-    seat::{Seat, Standing},
+    joiners::Candidate,
+    paxos::Promise,
+    positions::each,
+    state::{Cx, Leaving, Local, MemberState, Outside, Role, ViewChange},
+    types::{Body, Command, Config, Event, ForceError, Message, Report, Status, Timer},
+    validity::{follows, is_possible},
 };
 use crate::{
-    id::{InstanceId, Name, NodeId},
-    multicast,
+    id::NodeId,
     protocol::{Context, Input, InputOf, Protocol},
-    tally::Tally,
-    time::Time,
-    view::{MEMBERS_MAX, Record, Value, View},
+    view::{Ballot, Record, View},
 };
-use alloc::{
-    boxed::Box,
-    collections::{BTreeMap, BTreeSet},
-    vec::Vec,
-};
-
-pub(super) type Cx<'a> = Context<'a, ViewChange>;
-
-/// The part of one node in the view change protocol.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct ViewChange {
-    pub(super) config: Config,
-    pub(super) me: NodeId,
-    /// The group, or 0 before there is one.
-    pub(super) cluster: u64,
-    pub(super) hearing: Hearing,
-    pub(super) standing: Standing,
-    /// The last record that this instance or an earlier one saved.
-    pub(super) saved: Option<Box<Record>>,
-    /// Earlier instances that the group may know, the oldest first. Their record is on this disk.
-    pub(super) earlier: Vec<InstanceId>,
-    /// What they stored of the total order in the view that is about to be restored (T9).
-    pub(super) remembered: Option<multicast::Report>,
-    /// The value with which this group was recovered without a quorum, for members that agreed and
-    /// have not heard of it (V9).
-    pub(super) forced: Option<Box<Value>>,
-    /// The group of this node, if others have recovered it without this node (V9).
-    pub(super) superseded: Option<u64>,
-    /// Whether another branch works in place of this one (V12).
-    pub(super) replaced: bool,
-    /// Whether this node last had a quorum, in this view or an earlier one.
-    pub(super) quorum: bool,
-    /// The progress of leaving.
-    pub(super) leaving: Leaving,
-    /// The last member does not leave before this time, because others will want to rejoin.
-    pub(super) farewell: Time,
-    /// The members that wanted to leave the previous view.
-    pub(super) parting: BTreeSet<NodeId>,
-    /// Instances that were left out because they were too slow.
-    pub(super) dismissed: BTreeMap<InstanceId, Dismissal>,
-    pub(super) repeating: bool,
-    pub(super) ignored: Tally,
-}
-
-/// The progress of leaving.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Leaving {
-    No,
-    /// The node has asked to leave.
-    Asked,
-    /// The node has left.
-    Done,
-}
-
-impl ViewChange {
-    /// A node without a group.
-    pub fn new(config: Config) -> Self {
-        Self {
-            me: config.name.id(),
-            config,
-            cluster: 0,
-            hearing: Hearing::default(),
-            standing: Standing::Nothing,
-            saved: None,
-            earlier: Vec::new(),
-            remembered: None,
-            forced: None,
-            superseded: None,
-            replaced: false,
-            quorum: true,
-            leaving: Leaving::No,
-            farewell: Time::ZERO,
-            parting: BTreeSet::new(),
-            dismissed: BTreeMap::new(),
-            repeating: false,
-            ignored: Tally::default(),
-        }
-    }
-
-    /// The name of this node.
-    pub(crate) fn name(&self) -> &Name {
-        &self.config.name
-    }
-
-    /// Others have recovered the group without this node.
-    pub(crate) fn note_superseded(&mut self) {
-        self.superseded = Some(self.cluster);
-    }
-
-    /// Notes whether another branch works in place of this one.
-    pub(crate) fn note_replaced(&mut self, replaced: bool) {
-        self.replaced = replaced;
-    }
-
-    /// The id of this instance.
-    pub(crate) fn instance(&self) -> InstanceId {
-        self.config.life
-    }
-
-    /// Whether the installed view lists this instance or an earlier one.
-    pub(crate) fn is_listed(&self) -> bool {
-        self.seat().is_some()
-    }
-
-    /// Whether this node and a quorum could hear each other at the last check.
-    pub(crate) fn reaches_quorum(&self) -> bool {
-        self.quorum
-    }
-
-    /// The group, or 0 before there is one.
-    pub fn cluster(&self) -> u64 {
-        self.cluster
-    }
-
-    /// The installed view, if this instance is a member.
-    pub fn view(&self) -> Option<&View> {
-        self.seat().filter(|seat| !seat.mute).map(Seat::view)
-    }
-
-    /// Whether this view is installed here and not wedged.
-    pub fn is_open(&self, view: u64) -> bool {
-        self.seat().is_some_and(|seat| seat.view().number == view && !seat.is_wedged())
-    }
-
-    /// Whether no message was ever sent or acknowledged here, according to the record (V5).
-    pub fn is_silent(&self) -> bool {
-        self.seat().is_some_and(|seat| seat.silent)
-    }
-
-    /// Whether the group is known and this instance is not a member.
-    pub fn is_outside(&self) -> bool {
-        matches!(self.standing, Standing::Outside(_))
-    }
-
-    /// The current status.
-    pub fn status(&self) -> Status {
-        let Standing::Member(seat) = &self.standing else { return Status::default() };
-        let hears = self.hears();
-        let unheard = (0..seat.view().len()).filter(|p| hears >> p & 1 == 0).map(|p| seat.id(p));
-        let has_all = |p: usize| !seat.paces[p].behind && (p == seat.me || seat.hears[p].is_some());
-        Status {
-            view: Some(seat.view().clone()),
-            member: !seat.mute,
-            mute: seat.mute,
-            wedged: seat.is_wedged(),
-            quorum: self.quorum,
-            unheard: unheard.collect(),
-            complete: (0..seat.view().len()).all(has_all),
-            ignored: self.ignored.count(),
-        }
-    }
-
-    pub(super) fn seat(&self) -> Option<&Seat> {
-        match &self.standing {
-            Standing::Member(seat) => Some(seat),
-            Standing::Nothing | Standing::Outside(_) => None,
-        }
-    }
-
-    pub(super) fn seat_mut(&mut self) -> Option<&mut Seat> {
-        match &mut self.standing {
-            Standing::Member(seat) => Some(seat),
-            Standing::Nothing | Standing::Outside(_) => None,
-        }
-    }
-
-    /// A message about the installed view.
-    pub(super) fn message(&self, body: Body) -> Message {
-        let view = match &self.standing {
-            Standing::Member(seat) => seat.view().number,
-            Standing::Outside(outside) => outside.since,
-            Standing::Nothing => 0,
-        };
-        Message { cluster: self.cluster, view, body }
-    }
-
-    /// A message with the decided end of the previous view.
-    pub(super) fn decided(&self, value: Box<Value>) -> Message {
-        let view = value.view.number - 1;
-        Message { cluster: self.cluster, view, body: Body::Decided { value } }
-    }
-
-    /// Whether this node is leaving or has left.
-    pub(super) fn leaves(&self) -> bool {
-        self.leaving != Leaving::No
-    }
-
-    // ---- Messages ----
-
-    fn on_message(&mut self, from: NodeId, message: Message, cx: &mut Cx<'_>) {
-        if message.body.value().is_some_and(|value| !is_possible(value)) {
-            return self.ignored.add();
-        }
-        if message.cluster != self.cluster || self.cluster == 0 {
-            return self.on_other_group(from, &message, cx);
-        }
-        if let Standing::Outside(outside) = &mut self.standing
-            && message.view < outside.since
-            && !matches!(message.body, Body::Decided { .. })
-            && let Some(value) = &outside.decided
-        {
-            let goes_on = match &message.body {
-                // A new instance of a member does not, and would repeat its `Join` forever.
-                Body::Join { life, .. } => value.view.position_of(from, *life),
-                _ => value.view.position(from),
-            };
-            outside.called |= goes_on.is_some();
-            if outside.told.insert(from) {
-                let value = value.clone();
-                cx.send(from, self.decided(value));
-            }
-        }
-        if matches!(message.body, Body::Beat { .. }) {
-            self.on_successor(message.view, cx);
-            self.ask_for_earlier(from, message.view, cx);
-        }
-        match message.body {
-            Body::Decided { value }
-                if keeps_members_after_loss(&value) || self.would_have_installed_before(&value) =>
-            {
-                return self.ignored.add();
-            }
-            Body::Decided { value } => return self.on_decided(from, *value, cx),
-            Body::Join { name, life, next, hears, shares } if name.id() == from => {
-                let (since, heard) = (cx.now(), cx.now());
-                let candidate = Candidate { name, life, next, hears, shares, since, heard };
-                return self.on_join(candidate, cx);
-            }
-            Body::JoinRefused { reason } => return self.on_join_refused(reason, cx),
-            _ => {}
-        }
-        let Some(seat) = self.seat() else { return };
-        if message.view != seat.view().number {
-            return self.on_stray(from, message.view, cx);
-        }
-        let Some(position) = seat.view().position(from).filter(|position| *position != seat.me)
-        else {
-            return self.ignored.add();
-        };
-        match message.body {
-            Body::Beat { hears, joiners, wedged, pace } => {
-                self.note_pace(position, pace);
-                self.on_beat(position, hears, joiners, wedged, cx);
-            }
-            Body::Prepare { ballot } => self.on_prepare(position, ballot, cx),
-            Body::Promise { ballot, accepted, report } => {
-                self.on_promise(position, ballot, accepted.map(|accepted| *accepted), *report, cx);
-            }
-            Body::Refuse { promised } => self.on_refused(promised, cx),
-            Body::Accept { ballot, value } => self.on_accept(position, ballot, *value, cx),
-            Body::Accepted { ballot } => self.on_accepted(position, ballot, cx),
-            Body::Leave => self.on_peer_leaves(position, cx),
-            Body::Ask
-            | Body::Claim(_)
-            | Body::Decided { .. }
-            | Body::Join { .. }
-            | Body::JoinRefused { .. } => {}
-        }
-    }
-
-    /// Whether a newer view lists this instance as a member although it has not installed any view.
-    /// A view keeps only members that reported from the previous one, so no correct group decides
-    /// this.
-    fn would_have_installed_before(&self, value: &Value) -> bool {
-        let known = match &self.standing {
-            Standing::Nothing => return false,
-            Standing::Outside(outside) => outside.since,
-            Standing::Member(seat) if seat.mute => seat.view().number,
-            Standing::Member(_) => return false,
-        };
-        let View { number, members, .. } = &value.view;
-        let listed = value.view.position_of(self.me, self.config.life);
-        let is_kept = listed.is_some_and(|p| *number > 1 && !members[p].is_new(*number));
-        *number > known && is_kept
-    }
-
-    /// Asks about a view that is unknown here. It may list an earlier instance of this node and
-    /// wait for it (V6).
-    fn ask_for_earlier(&self, from: NodeId, view: u64, cx: &mut Cx<'_>) {
-        if let Standing::Outside(outside) = &self.standing
-            && view > outside.since
-            && !self.earlier.is_empty()
-        {
-            cx.send(from, self.message(Body::Ask));
-        }
-    }
-
-    /// Handles a message of another view, or of this one while this member is wedged (V1, V10).
-    pub(super) fn on_stray(&mut self, from: NodeId, view: u64, cx: &mut Cx<'_>) {
-        let Some(seat) = self.seat_mut() else { return };
-        if seat.told.len() >= 2 * MEMBERS_MAX || !seat.told.insert(from) {
-            return;
-        }
-        let is_member = seat.view().position(from).is_some();
-        if view < seat.view().number {
-            let value = seat.installed.clone();
-            cx.send(from, self.decided(value.into()));
-            self.expect_back(from, cx.now());
-        } else if is_member {
-            if view > seat.view().number {
-                cx.send(from, self.message(Body::Ask));
-            } else if seat.is_wedged() {
-                self.beat_to(from, cx);
-            }
-        }
-    }
-
-    fn on_timer(&mut self, timer: Timer, cx: &mut Cx<'_>) {
-        match timer {
-            Timer::Grace => {
-                self.hearing.expire(cx.now());
-                self.note_absent(cx.now());
-                self.arm_grace(cx);
-                self.on_hearing_changed(cx);
-            }
-            Timer::Repeat => self.on_repeat(cx),
-            Timer::Patience => self.on_patience(cx),
-        }
-    }
-}
-
-/// Whether messages were lost but a member continues as if it had all of them. After a loss, all
-/// members must start anew (V5).
-fn keeps_members_after_loss(value: &Value) -> bool {
-    let View { number, members, .. } = &value.view;
-    value.order.lost && !members.iter().all(|member| member.is_new(*number))
-}
+use alloc::vec::Vec;
 
 impl Protocol for ViewChange {
     type Message = Message;
@@ -351,37 +22,242 @@ impl Protocol for ViewChange {
     type Event = Event;
 
     fn handle(&mut self, input: InputOf<Self>, cx: &mut Context<'_, Self>) {
-        match input {
-            Input::Start(Some(saved)) => {
-                self.earlier.clone_from(&saved.record.lives);
-                if saved.record.is_blank() {
-                    self.saved = Some(Box::new(saved.record));
-                } else {
-                    self.restore(saved.record, cx);
+        let node = &mut self.node;
+        node.repeating &= !matches!(input, Input::Timer(Timer::Repeat));
+        match (input, &mut self.role) {
+            (Input::Start(Some(saved)), _) => self.on_start(saved.record, cx),
+            (Input::Message { from, message }, _) => self.on_message(from, message, cx),
+            (Input::Command(command), _) => self.on_command(command, cx),
+            (Input::Timer(Timer::Grace), _) => self.on_grace(cx),
+            (Input::Timer(Timer::Repeat), Role::Member(member)) => member.on_repeat(node, cx),
+            (Input::Timer(Timer::Repeat), Role::Outside(outside)) => outside.on_repeat(node, cx),
+            (Input::Timer(Timer::Patience), Role::Member(member)) => member.on_patience(node, cx),
+            (Input::Timer(Timer::Patience), Role::Outside(it)) => it.on_patience(node, cx),
+            _ => {}
+        }
+        self.install_successor(cx);
+    }
+}
+
+impl ViewChange {
+    fn on_start(&mut self, record: Record, cx: &mut Cx<'_>) {
+        self.node.earlier.clone_from(&record.lives);
+        if record.is_blank() {
+            self.node.saved = Some(record.into());
+        } else {
+            self.restore(record, cx);
+        }
+    }
+
+    fn on_command(&mut self, command: Command, cx: &mut Cx<'_>) {
+        let node = &mut self.node;
+        match (command, &mut self.role) {
+            (Command::Found { cluster, value }, Role::None | Role::Outside(_)) => {
+                node.cluster = cluster;
+                self.install(*value, cx);
+            }
+            (Command::Join { cluster }, Role::None | Role::Outside(_))
+                if node.cluster != cluster =>
+            {
+                (node.cluster, self.role) = (cluster, Role::Outside(Outside::default()));
+            }
+            (Command::Trust(peer), _) => self.on_trust(peer, cx),
+            (Command::Suspect { peer, link }, _) => self.on_suspect(peer, link, cx),
+            (Command::Remember(report), _) => node.remembered = Some(report),
+            (Command::Lacking, _) => self.on_lacking(cx),
+            (Command::Leave, _) => self.on_leave(cx),
+            (Command::Pace(pace), Role::Member(member)) => member.on_pace(pace, node, cx),
+            (Command::Beat, Role::Member(member)) => member.on_beat_due(node, cx),
+            (Command::Beat, Role::Outside(outside)) => outside.told.clear(),
+            (Command::Report { order, lock }, Role::Member(member)) => {
+                let report = Report { order, lock: lock.map(|lock| *lock), ..Report::default() };
+                member.on_report(report, node, cx);
+            }
+            (Command::Gathered, Role::Member(member)) => member.on_gathered(node, cx),
+            (Command::Stray { peer, view }, Role::Member(it)) => it.on_stray(peer, view, node, cx),
+            (Command::Raise { position }, Role::Member(it)) => it.on_raise(position, node, cx),
+            (Command::Renew, Role::Member(member)) => member.on_renew(0, node, cx),
+            (Command::Exceed(view), Role::Member(member)) => member.on_renew(view, node, cx),
+            (Command::Ready, Role::Outside(outside)) => outside.on_ready(node, cx),
+            (Command::Force(names), Role::Member(member)) => member.on_force(&names, node, cx),
+            (Command::Force(_), _) => cx.emit(Event::ForceRefused(ForceError::NotAMember)),
+            // The other commands mean nothing in this role.
+            _ => {}
+        }
+    }
+
+    fn on_message(&mut self, from: NodeId, message: Message, cx: &mut Cx<'_>) {
+        if message.body.value().is_some_and(|value| !is_possible(value)) {
+            self.node.ignored.add();
+        } else if message.cluster != self.node.cluster || self.node.cluster == 0 {
+            self.on_other_group(from, &message, cx);
+        } else if let Body::Decided { value } = message.body {
+            self.on_decided(from, *value, cx);
+        } else if let Role::Member(member) = &mut self.role {
+            member.on_message(from, message, &mut self.node, cx);
+        } else if let Role::Outside(outside) = &mut self.role {
+            outside.on_message(from, &message, &mut self.node, cx);
+        }
+    }
+
+    fn on_trust(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
+        self.node.links.trusted.insert(peer);
+        self.node.links.fading.remove(&peer);
+        match &mut self.role {
+            Role::Member(member) => {
+                if member.mute {
+                    // The answer tells whether the group has moved on (V6).
+                    cx.send(peer, member.beat(&self.node));
                 }
+                member.on_links_changed(&mut self.node, cx);
             }
-            Input::Start(None) | Input::Appended(_) | Input::LinkUp(_) | Input::LinkDown(_) => {}
-            Input::Message { from, message } => self.on_message(from, message, cx),
-            Input::Timer(timer) => self.on_timer(timer, cx),
-            Input::Command(Command::Found { cluster, value }) => self.on_found(cluster, *value, cx),
-            Input::Command(Command::Join { cluster }) => self.on_command_join(cluster),
-            Input::Command(Command::Trust(peer)) => self.on_trust(peer, cx),
-            Input::Command(Command::Suspect { peer, link }) => self.on_suspect(peer, link, cx),
-            Input::Command(Command::Pace(pace)) => self.on_pace(pace, cx),
-            Input::Command(Command::Beat) => self.on_beat_due(cx),
-            Input::Command(Command::Report { order, lock }) => {
-                self.on_report(order, lock.map(|lock| *lock), cx);
+            Role::Outside(outside) => outside.ask_to_join(Some(peer), &self.node, cx),
+            Role::None => {}
+        }
+    }
+
+    fn on_suspect(&mut self, peer: NodeId, link: bool, cx: &mut Cx<'_>) {
+        let was_trusted = self.node.links.trusted.remove(&peer);
+        if !link {
+            self.node.links.fading.remove(&peer);
+        } else if was_trusted {
+            // A link that is restored at once does not count as lost.
+            self.node.links.fading.insert(peer, cx.now() + self.node.config.grace);
+            self.node.arm_grace(self.member().and_then(|it| it.connectivity.beats_due), cx);
+        }
+        if let Role::Member(member) = &mut self.role {
+            // The group would wait for a joiner that has left. A running one repeats its request.
+            member.joiners.asking.remove(&peer);
+            member.on_links_changed(&mut self.node, cx);
+        }
+    }
+
+    fn on_grace(&mut self, cx: &mut Cx<'_>) {
+        self.node.links.fading.retain(|_, until| *until > cx.now());
+        let Role::Member(member) = &mut self.role else { return self.node.arm_grace(None, cx) };
+        member.connectivity.expire(cx.now());
+        self.node.arm_grace(member.connectivity.beats_due, cx);
+        member.on_links_changed(&mut self.node, cx);
+    }
+
+    fn on_leave(&mut self, cx: &mut Cx<'_>) {
+        self.node.leaving = self.node.leaving.max(Leaving::Asked);
+        match &mut self.role {
+            Role::Member(member) => member.continue_leaving(&mut self.node, cx),
+            Role::Outside(outside) => outside.leave(&mut self.node, cx),
+            Role::None => self.node.finish_leaving(cx),
+        }
+    }
+
+    /// Others have recovered the group without this node.
+    pub(crate) fn note_superseded(&mut self) {
+        self.node.superseded = Some(self.node.cluster);
+    }
+
+    /// Notes whether another branch works in place of this one.
+    pub(crate) fn note_replaced(&mut self, replaced: bool) {
+        self.node.replaced = replaced;
+    }
+
+    pub(crate) fn config(&self) -> &Config {
+        &self.node.config
+    }
+
+    /// Whether the installed view lists this instance or an earlier one.
+    pub(crate) fn is_listed(&self) -> bool {
+        self.member().is_some()
+    }
+
+    /// Whether this node and a quorum could hear each other at the last check.
+    pub(crate) fn reaches_quorum(&self) -> bool {
+        self.node.quorum
+    }
+
+    /// The group, or 0 before there is one.
+    pub fn cluster(&self) -> u64 {
+        self.node.cluster
+    }
+
+    /// The installed view, if this instance is a member.
+    pub fn view(&self) -> Option<&View> {
+        self.member().filter(|member| !member.mute).map(MemberState::view)
+    }
+
+    /// Whether this view is installed here and not wedged.
+    pub fn is_open(&self, view: u64) -> bool {
+        self.member().is_some_and(|member| member.view().number == view && !member.is_wedged())
+    }
+
+    /// Whether no message was ever sent or acknowledged here, according to the record (V5).
+    pub fn is_silent(&self) -> bool {
+        self.member().is_some_and(|member| member.silent)
+    }
+
+    /// Whether the group is known and this instance is not a member.
+    pub fn is_outside(&self) -> bool {
+        matches!(self.role, Role::Outside(_))
+    }
+
+    /// How long a member may delay the total order, if there is a limit.
+    pub fn evict_slow(&self) -> Option<core::time::Duration> {
+        self.node.config.evict_slow
+    }
+
+    /// For each position, the amount of data that the member last reported as under way to it.
+    pub fn underway(&self) -> Vec<u64> {
+        self.member().iter().flat_map(|it| &it.paces.reported).map(|pace| pace.underway).collect()
+    }
+
+    /// The current status.
+    pub fn status(&self) -> Status {
+        let Some(member) = self.member() else { return Status::default() };
+        Status {
+            view: Some(member.view().clone()),
+            member: !member.mute,
+            mute: member.mute,
+            wedged: member.is_wedged(),
+            quorum: self.node.quorum,
+            unheard: each(member.all() & !member.heard(&self.node)).map(|p| member.id(p)).collect(),
+            complete: member.paces.behind() == 0 && !member.connectivity.reported.contains(&None),
+            ignored: self.node.ignored.count(),
+        }
+    }
+}
+
+impl MemberState {
+    /// Handles any message but `Decided`.
+    fn on_message(&mut self, peer: NodeId, message: Message, node: &mut Local, cx: &mut Cx<'_>) {
+        let Message { view, body, .. } = message;
+        if let Body::Beat { .. } = body {
+            self.ending.heard_of = self.ending.heard_of.max(view);
+        }
+        let position = self.view().position(peer).filter(|position| *position != self.me);
+        let owns = |ballot: Ballot| position == Some(ballot.by.into());
+        match (body, position) {
+            (Body::Join { name, life, next, hears, shares }, _) if name.id() == peer => {
+                let (since, heard) = (cx.now(), cx.now());
+                self.on_join(Candidate { name, life, next, hears, shares, since, heard }, node, cx);
             }
-            Input::Command(Command::Remember(report)) => self.remembered = Some(report),
-            Input::Command(Command::Gathered) => self.on_gathered(cx),
-            Input::Command(Command::Lacking) => self.on_lacking(cx),
-            Input::Command(Command::Stray { peer, view }) => self.on_stray(peer, view, cx),
-            Input::Command(Command::Raise { position }) => self.on_raise(position, cx),
-            Input::Command(Command::Renew) => self.on_renew(cx),
-            Input::Command(Command::Exceed(view)) => self.on_exceed(view, cx),
-            Input::Command(Command::Ready) => self.on_ready(cx),
-            Input::Command(Command::Leave) => self.on_leave(cx),
-            Input::Command(Command::Force(names)) => self.on_force(&names, cx),
+            (Body::JoinRefused { .. }, _) => {}
+            _ if view != self.view().number => self.on_stray(peer, view, node, cx),
+            (Body::Beat { hears, joiners, wedged, pace }, Some(from)) => {
+                (self.paces.reported[from], self.joiners.heard_by[from]) = (pace, joiners);
+                self.on_beat(from, hears, wedged, node, cx);
+            }
+            (Body::Prepare { ballot }, _) if owns(ballot) => self.on_prepare(ballot, node, cx),
+            (Body::Promise { ballot, accepted, report }, Some(from)) => {
+                self.on_promise(from, ballot, Promise { accepted, report }, node, cx);
+            }
+            (Body::Refuse { promised }, Some(_)) => self.on_refused(promised, node, cx),
+            (Body::Accept { ballot, value }, _)
+                if owns(ballot) && follows(&value, &self.installed) =>
+            {
+                self.on_accept(ballot, *value, node, cx);
+            }
+            (Body::Accepted { ballot }, Some(from)) => self.on_accepted(from, ballot, node, cx),
+            (Body::Leave, Some(from)) => self.on_leave(from, node, cx),
+            (Body::Prepare { .. } | Body::Accept { .. }, _) | (_, None) => node.ignored.add(),
+            (Body::Ask | Body::Claim(_) | Body::Decided { .. } | Body::Join { .. }, _) => {}
         }
     }
 }

@@ -6,20 +6,23 @@ mod restart;
 
 use super::*;
 use crate::{
-    id::InstanceId,
-    multicast::Cut,
+    id::{InstanceId, Name, NodeId},
+    multicast::{self, Cut},
     mutation::Mutation,
     protocol::{Context, Effect, EffectOf, Input, InputOf, Protocol, Rng},
     testing::{Faults, Group},
     time::Time,
-    tokenring::{Kind, LockName, Mode, Permits, Received},
-    view::Member,
+    tokenring::{self, Kind, LockName, Mode, Permits, Received},
+    view::{Ballot, Member, Value, View},
 };
 use alloc::{
+    boxed::Box,
     collections::{BTreeMap, BTreeSet},
     format, vec,
+    vec::Vec,
 };
 use bytes::Bytes;
+use core::time::Duration;
 use rand_core::SeedableRng as _;
 
 /// A view change with an idle lock and total order.
@@ -166,7 +169,7 @@ fn link_all(group: &mut Group<Idle>) {
 fn revive(group: &mut Group<Idle>, i: usize, life: u128, next: Option<Name>) {
     let others: Vec<NodeId> = group.machines.keys().copied().collect();
     let mut machine = machine(i, life);
-    machine.change.config.next = next;
+    machine.change.node.config.next = next;
     group.machines.insert(id(i), machine);
     group.input(id(i), Input::Command(Command::Join { cluster: CLUSTER }));
     for peer in others {

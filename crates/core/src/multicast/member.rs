@@ -10,7 +10,7 @@ use super::{
     types::{Body, Delivery, Event, Message, Pace, Ticket, Timer, UNSTABLE_MESSAGES_MAX},
     window::Own,
 };
-use crate::{id::NodeId, mutation::Mutation};
+use crate::{id::NodeId, mutation::Mutation, view::POSITIONS_AHEAD};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use core::{mem::replace, time::Duration};
@@ -32,6 +32,11 @@ impl Membership {
             self.queue.streams[self.me].release(stable, &self.limits);
             let Some((ticket, payload)) = self.order.window.unpark() else { break };
             self.send(ticket, payload, cx);
+        }
+        let position = self.order.position;
+        if position >= self.raise_at {
+            self.raise_at = position + POSITIONS_AHEAD / 2;
+            cx.emit(Event::Advanced { position });
         }
         self.order.report_drained(cx);
         self.arm_heartbeat(cx);

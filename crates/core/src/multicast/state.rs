@@ -114,6 +114,8 @@ pub(super) struct Membership {
     pub(super) slow: SlowMembers,
     /// Whether the current input cannot unblock the queue.
     pub(super) stays_blocked: bool,
+    /// The position at which the ceiling has to be raised (V5).
+    pub(super) raise_at: u64,
 }
 
 /// The timers of a view that are set.

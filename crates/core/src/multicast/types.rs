@@ -450,6 +450,13 @@ pub enum Event {
     },
     /// This node is leaving, and all its messages have a position.
     Drained,
+    /// This member now has all messages from before its view (V4).
+    CaughtUp,
+    /// The positions are halfway to the ceiling, which has to be raised (V5).
+    Advanced {
+        /// The last delivered position.
+        position: u64,
+    },
 }
 
 /// The reason why a message was not sent.

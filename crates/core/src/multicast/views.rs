@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     id::NodeId,
-    view::{View, is_successor},
+    view::{POSITIONS_AHEAD, View, is_successor},
 };
 use alloc::{vec, vec::Vec};
 use bytes::Bytes;
@@ -65,6 +65,7 @@ impl Membership {
             member.delivered_early = member.order.position - segment.start;
         }
         member.order.incarnation = 0;
+        member.raise_at = u64::MAX; // It assigns no positions.
         member.wedge(cx);
         member
     }
@@ -106,6 +107,7 @@ impl Membership {
             timers: Timers::default(),
             slow: SlowMembers::new(n, cx.now()),
             stays_blocked: false,
+            raise_at: cut.position + POSITIONS_AHEAD / 2,
             order,
         };
         (member, again)
@@ -115,6 +117,7 @@ impl Membership {
     /// already wedged stays mute.
     pub(super) fn on_caught_up(&mut self, cx: &mut Cx<'_>) {
         self.role.is_behind = false;
+        cx.emit(Event::CaughtUp);
         self.report_gathered(cx);
         if self.report.is_none() {
             self.role.is_mute = false;

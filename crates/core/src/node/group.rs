@@ -15,7 +15,7 @@ use crate::{
     multicast::{self, Multicast},
     protocol::{Context, Input},
     tokenring::{self, TokenRing},
-    view::{POSITIONS_AHEAD, Record, Saved, Value, View},
+    view::{Record, Saved, Value, View},
 };
 use alloc::{boxed::Box, collections::BTreeSet, vec, vec::Vec};
 
@@ -35,10 +35,6 @@ pub(super) struct Group {
     /// The peers that are active in the same group.
     trusted: BTreeSet<NodeId>,
     leaving: Leaving,
-    /// Whether this node was behind at the last check.
-    behind: bool,
-    /// The position at which to raise the ceiling (V5).
-    raise_at: u64,
     /// Whether no message was ever sent or acknowledged here, according to the record (V5).
     silent: bool,
     /// Whether the application has sent a message, perhaps before the first view.
@@ -73,8 +69,6 @@ impl Group {
             up: BTreeSet::new(),
             trusted: BTreeSet::new(),
             leaving: Leaving::No,
-            behind: false,
-            raise_at: u64::MAX,
             silent: false,
             sends: false,
         }
@@ -173,9 +167,8 @@ impl Group {
             let underway = self.change.machine.underway();
             self.tell_order(Input::Command(multicast::Command::Watch { allowed, underway }), cx);
         }
-        if let Some(order) = &self.order {
-            let pace = order.machine.pace();
-            self.change.handle(Input::Command(change::Command::Pace(pace)), cx);
+        if self.order.is_some() {
+            self.report_pace(cx);
         }
     }
 
@@ -241,7 +234,7 @@ impl Group {
         let Some(name) = dead.iter().find(is_alive).cloned() else {
             return self.rivals.is_replaced(self.local(cx)).then_some(ForceError::Majority);
         };
-        Some(ForceError::Alive { name, by: self.change.machine.name().clone() })
+        Some(ForceError::Alive { name, by: self.change.machine.config().name.clone() })
     }
 
     /// Lock and total order accept only messages of nodes that are active in the same group, and on
@@ -390,23 +383,9 @@ impl Group {
     }
 
     /// The others wait until a newcomer has caught up (V4).
-    pub(super) fn note_behind(&mut self, cx: &mut Cx<'_>) {
-        let behind = self.order.as_ref().is_some_and(|order| order.machine.is_behind());
-        if core::mem::replace(&mut self.behind, behind) != behind {
-            let pace = self.order.as_ref().map(|order| order.machine.pace()).unwrap_or_default();
-            self.change.handle(Input::Command(change::Command::Pace(pace)), cx);
-        }
-    }
-
-    /// Raises the ceiling long before positions reach the saved one (V5).
-    pub(super) fn raise_ceiling(&mut self, cx: &mut Cx<'_>) {
-        let Some(position) = self.order.as_ref().map(|order| order.machine.position()) else {
-            return;
-        };
-        if position >= self.raise_at {
-            self.raise_at = position + POSITIONS_AHEAD / 2;
-            self.change.handle(Input::Command(change::Command::Raise { position }), cx);
-        }
+    fn report_pace(&mut self, cx: &mut Cx<'_>) {
+        let pace = self.order.as_ref().map(|order| order.machine.pace()).unwrap_or_default();
+        self.change.handle(Input::Command(change::Command::Pace(pace)), cx);
     }
 
     /// The record is updated before the first message is sent or acknowledged here (V5).
@@ -547,7 +526,6 @@ impl Group {
                 cx,
             );
         }
-        self.raise_at = cut.position + POSITIONS_AHEAD / 2;
         self.silent = self.change.machine.is_silent();
         if self.sends || self.order.as_ref().is_some_and(|order| order.machine.is_durable()) {
             // Earlier messages, including those from the log of an earlier instance, can be sent
@@ -564,8 +542,9 @@ impl Group {
         self.jobs.handle(Input::Command(jobs::Command::Install(view.clone())), cx);
         self.tell_order(Input::Command(multicast::Command::Install { view, cut: cut.into() }), cx);
         // A newcomer counts as behind until it reports otherwise.
-        self.behind = joins;
-        self.note_behind(cx);
+        if joins != self.order.as_ref().is_some_and(|order| order.machine.is_behind()) {
+            self.report_pace(cx);
+        }
         if self.leaving == Leaving::Later {
             self.drain(cx);
         }
@@ -598,6 +577,10 @@ impl Group {
             multicast::Event::Gathered => change::Command::Gathered,
             multicast::Event::Lacking => change::Command::Lacking,
             multicast::Event::Learned => change::Command::Ready,
+            multicast::Event::Advanced { position } => {
+                change::Command::Raise { position: *position }
+            }
+            multicast::Event::CaughtUp => return self.report_pace(cx),
             multicast::Event::Drained => return self.ask_to_leave(cx),
             _ => return,
         };

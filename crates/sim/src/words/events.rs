@@ -128,7 +128,12 @@ impl Wording<'_> {
             E::Missed { from, to } => format!("missed messages {from} to {to}"),
             E::SnapshotWanted { position } => format!("snapshot requested at position {position}"),
             E::Restored { position, .. } => format!("restored at position {position}"),
-            E::Gathered | E::Lacking | E::Learned | E::Drained => lower(event),
+            E::Gathered
+            | E::Lacking
+            | E::Learned
+            | E::Drained
+            | E::CaughtUp
+            | E::Advanced { .. } => lower(event),
         }
     }
 

@@ -9,7 +9,7 @@ const ALLOWED: Duration = Duration::from_secs(10);
 fn accusing(n: usize, accusations: &[(u64, u64)]) -> Group<Idle> {
     let mut group = group(n, 1);
     for machine in group.machines.values_mut() {
-        machine.change.config.evict_slow = Some(ALLOWED);
+        machine.change.node.config.evict_slow = Some(ALLOWED);
     }
     accuse(&mut group, accusations);
     group

@@ -141,7 +141,8 @@ impl World {
                 self.nodes[node].open.remove(&ticket);
             }
             Event::Gathered => self.nodes[node].gathered = true,
-            Event::Lacking => {} // The messages will arrive, because no member loses its memory.
+            // Missing messages will arrive, because no member loses its memory.
+            Event::Lacking | Event::CaughtUp | Event::Advanced { .. } => {}
             Event::Learned => self.nodes[node].learned = true,
             Event::Missed { .. } => panic!("everything is kept"),
             Event::SnapshotWanted { .. } | Event::Restored { .. } => panic!("nobody wants that"),

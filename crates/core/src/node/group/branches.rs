@@ -117,7 +117,7 @@ impl Group {
     }
 
     fn knows_branches(&self) -> bool {
-        rules::known_to(self.change.machine.instance()) >= rules::BRANCHES
+        rules::known_to(self.change.machine.config().life) >= rules::BRANCHES
     }
 
     fn send_claim(&self, peers: impl IntoIterator<Item = NodeId>, cx: &mut Cx<'_>) {
@@ -141,8 +141,8 @@ impl Group {
         self.tell_lock(Input::Command(tokenring::Command::Out), cx);
         self.tell_order(Input::Command(multicast::Command::Out), cx);
         cx.emit(Event::Change(change::Event::GaveWay { to }));
-        let change = &self.change.machine;
-        let mut record = Record::of_lives(cluster, change.name(), vec![change.instance()]);
+        let config = self.change.machine.config();
+        let mut record = Record::of_lives(cluster, &config.name, vec![config.life]);
         // The next instance must not vote in place of this one, whose promises it does not know.
         record.lives.clear();
         record.installed.later = winner.encode();

@@ -1,6 +1,11 @@
 //! Computes the next view from the reports (V3 to V5), without side effects.
 
-use super::{Report, joining::Candidate, machine::Cx};
+use super::{
+    joiners::Candidate,
+    positions::{all, contains, select},
+    state::Cx,
+    types::Report,
+};
 use crate::{
     branch::{self, Branch},
     id::{InstanceId, NodeId},
@@ -28,7 +33,7 @@ pub(super) fn number_towards(view: &View, rival: u64) -> Option<u64> {
 }
 
 /// The input for computing the next view.
-pub(super) struct Question<'a> {
+pub(super) struct NextView<'a> {
     /// The group.
     pub(super) cluster: u64,
     /// The instance of the coordinator.
@@ -40,18 +45,18 @@ pub(super) struct Question<'a> {
     /// The position of the coordinator.
     pub(super) me: usize,
     /// The reports for this ballot by position.
-    pub(super) reports: &'a [Option<&'a Report>],
+    pub(super) reports: Vec<Option<&'a Report>>,
     /// The members that can hear each other.
     pub(super) keep: u64,
     /// The members that want to leave.
     pub(super) leavers: u64,
     /// The joiners that can be admitted.
-    pub(super) joiners: &'a [Candidate],
+    pub(super) joiners: Vec<&'a Candidate>,
 }
 
-impl Question<'_> {
+impl NextView<'_> {
     /// Computes the next value, or `None` while too little is known (V5).
-    pub(super) fn answer(&self, cx: &Cx<'_>) -> Option<Value> {
+    pub(super) fn compute(&self, cx: &Cx<'_>) -> Option<Value> {
         let old = &self.installed.view;
         let n = old.len();
         let intact = (0..n).filter(|p| self.is_intact(*p)).count();
@@ -97,8 +102,8 @@ impl Question<'_> {
     fn with_history(&self, mut value: Value, cx: &Cx<'_>) -> Value {
         if rules::known_to(self.instance) >= rules::BRANCHES {
             let old = &self.installed.view;
-            let running = (0..old.len()).filter(|p| self.report(*p).is_some()).map(|p| 1 << p);
-            let forks = value.recovery.is_some() || !old.is_quorum(running.sum());
+            let running = select(all(old.len()), |p| self.report(p).is_some());
+            let forks = value.recovery.is_some() || !old.is_quorum(running);
             let mark = forks.then(|| branch::mark(self.instance, cx.now()));
             let branch = Branch::of(self.cluster, self.installed);
             value.later = branch.next(self.number, value.order.position, mark).encode();
@@ -152,7 +157,7 @@ impl Question<'_> {
     }
 
     fn leaves(&self, position: usize) -> bool {
-        self.leavers >> position & 1 == 1
+        contains(self.leavers, position)
             || self.reports[position].is_some_and(|report| report.leaves)
     }
 
@@ -166,7 +171,7 @@ impl Question<'_> {
     /// stay. If all members leave, one of them remains as the last, preferably the coordinator.
     fn survivors(&self) -> Vec<usize> {
         let reported = |p: &usize| self.is_intact(*p);
-        let goes_on = |p: &usize| self.keep >> p & 1 == 1 && !self.leaves(*p);
+        let goes_on = |p: &usize| contains(self.keep, *p) && !self.leaves(*p);
         let n = self.reports.len();
         let mut survivors: Vec<usize> = (0..n).filter(reported).filter(goes_on).collect();
         if survivors.is_empty() {
@@ -189,7 +194,7 @@ impl Question<'_> {
         let mut members: Vec<Member> = survivors.iter().map(|p| self.survivor(*p)).collect();
         let is_new = |id: NodeId| survivors.iter().all(|p| old.members[*p].id != id);
         let fits = |joiner: &&Candidate| joiner.shares || !self.has_permits();
-        let newcomers = self.joiners.iter().filter(|joiner| is_new(joiner.name.id()));
+        let newcomers = self.joiners.iter().copied().filter(|joiner| is_new(joiner.name.id()));
         let newcomers: Vec<&Candidate> = newcomers.filter(fits).take(survivors.len()).collect();
         members.extend(newcomers.iter().map(|joiner| Member {
             id: joiner.name.id(),

@@ -1,0 +1,96 @@
+//! Which members can hear each other, and which of them to keep (V10). Safety does not depend on this file.
+
+use super::positions::{all, contains, each, select};
+use crate::{id::NodeId, time::Time, view::View};
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    vec,
+    vec::Vec,
+};
+
+/// The reachable peers, in whatever view.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Links {
+    /// The peers that are reachable at present.
+    pub(super) trusted: BTreeSet<NodeId>,
+    /// Peers that count as reachable until this time, unless their connection is restored or lost before.
+    pub(super) fading: BTreeMap<NodeId, Time>,
+}
+
+impl Links {
+    /// Counts these peers as reachable until the given time.
+    pub(super) fn expect(&mut self, peers: &[NodeId], until: Time) {
+        for peer in peers.iter().filter(|peer| !self.trusted.contains(peer)) {
+            self.fading.entry(*peer).or_insert(until);
+        }
+    }
+}
+
+/// The connections that the members of one view have reported.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Connectivity {
+    me: usize,
+    /// For each position, the members that it can hear according to its last beat.
+    pub(super) reported: Vec<Option<u64>>,
+    /// The time by which each member must have sent a beat.
+    pub(super) beats_due: Option<Time>,
+    /// The members that count as unreachable, although a later instance may be running (V7).
+    absent: u64,
+}
+
+impl Connectivity {
+    pub(super) fn new(view: &View, me: usize, beats_due: Time) -> Self {
+        Self { me, reported: vec![None; view.len()], beats_due: Some(beats_due), absent: 0 }
+    }
+
+    /// Notes a beat, and returns whether it is the first one of this member.
+    pub(super) fn on_beat(&mut self, from: usize, hears: u64) -> bool {
+        self.absent &= !(1 << from);
+        self.reported[from].replace(hears).is_none()
+    }
+
+    /// The listed instance of this member has ended.
+    pub(super) fn on_ended(&mut self, member: usize) {
+        self.absent |= 1 << member;
+        self.reported[member] = None;
+    }
+
+    /// Gives up the members that have sent no beat in time.
+    pub(super) fn expire(&mut self, now: Time) {
+        if self.beats_due.take_if(|due| *due <= now).is_some() {
+            self.absent = select(all(self.reported.len()), |p| self.reported[p].is_none());
+        }
+    }
+
+    /// The members that this one can hear, itself included.
+    pub(super) fn heard(&self, view: &View, links: &Links) -> u64 {
+        let is_linked = |id| links.trusted.contains(&id) || links.fading.contains_key(&id);
+        select(all(view.len()) & !self.absent, |p| is_linked(view.members[p].id)) | 1 << self.me
+    }
+
+    /// The heard members that also hear this one.
+    pub(super) fn mutual(&self, heard: u64) -> u64 {
+        select(heard, |p| self.reported[p].is_none_or(|hears| contains(hears, self.me)))
+    }
+
+    /// Selects members of `keep` that can all hear each other. Removes the member with the most missing connections
+    /// again and again, and the last one of equals.
+    pub(super) fn fully_connected(&self, heard: u64, mut keep: u64) -> u64 {
+        let others = each(heard & !(1 << self.me));
+        let witnessed = others.fold(heard, |known, p| known | self.reported[p].unwrap_or(0));
+        // If nobody has a recent beat of a member, the connections that it reported do not count.
+        let row = |p: usize| match p {
+            _ if p == self.me => heard,
+            _ if contains(witnessed, p) => self.reported[p].unwrap_or(u64::MAX) | 1 << p,
+            _ => 1 << p,
+        };
+        let rows: Vec<u64> = (0..self.reported.len()).map(row).collect();
+        loop {
+            let linked = |a: usize| select(keep & rows[a], |b| contains(rows[b], a));
+            match each(keep).map(|p| ((keep & !linked(p)).count_ones(), p)).max() {
+                Some((1.., worst)) => keep &= !(1 << worst),
+                _ => return keep,
+            }
+        }
+    }
+}

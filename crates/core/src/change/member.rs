@@ -1,0 +1,187 @@
+//! The basic steps of a member: it combines its parts, saves its record, and sends its beats.
+
+use super::{
+    connectivity::Connectivity,
+    joiners::Joiners,
+    next_view::NextView,
+    pace::Paces,
+    paxos::{Paxos, Proposer},
+    positions::all,
+    state::{Cx, Ending, FAREWELL, Local, MemberState},
+    types::{Body, Event, Message},
+};
+use crate::{
+    id::NodeId,
+    mutation::Mutation,
+    rules,
+    time::Time,
+    view::{MEMBERS_MAX, POSITIONS_AHEAD, Record, Value, View},
+};
+use alloc::{collections::BTreeSet, vec::Vec};
+
+/// The others wait this many times the patience for a newcomer to catch up (V4).
+const CATCHING_UP: u32 = 16;
+
+impl MemberState {
+    /// Begins a view. The other members count as reachable for the time of the patience.
+    pub(super) fn new(installed: Value, me: usize, node: &mut Local, now: Time) -> Self {
+        let (view, patience) = (&installed.view, node.config.patience);
+        let peers = view.peers(node.id);
+        node.links.expect(&peers, now + patience);
+        Self {
+            cluster: node.cluster,
+            me,
+            peers,
+            mute: false,
+            ceiling: installed.order.position + POSITIONS_AHEAD,
+            silent: rules::known_to(view.members[me].life) >= 1 && installed.order.position == 0,
+            stopped: None,
+            awaited_until: now + patience * CATCHING_UP,
+            paxos: Paxos::default(),
+            connectivity: Connectivity::new(view, me, now + patience),
+            paces: Paces::new(view),
+            joiners: Joiners::new(view, me),
+            ending: Ending::default(),
+            told: BTreeSet::new(),
+            installed,
+        }
+    }
+
+    pub(super) fn view(&self) -> &View {
+        &self.installed.view
+    }
+
+    pub(super) fn all(&self) -> u64 {
+        all(self.view().len())
+    }
+
+    pub(super) fn id(&self, position: usize) -> NodeId {
+        self.view().members[position].id
+    }
+
+    /// Whether the lock and the total order are frozen (V2).
+    pub(super) fn is_wedged(&self) -> bool {
+        self.mute || self.paxos.promised.is_some() || self.paxos.decided().is_some()
+    }
+
+    /// Whether this instance replaces an earlier one that stored the total order (T9).
+    pub(super) fn remembers(&self) -> bool {
+        self.mute && self.ending.report.as_ref().is_some_and(|report| report.order.is_some())
+    }
+
+    /// Whether these members can decide the end of the view.
+    pub(super) fn decides(&self, members: u64, cx: &Cx<'_>) -> bool {
+        let half = 2 * members.count_ones() as usize >= self.view().len();
+        self.view().is_quorum(members) || half && cx.has(Mutation::HalfDecides)
+    }
+
+    /// The reachable members, including this one.
+    pub(super) fn heard(&self, node: &Local) -> u64 {
+        self.connectivity.heard(self.view(), &node.links)
+    }
+
+    /// The members of the next view: those that can hear each other and are not too slow, unless too few would
+    /// remain (V11).
+    pub(super) fn keep(&self, node: &Local) -> u64 {
+        let among = |members| self.connectivity.fully_connected(self.heard(node), members);
+        let keep = among(self.all() & !self.paces.slow);
+        if self.paces.slow == 0 || self.view().is_quorum(keep) { keep } else { among(self.all()) }
+    }
+
+    /// The input for a next view with this number, in which nobody joins or leaves.
+    pub(super) fn next_view<'a>(
+        &'a self,
+        by: &'a Proposer,
+        number: u64,
+        node: &Local,
+    ) -> NextView<'a> {
+        NextView {
+            cluster: self.cluster,
+            instance: node.config.life,
+            number,
+            installed: &self.installed,
+            me: self.me,
+            reports: by.reports(self.view()),
+            keep: self.all(),
+            leavers: 0,
+            joiners: Vec::new(),
+        }
+    }
+
+    /// A message about this view.
+    pub(super) fn message(&self, body: Body) -> Message {
+        Message { cluster: self.cluster, view: self.view().number, body }
+    }
+
+    pub(super) fn send(&self, to: usize, body: Body, cx: &mut Cx<'_>) {
+        cx.send(self.id(to), self.message(body));
+    }
+
+    pub(super) fn save(&self, node: &mut Local, cx: &mut Cx<'_>) {
+        let record = Record {
+            cluster: self.cluster,
+            lives: node.instances(),
+            installed: self.installed.clone(),
+            promised: self.paxos.promised,
+            accepted: self.paxos.accepted.clone(),
+            ceiling: if self.silent { 0 } else { self.ceiling },
+            stopped: self.stopped.clone(),
+        };
+        cx.save(record.clone());
+        node.saved = Some(record.into());
+    }
+
+    /// Saves a higher ceiling before the current one is reached (V5).
+    pub(super) fn on_raise(&mut self, position: u64, node: &mut Local, cx: &mut Cx<'_>) {
+        (self.ceiling, self.silent) = (self.ceiling.max(position + POSITIONS_AHEAD), false);
+        self.save(node, cx);
+    }
+
+    /// Stops the last member. It saves its state of the total order, so a restart loses nothing (V5).
+    pub(super) fn stop(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
+        // `Command::Report` answers the event immediately.
+        let Some(report) = &self.ending.report else { return cx.emit(Event::Wedged) };
+        self.stopped = report.order.clone();
+        self.save(node, cx);
+        node.finish_leaving(cx);
+    }
+
+    pub(super) fn beat(&self, node: &Local) -> Message {
+        self.message(Body::Beat {
+            hears: self.heard(node),
+            joiners: self.joiners.asking.values().map(|joiner| joiner.life).collect(),
+            wedged: self.is_wedged().then(|| self.paxos.promised.unwrap_or_default()),
+            pace: self.paces.reported[self.me],
+        })
+    }
+
+    /// Sends a beat to all members. Without a quorum, it also goes to all other reachable nodes: the group may have
+    /// continued with them (V10).
+    pub(super) fn send_beats(&mut self, node: &Local, cx: &mut Cx<'_>) {
+        self.connectivity.reported[self.me] = Some(self.heard(node));
+        cx.send_many(&self.peers, self.beat(node));
+        if !node.quorum || self.mute {
+            let others = node.links.trusted.iter().filter(|peer| !self.peers.contains(peer));
+            cx.send_many(&others.copied().collect(), self.beat(node));
+        }
+    }
+
+    /// Handles a message of another view, or of this one while this member is wedged (V1, V10).
+    pub(super) fn on_stray(&mut self, from: NodeId, view: u64, node: &mut Local, cx: &mut Cx<'_>) {
+        if self.told.len() >= 2 * MEMBERS_MAX || !self.told.insert(from) {
+            return;
+        }
+        let is_member = self.view().position(from).is_some();
+        if view < self.view().number {
+            cx.send(from, node.decided(&self.installed));
+            // The peer will want to rejoin, unless it is leaving itself.
+            if !node.parting.contains(&from) {
+                node.farewell = cx.now() + node.config.patience * FAREWELL;
+            }
+        } else if is_member && view > self.view().number {
+            cx.send(from, self.message(Body::Ask));
+        } else if is_member && self.is_wedged() {
+            cx.send(from, self.beat(node));
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! The steps of a node that is not a member: it asks to join, or waits until its leave is known.
+
+use super::{
+    state::{Cx, FAREWELL, Leaving, Local, Outside},
+    types::{Body, Event, Message, Timer},
+};
+use crate::{id::NodeId, view::Record};
+use alloc::vec::Vec;
+
+/// The number of consecutive refusals after which the application is told. The first one may come from a member that
+/// has not noticed the end of this node's earlier instance.
+const REFUSALS: u32 = 10;
+
+impl Outside {
+    /// The view that continued without this node, or 0. Older views refer to an earlier incarnation (V7).
+    pub(super) fn since(&self) -> u64 {
+        self.decided.as_ref().map_or(0, |value| value.view.number)
+    }
+
+    /// Saves this instance before the group can learn of it (V6), and asks to join.
+    pub(super) fn on_ready(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
+        self.ready = true;
+        let lives = node.instances();
+        if node.saved.as_ref().is_none_or(|saved| saved.lives != lives) {
+            let blank = || Record::of_lives(node.cluster, &node.config.name, lives.clone()).into();
+            let saved = node.saved.get_or_insert_with(blank);
+            saved.lives = lives;
+            cx.save((**saved).clone());
+        }
+        self.ask_to_join(None, node, cx);
+        node.repeat_later(cx);
+    }
+
+    /// Sends a join request to one member or to all reachable ones.
+    pub(super) fn ask_to_join(&self, whom: Option<NodeId>, node: &Local, cx: &mut Cx<'_>) {
+        if self.ready && !node.leaves() {
+            let hears: Vec<NodeId> = node.links.trusted.iter().copied().collect();
+            let whom = whom.map_or_else(|| hears[..].into(), |peer| [peer].into());
+            let (name, next) = (node.config.name.clone(), node.config.next.clone());
+            let body = Body::Join { name, life: node.config.life, next, hears, shares: true };
+            cx.send_many(&whom, Message { cluster: node.cluster, view: self.since(), body });
+        }
+    }
+
+    /// Handles any message but `Decided`.
+    pub(super) fn on_message(
+        &mut self,
+        from: NodeId,
+        message: &Message,
+        node: &mut Local,
+        cx: &mut Cx<'_>,
+    ) {
+        let since = self.since();
+        if let Some(value) = self.decided.as_ref().filter(|_| message.view < since) {
+            let remains = match &message.body {
+                // A new instance of a member would repeat its `Join` forever.
+                Body::Join { life, .. } => value.view.position_of(from, *life),
+                _ => value.view.position(from),
+            };
+            self.called |= remains.is_some();
+            if self.told.insert(from) {
+                cx.send(from, node.decided(value));
+            }
+        }
+        match message.body {
+            Body::Beat { .. } if message.view >= since => {
+                self.succeeded = true;
+                if node.leaves() {
+                    node.finish_leaving(cx);
+                }
+                // An unknown view may list an earlier instance of this node, and wait for it (V6).
+                if message.view > since && !node.earlier.is_empty() {
+                    cx.send(from, Message { cluster: node.cluster, view: since, body: Body::Ask });
+                }
+            }
+            Body::JoinRefused { reason } => {
+                let (last, times) = &mut self.refused;
+                *times = if last.replace(reason) == Some(reason) { *times + 1 } else { 1 };
+                if *times == REFUSALS {
+                    cx.emit(Event::JoinRefused(reason));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// The remaining members may lack messages that only this node has, until one of them is in the new view.
+    pub(super) fn leave(&self, node: &mut Local, cx: &mut Cx<'_>) {
+        if self.decided.is_none() || self.succeeded {
+            return node.finish_leaving(cx);
+        }
+        cx.set_timer(Timer::Patience, node.config.patience * FAREWELL);
+        node.repeat_later(cx);
+    }
+
+    /// A leaving node stays while a remaining member still calls it.
+    pub(super) fn on_patience(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
+        if node.leaves() && core::mem::take(&mut self.called) {
+            cx.set_timer(Timer::Patience, node.config.patience);
+        } else if node.leaves() {
+            node.finish_leaving(cx);
+        }
+    }
+
+    /// Repeats the request to join, or the decision that lets this node leave.
+    pub(super) fn on_repeat(&self, node: &mut Local, cx: &mut Cx<'_>) {
+        match (node.leaving, &self.decided) {
+            (Leaving::No, _) if self.ready => self.ask_to_join(None, node, cx),
+            (Leaving::Asked, Some(value)) if !self.succeeded => {
+                cx.send_many(&value.view.peers(node.id), node.decided(value));
+            }
+            _ => return,
+        }
+        node.repeat_later(cx);
+    }
+}

@@ -1,0 +1,162 @@
+//! The state of the Paxos instance that ends one view (V1, V3). It knows nothing of the members' health.
+
+use super::{
+    positions::contains,
+    types::{Body, Report},
+};
+use crate::{
+    multicast::Holder,
+    view::{Ballot, Value, View},
+};
+use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
+
+/// The acceptor of one member, and its own ballot.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Paxos {
+    pub(super) promised: Option<Ballot>,
+    pub(super) accepted: Option<(Ballot, Value)>,
+    /// The largest known ballot.
+    pub(super) largest: Ballot,
+    pub(super) proposer: Option<Proposer>,
+    /// The value that waits for the messages of its cut (T7).
+    pub(super) gathering: Option<(Purpose, Value)>,
+}
+
+/// The next step with a value whose messages are being fetched.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Purpose {
+    /// Propose it. It is new if no member is known to have accepted it.
+    Propose {
+        is_new: bool,
+    },
+    Accept(Ballot),
+    Install,
+}
+
+/// A ballot of this member.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Proposer {
+    pub(super) ballot: Ballot,
+    pub(super) phase: Phase,
+    /// Whether the time for reports beyond a quorum is over.
+    pub(super) impatient: bool,
+    /// The promises by position.
+    promises: BTreeMap<usize, Promise>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Promise {
+    pub(super) accepted: Option<Box<(Ballot, Value)>>,
+    pub(super) report: Box<Report>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Phase {
+    /// Waits for promises.
+    Collecting,
+    /// Waits for messages of the cut.
+    Gathering,
+    /// Has proposed the value. `accepted` has a bit for each member that accepted it.
+    Proposing { value: Box<Value>, accepted: u64 },
+}
+
+impl Paxos {
+    pub(super) fn note(&mut self, ballot: Ballot) {
+        self.largest = self.largest.max(ballot);
+    }
+
+    /// Promises a ballot and drops the work for smaller ones. Returns false if the ballot is not larger.
+    pub(super) fn promise(&mut self, ballot: Ballot) -> bool {
+        if self.promised >= Some(ballot) {
+            return false;
+        }
+        self.promised = Some(ballot);
+        self.note(ballot);
+        self.proposer = None;
+        self.gathering.take_if(|(purpose, _)| *purpose != Purpose::Install);
+        true
+    }
+
+    /// The answer to a ballot that is smaller than the promised one.
+    pub(super) fn refusal(&self, ballot: Ballot) -> Option<Body> {
+        self.promised
+            .filter(|promised| *promised > ballot)
+            .map(|promised| Body::Refuse { promised })
+    }
+
+    /// The decided value, while the messages of its cut are being fetched.
+    pub(super) fn decided(&self) -> Option<&Value> {
+        self.gathering.as_ref().filter(|it| it.0 == Purpose::Install).map(|(_, value)| value)
+    }
+
+    pub(super) fn proposer_of(&mut self, ballot: Ballot) -> Option<&mut Proposer> {
+        self.proposer.as_mut().filter(|proposer| proposer.ballot == ballot)
+    }
+
+    /// Moves the own ballot to this phase, and returns it.
+    pub(super) fn enter(&mut self, phase: Phase) -> Option<Ballot> {
+        let proposer = self.proposer.as_mut()?;
+        proposer.phase = phase;
+        Some(proposer.ballot)
+    }
+}
+
+impl Proposer {
+    pub(super) fn new(ballot: Ballot, own: Promise) -> Self {
+        let promises = BTreeMap::from([(usize::from(ballot.by), own)]);
+        Self { ballot, phase: Phase::Collecting, impatient: false, promises }
+    }
+
+    /// Adds a promise and returns whether it counts. It does not after the proposal (V3), nor if a restarted member
+    /// would withdraw what it reported before (V5).
+    pub(super) fn add(&mut self, from: usize, promise: Promise) -> bool {
+        let knew = self.promises.get(&from).is_some_and(|before| before.report.order.is_some());
+        let counts = self.phase == Phase::Collecting && (!knew || promise.report.order.is_some());
+        if counts {
+            self.promises.insert(from, promise);
+        }
+        counts
+    }
+
+    /// The members that have promised.
+    pub(super) fn promised(&self) -> u64 {
+        self.promises.keys().map(|position| 1 << position).sum()
+    }
+
+    /// The reports by position.
+    pub(super) fn reports(&self, view: &View) -> Vec<Option<&Report>> {
+        (0..view.len()).map(|position| Some(&*self.promises.get(&position)?.report)).collect()
+    }
+
+    /// The value that an earlier ballot may have decided (V3.1).
+    pub(super) fn inherited(&self) -> Option<&Value> {
+        let accepted = self.promises.values().filter_map(|promise| promise.accepted.as_deref());
+        accepted.max_by_key(|(ballot, _)| *ballot).map(|(_, value)| value)
+    }
+
+    /// The messages of the cut that each other member holds. Members that accepted the value hold all of them.
+    pub(super) fn holders(&self, view: &View, value: &Value) -> Vec<Holder> {
+        let others = self.promises.iter().filter(|(p, _)| **p != usize::from(self.ballot.by));
+        let holder = |(p, Promise { accepted, report }): (&usize, &Promise)| {
+            let has_all = accepted.as_ref().is_some_and(|accepted| accepted.1 == *value);
+            let received =
+                if has_all { &value.order.ends } else { &report.order.as_ref()?.received };
+            Some(Holder { node: view.members[*p].id, received: received.clone() })
+        };
+        others.filter_map(holder).collect()
+    }
+
+    /// The request that this member has not answered yet.
+    pub(super) fn unanswered(&self, member: usize) -> Option<Body> {
+        let ballot = self.ballot;
+        match &self.phase {
+            Phase::Collecting if !self.promises.contains_key(&member) => {
+                Some(Body::Prepare { ballot })
+            }
+            Phase::Proposing { value, accepted } if !contains(*accepted, member) => {
+                Some(Body::Accept { ballot, value: value.clone() })
+            }
+            _ => None,
+        }
+    }
+}

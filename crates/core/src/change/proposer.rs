@@ -1,0 +1,169 @@
+//! The steps of a ballot of this member, from `Prepare` to `Decided`.
+
+use super::{
+    next_view::{NextView, number_towards},
+    paxos::{Phase, Promise, Proposer, Purpose},
+    state::{Cx, Local, MemberState},
+    types::{Body, Event, ForceError, Timer},
+    validity::{follows, is_sensible},
+};
+use crate::{
+    multicast::Holder,
+    mutation::Mutation,
+    view::{Ballot, Member, Recovery, Value},
+};
+use alloc::vec::Vec;
+
+impl MemberState {
+    /// Asks the others for their promises. The own one is saved.
+    pub(super) fn prepare(&mut self, proposer: Proposer, node: &mut Local, cx: &mut Cx<'_>) {
+        cx.send_many(&self.peers, self.message(Body::Prepare { ballot: proposer.ballot }));
+        self.paxos.proposer = Some(proposer);
+        cx.set_timer(Timer::Patience, node.config.patience);
+        node.repeat_later(cx);
+        self.check_promises(node, cx);
+    }
+
+    pub(super) fn on_promise(
+        &mut self,
+        from: usize,
+        ballot: Ballot,
+        promise: Promise,
+        node: &mut Local,
+        cx: &mut Cx<'_>,
+    ) {
+        let is_valid = promise.accepted.as_ref().is_none_or(|it| follows(&it.1, &self.installed))
+            && is_sensible(&promise.report, self.view().len());
+        let Some(proposer) = self.paxos.proposer_of(ballot) else { return };
+        if !is_valid {
+            node.ignored.add();
+        } else if proposer.add(from, promise) {
+            self.check_promises(node, cx);
+        }
+    }
+
+    /// Chooses a value after a quorum has promised, and the others have, too, or their time is over.
+    pub(super) fn check_promises(&mut self, node: &Local, cx: &mut Cx<'_>) {
+        let Some(proposer) = &self.paxos.proposer else { return };
+        if let Some((dead, _)) = self.ending.forcing {
+            return match self.force(proposer, dead, node, cx) {
+                Ok(value) => self.ending.successor = value.map(Into::into),
+                Err(error) => self.refuse_force(error, node, cx),
+            };
+        }
+        let (keep, promised) = (self.keep(node), proposer.promised());
+        let waits = keep & !promised != 0 && !proposer.impatient;
+        if proposer.phase != Phase::Collecting || !self.decides(promised, cx) || waits {
+            return;
+        }
+        let Some(value) = self.choose(proposer, keep, node, cx) else { return };
+        let holders = proposer.holders(self.view(), &value);
+        let purpose = Purpose::Propose { is_new: proposer.inherited().is_none() };
+        self.paxos.enter(Phase::Gathering);
+        cx.set_timer(Timer::Patience, node.config.patience);
+        self.gather((purpose, value), holders, cx);
+    }
+
+    /// Chooses a value that may have been decided already (V3.1), or computes a new one from the reports (V3.2).
+    /// Returns `None` while too little is known.
+    fn choose(&self, proposer: &Proposer, keep: u64, node: &Local, cx: &Cx<'_>) -> Option<Value> {
+        if let Some(value) = proposer.inherited().filter(|_| !cx.has(Mutation::ProposesAnew)) {
+            return Some(value.clone());
+        }
+        if !self.decides(keep & proposer.promised(), cx) {
+            // A view with only these members could not survive the next failure. More may soon be reachable.
+            return None;
+        }
+        let number = number_towards(self.view(), self.ending.rival_view)?;
+        let (leavers, joiners) = (self.ending.leavers, self.joiners.admissible(self.view(), keep));
+        NextView { keep, leavers, joiners, ..self.next_view(proposer, number, node) }.compute(cx)
+    }
+
+    /// Decides alone, as soon as every member that was not declared dead has reported (V9).
+    fn force(
+        &self,
+        proposer: &Proposer,
+        dead: u64,
+        node: &Local,
+        cx: &mut Cx<'_>,
+    ) -> Result<Option<Value>, ForceError> {
+        let promised = proposer.promised();
+        self.check_dead(dead, promised, node)?;
+        if proposer.phase != Phase::Collecting || promised | dead != self.all() {
+            return Ok(None);
+        }
+        // Even a quorum may be unable to continue if too few of its members remember (V5).
+        if self.view().is_quorum(promised) && self.choose(proposer, promised, node, cx).is_some() {
+            return Err(ForceError::Majority);
+        }
+        let Some(number) = self.next_epoch() else { return Ok(None) };
+        let (cluster, former, after) = (cx.random() | 1, self.cluster, self.view().number);
+        let recovery = Recovery { cluster, former, after };
+        Ok(Some(self.next_view(proposer, number, node).force(recovery, cx)))
+    }
+
+    /// Refuses the recovery. The ballot continues as an ordinary one, in case there is a quorum.
+    pub(super) fn refuse_force(&mut self, error: ForceError, node: &Local, cx: &mut Cx<'_>) {
+        self.ending.forcing = None;
+        cx.set_timer(Timer::Patience, node.config.patience);
+        cx.emit(Event::ForceRefused(error));
+        self.check_promises(node, cx);
+    }
+
+    /// Fetches the messages of the cut before a value is proposed, accepted or installed (T7). A new value needs all of
+    /// them, because the next ballot may find another one (V5).
+    pub(super) fn gather(&mut self, next: (Purpose, Value), holders: Vec<Holder>, cx: &mut Cx<'_>) {
+        if self.paxos.gathering.as_ref() != Some(&next) {
+            let insists = next.0 == Purpose::Propose { is_new: true };
+            cx.emit(Event::Gather { cut: next.1.order.clone().into(), holders, insists });
+            self.paxos.gathering = Some(next);
+        }
+    }
+
+    /// Proposes a value whose messages are present. A new one is computed again if a newcomer has left meanwhile: the
+    /// group would wait for it if all others lost their memory.
+    pub(super) fn propose(
+        &mut self,
+        value: Value,
+        is_new: bool,
+        node: &mut Local,
+        cx: &mut Cx<'_>,
+    ) {
+        if is_new && self.newcomers(&value).any(|it| self.joiners.find(it.id, it.life).is_none()) {
+            self.paxos.enter(Phase::Collecting);
+            return self.check_promises(node, cx);
+        }
+        let phase = Phase::Proposing { value: value.clone().into(), accepted: 0 };
+        let Some(ballot) = self.paxos.enter(phase) else { return };
+        self.paxos.accepted = Some((ballot, value.clone()));
+        self.save(node, cx);
+        cx.send_many(&self.peers, self.message(Body::Accept { ballot, value: value.into() }));
+        self.on_accepted(self.me, ballot, node, cx);
+    }
+
+    /// Once a quorum has accepted the value, no other one can be decided for this view.
+    pub(super) fn on_accepted(
+        &mut self,
+        from: usize,
+        ballot: Ballot,
+        node: &Local,
+        cx: &mut Cx<'_>,
+    ) {
+        let phase = self.paxos.proposer_of(ballot).map(|proposer| &mut proposer.phase);
+        let Some(Phase::Proposing { accepted, .. }) = phase else { return };
+        *accepted |= 1 << from;
+        let accepted = *accepted;
+        if self.decides(accepted, cx)
+            && let Some(Phase::Proposing { value, .. }) =
+                self.paxos.proposer.take().map(|it| it.phase)
+        {
+            let all = self.peers.iter().copied().chain(self.newcomers(&value).map(|it| it.id));
+            cx.send_many(&all.collect(), node.decided(&value));
+            self.ending.successor = Some(value);
+        }
+    }
+
+    fn newcomers<'a>(&self, value: &'a Value) -> impl Iterator<Item = &'a Member> {
+        value.view.members.iter().filter(|member| self.view().position(member.id).is_none())
+    }
+}

@@ -1,0 +1,229 @@
+//! The state of the view change: what a node always has, and what depends on its role.
+
+use super::{
+    connectivity::{Connectivity, Links},
+    joiners::Joiners,
+    pace::{Evictions, Paces},
+    paxos::Paxos,
+    types::{Body, Config, Event, JoinRefusal, Message, Report, Timer},
+};
+use crate::{
+    id::{InstanceId, NodeId},
+    multicast,
+    protocol::Context,
+    tally::Tally,
+    time::Time,
+    view::{Record, Value, lives_of},
+};
+use alloc::{boxed::Box, collections::BTreeSet, sync::Arc, vec::Vec};
+use core::mem::replace;
+
+pub(super) type Cx<'a> = Context<'a, ViewChange>;
+
+/// A leaving member waits this many times the patience for the remaining ones, and longer while they contact it. If
+/// none of them knows that it leaves, its exit counts as a crash.
+pub(super) const FAREWELL: u32 = 4;
+
+/// The part of one node in the view change protocol.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct ViewChange {
+    pub(super) node: Local,
+    pub(super) role: Role,
+}
+
+/// The role of a node in its group.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Role {
+    /// There is no group.
+    None,
+    Member(Box<MemberState>),
+    /// Not a member, but perhaps joining.
+    Outside(Outside),
+}
+
+/// The state that outlasts views.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Local {
+    pub(super) config: Config,
+    pub(super) id: NodeId,
+    /// The group, or 0 before there is one.
+    pub(super) cluster: u64,
+    pub(super) links: Links,
+    /// The last record that this instance or an earlier one saved.
+    pub(super) saved: Option<Box<Record>>,
+    /// Earlier instances that the group may know, the oldest first. Their record is on this disk.
+    pub(super) earlier: Vec<InstanceId>,
+    /// What they stored of the total order in the view that is about to be restored (T9).
+    pub(super) remembered: Option<multicast::Report>,
+    /// The value that recovered this group without a quorum, for members that agreed and have not heard of it (V9).
+    pub(super) forced: Option<Box<Value>>,
+    /// The group of this node, if others have recovered it without this node (V9).
+    pub(super) superseded: Option<u64>,
+    /// Whether another branch works in place of this one (V12).
+    pub(super) replaced: bool,
+    /// Whether this node last had a quorum, in this view or an earlier one.
+    pub(super) quorum: bool,
+    pub(super) leaving: Leaving,
+    /// The last member does not leave before this time, because others will want to rejoin.
+    pub(super) farewell: Time,
+    /// The members that wanted to leave the previous view.
+    pub(super) parting: BTreeSet<NodeId>,
+    pub(super) evictions: Evictions,
+    /// Whether [`Timer::Repeat`] is set.
+    pub(super) repeating: bool,
+    pub(super) ignored: Tally,
+}
+
+/// The progress of leaving.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) enum Leaving {
+    No,
+    Asked,
+    Done,
+}
+
+/// The state of a member in the installed view.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct MemberState {
+    pub(super) cluster: u64,
+    /// The value that created this view. It is sent to members that are behind (V1).
+    pub(super) installed: Value,
+    /// The position of this member.
+    pub(super) me: usize,
+    /// The other members.
+    pub(super) peers: Arc<[NodeId]>,
+    /// Whether an earlier instance was the member. This one then remembers at most the total order (V6, T9).
+    pub(super) mute: bool,
+    /// No larger position may be assigned before a higher ceiling is saved (V5).
+    pub(super) ceiling: u64,
+    /// Whether no message was ever sent or acknowledged here, according to the record.
+    pub(super) silent: bool,
+    /// What this node had of the total order when it stopped as the last member (V5).
+    pub(super) stopped: Option<multicast::Report>,
+    /// How long the others wait for this member to catch up (V4).
+    pub(super) awaited_until: Time,
+    pub(super) paxos: Paxos,
+    pub(super) connectivity: Connectivity,
+    pub(super) paces: Paces,
+    pub(super) joiners: Joiners,
+    pub(super) ending: Ending,
+    /// The nodes that were told about another view or the wedge since the last beat.
+    pub(super) told: BTreeSet<NodeId>,
+}
+
+/// The reasons to end a view, and the progress of that.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Ending {
+    /// Whether the view must end although all members are reachable: one is wedged, or larger fences are needed.
+    pub(super) is_due: bool,
+    /// The members that want to leave.
+    pub(super) leavers: u64,
+    /// The largest view of another branch whose fences this group has to exceed, or 0 (V12).
+    pub(super) rival_view: u64,
+    /// The largest view number in any received beat.
+    pub(super) heard_of: u64,
+    /// During a recovery without a quorum: the members that were declared dead, and the time limit (V9).
+    pub(super) forcing: Option<(u64, Time)>,
+    /// The time at which this member starts a ballot if no other one has succeeded.
+    pub(super) turn: Option<Time>,
+    /// The number of failed ballots of this member.
+    pub(super) failures: u32,
+    /// The report for every ballot (V2).
+    pub(super) report: Option<Report>,
+    /// The decided value, once its messages are present. It is installed before the next input.
+    pub(super) successor: Option<Box<Value>>,
+}
+
+/// A node that is not a member.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Outside {
+    /// The value that left this node out, for members that are still in the previous view (V1).
+    pub(super) decided: Option<Box<Value>>,
+    /// Whether a member of that view has been heard in it. Then the view works without this node.
+    pub(super) succeeded: bool,
+    /// The nodes that were told since the last heartbeat.
+    pub(super) told: BTreeSet<NodeId>,
+    /// Whether a remaining member still sends in the previous view, because it does not know of the new one.
+    pub(super) called: bool,
+    /// Whether this node has caught up.
+    pub(super) ready: bool,
+    /// The last refusal, and the number of consecutive ones.
+    pub(super) refused: (Option<JoinRefusal>, u32),
+}
+
+impl ViewChange {
+    /// A node without a group.
+    pub fn new(config: Config) -> Self {
+        let node = Local {
+            id: config.name.id(),
+            config,
+            cluster: 0,
+            links: Links::default(),
+            saved: None,
+            earlier: Vec::new(),
+            remembered: None,
+            forced: None,
+            superseded: None,
+            replaced: false,
+            quorum: true,
+            leaving: Leaving::No,
+            farewell: Time::ZERO,
+            parting: BTreeSet::new(),
+            evictions: Evictions::default(),
+            repeating: false,
+            ignored: Tally::default(),
+        };
+        Self { node, role: Role::None }
+    }
+
+    pub(super) fn member(&self) -> Option<&MemberState> {
+        if let Role::Member(member) = &self.role { Some(member) } else { None }
+    }
+}
+
+impl Local {
+    /// This instance and the earlier ones that the group may know.
+    pub(super) fn instances(&self) -> Vec<InstanceId> {
+        lives_of(&self.earlier, self.config.life)
+    }
+
+    /// The position of this instance in the view of a value.
+    pub(super) fn position_in(&self, value: &Value) -> Option<usize> {
+        value.view.position_of(self.id, self.config.life)
+    }
+
+    /// A message with the decided end of the previous view.
+    pub(super) fn decided(&self, value: &Value) -> Message {
+        let body = Body::Decided { value: value.clone().into() };
+        Message { cluster: self.cluster, view: value.view.number - 1, body }
+    }
+
+    /// Whether this node is leaving or has left.
+    pub(super) fn leaves(&self) -> bool {
+        self.leaving != Leaving::No
+    }
+
+    /// Reports that the group no longer needs this node.
+    pub(super) fn finish_leaving(&mut self, cx: &mut Cx<'_>) {
+        if replace(&mut self.leaving, Leaving::Done) != Leaving::Done {
+            cx.emit(Event::Out { left: true, slow: false });
+        }
+    }
+
+    pub(super) fn repeat_later(&mut self, cx: &mut Cx<'_>) {
+        if !replace(&mut self.repeating, true) {
+            cx.set_timer(Timer::Repeat, self.config.repeat);
+        }
+    }
+
+    /// Sets the timer for the end of the next grace period, or for the first beats of a view.
+    pub(super) fn arm_grace(&self, beats_due: Option<Time>, cx: &mut Cx<'_>) {
+        if let Some(end) = self.links.fading.values().copied().chain(beats_due).min() {
+            // Not zero, which would be the batch boundary.
+            cx.set_timer(
+                Timer::Grace,
+                end.since(cx.now()).max(core::time::Duration::from_nanos(1)),
+            );
+        }
+    }
+}

@@ -1,0 +1,263 @@
+//! Decides when a member starts a ballot: after failures, joins, leaves and commands (V10). Safety does not depend on
+//! this file.
+
+use super::{
+    joiners::Candidate,
+    next_view::number_towards,
+    paxos::{Phase, Proposer},
+    positions::{contains, each},
+    state::{Cx, Local, MemberState},
+    types::{Body, Event, ForceError, JoinRefusal, Timer},
+};
+use crate::{
+    id::Name,
+    multicast::Pace,
+    mutation::Mutation,
+    view::{Ballot, MEMBERS_MAX},
+};
+use core::{mem::replace, time::Duration};
+
+/// The largest number of times that the wait for the next ballot doubles.
+const DOUBLINGS_MAX: u32 = 4;
+/// The time limit of a recovery as a multiple of the patience. Another ballot may come first.
+const FORCE_TRIES: u32 = 3;
+/// A joiner is forgotten after it has missed this number of repetitions.
+const JOIN_REPEATS: u32 = 8;
+
+impl MemberState {
+    /// Starts or continues a ballot if the view must end and it is this member's turn.
+    pub(super) fn consider(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
+        let regained = self.view().is_quorum(self.connectivity.mutual(self.heard(node)));
+        if replace(&mut node.quorum, regained) != regained {
+            cx.emit(Event::Quorum { regained });
+        }
+        if self.paxos.decided().is_some() {
+            return;
+        }
+        if self.paxos.proposer.is_some() {
+            return self.check_promises(node, cx);
+        }
+        let keep = self.keep(node);
+        if !self.may_start(keep, node, cx) || cx.has(Mutation::NobodyDrives) && self.is_wedged() {
+            self.ending.turn = None;
+            return;
+        }
+        // The first member starts at once unless another one is active, and the i-th one after i times the patience.
+        let rank = (keep & ((1 << self.me) - 1)).count_ones();
+        let owner = usize::from(self.paxos.largest.by);
+        let is_taken = self.paxos.largest.round > 0 && owner != self.me && contains(keep, owner);
+        if rank == 0 && !is_taken && self.ending.failures == 0 {
+            self.start_ballot(node, cx);
+        } else if self.ending.turn.is_none() {
+            let patience = node.config.patience;
+            let span = patience * rank.max(1) * (1 << self.ending.failures.min(DOUBLINGS_MAX));
+            let jitter = Duration::from_nanos(cx.random_below(patience.as_nanos() as u64 / 2 + 1));
+            cx.set_timer(Timer::Patience, span + jitter);
+            self.ending.turn = Some(cx.now() + span + jitter);
+        }
+    }
+
+    /// Whether this member may start a ballot, given the members that would remain.
+    ///
+    /// The record of a restarted member may be an old copy. So the member first gives the others time to say so, even
+    /// if it is a quorum by itself (V6). It decides nothing if others continue in place of its group (V9, V12).
+    fn may_start(&self, keep: u64, node: &Local, cx: &Cx<'_>) -> bool {
+        let is_replaced = node.replaced || node.superseded == Some(self.cluster);
+        let waits = self.mute && (self.connectivity.beats_due.is_some() || is_replaced);
+        contains(keep, self.me) && !waits && self.decides(keep, cx) && self.needs_change(keep)
+    }
+
+    /// A change leaves out members that are behind (V4). So no newcomer is admitted before the previous ones have
+    /// caught up, and members do not leave the group to newcomers alone.
+    fn needs_change(&self, keep: u64) -> bool {
+        let (behind, staying) = (self.paces.behind(), keep & !self.ending.leavers);
+        self.is_wedged()
+            || self.ending.is_due
+            || keep != self.all()
+            || (self.ending.leavers != 0 && (staying == 0 || staying & !behind != 0))
+            || (behind == 0 && !self.joiners.admissible(self.view(), keep).is_empty())
+    }
+
+    pub(super) fn on_patience(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
+        if self.peers.is_empty() {
+            self.continue_leaving(node, cx);
+        }
+        if let Some((dead, until)) = self.ending.forcing {
+            if cx.now() < until {
+                return self.start_ballot(node, cx);
+            }
+            let promised = self.paxos.proposer.as_ref().map_or(1 << self.me, Proposer::promised);
+            self.refuse_force(ForceError::Unanswered(self.names(!promised & !dead)), node, cx);
+        } else if let Some(proposer) = &mut self.paxos.proposer {
+            if proposer.phase == Phase::Gathering {
+                // The members that have the missing messages are gone. A new ballot asks the remaining ones.
+                return self.give_up_ballot(node, cx);
+            }
+            proposer.impatient = true;
+            self.check_promises(node, cx);
+        } else if self.ending.turn.take_if(|turn| *turn <= cx.now()).is_some()
+            && self.paxos.decided().is_none()
+            && self.may_start(self.keep(node), node, cx)
+        {
+            self.start_ballot(node, cx);
+        }
+    }
+
+    pub(super) fn on_refused(&mut self, promised: Ballot, node: &mut Local, cx: &mut Cx<'_>) {
+        self.paxos.note(promised);
+        if self.paxos.proposer.as_ref().is_some_and(|proposer| promised > proposer.ballot) {
+            self.give_up_ballot(node, cx);
+        }
+    }
+
+    fn give_up_ballot(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
+        (self.paxos.proposer, self.paxos.gathering, self.ending.turn) = (None, None, None);
+        self.ending.failures += 1;
+        if self.ending.forcing.is_some() {
+            // The owner of the larger ballot may never return.
+            return self.start_ballot(node, cx);
+        }
+        self.consider(node, cx);
+    }
+
+    /// Repeats unanswered requests. Only a refusal leads to a larger ballot.
+    pub(super) fn on_repeat(&self, node: &mut Local, cx: &mut Cx<'_>) {
+        for to in each(self.all() & !(1 << self.me)) {
+            if let Some(body) = self.paxos.proposer.as_ref().and_then(|it| it.unanswered(to)) {
+                self.send(to, body, cx);
+            }
+        }
+        let leaves = node.leaves() && !self.peers.is_empty();
+        if leaves {
+            cx.send_many(&self.peers, self.message(Body::Leave));
+        }
+        if leaves || self.paxos.proposer.is_some() {
+            node.repeat_later(cx);
+        }
+    }
+
+    pub(super) fn on_links_changed(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
+        if self.connectivity.reported[self.me] != Some(self.heard(node)) {
+            self.send_beats(node, cx);
+        }
+        self.consider(node, cx);
+    }
+
+    pub(super) fn on_beat_due(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
+        self.told.clear();
+        let stale = node.config.repeat * JOIN_REPEATS;
+        self.joiners.asking.retain(|_, joiner| cx.now().since(joiner.heard) < stale);
+        // A wedged member no longer observes the others, so its last judgement stands.
+        if !self.is_wedged() {
+            self.paces.judge(&self.installed.view, self.heard(node));
+        }
+        self.send_beats(node, cx);
+        self.consider(node, cx);
+    }
+
+    pub(super) fn on_beat(
+        &mut self,
+        from: usize,
+        hears: u64,
+        wedged: Option<Ballot>,
+        node: &mut Local,
+        cx: &mut Cx<'_>,
+    ) {
+        if let Some(ballot) = wedged {
+            self.ending.is_due = true;
+            self.paxos.note(ballot);
+        }
+        if self.connectivity.on_beat(from, hears) {
+            // The peer has just installed the view. It missed the earlier beats, and would take this member for absent.
+            cx.send(self.id(from), self.beat(node));
+        }
+        self.consider(node, cx);
+    }
+
+    pub(super) fn on_pace(&mut self, mut pace: Pace, node: &mut Local, cx: &mut Cx<'_>) {
+        pace.behind &= cx.now() < self.awaited_until;
+        if !self.is_wedged()
+            && replace(&mut self.paces.reported[self.me], pace).behind != pace.behind
+        {
+            self.send_beats(node, cx);
+            self.consider(node, cx);
+        }
+    }
+
+    /// Ends the view for larger fences (H10), also than those of a rival's view if that is possible (V12). Perhaps only
+    /// this member knows of the need, so it does not wait for its turn.
+    pub(super) fn on_renew(&mut self, rival_view: u64, node: &mut Local, cx: &mut Cx<'_>) {
+        if number_towards(self.view(), rival_view).is_none() {
+            return;
+        }
+        self.ending.rival_view = self.ending.rival_view.max(rival_view);
+        if !replace(&mut self.ending.is_due, true) && self.may_start(self.keep(node), node, cx) {
+            self.start_ballot(node, cx);
+        }
+    }
+
+    pub(super) fn on_force(&mut self, names: &[Name], node: &mut Local, cx: &mut Cx<'_>) {
+        match self.declared_dead(names, node) {
+            Ok(dead) => {
+                self.ending.forcing = Some((dead, cx.now() + node.config.patience * FORCE_TRIES));
+                self.start_ballot(node, cx);
+            }
+            Err(error) => cx.emit(Event::ForceRefused(error)),
+        }
+    }
+
+    pub(super) fn on_join(&mut self, mut joiner: Candidate, node: &mut Local, cx: &mut Cx<'_>) {
+        let id = joiner.name.id();
+        if self.view().position_of(id, joiner.life).is_some() {
+            // It missed that it was admitted.
+            return cx.send(id, node.decided(&self.installed));
+        }
+        // The last member admits even a slow instance before it leaves, because nobody else could (V11).
+        let is_last = node.leaves() && self.peers.is_empty();
+        if !is_last && node.evictions.waiting(cx.now()).any(|slow| slow == joiner.life) {
+            return;
+        }
+        let others = self.joiners.asking.keys().filter(|other| **other != id).count();
+        if let Some(position) = self.view().position(id) {
+            // V7: a link names the instances at both ends, so the listed instance has ended. After an immediate
+            // restart, no member has noticed that.
+            self.connectivity.on_ended(position);
+        } else if self.view().len() + others >= MEMBERS_MAX {
+            return cx.send(id, self.message(Body::JoinRefused { reason: JoinRefusal::Full }));
+        }
+        let since = self.joiners.find(id, joiner.life).map(|before| before.since);
+        joiner.since = since.unwrap_or(joiner.since);
+        if joiner.heard.since(joiner.since) >= node.config.patience
+            && let Some(reason) = self.joiners.missing_link(self.view(), self.keep(node), &joiner)
+        {
+            cx.send(id, self.message(Body::JoinRefused { reason }));
+        }
+        self.joiners.asking.insert(id, joiner);
+        if since.is_none() {
+            self.send_beats(node, cx);
+        }
+        self.consider(node, cx);
+    }
+
+    /// If this node leaves, asks to be left out of the next view. The last member stops instead, unless another node
+    /// would be left without a group.
+    pub(super) fn continue_leaving(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
+        if !node.leaves() {
+            return;
+        }
+        if !self.peers.is_empty() {
+            cx.send_many(&self.peers, self.message(Body::Leave));
+            node.repeat_later(cx);
+            self.on_leave(self.me, node, cx);
+        } else if !self.joiners.asking.is_empty() || cx.now() < node.farewell {
+            cx.set_timer(Timer::Patience, node.config.patience);
+        } else {
+            self.stop(node, cx);
+        }
+    }
+
+    pub(super) fn on_leave(&mut self, member: usize, node: &mut Local, cx: &mut Cx<'_>) {
+        self.ending.leavers |= 1 << member;
+        self.consider(node, cx);
+    }
+}

@@ -1,0 +1,413 @@
+//! The settings, messages, commands and events of the view change.
+
+use crate::{
+    branch::Branch,
+    id::{InstanceId, Name, NodeId},
+    multicast, tokenring,
+    view::{Ballot, Value, View},
+};
+use alloc::{boxed::Box, vec::Vec};
+use core::{fmt, time::Duration};
+
+/// Configuration of the view change.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub struct Config {
+    /// The name of this node.
+    pub name: Name,
+    /// The id of this instance.
+    pub life: InstanceId,
+    /// The next node on the ring, if this node joins: it is inserted before that node.
+    pub next: Option<Name>,
+    /// How long a link may be down before the peer is suspected. It should suffice to connect
+    /// again.
+    pub grace: Duration,
+    /// The time for a coordinator before the next member takes over, and for reports beyond a
+    /// quorum.
+    pub patience: Duration,
+    /// The interval between repetitions of unanswered messages.
+    pub repeat: Duration,
+    /// How long a member may delay the total order before it is left out, if there is a limit
+    /// (V11).
+    pub evict_slow: Option<Duration>,
+}
+
+/// A message between members and joiners.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub struct Message {
+    /// The group. Messages of other groups are ignored.
+    pub cluster: u64,
+    /// The view whose end is being decided, or that is installed.
+    pub view: u64,
+    /// The contents.
+    pub body: Body,
+}
+
+/// The contents of a message.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub enum Body {
+    /// "I am in this view and can hear these members." Sent with each heartbeat and after each
+    /// change (V10).
+    Beat {
+        /// A bit for each position. The sender's own bit is set.
+        hears: u64,
+        /// The joiners that the sender can hear (V4).
+        joiners: Vec<InstanceId>,
+        /// The promised ballot, if the sender is wedged.
+        wedged: Option<Ballot>,
+        /// The sender's progress in the total order (V11).
+        pace: multicast::Pace,
+    },
+    /// Phase 1a: "Promise to ignore smaller ballots."
+    Prepare {
+        /// The ballot.
+        ballot: Ballot,
+    },
+    /// Phase 1b: "I am wedged. This is what I have accepted, and my state."
+    Promise {
+        /// The ballot.
+        ballot: Ballot,
+        /// The value accepted in the largest smaller ballot.
+        accepted: Option<Box<(Ballot, Value)>>,
+        /// The report, which is the same for every ballot of this view (V2).
+        report: Box<Report>,
+    },
+    /// "I have promised this larger ballot."
+    Refuse {
+        /// The promised ballot.
+        promised: Ballot,
+    },
+    /// Phase 2a: "Accept this value."
+    Accept {
+        /// The ballot.
+        ballot: Ballot,
+        /// The value.
+        value: Box<Value>,
+    },
+    /// Phase 2b: "I have accepted the value and hold all messages of its cut."
+    Accepted {
+        /// The ballot.
+        ballot: Ballot,
+    },
+    /// "This value follows the view." Sent to members that are behind (V1).
+    Decided {
+        /// The value.
+        value: Box<Value>,
+    },
+    /// "What follows my view?"
+    Ask,
+    /// "Admit me." Sent by an instance that is not a member and has caught up.
+    Join {
+        /// Its name.
+        name: Name,
+        /// Its instance id.
+        life: InstanceId,
+        /// The member before which it is inserted on the ring, if it has a preference.
+        next: Option<Name>,
+        /// The members that it can hear. It is admitted when it and all members can hear each other
+        /// (V4).
+        hears: Vec<NodeId>,
+        /// Whether it supports permits. Nodes of version 1 do not (H8).
+        shares: bool,
+    },
+    /// "I cannot admit you."
+    JoinRefused {
+        /// The reason.
+        reason: JoinRefusal,
+    },
+    /// "Leave me out of the next view." My clients are gone and my messages have positions.
+    Leave,
+    /// "I am on this branch." Sent to nodes that may be on another one, in whatever group (V12).
+    Claim(Box<Claim>),
+}
+
+/// The branch of a node, and whether it works there (V12).
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub struct Claim {
+    /// Its newest view, with the history.
+    pub branch: Branch,
+    /// Whether the view lists the node.
+    pub is_listed: bool,
+    /// Whether it works.
+    pub condition: Condition,
+}
+
+/// Whether a node can grant locks and order messages (V12).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub enum Condition {
+    /// It is a member with a quorum and a lease.
+    Working,
+    /// It does not work at present.
+    Waiting,
+    /// It has waited for too long beside a branch that works, and is ready to give way.
+    Stalled,
+}
+
+impl Body {
+    /// The value that was decided or may be decided.
+    pub(super) fn value(&self) -> Option<&Value> {
+        match self {
+            Self::Accept { value, .. } | Self::Decided { value } => Some(value),
+            Self::Promise { accepted, .. } => accepted.as_ref().map(|accepted| &accepted.1),
+            _ => None,
+        }
+    }
+}
+
+/// The reason why a joiner is refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub enum JoinRefusal {
+    /// Another instance with this name is a member and can be heard (V7).
+    NameTaken,
+    /// The view has the largest possible number of members.
+    Full,
+    /// A member and the joiner cannot hear each other (V4).
+    Unheard {
+        /// The node that cannot be heard.
+        of: NodeId,
+        /// The node that cannot hear it.
+        by: NodeId,
+    },
+}
+
+/// The state of a wedged member (V2). It is the same for every ballot of its view.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub struct Report {
+    /// The reporting instance. If the view lists another one, this one has no memory of the view
+    /// (V6).
+    pub life: Option<InstanceId>,
+    /// Whether it wants to leave.
+    pub leaves: bool,
+    /// The state of the total order, or `None` without memory (V4, V6).
+    pub order: Option<multicast::Report>,
+    /// The state of the lock, or `None` without memory (H3).
+    pub lock: Option<tokenring::Report>,
+    /// No larger position was assigned here (V5).
+    pub ceiling: u64,
+}
+
+/// The timers of the view change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub enum Timer {
+    /// A link has been down for the grace period.
+    Grace,
+    /// Unanswered messages must be repeated.
+    Repeat,
+    /// The time for the previous coordinator, or for further reports, is over.
+    Patience,
+}
+
+/// A command of the application or the node.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub enum Command {
+    /// Begin in view 1 of this group as a member.
+    Found {
+        /// The group.
+        cluster: u64,
+        /// View 1 and its initial state.
+        value: Box<Value>,
+    },
+    /// Join an existing group.
+    Join {
+        /// The group.
+        cluster: u64,
+    },
+    /// This peer can be heard and is active in the same group.
+    Trust(NodeId),
+    /// This peer can no longer be heard.
+    Suspect {
+        /// The peer.
+        peer: NodeId,
+        /// Whether its link failed, and may soon be restored.
+        link: bool,
+    },
+    /// The local progress in the total order and that of the others. Passed on with the next
+    /// heartbeat (V11), at the start of a view, and after a newcomer has caught up.
+    Pace(multicast::Pace),
+    /// A heartbeat is due.
+    Beat,
+    /// The state of the lock and the total order of this wedged node, in answer to
+    /// [`Event::Wedged`].
+    Report {
+        /// The state of the total order, or `None` while this member is mute (V4).
+        order: Option<multicast::Report>,
+        /// The state of the lock.
+        lock: Option<Box<tokenring::Report>>,
+    },
+    /// What an earlier instance stored of the total order in its last view (T9). Passed before the
+    /// start.
+    Remember(multicast::Report),
+    /// All messages of the cut are present, in answer to [`Event::Gather`].
+    Gathered,
+    /// Some messages of the cut are missing everywhere.
+    Lacking,
+    /// This peer sent a message for this view, while this node is in another one or wedged.
+    Stray {
+        /// The peer.
+        peer: NodeId,
+        /// The view.
+        view: u64,
+    },
+    /// The assigned positions approach the ceiling (V5).
+    Raise {
+        /// The last assigned position.
+        position: u64,
+    },
+    /// The fences of this view are used up. The next view has new ones and the same members (H10).
+    Renew,
+    /// This joiner has caught up and can ask to be admitted.
+    Ready,
+    /// Leave the group. The lock and the total order have finished.
+    Leave,
+    /// Continue without a quorum, as another group. These members are lost for good (V9).
+    Force(Vec<Name>),
+    /// Another branch has reached this view. End the current one, to get larger fences (V12).
+    Exceed(u64),
+}
+
+/// An event of the view change.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub enum Event {
+    /// For the node: an earlier instance was a member of this view. This one is mute in it: it has
+    /// no memory of the view and takes part only in deciding its end (V6).
+    Restored {
+        /// The last installed value.
+        value: Box<Value>,
+    },
+    /// For the node: freeze the lock and the total order, and report their state (V2).
+    Wedged,
+    /// For the node: fetch the missing messages of this cut (T7).
+    Gather {
+        /// The cut.
+        cut: Box<multicast::Cut>,
+        /// The messages that each member holds.
+        holders: Vec<multicast::Holder>,
+        /// Whether all messages are required, even if this node delivers none of them (V6). A new
+        /// value may still be replaced by another one, or by one with a loss.
+        insists: bool,
+    },
+    /// For the node: this view begins.
+    Installed {
+        /// The decided value.
+        value: Box<Value>,
+        /// Whether this instance was not a member before.
+        joins: bool,
+    },
+    /// For the node: the group continues without this instance.
+    Out {
+        /// Whether this instance asked to leave and is no longer needed.
+        left: bool,
+        /// Whether it delayed the total order for too long (V11).
+        slow: bool,
+    },
+    /// This node lost or regained its quorum.
+    Quorum {
+        /// Whether it regained it.
+        regained: bool,
+    },
+    /// The group refuses to admit this instance.
+    JoinRefused(JoinRefusal),
+    /// The recovery without a quorum was refused.
+    ForceRefused(ForceError),
+    /// This instance has given up its branch and its locks, and takes no further part in a group
+    /// (V12). The driver sets the stored data aside before the next record replaces it, and ends
+    /// the instance. The next one joins the other branch.
+    GaveWay {
+        /// A member of the other branch.
+        to: NodeId,
+    },
+}
+
+/// The reason why a recovery without a quorum is refused (V9).
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub enum ForceError {
+    /// This node is not a member of a view that could end.
+    NotAMember,
+    /// A recovery is already running.
+    UnderWay,
+    /// There is no such member.
+    Unknown {
+        /// The given name.
+        name: Name,
+        /// The members.
+        members: Vec<Name>,
+    },
+    /// A member that was declared dead is running.
+    Alive {
+        /// Its name.
+        name: Name,
+        /// The member that can hear it.
+        by: Name,
+    },
+    /// These members were not declared dead and cannot be heard.
+    Missing(Vec<Name>),
+    /// These members can be heard and have not agreed in time.
+    Unanswered(Vec<Name>),
+    /// The remaining members are a quorum and can continue without recovery.
+    Majority,
+    /// There are no larger view numbers.
+    UsedUp,
+}
+
+impl fmt::Display for ForceError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let list = |names: &[Name]| names.iter().map(Name::as_str).collect::<Vec<_>>().join(", ");
+        match self {
+            Self::NotAMember => f.write_str(
+                "this node was not in the group when it lost its majority; use `force` on a node that was. Only if none \
+                 is left, create a new group without the old data directories",
+            ),
+            Self::UnderWay => f.write_str("a recovery is already running; wait for it"),
+            Self::Unknown { name, members } => {
+                write!(f, "{name} is not a member; the members are {}", list(members))
+            }
+            Self::Alive { name, by } if name == by => write!(f, "{name} is this node"),
+            Self::Alive { name, by } => write!(f, "{name} is running: {by} can reach it"),
+            Self::Missing(names) => write!(
+                f,
+                "these members are not reachable either: {}; start them. Only if they are switched off for good, name \
+                 them, too",
+                list(names)
+            ),
+            Self::Unanswered(names) => {
+                write!(f, "no answer from {}; try again, or stop the processes that do not respond", list(names))
+            }
+            Self::Majority => f.write_str("a majority is running, so the group recovers without `force`"),
+            Self::UsedUp => f.write_str("the group has used up its view numbers; create a new group"),
+        }
+    }
+}
+
+impl core::error::Error for ForceError {}
+
+/// The status of the view change.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[expect(clippy::struct_excessive_bools, reason = "facts that do not depend on one another")]
+pub struct Status {
+    /// The installed view.
+    pub view: Option<View>,
+    /// Whether this node is a member of it.
+    pub member: bool,
+    /// Whether this node is wedged.
+    pub wedged: bool,
+    /// Whether this node restarted and takes part only in deciding the end of the view (V6).
+    pub mute: bool,
+    /// Whether this node and a quorum can hear each other.
+    pub quorum: bool,
+    /// The members that this node cannot hear, or that run without knowing of the view.
+    pub unheard: Vec<NodeId>,
+    /// Whether every member has reported in this view that it has caught up (V4).
+    pub complete: bool,
+    /// The number of ignored messages that no correct node could have sent.
+    pub ignored: u64,
+}
