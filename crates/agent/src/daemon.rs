@@ -347,7 +347,9 @@ impl Member<'_> {
     async fn leave(self) -> anyhow::Result<()> {
         let Self { context, node, state, .. } = self;
         context.output.hurry();
-        if !state.end_locks().await {
+        // A node that has given way has no locks left that a late client could rely on.
+        let gave_way = node.failure().is_some_and(|it| it.rejoin_addresses().is_some());
+        if !state.end_locks().await && !gave_way {
             // Leaving now, or dropping the guards, would release locks that clients still rely on.
             // The other members treat this exit as a crash, and free the locks when the lease has
             // expired.

@@ -8,6 +8,7 @@
 use crate::{id::InstanceId, time::Time, view::Value};
 use alloc::vec::Vec;
 use bytes::Bytes;
+use core::cmp::Reverse;
 
 /// The number of forks that a history keeps.
 const FORKS_MAX: usize = 64;
@@ -28,8 +29,8 @@ pub struct Branch {
     forks: Vec<Fork>,
 }
 
-/// A decision that may not be the only successor of its view. Earlier forks compare as smaller.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+/// A decision that may not be the only successor of its view.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 struct Fork {
     mark: u64,
@@ -39,12 +40,13 @@ struct Fork {
     position: u64,
 }
 
-/// Returns the mark of a fork that this instance proposes now: the time of day in milliseconds, and 20 random bits.
+/// Returns the mark of a fork that this instance proposes now: the time of day in milliseconds, 19 random bits, and
+/// whether it is forced.
 ///
 /// The id of an instance begins with the time of its start. A wrong clock only changes which branch gives way.
-pub(crate) fn mark(instance: InstanceId, now: Time) -> u64 {
+pub(crate) fn mark(instance: InstanceId, now: Time, is_forced: bool) -> u64 {
     let millis = (instance.0 >> 80) as u64 + now.as_nanos() / 1_000_000;
-    millis << 20 | instance.0 as u64 & 0xf_ffff
+    millis << 20 | instance.0 as u64 & 0xf_fffe | u64::from(is_forced)
 }
 
 impl Branch {
@@ -79,10 +81,24 @@ impl Branch {
         self.origin == other.origin && !self.leads_to(other) && !other.leads_to(self)
     }
 
-    /// Whether this branch stays if both work: it is the older one, or the other one is too far behind to compare.
+    /// Whether this branch is the older one: it stayed longer on the common chain of views, or left it first at the
+    /// same view. Neither is if the histories do not overlap.
     pub(crate) fn prevails_over(&self, other: &Self) -> bool {
-        let is_older = self.forks_since(other.since).lt(other.forks_since(self.since));
-        other.view < self.since || (self.view >= other.since && is_older)
+        let rank = |fork: &Fork| (Reverse(fork.after), fork.mark);
+        self.view.min(other.view) >= self.since.max(other.since)
+            && self.forks_since(other.since).map(rank).lt(other.forks_since(self.since).map(rank))
+    }
+
+    /// Whether the other branch began with an outdated disk, and not with the decision of an operator.
+    pub(crate) fn outdates(&self, other: &Self) -> bool {
+        let first = other.forks_since(self.since).find(|fork| !self.forks.contains(fork));
+        let is_unforced = first.is_some_and(|fork| fork.mark & 1 == 0);
+        other.view < self.since || (is_unforced && self.prevails_over(other))
+    }
+
+    /// Whether this history has dropped the forks that followed the other view.
+    pub(crate) fn has_outrun(&self, other: &Self) -> bool {
+        self.origin == other.origin && self.forks.len() == FORKS_MAX && other.view < self.since
     }
 
     fn forks_since(&self, view: u64) -> impl Iterator<Item = &Fork> {
@@ -133,10 +149,13 @@ mod tests {
     }
 
     #[test]
-    fn earlier_fork_prevails() {
-        let (early, late) = (trunk(5).next(6, 0, Some(100)), trunk(9).next(10, 0, Some(200)));
+    fn older_branch_prevails_also_after_restarts() {
+        let fork = |after, mark| trunk(after).next(after + 1, 0, Some(mark));
+        let (early, late) = (fork(5, 100), fork(5, 200));
         let restarted = early.clone().next(7, 0, Some(300));
-        for (older, younger) in [(&trunk(6), &early), (&early, &late), (&restarted, &late)] {
+        assert!(trunk(6).outdates(&early) && !trunk(6).outdates(&fork(5, 101)));
+        for (older, younger) in [(&trunk(6), &early), (&fork(9, 400), &early), (&restarted, &late)]
+        {
             assert!(older.prevails_over(younger) && !younger.prevails_over(older));
         }
     }
@@ -148,7 +167,8 @@ mod tests {
         assert_eq!(long.forks.len(), FORKS_MAX);
         assert!((1..=200).all(|last| after(last).leads_to(&long)));
         assert!(after(150).next(151, 0, Some(999)).diverges_from(&long));
-        assert!(long.prevails_over(&trunk(3)) && !trunk(3).prevails_over(&long));
+        assert!(long.has_outrun(&trunk(3)) && !long.has_outrun(&after(150)));
+        assert!(!long.prevails_over(&trunk(3)) && !trunk(3).prevails_over(&long));
     }
 
     #[test]

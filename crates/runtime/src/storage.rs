@@ -226,7 +226,7 @@ impl Storage {
 /// The directory cannot be used, for example because the node is running.
 pub fn remembers_group(dir: &Path, node: &Name) -> Result<bool> {
     let record = Storage::open(dir, node)?.load()?;
-    Ok(record.is_some_and(|record| !record.is_blank()))
+    Ok(record.is_some_and(|record| !record.is_blank() || record.gave_way()))
 }
 
 /// Removes the group from the data directory of a node that is not running. The next start then begins without

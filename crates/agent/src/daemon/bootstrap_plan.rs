@@ -57,7 +57,6 @@ impl Plan {
             plan.contacts.retain(|contact| !addresses.contains(contact));
             plan.contacts.splice(0..0, addresses);
             plan.group = plan.group.map(|group| group.trigger(Trigger::Command));
-            plan.creates_alone = false;
         }
         Ok(Some(plan))
     }
@@ -240,8 +239,11 @@ fn dns_bootstrap(
     Ok(Some(DnsBootstrap { names, expected, returns, is_lost }))
 }
 
-/// Whether the data directory knows of a group.
+/// Whether the data directory or the previous instance knows of a group.
 fn returns(args: &Agent, name: &Name) -> Result<bool, Usage> {
+    if rejoin::addresses().is_some() {
+        return Ok(true);
+    }
     let Some(dir) = &args.data_dir else { return Ok(false) };
     remembers_group(dir, name).map_err(|error| Usage(error.to_string()))
 }

@@ -524,11 +524,12 @@ impl Protocol for Bootstrap {
                 self.on_restart(saved.record, cx);
             }
             Input::Start(saved) => {
-                let gave_way = saved.as_ref().is_some_and(|saved| saved.record.gave_way());
+                // A node that has given way only joins (V12).
+                self.leaving = saved.as_ref().is_some_and(|saved| saved.record.gave_way());
                 self.earlier = saved.map(|saved| saved.record.lives).unwrap_or_default();
                 // A node that has asked a group to join returns there, and starts none alone (V8).
                 let returns = self.others.is_empty() && !self.earlier.is_empty();
-                if self.is_automatic() && !gave_way && !(self.config.open && returns) {
+                if self.is_automatic() && !self.leaving && !(self.config.open && returns) {
                     self.wanting = true;
                     self.start_or_wait(cx);
                 }

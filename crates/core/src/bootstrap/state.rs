@@ -40,6 +40,7 @@ pub struct Bootstrap {
     /// Whether a start of this node waits for absent nodes.
     pub(super) wanting: bool,
     pub(super) absent: Absent,
+    /// Whether this node takes part in no further bootstrap.
     pub(super) leaving: bool,
     /// Whether this node was told that the group exists, and asks for its view.
     pub(super) inquiring: bool,

@@ -104,7 +104,8 @@ impl NextView<'_> {
             let old = &self.installed.view;
             let running = select(all(old.len()), |p| self.report(p).is_some());
             let forks = value.recovery.is_some() || !old.is_quorum(running);
-            let mark = forks.then(|| branch::mark(self.instance, cx.now()));
+            let mark =
+                forks.then(|| branch::mark(self.instance, cx.now(), value.recovery.is_some()));
             let branch = Branch::of(self.cluster, self.installed);
             value.later = branch.next(self.number, value.order.position, mark).encode();
         }

@@ -325,6 +325,11 @@ pub enum Event {
         /// A member of the other branch.
         to: NodeId,
     },
+    /// Another branch has been heard for a while, and neither side can give way safely (V12).
+    Split {
+        /// A node of the other branch.
+        from: NodeId,
+    },
 }
 
 /// The reason why a recovery without a quorum is refused (V9).

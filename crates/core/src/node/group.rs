@@ -288,7 +288,8 @@ impl Group {
     ) {
         self.update_branch(cx);
         let decided = self.decided_branch(&message);
-        if self.rivals.is_apart(from) || decided.as_ref().is_some_and(|it| self.rivals.diverges(it))
+        if self.rivals.is_apart(from)
+            || decided.as_ref().is_some_and(|it| self.rivals.excludes(it, self.local(cx)))
         {
             return;
         }
@@ -485,6 +486,7 @@ impl Group {
             }
             change::Event::Quorum { .. }
             | change::Event::JoinRefused(_)
+            | change::Event::Split { .. }
             | change::Event::GaveWay { .. }
             | change::Event::ForceRefused(_) => {}
         }

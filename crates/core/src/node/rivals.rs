@@ -14,6 +14,8 @@ use alloc::collections::BTreeMap;
 const CLAIM_BEATS: u32 = 8;
 /// A side that does not work has this number of heartbeats to recover, once it hears a rival that does.
 const STALL_BEATS: u32 = 4;
+/// A split is reported after it has lasted for this number of heartbeats.
+const SPLIT_BEATS: u32 = 20;
 
 /// The branch of this node, and the claims of its peers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -25,6 +27,8 @@ pub(super) struct Rivals {
     claims: BTreeMap<NodeId, Heard>,
     /// The number of consecutive heartbeats at which a rival worked, and this side did not.
     stalled: u32,
+    /// The number of consecutive heartbeats at which another branch was heard.
+    split: u32,
 }
 
 /// The last claim of a peer.
@@ -101,16 +105,27 @@ impl Rivals {
         self.claims = claims;
     }
 
-    pub(super) fn on_beat(&mut self, local: Local) {
+    /// Returns a peer on another branch, once for each split that does not end by itself.
+    pub(super) fn on_beat(&mut self, local: Local) -> Option<NodeId> {
         self.claims.retain(|_, heard| {
             heard.age += 1;
             heard.age <= CLAIM_BEATS
         });
         self.stalled = if self.is_replaced(local) { self.stalled.saturating_add(1) } else { 0 };
+        let is_split =
+            |it: &Heard| self.is_rival(it, local) || self.excludes(&it.claim.branch, local);
+        let peer = self.claims.iter().find(|(_, heard)| is_split(heard)).map(|(peer, _)| *peer);
+        self.split = peer.map_or(0, |_| self.split.saturating_add(1));
+        peer.filter(|_| self.split == SPLIT_BEATS)
     }
 
-    /// Whether this view is on another branch.
-    pub(super) fn diverges(&self, other: &Branch) -> bool {
+    /// Whether this node must not follow this view. A view that still works cannot be a whole history behind.
+    pub(super) fn excludes(&self, other: &Branch, local: Local) -> bool {
+        let is_outrun = self.branch.as_ref().is_some_and(|own| other.has_outrun(own));
+        self.diverges(other) || (local.works && is_outrun)
+    }
+
+    fn diverges(&self, other: &Branch) -> bool {
         self.branch.as_ref().is_some_and(|own| own.diverges_from(other))
     }
 
@@ -121,12 +136,16 @@ impl Rivals {
             && self.claims.get(&peer).is_some_and(|heard| self.diverges(&heard.claim.branch))
     }
 
-    /// Whether a rival works, but no known member of this side.
+    /// Whether a rival works, but no known member of this side. An old copy replaces no member, which may have the
+    /// last copy of acknowledged messages.
     pub(super) fn is_replaced(&self, local: Local) -> bool {
         let origin = self.branch.as_ref().map(|own| own.origin);
         let related = self.claims.values().filter(|it| Some(it.claim.branch.origin) == origin);
         let mut working = related.filter(|it| it.claim.condition == Condition::Working).peekable();
-        !local.works && working.peek().is_some() && working.all(|it| self.is_rival(it, local))
+        let is_copy =
+            |it: &Heard| self.branch.as_ref().is_some_and(|own| own.outdates(&it.claim.branch));
+        let replaces = |it: &Heard| self.is_rival(it, local) && !(local.is_listed && is_copy(it));
+        !local.works && working.peek().is_some() && working.all(replaces)
     }
 
     /// The peers on another branch, or in a group that a recovery has separated from this one.

@@ -54,6 +54,7 @@ impl Driver {
             change::Event::JoinRefused(reason) => self.tell(&Event::JoinRefused(reason)),
             change::Event::ForceRefused(error) => self.replies.force_refused(&error),
             change::Event::GaveWay { to } => self.give_way(to),
+            change::Event::Split { from } => self.report_split(from),
             // The other events are for the protocols of the node.
             _ => {}
         }

@@ -3,7 +3,7 @@
 //! The application has seen messages and locks that no longer count, so it has to start anew with the node.
 
 use super::Driver;
-use crate::{error::Failure, storage::StorageError};
+use crate::{error::Failure, event::Event, storage::StorageError};
 use roundelay_core::NodeId;
 use std::{fmt, io, path::PathBuf};
 
@@ -18,6 +18,15 @@ struct GaveWay {
 }
 
 impl Driver {
+    pub(super) fn report_split(&mut self, from: NodeId) {
+        self.tell(&Event::Link(format!(
+            "the group has split: {} is in another part, and neither part can give way safely; start all missing \
+             members. Only if the split remains, choose the part to keep, and restart the members of the other one \
+             with empty data directories",
+            self.shared.name_of(from)
+        )));
+    }
+
     pub(super) fn give_way(&mut self, to: NodeId) {
         let aside = match self.saving.set_aside() {
             Ok(aside) => aside,

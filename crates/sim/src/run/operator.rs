@@ -50,6 +50,8 @@ pub(super) struct Operator<'a, P: SystemUnderTest> {
     backups: Vec<(NodeId, Disk)>,
     /// The nodes whose disks were replaced.
     restored: BTreeSet<NodeId>,
+    /// The nodes that have reported a lasting split.
+    split: BTreeSet<NodeId>,
     /// The running nodes because of which `force` was refused.
     obstacles: BTreeSet<NodeId>,
     /// Reads the deliveries of all nodes.
@@ -73,6 +75,7 @@ impl<'a, P: SystemUnderTest> Operator<'a, P> {
             island: Vec::new(),
             backups: Vec::new(),
             restored: BTreeSet::new(),
+            split: BTreeSet::new(),
             obstacles: BTreeSet::new(),
             reader: Application::new("operator", Plan::default()),
             ticket: STREAM,
@@ -134,15 +137,25 @@ impl<'a, P: SystemUnderTest> Operator<'a, P> {
         Ok(())
     }
 
-    /// Waits until all nodes are in one view. The operator helps only while no branch works.
+    /// Waits until all nodes are in one view. The operator helps only where the rules leave the choice open.
     fn reunite(&mut self) -> Result<bool, Failure> {
-        for _ in 0..self.nodes.len() {
+        for _ in 0..=self.nodes.len() {
             if self.wait_until(Self::is_whole)? {
                 return Ok(true);
             }
             let states = || self.nodes.iter().map(|node| (self.status(*node), *node));
-            if states().any(|(it, _)| it.member && it.quorum && !it.wedged) {
-                break;
+            let works = |it: &change::Status| it.member && it.quorum && !it.wedged;
+            if states().any(|(it, _)| works(&it)) {
+                // Members without a quorum do not give way to an old copy. The operator keeps the part that works.
+                let waiting = states().filter(|(it, node)| !works(it) && self.split.contains(node));
+                let waiting: Vec<NodeId> = waiting.map(|(_, node)| node).collect();
+                if waiting.is_empty() {
+                    break;
+                }
+                for node in waiting {
+                    self.restart(node, Some(Disk::default()));
+                }
+                continue;
             }
             let is_current = |node| !self.restored.contains(&node);
             let listed =
@@ -333,6 +346,7 @@ impl<'a, P: SystemUnderTest> Operator<'a, P> {
                 let unlock = tokenring::Command::Unlock { lock, ticket };
                 self.sim.command_at(now + KEEP, node, Command::Lock(unlock));
             }
+            Event::Change(change::Event::Split { .. }) => self.split.extend([node]),
             Event::Change(change::Event::GaveWay { .. }) => self.restart(node, None),
             Event::Change(change::Event::ForceRefused(error)) => match error {
                 ForceError::Alive { name, .. } => self.obstacles.extend([name.id()]),

@@ -88,6 +88,7 @@ impl Wording<'_> {
                 format!("the group refuses this node: {}", self.refused_join(reason))
             }
             E::GaveWay { to } => format!("gave way to the branch of {}", self.names.name(*to)),
+            E::Split { from } => format!("{} stays on another branch", self.names.name(*from)),
             E::ForceRefused(error) => format!("force refused: {error}"),
             other => lower(other),
         }

@@ -2,7 +2,10 @@
 
 use super::gone::{ask, start, start_forgetful, wait_view};
 use crate::process::{Dir, Process, SOON, all_leave, free_ports};
-use std::{fs, time::Instant};
+use std::{
+    fs,
+    time::{Duration, Instant},
+};
 
 const LEASE: [&str; 2] = ["--lease", "1s"];
 
@@ -47,6 +50,7 @@ fn mistaken_force_is_undone() {
     let deadline = Instant::now() + SOON;
     while ask(&dir, ports[1], &["force", "--dead", "web1", "--anyway"]).code != Some(0) {
         assert!(Instant::now() < deadline, "force is refused");
+        second.listen(Duration::from_millis(100));
     }
     reunite(&dir, first, second, ports[1]);
 }
@@ -58,7 +62,10 @@ fn old_copy_gives_way_and_keeps_its_data() {
     let (record, backup) = (dir.path().join("web1/view.redb"), dir.path().join("backup"));
     let mut first = start(&dir, "web1", ports[0], &LEASE);
     wait_view(&mut first, 1);
+    stop(&mut first);
     fs::copy(&record, &backup).unwrap();
+    let mut first = start(&dir, "web1", ports[0], &LEASE);
+    wait_view(&mut first, 1);
     let mut second = start(&dir, "web2", ports[1], &[LEASE, ["--join", &at_first]].concat());
     wait_view(&mut second, 2);
     assert_eq!(ask(&dir, ports[1], &["send", "kept"]).code, Some(0));
@@ -74,6 +81,7 @@ fn old_copy_gives_way_and_keeps_its_data() {
     let report = reunite(&dir, &mut second, &mut first, ports[0]);
     assert!(report.contains("web1/set-aside-1"), "{report}");
     let order = || ask(&dir, ports[0], &["deliveries", "--from", "1", "--once"]).stdout;
+    assert_eq!(ask(&dir, ports[0], &["send", "later"]).code, Some(0));
     let joined = order();
     assert!(joined.contains("kept") && !joined.contains("void"), "{joined}");
 
@@ -81,5 +89,6 @@ fn old_copy_gives_way_and_keeps_its_data() {
     let more = [&LEASE[..], &["--durable", "--data-dir", "web1/set-aside-1"]].concat();
     let mut aside = start_forgetful(&dir, "web1", ports[0], &more);
     wait_view(&mut aside, 1);
+    assert_eq!(ask(&dir, ports[0], &["send", "later"]).code, Some(0));
     assert!(order().contains("void"));
 }

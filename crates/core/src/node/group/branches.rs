@@ -54,7 +54,9 @@ impl Group {
     pub(super) fn repeat_claim(&mut self, cx: &mut Cx<'_>) {
         self.update_branch(cx);
         let local = self.local(cx);
-        self.rivals.on_beat(local);
+        if let Some(from) = self.rivals.on_beat(local) {
+            cx.emit(Event::Change(change::Event::Split { from }));
+        }
         self.change.machine.note_replaced(self.rivals.is_replaced(local));
         // A member that does not work may have rivals even in its view.
         self.claim_beyond(self.change.machine.view().filter(|_| local.works), cx);

@@ -105,6 +105,49 @@ fn old_copy_with_a_larger_view_gives_way() {
     assert!(hold(&mut group, 1) > copied && view(&group, 1).number < EPOCH_VIEWS);
 }
 
+/// Leaves p1 cut off with a copy in which it is alone, while p2 and p3 are the real group.
+fn group_beside_old_copy() -> Group<Node> {
+    let mut group = current_group(3);
+    for i in [2, 1] {
+        kill(&mut group, i);
+        group.run(3000 * MS);
+    }
+    let backup = group.records[&id(0)].clone();
+    (1..3).for_each(|i| reboot(&mut group, i, 3));
+    isolate(&mut group, 0, 3);
+    group.records.insert(id(0), backup);
+    reboot(&mut group, 0, 3);
+    assert_eq!((view(&group, 0).len(), view(&group, 1).len()), (1, 2));
+    group
+}
+
+fn reports_split(group: &Group<Node>, i: usize) -> bool {
+    group.events.contains(&(id(i), Event::Change(change::Event::Split { from: id(0) })))
+}
+
+#[test]
+fn old_copy_does_not_win_after_a_power_cut() {
+    let mut group = group_beside_old_copy();
+    kill(&mut group, 1);
+    group.cut.clear();
+    reboot(&mut group, 2, 3);
+    assert_eq!(meet(&mut group), []);
+    assert!(reports_split(&group, 2));
+    reboot(&mut group, 1, 3);
+    assert_eq!(meet(&mut group), [id(0)]);
+}
+
+#[test]
+fn old_copy_does_not_win_by_a_crash_loop() {
+    let mut group = group_beside_old_copy();
+    (0..80).for_each(|_| reboot(&mut group, 0, 3));
+    let before = view(&group, 1).clone();
+    group.cut.clear();
+    reboot(&mut group, 0, 3);
+    assert_eq!(meet(&mut group), []);
+    assert!(*view(&group, 1) == before && reports_split(&group, 1));
+}
+
 #[test]
 fn node_that_gave_way_creates_no_group() {
     let mut group = current_group(2);
