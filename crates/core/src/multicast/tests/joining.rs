@@ -165,6 +165,7 @@ fn newcomer_is_mute_until_complete() {
     let taken = [
         caught_up_with(1),
         caught_up_with(2),
+        Effect::Emit(Event::CaughtUp),
         flush(),
         Effect::CancelTimer(Timer::Learn),
         delivered(3, 3, 0, 3, "a3"),
@@ -192,7 +193,10 @@ fn newcomer_joins_after_missed_messages() {
     d.command(joining());
     d.receive_in(0, 0, chunk(1, 3..=4, 4));
     let effects = d.receive_in(0, 1, nothing(1, 4));
-    assert_eq!(effects, [missed(1, 2), flush(), Effect::CancelTimer(Timer::Learn)]);
+    assert_eq!(
+        effects,
+        [missed(1, 2), Effect::Emit(Event::CaughtUp), flush(), Effect::CancelTimer(Timer::Learn)]
+    );
     assert_eq!(d.status().position, 2);
 }
 
@@ -228,7 +232,14 @@ fn wedged_newcomer_stays_mute() {
     let [cancelled, done] = gathered();
     assert_eq!(
         rest,
-        [caught_up_with(1), caught_up_with(2), cancelled, done, Effect::CancelTimer(Timer::Learn)]
+        [
+            caught_up_with(1),
+            caught_up_with(2),
+            Effect::Emit(Event::CaughtUp),
+            cancelled,
+            done,
+            Effect::CancelTimer(Timer::Learn)
+        ]
     );
     assert_eq!(d.machine.report(), None);
     let close = d.command(Command::Close { cut: Box::new(cut.clone()) });

@@ -252,8 +252,13 @@ fn newcomer_is_mute_until_restored() {
     waiting.pass(Duration::from_secs(1));
     assert_eq!(waiting.fire(Timer::Learn), [timer(Timer::Learn), load(1, 8, 8)]);
     let rest = d.receive_in(0, 0, part(8, 30, 8, "TES!"));
-    let taken =
-        [restored(30, "EIGHT BYTES!"), flush(), Effect::CancelTimer(Timer::Learn), heartbeat()];
+    let taken = [
+        restored(30, "EIGHT BYTES!"),
+        Effect::Emit(Event::CaughtUp),
+        flush(),
+        Effect::CancelTimer(Timer::Learn),
+        heartbeat(),
+    ];
     assert_eq!(rest, taken);
     assert_eq!(d.fire(Timer::Flush), [all_in(2, &[0, 1], clock(31, 0, &[31, 0, 0]))]);
 }

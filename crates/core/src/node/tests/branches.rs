@@ -78,7 +78,7 @@ fn side_without_a_lease_gives_way() {
 }
 
 #[test]
-fn later_of_two_forces_gives_way() {
+fn force_from_the_earlier_view_gives_way() {
     let mut group = current_group(3);
     isolate(&mut group, 2, 3);
     kill(&mut group, 0);
@@ -86,7 +86,7 @@ fn later_of_two_forces_gives_way() {
     group.run(3000 * MS);
     force(&mut group, 1, &[0]);
     assert_eq!(view(&group, 1).number, view(&group, 2).number);
-    assert_eq!(meet(&mut group), [id(1)]);
+    assert_eq!(meet(&mut group), [id(2)]);
 }
 
 #[test]

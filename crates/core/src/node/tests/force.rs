@@ -198,15 +198,16 @@ fn a_member_that_was_declared_dead_grants_no_lock_beside_the_others() {
     assert_eq!(view(&group, 1), Some((EPOCH_VIEWS, ids(&[1]))));
 
     restart_with_disk(&mut group, 0, 2, life(100), false);
+    group.run(500 * MS);
+    // An operator cannot make it continue.
+    group.input(id(0), force(&[1]));
+    group.run(200 * MS);
+    assert_eq!(refusal(&group, 0), Some(ForceError::Alive { name: name(1), by: name(0) }));
     group.run(10_000 * MS);
     group.input(id(0), lock(1));
     group.input(id(1), lock(2));
     group.run(2 * LEASE);
     assert_eq!((fences(&group, 0).len(), fences(&group, 1).len()), (0, 1));
-    // An operator cannot make it continue either.
-    group.input(id(0), force(&[1]));
-    group.run(200 * MS);
-    assert_eq!(refusal(&group, 0), Some(ForceError::Alive { name: name(1), by: name(0) }));
 }
 
 /// Five members are split in two halves, with a dead one between them. Each half is told that the
