@@ -236,6 +236,7 @@ impl Invariants {
     /// From now on, checks only properties that also hold in an incomplete history.
     pub fn expect_gaps(&mut self) {
         self.gaps = true;
+        self.kept_clocks.has_gaps = true;
     }
 
     /// Returns the names of the invariants that are checked.

@@ -16,6 +16,8 @@ pub struct KeptClocks {
     /// The announcements of each instance in each view.
     promises: BTreeMap<(Who, u64), Promise>,
     views: Views,
+    /// Whether the history may lack the last announcements of some members.
+    pub(super) has_gaps: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -53,7 +55,7 @@ impl Invariant for KeptClocks {
         match message.body {
             Body::Data { sequence, time, .. } => self.of(who, message.view).send(sequence, time),
             Body::Clock { time, after, .. } => self.of(who, message.view).tell(time, after),
-            Body::Clocks { time, .. } => self.pass_on(who, message, time),
+            Body::Clocks { time, .. } if !self.has_gaps => self.pass_on(who, message, time),
             _ => Ok(()),
         }
     }
