@@ -96,6 +96,7 @@ impl Group {
         }
         if let Some(record) = record.as_ref().filter(|record| record.gave_way()) {
             self.enter_branch(&record.installed);
+            self.rivals.gave_way = self.rivals.branch.is_some();
         }
         self.change.handle(Input::Start(alone()), cx);
     }
@@ -210,6 +211,7 @@ impl Group {
                 }
             }
             _ if !self.knows(from) => return,
+            Body::Lesson { .. } | Body::Loaded { .. } if self.rivals.is_doubtful(from) => return,
             Body::Lesson { .. }
             | Body::Loaded { .. }
             | Body::Fetch { .. }

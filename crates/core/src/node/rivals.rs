@@ -24,6 +24,8 @@ pub(super) struct Rivals {
     pub(super) branch: Option<Branch>,
     /// The position of this node when it entered its view. Catching up may have led it beyond the view.
     entered: u64,
+    /// Whether the previous instance gave way, and this one has not joined yet.
+    pub(super) gave_way: bool,
     claims: BTreeMap<NodeId, Heard>,
     /// The number of consecutive heartbeats at which a rival worked, and this side did not.
     stalled: u32,
@@ -67,7 +69,7 @@ impl Rivals {
 
     /// Puts this node on a branch whose view lists it.
     pub(super) fn enter(&mut self, branch: Branch, position: u64) {
-        (self.branch, self.entered) = (Some(branch), position);
+        (self.branch, self.entered, self.gave_way) = (Some(branch), position, false);
     }
 
     /// Notes the position that this member has delivered.
@@ -134,6 +136,11 @@ impl Rivals {
     pub(super) fn is_apart(&self, peer: NodeId) -> bool {
         !self.claims.is_empty()
             && self.claims.get(&peer).is_some_and(|heard| self.diverges(&heard.claim.branch))
+    }
+
+    /// Whether this peer may still be on the branch that the previous instance has given up.
+    pub(super) fn is_doubtful(&self, peer: NodeId) -> bool {
+        self.gave_way && !self.claims.contains_key(&peer)
     }
 
     /// Whether a rival works, but no known member of this side. An old copy replaces no member, which may have the
