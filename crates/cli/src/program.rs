@@ -166,8 +166,8 @@ pub(crate) fn force(node: &Node, names: &str) -> Result<Forced, String> {
 }
 
 /// The message after a recovery without quorum.
-pub(crate) const FORCED: &str = "the group continues without the nodes that you named. They cannot rejoin with their \
-    old data directories; if one of them is still running, there are now two groups";
+pub(crate) const FORCED: &str = "the group continues without the nodes that you named. If one of them is still \
+    running, there are now two groups, until they meet and one gives way";
 
 /// Reports the result. The view is reported by its event.
 pub(crate) async fn on_forced(result: Result<View, ForceError>, output: &Output) {
