@@ -73,6 +73,9 @@ pub fn time(text: &str) -> Result<Duration, String> {
 
 /// Parses the period of a job.
 pub fn period(text: &str) -> Result<Duration, String> {
+    if text.parse::<u64>().is_ok() {
+        return Err(format!("a period needs a unit, such as {text}m, {text}h or {text}d"));
+    }
     let period = Duration::try_from_secs_f64(seconds(text)?).ok();
     period
         .filter(|period| PERIODS.contains(period))
@@ -131,6 +134,7 @@ mod tests {
             assert_eq!(duration(text), Ok(Duration::from_mins(90)), "{text}");
         }
         assert_eq!(period("52w1d"), Ok(Duration::from_hours(365 * 24)));
+        assert!(period("24").is_err());
         for text in ["1h30", "1m30m", "30m1h", "1 5ms", "31d"] {
             assert!(duration(text).is_err(), "{text}");
         }

@@ -165,7 +165,7 @@ impl Acquirer {
     ) -> Option<Box<v1::Run>> {
         let call = jobs::call(job, &self.node).ok()?;
         let success = jobs::record(lock, &self.node).await?.success?;
-        (!call.is_due_after(success.call.time_ms)).then(|| Box::new((&success).into()))
+        (!call.is_due_after(success.call.time_ms)).then(|| jobs::skipped(success, job).into())
     }
 
     /// Acquires the lock of a job if that is due.
@@ -183,7 +183,7 @@ impl Acquirer {
         let guard = self.guard((lock, Access::Exclusive), wait, answers).await?;
         match guard.begin_job(call).await.map_err(jobs::explain)? {
             Turn::Due(job) => Ok(Acquired::Held(Lock::Own(guard, Some(job)))),
-            Turn::Skipped(success) => Ok(Acquired::Skipped(Box::new((&success).into()))),
+            Turn::Skipped(success) => Ok(Acquired::Skipped(jobs::skipped(success, job).into())),
         }
     }
 

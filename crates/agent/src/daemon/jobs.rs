@@ -66,6 +66,12 @@ pub(super) fn explain(error: JobError) -> Status {
     refused(code, error)
 }
 
+/// The answer to a call that is skipped. It says when the job is due by the period of this call, which may be a new one.
+pub(super) fn skipped(mut success: Run, job: &v1::Job) -> v1::Run {
+    success.call.period_ms = job.period_ms;
+    (&success).into()
+}
+
 /// Lists the jobs.
 pub(super) async fn list(node: &Node) -> v1::JobsResponse {
     let info = async |Record { lock, last, success, .. }| {

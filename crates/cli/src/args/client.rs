@@ -120,7 +120,7 @@ pub(crate) struct Lock {
     pub(crate) timeout: Option<Duration>,
 
     /// Run COMMAND only if no machine has completed it in this period (15m, 24h, 7d)
-    #[arg(long, value_name = "PERIOD", value_parser = period, conflicts_with_all = ["try_only", "shared", "permits"])]
+    #[arg(long, value_name = "PERIOD", value_parser = period, conflicts_with_all = ["shared", "permits"])]
     pub(crate) every: Option<Duration>,
 
     /// Share the lock with other --shared holders, such as readers

@@ -69,8 +69,9 @@ pub(super) struct Request<'a> {
 
 impl<'a> Request<'a> {
     pub(super) fn new(args: &'a Lock, voice: Voice) -> Result<Self, Usage> {
-        if args.every.is_some() && args.timeout == Some(Duration::ZERO) {
-            let text = "--every cannot be used with --timeout 0: a job waits, so that it can take over if the run before it fails";
+        if args.every.is_some() && (args.try_only || args.timeout == Some(Duration::ZERO)) {
+            let text = "--every cannot be used with --try or --timeout 0: a job waits, so that it can take over \
+                        if the run before it fails";
             return Err(Usage(text.into()));
         }
         let limits =

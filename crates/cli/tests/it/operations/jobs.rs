@@ -26,6 +26,7 @@ fn job_runs_once_across_restarts() {
         9,
         r#""event":"skipped""#,
     );
+    trio.expect(2, "lock nightly --every 7d -- false", 0, "due again in 6 days");
     assert_eq!(trio.runs(), 1);
     let metrics = web::ask(trio.ports[2], "GET /metrics", &[], "").text();
     assert!(metrics.contains("roundelay_job_period_seconds{lock=\"nightly\"} 3600"), "{metrics}");
