@@ -10,12 +10,9 @@
 //!
 //! let call = node.job_call(Duration::from_hours(24));
 //! let guard = node.lock("nightly").await?;
-//! match guard.begin_job(call).await? {
-//!     Turn::Due(job) => {
-//!         back_up().await;
-//!         guard.finish_job(job, 0).await?;
-//!     }
-//!     Turn::Skipped(success) => println!("{} has done it", success.call.machine),
+//! if let Turn::Due(job) = guard.begin_job(call).await? {
+//!     back_up().await;
+//!     guard.finish_job(job, 0).await?;
 //! }
 //! guard.release().await;
 //! # Ok(())
@@ -38,6 +35,7 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 /// Whether the holder of the lock has to run the job.
 #[derive(Debug)]
 #[must_use = "a job that is due has to be run and finished"]
+#[non_exhaustive]
 pub enum Turn {
     /// The job is due. Run it, then call [`Guard::finish_job`].
     Due(Running),

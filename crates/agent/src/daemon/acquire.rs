@@ -184,6 +184,7 @@ impl Acquirer {
         match guard.begin_job(call).await.map_err(jobs::explain)? {
             Turn::Due(job) => Ok(Acquired::Held(Lock::Own(guard, Some(job)))),
             Turn::Skipped(success) => Ok(Acquired::Skipped(jobs::skipped(success, job).into())),
+            _ => Err(refused(Code::Unavailable, "the job cannot start now")),
         }
     }
 
