@@ -2,6 +2,7 @@
 
 use super::{Invariant, Seen, Who};
 use roundelay_core::{
+    NodeId,
     jobs::{Answer, Call, Command, Event, Run},
     node,
     protocol::{Effect, Input},
@@ -18,6 +19,8 @@ pub struct OncePerPeriod {
     views: BTreeMap<Who, View>,
     /// The newest success of each job, and the members that were promised to know it.
     successes: BTreeMap<LockName, (Run, Vec<Member>)>,
+    /// The number of the newest success of each job that a node was told of.
+    received: BTreeMap<(NodeId, LockName), u64>,
     calls: BTreeMap<(Who, Ticket), OpenCall>,
     finishes: BTreeMap<(Who, Ticket), (LockName, Run)>,
 }
@@ -50,6 +53,12 @@ impl Invariant for OncePerPeriod {
         match seen {
             Seen::Input(Input::Command(node::Command::Jobs(command))) => {
                 self.on_command(who, command);
+            }
+            Seen::Input(Input::Message { message: node::Message::Jobs(message), .. }) => {
+                for record in &message.records {
+                    let newest = self.received.entry((who.node, record.lock.clone())).or_default();
+                    *newest = record.success.as_ref().map_or(0, |run| run.number).max(*newest);
+                }
             }
             Seen::Effect(Effect::Emit(node::Event::View { view, .. })) => {
                 self.views.insert(who, view.clone());
@@ -92,6 +101,10 @@ impl OncePerPeriod {
             && let Some((newest, witnesses)) = self.successes.get_mut(&lock)
             && (&run, answer) == (newest, &Answer::Recorded)
         {
+            let lacks_it = |id| self.received.get(&(id, lock.clone())) < Some(&run.number);
+            if let Some(member) = members.iter().find(|it| it.id != who.node && lacks_it(it.id)) {
+                return Err(format!("reports the success of {lock} before {} has it", member.name));
+            }
             witnesses.clone_from(&members);
         }
         let Some(OpenCall { lock, call, success, obstacle }) = self.calls.remove(&(who, ticket))

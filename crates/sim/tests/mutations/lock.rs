@@ -24,7 +24,7 @@ super::mutations! {
     a_period_from_the_end_is_found: PeriodFromEnd breaks "once_per_period" within 400 seeds,
     a_whole_period_is_found: WholePeriod breaks "once_per_period" within 400 seeds,
     a_failure_as_success_is_found: FailedJobCounts breaks "once_per_period" within 400 seeds,
-    an_early_record_is_found: JobRecordedEarly breaks "once_per_period" within 1000 seeds,
+    an_early_record_is_found: JobRecordedEarly breaks "once_per_period" within 400 seeds,
     a_late_job_is_found: JobRunsLate breaks "once_per_period" within 400 seeds,
     a_job_with_old_members_is_found: JobsWithOldMembers breaks "once_per_period" within 400 seeds,
     a_yes_that_is_not_kept_is_found: YesNotKept breaks "consent" within 200 seeds,
