@@ -2,7 +2,7 @@
 //!
 //! The end of view *k* is decided by one instance of Paxos (Lamport 2001) among the members of *k*.
 //! A coordinator sends `Prepare`. Each member that promises is *wedged*: its lock and total order
-//! are frozen in *k*, and it reports their state. The coordinator computes a [`Value`] from the
+//! are frozen in *k*, and it reports their state. The coordinator computes a [`Value`](crate::view::Value) from the
 //! reports, or proposes the value that an earlier ballot may have decided. A value that a quorum
 //! has accepted is decided and installed. So there is a single chain of views under all faults.
 //!
