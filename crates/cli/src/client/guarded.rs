@@ -9,7 +9,10 @@ use std::{
     fs,
     path::Path,
     process,
-    sync::atomic::{AtomicBool, Ordering},
+    sync::{
+        LazyLock,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 use tokio::{process::Child, time::sleep};
@@ -28,10 +31,12 @@ pub(super) fn adopt() {
 /// Whether this signal was ignored when this process started, as with `nohup`. The command inherits
 /// that.
 pub(super) fn is_ignored(signal: Signal) -> bool {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    mask.unwrap_or_default() >> (signal.as_raw() - 1) & 1 == 1
+    static MASK: LazyLock<u64> = LazyLock::new(|| {
+        let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+        let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+        mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or_default()
+    });
+    *MASK >> (signal.as_raw() - 1) & 1 == 1
 }
 
 /// The id of a child that has not exited.
