@@ -349,6 +349,17 @@ impl Process {
     /// Sends a signal, like `kill -NAME`.
     pub(crate) fn signal(&self, name: &str) {
         signal(&self.id().to_string(), name);
+        if name == "STOP" {
+            // The other threads run on until the one that received the signal is scheduled.
+            let runs = |thread: fs::DirEntry| {
+                let stat = fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
+                stat.rsplit_once(") ").is_some_and(|(_, state)| state.starts_with(['R', 'S']))
+            };
+            let threads = || {
+                fs::read_dir(format!("/proc/{}/task", self.id())).into_iter().flatten().flatten()
+            };
+            wait_until("the process to stop", || !threads().any(runs));
+        }
     }
 
     /// The ids of its children.

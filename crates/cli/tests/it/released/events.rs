@@ -134,8 +134,8 @@ fn order(program: &Path) -> Said {
     trio.at(0).wait_for("error");
     // The next message waits for one that is stopped.
     trio.at(2).signal("STOP");
-    trio.at(0).say("waits");
     until("queue", || {
+        trio.at(0).say("waits");
         trio.at(0).say("/queue");
         !field(&trio.at(0).wait_for("queue"), "head").is_null()
     });
