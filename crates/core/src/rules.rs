@@ -16,6 +16,9 @@ pub const CURRENT: u8 = 3;
 /// The first rules with [`jobs`](crate::jobs) and [`holders`](crate::holders).
 pub const JOBS: u8 = 3;
 
+/// The first rules with which a view of newcomers skips the messages that all of them lack.
+pub const COMMON_GAPS: u8 = 3;
+
 /// The first rules with a history of [branches](crate::branch).
 pub const BRANCHES: u8 = 3;
 

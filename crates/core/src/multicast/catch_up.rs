@@ -5,7 +5,7 @@ use super::{
     types::Body,
 };
 use crate::{id::NodeId, time::Time};
-use alloc::vec::Vec;
+use alloc::{collections::BTreeMap, vec::Vec};
 
 /// The progress of catch-up.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -29,6 +29,10 @@ pub(super) struct CatchUp {
     has_progress: bool,
     /// The time of the last request.
     pub(super) since: Time,
+    /// The number of this node's view, if all its members are newcomers. They may all lack the same messages.
+    pub(super) view_of_newcomers: Option<u64>,
+    /// The positions that sources have reported while they were behind in that view.
+    behind: BTreeMap<NodeId, u64>,
 }
 
 /// Whether a snapshot replaces messages that no source keeps.
@@ -61,6 +65,8 @@ impl CatchUp {
             is_paused: false,
             has_progress: false,
             since: now,
+            view_of_newcomers: None,
+            behind: BTreeMap::new(),
         };
         if let Some(Self { sources, turn, snapshot: Snapshot::Loading(download), .. }) = before {
             let donor = sources.get(turn);
@@ -145,6 +151,24 @@ impl CatchUp {
     ) -> Option<u64> {
         self.first_kept = Some(self.first_kept.map_or(first, |kept| kept.min(first)));
         self.change_source(position, snapshots, now)
+    }
+
+    /// A source is behind in `view`, at position `last`. Returns the position to continue from, if all members are
+    /// stuck at the same one: they only learn from each other.
+    pub(super) fn on_behind(
+        &mut self,
+        from: NodeId,
+        view: u64,
+        last: u64,
+        position: u64,
+    ) -> Option<u64> {
+        let base =
+            self.base.filter(|base| self.view_of_newcomers == Some(view) && position < *base)?;
+        self.behind.insert(from, last);
+        self.sources
+            .iter()
+            .all(|source| self.behind.get(source) == Some(&position))
+            .then_some(base + 1)
     }
 
     fn change_source(&mut self, position: u64, snapshots: bool, now: Time) -> Option<u64> {

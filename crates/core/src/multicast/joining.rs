@@ -91,6 +91,16 @@ impl Multicast {
         self.join_if_complete(cx);
     }
 
+    /// Skips the messages before this view if no member has them.
+    pub(super) fn on_source_behind(&mut self, from: NodeId, view: u64, last: u64, cx: &mut Cx<'_>) {
+        if let Some((catch_up, order)) = self.catching_up()
+            && let Some(next) = catch_up.on_behind(from, view, last, order.position)
+        {
+            order.miss(next, cx);
+            self.join_if_complete(cx);
+        }
+    }
+
     /// Takes a part of a snapshot. Returns false if it is invalid.
     pub(super) fn on_loaded(&mut self, from: NodeId, part: &Part, cx: &mut Cx<'_>) -> bool {
         let Some((catch_up, order)) = self.catching_up() else { return true };
@@ -194,8 +204,8 @@ fn take_chunk(
 
 impl Order {
     /// Sends the kept messages from position `first` on, as many as one frame may contain. A node that was
-    /// never a member has no order to tell.
-    pub(super) fn on_learn(&self, from: NodeId, first: u64, cx: &mut Cx<'_>) -> bool {
+    /// never a member has no order to tell. `view` is 0, unless this node is behind in a view of newcomers.
+    pub(super) fn on_learn(&self, from: NodeId, first: u64, view: u64, cx: &mut Cx<'_>) -> bool {
         if first == 0 || (self.incarnation == 0 && self.position == 0) {
             return first != 0;
         }
@@ -209,7 +219,7 @@ impl Order {
         let kept = self.history.since(first).take(PART_MESSAGES_MAX).take_while(fits);
         let deliveries = kept.cloned().collect();
         let body = Body::Lesson { from: first, deliveries, position: self.position };
-        cx.send(from, Message { view: 0, body });
+        cx.send(from, Message { view, body });
         true
     }
 

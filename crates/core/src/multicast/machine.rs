@@ -12,7 +12,8 @@ use super::{
 use crate::{
     id::NodeId,
     protocol::{Context, Input, InputOf, Protocol},
-    view::View,
+    rules,
+    view::{Member, View},
 };
 use alloc::vec::Vec;
 
@@ -132,9 +133,13 @@ impl Multicast {
                     member.on_fetched(usize::from(sender), fragment, cx)
                 })
             }
-            Body::Learn { from: first } => self.order().on_learn(from, first, cx),
+            Body::Learn { from: first } => {
+                let view = self.catch_up.as_ref().and_then(|it| it.view_of_newcomers);
+                self.order().on_learn(from, first, view.unwrap_or(0), cx)
+            }
             Body::Lesson { from: requested, deliveries, position } => {
                 self.on_chunk(from, requested, deliveries, position, cx);
+                self.on_source_behind(from, view, position, cx);
                 true
             }
             Body::Load { snapshot, offset } => self.order_mut().on_load(from, snapshot, offset, cx),
@@ -181,6 +186,14 @@ impl Multicast {
         if member.role.is_behind {
             let sources = member.others.to_vec();
             self.begin_catch_up(sources, Some(cut.position), cx);
+            let is_new = |it: &Member| {
+                it.is_new(view.number) && rules::known_to(it.life) >= rules::COMMON_GAPS
+            };
+            if let Some(catch_up) =
+                self.catch_up.as_mut().filter(|_| view.members.iter().all(is_new))
+            {
+                catch_up.view_of_newcomers = Some(view.number);
+            }
         } else {
             self.end_catch_up(cx);
         }
