@@ -15,8 +15,6 @@ pub(super) struct Candidate {
     pub(super) life: InstanceId,
     pub(super) next: Option<Name>,
     pub(super) hears: Vec<NodeId>,
-    /// Whether it supports permits.
-    pub(super) shares: bool,
     /// The time of its first request.
     pub(super) since: Time,
     /// The time of its last request.

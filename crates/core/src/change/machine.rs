@@ -234,9 +234,9 @@ impl MemberState {
         let position = self.view().position(peer).filter(|position| *position != self.me);
         let owns = |ballot: Ballot| position == Some(ballot.by.into());
         match (body, position) {
-            (Body::Join { name, life, next, hears, shares }, _) if name.id() == peer => {
+            (Body::Join { name, life, next, hears, .. }, _) if name.id() == peer => {
                 let (since, heard) = (cx.now(), cx.now());
-                self.on_join(Candidate { name, life, next, hears, shares, since, heard }, node, cx);
+                self.on_join(Candidate { name, life, next, hears, since, heard }, node, cx);
             }
             (Body::JoinRefused { .. }, _) => {}
             _ if view != self.view().number => self.on_stray(peer, view, node, cx),

@@ -182,21 +182,14 @@ impl NextView<'_> {
         survivors
     }
 
-    /// Whether clients hold permits. Then nodes that do not support permits cannot join (H8).
-    fn has_permits(&self) -> bool {
-        let mut locks = self.reports.iter().flatten().filter_map(|report| report.lock.as_ref());
-        locks.any(|lock| !lock.permits.is_empty())
-    }
-
     /// V4: the surviving members in their old order, followed by at most as many newcomers. So the
     /// survivors are a quorum of the new view.
     fn view(&self, survivors: &[usize]) -> View {
         let (old, number) = (&self.installed.view, self.number);
         let mut members: Vec<Member> = survivors.iter().map(|p| self.survivor(*p)).collect();
         let is_new = |id: NodeId| survivors.iter().all(|p| old.members[*p].id != id);
-        let fits = |joiner: &&Candidate| joiner.shares || !self.has_permits();
         let newcomers = self.joiners.iter().copied().filter(|joiner| is_new(joiner.name.id()));
-        let newcomers: Vec<&Candidate> = newcomers.filter(fits).take(survivors.len()).collect();
+        let newcomers: Vec<&Candidate> = newcomers.take(survivors.len()).collect();
         members.extend(newcomers.iter().map(|joiner| Member {
             id: joiner.name.id(),
             name: joiner.name.clone(),

@@ -12,7 +12,7 @@ use crate::{
     protocol::{Context, Effect, EffectOf, Input, InputOf, Protocol, Rng},
     testing::{Faults, Group},
     time::Time,
-    tokenring::{self, Kind, LockName, Mode, Permits, Received},
+    tokenring::{self, Mode, Received},
     view::{Ballot, Member, Value, View},
 };
 use alloc::{
@@ -30,8 +30,6 @@ use rand_core::SeedableRng as _;
 struct Idle {
     change: ViewChange,
     members: usize,
-    /// Whether clients hold permits.
-    permits: bool,
 }
 
 impl Protocol for Idle {
@@ -74,10 +72,7 @@ impl Idle {
         let received = vec![0; self.members];
         let order = Some(multicast::Report { received, clock: 0 });
         let received = vec![Received::default(); self.members];
-        let (lock, kind) = (LockName::default_lock(), Kind::Plain);
-        let permit = Permits { lock, kind, fence: 1, slots: vec![0] };
-        let permits = self.permits.then_some(permit).into_iter().collect();
-        let lock = tokenring::Report { received, permits, ..tokenring::Report::default() };
+        let lock = tokenring::Report { received, ..tokenring::Report::default() };
         let lock = Some(lock.into());
         Command::Report { order, lock }
     }
@@ -101,7 +96,7 @@ fn machine(i: usize, life: u128) -> Idle {
         repeat: Duration::from_millis(200),
         evict_slow: None,
     };
-    Idle { change: ViewChange::new(config), members: 0, permits: false }
+    Idle { change: ViewChange::new(config), members: 0 }
 }
 
 fn first(n: usize) -> Value {

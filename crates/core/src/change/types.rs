@@ -109,7 +109,7 @@ pub enum Body {
         /// The members that it can hear. It is admitted when it and all members can hear each other
         /// (V4).
         hears: Vec<NodeId>,
-        /// Whether it supports permits. Nodes of version 1 do not (H8).
+        /// Always true. Nodes of version 0.1 check it before they admit a joiner (H8).
         shares: bool,
     },
     /// "I cannot admit you."

@@ -31,23 +31,6 @@ fn a_joiner_waits_until_the_last_one_has_caught_up() {
     assert!(is_taken_in(60), "but not for ever");
 }
 
-/// p2 runs version 1 and asks p1 to be admitted while its clients share a lock.
-#[test]
-fn nobody_who_does_not_know_of_permits_comes_in_while_there_are_some() {
-    let mut group = group(1, 1);
-    group.input(id(0), Input::LinkUp(id(1)));
-    let members = [true, false].map(|permits| {
-        group.machines.get_mut(&id(0)).unwrap().permits = permits;
-        let (hears, shares) = (vec![id(0)], false);
-        let join = Body::Join { name: name(1), life: InstanceId(9), next: None, hears, shares };
-        group.input(id(0), says(1, join));
-        group.run(Duration::from_millis(500));
-        let (_, last) = chain(&group).pop_last().unwrap();
-        (last.view.number, last.view.len())
-    });
-    assert_eq!(members, [(2, 1), (3, 2)]);
-}
-
 /// p3 asks p1 but cannot reach p2. After a while, it is told so.
 #[test]
 fn who_cannot_come_in_hears_which_link_is_missing() {
