@@ -6,14 +6,9 @@ use crate::{
     protocol::{Context, Protocol},
     view::{Member, View},
 };
-use alloc::{vec, vec::Vec};
+use alloc::vec::Vec;
 
 impl Cut {
-    /// The beginning of a group with this many members.
-    pub fn bootstrap(members: usize) -> Self {
-        Self { begins: vec![0; members], ..Self::default() }
-    }
-
     /// Whether a group begins here.
     pub(super) fn is_bootstrap(&self) -> bool {
         *self == Self::bootstrap(self.begins.len())

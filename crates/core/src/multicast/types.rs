@@ -1,5 +1,6 @@
-//! The data of the protocol: settings, messages, log entries, commands, events and status.
+//! The data of the protocol: settings, messages, commands, events and status.
 
+pub use crate::view::order::{Cut, Delivery, Line, LogEntry, Report};
 use crate::{id::NodeId, time::Time, view::View};
 use alloc::{boxed::Box, vec::Vec};
 use bytes::Bytes;
@@ -168,34 +169,6 @@ pub enum Body {
     },
 }
 
-/// What a wedged member has received in its view. It is the same for every ballot (V2).
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub struct Report {
-    /// For each position of the view, the last sequence that the member has received without gaps.
-    pub received: Vec<u64>,
-    /// The member's Lamport clock.
-    pub clock: u64,
-}
-
-/// The boundary between the order of one view and that of the next (T6).
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub struct Cut {
-    /// For each position of the ending view, the last sequence in its order.
-    pub ends: Vec<u64>,
-    /// For each position of the ending view, the last sequence that all surviving members have.
-    pub stable: Vec<u64>,
-    /// For each position of the new view, the last sequence before its order.
-    pub begins: Vec<u64>,
-    /// A time that no message before the cut exceeds.
-    pub clock: u64,
-    /// The position of the last message before the cut.
-    pub position: u64,
-    /// Whether messages before the cut are lost, so that nobody waits for them (V5).
-    pub lost: bool,
-}
-
 /// A member that has messages of a cut.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -204,74 +177,6 @@ pub struct Holder {
     pub node: NodeId,
     /// For each position of the ending view, the last sequence that it has.
     pub received: Vec<u64>,
-}
-
-/// An entry of the durable log (T9).
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub struct LogEntry {
-    /// Counts the entries of this log, from 1.
-    pub number: u64,
-    /// The content.
-    pub line: Line,
-}
-
-/// The content of a [`LogEntry`].
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub enum Line {
-    /// A view begins.
-    Began {
-        /// The view.
-        view: Box<View>,
-        /// The cut at its beginning.
-        cut: Box<Cut>,
-        /// The last position that this node has delivered.
-        position: u64,
-    },
-    /// The progress of this node in a view. Reading can start after entry `since`.
-    Mark {
-        /// The view.
-        view: Box<View>,
-        /// For each position of the view, the last sequence that this node has delivered.
-        delivered: Vec<u64>,
-        /// The last position that this node has delivered.
-        position: u64,
-        /// The number of an entry. Those up to it are not needed.
-        since: u64,
-    },
-    /// A message of the view that was received, sent, or fetched for a cut.
-    Message {
-        /// The position of the sender in the view.
-        sender: u16,
-        /// Its sequence.
-        sequence: u64,
-        /// Its Lamport time.
-        time: u64,
-        /// Its payload.
-        payload: Bytes,
-    },
-    /// A message that was received by catch-up.
-    Learned(Delivery),
-    /// A part of the order that no node keeps any more.
-    Missed {
-        /// The first position.
-        from: u64,
-        /// The last position.
-        to: u64,
-    },
-    /// The log lacks messages of the current view, because the node had no log when the view began.
-    Unlogged,
-}
-
-impl Line {
-    /// The view of the entry, if it names one.
-    pub fn view(&self) -> Option<&View> {
-        match self {
-            Self::Began { view, .. } | Self::Mark { view, .. } => Some(view),
-            Self::Message { .. } | Self::Learned(_) | Self::Missed { .. } | Self::Unlogged => None,
-        }
-    }
 }
 
 /// The timers of the multicast.
@@ -382,24 +287,6 @@ pub struct Pace {
     pub underway: u64,
     /// Whether the member lacks messages from before the view (V4).
     pub behind: bool,
-}
-
-/// A message with its position in the order.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub struct Delivery {
-    /// Its position, from 1 and without gaps, the same at every member.
-    pub position: u64,
-    /// Its Lamport time.
-    pub time: u64,
-    /// The node that sent it.
-    pub sender: NodeId,
-    /// The incarnation of the sender.
-    pub incarnation: u64,
-    /// Counts the messages of this incarnation, from 1.
-    pub sequence: u64,
-    /// The content.
-    pub payload: Bytes,
 }
 
 /// An event of the multicast.
