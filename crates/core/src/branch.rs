@@ -1,9 +1,10 @@
 //! Branches: the history of a group, as far as it can split (V12).
 //!
-//! A quorum that remembers its promises decides only one successor of a view. A second successor needs a recovery
-//! without a quorum, or a restarted member whose disk is an old copy. No member can tell such a copy from a current
-//! disk. So each decision that depends on restarted members, or on an operator, adds a *fork* to the history. Two
-//! views are on different branches if one of them has passed a fork of the other.
+//! A quorum that remembers its promises decides only one successor of a view. A second successor
+//! needs a recovery without a quorum, or a restarted member whose disk is an old copy. No member
+//! can tell such a copy from a current disk. So each decision that depends on restarted members, or
+//! on an operator, adds a *fork* to the history. Two views are on different branches if one of them
+//! has passed a fork of the other.
 
 use crate::{id::InstanceId, time::Time, view::Value};
 use alloc::vec::Vec;
@@ -40,17 +41,17 @@ struct Fork {
     position: u64,
 }
 
-/// Returns the mark of a fork that this instance proposes now: the time of day in milliseconds, 19 random bits, and
-/// whether it is forced.
+/// Returns the mark of a fork that this instance proposes now: the time of day in milliseconds, 19
+/// random bits, and whether it is forced.
 ///
-/// The id of an instance begins with the time of its start. A wrong clock only changes which branch gives way.
+/// An instance id begins with its start time. A wrong clock only changes which branch gives way.
 pub(crate) fn mark(instance: InstanceId, now: Time, is_forced: bool) -> u64 {
     let millis = (instance.0 >> 80) as u64 + now.as_nanos() / 1_000_000;
     millis << 20 | instance.0 as u64 & 0xf_fffe | u64::from(is_forced)
 }
 
 impl Branch {
-    /// Returns the branch of a value of this group. The history begins anew with a value of an earlier version.
+    /// Returns the branch of a value of this group. A value of version 0.1 starts a new history.
     pub fn of(cluster: u64, value: &Value) -> Self {
         let view = value.view.number;
         let origin = value.recovery.map_or(cluster, |recovery| recovery.cluster);
@@ -81,15 +82,15 @@ impl Branch {
         self.origin == other.origin && !self.leads_to(other) && !other.leads_to(self)
     }
 
-    /// Whether this branch is the older one: it stayed longer on the common chain of views, or left it first at the
-    /// same view. Neither is if the histories do not overlap.
+    /// Whether this branch is the older one: it stayed longer on the common chain of views, or left
+    /// it first at the same view. Neither is if the histories do not overlap.
     pub(crate) fn prevails_over(&self, other: &Self) -> bool {
         let rank = |fork: &Fork| (Reverse(fork.after), fork.mark);
         self.view.min(other.view) >= self.since.max(other.since)
             && self.forks_since(other.since).map(rank).lt(other.forks_since(self.since).map(rank))
     }
 
-    /// Whether the other branch began with an outdated disk, and not with the decision of an operator.
+    /// Whether the other branch began with an outdated disk, not with an operator's decision.
     pub(crate) fn outdates(&self, other: &Self) -> bool {
         let first = other.forks_since(self.since).find(|fork| !self.forks.contains(fork));
         let is_unforced = first.is_some_and(|fork| fork.mark & 1 == 0);
@@ -105,8 +106,8 @@ impl Branch {
         self.forks.iter().filter(move |fork| fork.after >= view)
     }
 
-    /// Encodes the branch as little-endian words of 64 bits: origin, view, delivered position, first known view,
-    /// number of forks, and then mark, view and position of each fork.
+    /// Encodes the branch as little-endian words of 64 bits: origin, view, delivered position,
+    /// first known view, number of forks, and then mark, view and position of each fork.
     pub fn encode(&self) -> Bytes {
         let head = [self.origin, self.view, self.delivered, self.since, self.forks.len() as u64];
         let forks = self.forks.iter().flat_map(|fork| [fork.mark, fork.after, fork.position]);
@@ -161,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn forgotten_forks_split_nothing() {
+    fn dropped_forks_cause_no_split() {
         let after = |last: u64| (2..=last).fold(trunk(1), |it, view| it.next(view, 0, Some(view)));
         let long = after(200);
         assert_eq!(long.forks.len(), FORKS_MAX);

@@ -1,10 +1,11 @@
-//! The view change protocol, with which the members agree on the next view (rules V1 to V10).
+//! The view change protocol, with which the members agree on the next view (rules V1 to V12).
 //!
 //! The end of view *k* is decided by one instance of Paxos (Lamport 2001) among the members of *k*.
-//! A coordinator sends `Prepare`. Each member that promises is *wedged*: its lock and total order
-//! are frozen in *k*, and it reports their state. The coordinator computes a [`Value`](crate::view::Value) from the
-//! reports, or proposes the value that an earlier ballot may have decided. A value that a quorum
-//! has accepted is decided and installed. So there is a single chain of views under all faults.
+//! A proposer sends `Prepare`. Each member that promises is *wedged*: its lock and total order are
+//! frozen in *k*, and it reports their state. The proposer computes a [`crate::view::Value`] from
+//! the reports, or proposes the value that an earlier ballot may have decided. A value that a
+//! quorum has accepted is decided and installed. So there is a single chain of views under all
+//! faults.
 //!
 //! *Safety:* no two members ever install different values for the same view. *Liveness:* the
 //! protocol completes as long as a quorum of the members can communicate.
@@ -12,8 +13,8 @@
 //! Each layer uses only those below it:
 //!
 //! 1. `machine` routes the inputs, and `installing` changes the role of the node.
-//! 2. `triggers`, `acceptor`, `proposer`, `recovery` and `member` are the steps of a member, in
-//!    this order. `outside` has those of other nodes.
+//! 2. `triggers`, `acceptor`, `proposer`, `recovery` and `member` are the steps of a member, each
+//!    above the next. `outside` has the steps of a node that is not a member.
 //! 3. `next_view`, `paxos`, `connectivity`, `pace`, `joiners` and `validity` have no effects.
 
 mod acceptor;

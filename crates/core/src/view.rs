@@ -131,7 +131,7 @@ impl Record {
         Self { ceiling: 0, ..Self::of(cluster, lives, Value::first(view, 0)) }
     }
 
-    /// Whether an earlier instance gave way to another branch, which this node has yet to join (V12).
+    /// Whether an earlier instance gave way to a branch that this node has yet to join (V12).
     pub fn gave_way(&self) -> bool {
         self.is_blank() && !self.installed.later.is_empty()
     }

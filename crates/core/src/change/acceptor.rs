@@ -1,4 +1,4 @@
-//! The steps of an acceptor: it promises, reports and accepts. Each ballot begins with the promise of its owner.
+//! The steps of an acceptor: promise, report and accept. A proposer first promises its own ballot.
 
 use super::{
     paxos::{Promise, Proposer, Purpose},
@@ -32,12 +32,12 @@ impl MemberState {
         }
     }
 
-    /// From now on, this member is wedged (V2). The promise is saved before anyone learns of it (V1).
+    /// Promises a ballot, which wedges this member (V2). Saves the promise before sending it (V1).
     fn promise(&mut self, ballot: Ballot, node: &mut Local, cx: &mut Cx<'_>) {
         if !self.paxos.promise(ballot) {
             return;
         }
-        // Each ballot gives its owner the full time.
+        // The owner of each ballot gets the full patience before this member takes over.
         self.ending.turn = None;
         if self.ending.forcing.is_some() && usize::from(ballot.by) != self.me {
             cx.set_timer(Timer::Patience, node.config.patience);
@@ -105,7 +105,7 @@ impl MemberState {
         }
     }
 
-    /// The end of the view is decided, as this peer reports. Any member may have the messages of the cut.
+    /// Fetches the cut of a decided value: first from the peer that sent it, then from any member.
     pub(super) fn learn(&mut self, from: NodeId, value: Value, cx: &mut Cx<'_>) {
         let members = value.view.members.iter().chain(self.view().members.iter());
         let mut others: BTreeSet<NodeId> = members.map(|member| member.id).collect();
@@ -132,7 +132,7 @@ impl MemberState {
     }
 
     fn accept(&mut self, ballot: Ballot, value: Value, node: &mut Local, cx: &mut Cx<'_>) {
-        // The coordinator has accepted its own proposal. If it and this member are a quorum, the value is decided.
+        // The proposer has accepted the value too. If both form a quorum, the value is decided.
         if self.decides(1 << ballot.by | 1 << self.me, cx) {
             self.ending.successor = Some(value.clone().into());
         }

@@ -1,4 +1,4 @@
-//! Which members can hear each other, and which of them to keep (V10). Safety does not depend on this file.
+//! Selects the members that can hear each other (V10). Safety does not depend on this file.
 
 use super::positions::{all, contains, each, select};
 use crate::{id::NodeId, time::Time, view::View};
@@ -8,20 +8,20 @@ use alloc::{
     vec::Vec,
 };
 
-/// The reachable peers, in whatever view.
+/// The reachable peers, inside and outside of the view.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Links {
     /// The peers that are reachable at present.
     pub(super) trusted: BTreeSet<NodeId>,
-    /// Peers that count as reachable until this time, unless their connection is restored or lost before.
-    pub(super) fading: BTreeMap<NodeId, Time>,
+    /// Peers without a link that still count as reachable, each until the given time.
+    pub(super) in_grace: BTreeMap<NodeId, Time>,
 }
 
 impl Links {
     /// Counts these peers as reachable until the given time.
     pub(super) fn expect(&mut self, peers: &[NodeId], until: Time) {
         for peer in peers.iter().filter(|peer| !self.trusted.contains(peer)) {
-            self.fading.entry(*peer).or_insert(until);
+            self.in_grace.entry(*peer).or_insert(until);
         }
     }
 }
@@ -30,9 +30,9 @@ impl Links {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Connectivity {
     me: usize,
-    /// For each position, the members that it can hear according to its last beat.
+    /// For each position, the members that this member could hear at its last beat.
     pub(super) reported: Vec<Option<u64>>,
-    /// The time by which each member must have sent a beat.
+    /// The deadline for the first beat of each member.
     pub(super) beats_due: Option<Time>,
     /// The members that count as unreachable, although a later instance may be running (V7).
     absent: u64,
@@ -49,13 +49,13 @@ impl Connectivity {
         self.reported[from].replace(hears).is_none()
     }
 
-    /// The listed instance of this member has ended.
+    /// Notes that the listed instance of a member has ended.
     pub(super) fn on_ended(&mut self, member: usize) {
         self.absent |= 1 << member;
         self.reported[member] = None;
     }
 
-    /// Gives up the members that have sent no beat in time.
+    /// Marks the members as absent that have sent no beat in time.
     pub(super) fn expire(&mut self, now: Time) {
         if self.beats_due.take_if(|due| *due <= now).is_some() {
             self.absent = select(all(self.reported.len()), |p| self.reported[p].is_none());
@@ -64,7 +64,7 @@ impl Connectivity {
 
     /// The members that this one can hear, itself included.
     pub(super) fn heard(&self, view: &View, links: &Links) -> u64 {
-        let is_linked = |id| links.trusted.contains(&id) || links.fading.contains_key(&id);
+        let is_linked = |id| links.trusted.contains(&id) || links.in_grace.contains_key(&id);
         select(all(view.len()) & !self.absent, |p| is_linked(view.members[p].id)) | 1 << self.me
     }
 
@@ -73,8 +73,8 @@ impl Connectivity {
         select(heard, |p| self.reported[p].is_none_or(|hears| contains(hears, self.me)))
     }
 
-    /// Selects members of `keep` that can all hear each other. Removes the member with the most missing connections
-    /// again and again, and the last one of equals.
+    /// Selects members of `keep` that can all hear each other. Repeatedly drops the member with the
+    /// most missing connections, and among equals the last one.
     pub(super) fn fully_connected(&self, heard: u64, mut keep: u64) -> u64 {
         let others = each(heard & !(1 << self.me));
         let witnessed = others.fold(heard, |known, p| known | self.reported[p].unwrap_or(0));

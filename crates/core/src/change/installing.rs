@@ -1,9 +1,9 @@
-//! Installs decided values. Only they change the role of a node in its group.
+//! Installs decided values, which change the role of a node in its group.
 
 use super::{
     connectivity::Links,
     positions::{contains, each},
-    state::{Cx, FAREWELL, MemberState, Outside, Role, ViewChange},
+    state::{Cx, LINGER, MemberState, Outside, Role, ViewChange},
     types::{Body, Event, ForceError, Message, Report, Timer},
     validity::{follows, is_consistent},
 };
@@ -33,18 +33,17 @@ impl ViewChange {
             return self.on_forced(value, cx);
         }
         let is_next = is_successor(known, number);
+        let can_close = is_next && is_listed && !value.loss;
         match &mut self.role {
             _ if number <= known => {}
             Role::Member(member) if is_next && !follows(&value, &member.installed) => {
                 self.node.ignored.add();
             }
-            Role::Member(member) if is_next && member.remembers() && is_listed && !value.loss => {
-                member.learn(from, value, cx);
-            }
+            Role::Member(it) if can_close && it.has_stored_order() => it.learn(from, value, cx),
             Role::Member(member) if member.mute => self.install(value, cx),
             Role::Member(_) if own.is_none() => self.leave_group(&value, cx),
             Role::Member(_) if !is_kept => {
-                // This member is admitted anew (V7). It was left out in between, unless all start anew (V5).
+                // A new incarnation (V7) follows a removal that this member missed, or a loss (V5).
                 if !value.loss {
                     self.leave_group(&value, cx);
                 }
@@ -57,8 +56,8 @@ impl ViewChange {
         }
     }
 
-    /// The value of a recovery follows the view here if it lists this node, which proves that this node agreed, and if
-    /// no other successor is known (V9).
+    /// Installs the value of a recovery if no other successor is known, and if the value lists this
+    /// node, which proves that this node agreed (V9).
     fn on_forced(&mut self, value: Value, cx: &mut Cx<'_>) {
         let Some((recovery, member)) = value.recovery.zip(self.member()) else { return };
         let number = value.view.number;
@@ -72,8 +71,8 @@ impl ViewChange {
         self.install(value, cx);
     }
 
-    /// Messages of other groups are ignored (V9). But a member of the former group that agreed to this one may not have
-    /// heard of it.
+    /// Ignores a message of another group (V9). If the sender agreed to the recovery that created
+    /// this group and has missed the result, sends it the result.
     pub(super) fn on_other_group(&mut self, from: NodeId, message: &Message, cx: &mut Cx<'_>) {
         let forced = self.node.forced.as_deref().filter(|it| it.view.position(from).is_some());
         let is_for = |it: &Message| (it.cluster, it.view) == (message.cluster, message.view);
@@ -81,13 +80,13 @@ impl ViewChange {
             return self.node.ignored.add();
         };
         if let Role::Member(member) = &mut self.role
-            && member.told.insert(from)
+            && member.notified.insert(from)
         {
             cx.send(from, announcement);
         }
     }
 
-    /// Installs the value that the last input has decided or completed here, if there is one.
+    /// Installs the decided value, if the last input has made it available.
     pub(super) fn install_successor(&mut self, cx: &mut Cx<'_>) {
         let Role::Member(member) = &mut self.role else { return };
         let Some(value) = member.ending.successor.take() else { return };
@@ -101,7 +100,7 @@ impl ViewChange {
 
     pub(super) fn install(&mut self, value: Value, cx: &mut Cx<'_>) {
         if let Some(recovery) = value.recovery {
-            // In a recovered group, members count as reachable only after they have sent a message in it.
+            // Members count as reachable only after they have sent a message in the new group.
             if core::mem::replace(&mut self.node.cluster, recovery.cluster) != recovery.cluster {
                 self.node.links = Links::default();
             }
@@ -131,11 +130,11 @@ impl ViewChange {
         // Leaving members wait for this message.
         cx.send_many(&gone, member.beat(node));
         member.continue_leaving(node, cx);
-        member.consider(node, cx);
+        member.check_view(node, cx);
         self.role = Role::Member(member.into());
     }
 
-    /// Notes the members that the next view leaves out. The last member stays for those that may want to return.
+    /// Notes the members that the next view removes. The last member waits for them to rejoin.
     fn note_departures(&mut self, next: &Value, now: Time) {
         let Self { node, role: Role::Member(member) } = self else { return };
         let (listed, leavers) = (&member.view().members, member.ending.leavers);
@@ -146,13 +145,13 @@ impl ViewChange {
         }
         let is_out = |p: usize| next.view.position(listed[p].id).is_none();
         let for_slow = u32::from(node.evictions.waiting(now).next().is_some());
-        let times = if each(member.all() & !leavers).any(is_out) { FAREWELL } else { for_slow };
-        node.farewell = now + node.config.patience * times;
-        node.parting = each(leavers).map(|p| listed[p].id).collect();
+        let times = if each(member.all() & !leavers).any(is_out) { LINGER } else { for_slow };
+        node.linger_until = now + node.config.patience * times;
+        node.last_leavers = each(leavers).map(|p| listed[p].id).collect();
     }
 
-    /// Whether the value lists this instance or an earlier one. That one may have been admitted, and have ended before
-    /// it could save the view or promise anything in it (V6).
+    /// Whether the value lists this instance or an earlier one, which may have ended before it
+    /// could save the view that admitted it (V6).
     fn is_listed_in(&self, value: &Value) -> bool {
         let listed = self.member().map(|member| member.view().members[member.me].life);
         let mut own =
@@ -160,13 +159,14 @@ impl ViewChange {
         own.any(|instance| value.view.position_of(self.node.id, instance).is_some())
     }
 
-    /// Represents an earlier instance that received nothing in the view, since it would have saved the view first. So
-    /// nothing was forgotten if the previous messages are present (T9). Before the first view there are none.
+    /// Begins a view in place of an earlier instance. That instance never saved the view, so it
+    /// received nothing there. The memory is intact if this node has all earlier messages (T9).
     fn begin_mute(&mut self, value: Value, cx: &mut Cx<'_>) {
         let (number, ceiling) = (value.view.number, value.order.position);
-        let before = self.member().filter(|member| member.remembers() && !value.loss);
-        let knows = number == 1 || before.is_some_and(|it| is_successor(it.view().number, number));
-        self.node.remembered = knows.then(|| value.order.beginning());
+        let before = self.member().filter(|member| member.has_stored_order() && !value.loss);
+        let is_intact =
+            number == 1 || before.is_some_and(|it| is_successor(it.view().number, number));
+        self.node.stored_order = is_intact.then(|| value.order.beginning());
         let record = Record::of(self.node.cluster, self.node.instances(), value);
         self.restore(Record { ceiling, ..record }, cx);
     }
@@ -190,23 +190,23 @@ impl ViewChange {
             member.ceiling = record.ceiling;
         }
         // Before the first message, there is nothing to forget (V5).
-        let order = node.remembered.take().or(member.silent.then(|| value.order.beginning()));
+        let order = node.stored_order.take().or(member.silent.then(|| value.order.beginning()));
         let (life, ceiling) = (Some(node.config.life), member.ceiling);
         member.ending.report = Some(Report { life, order, ceiling, ..Report::default() });
         member.save(node, cx);
         cx.emit(Event::Restored { value: value.into() });
         node.arm_grace(member.connectivity.beats_due, cx);
         member.send_beats(node, cx);
-        member.consider(node, cx);
+        member.check_view(node, cx);
         self.role = Role::Member(member.into());
     }
 
-    /// Some messages of the decided cut are missing everywhere, because the members that had them restarted without
-    /// memory. This member continues without memory like them (V5, V6).
-    pub(super) fn on_lacking(&mut self, cx: &mut Cx<'_>) {
+    /// Gives up the memory of this member, because messages of the decided cut were lost with the
+    /// restarted members that had them (V5, V6).
+    pub(super) fn on_cut_missing(&mut self, cx: &mut Cx<'_>) {
         let Some(member) = self.member() else { return };
         let (Some(value), mute) = (member.paxos.decided().cloned(), member.mute) else { return };
-        // A member that cannot be heard may still have them.
+        // An unreachable member may still have the messages.
         if value.view.peers(self.node.id).iter().all(|id| self.node.links.trusted.contains(id)) {
             self.cancel_force(cx);
             if !mute {
@@ -220,9 +220,10 @@ impl ViewChange {
         self.cancel_force(cx);
         let too_slow = |it: &MemberState| it.paces.too_slow(it.view(), it.heard(&self.node));
         let slow = self.member().is_some_and(|member| contains(too_slow(member), member.me));
-        let succeeded = self.member().is_some_and(|it| it.ending.heard_of >= value.view.number);
+        let is_released =
+            self.member().is_some_and(|it| it.ending.highest_view >= value.view.number);
         let decided = Some(value.clone().into());
-        let outside = Outside { decided, succeeded, ..Outside::default() };
+        let outside = Outside { decided, is_released, ..Outside::default() };
         cx.cancel_timer(Timer::Patience);
         cx.cancel_timer(Timer::Repeat);
         self.node.repeating = false;

@@ -1,7 +1,7 @@
 //! Routes each input to its handler, by the role of the node.
 
 use super::{
-    joiners::Candidate,
+    joiners::Joiner,
     paxos::Promise,
     positions::each,
     state::{Cx, Leaving, Local, MemberState, Outside, Role, ViewChange},
@@ -9,7 +9,7 @@ use super::{
     validity::{follows, is_possible},
 };
 use crate::{
-    id::NodeId,
+    id::{Name, NodeId},
     protocol::{Context, Input, InputOf, Protocol},
     view::{Ballot, Record, View},
 };
@@ -27,12 +27,42 @@ impl Protocol for ViewChange {
         match (input, &mut self.role) {
             (Input::Start(Some(saved)), _) => self.on_start(saved.record, cx),
             (Input::Message { from, message }, _) => self.on_message(from, message, cx),
-            (Input::Command(command), _) => self.on_command(command, cx),
             (Input::Timer(Timer::Grace), _) => self.on_grace(cx),
             (Input::Timer(Timer::Repeat), Role::Member(member)) => member.on_repeat(node, cx),
             (Input::Timer(Timer::Repeat), Role::Outside(outside)) => outside.on_repeat(node, cx),
             (Input::Timer(Timer::Patience), Role::Member(member)) => member.on_patience(node, cx),
             (Input::Timer(Timer::Patience), Role::Outside(it)) => it.on_patience(node, cx),
+            (Input::Command(Command::Found { cluster, value }), Role::None | Role::Outside(_)) => {
+                node.cluster = cluster;
+                self.install(*value, cx);
+            }
+            (Input::Command(Command::Join { cluster }), _) => self.on_join(cluster),
+            (Input::Command(Command::Trust(peer)), _) => self.on_trust(peer, cx),
+            (Input::Command(Command::Suspect { peer, link }), _) => self.on_suspect(peer, link, cx),
+            (Input::Command(Command::Remember(report)), _) => node.stored_order = Some(report),
+            (Input::Command(Command::Lacking), _) => self.on_cut_missing(cx),
+            (Input::Command(Command::Leave), _) => self.on_leave(cx),
+            (Input::Command(Command::Pace(pace)), Role::Member(it)) => it.on_pace(pace, node, cx),
+            (Input::Command(Command::Beat), Role::Member(member)) => member.on_beat_due(node, cx),
+            (Input::Command(Command::Beat), Role::Outside(outside)) => outside.notified.clear(),
+            (Input::Command(Command::Report { order, lock }), Role::Member(member)) => {
+                let report = Report { order, lock: lock.map(|lock| *lock), ..Report::default() };
+                member.on_report(report, node, cx);
+            }
+            (Input::Command(Command::Gathered), Role::Member(it)) => it.on_gathered(node, cx),
+            (Input::Command(Command::Stray { peer, view }), Role::Member(member)) => {
+                member.on_stray(peer, view, node, cx);
+            }
+            (Input::Command(Command::Raise { position }), Role::Member(member)) => {
+                member.on_raise(position, node, cx);
+            }
+            (Input::Command(Command::Renew), Role::Member(member)) => member.on_renew(0, node, cx),
+            (Input::Command(Command::Exceed(view)), Role::Member(member)) => {
+                member.on_renew(view, node, cx);
+            }
+            (Input::Command(Command::Ready), Role::Outside(outside)) => outside.on_ready(node, cx),
+            (Input::Command(Command::Force(names)), _) => self.on_force(&names, cx),
+            // The other inputs mean nothing in this role.
             _ => {}
         }
         self.install_successor(cx);
@@ -49,40 +79,16 @@ impl ViewChange {
         }
     }
 
-    fn on_command(&mut self, command: Command, cx: &mut Cx<'_>) {
-        let node = &mut self.node;
-        match (command, &mut self.role) {
-            (Command::Found { cluster, value }, Role::None | Role::Outside(_)) => {
-                node.cluster = cluster;
-                self.install(*value, cx);
-            }
-            (Command::Join { cluster }, Role::None | Role::Outside(_))
-                if node.cluster != cluster =>
-            {
-                (node.cluster, self.role) = (cluster, Role::Outside(Outside::default()));
-            }
-            (Command::Trust(peer), _) => self.on_trust(peer, cx),
-            (Command::Suspect { peer, link }, _) => self.on_suspect(peer, link, cx),
-            (Command::Remember(report), _) => node.remembered = Some(report),
-            (Command::Lacking, _) => self.on_lacking(cx),
-            (Command::Leave, _) => self.on_leave(cx),
-            (Command::Pace(pace), Role::Member(member)) => member.on_pace(pace, node, cx),
-            (Command::Beat, Role::Member(member)) => member.on_beat_due(node, cx),
-            (Command::Beat, Role::Outside(outside)) => outside.told.clear(),
-            (Command::Report { order, lock }, Role::Member(member)) => {
-                let report = Report { order, lock: lock.map(|lock| *lock), ..Report::default() };
-                member.on_report(report, node, cx);
-            }
-            (Command::Gathered, Role::Member(member)) => member.on_gathered(node, cx),
-            (Command::Stray { peer, view }, Role::Member(it)) => it.on_stray(peer, view, node, cx),
-            (Command::Raise { position }, Role::Member(it)) => it.on_raise(position, node, cx),
-            (Command::Renew, Role::Member(member)) => member.on_renew(0, node, cx),
-            (Command::Exceed(view), Role::Member(member)) => member.on_renew(view, node, cx),
-            (Command::Ready, Role::Outside(outside)) => outside.on_ready(node, cx),
-            (Command::Force(names), Role::Member(member)) => member.on_force(&names, node, cx),
-            (Command::Force(_), _) => cx.emit(Event::ForceRefused(ForceError::NotAMember)),
-            // The other commands mean nothing in this role.
-            _ => {}
+    fn on_join(&mut self, cluster: u64) {
+        if !self.is_listed() && self.node.cluster != cluster {
+            (self.node.cluster, self.role) = (cluster, Role::Outside(Outside::default()));
+        }
+    }
+
+    fn on_force(&mut self, names: &[Name], cx: &mut Cx<'_>) {
+        match &mut self.role {
+            Role::Member(member) => member.on_force(names, &mut self.node, cx),
+            _ => cx.emit(Event::ForceRefused(ForceError::NotAMember)),
         }
     }
 
@@ -102,7 +108,7 @@ impl ViewChange {
 
     fn on_trust(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
         self.node.links.trusted.insert(peer);
-        self.node.links.fading.remove(&peer);
+        self.node.links.in_grace.remove(&peer);
         match &mut self.role {
             Role::Member(member) => {
                 if member.mute {
@@ -119,10 +125,10 @@ impl ViewChange {
     fn on_suspect(&mut self, peer: NodeId, link: bool, cx: &mut Cx<'_>) {
         let was_trusted = self.node.links.trusted.remove(&peer);
         if !link {
-            self.node.links.fading.remove(&peer);
+            self.node.links.in_grace.remove(&peer);
         } else if was_trusted {
             // A link that is restored at once does not count as lost.
-            self.node.links.fading.insert(peer, cx.now() + self.node.config.grace);
+            self.node.links.in_grace.insert(peer, cx.now() + self.node.config.grace);
             self.node.arm_grace(self.member().and_then(|it| it.connectivity.beats_due), cx);
         }
         if let Role::Member(member) = &mut self.role {
@@ -133,7 +139,7 @@ impl ViewChange {
     }
 
     fn on_grace(&mut self, cx: &mut Cx<'_>) {
-        self.node.links.fading.retain(|_, until| *until > cx.now());
+        self.node.links.in_grace.retain(|_, until| *until > cx.now());
         let Role::Member(member) = &mut self.role else { return self.node.arm_grace(None, cx) };
         member.connectivity.expire(cx.now());
         self.node.arm_grace(member.connectivity.beats_due, cx);
@@ -149,7 +155,7 @@ impl ViewChange {
         }
     }
 
-    /// Others have recovered the group without this node.
+    /// Notes that others have recovered the group without this node.
     pub(crate) fn note_superseded(&mut self) {
         self.node.superseded = Some(self.node.cluster);
     }
@@ -203,7 +209,7 @@ impl ViewChange {
         self.node.config.evict_slow
     }
 
-    /// For each position, the amount of data that the member last reported as under way to it.
+    /// For each position, the last [`Pace::underway`](crate::multicast::Pace::underway).
     pub fn underway(&self) -> Vec<u64> {
         self.member().iter().flat_map(|it| &it.paces.reported).map(|pace| pace.underway).collect()
     }
@@ -229,14 +235,14 @@ impl MemberState {
     fn on_message(&mut self, peer: NodeId, message: Message, node: &mut Local, cx: &mut Cx<'_>) {
         let Message { view, body, .. } = message;
         if let Body::Beat { .. } = body {
-            self.ending.heard_of = self.ending.heard_of.max(view);
+            self.ending.highest_view = self.ending.highest_view.max(view);
         }
         let position = self.view().position(peer).filter(|position| *position != self.me);
         let owns = |ballot: Ballot| position == Some(ballot.by.into());
         match (body, position) {
-            (Body::Join { name, life, next, hears, .. }, _) if name.id() == peer => {
-                let (since, heard) = (cx.now(), cx.now());
-                self.on_join(Candidate { name, life, next, hears, since, heard }, node, cx);
+            (Body::Join { name, life: instance, next, hears, .. }, _) if name.id() == peer => {
+                let (first, last) = (cx.now(), cx.now());
+                self.on_join(Joiner { name, instance, next, hears, first, last }, node, cx);
             }
             (Body::JoinRefused { .. }, _) => {}
             _ if view != self.view().number => self.on_stray(peer, view, node, cx),

@@ -1,4 +1,4 @@
-//! The basic steps of a member: it combines its parts, saves its record, and sends its beats.
+//! The basic steps of a member: queries of its state, saving the record, and sending beats.
 
 use super::{
     connectivity::Connectivity,
@@ -7,7 +7,7 @@ use super::{
     pace::Paces,
     paxos::{Paxos, Proposer},
     positions::all,
-    state::{Cx, Ending, FAREWELL, Local, MemberState},
+    state::{Cx, Ending, LINGER, Local, MemberState},
     types::{Body, Event, Message},
 };
 use crate::{
@@ -19,8 +19,8 @@ use crate::{
 };
 use alloc::{collections::BTreeSet, vec::Vec};
 
-/// The others wait this many times the patience for a newcomer to catch up (V4).
-const CATCHING_UP: u32 = 16;
+/// How long members wait for a newcomer to catch up, as a multiple of the patience (V4).
+const CATCH_UP_WAIT: u32 = 16;
 
 impl MemberState {
     /// Begins a view. The other members count as reachable for the time of the patience.
@@ -36,13 +36,13 @@ impl MemberState {
             ceiling: installed.order.position + POSITIONS_AHEAD,
             silent: rules::known_to(view.members[me].life) >= 1 && installed.order.position == 0,
             stopped: None,
-            awaited_until: now + patience * CATCHING_UP,
+            catch_up_until: now + patience * CATCH_UP_WAIT,
             paxos: Paxos::default(),
             connectivity: Connectivity::new(view, me, now + patience),
             paces: Paces::new(view),
             joiners: Joiners::new(view, me),
             ending: Ending::default(),
-            told: BTreeSet::new(),
+            notified: BTreeSet::new(),
             installed,
         }
     }
@@ -65,7 +65,7 @@ impl MemberState {
     }
 
     /// Whether this instance replaces an earlier one that stored the total order (T9).
-    pub(super) fn remembers(&self) -> bool {
+    pub(super) fn has_stored_order(&self) -> bool {
         self.mute && self.ending.report.as_ref().is_some_and(|report| report.order.is_some())
     }
 
@@ -80,15 +80,15 @@ impl MemberState {
         self.connectivity.heard(self.view(), &node.links)
     }
 
-    /// The members of the next view: those that can hear each other and are not too slow, unless too few would
-    /// remain (V11).
+    /// The members to keep in the next view: those that can hear each other. Slow ones are left out
+    /// if the rest is a quorum (V11).
     pub(super) fn keep(&self, node: &Local) -> u64 {
         let among = |members| self.connectivity.fully_connected(self.heard(node), members);
         let keep = among(self.all() & !self.paces.slow);
         if self.paces.slow == 0 || self.view().is_quorum(keep) { keep } else { among(self.all()) }
     }
 
-    /// The input for a next view with this number, in which nobody joins or leaves.
+    /// Returns the input for computing view `number`, without joiners and leavers.
     pub(super) fn next_view<'a>(
         &'a self,
         by: &'a Proposer,
@@ -137,7 +137,7 @@ impl MemberState {
         self.save(node, cx);
     }
 
-    /// Stops the last member. It saves its state of the total order, so a restart loses nothing (V5).
+    /// Stops the last member. Saves the state of the total order, so a restart loses nothing (V5).
     pub(super) fn stop(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
         // `Command::Report` answers the event immediately.
         let Some(report) = &self.ending.report else { return cx.emit(Event::Wedged) };
@@ -149,14 +149,14 @@ impl MemberState {
     pub(super) fn beat(&self, node: &Local) -> Message {
         self.message(Body::Beat {
             hears: self.heard(node),
-            joiners: self.joiners.asking.values().map(|joiner| joiner.life).collect(),
+            joiners: self.joiners.asking.values().map(|joiner| joiner.instance).collect(),
             wedged: self.is_wedged().then(|| self.paxos.promised.unwrap_or_default()),
             pace: self.paces.reported[self.me],
         })
     }
 
-    /// Sends a beat to all members. Without a quorum, it also goes to all other reachable nodes: the group may have
-    /// continued with them (V10).
+    /// Sends a beat to all members. Without a quorum, it also goes to all other reachable nodes:
+    /// the group may have continued with them (V10).
     pub(super) fn send_beats(&mut self, node: &Local, cx: &mut Cx<'_>) {
         self.connectivity.reported[self.me] = Some(self.heard(node));
         cx.send_many(&self.peers, self.beat(node));
@@ -168,15 +168,15 @@ impl MemberState {
 
     /// Handles a message of another view, or of this one while this member is wedged (V1, V10).
     pub(super) fn on_stray(&mut self, from: NodeId, view: u64, node: &mut Local, cx: &mut Cx<'_>) {
-        if self.told.len() >= 2 * MEMBERS_MAX || !self.told.insert(from) {
+        if self.notified.len() >= 2 * MEMBERS_MAX || !self.notified.insert(from) {
             return;
         }
         let is_member = self.view().position(from).is_some();
         if view < self.view().number {
             cx.send(from, node.decided(&self.installed));
             // The peer will want to rejoin, unless it is leaving itself.
-            if !node.parting.contains(&from) {
-                node.farewell = cx.now() + node.config.patience * FAREWELL;
+            if !node.last_leavers.contains(&from) {
+                node.linger_until = cx.now() + node.config.patience * LINGER;
             }
         } else if is_member && view > self.view().number {
             cx.send(from, self.message(Body::Ask));

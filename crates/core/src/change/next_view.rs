@@ -1,7 +1,7 @@
 //! Computes the next view from the reports (V3 to V5), without side effects.
 
 use super::{
-    joiners::Candidate,
+    joiners::Joiner,
     positions::{all, contains, select},
     state::Cx,
     types::Report,
@@ -9,7 +9,7 @@ use super::{
 use crate::{
     branch::{self, Branch},
     id::{InstanceId, NodeId},
-    multicast::{self, Cut},
+    multicast::Cut,
     rules,
     tokenring::{self, Placement},
     view::{EPOCH_VIEWS, Member, Recovery, VIEWS_MAX, Value, View},
@@ -17,7 +17,7 @@ use crate::{
 use alloc::vec::Vec;
 use bytes::Bytes;
 
-/// A group passes up to this number of views one by one, because there are only 128 epochs to skip.
+/// A smaller gap to a rival is closed view by view, because there are only 128 epochs to skip.
 const STEPS_MAX: u64 = 32;
 
 /// The number of the view after this one, on the way to a number above `rival` (V12). Returns
@@ -34,15 +34,14 @@ pub(super) fn number_towards(view: &View, rival: u64) -> Option<u64> {
 
 /// The input for computing the next view.
 pub(super) struct NextView<'a> {
-    /// The group.
     pub(super) cluster: u64,
-    /// The instance of the coordinator.
+    /// The instance of the proposer.
     pub(super) instance: InstanceId,
     /// The number of the next view.
     pub(super) number: u64,
     /// The value that created the current view.
     pub(super) installed: &'a Value,
-    /// The position of the coordinator.
+    /// The position of the proposer.
     pub(super) me: usize,
     /// The reports for this ballot by position.
     pub(super) reports: Vec<Option<&'a Report>>,
@@ -51,28 +50,24 @@ pub(super) struct NextView<'a> {
     /// The members that want to leave.
     pub(super) leavers: u64,
     /// The joiners that can be admitted.
-    pub(super) joiners: Vec<&'a Candidate>,
+    pub(super) joiners: Vec<&'a Joiner>,
 }
 
 impl NextView<'_> {
     /// Computes the next value, or `None` while too little is known (V5).
     pub(super) fn compute(&self, cx: &Cx<'_>) -> Option<Value> {
         let old = &self.installed.view;
-        let n = old.len();
-        let intact = (0..n).filter(|p| self.is_intact(*p)).count();
-        let all = self.reports.iter().all(Option::is_some);
+        let count =
+            |test: fn(&Self, usize) -> bool| (0..old.len()).filter(|p| test(self, *p)).count();
         // V5: any ⌊n/2⌋+1 members that may have acknowledged a message must include one that
         // reported with its memory intact. Mute members have acknowledged nothing.
-        let mute = (0..n).filter(|p| self.is_mute(*p)).count();
-        let needed = n.div_ceil(2).saturating_sub(mute).max(1);
-        let complete = intact >= needed;
-        if !complete && !all {
-            return None;
-        }
-        let value = if complete {
+        let needed = old.len().div_ceil(2).saturating_sub(count(Self::is_mute)).max(1);
+        let value = if count(Self::is_intact) >= needed {
             self.value(self.view(&self.survivors()), cx)
+        } else if self.reports.iter().all(Option::is_some) {
+            self.value_with_loss(cx)
         } else {
-            self.value_with_loss(self.view_anew(), cx)
+            return None;
         };
         Some(self.with_history(value, cx))
     }
@@ -80,8 +75,7 @@ impl NextView<'_> {
     /// The value of a recovery without a quorum: exactly the members that reported continue as
     /// another group (V9). What the others delivered is unknown, so this is a loss.
     pub(super) fn force(&self, recovery: Recovery, cx: &Cx<'_>) -> Value {
-        let value = self.value_with_loss(self.view_anew(), cx);
-        self.with_history(Value { recovery: Some(recovery), ..value }, cx)
+        self.with_history(Value { recovery: Some(recovery), ..self.value_with_loss(cx) }, cx)
     }
 
     /// Computes the value that begins with this view.
@@ -89,10 +83,9 @@ impl NextView<'_> {
         let Value { view: old, order, lock, .. } = self.installed;
         let n = old.len();
         let reported = |p: usize| Some((p, self.reports[p]?.order.as_ref()?));
-        let orders: Vec<(usize, &multicast::Report)> = (0..n).filter_map(reported).collect();
+        let orders: Vec<_> = (0..n).filter_map(reported).collect();
         let order = Cut::of(old, order, &orders, &view, cx);
-        let locks: Vec<Option<(&tokenring::Report, bool)>> =
-            (0..n).map(|p| self.lock_memory(p)).collect();
+        let locks: Vec<_> = (0..n).map(|p| self.lock_memory(p)).collect();
         let lock = Placement::of(old, lock, &locks, &view);
         Value { view, order, lock, loss: false, recovery: None, later: Bytes::new() }
     }
@@ -103,19 +96,19 @@ impl NextView<'_> {
         if rules::known_to(self.instance) >= rules::BRANCHES {
             let old = &self.installed.view;
             let running = select(all(old.len()), |p| self.report(p).is_some());
-            let forks = value.recovery.is_some() || !old.is_quorum(running);
-            let mark =
-                forks.then(|| branch::mark(self.instance, cx.now(), value.recovery.is_some()));
+            let is_forced = value.recovery.is_some();
+            let forks = is_forced || !old.is_quorum(running);
+            let mark = forks.then(|| branch::mark(self.instance, cx.now(), is_forced));
             let branch = Branch::of(self.cluster, self.installed);
             value.later = branch.next(self.number, value.order.position, mark).encode();
         }
         value
     }
 
-    /// V5: a remaining message may have been delivered at another position by members that have
-    /// forgotten it. So no remaining message keeps its place, and no position is assigned twice.
-    fn value_with_loss(&self, view: View, cx: &Cx<'_>) -> Value {
-        let mut value = self.value(view, cx);
+    /// The value after a loss (V5). Members that lost their memory may have delivered the remaining
+    /// messages at other positions. So these are dropped, and no position is assigned twice.
+    fn value_with_loss(&self, cx: &Cx<'_>) -> Value {
+        let mut value = self.value(self.view_after_loss(), cx);
         let ceilings = self.reports.iter().flatten().map(|report| report.ceiling);
         let order = &mut value.order;
         order.lost = true;
@@ -126,6 +119,7 @@ impl NextView<'_> {
         value
     }
 
+    /// The report of the listed instance, not of a later one.
     fn report(&self, position: usize) -> Option<&Report> {
         self.reports[position]
             .filter(|report| report.life == Some(self.installed.view.members[position].life))
@@ -140,16 +134,16 @@ impl NextView<'_> {
     /// The member that continues at this position: as a new incarnation if it restarted (V6).
     fn survivor(&self, position: usize) -> Member {
         let listed = self.installed.view.members[position].clone();
-        let life = self.reports[position].and_then(|report| report.life);
-        match life.filter(|life| *life != listed.life) {
-            Some(life) => Member { life, incarnation: self.number, ..listed },
-            None => listed,
+        match self.reports[position].and_then(|report| report.life) {
+            Some(life) if life != listed.life => {
+                Member { life, incarnation: self.number, ..listed }
+            }
+            _ => listed,
         }
     }
 
-    /// Whether the member was mute all the time: it is the listed instance without its memory, or a
-    /// later one whose predecessors never knew of the view and so cannot have assigned a position
-    /// in it.
+    /// Whether the member was mute in the whole view. Either the listed instance reports no memory,
+    /// or a later instance does, and its ceiling shows that no instance ever knew of the view.
     fn is_mute(&self, position: usize) -> bool {
         let begin = self.installed.order.position;
         let is_unaware = |report: &&Report| report.ceiling == begin;
@@ -169,15 +163,13 @@ impl NextView<'_> {
     }
 
     /// The members that continue (V3.2, H18): those that reported, can be heard by all others, and
-    /// stay. If all members leave, one of them remains as the last, preferably the coordinator.
+    /// stay. If all members leave, one of them remains as the last, preferably the proposer.
     fn survivors(&self) -> Vec<usize> {
-        let reported = |p: &usize| self.is_intact(*p);
-        let goes_on = |p: &usize| contains(self.keep, *p) && !self.leaves(*p);
+        let stays = |p: &usize| self.is_intact(*p) && contains(self.keep, *p) && !self.leaves(*p);
         let n = self.reports.len();
-        let mut survivors: Vec<usize> = (0..n).filter(reported).filter(goes_on).collect();
+        let mut survivors: Vec<usize> = (0..n).filter(stays).collect();
         if survivors.is_empty() {
-            let last = [self.me].into_iter().chain(0..n).find(|p| self.is_intact(*p));
-            survivors.extend(last);
+            survivors.extend([self.me].into_iter().chain(0..n).find(|p| self.is_intact(*p)));
         }
         survivors
     }
@@ -189,41 +181,30 @@ impl NextView<'_> {
         let mut members: Vec<Member> = survivors.iter().map(|p| self.survivor(*p)).collect();
         let is_new = |id: NodeId| survivors.iter().all(|p| old.members[*p].id != id);
         let newcomers = self.joiners.iter().copied().filter(|joiner| is_new(joiner.name.id()));
-        let newcomers: Vec<&Candidate> = newcomers.take(survivors.len()).collect();
+        let newcomers: Vec<&Joiner> = newcomers.take(survivors.len()).collect();
         members.extend(newcomers.iter().map(|joiner| Member {
             id: joiner.name.id(),
             name: joiner.name.clone(),
-            life: joiner.life,
+            life: joiner.instance,
             incarnation: number,
         }));
-        let ring = self.ring(survivors, &newcomers);
-        View {
-            number,
-            members: members.into(),
-            ring: ring.into(),
-            mode: old.mode,
-            lease: old.lease,
-        }
+        let ring = self.ring(survivors, &newcomers).into();
+        View { number, members: members.into(), ring, ..old.clone() }
     }
 
-    /// After a permanent loss of memory, all members that reported start anew. Even a member that
-    /// remembers cannot know what the others delivered (V5). Without a forced recovery, these are
-    /// all members.
-    fn view_anew(&self) -> View {
+    /// The view after a loss: all members that reported, with new incarnations. Even a member with
+    /// intact memory cannot know what the others delivered (V5).
+    fn view_after_loss(&self) -> View {
         let (old, number) = (&self.installed.view, self.number);
         let positions: Vec<usize> = (0..old.len()).filter(|p| self.reports[*p].is_some()).collect();
-        let member = |p: &usize| {
-            let listed = &old.members[*p];
-            let life = self.reports[*p].and_then(|report| report.life).unwrap_or(listed.life);
-            Member { life, incarnation: number, ..listed.clone() }
-        };
+        let member = |p: &usize| Member { incarnation: number, ..self.survivor(*p) };
         let members = positions.iter().map(member).collect();
         View { number, members, ring: self.ring(&positions, &[]).into(), ..old.clone() }
     }
 
     /// The old ring without the lost members. A newcomer is inserted before the member that it
     /// names, or at the end.
-    fn ring(&self, survivors: &[usize], newcomers: &[&Candidate]) -> Vec<u16> {
+    fn ring(&self, survivors: &[usize], newcomers: &[&Joiner]) -> Vec<u16> {
         let old = &self.installed.view;
         let new = |old: &u16| survivors.iter().position(|p| *p == usize::from(*old));
         let mut ring: Vec<u16> = old.ring.iter().filter_map(new).map(|p| p as u16).collect();

@@ -1,18 +1,18 @@
 //! The steps of a node that is not a member: it asks to join, or waits until its leave is known.
 
 use super::{
-    state::{Cx, FAREWELL, Leaving, Local, Outside},
+    state::{Cx, LINGER, Leaving, Local, Outside},
     types::{Body, Event, Message, Timer},
 };
 use crate::{id::NodeId, view::Record};
 use alloc::vec::Vec;
 
-/// The number of consecutive refusals after which the application is told. The first one may come from a member that
-/// has not noticed the end of this node's earlier instance.
-const REFUSALS: u32 = 10;
+/// A refusal is reported once it has been repeated this often. The first ones may come from a
+/// member that has not noticed the end of this node's earlier instance.
+const REFUSALS_MAX: u32 = 10;
 
 impl Outside {
-    /// The view that continued without this node, or 0. Older views refer to an earlier incarnation (V7).
+    /// The view that removed this node, or 0. Older views list an earlier incarnation (V7).
     pub(super) fn since(&self) -> u64 {
         self.decided.as_ref().map_or(0, |value| value.view.number)
     }
@@ -20,11 +20,12 @@ impl Outside {
     /// Saves this instance before the group can learn of it (V6), and asks to join.
     pub(super) fn on_ready(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
         self.ready = true;
-        let lives = node.instances();
-        if node.saved.as_ref().is_none_or(|saved| saved.lives != lives) {
-            let blank = || Record::of_lives(node.cluster, &node.config.name, lives.clone()).into();
+        let instances = node.instances();
+        if node.saved.as_ref().is_none_or(|saved| saved.lives != instances) {
+            let blank =
+                || Record::of_lives(node.cluster, &node.config.name, instances.clone()).into();
             let saved = node.saved.get_or_insert_with(blank);
-            saved.lives = lives;
+            saved.lives = instances;
             cx.save((**saved).clone());
         }
         self.ask_to_join(None, node, cx);
@@ -32,13 +33,13 @@ impl Outside {
     }
 
     /// Sends a join request to one member or to all reachable ones.
-    pub(super) fn ask_to_join(&self, whom: Option<NodeId>, node: &Local, cx: &mut Cx<'_>) {
+    pub(super) fn ask_to_join(&self, to: Option<NodeId>, node: &Local, cx: &mut Cx<'_>) {
         if self.ready && !node.leaves() {
             let hears: Vec<NodeId> = node.links.trusted.iter().copied().collect();
-            let whom = whom.map_or_else(|| hears[..].into(), |peer| [peer].into());
+            let to = to.map_or_else(|| hears[..].into(), |peer| [peer].into());
             let (name, next) = (node.config.name.clone(), node.config.next.clone());
             let body = Body::Join { name, life: node.config.life, next, hears, shares: true };
-            cx.send_many(&whom, Message { cluster: node.cluster, view: self.since(), body });
+            cx.send_many(&to, Message { cluster: node.cluster, view: self.since(), body });
         }
     }
 
@@ -57,14 +58,14 @@ impl Outside {
                 Body::Join { life, .. } => value.view.position_of(from, *life),
                 _ => value.view.position(from),
             };
-            self.called |= remains.is_some();
-            if self.told.insert(from) {
+            self.is_awaited |= remains.is_some();
+            if self.notified.insert(from) {
                 cx.send(from, node.decided(value));
             }
         }
         match message.body {
             Body::Beat { .. } if message.view >= since => {
-                self.succeeded = true;
+                self.is_released = true;
                 if node.leaves() {
                     node.finish_leaving(cx);
                 }
@@ -76,7 +77,7 @@ impl Outside {
             Body::JoinRefused { reason } => {
                 let (last, times) = &mut self.refused;
                 *times = if last.replace(reason) == Some(reason) { *times + 1 } else { 1 };
-                if *times == REFUSALS {
+                if *times == REFUSALS_MAX {
                     cx.emit(Event::JoinRefused(reason));
                 }
             }
@@ -84,18 +85,18 @@ impl Outside {
         }
     }
 
-    /// The remaining members may lack messages that only this node has, until one of them is in the new view.
+    /// Waits until a remaining member is in the new view: it may need messages from this node.
     pub(super) fn leave(&self, node: &mut Local, cx: &mut Cx<'_>) {
-        if self.decided.is_none() || self.succeeded {
+        if self.decided.is_none() || self.is_released {
             return node.finish_leaving(cx);
         }
-        cx.set_timer(Timer::Patience, node.config.patience * FAREWELL);
+        cx.set_timer(Timer::Patience, node.config.patience * LINGER);
         node.repeat_later(cx);
     }
 
-    /// A leaving node stays while a remaining member still calls it.
+    /// A leaving node stays while a remaining member still sends to it in the old view.
     pub(super) fn on_patience(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
-        if node.leaves() && core::mem::take(&mut self.called) {
+        if node.leaves() && core::mem::take(&mut self.is_awaited) {
             cx.set_timer(Timer::Patience, node.config.patience);
         } else if node.leaves() {
             node.finish_leaving(cx);
@@ -106,7 +107,7 @@ impl Outside {
     pub(super) fn on_repeat(&self, node: &mut Local, cx: &mut Cx<'_>) {
         match (node.leaving, &self.decided) {
             (Leaving::No, _) if self.ready => self.ask_to_join(None, node, cx),
-            (Leaving::Asked, Some(value)) if !self.succeeded => {
+            (Leaving::Asked, Some(value)) if !self.is_released => {
                 cx.send_many(&value.view.peers(node.id), node.decided(value));
             }
             _ => return,

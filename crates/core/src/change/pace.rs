@@ -27,19 +27,19 @@ impl Paces {
         Self { reported, slow: 0, suspected: 0 }
     }
 
-    /// The members that lack messages from before the view (V4).
+    /// The members that are missing messages from before the view (V4).
     pub(super) fn behind(&self) -> u64 {
         select(all(self.reported.len()), |p| self.reported[p].behind)
     }
 
-    /// Called with each heartbeat. If all members are slow, some accuse the others first, and by the second time these
-    /// have answered.
-    pub(super) fn judge(&mut self, view: &View, heard: u64) {
+    /// Updates the slow members at a heartbeat. One heartbeat is not enough: if all members are
+    /// slow, some accuse the others before these can accuse them in turn.
+    pub(super) fn update(&mut self, view: &View, heard: u64) {
         let slow = self.too_slow(view, heard);
         self.slow = slow & core::mem::replace(&mut self.suspected, slow);
     }
 
-    /// The members that are accused by enough others which are not accused by enough themselves.
+    /// The members that a quorum accuses. Accusers that a quorum accuses do not count.
     pub(super) fn too_slow(&self, view: &View, heard: u64) -> u64 {
         self.accused_by(view, heard & !self.accused_by(view, heard))
     }
@@ -55,13 +55,13 @@ impl Paces {
     }
 }
 
-/// The instances that were left out as too slow: how often that happened before, and until when they must wait.
+/// For each instance that was removed as too slow: its earlier removals, and when it may rejoin.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Evictions(BTreeMap<InstanceId, (u32, Time)>);
 
 impl Evictions {
-    /// Each time, an instance has to wait twice as long, up to a limit. This is forgotten after it has kept up for the
-    /// longest waiting time.
+    /// Records removals. Each one doubles the waiting time of the instance, up to a limit. An
+    /// instance that has kept up for the longest waiting time is forgotten.
     pub(super) fn add(
         &mut self,
         slow: impl Iterator<Item = InstanceId>,

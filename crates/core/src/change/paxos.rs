@@ -1,4 +1,4 @@
-//! The state of the Paxos instance that ends one view (V1, V3). It knows nothing of the members' health.
+//! The state of the Paxos instance that ends one view (V1, V3). It ignores the members' health.
 
 use super::{
     positions::contains,
@@ -39,7 +39,7 @@ pub(super) struct Proposer {
     pub(super) ballot: Ballot,
     pub(super) phase: Phase,
     /// Whether the time for reports beyond a quorum is over.
-    pub(super) impatient: bool,
+    pub(super) is_overdue: bool,
     /// The promises by position.
     promises: BTreeMap<usize, Promise>,
 }
@@ -65,7 +65,7 @@ impl Paxos {
         self.largest = self.largest.max(ballot);
     }
 
-    /// Promises a ballot and drops the work for smaller ones. Returns false if the ballot is not larger.
+    /// Promises a ballot and drops the work for smaller ones. Returns false if it is not larger.
     pub(super) fn promise(&mut self, ballot: Ballot) -> bool {
         if self.promised >= Some(ballot) {
             return false;
@@ -79,9 +79,8 @@ impl Paxos {
 
     /// The answer to a ballot that is smaller than the promised one.
     pub(super) fn refusal(&self, ballot: Ballot) -> Option<Body> {
-        self.promised
-            .filter(|promised| *promised > ballot)
-            .map(|promised| Body::Refuse { promised })
+        let promised = self.promised?;
+        (promised > ballot).then_some(Body::Refuse { promised })
     }
 
     /// The decided value, while the messages of its cut are being fetched.
@@ -104,14 +103,16 @@ impl Paxos {
 impl Proposer {
     pub(super) fn new(ballot: Ballot, own: Promise) -> Self {
         let promises = BTreeMap::from([(usize::from(ballot.by), own)]);
-        Self { ballot, phase: Phase::Collecting, impatient: false, promises }
+        Self { ballot, phase: Phase::Collecting, is_overdue: false, promises }
     }
 
-    /// Adds a promise and returns whether it counts. It does not after the proposal (V3), nor if a restarted member
-    /// would withdraw what it reported before (V5).
+    /// Adds a promise and returns true, unless a value is already chosen (V3), or a restarted
+    /// member would withdraw its earlier report (V5).
     pub(super) fn add(&mut self, from: usize, promise: Promise) -> bool {
-        let knew = self.promises.get(&from).is_some_and(|before| before.report.order.is_some());
-        let counts = self.phase == Phase::Collecting && (!knew || promise.report.order.is_some());
+        let had_memory =
+            self.promises.get(&from).is_some_and(|before| before.report.order.is_some());
+        let counts =
+            self.phase == Phase::Collecting && (!had_memory || promise.report.order.is_some());
         if counts {
             self.promises.insert(from, promise);
         }
@@ -129,12 +130,12 @@ impl Proposer {
     }
 
     /// The value that an earlier ballot may have decided (V3.1).
-    pub(super) fn inherited(&self) -> Option<&Value> {
+    pub(super) fn last_accepted(&self) -> Option<&Value> {
         let accepted = self.promises.values().filter_map(|promise| promise.accepted.as_deref());
         accepted.max_by_key(|(ballot, _)| *ballot).map(|(_, value)| value)
     }
 
-    /// The messages of the cut that each other member holds. Members that accepted the value hold all of them.
+    /// The messages of the cut that each other member holds: all, if it has accepted the value.
     pub(super) fn holders(&self, view: &View, value: &Value) -> Vec<Holder> {
         let others = self.promises.iter().filter(|(p, _)| **p != usize::from(self.ballot.by));
         let holder = |(p, Promise { accepted, report }): (&usize, &Promise)| {
@@ -146,7 +147,7 @@ impl Proposer {
         others.filter_map(holder).collect()
     }
 
-    /// The request that this member has not answered yet.
+    /// The request that `member` has not answered yet.
     pub(super) fn unanswered(&self, member: usize) -> Option<Body> {
         let ballot = self.ballot;
         match &self.phase {

@@ -5,7 +5,7 @@ use super::{
     paxos::{Phase, Promise, Proposer, Purpose},
     state::{Cx, Local, MemberState},
     types::{Body, Event, ForceError, Timer},
-    validity::{follows, is_sensible},
+    validity::{follows, is_valid_report},
 };
 use crate::{
     multicast::Holder,
@@ -15,7 +15,7 @@ use crate::{
 use alloc::vec::Vec;
 
 impl MemberState {
-    /// Asks the others for their promises. The own one is saved.
+    /// Asks the others for their promises, after this member has saved its own.
     pub(super) fn prepare(&mut self, proposer: Proposer, node: &mut Local, cx: &mut Cx<'_>) {
         cx.send_many(&self.peers, self.message(Body::Prepare { ballot: proposer.ballot }));
         self.paxos.proposer = Some(proposer);
@@ -33,7 +33,7 @@ impl MemberState {
         cx: &mut Cx<'_>,
     ) {
         let is_valid = promise.accepted.as_ref().is_none_or(|it| follows(&it.1, &self.installed))
-            && is_sensible(&promise.report, self.view().len());
+            && is_valid_report(&promise.report, self.view().len());
         let Some(proposer) = self.paxos.proposer_of(ballot) else { return };
         if !is_valid {
             node.ignored.add();
@@ -42,7 +42,7 @@ impl MemberState {
         }
     }
 
-    /// Chooses a value after a quorum has promised, and the others have, too, or their time is over.
+    /// Chooses a value once a quorum has promised, and the others have promised or timed out.
     pub(super) fn check_promises(&mut self, node: &Local, cx: &mut Cx<'_>) {
         let Some(proposer) = &self.paxos.proposer else { return };
         if let Some((dead, _)) = self.ending.forcing {
@@ -52,26 +52,26 @@ impl MemberState {
             };
         }
         let (keep, promised) = (self.keep(node), proposer.promised());
-        let waits = keep & !promised != 0 && !proposer.impatient;
+        let waits = keep & !promised != 0 && !proposer.is_overdue;
         if proposer.phase != Phase::Collecting || !self.decides(promised, cx) || waits {
             return;
         }
         let Some(value) = self.choose(proposer, keep, node, cx) else { return };
         let holders = proposer.holders(self.view(), &value);
-        let purpose = Purpose::Propose { is_new: proposer.inherited().is_none() };
+        let purpose = Purpose::Propose { is_new: proposer.last_accepted().is_none() };
         self.paxos.enter(Phase::Gathering);
         cx.set_timer(Timer::Patience, node.config.patience);
         self.gather((purpose, value), holders, cx);
     }
 
-    /// Chooses a value that may have been decided already (V3.1), or computes a new one from the reports (V3.2).
-    /// Returns `None` while too little is known.
+    /// Chooses a value that may have been decided already (V3.1), or computes a new one from the
+    /// reports (V3.2). Returns `None` while too little is known.
     fn choose(&self, proposer: &Proposer, keep: u64, node: &Local, cx: &Cx<'_>) -> Option<Value> {
-        if let Some(value) = proposer.inherited().filter(|_| !cx.has(Mutation::ProposesAnew)) {
+        if let Some(value) = proposer.last_accepted().filter(|_| !cx.has(Mutation::ProposesAnew)) {
             return Some(value.clone());
         }
         if !self.decides(keep & proposer.promised(), cx) {
-            // A view with only these members could not survive the next failure. More may soon be reachable.
+            // A view of these members could not survive a failure. More may soon be reachable.
             return None;
         }
         let number = number_towards(self.view(), self.ending.rival_view)?;
@@ -110,8 +110,8 @@ impl MemberState {
         self.check_promises(node, cx);
     }
 
-    /// Fetches the messages of the cut before a value is proposed, accepted or installed (T7). A new value needs all of
-    /// them, because the next ballot may find another one (V5).
+    /// Fetches the messages of the cut before a value is proposed, accepted or installed (T7). A
+    /// new value needs all of them, because a later ballot could still choose another value (V5).
     pub(super) fn gather(&mut self, next: (Purpose, Value), holders: Vec<Holder>, cx: &mut Cx<'_>) {
         if self.paxos.gathering.as_ref() != Some(&next) {
             let insists = next.0 == Purpose::Propose { is_new: true };
@@ -120,8 +120,8 @@ impl MemberState {
         }
     }
 
-    /// Proposes a value whose messages are present. A new one is computed again if a newcomer has left meanwhile: the
-    /// group would wait for it if all others lost their memory.
+    /// Proposes a value whose messages are present. A new one is computed again if a newcomer has
+    /// left meanwhile: the group would wait for it if all others lost their memory.
     pub(super) fn propose(
         &mut self,
         value: Value,
@@ -141,7 +141,7 @@ impl MemberState {
         self.on_accepted(self.me, ballot, node, cx);
     }
 
-    /// Once a quorum has accepted the value, no other one can be decided for this view.
+    /// Counts an acceptance, and announces the value as decided once a quorum has accepted it.
     pub(super) fn on_accepted(
         &mut self,
         from: usize,

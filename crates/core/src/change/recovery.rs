@@ -1,9 +1,8 @@
-//! The conditions for a recovery without a quorum (V9): when an operator declares the other members lost for good, the
-//! remaining ones continue as another group.
+//! The conditions for a recovery without a quorum (V9).
 //!
-//! The member that receives the command starts an ordinary ballot. When every member that was not declared dead has
-//! reported (V8), it decides alone. The value counts as a loss and has another group number, so messages of the old
-//! group have no effect in the new one.
+//! The member that receives the command starts an ordinary ballot. It decides alone once every
+//! member that was not declared dead has reported (V8). The value counts as a loss and has a new
+//! group number, so messages of the old group have no effect in the new one.
 
 use super::{
     positions::{each, select},
@@ -57,7 +56,7 @@ impl MemberState {
 
     /// The first view number of the next recovery epoch, if there is one.
     pub(super) fn next_epoch(&self) -> Option<u64> {
-        let known = self.view().number.max(self.ending.heard_of);
+        let known = self.view().number.max(self.ending.highest_view);
         (known / EPOCH_VIEWS + 1).checked_mul(EPOCH_VIEWS).filter(|number| *number <= VIEWS_MAX)
     }
 

@@ -16,15 +16,15 @@ use crate::{
     view::{Record, Value, lives_of},
 };
 use alloc::{boxed::Box, collections::BTreeSet, sync::Arc, vec::Vec};
-use core::mem::replace;
+use core::{mem::replace, time::Duration};
 
 pub(super) type Cx<'a> = Context<'a, ViewChange>;
 
-/// A leaving member waits this many times the patience for the remaining ones, and longer while they contact it. If
-/// none of them knows that it leaves, its exit counts as a crash.
-pub(super) const FAREWELL: u32 = 4;
+/// How long a leaving member waits for the remaining ones, as a multiple of the patience. If none
+/// of them knows that it leaves, its exit counts as a crash.
+pub(super) const LINGER: u32 = 4;
 
-/// The part of one node in the view change protocol.
+/// The state machine of the view change.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ViewChange {
     pub(super) node: Local,
@@ -53,9 +53,9 @@ pub(super) struct Local {
     pub(super) saved: Option<Box<Record>>,
     /// Earlier instances that the group may know, the oldest first. Their record is on this disk.
     pub(super) earlier: Vec<InstanceId>,
-    /// What they stored of the total order in the view that is about to be restored (T9).
-    pub(super) remembered: Option<multicast::Report>,
-    /// The value that recovered this group without a quorum, for members that agreed and have not heard of it (V9).
+    /// The stored state of the total order in the view that is about to be restored (T9).
+    pub(super) stored_order: Option<multicast::Report>,
+    /// The value of the recovery that created this group, for members that have missed it (V9).
     pub(super) forced: Option<Box<Value>>,
     /// The group of this node, if others have recovered it without this node (V9).
     pub(super) superseded: Option<u64>,
@@ -65,9 +65,9 @@ pub(super) struct Local {
     pub(super) quorum: bool,
     pub(super) leaving: Leaving,
     /// The last member does not leave before this time, because others will want to rejoin.
-    pub(super) farewell: Time,
+    pub(super) linger_until: Time,
     /// The members that wanted to leave the previous view.
-    pub(super) parting: BTreeSet<NodeId>,
+    pub(super) last_leavers: BTreeSet<NodeId>,
     pub(super) evictions: Evictions,
     /// Whether [`Timer::Repeat`] is set.
     pub(super) repeating: bool,
@@ -92,39 +92,39 @@ pub(super) struct MemberState {
     pub(super) me: usize,
     /// The other members.
     pub(super) peers: Arc<[NodeId]>,
-    /// Whether an earlier instance was the member. This one then remembers at most the total order (V6, T9).
+    /// Whether the view lists an earlier instance. Then at most the total order is known (V6, T9).
     pub(super) mute: bool,
     /// No larger position may be assigned before a higher ceiling is saved (V5).
     pub(super) ceiling: u64,
     /// Whether no message was ever sent or acknowledged here, according to the record.
     pub(super) silent: bool,
-    /// What this node had of the total order when it stopped as the last member (V5).
+    /// The state of the total order when this node stopped as the last member (V5).
     pub(super) stopped: Option<multicast::Report>,
-    /// How long the others wait for this member to catch up (V4).
-    pub(super) awaited_until: Time,
+    /// The time until which the others wait for this member to catch up (V4).
+    pub(super) catch_up_until: Time,
     pub(super) paxos: Paxos,
     pub(super) connectivity: Connectivity,
     pub(super) paces: Paces,
     pub(super) joiners: Joiners,
     pub(super) ending: Ending,
-    /// The nodes that were told about another view or the wedge since the last beat.
-    pub(super) told: BTreeSet<NodeId>,
+    /// The nodes whose stray messages were answered since the last beat.
+    pub(super) notified: BTreeSet<NodeId>,
 }
 
 /// The reasons to end a view, and the progress of that.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Ending {
-    /// Whether the view must end although all members are reachable: one is wedged, or larger fences are needed.
+    /// Whether the view must end because a member is wedged, or larger fences are needed.
     pub(super) is_due: bool,
     /// The members that want to leave.
     pub(super) leavers: u64,
     /// The largest view of another branch whose fences this group has to exceed, or 0 (V12).
     pub(super) rival_view: u64,
     /// The largest view number in any received beat.
-    pub(super) heard_of: u64,
-    /// During a recovery without a quorum: the members that were declared dead, and the time limit (V9).
+    pub(super) highest_view: u64,
+    /// The members that were declared dead, and the deadline, during a recovery (V9).
     pub(super) forcing: Option<(u64, Time)>,
-    /// The time at which this member starts a ballot if no other one has succeeded.
+    /// The time when this member starts a ballot if no other one has succeeded.
     pub(super) turn: Option<Time>,
     /// The number of failed ballots of this member.
     pub(super) failures: u32,
@@ -139,12 +139,12 @@ pub(super) struct Ending {
 pub(super) struct Outside {
     /// The value that left this node out, for members that are still in the previous view (V1).
     pub(super) decided: Option<Box<Value>>,
-    /// Whether a member of that view has been heard in it. Then the view works without this node.
-    pub(super) succeeded: bool,
-    /// The nodes that were told since the last heartbeat.
-    pub(super) told: BTreeSet<NodeId>,
-    /// Whether a remaining member still sends in the previous view, because it does not know of the new one.
-    pub(super) called: bool,
+    /// Whether a member has sent a beat in the view of `decided`, so this node is no longer needed.
+    pub(super) is_released: bool,
+    /// The nodes that were sent `decided` since the last heartbeat.
+    pub(super) notified: BTreeSet<NodeId>,
+    /// Whether a remaining member still sends in the previous view, unaware of the new one.
+    pub(super) is_awaited: bool,
     /// Whether this node has caught up.
     pub(super) ready: bool,
     /// The last refusal, and the number of consecutive ones.
@@ -161,14 +161,14 @@ impl ViewChange {
             links: Links::default(),
             saved: None,
             earlier: Vec::new(),
-            remembered: None,
+            stored_order: None,
             forced: None,
             superseded: None,
             replaced: false,
             quorum: true,
             leaving: Leaving::No,
-            farewell: Time::ZERO,
-            parting: BTreeSet::new(),
+            linger_until: Time::ZERO,
+            last_leavers: BTreeSet::new(),
             evictions: Evictions::default(),
             repeating: false,
             ignored: Tally::default(),
@@ -218,12 +218,9 @@ impl Local {
 
     /// Sets the timer for the end of the next grace period, or for the first beats of a view.
     pub(super) fn arm_grace(&self, beats_due: Option<Time>, cx: &mut Cx<'_>) {
-        if let Some(end) = self.links.fading.values().copied().chain(beats_due).min() {
-            // Not zero, which would be the batch boundary.
-            cx.set_timer(
-                Timer::Grace,
-                end.since(cx.now()).max(core::time::Duration::from_nanos(1)),
-            );
+        if let Some(end) = self.links.in_grace.values().copied().chain(beats_due).min() {
+            // Not zero, which would be the end of the batch.
+            cx.set_timer(Timer::Grace, end.since(cx.now()).max(Duration::from_nanos(1)));
         }
     }
 }

@@ -1,8 +1,7 @@
-//! Decides when a member starts a ballot: after failures, joins, leaves and commands (V10). Safety does not depend on
-//! this file.
+//! Decides when a member starts a ballot (V10). Safety does not depend on this file.
 
 use super::{
-    joiners::Candidate,
+    joiners::Joiner,
     next_view::number_towards,
     paxos::{Phase, Proposer},
     positions::{contains, each},
@@ -26,7 +25,7 @@ const JOIN_REPEATS: u32 = 8;
 
 impl MemberState {
     /// Starts or continues a ballot if the view must end and it is this member's turn.
-    pub(super) fn consider(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
+    pub(super) fn check_view(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
         let regained = self.view().is_quorum(self.connectivity.mutual(self.heard(node)));
         if replace(&mut node.quorum, regained) != regained {
             cx.emit(Event::Quorum { regained });
@@ -42,7 +41,8 @@ impl MemberState {
             self.ending.turn = None;
             return;
         }
-        // The first member starts at once unless another one is active, and the i-th one after i times the patience.
+        // The first member starts at once, unless another is proposing. The i-th waits i times the
+        // patience.
         let rank = (keep & ((1 << self.me) - 1)).count_ones();
         let owner = usize::from(self.paxos.largest.by);
         let is_taken = self.paxos.largest.round > 0 && owner != self.me && contains(keep, owner);
@@ -59,16 +59,17 @@ impl MemberState {
 
     /// Whether this member may start a ballot, given the members that would remain.
     ///
-    /// The record of a restarted member may be an old copy. So the member first gives the others time to say so, even
-    /// if it is a quorum by itself (V6). It decides nothing if others continue in place of its group (V9, V12).
+    /// A restarted member first waits for the beats of the others, even if it is a quorum by
+    /// itself: its record may be an old copy (V6). It stays passive if its group was replaced (V9,
+    /// V12).
     fn may_start(&self, keep: u64, node: &Local, cx: &Cx<'_>) -> bool {
         let is_replaced = node.replaced || node.superseded == Some(self.cluster);
         let waits = self.mute && (self.connectivity.beats_due.is_some() || is_replaced);
         contains(keep, self.me) && !waits && self.decides(keep, cx) && self.needs_change(keep)
     }
 
-    /// A change leaves out members that are behind (V4). So no newcomer is admitted before the previous ones have
-    /// caught up, and members do not leave the group to newcomers alone.
+    /// Whether the view must end. A change removes members that are behind (V4), so joiners wait
+    /// for earlier newcomers to catch up, and members do not leave the group to newcomers alone.
     fn needs_change(&self, keep: u64) -> bool {
         let (behind, staying) = (self.paces.behind(), keep & !self.ending.leavers);
         self.is_wedged()
@@ -90,10 +91,10 @@ impl MemberState {
             self.refuse_force(ForceError::Unanswered(self.names(!promised & !dead)), node, cx);
         } else if let Some(proposer) = &mut self.paxos.proposer {
             if proposer.phase == Phase::Gathering {
-                // The members that have the missing messages are gone. A new ballot asks the remaining ones.
+                // The holders of the missing messages are gone. A new ballot asks the others.
                 return self.give_up_ballot(node, cx);
             }
-            proposer.impatient = true;
+            proposer.is_overdue = true;
             self.check_promises(node, cx);
         } else if self.ending.turn.take_if(|turn| *turn <= cx.now()).is_some()
             && self.paxos.decided().is_none()
@@ -117,7 +118,7 @@ impl MemberState {
             // The owner of the larger ballot may never return.
             return self.start_ballot(node, cx);
         }
-        self.consider(node, cx);
+        self.check_view(node, cx);
     }
 
     /// Repeats unanswered requests. Only a refusal leads to a larger ballot.
@@ -140,19 +141,19 @@ impl MemberState {
         if self.connectivity.reported[self.me] != Some(self.heard(node)) {
             self.send_beats(node, cx);
         }
-        self.consider(node, cx);
+        self.check_view(node, cx);
     }
 
     pub(super) fn on_beat_due(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
-        self.told.clear();
+        self.notified.clear();
         let stale = node.config.repeat * JOIN_REPEATS;
-        self.joiners.asking.retain(|_, joiner| cx.now().since(joiner.heard) < stale);
-        // A wedged member no longer observes the others, so its last judgement stands.
+        self.joiners.asking.retain(|_, joiner| cx.now().since(joiner.last) < stale);
+        // A wedged member no longer observes the others, so it keeps its last result.
         if !self.is_wedged() {
-            self.paces.judge(&self.installed.view, self.heard(node));
+            self.paces.update(&self.installed.view, self.heard(node));
         }
         self.send_beats(node, cx);
-        self.consider(node, cx);
+        self.check_view(node, cx);
     }
 
     pub(super) fn on_beat(
@@ -168,24 +169,24 @@ impl MemberState {
             self.paxos.note(ballot);
         }
         if self.connectivity.on_beat(from, hears) {
-            // The peer has just installed the view. It missed the earlier beats, and would take this member for absent.
+            // The peer has missed the beats before it installed the view, and needs one in time.
             cx.send(self.id(from), self.beat(node));
         }
-        self.consider(node, cx);
+        self.check_view(node, cx);
     }
 
     pub(super) fn on_pace(&mut self, mut pace: Pace, node: &mut Local, cx: &mut Cx<'_>) {
-        pace.behind &= cx.now() < self.awaited_until;
+        pace.behind &= cx.now() < self.catch_up_until;
         if !self.is_wedged()
             && replace(&mut self.paces.reported[self.me], pace).behind != pace.behind
         {
             self.send_beats(node, cx);
-            self.consider(node, cx);
+            self.check_view(node, cx);
         }
     }
 
-    /// Ends the view for larger fences (H10), also than those of a rival's view if that is possible (V12). Perhaps only
-    /// this member knows of the need, so it does not wait for its turn.
+    /// Ends the view to get larger fences (H10), above those of `rival_view` if possible (V12).
+    /// This member does not wait for its turn, because the others may not know of the need.
     pub(super) fn on_renew(&mut self, rival_view: u64, node: &mut Local, cx: &mut Cx<'_>) {
         if number_towards(self.view(), rival_view).is_none() {
             return;
@@ -206,41 +207,41 @@ impl MemberState {
         }
     }
 
-    pub(super) fn on_join(&mut self, mut joiner: Candidate, node: &mut Local, cx: &mut Cx<'_>) {
+    pub(super) fn on_join(&mut self, mut joiner: Joiner, node: &mut Local, cx: &mut Cx<'_>) {
         let id = joiner.name.id();
-        if self.view().position_of(id, joiner.life).is_some() {
-            // It missed that it was admitted.
+        if self.view().position_of(id, joiner.instance).is_some() {
+            // The joiner has missed the view that admitted it.
             return cx.send(id, node.decided(&self.installed));
         }
-        // The last member admits even a slow instance before it leaves, because nobody else could (V11).
+        // Before the last member leaves, it admits even a slow instance: nobody else could (V11).
         let is_last = node.leaves() && self.peers.is_empty();
-        if !is_last && node.evictions.waiting(cx.now()).any(|slow| slow == joiner.life) {
+        if !is_last && node.evictions.waiting(cx.now()).any(|slow| slow == joiner.instance) {
             return;
         }
         let others = self.joiners.asking.keys().filter(|other| **other != id).count();
         if let Some(position) = self.view().position(id) {
-            // V7: a link names the instances at both ends, so the listed instance has ended. After an immediate
-            // restart, no member has noticed that.
+            // V7: a link names the instances at both ends, so the listed instance has ended. After
+            // an immediate restart, no member has noticed that.
             self.connectivity.on_ended(position);
         } else if self.view().len() + others >= MEMBERS_MAX {
             return cx.send(id, self.message(Body::JoinRefused { reason: JoinRefusal::Full }));
         }
-        let since = self.joiners.find(id, joiner.life).map(|before| before.since);
-        joiner.since = since.unwrap_or(joiner.since);
-        if joiner.heard.since(joiner.since) >= node.config.patience
+        let first = self.joiners.find(id, joiner.instance).map(|before| before.first);
+        joiner.first = first.unwrap_or(joiner.first);
+        if joiner.last.since(joiner.first) >= node.config.patience
             && let Some(reason) = self.joiners.missing_link(self.view(), self.keep(node), &joiner)
         {
             cx.send(id, self.message(Body::JoinRefused { reason }));
         }
         self.joiners.asking.insert(id, joiner);
-        if since.is_none() {
+        if first.is_none() {
             self.send_beats(node, cx);
         }
-        self.consider(node, cx);
+        self.check_view(node, cx);
     }
 
-    /// If this node leaves, asks to be left out of the next view. The last member stops instead, unless another node
-    /// would be left without a group.
+    /// If this node leaves, asks to be left out of the next view. The last member stops instead,
+    /// unless another node would be left without a group.
     pub(super) fn continue_leaving(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
         if !node.leaves() {
             return;
@@ -249,7 +250,7 @@ impl MemberState {
             cx.send_many(&self.peers, self.message(Body::Leave));
             node.repeat_later(cx);
             self.on_leave(self.me, node, cx);
-        } else if !self.joiners.asking.is_empty() || cx.now() < node.farewell {
+        } else if !self.joiners.asking.is_empty() || cx.now() < node.linger_until {
             cx.set_timer(Timer::Patience, node.config.patience);
         } else {
             self.stop(node, cx);
@@ -258,6 +259,6 @@ impl MemberState {
 
     pub(super) fn on_leave(&mut self, member: usize, node: &mut Local, cx: &mut Cx<'_>) {
         self.ending.leavers |= 1 << member;
-        self.consider(node, cx);
+        self.check_view(node, cx);
     }
 }

@@ -17,18 +17,15 @@ pub struct Config {
     pub name: Name,
     /// The id of this instance.
     pub life: InstanceId,
-    /// The next node on the ring, if this node joins: it is inserted before that node.
+    /// The member before which this node is inserted on the ring when it joins.
     pub next: Option<Name>,
-    /// How long a link may be down before the peer is suspected. It should suffice to connect
-    /// again.
+    /// How long a link may be down before the peer is suspected: long enough to reconnect.
     pub grace: Duration,
-    /// The time for a coordinator before the next member takes over, and for reports beyond a
-    /// quorum.
+    /// The time-out for a proposer until the next one takes over, and for reports beyond a quorum.
     pub patience: Duration,
     /// The interval between repetitions of unanswered messages.
     pub repeat: Duration,
-    /// How long a member may delay the total order before it is left out, if there is a limit
-    /// (V11).
+    /// How long a member may delay the total order before it is removed, if there is a limit (V11).
     pub evict_slow: Option<Duration>,
 }
 
@@ -48,8 +45,7 @@ pub struct Message {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Body {
-    /// "I am in this view and can hear these members." Sent with each heartbeat and after each
-    /// change (V10).
+    /// "I am in this view and can hear these members." Sent with heartbeats and on changes (V10).
     Beat {
         /// A bit for each position. The sender's own bit is set.
         hears: u64,
@@ -100,14 +96,13 @@ pub enum Body {
     Ask,
     /// "Admit me." Sent by an instance that is not a member and has caught up.
     Join {
-        /// Its name.
+        /// The name of the node.
         name: Name,
-        /// Its instance id.
+        /// The instance that asks.
         life: InstanceId,
-        /// The member before which it is inserted on the ring, if it has a preference.
+        /// The member before which the joiner wants to stand on the ring.
         next: Option<Name>,
-        /// The members that it can hear. It is admitted when it and all members can hear each other
-        /// (V4).
+        /// The members that the joiner can hear. It needs links to and from all of them (V4).
         hears: Vec<NodeId>,
         /// Always true. Nodes of version 0.1 check it before they admit a joiner (H8).
         shares: bool,
@@ -127,11 +122,11 @@ pub enum Body {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Claim {
-    /// Its newest view, with the history.
+    /// The newest view of the node, with its history.
     pub branch: Branch,
     /// Whether the view lists the node.
     pub is_listed: bool,
-    /// Whether it works.
+    /// Whether the node can grant locks and order messages.
     pub condition: Condition,
 }
 
@@ -139,11 +134,11 @@ pub struct Claim {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Condition {
-    /// It is a member with a quorum and a lease.
+    /// The node is a member with a quorum and a lease.
     Working,
-    /// It does not work at present.
+    /// The node has no quorum or no lease, or is not a member.
     Waiting,
-    /// It has waited for too long beside a branch that works, and is ready to give way.
+    /// The node has waited too long beside a branch that works, and is ready to give way.
     Stalled,
 }
 
@@ -162,7 +157,7 @@ impl Body {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum JoinRefusal {
-    /// Another instance with this name is a member and can be heard (V7).
+    /// Another instance with this name is a reachable member. Only version 0.1 sends this (V7).
     NameTaken,
     /// The view has the largest possible number of members.
     Full,
@@ -179,10 +174,9 @@ pub enum JoinRefusal {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Report {
-    /// The reporting instance. If the view lists another one, this one has no memory of the view
-    /// (V6).
+    /// The reporting instance. It has no memory of the view if that lists another one (V6).
     pub life: Option<InstanceId>,
-    /// Whether it wants to leave.
+    /// Whether the member wants to leave.
     pub leaves: bool,
     /// The state of the total order, or `None` without memory (V4, V6).
     pub order: Option<multicast::Report>,
@@ -200,7 +194,7 @@ pub enum Timer {
     Grace,
     /// Unanswered messages must be repeated.
     Repeat,
-    /// The time for the previous coordinator, or for further reports, is over.
+    /// The time for the previous proposer, or for further reports, is over.
     Patience,
 }
 
@@ -226,7 +220,7 @@ pub enum Command {
     Suspect {
         /// The peer.
         peer: NodeId,
-        /// Whether its link failed, and may soon be restored.
+        /// Whether the link to the peer failed, and may soon be restored.
         link: bool,
     },
     /// The local progress in the total order and that of the others. Passed on with the next
@@ -234,16 +228,14 @@ pub enum Command {
     Pace(multicast::Pace),
     /// A heartbeat is due.
     Beat,
-    /// The state of the lock and the total order of this wedged node, in answer to
-    /// [`Event::Wedged`].
+    /// The state of the lock and the total order, in answer to [`Event::Wedged`].
     Report {
         /// The state of the total order, or `None` while this member is mute (V4).
         order: Option<multicast::Report>,
         /// The state of the lock.
         lock: Option<Box<tokenring::Report>>,
     },
-    /// What an earlier instance stored of the total order in its last view (T9). Passed before the
-    /// start.
+    /// The state of the total order that an earlier instance stored (T9). Passed before the start.
     Remember(multicast::Report),
     /// All messages of the cut are present, in answer to [`Event::Gather`].
     Gathered,
@@ -306,12 +298,12 @@ pub enum Event {
     Out {
         /// Whether this instance asked to leave and is no longer needed.
         left: bool,
-        /// Whether it delayed the total order for too long (V11).
+        /// Whether this instance delayed the total order for too long (V11).
         slow: bool,
     },
     /// This node lost or regained its quorum.
     Quorum {
-        /// Whether it regained it.
+        /// True if the quorum is back.
         regained: bool,
     },
     /// The group refuses to admit this instance.
@@ -349,9 +341,9 @@ pub enum ForceError {
     },
     /// A member that was declared dead is running.
     Alive {
-        /// Its name.
+        /// The name of the node.
         name: Name,
-        /// The member that can hear it.
+        /// The member that can hear the node.
         by: Name,
     },
     /// These members were not declared dead and cannot be heard.

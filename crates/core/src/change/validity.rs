@@ -7,22 +7,22 @@ use crate::{
 };
 
 /// No correct counter reaches this value within centuries.
-const ABSURD: u64 = 1 << 62;
+const COUNTER_LIMIT: u64 = 1 << 62;
 
 /// Whether a member of a view with `n` members could have sent this report.
-pub(super) fn is_sensible(report: &Report, n: usize) -> bool {
+pub(super) fn is_valid_report(report: &Report, n: usize) -> bool {
     let order = report.order.as_ref().is_none_or(|order| {
         let counts = order.received.iter().chain([&order.clock]);
-        order.received.len() == n && counts.copied().all(|count| count < ABSURD)
+        order.received.len() == n && counts.copied().all(|count| count < COUNTER_LIMIT)
     });
     let lock = report.lock.as_ref().is_none_or(|lock| {
         let sent = lock.sent.iter();
         let hops = lock.held.iter().chain(sent.clone().map(|sent| &sent.token));
         lock.received.len() == n
             && sent.clone().all(|sent| usize::from(sent.to) < n)
-            && hops.map(|token| token.hops).all(|hops| hops < ABSURD)
+            && hops.map(|token| token.hops).all(|hops| hops < COUNTER_LIMIT)
     });
-    order && lock && report.ceiling < ABSURD
+    order && lock && report.ceiling < COUNTER_LIMIT
 }
 
 /// Whether a correct group could have decided this value.
@@ -30,10 +30,10 @@ pub(super) fn is_possible(value: &Value) -> bool {
     let Cut { ends, stable, begins, clock, position, .. } = &value.order;
     let counts = ends.iter().chain(stable).chain(begins).chain([clock, position]);
     let hops = value.lock.tokens.iter().map(|token| &token.hops);
-    counts.chain(hops).chain([&value.view.number]).all(|count| *count < ABSURD)
+    counts.chain(hops).chain([&value.view.number]).all(|count| *count < COUNTER_LIMIT)
 }
 
-/// Whether the cut fits the view. After a loss of messages, all members must start anew (V5).
+/// Whether the cut fits the view. After a loss, all members must have new incarnations (V5).
 pub(super) fn is_consistent(Value { view, order, .. }: &Value) -> bool {
     order.begins.len() == view.len()
         && (!order.lost || view.members.iter().all(|member| member.is_new(view.number)))

@@ -112,7 +112,7 @@ pub enum Line {
         /// The last position.
         to: u64,
     },
-    /// The log lacks messages of the current view, because the node had no log when the view began.
+    /// Messages of the current view are missing, because the node had no log when the view began.
     Unlogged,
 }
 
