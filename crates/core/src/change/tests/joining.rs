@@ -1,45 +1,82 @@
-//! When joiners are admitted.
+//! The admission of joiners (V4).
 
 use super::*;
-use crate::multicast::Pace;
 
-fn pace(behind: bool) -> Pace {
-    Pace { behind, ..Pace::default() }
+/// The node returns before the others notice its absence, and remembers none of their views.
+#[test]
+fn immediate_restart_is_admitted() {
+    let mut group = group(3);
+    group.machines.remove(&id(2));
+    group.join(2, machine(2, 100));
+    group.run_secs(5);
+    assert_eq!(group.common_view().unwrap().members[2].life, InstanceId(100));
 }
 
-/// Whether p3 is admitted within this time while p2 is behind.
-fn is_taken_in(seconds: u64) -> bool {
-    let mut group = group(2, 1);
-    run(&mut group, 1);
-    revive(&mut group, 2, 100, None);
-    for _ in 0..seconds {
-        group.input(id(1), Input::Command(Command::Pace(pace(true))));
-        run(&mut group, 1);
-        if chain(&group).len() > 1 {
-            return true;
+#[test]
+fn newcomer_chooses_its_place_on_the_ring() {
+    let mut group = group(3);
+    group.kill(1);
+    group.run_secs(1);
+    let mut p2 = machine(1, 100);
+    p2.change.node.config.next = Some(name(2));
+    group.join(1, p2);
+    group.run_secs(1);
+    assert_eq!(names(group.chain()[&3]), ["p1", "p3", "p2"]);
+    assert_eq!(*group.chain()[&3].view.ring, [0, 2, 1], "p1, p2, p3");
+}
+
+#[test]
+fn newcomers_never_outnumber_survivors() {
+    let mut group = group(5);
+    for killed in [&[2, 3][..], &[1], &[4]] {
+        for i in killed {
+            group.kill(*i);
         }
+        group.run_secs(2);
     }
-    group.input(id(1), Input::Command(Command::Pace(pace(false))));
-    run(&mut group, 1);
-    assert_eq!(chain(&group).len(), 2, "as soon as it has caught up");
-    false
+    assert_eq!(group.common_view().unwrap().len(), 1);
+    (1..5).for_each(|i| group.join(i, machine(i, 100 + i as u128)));
+    group.heal(5);
+    assert_eq!(group.common_view().unwrap().len(), 5);
+    let sizes: Vec<usize> = group.chain().values().map(|value| value.view.len()).collect();
+    assert!(sizes.windows(2).all(|pair| pair[1] <= 2 * pair[0]), "{sizes:?}");
 }
 
 #[test]
-fn a_joiner_waits_until_the_last_one_has_caught_up() {
-    assert!(!is_taken_in(5));
-    assert!(is_taken_in(60), "but not for ever");
+fn joiner_waits_for_earlier_newcomer() {
+    let views_after = |behind: &[bool]| {
+        let mut group = group(2);
+        group.join(2, machine(2, 100));
+        for behind in behind.iter().copied() {
+            group.command(1, Command::Pace(Pace { behind, ..Pace::default() }));
+            group.run_secs(1);
+        }
+        group.chain().len()
+    };
+    assert_eq!(views_after(&[true; 5]), 1);
+    assert_eq!(views_after(&[true, true, true, true, true, false]), 2, "p2 has caught up");
+    assert!(views_after(&[true; 60]) > 1, "the wait is limited");
 }
 
-/// p3 asks p1 but cannot reach p2. After a while, it is told so.
+/// p3 asks p1 but cannot reach p2.
 #[test]
-fn who_cannot_come_in_hears_which_link_is_missing() {
-    let mut group = group(2, 1);
-    run(&mut group, 1);
+fn refusal_names_the_missing_link() {
+    let mut group = group(2);
     group.cut.insert((id(2), id(1)));
-    revive(&mut group, 2, 100, None);
-    run(&mut group, 20);
-    assert_eq!(chain(&group).len(), 1, "it is not taken in");
+    group.join(2, machine(2, 100));
+    group.run_secs(20);
+    assert_eq!(group.chain().len(), 1, "p3 is not admitted");
     let reason = JoinRefusal::Unheard { of: id(2), by: id(1) };
-    assert!(group.events.contains(&(id(2), Event::JoinRefused(reason))), "{:?}", group.events);
+    assert!(group.has_event(2, Event::JoinRefused(reason)), "{:?}", group.events);
+}
+
+#[test]
+fn suspected_joiner_is_forgotten() {
+    let hears = (0..5).map(id).collect();
+    let join = Body::Join { name: name(6), life: InstanceId(7), next: None, hears, shares: true };
+    let (join, heartbeat) = (message(6, join), Input::Command(Command::Beat));
+    let has_joiner =
+        |body: &Body| matches!(body, Body::Beat { joiners, .. } if !joiners.is_empty());
+    assert!(answers(&[join.clone(), heartbeat.clone()]).iter().any(has_joiner));
+    assert!(!answers(&[join, suspect(6), heartbeat]).iter().any(has_joiner));
 }

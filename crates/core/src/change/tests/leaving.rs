@@ -1,89 +1,56 @@
-//! When members may leave.
+//! Members that leave.
 
 use super::*;
 
-#[test]
-fn members_leave_one_by_one_or_all_at_once() {
-    let mut one = group(3, 1);
-    one.input(id(0), Input::Command(Command::Leave));
-    run(&mut one, 1);
-    assert!(one.events.contains(&(id(0), Event::Out { left: true, slow: false })));
-    assert_eq!(members(&chain(&one)[&2]), ["p2", "p3"]);
-
-    let mut all = group(3, 1);
-    for i in 0..3 {
-        all.input(id(i), Input::Command(Command::Leave));
-    }
-    run(&mut all, 2);
-    for i in 0..3 {
-        assert!(
-            all.events.contains(&(id(i), Event::Out { left: true, slow: false })),
-            "p{}",
-            i + 1
-        );
-    }
-}
-
-fn end_who_has_left(group: &mut Group<Idle>) {
+/// Runs the group, and then ends the processes that have left.
+fn run_and_exit(group: &mut Group<Idle>, seconds: u64) {
+    group.run_secs(seconds);
     for i in 0..4 {
-        if group.events.contains(&(id(i), Event::Out { left: true, slow: false })) {
-            kill(group, i);
+        if group.has_left_group(i) {
+            group.kill(i);
         }
     }
 }
 
 #[test]
-fn a_joiner_that_has_left_is_not_taken_in() {
-    let hears = (0..5).map(id).collect();
-    let join = Body::Join { name: name(6), life: InstanceId(7), next: None, hears, shares: true };
-    let gone = Input::Command(Command::Suspect { peer: id(6), link: false });
-    let vouches = |then: &[InputOf<Idle>]| {
-        let inputs = [&[says(6, join.clone())], then, &[Input::Command(Command::Beat)]].concat();
-        let is_listed =
-            |body: &Body| matches!(body, Body::Beat { joiners, .. } if !joiners.is_empty());
-        steps(None, inputs).iter().any(is_listed)
-    };
-    assert!(vouches(&[]));
-    assert!(!vouches(&[gone]));
+fn members_leave_alone_or_together() {
+    let (mut one, mut all) = (new_group(3, 1), new_group(3, 1));
+    one.command(0, Command::Leave);
+    one.run_secs(1);
+    assert!(one.has_left_group(0));
+    assert_eq!(names(one.chain()[&2]), ["p2", "p3"]);
+
+    (0..3).for_each(|i| all.command(i, Command::Leave));
+    all.run_secs(2);
+    assert_eq!([0, 1, 2].map(|i| all.has_left_group(i)), [true; 3]);
 }
 
-/// The remaining members are disconnected while members leave that they depend on.
+/// The members that want to stay are cut off while the others leave.
 #[test]
-fn the_last_member_waits_for_those_who_were_left_out() {
-    let mut group = group(4, 1);
-    run(&mut group, 1);
-    cut_in_two(&mut group);
-    for i in [0, 1] {
-        group.input(id(i), Input::Command(Command::Leave));
+fn last_member_waits_for_removed_ones() {
+    let mut group = group(4);
+    group.split();
+    (0..2).for_each(|i| group.command(i, Command::Leave));
+    run_and_exit(&mut group, 4);
+    for (a, b) in core::mem::take(&mut group.cut) {
+        group.input(a, Input::LinkUp(b));
     }
-    run(&mut group, 4);
-    end_who_has_left(&mut group);
-    group.cut.clear();
-    for (a, b) in ACROSS {
-        group.input(id(a), Input::LinkUp(id(b)));
-    }
-    run(&mut group, 10);
-    end_who_has_left(&mut group);
-    run(&mut group, 2);
-    assert_eq!(group.machines.len(), 2);
-    assert_eq!(common_view(&group).map(|view| view.len()), Some(2));
+    run_and_exit(&mut group, 10);
+    group.run_secs(2);
+    assert_eq!((group.machines.len(), group.common_view().unwrap().len()), (2, 2));
 }
 
-/// One of two members leaves. The other one has agreed but does not hear of the result for a while.
+/// One of two members leaves. The other one has promised, and then hears nothing for a while.
 #[test]
-fn who_leaves_waits_until_the_others_know() {
-    let mut group = group(2, 1);
-    run(&mut group, 1);
-    group.input(id(0), Input::Command(Command::Leave));
+fn leaver_waits_for_the_next_view() {
+    let mut group = group(2);
+    group.command(0, Command::Leave);
     while !group.machines[&id(1)].change.status().wedged {
         group.run(Duration::from_micros(100));
     }
     group.cut.insert((id(0), id(1)));
-    run(&mut group, 30);
-    end_who_has_left(&mut group);
+    run_and_exit(&mut group, 30);
     group.cut.clear();
-    run(&mut group, 2);
-    end_who_has_left(&mut group);
-    assert_eq!(group.machines.len(), 1);
-    assert_eq!(common_view(&group).map(|view| view.number), Some(2));
+    run_and_exit(&mut group, 2);
+    assert_eq!((group.machines.len(), group.common_view().unwrap().number), (1, 2));
 }

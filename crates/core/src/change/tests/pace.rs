@@ -1,158 +1,135 @@
-//! Slow members are left out, and for longer each time (V11).
+//! Slow members are removed, and for longer each time (V11).
 
 use super::*;
-use crate::multicast::Pace;
+use crate::change::positions::{all, each};
 
 const ALLOWED: Duration = Duration::from_secs(10);
 
-/// `n` members with a limit. Each pair contains accusing and accused members as bit sets.
-fn accusing(n: usize, accusations: &[(u64, u64)]) -> Group<Idle> {
-    let mut group = group(n, 1);
-    for machine in group.machines.values_mut() {
-        machine.change.node.config.evict_slow = Some(ALLOWED);
-    }
+/// Pairs of bit sets: the accusers, and the members that they accuse.
+type Accusations = [(u64, u64)];
+
+/// p1 and p2 accuse p3.
+const P3_IS_SLOW: &Accusations = &[(0b011, 0b100)];
+
+/// `n` members with a limit for slow ones.
+fn accusing(n: usize, accusations: &Accusations) -> Group<Idle> {
+    let mut group = new_group(n, 1);
+    group.machines.values_mut().for_each(|it| it.change.node.config.evict_slow = Some(ALLOWED));
     accuse(&mut group, accusations);
     group
 }
 
-fn accuse(group: &mut Group<Idle>, accusations: &[(u64, u64)]) {
+fn accuse(group: &mut Group<Idle>, accusations: &Accusations) {
     for (by, accused) in accusations {
-        let pace = Pace { accused: *accused, underway: 0, behind: false };
-        for i in (0..64).filter(|i| by >> i & 1 == 1) {
-            group.input(id(i), Input::Command(Command::Pace(pace)));
-        }
+        let pace = Pace { accused: *accused, ..Pace::default() };
+        each(*by).for_each(|i| group.command(i, Command::Pace(pace)));
     }
 }
 
-/// The number of members after a few seconds.
-fn left(n: usize, accusations: &[(u64, u64)]) -> usize {
+/// The size of the view of p1 after a few seconds.
+fn remaining(n: usize, accusations: &Accusations) -> usize {
     let mut group = accusing(n, accusations);
-    run(&mut group, 3);
-    group.machines[&id(1)].change.view().map_or(0, View::len)
+    group.run_secs(3);
+    group.view_at(0).len()
 }
 
 #[test]
-fn who_is_accused_by_a_quorum_is_left_out() {
-    assert_eq!(left(3, &[(0b011, 0b100)]), 2);
-    assert_eq!(left(3, &[(0b001, 0b100)]), 3, "one alone is not enough");
-    assert_eq!(left(5, &[(0b00111, 0b11000)]), 3);
-    assert_eq!(left(5, &[(0b00011, 0b11000)]), 5);
-    // The accusations of an accused member have no effect.
-    assert_eq!(left(3, &[(0b011, 0b100), (0b100, 0b011)]), 2);
+fn member_accused_by_quorum_is_removed() {
+    assert_eq!(remaining(3, P3_IS_SLOW), 2);
+    assert_eq!(remaining(3, &[(0b001, 0b100)]), 3, "one accuser is not enough");
+    assert_eq!(remaining(5, &[(0b00111, 0b11000)]), 3);
+    assert_eq!(remaining(5, &[(0b00011, 0b11000)]), 5);
+    assert_eq!(remaining(3, &[(0b011, 0b100), (0b100, 0b011)]), 2, "p3 is accused itself");
 }
 
 #[test]
-fn when_all_are_slow_nobody_is_left_out() {
+fn general_slowdown_removes_nobody() {
     for n in 2..6 {
-        let all = (1 << n) - 1;
-        let accusations: Vec<_> = (0..n).map(|i| (1 << i, all & !(1 << i))).collect();
-        assert_eq!(left(n, &accusations), n, "of {n}");
+        let accusations: Vec<_> = (0..n).map(|i| (1 << i, all(n) & !(1 << i))).collect();
+        assert_eq!(remaining(n, &accusations), n);
     }
     // Too few members remain that are not accused themselves.
     let some = [(0b00100, 0b10001), (0b01000, 0b00001), (0b10000, 0b00001), (0b00011, 0b10000)];
-    assert_eq!(left(5, &some), 5);
+    assert_eq!(remaining(5, &some), 5);
 }
 
 /// If all members become slow, some notice it before others.
 #[test]
 fn one_heartbeat_is_not_enough() {
-    let mut group = accusing(3, &[(0b011, 0b100)]);
-    beat(&mut group);
-    beat(&mut group);
+    let mut group = accusing(3, P3_IS_SLOW);
+    group.run_secs(1);
     accuse(&mut group, &[(0b101, 0b010), (0b110, 0b001)]);
-    beat(&mut group);
-    beat(&mut group);
-    assert_eq!(chain(&group).len(), 1);
+    group.run_secs(1);
+    assert_eq!(group.chain().len(), 1);
 }
 
 #[test]
-fn of_two_the_first_goes_on_unless_it_is_accused_as_well() {
-    let left = |accusations: &[(u64, u64)]| {
-        let mut group = accusing(2, accusations);
-        run(&mut group, 3);
-        group.machines[&id(0)].change.view().map_or(0, View::len)
-    };
-    assert_eq!(left(&[(0b01, 0b10)]), 1);
-    assert_eq!(left(&[(0b10, 0b01)]), 2);
-    assert_eq!(left(&[(0b01, 0b10), (0b10, 0b01)]), 2);
+fn only_first_of_two_can_remove_the_other() {
+    assert_eq!(remaining(2, &[(0b01, 0b10)]), 1);
+    assert_eq!(remaining(2, &[(0b10, 0b01)]), 2);
+    assert_eq!(remaining(2, &[(0b01, 0b10), (0b10, 0b01)]), 2, "the accusation is mutual");
 }
 
-/// p1 and p2 accuse p3 until it is left out. Returns the time until it is a member again.
+/// p1 and p2 accuse p3 until it is removed.
+fn evict(group: &mut Group<Idle>) {
+    accuse(group, P3_IS_SLOW);
+    group.events.clear();
+    let time = wait(group, |group| group.has_event(2, Event::Out { left: false, slow: true }));
+    assert!(time < Duration::from_secs(3), "a removal takes two heartbeats: {time:?}");
+}
+
+/// Removes p3, and returns the time until it is a member again.
 fn absence(group: &mut Group<Idle>) -> Duration {
-    accuse(group, &[(0b011, 0b100)]);
-    let outs = count_outs(group);
-    let out = wait(group, |group| count_outs(group) > outs);
-    assert!(out < Duration::from_secs(3), "it takes two heartbeats: {out:?}");
-    wait(group, |group| common_view(group).is_some_and(|view| view.len() == 3))
-}
-
-fn count_outs(group: &Group<Idle>) -> usize {
-    let out = (id(2), Event::Out { left: false, slow: true });
-    group.events.iter().filter(|event| **event == out).count()
+    evict(group);
+    wait(group, |group| group.common_view().is_some_and(|view| view.len() == 3))
 }
 
 fn wait(group: &mut Group<Idle>, until: impl Fn(&Group<Idle>) -> bool) -> Duration {
     let began = group.now;
     while !until(group) {
-        assert!(group.now.since(began) < 100 * ALLOWED, "it is stranded");
-        beat(group);
+        assert!(group.now.since(began) < 100 * ALLOWED, "the condition is never met");
+        group.beat();
     }
     group.now.since(began)
 }
 
-fn beat(group: &mut Group<Idle>) {
-    for i in 0..3 {
-        group.input(id(i), Input::Command(Command::Beat));
-    }
-    group.run(Duration::from_millis(500));
-}
-
 #[test]
-fn who_is_too_slow_again_is_out_for_longer() {
+fn absence_doubles_up_to_a_limit() {
     let mut group = accusing(3, &[]);
     for times in 0..9 {
-        // It keeps up until others could notice a problem.
-        run(&mut group, ALLOWED.as_secs());
-        let absence = absence(&mut group);
-        // The time stops growing, so nobody is excluded forever.
-        let expected = ALLOWED * (1 << times.min(6));
-        let allowed = expected..expected + Duration::from_secs(3);
-        assert!(allowed.contains(&absence), "{absence:?}, time {times}");
+        group.run_secs(ALLOWED.as_secs());
+        let (absence, least) = (absence(&mut group), ALLOWED * (1 << times.min(6)));
+        assert!((least..least + Duration::from_secs(3)).contains(&absence), "{times}: {absence:?}");
     }
 }
 
 #[test]
-fn who_has_kept_up_for_long_begins_anew() {
+fn absence_resets_after_keeping_up() {
     let mut group = accusing(3, &[]);
     absence(&mut group);
     assert!(absence(&mut group) >= 2 * ALLOWED);
-    run(&mut group, 70 * ALLOWED.as_secs());
+    group.run_secs(70 * ALLOWED.as_secs());
     assert!(absence(&mut group) < 2 * ALLOWED);
 }
 
-/// A restart may have helped.
 #[test]
-fn another_life_of_it_is_taken_in_at_once() {
-    let mut group = accusing(3, &[(0b011, 0b100)]);
-    run(&mut group, 3);
-    assert_eq!(chain(&group).len(), 2);
-    kill(&mut group, 2);
-    revive(&mut group, 2, 100, None);
-    run(&mut group, 2);
-    assert_eq!(common_view(&group).map(|view| view.len()), Some(3));
+fn restarted_slow_member_rejoins_at_once() {
+    let mut group = accusing(3, &[]);
+    evict(&mut group);
+    group.kill(2);
+    group.join(2, machine(2, 100));
+    group.run_secs(2);
+    assert_eq!(group.common_view().unwrap().len(), 3);
 }
 
 #[test]
-fn the_last_member_that_leaves_takes_it_in() {
+fn last_leaver_admits_slow_member() {
     let mut group = accusing(3, &[]);
-    run(&mut group, 1);
-    accuse(&mut group, &[(0b011, 0b100)]);
-    wait(&mut group, |group| count_outs(group) == 1);
+    evict(&mut group);
     for i in [1, 0] {
-        group.input(id(i), Input::Command(Command::Leave));
-        run(&mut group, 2);
-        assert!(group.events.contains(&(id(i), Event::Out { left: true, slow: false })));
+        group.command(i, Command::Leave);
+        group.run_secs(2);
+        assert!(group.has_left_group(i));
     }
-    let view = group.machines[&id(2)].change.view().expect("it is not stranded");
-    assert_eq!(view.len(), 1);
+    assert_eq!(group.view_at(2).len(), 1);
 }

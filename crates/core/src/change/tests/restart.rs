@@ -1,190 +1,89 @@
-//! Restarted members with the record of an earlier instance (V6), and the value of their reports.
+//! Restarted members with the record of an earlier instance (V6), and their reports (V5).
 
 use super::*;
-use crate::view::{POSITIONS_AHEAD, Record};
+use crate::view::{Record, Saved};
 
-/// Instance 100 of p1 starts with this record. Returns the effects of the last input.
-fn restarted(
-    mutation: Option<Mutation>,
-    record: Record,
-    inputs: Vec<InputOf<ViewChange>>,
-) -> Vec<EffectOf<ViewChange>> {
-    let mut machine = machine(0, 100).change;
-    let mut rng = Rng::seed_from_u64(0);
-    let mut last = Vec::new();
-    for input in [Input::Start(Some(Box::new(record.into())))].into_iter().chain(inputs) {
-        last.clear();
-        let mut cx = Context::new(Time::ZERO, &mut rng, &mut last).with_mutation(mutation);
-        machine.handle(input, &mut cx);
-    }
-    last
+/// The record of instance 0 of p1, in a view of five.
+fn record() -> Record {
+    Record::of(CLUSTER, [InstanceId(0)].into(), first(5))
 }
 
-fn from(from: usize, body: Body) -> InputOf<ViewChange> {
-    let message = Message { cluster: CLUSTER, view: 1, body };
-    Input::Message { from: id(from), message }
+/// Instance 100 of p1, started with this record.
+fn restarted(mutation: Option<Mutation>, record: Record) -> Idle {
+    let mut p1 = machine(0, 100);
+    p1.feed(Time::ZERO, mutation, [Input::Start(Some(Saved::from(record).into()))]);
+    p1
+}
+
+/// The promise of a member of five that has no memory of the view.
+fn without_memory(from: usize, instance: usize) -> InputOf<Idle> {
+    promise_with(from, 1, Report { order: None, lock: None, ..idle_report(5, instance) })
 }
 
 #[test]
-fn what_was_promised_and_accepted_binds_the_next_life() {
-    let accepted = Some((ballot(3, 1), second()));
-    let record = Record {
-        promised: Some(ballot(3, 1)),
-        accepted: accepted.clone(),
-        ..Record::of(CLUSTER, [InstanceId(0)].into(), first(5))
+fn stored_votes_bind_the_next_instance() {
+    let (promised, accepted) = (ballot(3, 1), (ballot(3, 1), second(5)));
+    let record = Record { promised: Some(promised), accepted: Some(accepted.clone()), ..record() };
+    let answer = |mutation, round| {
+        let effects =
+            restarted(mutation, record.clone()).feed(Time::ZERO, None, [prepare(round, 2)]);
+        sent(effects).next().unwrap().1
     };
-    let answer = |mutation, ballot: Ballot| {
-        let prepare = from(usize::from(ballot.by), Body::Prepare { ballot });
-        let mut effects = restarted(mutation, record.clone(), vec![prepare]).into_iter();
-        effects.find_map(|effect| match effect {
-            Effect::Send {
-                message: Message { body: Body::Promise { accepted, .. }, .. }, ..
-            } => Some(Ok(accepted.map(|accepted| *accepted))),
-            Effect::Send { message: Message { body: Body::Refuse { promised }, .. }, .. } => {
-                Some(Err(promised))
-            }
-            _ => None,
-        })
-    };
-    assert_eq!(answer(None, ballot(2, 2)), Some(Err(ballot(3, 1))));
-    assert_eq!(answer(None, ballot(4, 2)), Some(Ok(accepted)));
-    assert_eq!(answer(Some(Mutation::RestartForgets), ballot(2, 2)), Some(Ok(None)));
+    assert_eq!(answer(None, 2), Body::Refuse { promised });
+    assert!(matches!(answer(None, 4), Body::Promise { accepted: Some(it), .. } if *it == accepted));
+    let forgotten = answer(Some(Mutation::RestartForgets), 2);
+    assert!(matches!(forgotten, Body::Promise { accepted: None, .. }));
 }
 
-/// An instance asked to join and ended before it was told the result, and so did the next one. The
-/// view that lists the first of them waits for the current instance.
+/// Instances 7 and 8 asked to join, and ended before they learned the result. The view that lists
+/// instance 7 waits for the current one.
 #[test]
-fn a_view_may_list_any_of_the_lives_before() {
+fn view_may_list_any_earlier_instance() {
     let record = Record::of(CLUSTER, [0, 7, 8].map(InstanceId).into(), first(3));
     let mut value = first(3);
-    let members = value.view.members.iter().cloned();
-    let renewed = |mut member: Member| {
-        if member.id == id(0) {
-            (member.life, member.incarnation) = (InstanceId(7), 2);
-        }
-        member
-    };
-    value.view = View { number: 2, members: members.map(renewed).collect(), ..value.view };
+    let mut members = value.view.members.to_vec();
+    (members[0].life, members[0].incarnation) = (InstanceId(7), 2);
+    value.view = View { number: 2, members: members.into(), ..value.view };
     (value.order.ends, value.order.stable) = (vec![0; 3], vec![0; 3]);
-    let decided = from(1, Body::Decided { value: value.clone().into() });
-    let mut effects = restarted(None, record, vec![decided]).into_iter();
-    let event = effects.find_map(|effect| match effect {
-        Effect::Emit(event) => Some(event),
-        _ => None,
-    });
-    assert_eq!(event, Some(Event::Restored { value: value.into() }));
+    let decided = message(1, Body::Decided { value: value.clone().into() });
+    let effects = restarted(None, record).feed(Time::ZERO, None, [decided]);
+    let event = effects.into_iter().find(|effect| matches!(effect, Effect::Emit(_)));
+    assert_eq!(event, Some(Effect::Emit(Event::Restored { value: value.into() })));
 }
 
-/// What p1 proposes without p5, if `restarted` members report as unknown instances and `mute` ones
-/// without memory.
-fn proposed(restarted: &[usize], mute: &[usize]) -> Option<Value> {
-    let promise = |from: usize| {
-        let forgets = mute.contains(&from) || restarted.contains(&from);
-        let order = multicast::Report { received: vec![0; 5], clock: 0 };
-        let lock = tokenring::Report {
-            received: vec![Received::default(); 5],
-            ..tokenring::Report::default()
-        };
-        let life = if restarted.contains(&from) { 100 } else { from as u128 };
-        let report = Report {
-            life: Some(InstanceId(life)),
-            order: (!forgets).then_some(order),
-            lock: (!forgets).then_some(lock),
-            ceiling: POSITIONS_AHEAD,
-            leaves: false,
-        };
-        let (ballot, report) = (ballot(1, 0), report.into());
-        says(from, Body::Promise { ballot, accepted: None, report })
-    };
-    let gone = Input::Command(Command::Suspect { peer: id(4), link: false });
-    let sent = steps(None, [gone].into_iter().chain((1..4).map(promise)).collect());
-    sent.into_iter().find_map(|body| match body {
-        Body::Accept { value, .. } => Some(*value),
-        _ => None,
-    })
-}
-
-/// A member that was mute during the whole view has to be admitted again.
 #[test]
-fn who_was_mute_does_not_go_on() {
-    let value = proposed(&[], &[1]).expect("three members remember");
-    assert_eq!(value.view.members.len(), 3);
+fn mute_member_is_not_kept() {
+    let value = proposal(None, &[suspect(4), without_memory(1, 1), promise(2), promise(3)]);
+    assert_eq!(names(&value.unwrap()), ["p1", "p3", "p4"]);
 }
 
-/// Two of five members have forgotten and one is gone. A majority may have delivered messages that
-/// the other two never had (V5).
+/// If two members have restarted and one is gone, these three may have delivered messages that the
+/// other two never had.
 #[test]
-fn two_of_five_do_not_know_what_was_delivered() {
-    assert_eq!(proposed(&[1, 2], &[]), None);
-    assert!(proposed(&[1], &[]).is_some(), "three do");
+fn cut_needs_three_memories_of_five() {
+    let (p2, p3) = (without_memory(1, 100), without_memory(2, 100));
+    assert_eq!(proposal(None, &[suspect(4), p2.clone(), p3.clone(), promise(3)]), None);
+    assert!(proposal(None, &[suspect(4), p2.clone(), promise(2), promise(3)]).is_some());
+    let inputs = [suspect(4), promise(1), p2, p3, promise(3)];
+    assert!(proposal(None, &inputs).is_some(), "p2 has reported before its restart");
 }
 
-/// A new value may be replaced by another one or by one with a loss, so its coordinator needs all
+/// A new value may be replaced by another one or by one with a loss, so its proposer needs all
 /// messages of its cut, even without delivering any. A value that may have been decided must stay
 /// unchanged.
 #[test]
-fn a_new_value_is_not_proposed_without_its_messages() {
-    let insists = |accepted: Option<(Ballot, Value)>| {
-        let record = Record { accepted, ..Record::of(CLUSTER, [InstanceId(0)].into(), first(5)) };
-        let mut machine = machine(0, 100).change;
-        let (mut rng, mut effects) = (Rng::seed_from_u64(0), Vec::new());
-        let mut take = |seconds, input| {
-            let now = Time::ZERO + Duration::from_secs(seconds);
-            let mut cx = Context::new(now, &mut rng, &mut effects);
-            machine.handle(input, &mut cx);
-        };
-        take(0, Input::Start(Some(Box::new(record.into()))));
-        (1..5).for_each(|peer| take(0, Input::Command(Command::Trust(id(peer)))));
-        (1..5).for_each(|peer| take(0, from(peer, beat_of_all())));
+fn new_value_needs_all_its_messages() {
+    for (accepted, expected) in [(None, true), (Some((ballot(1, 1), second(5))), false)] {
+        let mut p1 = restarted(None, Record { accepted, ..record() });
+        let links = (1..5).map(|peer| Input::LinkUp(id(peer)));
+        p1.feed(Time::ZERO, None, links.chain((1..5).map(|peer| beat(peer, 0b11111))));
         // The others had time to report that the group has moved on.
-        take(3, Input::Timer(Timer::Grace));
-        (1..5).for_each(|peer| take(3, from(peer, promise(peer))));
-        effects.into_iter().find_map(|effect| match effect {
+        let inputs = [Input::Timer(Timer::Grace)].into_iter().chain((1..5).map(promise));
+        let effects = p1.feed(Time::ZERO + Duration::from_secs(3), None, inputs);
+        let insists = effects.into_iter().find_map(|effect| match effect {
             Effect::Emit(Event::Gather { insists, .. }) => Some(insists),
             _ => None,
-        })
-    };
-    assert_eq!(insists(None), Some(true));
-    assert_eq!(insists(Some((ballot(1, 1), second()))), Some(false));
-}
-
-fn beat_of_all() -> Body {
-    let pace = multicast::Pace::default();
-    Body::Beat { hears: 0b11111, joiners: Vec::new(), wedged: None, pace }
-}
-
-/// The promise of a member that has received nothing.
-fn promise(from: usize) -> Body {
-    let report = Report {
-        life: Some(InstanceId(from as u128)),
-        order: Some(multicast::Report { received: vec![0; 5], clock: 0 }),
-        lock: Some(tokenring::Report {
-            received: vec![Received::default(); 5],
-            ..tokenring::Report::default()
-        }),
-        ..Report::default()
-    };
-    Body::Promise { ballot: ballot(1, 0), accepted: None, report: report.into() }
-}
-
-/// Three of five members must remember, and one of them restarts after its report (V5).
-#[test]
-fn what_was_reported_before_a_restart_counts() {
-    let promise = |from: usize, life: usize, remembers: bool| {
-        let order = multicast::Report { received: vec![0; 5], clock: 0 };
-        let life = Some(InstanceId(life as u128));
-        let (order, ceiling) = (remembers.then_some(order), POSITIONS_AHEAD);
-        let report = Report { life, order, ceiling, ..Report::default() };
-        says(from, Body::Promise { ballot: ballot(1, 0), accepted: None, report: report.into() })
-    };
-    let gone = Input::Command(Command::Suspect { peer: id(4), link: false });
-    let inputs = vec![
-        gone,
-        promise(1, 1, true),
-        promise(1, 100, false),
-        promise(2, 100, false),
-        promise(3, 3, true),
-    ];
-    let sent = steps(None, inputs);
-    assert!(sent.iter().any(|body| matches!(body, Body::Accept { .. })));
+        });
+        assert_eq!(insists, Some(expected));
+    }
 }
