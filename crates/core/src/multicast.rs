@@ -1,14 +1,15 @@
 //! Totally ordered messages: uniform total order multicast by Lamport clocks.
 //!
-//! Within a view, messages are ordered by Lamport time and sender. A message is delivered when no smaller
-//! one can follow and a majority has received it. A view ends with an agreed cut, and the next one begins
-//! there. `docs/protocols/multicast.md` specifies the rules (T1, T2, …), their guarantees and assumptions.
+//! Within a view, messages are ordered by Lamport time and sender. A message is delivered when no
+//! smaller one can follow and a majority has received it. A view ends with an agreed cut, and the
+//! next one begins there. `docs/protocols/multicast.md` specifies the rules (T1, T2, …), their
+//! guarantees and assumptions.
 //!
-//! To read the code, start with `state.rs`, then `machine.rs`, which routes each input to its handler:
+//! Start reading at `state.rs`, then `machine.rs`, which routes each input to its handler:
 //!
 //! | handlers | parts that they use |
 //! | --- | --- |
-//! | `member.rs`: a view | `queue`, `stream`, `receipts`, `acks`, `window`, `resend`, `slow` |
+//! | `member.rs`: within a view | `queue`, `stream`, `receipts`, `acks`, `window`, `resend`, `slow` |
 //! | `views.rs`: from view to view | `gather`, `cut`, `previous` |
 //! | `joining.rs`: catch-up | `catch_up`, `snapshot`, `history` |
 //! | `order.rs`, `restart.rs`: across views | `journal`, `replay` |

@@ -1,13 +1,9 @@
 //! The receipts and clocks that this member owes the others (T2, T11).
 //!
-//! A member whose messages are the only undelivered ones collects the clocks of the others, and sends
-//! the result to all. A message then takes 3 (n - 1) frames instead of n (n - 1).
+//! A member whose messages are the only undelivered ones collects the clocks of the others, and
+//! sends the result to all. A message then takes 3 (n - 1) frames instead of n (n - 1).
 
-use super::{
-    queue::Queue,
-    stream::Limits,
-    types::{Body, UNSTABLE_MESSAGES_MAX},
-};
+use super::{queue::Queue, types::UNSTABLE_MESSAGES_MAX};
 use alloc::vec::Vec;
 
 /// The bit of a position in a set of positions.
@@ -16,7 +12,7 @@ pub(super) const fn bit(position: usize) -> u64 {
 }
 
 /// What this member has announced to the others, and what it owes them.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Acks {
     /// For each sender, the last acknowledged sequence.
     pub(super) received: Vec<u64>,
@@ -26,9 +22,8 @@ pub(super) struct Acks {
     pub(super) announced: u64,
     /// The highest time of a message from another member.
     pub(super) heard: u64,
-    /// The members that may lack the clock of this one: a bit for each position.
+    /// The members that may have missed the clock of this one: a bit for each position.
     pub(super) replies: u64,
-    /// The members that need the next clock.
     pub(super) audience: Audience,
 }
 
@@ -43,7 +38,7 @@ pub(super) enum Audience {
 }
 
 impl Audience {
-    /// Adds those that need to know of a new message from `sender`.
+    /// Adds the members that need to know of a new message from `sender`.
     pub(super) fn add(&mut self, sender: usize, collects: bool) {
         *self = match *self {
             Self::Nobody if collects => Self::Collector(sender),
@@ -54,27 +49,8 @@ impl Audience {
 }
 
 impl Acks {
-    /// Nothing is received or announced beyond the beginning of the view.
-    pub(super) fn new(begins: &[u64], clock: u64) -> Self {
-        Self {
-            received: begins.to_vec(),
-            withheld: false,
-            announced: clock,
-            heard: 0,
-            replies: 0,
-            audience: Audience::Nobody,
-        }
-    }
-
-    /// Updates the receipts for the next clock. Returns whether messages of other members are newly
-    /// acknowledged.
-    pub(super) fn update(
-        &mut self,
-        queue: &Queue,
-        me: usize,
-        is_paused: bool,
-        limits: &Limits,
-    ) -> bool {
+    /// Updates the receipts for the next clock. Returns whether it acknowledges new messages.
+    pub(super) fn update(&mut self, queue: &Queue, me: usize, is_paused: bool) -> bool {
         self.received[me] = queue.receipts.of(me, me);
         self.withheld = is_paused;
         if self.withheld {
@@ -82,9 +58,9 @@ impl Acks {
         }
         let mut is_new = false;
         for (sender, stream) in queue.streams.iter().enumerate() {
-            // Messages that wait for the clock of a third member must be limited too. The oldest one is
-            // always acknowledged, because others may wait for exactly that.
-            let is_full = stream.undelivered_bytes() > limits.buffered
+            // Messages that wait for the clock of a third member must be limited too. The oldest
+            // one is always acknowledged, because others may wait for exactly that.
+            let is_full = stream.undelivered_bytes() > queue.limits.buffered
                 || stream.undelivered() > UNSTABLE_MESSAGES_MAX;
             let durable = queue.receipts.of(me, sender); // T9
             let until = if is_full { durable.min(stream.delivered() + 1) } else { durable };
@@ -95,13 +71,6 @@ impl Acks {
             }
         }
         is_new
-    }
-
-    /// The clock message: all messages after sequence `after` will have a time above `time`.
-    pub(super) fn clock(&self, me: usize, (time, after): (u64, u64), heeds: bool) -> Body {
-        let mut received = self.received.clone();
-        received[me] = after;
-        Body::Clock { time, after, received, heeds }
     }
 }
 
@@ -115,7 +84,7 @@ pub(super) struct Collector {
     /// The last own message that asked for clocks.
     last: u64,
     /// The last own messages that the others know to be deliverable, and to be stable.
-    told: [u64; 2],
+    announced: [u64; 2],
 }
 
 impl Collector {
@@ -126,23 +95,26 @@ impl Collector {
 
     /// Begins to collect clocks for this own message.
     pub(super) fn begin(&mut self, sequence: u64) {
-        for told in &mut self.told {
-            // All members have sent their clocks for the messages before to everyone.
-            if self.last <= *told {
-                *told = sequence - 1;
+        for announced in &mut self.announced {
+            // The clocks for earlier messages went directly to all members.
+            if self.last <= *announced {
+                *announced = sequence - 1;
             }
         }
         self.last = sequence;
     }
 
-    /// Whether the others need the collected clocks, now that own messages are delivered and stable up to
-    /// these sequences.
-    pub(super) fn is_due(&self, now: [u64; 2]) -> bool {
-        self.told.iter().zip(now).any(|(told, now)| self.last > *told && now > *told)
+    /// Whether the others need the collected clocks, now that own messages are delivered and stable
+    /// up to these sequences.
+    pub(super) fn is_due(&self, progress: [u64; 2]) -> bool {
+        self.announced
+            .iter()
+            .zip(progress)
+            .any(|(announced, now)| self.last > *announced && now > *announced)
     }
 
     /// Notes that the collected clocks were sent.
-    pub(super) fn note_sent(&mut self, now: [u64; 2]) {
-        self.told = now;
+    pub(super) fn note_sent(&mut self, progress: [u64; 2]) {
+        self.announced = progress;
     }
 }

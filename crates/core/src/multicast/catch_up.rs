@@ -1,26 +1,33 @@
-//! Catch-up: fetches the part of the order that this node missed, from one other node after another.
+//! Catch-up: fetches the missing part of the order, or a snapshot, from one source after another.
 
 use super::{
-    snapshot::{Download, Part, Progress},
-    types::Body,
+    snapshot::PATIENCE,
+    types::{Body, SNAPSHOT_BYTES_MAX},
 };
 use crate::{id::NodeId, time::Time};
 use alloc::{collections::BTreeMap, vec::Vec};
+use bytes::{Bytes, BytesMut};
+use core::time::Duration;
+
+/// How long a donor may send nothing new while a view waits for this node (V4).
+const PATIENCE_IN_VIEW: Duration = Duration::from_secs(3);
+
+/// How long a node outside a view looks for a donor at least. It may not have reached all members.
+const DONOR_SEARCH: Duration = Duration::from_secs(3);
 
 /// The progress of catch-up.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct CatchUp {
     sources: Vec<NodeId>,
-    /// The source to ask: an index.
+    /// The index of the source to ask.
     turn: usize,
-    /// The last position before this node's view, if it is in one. Later messages are received in the
-    /// view.
+    /// The last position before this node's view, if it is in one. Catch-up ends there.
     pub(super) base: Option<u64>,
     /// Whether this node has reported that it is near the end of the order.
     pub(super) is_reported: bool,
     /// The number of consecutive sources without new messages.
     failures: usize,
-    /// The first position that any of them keeps.
+    /// The first position that any of those sources keeps.
     first_kept: Option<u64>,
     snapshot: Snapshot,
     /// Whether catch-up pauses, because the application does not read or the disk is slow.
@@ -29,7 +36,7 @@ pub(super) struct CatchUp {
     has_progress: bool,
     /// The time of the last request.
     pub(super) since: Time,
-    /// The number of this node's view, if all its members are newcomers. They may all lack the same messages.
+    /// The number of this node's view if it has only newcomers, which may all miss a message.
     pub(super) view_of_newcomers: Option<u64>,
     /// The positions that sources have reported while they were behind in that view.
     behind: BTreeMap<NodeId, u64>,
@@ -45,16 +52,45 @@ enum Snapshot {
     Unavailable,
 }
 
+/// A snapshot that this node loads.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+struct Download {
+    /// The name of the snapshot, or 0 before the first part.
+    snapshot: u64,
+    state: BytesMut,
+    /// The number of donors that could not help.
+    failures: usize,
+    /// The time of the first request.
+    began: Time,
+    /// The time of the last new part.
+    since: Time,
+}
+
+/// A received part of a snapshot: the fields of [`Body::Loaded`].
+#[derive(Debug)]
+pub(super) struct Part {
+    pub(super) snapshot: u64,
+    pub(super) position: u64,
+    pub(super) size: u64,
+    pub(super) offset: u64,
+    pub(super) bytes: Bytes,
+}
+
+/// The effect of a part.
+#[derive(Debug)]
+pub(super) enum Progress {
+    /// No correct donor sends this.
+    Invalid,
+    /// The part is a duplicate, or does not continue the state.
+    Nothing,
+    /// More parts follow.
+    Partial,
+    Complete(Bytes),
+}
+
 impl CatchUp {
-    /// Begins to catch up from `sources`. Continues to load the snapshot that was being loaded `before`, if
-    /// its donor is still available.
-    pub(super) fn new(
-        sources: Vec<NodeId>,
-        base: Option<u64>,
-        before: Option<Self>,
-        now: Time,
-    ) -> Self {
-        let mut catch_up = Self {
+    pub(super) fn new(sources: Vec<NodeId>, base: Option<u64>, now: Time) -> Self {
+        Self {
             sources,
             turn: 0,
             base,
@@ -67,24 +103,26 @@ impl CatchUp {
             since: now,
             view_of_newcomers: None,
             behind: BTreeMap::new(),
-        };
-        if let Some(Self { sources, turn, snapshot: Snapshot::Loading(download), .. }) = before {
-            let donor = sources.get(turn);
-            if let Some(turn) = catch_up.sources.iter().position(|source| Some(source) == donor) {
-                catch_up.turn = turn;
-                catch_up.snapshot = Snapshot::Loading(download.with_new_donors());
-            }
         }
-        catch_up
     }
 
-    /// The source that was asked last, and when.
-    pub(super) fn waits_for(&self) -> Option<(NodeId, Time)> {
-        Some((*self.sources.get(self.turn)?, self.since))
+    /// Continues to load the snapshot of an earlier catch-up, if its donor is still a source.
+    pub(super) fn continue_download(&mut self, before: Self) {
+        if let Some(turn) = self.sources.iter().position(|it| Some(*it) == before.source())
+            && let Snapshot::Loading(download) = before.snapshot
+        {
+            self.turn = turn;
+            self.snapshot = Snapshot::Loading(Download { failures: 0, ..download });
+        }
     }
 
-    /// Whether this node needs more messages to join or to take part in its view. Otherwise it only stays
-    /// near the end of the order.
+    /// The source whose turn it is.
+    pub(super) fn source(&self) -> Option<NodeId> {
+        self.sources.get(self.turn).copied()
+    }
+
+    /// Whether this node needs more messages to join or to take part in its view. Otherwise it only
+    /// stays near the end of the order.
     pub(super) fn is_needed(&self) -> bool {
         self.base.is_some() || !self.is_reported
     }
@@ -94,84 +132,63 @@ impl CatchUp {
         self.base.is_some_and(|base| position >= base)
     }
 
-    /// Whether `node` is a source.
     pub(super) fn has_source(&self, node: NodeId) -> bool {
         self.sources.contains(&node)
     }
 
-    /// The next request, and the source to ask, unless catch-up pauses.
-    pub(super) fn next_request(
-        &mut self,
-        position: u64,
-        is_paused: bool,
-        now: Time,
-    ) -> Option<(NodeId, Body)> {
-        self.is_paused = is_paused;
-        let source = *self.sources.get(self.turn).filter(|_| !is_paused)?;
+    /// Returns the next request with its receiver, unless catch-up pauses.
+    pub(super) fn next_request(&mut self, position: u64, now: Time) -> Option<(NodeId, Body)> {
+        let source = self.source().filter(|_| !self.is_paused)?;
         self.since = now;
-        Some(match &self.snapshot {
-            Snapshot::Loading(download) => (source, download.request()),
-            _ => (source, Body::Learn { from: position + 1 }),
-        })
+        let body = match &self.snapshot {
+            Snapshot::Loading(it) => {
+                Body::Load { snapshot: it.snapshot, offset: it.state.len() as u64 }
+            }
+            _ => Body::Learn { from: position + 1 },
+        };
+        Some((source, body))
     }
 
-    /// The source has not answered in time, or has nothing new. Returns the position to continue from, if
-    /// no source keeps the messages before it.
+    /// Changes the source if it has sent nothing new. The result is that of [`Self::next_source`].
     pub(super) fn on_timeout(&mut self, position: u64, snapshots: bool, now: Time) -> Option<u64> {
         if let Snapshot::Loading(download) = &mut self.snapshot {
+            let patience = if self.base.is_some() { PATIENCE_IN_VIEW } else { PATIENCE };
             if self.is_paused {
-                download.pause(now);
-            } else if download.is_overdue(self.base.is_some(), now) {
+                download.since = now;
+            } else if now.since(download.since) >= patience {
                 self.change_donor(now);
             }
             return None;
         }
-        let has_progress = core::mem::take(&mut self.has_progress);
-        if has_progress || self.is_paused {
+        if core::mem::take(&mut self.has_progress) || self.is_paused {
             return None;
         }
-        self.change_source(position, snapshots, now)
+        self.next_source(position, snapshots, now)
     }
 
-    /// Whether `from` answers the last request. If not, the answer is a duplicate, or for an earlier
-    /// instance.
+    /// Whether a chunk answers the last request, and not an earlier one or an earlier instance.
     pub(super) fn expects(&self, from: NodeId, requested: u64, position: u64) -> bool {
         let is_loading = matches!(self.snapshot, Snapshot::Loading(_));
-        self.sources.get(self.turn) == Some(&from) && !is_loading && requested == position + 1
+        self.source() == Some(from) && !is_loading && requested == position + 1
     }
 
-    /// The source keeps nothing before position `first`, which is later than this node needs. The result is
-    /// that of [`Self::on_timeout`].
-    pub(super) fn on_gap(
-        &mut self,
-        first: u64,
-        position: u64,
-        snapshots: bool,
-        now: Time,
-    ) -> Option<u64> {
+    /// Notes that the source keeps nothing before position `first`.
+    pub(super) fn note_gap(&mut self, first: u64) {
         self.first_kept = Some(self.first_kept.map_or(first, |kept| kept.min(first)));
-        self.change_source(position, snapshots, now)
     }
 
-    /// A source is behind in `view`, at position `last`. Returns the position to continue from, if all members are
-    /// stuck at the same one: they only learn from each other.
-    pub(super) fn on_behind(
-        &mut self,
-        from: NodeId,
-        view: u64,
-        last: u64,
-        position: u64,
-    ) -> Option<u64> {
-        let base =
-            self.base.filter(|base| self.view_of_newcomers == Some(view) && position < *base)?;
+    /// Notes that a source in a view of newcomers is at position `last`. Returns the position
+    /// to continue from if all members are stuck at the same one, since they only ask each other.
+    pub(super) fn on_behind(&mut self, from: NodeId, last: u64, position: u64) -> Option<u64> {
+        let base = self.base.filter(|base| position < *base)?;
         self.behind.insert(from, last);
-        self.sources
-            .iter()
-            .all(|source| self.behind.get(source) == Some(&position))
-            .then_some(base + 1)
+        let is_stuck = |source| self.behind.get(source) == Some(&position);
+        self.sources.iter().all(is_stuck).then_some(base + 1)
     }
 
-    fn change_source(&mut self, position: u64, snapshots: bool, now: Time) -> Option<u64> {
+    /// Turns to the next source. Returns the position to continue from, if no source keeps the
+    /// messages before it and no snapshot can replace them.
+    pub(super) fn next_source(&mut self, position: u64, snapshots: bool, now: Time) -> Option<u64> {
         self.turn = (self.turn + 1) % self.sources.len().max(1);
         self.failures += 1;
         if self.failures < self.sources.len() {
@@ -180,7 +197,8 @@ impl CatchUp {
         self.failures = 0;
         let first = self.first_kept.take().filter(|first| *first > position + 1)?;
         if snapshots && self.snapshot == Snapshot::Unrequested {
-            self.snapshot = Snapshot::Loading(Download::new(now));
+            self.snapshot =
+                Snapshot::Loading(Download { began: now, since: now, ..Download::default() });
             return None;
         }
         self.has_progress = true;
@@ -201,7 +219,7 @@ impl CatchUp {
         position: u64,
         now: Time,
     ) -> Progress {
-        let is_donor = self.sources.get(self.turn) == Some(&from);
+        let is_donor = self.source() == Some(from);
         let Snapshot::Loading(download) = &mut self.snapshot else { return Progress::Nothing };
         if !is_donor || self.base.is_some_and(|base| part.position > base) {
             return Progress::Nothing; // If the position is after the base, the view has ended.
@@ -213,9 +231,7 @@ impl CatchUp {
         self.change_donor(now);
         match &self.snapshot {
             // The timer starts the next round.
-            Snapshot::Loading(download) if download.has_asked_all(self.sources.len()) => {
-                Progress::Nothing
-            }
+            Snapshot::Loading(it) if it.failures >= self.sources.len() => Progress::Nothing,
             _ => Progress::Partial,
         }
     }
@@ -223,9 +239,39 @@ impl CatchUp {
     fn change_donor(&mut self, now: Time) {
         self.turn = (self.turn + 1) % self.sources.len().max(1);
         let Snapshot::Loading(download) = &mut self.snapshot else { return };
-        download.change_donor(now);
-        if download.has_failed(self.sources.len(), self.base.is_some(), now) {
+        (download.failures, download.since) = (download.failures + 1, now);
+        let has_searched = self.base.is_some() || now.since(download.began) >= DONOR_SEARCH;
+        if download.failures >= self.sources.len() && has_searched {
             self.snapshot = Snapshot::Unavailable;
         }
+    }
+}
+
+impl Download {
+    /// Adds a part if it is the next one.
+    fn add(&mut self, part: &Part, now: Time) -> Progress {
+        let end = part.offset.saturating_add(part.bytes.len() as u64);
+        if part.size > SNAPSHOT_BYTES_MAX as u64 || end > part.size {
+            return Progress::Invalid;
+        }
+        if part.snapshot != self.snapshot {
+            if part.offset > 0 {
+                return Progress::Nothing;
+            }
+            // T8: parts of different snapshots are never combined.
+            self.snapshot = part.snapshot;
+            self.state.clear();
+            self.state.reserve(part.size as usize);
+        }
+        let at = self.state.len() as u64;
+        if part.offset != at || (part.bytes.is_empty() && at < part.size) {
+            return Progress::Nothing;
+        }
+        self.since = now;
+        self.state.extend_from_slice(&part.bytes);
+        if end < part.size {
+            return Progress::Partial;
+        }
+        Progress::Complete(self.state.split().freeze())
     }
 }

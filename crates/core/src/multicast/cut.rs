@@ -31,10 +31,10 @@ impl Cut {
 
     /// The cut between the view `old`, which began at `began`, and the view `next`.
     ///
-    /// `reports` contains the report of every surviving member that has its memory, with its position in
-    /// `old`. A delivered message was received by a majority, so at least one of them has it, as long as
-    /// at most ⌊n/2⌋ reports are missing (V5). The cut therefore ends with the *most* that any member has
-    /// received (T6).
+    /// `reports` contains the report of every surviving member that has its memory, with its
+    /// position in `old`. A delivered message was received by a majority, so at least one of them
+    /// has it, as long as at most ⌊n/2⌋ reports are missing (V5). The cut therefore ends with the
+    /// *most* that any member has received (T6).
     pub fn of<P: Protocol>(
         old: &View,
         began: &Self,
@@ -55,7 +55,7 @@ impl Cut {
         };
         // A new incarnation has not sent anything (V7).
         let begin = |member: &Member| before(member).map_or(0, |p| ends[p]);
-        // A surviving member without memory may lack everything (V4).
+        // A surviving member without memory may be missing everything (V4).
         let has_reported = |p: usize| reports.iter().any(|(position, _)| *position == p);
         let have_all_reported = next.members.iter().filter_map(before).all(has_reported);
         let stable = |p: usize| if have_all_reported { least(p) } else { began.begins[p] };

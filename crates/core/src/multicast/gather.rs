@@ -15,15 +15,15 @@ const ROUNDS_MAX: usize = 2;
 /// How many rounds without any answer mean that the messages may be lost.
 const SILENT_ROUNDS_MAX: usize = 16;
 
-/// The state of fetching a cut. Fetched messages are kept apart from those received in the view, because
-/// the report of this member must not change (V2).
+/// The state of fetching a cut. Fetched messages are kept apart from those received in the view,
+/// because the report of this member must not change (V2).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Gathering {
     pub(super) cut: Cut,
     holders: Vec<Holder>,
     /// For each sender, the messages after those that were received in the view.
-    streams: Vec<Stream>,
-    /// The holder to ask next: an index, modulo their number.
+    pub(super) streams: Vec<Stream>,
+    /// The index of the holder to ask next.
     turn: usize,
     request: Option<Request>,
     /// Whether messages have arrived since the timer was set.
@@ -52,23 +52,9 @@ struct Request {
     since: Time,
 }
 
-/// What to do next.
-#[derive(Debug)]
-pub(super) enum Step {
-    /// No message is missing.
-    Complete,
-    /// Messages are missing.
-    Fetch {
-        /// The holder to ask, if any has the next message.
-        request: Option<(NodeId, Body)>,
-        /// Whether the messages may be lost, because no holder has answered for a long time.
-        is_silent: bool,
-    },
-}
-
 impl Gathering {
-    /// Begins to gather `cut`. `streams` contains nothing yet, unless another cut was gathered `before`.
-    /// Its messages are still useful, because they are the same in every cut.
+    /// Begins to gather `cut`. Keeps the messages that were fetched `before`, because they are the
+    /// same in every cut. Otherwise `streams` creates empty streams.
     pub(super) fn new(
         cut: Cut,
         holders: Vec<Holder>,
@@ -101,18 +87,8 @@ impl Gathering {
         self.request.as_ref().map(|request| (request.holder, request.since))
     }
 
-    /// The fetched messages of one sender.
-    pub(super) fn stream(&self, sender: usize) -> &Stream {
-        &self.streams[sender]
-    }
-
-    /// The fetched messages of all senders.
-    pub(super) fn into_streams(self) -> Vec<Stream> {
-        self.streams
-    }
-
-    /// Takes a fragment. Returns whether this ends the answer: everything requested has arrived, or as much
-    /// as one answer may contain. None if the fragment is invalid.
+    /// Takes a fragment. Returns whether this ends the answer: everything requested has arrived, or
+    /// as much as one answer may contain. None if the fragment is invalid.
     pub(super) fn receive(
         &mut self,
         sender: usize,
@@ -154,33 +130,29 @@ impl Gathering {
         }
     }
 
-    /// Chooses the next request. A member without memory delivers none of the messages, so it leaves out
-    /// those that no holder supplies (V6).
-    pub(super) fn next_step(&mut self, is_forgetful: bool, repeat: Duration, now: Time) -> Step {
-        self.request = None;
-        let rounds = repeat * (SILENT_ROUNDS_MAX * self.holders.len()) as u32;
-        let is_silent = now.since(self.answered) > rounds;
-        // Alternating coordinators name other holders each time, so the total time counts as well.
-        let in_vain = self.failures > ROUNDS_MAX * self.holders.len() || is_silent;
-        if is_forgetful && in_vain && !self.insists {
+    /// Whether the holders have been silent for so long that the missing messages may be lost.
+    pub(super) fn is_silent(&self, repeat: Duration, now: Time) -> bool {
+        now.since(self.answered) > repeat * (SILENT_ROUNDS_MAX * self.holders.len()) as u32
+    }
+
+    /// Leaves out the missing messages if no holder supplies them. Only a member without memory may
+    /// do this, because it delivers none of the cut (V6).
+    pub(super) fn skip_unavailable(&mut self, is_silent: bool) {
+        // Alternating proposers name other holders each time, so the total time counts as well.
+        if !self.insists && (is_silent || self.failures > ROUNDS_MAX * self.holders.len()) {
             self.cut.ends = self.streams.iter().map(Stream::received).collect();
         }
-        match self.missing_sender() {
-            Some(sender) => Step::Fetch { request: self.next_request(sender, now), is_silent },
-            None => Step::Complete,
-        }
     }
 
-    /// Whether a message of the cut is missing.
-    pub(super) fn is_incomplete(&self) -> bool {
-        self.missing_sender().is_some()
-    }
-
-    fn missing_sender(&self) -> Option<usize> {
+    /// The first sender with a missing message of the cut.
+    pub(super) fn missing_sender(&self) -> Option<usize> {
         (0..self.streams.len()).find(|p| self.streams[*p].received() < self.cut.ends[*p])
     }
 
-    fn next_request(&mut self, sender: usize, now: Time) -> Option<(NodeId, Body)> {
+    /// Returns the request for the next missing messages with its receiver, if a holder has them.
+    pub(super) fn next_request(&mut self, now: Time) -> Option<(NodeId, Body)> {
+        self.request = None;
+        let sender = self.missing_sender()?;
         let from = self.streams[sender].received() + 1;
         let n = self.holders.len();
         let mut holders = (0..n).map(|i| &self.holders[(self.turn + i) % n]);

@@ -4,7 +4,7 @@ use super::types::{Config, Delivery};
 use alloc::collections::VecDeque;
 
 /// The memory that a delivery takes in addition to its payload, in bytes.
-const COST: usize = 100;
+const DELIVERY_COST: usize = 100;
 
 /// The last delivered messages, limited in number and bytes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -18,7 +18,6 @@ pub(super) struct History {
 }
 
 impl History {
-    /// An empty history.
     pub(super) fn new(config: &Config) -> Self {
         Self {
             deliveries: VecDeque::new(),
@@ -36,26 +35,25 @@ impl History {
         self.trim();
     }
 
-    /// Keeps everything after this position, as far as the limit in bytes allows. A node that loads a
-    /// snapshot of this position needs it.
+    /// Keeps everything after this position, as far as the limit in bytes allows. A node that loads
+    /// a snapshot of this position needs it.
     pub(super) fn hold(&mut self, after: Option<u64>) {
         self.held = after;
         self.trim();
     }
 
     fn trim(&mut self) {
-        while self.deliveries.len() > self.messages_max || self.bytes > self.bytes_max {
-            if self.is_held() {
-                return;
-            }
-            let Some(oldest) = self.deliveries.pop_front() else { return };
+        while (self.deliveries.len() > self.messages_max || self.bytes > self.bytes_max)
+            && !self.is_held()
+            && let Some(oldest) = self.deliveries.pop_front()
+        {
             self.bytes -= oldest.payload.len();
         }
     }
 
     fn is_held(&self) -> bool {
         let needed = self.held.is_some_and(|after| self.first() > Some(after));
-        needed && self.bytes + self.deliveries.len() * COST <= self.bytes_max
+        needed && self.bytes + self.deliveries.len() * DELIVERY_COST <= self.bytes_max
     }
 
     /// Drops everything, because the next delivery does not follow the last one.
@@ -77,8 +75,8 @@ impl History {
 
     /// The kept deliveries from `position` on, oldest first.
     pub(super) fn since(&self, position: u64) -> impl Iterator<Item = &Delivery> {
-        let first = self.deliveries.front().map_or(0, |delivery| delivery.position);
-        let skip = position.saturating_sub(first).min(self.deliveries.len() as u64);
+        let skip =
+            position.saturating_sub(self.first().unwrap_or(0)).min(self.deliveries.len() as u64);
         self.deliveries.range(skip as usize..)
     }
 

@@ -1,10 +1,10 @@
 //! Catch-up and joining: fetches the missing part of the order, and answers nodes that do the same.
 
 use super::{
-    catch_up::CatchUp,
+    catch_up::{CatchUp, Part, Progress},
     journal::Journal,
-    resend::{PART_BYTES_MAX, PART_MESSAGES_MAX},
-    snapshot::{Donation, PATIENCE, Part, Progress},
+    resend::{PART_MESSAGES_MAX, part_limit},
+    snapshot::{Answer, Donation, NO_SNAPSHOT, PATIENCE},
     state::{Cx, Multicast, Order},
     types::{Body, Delivery, Event, Message, Timer},
 };
@@ -25,18 +25,17 @@ impl Multicast {
         // A member only needs what comes before its view.
         let base = self.catch_up.as_ref().and_then(|catch_up| catch_up.base);
         if self.membership.is_none() || base.is_some() {
-            self.begin_catch_up(sources, base, cx);
+            self.catch_up_to(base, sources, cx);
         }
     }
 
-    /// Catches up from `sources`: to position `base` if this node is in a view, or else without end.
-    pub(super) fn begin_catch_up(
-        &mut self,
-        sources: Vec<NodeId>,
-        base: Option<u64>,
-        cx: &mut Cx<'_>,
-    ) {
-        self.catch_up = Some(CatchUp::new(sources, base, self.catch_up.take(), cx.now()));
+    /// Catches up to position `base` if this node is in a view, or else without end.
+    pub(super) fn catch_up_to(&mut self, base: Option<u64>, sources: Vec<NodeId>, cx: &mut Cx<'_>) {
+        let mut catch_up = CatchUp::new(sources, base, cx.now());
+        if let Some(before) = self.catch_up.take() {
+            catch_up.continue_download(before);
+        }
+        self.catch_up = Some(catch_up);
         if let Some((catch_up, order)) = self.catching_up() {
             cx.set_timer(Timer::Learn, order.config.repeat);
             request_next(catch_up, order, cx);
@@ -63,8 +62,7 @@ impl Multicast {
     pub(super) fn on_learn_timer(&mut self, cx: &mut Cx<'_>) {
         let Some((catch_up, order)) = self.catching_up() else { return };
         cx.set_timer(Timer::Learn, order.config.repeat);
-        let snapshots = order.config.snapshots;
-        if let Some(next) = catch_up.on_timeout(order.position, snapshots, cx.now()) {
+        if let Some(next) = catch_up.on_timeout(order.position, order.config.snapshots, cx.now()) {
             order.miss(next, cx);
         }
         request_next(catch_up, order, cx);
@@ -82,9 +80,9 @@ impl Multicast {
     ) {
         if let Some((catch_up, order)) = self.catching_up().filter(|(it, _)| it.has_source(from)) {
             let first = deliveries.first().map_or(last.saturating_add(1), |first| first.position);
-            if first <= order.position + 1
-                || skip_gap(catch_up, order, (from, requested, first), cx)
-            {
+            let follows = first <= order.position + 1;
+            let is_expected = catch_up.expects(from, requested, order.position);
+            if follows || is_expected && skip_gap(catch_up, order, first, cx) {
                 take_chunk(catch_up, order, deliveries, last, cx);
             }
         }
@@ -94,7 +92,8 @@ impl Multicast {
     /// Skips the messages before this view if no member has them.
     pub(super) fn on_source_behind(&mut self, from: NodeId, view: u64, last: u64, cx: &mut Cx<'_>) {
         if let Some((catch_up, order)) = self.catching_up()
-            && let Some(next) = catch_up.on_behind(from, view, last, order.position)
+            && catch_up.view_of_newcomers == Some(view)
+            && let Some(next) = catch_up.on_behind(from, last, order.position)
         {
             order.miss(next, cx);
             self.join_if_complete(cx);
@@ -120,11 +119,11 @@ impl Multicast {
         true
     }
 
-    /// Takes part in the view once this node has everything from before it. With a durable log it must be
-    /// on disk, because the others will rely on it (T9).
+    /// Takes part in the view once this node has everything from before it. With a durable log it
+    /// must be on disk, because the others will rely on it (T9).
     pub(super) fn join_if_complete(&mut self, cx: &mut Cx<'_>) {
         let Some((catch_up, order)) = self.catching_up() else { return };
-        let is_durable = order.journal.as_ref().is_none_or(Journal::has_learned);
+        let is_durable = order.journal.as_ref().is_none_or(Journal::is_catch_up_durable);
         let is_complete = catch_up.is_complete(order.position) && is_durable;
         if let Some(member) = self.membership.as_mut().filter(|_| is_complete) {
             member.on_caught_up(cx);
@@ -139,25 +138,17 @@ fn is_catch_up_paused(order: &Order) -> bool {
 }
 
 fn request_next(catch_up: &mut CatchUp, order: &Order, cx: &mut Cx<'_>) {
-    let is_paused = is_catch_up_paused(order);
-    if let Some((source, body)) = catch_up.next_request(order.position, is_paused, cx.now()) {
+    catch_up.is_paused = is_catch_up_paused(order);
+    if let Some((source, body)) = catch_up.next_request(order.position, cx.now()) {
         cx.send(source, Message { view: 0, body });
     }
 }
 
-/// A source keeps nothing before position `first`. Returns whether its messages follow now, because no
-/// source keeps what comes before them.
-fn skip_gap(
-    catch_up: &mut CatchUp,
-    order: &mut Order,
-    (from, requested, first): (NodeId, u64, u64),
-    cx: &mut Cx<'_>,
-) -> bool {
-    if !catch_up.expects(from, requested, order.position) {
-        return false;
-    }
-    let snapshots = order.config.snapshots;
-    if let Some(next) = catch_up.on_gap(first, order.position, snapshots, cx.now()) {
+/// Handles a chunk that begins too late, at position `first`. Returns whether it can be used after
+/// all, because no source keeps the messages before it.
+fn skip_gap(catch_up: &mut CatchUp, order: &mut Order, first: u64, cx: &mut Cx<'_>) -> bool {
+    catch_up.note_gap(first);
+    if let Some(next) = catch_up.next_source(order.position, order.config.snapshots, cx.now()) {
         order.miss(next, cx);
     }
     if catch_up.is_complete(order.position) {
@@ -184,7 +175,7 @@ fn take_chunk(
             break;
         }
         if delivery.position == order.position + 1 {
-            order.learn(delivery, cx);
+            order.deliver_from_chunk(delivery, cx);
         }
     }
     let has_progress = order.position > before;
@@ -203,28 +194,21 @@ fn take_chunk(
 // ---- Answers to other nodes ----
 
 impl Order {
-    /// Sends the kept messages from position `first` on, as many as one frame may contain. A node that was
-    /// never a member has no order to tell. `view` is 0, unless this node is behind in a view of newcomers.
+    /// Sends a catch-up chunk from position `first` on. A node that was never a member does not
+    /// answer. `view` is 0, unless this node is behind in a view of newcomers.
     pub(super) fn on_learn(&self, from: NodeId, first: u64, view: u64, cx: &mut Cx<'_>) -> bool {
         if first == 0 || (self.incarnation == 0 && self.position == 0) {
             return first != 0;
         }
-        let mut bytes = 0;
-        let fits = |delivery: &&Delivery| {
-            // A single message may have any size.
-            let fits = bytes == 0 || bytes + delivery.payload.len() <= PART_BYTES_MAX;
-            bytes += delivery.payload.len();
-            fits
-        };
-        let kept = self.history.since(first).take(PART_MESSAGES_MAX).take_while(fits);
-        let deliveries = kept.cloned().collect();
+        let (kept, mut fits) = (self.history.since(first).take(PART_MESSAGES_MAX), part_limit());
+        let deliveries = kept.take_while(|delivery| fits(&delivery.payload)).cloned().collect();
         let body = Body::Lesson { from: first, deliveries, position: self.position };
         cx.send(from, Message { view, body });
         true
     }
 
-    /// Sends a part of a snapshot. If there is none, asks the application for one at this position, so that
-    /// it includes exactly the messages delivered so far.
+    /// Sends a part of a snapshot. If there is none, asks the application for one at this position,
+    /// so that it includes exactly the messages delivered so far.
     pub(super) fn on_load(
         &mut self,
         from: NodeId,
@@ -233,7 +217,7 @@ impl Order {
         cx: &mut Cx<'_>,
     ) -> bool {
         if !self.config.snapshots || self.position == 0 {
-            cx.send(from, Message { view: 0, body: Part::none().body() });
+            cx.send(from, Message { view: 0, body: NO_SNAPSHOT });
             return true;
         }
         // A snapshot is useless without the messages that follow it.
@@ -250,30 +234,28 @@ impl Order {
     fn send_part(&mut self, to: NodeId, snapshot: u64, offset: u64, cx: &mut Cx<'_>) -> bool {
         let Some(donation) = &mut self.donation else { return true };
         donation.receiver = to;
-        if !donation.is_refused() {
+        if donation.answer != Answer::Refused {
             cx.set_timer(Timer::Snapshot, PATIENCE);
         }
-        if donation.is_pending() {
-            return true; // The answer of the application will be sent.
+        // A pending snapshot is sent when the application answers.
+        if donation.answer != Answer::Pending {
+            let part = donation.part(snapshot, offset, self.config.fragment_bytes);
+            let Some(body) = part else { return false };
+            cx.send(to, Message { view: 0, body });
         }
-        let part = donation.part(snapshot, offset, self.config.fragment_bytes);
-        let is_valid = part.is_some();
-        if let Some(part) = part {
-            cx.send(to, Message { view: 0, body: part.body() });
-        }
-        is_valid
+        true
     }
 
-    /// Takes the answer of the application.
+    /// Takes the snapshot that the application provides, or its refusal.
     pub(super) fn on_snapshot(&mut self, position: u64, state: Option<Bytes>, cx: &mut Cx<'_>) {
         let is_requested =
-            |donation: &&mut Donation| donation.position == position && donation.is_pending();
+            |it: &&mut Donation| it.position == position && it.answer == Answer::Pending;
         let Some(donation) = self.donation.as_mut().filter(is_requested) else { return };
         if cx.has(Mutation::MisplacesSnapshots) {
             donation.position = self.position;
         }
         donation.set_state(state);
-        if donation.is_refused() {
+        if donation.answer == Answer::Refused {
             self.history.hold(None);
         }
         let receiver = donation.receiver;

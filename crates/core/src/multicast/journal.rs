@@ -1,4 +1,4 @@
-//! The durable log (T9): which entries are on disk, and which are still needed.
+//! Tracks which entries of the durable log are on disk, and which are still needed (T9).
 
 use super::{
     queue::Queue,
@@ -19,7 +19,7 @@ const MARK_MESSAGES_MAX: usize = 1024;
 /// A mark is written after at most this many bytes.
 const MARK_BYTES: usize = 1 << 20;
 
-/// What is known of the durable log.
+/// The state of the durable log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Journal {
     /// The number of the last entry.
@@ -27,15 +27,15 @@ pub(super) struct Journal {
     /// The number of the last entry on disk.
     durable: u64,
     /// The last entry that was received by catch-up.
-    learned: u64,
+    last_caught_up: u64,
     /// Messages of the view that are not on disk, oldest first.
     pending: VecDeque<Pending>,
     /// The view, if this node is in one.
     view: Option<View>,
     /// The entry that says that the last view began.
     began: Option<u64>,
-    /// Places where reading can start, oldest first. If there are too many, every second one is dropped, so
-    /// that they still reach back as far as necessary.
+    /// Places where reading can start, oldest first. If there are too many, every second one is
+    /// dropped, so that they still reach back as far as necessary.
     anchors: VecDeque<Anchor>,
     /// Entries up to this one are not needed.
     since: u64,
@@ -58,8 +58,8 @@ struct Pending {
 struct Anchor {
     number: u64,
     view: u64,
-    /// For each position of the view, the last sequence in the entries before. None at the beginning of a
-    /// view, and outside one.
+    /// For each position of the view, the last sequence in the entries before. None at the
+    /// beginning of a view, and outside one.
     received: Option<Vec<u64>>,
     /// The last position that was delivered here.
     position: u64,
@@ -73,38 +73,37 @@ impl Journal {
         Self { last, durable: last, since: last, ..Self::default() }
     }
 
-    /// Continues the log of an earlier instance. It keeps the anchors, so that the log is trimmed as usual
-    /// even if the node restarts often. An anchor is set after `every` messages.
-    pub(super) fn restored(entries: &[LogEntry], every: usize) -> Self {
+    /// Continues the log of an earlier instance. It keeps the anchors, so that the log is trimmed
+    /// as usual even if the node restarts often. An anchor is set after `interval` messages.
+    pub(super) fn restored(entries: &[LogEntry], interval: usize) -> Self {
         let since = entries.first().map_or(0, |entry| entry.number - 1);
         let mut journal = Self { since, ..Self::default() };
         for entry in entries {
             journal.last = entry.number;
-            journal.restore(&entry.line, every);
+            journal.restore(&entry.line, interval);
         }
         Self { durable: journal.last, view: None, ..journal }
     }
 
-    fn restore(&mut self, line: &Line, every: usize) {
+    fn restore(&mut self, line: &Line, interval: usize) {
         match line {
             Line::Began { view, position, .. } => self.note_began(view, *position),
-            Line::Mark { view, position, since, .. } => self.add_anchor(Anchor {
-                number: self.last,
-                view: view.number,
-                received: None,
-                position: *position,
-                since: *since,
-            }),
+            Line::Mark { view, position, since, .. } => {
+                self.add_anchor(view.number, None, *position, *since);
+            }
             Line::Message { payload, .. } => self.count(payload.len()),
-            Line::Learned(delivery) => self.note_learned(delivery, every),
+            Line::Learned(delivery) => self.note_caught_up(delivery, interval),
             Line::Missed { .. } | Line::Unlogged => {}
         }
     }
 
     /// Continues the log for another group, which needs none of the entries so far.
-    pub(super) fn begin_anew(self) -> Self {
-        let Self { last, durable, learned, .. } = self;
-        Self { last, durable, learned, since: last, ..Self::default() }
+    pub(super) fn begin_new_group(self) -> Self {
+        Self {
+            durable: self.durable,
+            last_caught_up: self.last_caught_up,
+            ..Self::after(self.last)
+        }
     }
 
     fn append(&mut self, line: Line) -> LogEntry {
@@ -126,14 +125,13 @@ impl Journal {
     }
 
     fn note_began(&mut self, view: &View, position: u64) {
-        // Other members may lack messages of the view before, but not of earlier ones (V1).
+        // Other members may be missing messages of the view before, but not of earlier ones (V1).
         let since = self.needed().max(self.began.map_or(0, |number| number - 1));
-        let number = self.last;
-        self.add_anchor(Anchor { number, view: view.number, received: None, position, since });
-        (self.view, self.began) = (Some(view.clone()), Some(number));
+        self.add_anchor(view.number, None, position, since);
+        (self.view, self.began) = (Some(view.clone()), Some(self.last));
     }
 
-    /// The view continues without this node.
+    /// Notes that the view continues without this node.
     pub(super) fn leave_view(&mut self) {
         (self.view, self.began) = (None, None);
     }
@@ -143,7 +141,8 @@ impl Journal {
         self.view = Some(view.clone());
     }
 
-    fn add_anchor(&mut self, anchor: Anchor) {
+    /// Adds an anchor at the last entry.
+    fn add_anchor(&mut self, view: u64, received: Option<Vec<u64>>, position: u64, since: u64) {
         (self.messages, self.bytes) = (0, 0);
         if self.anchors.len() == ANCHORS_MAX {
             let mut stays = false;
@@ -152,7 +151,7 @@ impl Journal {
                 stays
             });
         }
-        self.anchors.push_back(anchor);
+        self.anchors.push_back(Anchor { number: self.last, view, received, position, since });
     }
 
     /// Reading from the last anchor does not need the entries up to this one.
@@ -161,31 +160,30 @@ impl Journal {
     }
 
     /// The entry for a message that was received by catch-up.
-    pub(super) fn learn(&mut self, delivery: &Delivery, every: usize) -> LogEntry {
+    pub(super) fn catch_up(&mut self, delivery: &Delivery, interval: usize) -> LogEntry {
         let entry = self.append(Line::Learned(delivery.clone()));
-        self.learned = entry.number;
-        self.note_learned(delivery, every);
+        self.last_caught_up = entry.number;
+        self.note_caught_up(delivery, interval);
         entry
     }
 
     /// Outside a view, reading can start at any delivery.
-    fn note_learned(&mut self, delivery: &Delivery, every: usize) {
+    fn note_caught_up(&mut self, delivery: &Delivery, interval: usize) {
         self.count(delivery.payload.len());
-        if self.view.is_none() && self.is_mark_due(every) {
-            let (number, since, position) = (self.last, self.last - 1, delivery.position - 1);
-            self.add_anchor(Anchor { number, view: 0, received: None, position, since });
+        if self.view.is_none() && self.is_mark_due(interval) {
+            self.add_anchor(0, None, delivery.position - 1, self.last - 1);
         }
     }
 
     /// The entry for a part of the order that no node keeps.
     pub(super) fn miss(&mut self, from: u64, to: u64) -> LogEntry {
         let entry = self.append(Line::Missed { from, to });
-        self.learned = entry.number;
+        self.last_caught_up = entry.number;
         entry
     }
 
-    /// The entry for a message that was received or sent in the view. It must be on disk before it is
-    /// acknowledged or sent.
+    /// The entry for a message that was received or sent in the view. It must be on disk before it
+    /// is acknowledged or sent.
     pub(super) fn receive(&mut self, sender: usize, sequence: u64, message: &Received) -> LogEntry {
         self.count(message.payload.len());
         let entry = self.fetch(sender, sequence, message);
@@ -201,8 +199,7 @@ impl Journal {
 
     /// Takes the next message of the view that is now on disk: its sender and sequence.
     pub(super) fn next_durable(&mut self) -> Option<(usize, u64)> {
-        let durable = self.durable;
-        let pending = self.pending.pop_front_if(|pending| pending.number <= durable)?;
+        let pending = self.pending.pop_front_if(|pending| pending.number <= self.durable)?;
         Some((pending.sender, pending.sequence))
     }
 
@@ -212,8 +209,8 @@ impl Journal {
     }
 
     /// Whether everything that was received by catch-up is on disk.
-    pub(super) fn has_learned(&self) -> bool {
-        self.durable >= self.learned
+    pub(super) fn is_catch_up_durable(&self) -> bool {
+        self.durable >= self.last_caught_up
     }
 
     /// Whether so many entries wait for the disk that catch-up must pause.
@@ -221,12 +218,11 @@ impl Journal {
         self.last - self.durable > BACKLOG_MAX
     }
 
-    /// All entries up to `number` are on disk. Returns the last entry that can be dropped, if there is a
-    /// new one, when the order must be readable from position `first` on. Only anchors on disk count.
+    /// Notes that the entries up to `number` are on disk. Returns the entry up to which the log
+    /// can now be trimmed. An anchor on disk keeps it readable from position `first` on.
     pub(super) fn sync(&mut self, number: u64, first: u64) -> Option<u64> {
         self.durable = number.clamp(self.durable, self.last);
-        let durable = self.durable;
-        let suffices = |anchor: &Anchor| anchor.position < first && anchor.number <= durable;
+        let suffices = |anchor: &Anchor| anchor.position < first && anchor.number <= self.durable;
         let keep = self.anchors.iter().rposition(suffices)?;
         self.anchors.drain(..keep);
         let since = self.anchors[0].since;
@@ -235,20 +231,25 @@ impl Journal {
         is_new.then_some(since)
     }
 
-    fn is_mark_due(&self, every: usize) -> bool {
-        let due = every.clamp(MARK_MESSAGES_MIN, MARK_MESSAGES_MAX);
+    fn is_mark_due(&self, interval: usize) -> bool {
+        let due = interval.clamp(MARK_MESSAGES_MIN, MARK_MESSAGES_MAX);
         self.messages >= due || self.bytes >= MARK_BYTES
     }
 
     /// The entry that marks the progress in the view, if one is due.
-    pub(super) fn mark(&mut self, queue: &Queue, position: u64, every: usize) -> Option<LogEntry> {
-        if !self.is_mark_due(every) {
+    pub(super) fn mark(
+        &mut self,
+        queue: &Queue,
+        position: u64,
+        interval: usize,
+    ) -> Option<LogEntry> {
+        if !self.is_mark_due(interval) {
             return None;
         }
         let view = self.view.clone()?;
         let number = view.number;
-        // If a message of this view is stable and delivered, all members have begun the view, so nobody
-        // requests messages from before it.
+        // If a message of this view is stable and delivered, all members have begun the view, so
+        // nobody requests messages from before it.
         let stable = |(sender, stream): (usize, &Stream)| {
             queue.receipts.stable(sender).min(stream.delivered())
         };
@@ -260,7 +261,7 @@ impl Journal {
         let delivered = queue.streams.iter().map(Stream::delivered).collect();
         let received = Some(queue.streams.iter().map(Stream::received).collect());
         let entry = self.append(Line::Mark { view: Box::new(view), delivered, position, since });
-        self.add_anchor(Anchor { number: entry.number, view: number, received, position, since });
+        self.add_anchor(number, received, position, since);
         Some(entry)
     }
 }

@@ -1,8 +1,8 @@
 //! Routes each input to the handler for it.
 
 use super::{
+    catch_up::Part,
     gather::Gathering,
-    snapshot::Part,
     state::{Cx, Membership, Multicast, Order},
     stream::Fragment,
     types::{
@@ -13,7 +13,7 @@ use crate::{
     id::NodeId,
     protocol::{Context, Input, InputOf, Protocol},
     rules,
-    view::{Member, View},
+    view::{Member, Saved, View},
 };
 use alloc::vec::Vec;
 
@@ -25,11 +25,8 @@ impl Protocol for Multicast {
 
     fn handle(&mut self, input: InputOf<Self>, cx: &mut Context<'_, Self>) {
         match input {
-            Input::Start(saved) => {
-                if let (Some(saved), Some(order)) = (saved, &mut self.order) {
-                    order.on_start(*saved, cx);
-                }
-            }
+            Input::Start(None) => {}
+            Input::Start(Some(saved)) => self.on_start(*saved, cx),
             Input::Message { from, message } => self.on_message(from, message, cx),
             Input::Appended(number) => self.on_appended(number, cx),
             Input::LinkUp(peer) => self.in_view(|member| member.on_link_up(peer, cx)),
@@ -47,11 +44,7 @@ impl Protocol for Multicast {
             Input::Command(Command::Gather { cut, holders, insists }) => {
                 self.in_view(|member| member.on_gather(*cut, holders, insists, cx));
             }
-            Input::Command(Command::Close { cut }) => {
-                if let Some(member) = self.membership.take() {
-                    self.order = Some(member.close(&cut, cx));
-                }
-            }
+            Input::Command(Command::Close { cut }) => self.on_close(&cut, cx),
             Input::Command(Command::Out) => self.on_out(cx),
             Input::Command(Command::Learn { teachers }) => self.on_learn(teachers, cx),
             Input::Command(Command::Send { ticket, payload }) => match &mut self.membership {
@@ -99,52 +92,52 @@ impl Multicast {
 
     /// Handles a message. Counts and ignores it if no correct node sends it.
     fn on_message(&mut self, from: NodeId, Message { view, body }: Message, cx: &mut Cx<'_>) {
-        let is_valid = match body {
-            Body::Data { sequence, time, index, count, payload, collects } => {
-                let fragment = Fragment { sequence, time, index, count, payload };
-                self.with_sender(from, view, |member, from| {
-                    member.report.is_some() || member.on_data(from, fragment, collects, cx)
-                })
-            }
-            Body::Clock { time, after, received, heeds } => {
-                self.with_sender(from, view, |member, from| {
-                    let clock = (time, after);
-                    member.report.is_some() || member.on_clock(from, clock, &received, heeds, cx)
-                })
-            }
-            Body::Clocks { time, after, received } => {
-                self.with_sender(from, view, |member, from| {
-                    member.report.is_some() || member.on_clocks(from, time, &after, &received, cx)
-                })
-            }
-            Body::Want { from: first, to } => self.with_sender(from, view, |member, from| {
-                member.report.is_some() || member.on_want(from, first, to, cx)
-            }),
-            Body::Fetch { sender, from: first, to } => {
-                let (sender, range) = (usize::from(sender), (first, to));
-                match self.membership.as_ref().filter(|member| member.view == view) {
-                    Some(member) => member.on_fetch(from, sender, range, cx),
-                    None => self.order().on_fetch_previous(from, (view, sender), range, cx),
-                }
-            }
-            Body::Fetched { sender, sequence, time, index, count, payload } => {
-                let fragment = Fragment { sequence, time, index, count, payload };
-                self.with_sender(from, view, |member, _| {
-                    member.on_fetched(usize::from(sender), fragment, cx)
-                })
-            }
-            Body::Learn { from: first } => {
+        let member = self.membership.as_mut().filter(|member| member.view == view);
+        let sender = member.as_ref().and_then(|member| member.peer_position(from));
+        let is_valid = match (body, member, sender) {
+            (Body::Learn { from: first }, ..) => {
                 let view = self.catch_up.as_ref().and_then(|it| it.view_of_newcomers);
                 self.order().on_learn(from, first, view.unwrap_or(0), cx)
             }
-            Body::Lesson { from: requested, deliveries, position } => {
+            (Body::Lesson { from: requested, deliveries, position }, ..) => {
                 self.on_chunk(from, requested, deliveries, position, cx);
                 self.on_source_behind(from, view, position, cx);
                 true
             }
-            Body::Load { snapshot, offset } => self.order_mut().on_load(from, snapshot, offset, cx),
-            Body::Loaded { snapshot, position, size, offset, bytes } => {
+            (Body::Load { snapshot, offset }, ..) => {
+                self.order_mut().on_load(from, snapshot, offset, cx)
+            }
+            (Body::Loaded { snapshot, position, size, offset, bytes }, ..) => {
                 self.on_loaded(from, &Part { snapshot, position, size, offset, bytes }, cx)
+            }
+            (Body::Fetch { sender, from: first, to }, Some(member), _) => {
+                member.on_fetch(from, sender.into(), (first, to), cx)
+            }
+            (Body::Fetch { sender, from: first, to }, None, _) => {
+                self.order().on_fetch_previous(from, (view, sender.into()), (first, to), cx)
+            }
+            (_, None, _) => true,  // T2: the message belongs to another view.
+            (_, _, None) => false, // The sender is not a member.
+            (Body::Fetched { sender, sequence, time, index, count, payload }, Some(member), _) => {
+                member.on_fetched(sender, Fragment { sequence, time, index, count, payload }, cx)
+            }
+            (_, Some(member), _) if member.report.is_some() => true, // V2: this member is wedged.
+            (
+                Body::Data { sequence, time, index, count, payload, collects },
+                Some(member),
+                Some(from),
+            ) => {
+                let fragment = Fragment { sequence, time, index, count, payload };
+                member.on_data(from, fragment, collects, cx)
+            }
+            (Body::Clock { time, after, received, heeds }, Some(member), Some(from)) => {
+                member.on_clock(from, (time, after), &received, heeds, cx)
+            }
+            (Body::Clocks { time, after, received }, Some(member), Some(from)) => {
+                member.on_clocks(from, time, &after, &received, cx)
+            }
+            (Body::Want { from: first, to }, Some(member), Some(from)) => {
+                member.on_want(from, first, to, cx)
             }
         };
         if !is_valid {
@@ -152,22 +145,19 @@ impl Multicast {
         }
     }
 
-    /// Calls `handle` with the position of `from`, if the message belongs to the current view (T2). Returns
-    /// false if it is invalid.
-    fn with_sender(
-        &mut self,
-        from: NodeId,
-        view: u64,
-        handle: impl FnOnce(&mut Membership, usize) -> bool,
-    ) -> bool {
-        let Some(member) = self.membership.as_mut().filter(|member| member.view == view) else {
-            return true;
-        };
-        let from = member.members.iter().position(|id| *id == from);
-        from.filter(|from| *from != member.me).is_some_and(|from| handle(member, from))
+    // ---- Views ----
+
+    fn on_start(&mut self, saved: Saved, cx: &mut Cx<'_>) {
+        if let Some(order) = &mut self.order {
+            order.on_start(saved, cx);
+        }
     }
 
-    // ---- Views ----
+    fn on_close(&mut self, cut: &Cut, cx: &mut Cx<'_>) {
+        if let Some(member) = self.membership.take() {
+            self.order = Some(member.close(cut, cx));
+        }
+    }
 
     fn on_install(&mut self, view: &View, cut: &Cut, cx: &mut Cx<'_>) {
         self.close_restored(view.number, cut, cx);
@@ -177,52 +167,47 @@ impl Multicast {
         }
         let Some(mut order) = self.order.take() else { return };
         if cut.is_bootstrap() && order.position > 0 {
-            order = order.begin_anew(cx); // This node had caught up with another group.
+            order = order.begin_new_group(cx); // This node had caught up with another group.
         }
         if view.len() == 1 && order.position < cut.position {
-            order.miss(cut.position + 1, cx); // No other node can supply it.
+            order.miss(cut.position + 1, cx); // No other node can supply the messages.
         }
         let member = self.membership.insert(Membership::begin(order, view, cut, cx));
-        if member.role.is_behind {
-            let sources = member.others.to_vec();
-            self.begin_catch_up(sources, Some(cut.position), cx);
-            let is_new = |it: &Member| {
-                it.is_new(view.number) && rules::known_to(it.life) >= rules::COMMON_GAPS
-            };
-            if let Some(catch_up) =
-                self.catch_up.as_mut().filter(|_| view.members.iter().all(is_new))
-            {
-                catch_up.view_of_newcomers = Some(view.number);
-            }
-        } else {
-            self.end_catch_up(cx);
+        if !member.role.is_behind {
+            return self.end_catch_up(cx);
+        }
+        let sources = member.others.to_vec();
+        self.catch_up_to(Some(cut.position), sources, cx);
+        let knows_rule = |it: &Member| rules::known_to(it.life) >= rules::COMMON_GAPS;
+        let are_all_new = view.members.iter().all(|it| it.is_new(view.number) && knows_rule(it));
+        if let Some(catch_up) = &mut self.catch_up {
+            catch_up.view_of_newcomers = are_all_new.then_some(view.number);
         }
     }
 
     /// Represents an earlier instance, which was a member of `view` (V6).
     fn on_restore(&mut self, view: &View, cut: &Cut, cx: &mut Cx<'_>) {
-        let is_known =
-            |member: &Membership| member.role.is_restored() && member.view == view.number;
-        if self.membership.as_ref().is_some_and(is_known) {
+        let restored = self.membership.as_ref().filter(|member| member.role.is_restored());
+        if restored.is_some_and(|member| member.view == view.number) {
             return;
         }
         // Messages from catch-up may belong to the view, and would be delivered twice.
         self.end_catch_up(cx);
         let has_closed = self.close_restored(view.number, cut, cx);
         if let Some(mut order) = self.order.take() {
-            // An earlier instance that was in no view has nothing to remember of the first one.
+            // An earlier instance that never saved a view has received nothing in view 1.
             let is_new = has_closed || (order.is_record_blank && view.number == 1);
             let segment = if is_new {
                 order.begin_segment(view, cut, cx)
             } else {
-                order.remember(view, cut, cx)
+                order.resume_view(view, cut, cx)
             };
             self.membership = Some(Membership::restore(order, view, cut, segment.as_ref(), cx));
         }
     }
 
-    /// Ends the view if this node represents an earlier instance there. Returns whether it has delivered
-    /// all of it.
+    /// Ends the view if this node represents an earlier instance there. Returns whether it has
+    /// delivered all of it.
     fn close_restored(&mut self, next: u64, cut: &Cut, cx: &mut Cx<'_>) -> bool {
         let Some(member) = self.membership.take_if(|member| member.role.is_restored()) else {
             return false;
@@ -270,15 +255,15 @@ impl Multicast {
 
     // ---- Queries ----
 
-    /// Whether the next send is accepted: this member has not used its share of the unstable bytes, and no
-    /// message waits for room or for the next view. Also true if a send would be refused for another
-    /// reason, so that the application learns it.
+    /// Whether the next send is accepted: the window has room, and no message waits to be sent.
+    /// Also true if the send would be refused for another reason, so that the caller learns it.
     pub fn accepts_sends(&self) -> bool {
-        self.order().accepts_sends()
+        let order = self.order();
+        order.window.is_open() || order.is_leaving || order.incarnation == 0
     }
 
-    /// The report of a wedged member, the same for every ballot (V2). None if this node is not wedged in a
-    /// view, or does not know what it has received there.
+    /// The report of a wedged member, the same for every ballot (V2). None if this node is not
+    /// wedged in a view, or does not know what it has received there.
     pub fn report(&self) -> Option<Report> {
         self.membership.as_ref().and_then(Membership::report)
     }
@@ -288,7 +273,7 @@ impl Multicast {
         self.membership.as_ref().map_or_else(Pace::default, Membership::pace)
     }
 
-    /// Whether this member lacks messages from before its view (V4).
+    /// Whether this member is missing messages from before its view (V4).
     pub fn is_behind(&self) -> bool {
         self.membership.as_ref().is_some_and(|member| member.role.is_behind)
     }
@@ -324,8 +309,8 @@ impl Multicast {
             member.add_to(&mut status);
         }
         if let Some(catch_up) = self.catch_up.as_ref().filter(|catch_up| catch_up.is_needed()) {
-            let me = order.is_paused().then_some((order.config.me, catch_up.since));
-            status.waiting_for = me.or_else(|| catch_up.waits_for());
+            let node = if order.is_paused() { Some(order.config.me) } else { catch_up.source() };
+            status.waiting_for = node.map(|node| (node, catch_up.since));
         }
         status
     }

@@ -4,11 +4,11 @@ use super::{
     acks::{Audience, bit},
     journal::Journal,
     queue::Head,
-    resend::{PART_BYTES_MAX, PART_MESSAGES_MAX},
+    resend::{PART_MESSAGES_MAX, part_limit},
     state::{Cx, Membership},
-    stream::{Fragment, Outcome, Stream, fragments},
+    stream::{Fragment, Outcome, Received, Stream, fragments},
     types::{Body, Delivery, Event, Message, Pace, Ticket, Timer, UNSTABLE_MESSAGES_MAX},
-    window::Own,
+    window::Outgoing,
 };
 use crate::{id::NodeId, mutation::Mutation, view::POSITIONS_AHEAD};
 use alloc::vec::Vec;
@@ -19,7 +19,7 @@ use core::{mem::replace, time::Duration};
 const CLOCK_LEAP_MAX: u64 = 1 << 40;
 
 impl Membership {
-    /// Does what the last input has made possible.
+    /// Runs after each input: delivers messages, frees the window, and sends the parked message.
     pub(super) fn settle(&mut self, cx: &mut Cx<'_>) {
         let stays_blocked = core::mem::take(&mut self.stays_blocked);
         while self.is_active() && !stays_blocked {
@@ -29,7 +29,7 @@ impl Membership {
                 self.arm_flush(cx);
             }
             self.order.window.release(stable.min(delivered));
-            self.queue.streams[self.me].release(stable, &self.limits);
+            self.queue.streams[self.me].release(stable, &self.queue.limits);
             let Some((ticket, payload)) = self.order.window.unpark() else { break };
             self.send(ticket, payload, cx);
         }
@@ -49,8 +49,8 @@ impl Membership {
 
     // ---- Delivering ----
 
-    /// Delivers the first message of the queue (a) while no smaller one can follow (b, T1) and a majority
-    /// has received it (c, T3).
+    /// Delivers the first message of the queue (a) while no smaller one can follow (b, T1) and a
+    /// majority has received it (c, T3).
     fn deliver(&mut self, cx: &mut Cx<'_>) {
         if self.role.is_behind {
             return; // The messages from before the view come first.
@@ -69,7 +69,7 @@ impl Membership {
 
     /// Delivers the first message of the queue.
     pub(super) fn deliver_head(&mut self, Head { sequence, sender, .. }: Head, cx: &mut Cx<'_>) {
-        let message = self.queue.deliver(sender);
+        let Received { time, payload } = self.queue.deliver(sender);
         if self.acks.withheld {
             self.arm_flush(cx);
         }
@@ -78,14 +78,8 @@ impl Membership {
             return;
         }
         let position = self.order.position + 1;
-        let delivery = Delivery {
-            position,
-            time: message.time,
-            sender: self.members[sender],
-            incarnation: self.incarnations[sender],
-            sequence,
-            payload: message.payload,
-        };
+        let (node, incarnation) = (self.members[sender], self.incarnations[sender]);
+        let delivery = Delivery { position, time, sender: node, incarnation, sequence, payload };
         self.order.deliver(delivery, cx);
         if sender == self.me && !self.role.is_restored() {
             let ticket = self.order.tickets.pop_front().expect("every own message has a ticket");
@@ -100,7 +94,7 @@ impl Membership {
         if let Some(reason) = self.order.refusal(payload.len()) {
             cx.emit(Event::Refused { ticket, reason });
         } else if self.is_active() && (has_room || cx.has(Mutation::ExceedsShare)) {
-            self.stays_blocked = self.queue.is_blocked();
+            self.stays_blocked = self.queue.waits_for().is_some();
             self.send(ticket, payload, cx);
         } else {
             self.order.window.park(ticket, payload);
@@ -113,13 +107,13 @@ impl Membership {
         self.send_again(payload, cx);
     }
 
-    /// Sends a message that has a ticket.
+    /// Sends a message whose ticket is already in the list.
     pub(super) fn send_again(&mut self, payload: Bytes, cx: &mut Cx<'_>) {
         // T2: only sending advances the clock by one.
         self.order.clock += u64::from(!cx.has(Mutation::SendsWithoutTick));
         let time = self.order.clock;
         self.queue.push(self.me, time, payload.clone());
-        let own = Own { time, payload: payload.clone(), sent: cx.now() };
+        let own = Outgoing { time, payload: payload.clone(), sent: cx.now() };
         let sequence = self.order.window.push(own);
         if self.write_received(self.me, sequence, sequence, cx) {
             self.transmit(sequence, time, &payload, cx);
@@ -157,7 +151,7 @@ impl Membership {
         }
     }
 
-    /// More of the durable log is on disk: acknowledges received messages and transmits own ones (T9).
+    /// Acknowledges the received messages that are now on disk, and transmits the own ones (T9).
     pub(super) fn on_durable(&mut self, cx: &mut Cx<'_>) {
         let (mut has_received, mut has_sent) = (false, false);
         while let Some((sender, sequence)) =
@@ -169,10 +163,9 @@ impl Membership {
             self.queue.receipts.raise(self.me, sender, sequence);
             if sender == self.me {
                 has_sent = true;
-                let own = self.order.window.range(sequence, sequence).next();
-                let own = own.map(|(_, own)| (own.time, own.payload.clone()));
-                let (time, payload) = own.expect("a message that nobody has is in the window");
-                self.transmit(sequence, time, &payload, cx);
+                let own = self.order.window.get(sequence).cloned();
+                let own = own.expect("an unsent message is in the window");
+                self.transmit(sequence, own.time, &own.payload, cx);
             } else {
                 has_received = true;
             }
@@ -204,7 +197,7 @@ impl Membership {
             return false;
         }
         let before = self.queue.streams[from].received();
-        match self.queue.receive(from, fragment, &self.limits) {
+        match self.queue.receive(from, fragment) {
             Outcome::Invalid => return false,
             // The sender does not know that this member has it.
             Outcome::Duplicate => self.owe_reply(from, cx),
@@ -222,7 +215,7 @@ impl Membership {
         true
     }
 
-    /// The messages from `first` on are now complete and contiguous (T5).
+    /// Handles the messages from `first` on, which are now complete and contiguous (T5).
     fn on_received(&mut self, from: usize, first: u64, collects: bool, cx: &mut Cx<'_>) {
         let stream = &self.queue.streams[from];
         let last = stream.received();
@@ -318,14 +311,14 @@ impl Membership {
 
     // ---- Clocks and receipts ----
 
-    /// The end of an input batch: sends one clock for everything that was received (T2).
+    /// Sends one clock for everything that was received in an input batch (T2).
     pub(super) fn on_flush(&mut self, cx: &mut Cx<'_>) {
         self.timers.flush = false;
         if !self.is_active() {
             return;
         }
-        // A clock is owed for messages that the last frame neither acknowledged nor passed in time. Clocks
-        // need no answer, so an idle group is silent.
+        // A clock is owed for messages that the last frame neither acknowledged nor passed in time.
+        // Clocks need no answer, so an idle group is silent.
         let was_withheld = self.acks.withheld;
         let is_new = self.update_acks();
         if is_new || self.acks.heard > self.acks.announced {
@@ -337,11 +330,11 @@ impl Membership {
             cx.send(self.members[member], self.clock());
         }
         self.request_missing(cx);
-        self.queue.release(&self.limits);
+        self.queue.release();
     }
 
     fn update_acks(&mut self) -> bool {
-        self.acks.update(&self.queue, self.me, self.order.is_paused(), &self.limits)
+        self.acks.update(&self.queue, self.me, self.order.is_paused())
     }
 
     /// Sends the clock to the member that collects it, or to all.
@@ -349,7 +342,7 @@ impl Membership {
         match self.acks.audience {
             // Acknowledgements that were withheld may concern others too.
             Audience::Collector(member) if !is_withheld && self.queue.has_only(member) => {
-                (self.acks.announced, _) = self.promise();
+                (self.acks.announced, _) = self.own_clock();
                 self.acks.replies &= !bit(member);
                 self.acks.audience = Audience::Nobody;
                 cx.send(self.members[member], self.clock());
@@ -359,14 +352,14 @@ impl Membership {
     }
 
     fn send_clock_to_all(&mut self, cx: &mut Cx<'_>) {
-        (self.acks.announced, _) = self.promise();
+        (self.acks.announced, _) = self.own_clock();
         self.clock_sent = cx.now();
         self.acks.replies = 0;
         self.acks.audience = Audience::Nobody;
         cx.send_many(&self.others, self.clock());
     }
 
-    /// Sends the lowest clock and the receipts of the others to all, if this member collects them (T11).
+    /// Sends the lowest clock and the collected receipts to all, if they are due (T11).
     fn send_collected_clocks(&mut self, cx: &mut Cx<'_>) {
         let progress = self.own_progress();
         if !self.collector.is_due(progress) {
@@ -380,17 +373,18 @@ impl Membership {
         cx.send_many(&self.others, self.message(body));
     }
 
-    /// The clock `(time, after)` of this member (T1). It stays below messages that wait for the disk.
-    fn promise(&self) -> (u64, u64) {
+    /// The clock `(time, after)` to announce (T1). It stays below messages that wait for the disk.
+    fn own_clock(&self) -> (u64, u64) {
         let sent = self.sent();
-        let next = self.order.window.range(sent + 1, sent + 1).next();
-        (next.map_or(self.order.clock, |(_, own)| own.time - 1), sent)
+        (self.order.window.get(sent + 1).map_or(self.order.clock, |own| own.time - 1), sent)
     }
 
     fn clock(&self) -> Message {
+        let (time, after) = self.own_clock();
+        let mut received = self.acks.received.clone();
+        received[self.me] = after;
         // With a durable log, acknowledgements come later than the messages, so T11 would not work.
-        let heeds = !self.order.config.durable;
-        self.message(self.acks.clock(self.me, self.promise(), heeds))
+        self.message(Body::Clock { time, after, received, heeds: !self.order.config.durable })
     }
 
     pub(super) fn message(&self, body: Body) -> Message {
@@ -403,7 +397,7 @@ impl Membership {
         }
     }
 
-    /// Sends the clock to a member that seems to lack it.
+    /// Schedules a clock for a member that seems to have missed the last one.
     fn owe_reply(&mut self, member: usize, cx: &mut Cx<'_>) {
         self.acks.replies |= bit(member);
         self.arm_flush(cx);
@@ -444,7 +438,7 @@ impl Membership {
             }
             self.request_clocks(cx);
         }
-        self.queue.release(&self.limits);
+        self.queue.release();
     }
 
     pub(super) fn on_want_timer(&mut self, cx: &mut Cx<'_>) {
@@ -470,18 +464,18 @@ impl Membership {
         }
     }
 
-    /// Requests the clocks and receipts that the head of the queue waits for. They may be lost, and their
-    /// senders may have no reason to repeat them (T2).
+    /// Requests the clocks and receipts that the head of the queue waits for. They may be lost, and
+    /// their senders may have no reason to repeat them (T2).
     fn request_clocks(&self, cx: &mut Cx<'_>) {
         let Some(head) = self.queue.head() else { return };
-        let is_recent = self.queue.waited(cx.now()) < self.order.config.heartbeat;
-        if self.order.is_paused() || is_recent {
+        let since = self.queue.waits_for().map_or(cx.now(), |(_, since)| since);
+        if self.order.is_paused() || cx.now().since(since) < self.order.config.heartbeat {
             return;
         }
         let is_received = self.queue.has_majority(head);
         for member in (0..self.members.len()).filter(|member| *member != self.me) {
-            let has_received = self.queue.receipts.of(member, head.sender) >= head.sequence;
-            if self.queue.lacks_clock(member, head.time) || !(is_received || has_received) {
+            let has_received = self.queue.has_received(member, head);
+            if self.queue.awaits_clock(member, head.time) || !(is_received || has_received) {
                 self.request_clock(member, cx);
             }
         }
@@ -499,31 +493,28 @@ impl Membership {
             return false;
         }
         if !self.resends[from].defers(first, to, cx.now()) {
-            let next = self.resend(from, (first, to), PART_MESSAGES_MAX, cx);
+            let next = self.resend(from, first, to, PART_MESSAGES_MAX, cx);
             self.resends[from].continue_from(next, to);
         }
         self.owe_reply(from, cx);
         true
     }
 
-    /// A new link to a member: everything that was on its way is lost.
+    /// Sends all unacknowledged messages again, because the old link may have lost them.
     pub(super) fn on_link_up(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
-        let member = self.members.iter().position(|id| *id == peer);
-        let Some(member) = member.filter(|member| *member != self.me && self.is_active()) else {
-            return;
-        };
+        let Some(member) = self.peer_position(peer).filter(|_| self.is_active()) else { return };
         let acknowledged = self.queue.receipts.of(member, self.me);
         self.resends[member].restart(acknowledged, &self.order.window, cx.now());
         self.resend_next(member, cx);
         cx.send(peer, self.clock());
     }
 
-    /// A member has acknowledged own messages, and can take more.
+    /// Handles a new acknowledgement of own messages, which may continue a retransmission.
     fn on_acknowledged(&mut self, member: usize, cx: &mut Cx<'_>) {
         let acknowledged = self.queue.receipts.of(member, self.me);
         let resend = &mut self.resends[member];
         let is_next = resend.acknowledge(acknowledged, &self.order.window, cx.now());
-        if resend.has_been_below(self.order.config.near) {
+        if resend.timeout.has_been_below(self.order.config.near) {
             self.collector.near |= bit(member);
         }
         if is_next {
@@ -537,11 +528,10 @@ impl Membership {
         if !self.resends[member].expire(acknowledged, sent, window, cx.now()) {
             return;
         }
-        if cx.has(Mutation::ResendsAnew) {
-            let own = window.range(acknowledged + 1, sent).next();
-            if let Some(payload) = own.map(|(_, own)| own.payload.clone()) {
-                return self.send(0, payload, cx);
-            }
+        if cx.has(Mutation::ResendsAnew)
+            && let Some(own) = window.get(acknowledged + 1)
+        {
+            return self.send(0, own.payload.clone(), cx);
         }
         self.resend_next(member, cx);
     }
@@ -550,34 +540,23 @@ impl Membership {
     fn resend_next(&mut self, member: usize, cx: &mut Cx<'_>) {
         let acknowledged = self.queue.receipts.of(member, self.me);
         let (first, last, part) = self.resends[member].next_part(acknowledged);
-        let next = self.resend(member, (first, last), part, cx);
-        self.resends[member].advance(next);
+        self.resends[member].next = self.resend(member, first, last, part, cx);
     }
 
     /// Sends own messages again, at most `part` of them. Returns the sequence after the last one.
-    fn resend(
-        &mut self,
-        member: usize,
-        (first, last): (u64, u64),
-        part: usize,
-        cx: &mut Cx<'_>,
-    ) -> u64 {
-        let (mut next, mut bytes) = (first, 0);
+    fn resend(&mut self, to: usize, first: u64, last: u64, part: usize, cx: &mut Cx<'_>) -> u64 {
+        let (mut next, mut fits) = (first, part_limit());
         let part = if cx.has(Mutation::NeverResends) { 0 } else { part };
-        for (sequence, own) in self.order.window.range(first, last.min(self.sent())).take(part) {
-            // A single message may have any size.
-            if bytes > 0 && bytes + own.payload.len() > PART_BYTES_MAX {
-                break;
-            }
-            bytes += own.payload.len();
+        let messages = self.order.window.range(first, last.min(self.sent())).take(part);
+        for (sequence, own) in messages.take_while(|(_, own)| fits(&own.payload)) {
             next = sequence + 1;
             self.order.resent.add();
             let fragment_bytes = self.order.config.fragment_bytes;
             for fragment in fragments(sequence, own.time, &own.payload, fragment_bytes) {
-                cx.send(self.members[member], self.message(fragment.data(false)));
+                cx.send(self.members[to], self.message(fragment.data(false)));
             }
         }
-        self.resends[member].note_sent(next);
+        self.resends[to].note_sent(next);
         next
     }
 
@@ -586,21 +565,17 @@ impl Membership {
     pub(super) fn pace(&self) -> Pace {
         let buffered: usize = self.queue.streams.iter().map(Stream::buffered_bytes).sum();
         // Until it has caught up, a member shows no other progress (V4).
-        let is_behind = self.role.is_behind;
-        let learned = if is_behind { self.order.position } else { 0 };
-        let underway = learned + buffered as u64;
-        Pace { accused: self.slow.accused(), underway, behind: is_behind }
+        let behind = self.role.is_behind;
+        let caught_up = if behind { self.order.position } else { 0 };
+        Pace { accused: self.slow.accused, underway: caught_up + buffered as u64, behind }
     }
 
     /// Accuses the members that have delayed the order for longer than `allowed` (V11).
     pub(super) fn on_watch(&mut self, allowed: Duration, underway: &[u64], cx: &mut Cx<'_>) {
         let span = self.slow.begin_check(cx.now());
-        // A member that causes the delay itself accuses nobody: if its application does not read, or the
-        // head of the queue waits for its disk (T9).
-        let has_head = self
-            .queue
-            .head()
-            .is_none_or(|head| self.queue.receipts.of(self.me, head.sender) >= head.sequence);
+        // A member that causes the delay itself accuses nobody: if its application does not read,
+        // or the head of the queue waits for its disk (T9).
+        let has_head = self.queue.head().is_none_or(|head| self.queue.has_received(self.me, head));
         if !self.is_active() || self.order.is_paused() || !has_head {
             return;
         }

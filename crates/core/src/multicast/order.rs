@@ -17,15 +17,15 @@ impl Order {
         cx.emit(Event::Delivered(delivery));
     }
 
-    /// Delivers the next message, which another node has supplied. If a removed incarnation of this node
+    /// Delivers the next message from a catch-up chunk. If a removed incarnation of this node
     /// had sent it, its send is complete (T8).
-    pub(super) fn learn(&mut self, delivery: Delivery, cx: &mut Cx<'_>) {
+    pub(super) fn deliver_from_chunk(&mut self, delivery: Delivery, cx: &mut Cx<'_>) {
         let (position, sequence) = (delivery.position, delivery.sequence);
         let is_own =
             delivery.sender == self.config.me && delivery.incarnation == self.former.incarnation;
         let interval = self.anchor_interval();
         if let Some(journal) = &mut self.journal {
-            cx.append(journal.learn(&delivery, interval));
+            cx.append(journal.catch_up(&delivery, interval));
         }
         self.deliver(delivery, cx);
         let is_resolved = |send: &mut FormerSend| is_own && send.sequence <= sequence;
@@ -41,7 +41,7 @@ impl Order {
         }
     }
 
-    /// Continues at position `next`, because no node keeps what comes before.
+    /// Continues at position `next`, because no node keeps the messages before it.
     pub(super) fn miss(&mut self, next: u64, cx: &mut Cx<'_>) {
         let (from, to) = (self.position + 1, next - 1);
         self.skip_to(to, cx);
@@ -65,10 +65,10 @@ impl Order {
     }
 
     /// Begins the order of another group.
-    pub(super) fn begin_anew(mut self, cx: &mut Cx<'_>) -> Self {
+    pub(super) fn begin_new_group(mut self, cx: &mut Cx<'_>) -> Self {
         self.former.has_missed = true;
         self.take_former_sends(cx);
-        let journal = self.journal.map(Journal::begin_anew);
+        let journal = self.journal.map(Journal::begin_new_group);
         let (unread, is_leaving) = (self.unread, self.is_leaving);
         Self { unread, journal, is_leaving, ..Self::new(self.config) }
     }
@@ -84,7 +84,7 @@ impl Order {
     /// Reports once that all accepted sends have a position, if this node is leaving.
     pub(super) fn report_drained(&mut self, cx: &mut Cx<'_>) {
         let is_empty =
-            self.tickets.is_empty() && self.former.sends.is_empty() && !self.window.has_parked();
+            self.tickets.is_empty() && self.former.sends.is_empty() && self.window.parked.is_none();
         if self.is_leaving && !self.is_drained && is_empty {
             self.is_drained = true;
             cx.emit(Event::Drained);
@@ -96,7 +96,7 @@ impl Order {
         for FormerSend { ticket, .. } in core::mem::take(&mut self.former.sends) {
             cx.emit(Event::Refused { ticket, reason: Refusal::Unknown });
         }
-        if let Some(ticket) = self.window.discard_parked() {
+        if let Some((ticket, _)) = self.window.parked.take() {
             cx.emit(Event::Refused { ticket, reason: Refusal::Leaving });
         }
         self.report_drained(cx);
@@ -107,9 +107,9 @@ impl Order {
         if !self.tickets.is_empty() {
             let first = self.window.last() + 1 - self.tickets.len() as u64;
             let messages = self.window.range(first, self.window.last());
-            let sends = messages.zip(&self.tickets).map(|((sequence, own), ticket)| FormerSend {
+            let sends = messages.zip(&self.tickets).map(|((sequence, own), &ticket)| FormerSend {
                 sequence,
-                ticket: *ticket,
+                ticket,
                 payload: own.payload.clone(),
             });
             let (incarnation, sends) = (self.incarnation, sends.collect());
@@ -122,8 +122,8 @@ impl Order {
         }
     }
 
-    /// Takes the sends of the removed incarnation that are not in the order, once this node has all of it.
-    /// They can be sent again, unless a part of the order was missed (T8).
+    /// Takes the sends of the removed incarnation that are not in the order, once this node has all
+    /// of it. They can be sent again, unless a part of the order was missed (T8).
     pub(super) fn take_former_sends(&mut self, cx: &mut Cx<'_>) -> VecDeque<FormerSend> {
         let former = core::mem::take(&mut self.former);
         if !former.has_missed {
@@ -135,7 +135,7 @@ impl Order {
         VecDeque::new()
     }
 
-    /// Entries of the durable log up to `number` are on disk. It keeps as much of the order as the memory.
+    /// Notes that log entries up to `number` are on disk, and trims the log to the history.
     pub(super) fn on_appended(&mut self, number: u64, cx: &mut Cx<'_>) {
         let first = self.history.first().unwrap_or(self.position + 1);
         if let Some(since) = self.journal.as_mut().and_then(|journal| journal.sync(number, first)) {

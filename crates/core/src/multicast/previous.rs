@@ -1,9 +1,6 @@
 //! The messages of the previous view, for members that have not ended it yet.
 
-use super::{
-    stream::{Limits, Received, Stream},
-    types::Cut,
-};
+use super::stream::{Limits, Stream};
 use crate::id::NodeId;
 use alloc::vec::Vec;
 
@@ -16,28 +13,22 @@ pub(super) struct PreviousView {
 }
 
 impl PreviousView {
-    /// Keeps the messages that some surviving member may lack: those that are not stable.
+    /// Keeps the messages that some surviving member may need: those that are not stable.
     pub(super) fn new(
         number: u64,
         members: Vec<NodeId>,
         mut streams: Vec<Stream>,
-        cut: &Cut,
+        stable: &[u64],
         limits: &Limits,
     ) -> Self {
-        for (stream, stable) in streams.iter_mut().zip(&cut.stable) {
+        for (stream, stable) in streams.iter_mut().zip(stable) {
             stream.release(*stable, limits);
         }
         Self { number, members, streams }
     }
 
-    /// The messages that `from` requests from `sender`. None if the request is invalid.
-    pub(super) fn requested(
-        &self,
-        from: NodeId,
-        sender: usize,
-        (first, to): (u64, u64),
-    ) -> Option<impl Iterator<Item = (u64, &Received)>> {
-        let stream = self.streams.get(sender).filter(|_| sender < self.members.len())?;
-        self.members.contains(&from).then(|| stream.range(first, to))
+    /// The messages of `sender` for a request of `from`. None if either of them was not a member.
+    pub(super) fn stream_for(&self, from: NodeId, sender: usize) -> Option<&Stream> {
+        self.streams.get(sender).filter(|_| self.members.contains(&from))
     }
 }

@@ -1,4 +1,4 @@
-//! The received messages of a view in their total order, and what their delivery waits for.
+//! The received messages of a view in their total order, and the conditions for their delivery.
 
 use super::{
     history::History,
@@ -9,7 +9,6 @@ use super::{
 use crate::{id::NodeId, time::Time};
 use alloc::vec::Vec;
 use bytes::Bytes;
-use core::time::Duration;
 
 /// The received messages of a view. Members are identified by their position in the view.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -19,6 +18,7 @@ pub(super) struct Queue {
     /// The messages and the clock of each member.
     pub(super) streams: Vec<Stream>,
     pub(super) receipts: Receipts,
+    pub(super) limits: Limits,
     /// The number of messages that are received and not delivered.
     undelivered: usize,
     blocked: Option<Blocked>,
@@ -37,22 +37,23 @@ pub(super) struct Head {
 struct Blocked {
     time: u64,
     sender: usize,
-    /// The time since which this message is the head.
+    /// When this message became the head.
     began: Time,
     member: usize,
-    /// The time since which it waits for this member.
+    /// When the head began to wait for `member`.
     since: Time,
 }
 
 impl Queue {
     /// The queue of the member at position `me`, at the beginning of a view.
-    pub(super) fn new(cut: &Cut, me: usize, majority: usize) -> Self {
+    pub(super) fn new(cut: &Cut, me: usize, majority: usize, limits: Limits) -> Self {
         let stream = |begin: &u64| Stream::beginning(*begin, cut.clock);
         Self {
             me,
             majority,
             streams: cut.begins.iter().map(stream).collect(),
             receipts: Receipts::new(&cut.begins),
+            limits,
             undelivered: 0,
             blocked: None,
         }
@@ -64,7 +65,6 @@ impl Queue {
         self.streams = streams;
     }
 
-    /// The number of messages that are received and not delivered.
     pub(super) fn undelivered(&self) -> usize {
         self.undelivered
     }
@@ -74,8 +74,8 @@ impl Queue {
         self.undelivered == self.streams[sender].undelivered()
     }
 
-    /// The first message in the order by Lamport time, then by the position of the sender (Lamport 1978,
-    /// "Ordering the Events Totally").
+    /// The first message in the order by Lamport time, then by the position of the sender (Lamport
+    /// 1978, "Ordering the Events Totally").
     pub(super) fn head(&self) -> Option<Head> {
         if self.undelivered == 0 {
             return None;
@@ -98,21 +98,21 @@ impl Queue {
         self.receipts.holders(head.sender, head.sequence) >= self.majority
     }
 
+    /// Whether `member` is known to have received the message.
+    pub(super) fn has_received(&self, member: usize, head: Head) -> bool {
+        self.receipts.of(member, head.sender) >= head.sequence
+    }
+
     /// Whether the valid clock of `member` has not reached `time`, so that (b) waits for it.
-    pub(super) fn lacks_clock(&self, member: usize, time: u64) -> bool {
+    pub(super) fn awaits_clock(&self, member: usize, time: u64) -> bool {
         member != self.me && self.streams[member].clock() < time
     }
 
     /// Takes a fragment of `sender`.
-    pub(super) fn receive(
-        &mut self,
-        sender: usize,
-        fragment: Fragment,
-        limits: &Limits,
-    ) -> Outcome {
+    pub(super) fn receive(&mut self, sender: usize, fragment: Fragment) -> Outcome {
         let stream = &mut self.streams[sender];
         let before = stream.received();
-        let outcome = stream.receive(fragment, limits);
+        let outcome = stream.receive(fragment, &self.limits);
         self.undelivered += (stream.received() - before) as usize;
         outcome
     }
@@ -131,22 +131,18 @@ impl Queue {
 
     /// Drops all undelivered messages beyond the end of the view.
     pub(super) fn truncate(&mut self, ends: &[u64]) {
-        for (stream, end) in self.streams.iter_mut().zip(ends) {
-            let before = stream.undelivered();
-            stream.truncate(*end);
-            self.undelivered -= before - stream.undelivered();
-        }
+        self.streams.iter_mut().zip(ends).for_each(|(stream, end)| stream.truncate(*end));
+        self.undelivered = self.streams.iter().map(Stream::undelivered).sum();
     }
 
     /// Drops delivered messages that all members have received.
-    pub(super) fn release(&mut self, limits: &Limits) {
+    pub(super) fn release(&mut self) {
         for (sender, stream) in self.streams.iter_mut().enumerate() {
-            stream.release(self.receipts.stable(sender), limits);
+            stream.release(self.receipts.stable(sender), &self.limits);
         }
     }
 
-    /// Notes that the head cannot be delivered: because the application does not read, or because of
-    /// another member.
+    /// Notes that the head waits for another member, or for the application to read.
     pub(super) fn note_blocked(&mut self, head: Head, is_paused: bool, now: Time) {
         let Head { time, sender, .. } = head;
         let member = if is_paused { self.me } else { self.blocking_member(head) };
@@ -162,11 +158,11 @@ impl Queue {
         self.blocked = None;
     }
 
-    /// The member with the lowest clock if (b) waits for one, or else the member that has acknowledged
-    /// least (c).
+    /// The member with the lowest clock if (b) waits for one, or else the member that has
+    /// acknowledged least (c).
     fn blocking_member(&self, Head { sequence, time, sender }: Head) -> usize {
         let all = 0..self.streams.len();
-        let clocks = all.clone().filter(|member| self.lacks_clock(*member, time));
+        let clocks = all.clone().filter(|member| self.awaits_clock(*member, time));
         let receipts = all.filter(|member| self.receipts.of(*member, sender) < sequence);
         clocks
             .min_by_key(|member| self.streams[*member].clock())
@@ -174,13 +170,8 @@ impl Queue {
             .unwrap_or(self.me)
     }
 
-    /// Whether the head could not be delivered after the last input.
-    pub(super) fn is_blocked(&self) -> bool {
-        self.blocked.is_some()
-    }
-
-    /// Whether new messages of `sender` cannot unblock the head, because it precedes them and waits for
-    /// another member. This is so for most messages of a batch.
+    /// Whether new messages of `sender` cannot unblock the head, because it precedes them and waits
+    /// for another member. This is so for most messages of a batch.
     pub(super) fn stays_blocked(&self, sender: usize) -> bool {
         let first = self.streams[sender].first_undelivered();
         let (Some(head), Some(first)) = (&self.blocked, first) else { return false };
@@ -192,11 +183,6 @@ impl Queue {
         self.blocked.as_ref().map(|blocked| (blocked.member, blocked.since))
     }
 
-    /// How long the head has waited for the same member.
-    pub(super) fn waited(&self, now: Time) -> Duration {
-        self.blocked.as_ref().map_or(Duration::ZERO, |blocked| now.since(blocked.since))
-    }
-
     /// All members that the head waits for.
     pub(super) fn head_wait(&self, members: &[NodeId]) -> Option<HeadWait> {
         let since = self.blocked.as_ref()?.began;
@@ -206,9 +192,9 @@ impl Queue {
             let missing = members.iter().enumerate().filter(|(member, _)| is_missing(*member));
             missing.map(|(_, id)| *id).collect()
         };
-        let clocks = select(&|member| self.lacks_clock(member, head.time));
-        let lacks = |member| self.receipts.of(member, head.sender) < head.sequence;
-        Some(HeadWait { since, clocks, receipts: select(&|member| !is_received && lacks(member)) })
+        let clocks = select(&|member| self.awaits_clock(member, head.time));
+        let receipts = select(&|member| !is_received && !self.has_received(member, head));
+        Some(HeadWait { since, clocks, receipts })
     }
 
     /// The last position that all members have received. `position` is that of the last delivery.

@@ -3,8 +3,8 @@
 use alloc::vec::Vec;
 use core::iter::repeat_n;
 
-/// For each sender and member, the last sequence that the member has received without gaps (T5). Entries
-/// only increase, so old and repeated messages are harmless (T2).
+/// For each sender and member, the last sequence that the member has received without gaps (T5).
+/// Entries only increase, so old and repeated messages are harmless (T2).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Receipts {
     members: usize,
@@ -34,8 +34,8 @@ impl Receipts {
         self.column(sender).iter().copied().min().expect("a view has members")
     }
 
-    /// Records that `member` has received everything from `sender` up to `sequence`. Returns whether
-    /// that is new.
+    /// Records that `member` has received everything from `sender` up to `sequence`. Returns
+    /// whether that is new.
     pub(super) fn raise(&mut self, member: usize, sender: usize, sequence: u64) -> bool {
         let entry = &mut self.entries[sender * self.members + member];
         let is_new = sequence > *entry;

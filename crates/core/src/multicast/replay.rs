@@ -17,7 +17,7 @@ pub(super) struct Segment {
     begins: Vec<u64>,
     /// The last position before the segment.
     pub(super) start: u64,
-    /// For each member, the last messages up to `begins`, which other members may still lack.
+    /// For each member, the last messages up to `begins`, which other members may still need.
     before: Vec<Vec<Received>>,
     /// For each member, the messages after `begins`.
     messages: Vec<Vec<Received>>,
@@ -62,19 +62,17 @@ impl Segment {
         }
     }
 
-    /// The messages after `position` in their order. Messages that are not in the log may precede them,
-    /// unless the node had delivered them.
+    /// The messages after `position` in their order. Messages that are not in the log may precede
+    /// them, unless the node had delivered them.
     pub(super) fn deliveries(&self, position: u64) -> impl Iterator<Item = Delivery> {
-        let of = |(sender, messages): (usize, &Vec<Received>)| {
-            let times = messages.iter().map(|message| message.time);
-            times.enumerate().map(move |(i, time)| (time, sender, i)).collect::<Vec<_>>()
-        };
-        let mut order: Vec<_> = self.messages.iter().enumerate().flat_map(of).collect();
+        let mut order = Vec::new();
+        for (sender, messages) in self.messages.iter().enumerate() {
+            order.extend(messages.iter().enumerate().map(|(i, message)| (message.time, sender, i)));
+        }
         order.sort_unstable();
         let skipped = position.saturating_sub(self.start) as usize;
-        let start = self.start;
         order.into_iter().enumerate().skip(skipped).map(move |(n, (time, sender, i))| Delivery {
-            position: start + n as u64 + 1,
+            position: self.start + n as u64 + 1,
             time,
             sender: self.view.members[sender].id,
             incarnation: self.view.members[sender].incarnation,
@@ -101,17 +99,15 @@ impl Segment {
         (0..self.view.len()).map(stream).collect()
     }
 
-    /// The messages that other members may lack after the view has ended at `cut`.
+    /// The messages that other members may need after the view has ended at `cut`.
     pub(super) fn previous(&self, cut: &Cut, config: &Config) -> PreviousView {
         let mut streams = self.streams(cut.clock);
         for stream in &mut streams {
-            while stream.undelivered() > 0 {
-                stream.deliver();
-            }
+            while stream.deliver().is_some() {}
         }
         let limits = Limits::new(config, self.view.len());
         let members = self.view.members.iter().map(|member| member.id).collect();
-        PreviousView::new(self.view.number, members, streams, cut, &limits)
+        PreviousView::new(self.view.number, members, streams, &cut.stable, &limits)
     }
 }
 
@@ -157,7 +153,7 @@ impl Replay {
             Line::Began { view, cut, position } => self.on_began(*view, cut, position),
             Line::Mark { view, delivered, position, since } => {
                 if self.segment.is_none() && self.is_complete && first <= since + 1 {
-                    self.go_to(position);
+                    self.skip_to(position);
                     self.segment = Some(Segment::new(*view, delivered, position));
                     for (sender, sequence, message) in core::mem::take(&mut self.early) {
                         self.on_message(sender, sequence, message);
@@ -175,7 +171,7 @@ impl Replay {
             }
             Line::Missed { from, to } => {
                 self.deliver_until(from.saturating_sub(1));
-                self.go_to(to);
+                self.skip_to(to);
             }
             Line::Unlogged => {
                 self.segment = None;
@@ -202,7 +198,7 @@ impl Replay {
         match &mut self.segment {
             Some(segment) => {
                 if !segment.push(sender, sequence, message) {
-                    // The missing message may have been acknowledged, and may come first in the order.
+                    // The missing message may have been acknowledged, and may be ordered first.
                     (self.segment, self.is_complete) = (None, false);
                 }
             }
@@ -222,7 +218,7 @@ impl Replay {
             }
             self.segment = Some(segment);
         }
-        self.go_to(position);
+        self.skip_to(position);
     }
 
     fn push(&mut self, delivery: Delivery) {
@@ -231,7 +227,7 @@ impl Replay {
     }
 
     /// Continues after `position`. The history ends if there is a gap.
-    fn go_to(&mut self, position: u64) {
+    fn skip_to(&mut self, position: u64) {
         if self.position != position {
             self.history.clear();
             self.position = position;

@@ -2,21 +2,33 @@
 
 use super::{timeout::AckTimeout, window::Window};
 use crate::time::Time;
+use bytes::Bytes;
 use core::time::Duration;
 
-/// The most messages that are sent again to a member at once.
+/// The most messages in a *part*: one retransmission, answer to `Fetch`, or catch-up chunk.
 pub(super) const PART_MESSAGES_MAX: usize = 256;
-/// The most bytes that are sent again to a member at once, unless it is a single message.
+/// The most bytes in a part, unless it is a single message.
 pub(super) const PART_BYTES_MAX: usize = 256 << 10;
 
-/// The progress of a member with the messages of this one.
+/// Returns a test for consecutive payloads, which holds while they fit into one part. The first one
+/// may have any size.
+pub(super) fn part_limit() -> impl FnMut(&Bytes) -> bool {
+    let mut bytes = 0;
+    move |payload| {
+        let is_first = bytes == 0;
+        bytes += payload.len();
+        is_first || bytes <= PART_BYTES_MAX
+    }
+}
+
+/// The retransmission of own messages to one member.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Resend {
-    timeout: AckTimeout,
+    pub(super) timeout: AckTimeout,
     /// The next acknowledgement is overdue after this time.
     deadline: Time,
     /// The first message to send again, once everything before it is acknowledged.
-    next: u64,
+    pub(super) next: u64,
     /// The last message to send again.
     last: u64,
     /// The number of messages to send at once.
@@ -32,7 +44,7 @@ impl Resend {
         Self { timeout, deadline: now, next, last: 0, part: 0, timed: next }
     }
 
-    /// Plans to send a range again, so many messages at once.
+    /// Plans to send a range again, in parts of `part` messages.
     fn plan(&mut self, next: u64, last: u64, part: usize) {
         (self.next, self.last, self.part) = (next, last, part);
     }
@@ -42,15 +54,13 @@ impl Resend {
         self.deadline = now + self.timeout.duration();
     }
 
-    /// Plans to send everything after `acknowledged` again, because a new link has lost what was on its
-    /// way.
+    /// Plans to send everything after `acknowledged` again, because the old link may have lost it.
     pub(super) fn restart(&mut self, acknowledged: u64, window: &Window, now: Time) {
         self.plan(acknowledged + 1, window.last(), PART_MESSAGES_MAX);
         self.extend_deadline(now);
     }
 
-    /// Whether the member must wait with this request, because it will receive messages that were lost
-    /// earlier first. The requested messages follow them.
+    /// Whether a request has to wait for a running retransmission. If so, it is appended to that.
     pub(super) fn defers(&mut self, first: u64, to: u64, now: Time) -> bool {
         let is_busy =
             self.part == PART_MESSAGES_MAX && self.next <= self.last && now < self.deadline;
@@ -67,14 +77,13 @@ impl Resend {
         }
     }
 
-    /// Takes an acknowledgement of everything up to `acknowledged`. Returns whether the next part is to be
-    /// sent.
+    /// Takes an acknowledgement up to `acknowledged`. Returns whether to send the next part.
     pub(super) fn acknowledge(&mut self, acknowledged: u64, window: &Window, now: Time) -> bool {
         if acknowledged >= self.timed {
-            // Messages that were sent repeatedly are not timed, because the acknowledgement may be for
-            // any copy (Karn's algorithm). Then one at a time: the next message that is sent.
-            if let Some(sent) = window.sent(acknowledged) {
-                self.timeout.measure(sent, now);
+            // Messages that were sent repeatedly are not timed, because the acknowledgement may be
+            // for any copy (Karn's algorithm). One message is timed at a time.
+            if let Some(own) = window.get(acknowledged) {
+                self.timeout.measure(own.sent, now);
             }
             self.timed = window.last() + 1;
         }
@@ -94,14 +103,9 @@ impl Resend {
         is_next
     }
 
-    /// Whether the member has ever answered in less than `near`.
-    pub(super) fn has_been_below(&self, near: Duration) -> bool {
-        self.timeout.has_been_below(near)
-    }
-
-    /// If an acknowledgement is overdue, plans to send the oldest unacknowledged message again. If only
-    /// an acknowledgement was lost, or everything is slow, one message is enough to learn that. The
-    /// others follow if it was missing.
+    /// If an acknowledgement is overdue, plans to send the oldest unacknowledged message again. If
+    /// only an acknowledgement was lost, or everything is slow, one message is enough to learn
+    /// that. The others follow if it was missing.
     pub(super) fn expire(
         &mut self,
         acknowledged: u64,
@@ -120,14 +124,9 @@ impl Resend {
         true
     }
 
-    /// The messages to send again now, and the most of them at once.
+    /// The first and last message to send again, and the size of the next part.
     pub(super) fn next_part(&self, acknowledged: u64) -> (u64, u64, usize) {
         (self.next.max(acknowledged + 1), self.last, self.part)
-    }
-
-    /// Notes that the planned messages before `next` were sent.
-    pub(super) fn advance(&mut self, next: u64) {
-        self.next = next;
     }
 
     /// Notes that messages before `next` were sent again, so they are not timed.

@@ -1,5 +1,4 @@
-//! Continues after a restart: delivers the order that the durable log contains, and remembers the view of
-//! the earlier instance (T9).
+//! Continues after a restart: delivers the logged order again, and returns to the last view (T9).
 
 use super::{
     history::History,
@@ -21,17 +20,16 @@ impl Order {
 
     /// Delivers the messages of the log again, as far as it has them.
     fn read_log(&mut self, mut entries: Vec<LogEntry>, installed: &Value, cx: &mut Cx<'_>) {
-        // The earlier instance may have ended before the log could say that the first view of its group
-        // begins. Before, it may have followed another group, whose order is not that of this one.
+        // If the earlier instance ended before it logged the first view of its group, the log may
+        // contain the order of another group that it had caught up with.
         let Value { view, order: cut, .. } = installed;
         let is_of_view = |entry: &LogEntry| entry.line.view().is_some_and(|of| of == view);
         let is_foreign = view.number > 0 && cut.is_bootstrap() && !entries.iter().any(is_of_view);
         let mut is_complete = true;
         self.journal = Some(if is_foreign {
-            // If there are messages, the log lacks the beginning of the view that they belong to.
-            let is_of_some_view =
-                |line: &Line| matches!(line, Line::Message { .. } | Line::Unlogged);
-            is_complete = !entries.iter().any(|entry| is_of_some_view(&entry.line));
+            // If the log has messages, it is missing the beginning of their view.
+            is_complete =
+                !entries.iter().any(|it| matches!(it.line, Line::Message { .. } | Line::Unlogged));
             let last = entries.last().map_or(0, |entry| entry.number);
             entries.clear();
             Journal::after(last)
@@ -56,13 +54,15 @@ impl Order {
         self.replay = (view.number > 0).then(|| Box::new(replay));
     }
 
-    /// Returns to the view of an earlier instance. Returns its messages if the log has everything that the
-    /// instance may have acknowledged.
-    pub(super) fn remember(&mut self, view: &View, cut: &Cut, cx: &mut Cx<'_>) -> Option<Segment> {
-        let replay = *self.replay.take()?;
-        if !replay.is_complete {
-            return None;
-        }
+    /// Returns to the view of an earlier instance. Returns its messages if the log has everything
+    /// that the instance may have acknowledged.
+    pub(super) fn resume_view(
+        &mut self,
+        view: &View,
+        cut: &Cut,
+        cx: &mut Cx<'_>,
+    ) -> Option<Segment> {
+        let replay = self.replay.take().filter(|replay| replay.is_complete)?;
         if let Some(mut segment) = replay.segment {
             if segment.view == *view {
                 if let Some(journal) = &mut self.journal {
@@ -74,7 +74,7 @@ impl Order {
             if segment.view.number >= view.number {
                 return None; // The log is from another group.
             }
-            // The view was installed, but the log could not say so.
+            // The view was installed, but its beginning was not logged.
             if segment.ends_with(view, cut) && self.position >= segment.start {
                 segment.truncate(&cut.ends);
                 for delivery in segment.deliveries(self.position) {
@@ -86,8 +86,8 @@ impl Order {
         self.begin_segment(view, cut, cx)
     }
 
-    /// Begins a view without acknowledged messages. Returns an empty segment if this node has everything
-    /// from before it.
+    /// Begins a view without acknowledged messages. Returns an empty segment if this node has
+    /// everything from before it.
     pub(super) fn begin_segment(
         &mut self,
         view: &View,

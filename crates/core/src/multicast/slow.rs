@@ -1,28 +1,27 @@
-//! Detects members that respond but delay the order (V11). A view change can then remove them. Safety does
-//! not depend on it.
+//! Detects members that respond but delay the order (V11). Safety does not depend on this file.
 
 use super::{acks::bit, queue::Queue};
 use crate::time::Time;
 use alloc::{vec, vec::Vec};
 use core::{mem::replace, time::Duration};
 
-/// The progress of a member with something that it owes. Any change is progress. None if it owes nothing.
+/// Counters of a member that owes something: any change is progress. None if it owes nothing.
 type Progress = Option<[u64; 3]>;
 
-/// What the other members owe, and for how long.
+/// The clocks and acknowledgements that the other members owe, and for how long.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct SlowMembers {
-    /// For each position, its clock and its acknowledgements.
+    /// For each position, the owed clock and the owed acknowledgements.
     debts: Vec<[Debt; 2]>,
     /// The time of the last check.
     checked: Time,
     /// The time between the last two checks.
     interval: Duration,
     /// The members that have delayed the order for too long: a bit for each position.
-    accused: u64,
+    pub(super) accused: u64,
 }
 
-/// Something that a member owes.
+/// A clock or acknowledgements that a member owes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 struct Debt {
     progress: Progress,
@@ -31,10 +30,10 @@ struct Debt {
 }
 
 impl Debt {
-    /// Takes the current progress, `span` after the last check.
+    /// Takes the progress, `span` after the last check. Returns the time without progress.
     fn update(&mut self, progress: Progress, span: Duration) -> Duration {
-        let stands_still = progress.is_some() && progress == self.progress;
-        self.waited = if stands_still { self.waited + span } else { Duration::ZERO };
+        let is_stalled = progress.is_some() && progress == self.progress;
+        self.waited = if is_stalled { self.waited + span } else { Duration::ZERO };
         self.progress = progress;
         self.waited
     }
@@ -46,21 +45,16 @@ impl SlowMembers {
         Self { debts, checked: now, interval: Duration::ZERO, accused: 0 }
     }
 
-    /// The members that have delayed the order for too long: a bit for each position.
-    pub(super) fn accused(&self) -> u64 {
-        self.accused
-    }
-
-    /// Begins a check, and returns the time that counts since the last one. If this node was suspended, it
-    /// did not receive anything, so the shorter of two intervals counts.
+    /// Begins a check, and returns the time that counts since the last one. If this node was
+    /// suspended, it did not receive anything, so the shorter of two intervals counts.
     pub(super) fn begin_check(&mut self, now: Time) -> Duration {
         let interval = now.since(replace(&mut self.checked, now));
         self.accused = 0;
         interval.min(replace(&mut self.interval, interval))
     }
 
-    /// Checks one member, and accuses it if it has made no progress for longer than `allowed`. Returns
-    /// whether it has made none since the last check.
+    /// Checks one member, and accuses it if it has made no progress for longer than `allowed`.
+    /// Returns whether it has made none since the last check.
     pub(super) fn check(
         &mut self,
         member: usize,
@@ -78,17 +72,17 @@ impl SlowMembers {
     }
 }
 
-/// Whether the head of the queue waits for the clock of `member` (b). Fragments of a large message count as
-/// progress, because that message comes first (T1).
+/// Whether the head of the queue waits for the clock of `member` (b). Fragments of a large message
+/// count as progress, because that message comes first (T1).
 fn owed_clock(queue: &Queue, member: usize, underway: u64) -> Progress {
     let head = queue.head()?;
     let stream = &queue.streams[member];
     let progress = [stream.clock(), stream.buffered_bytes() as u64, underway];
-    queue.lacks_clock(member, head.time).then_some(progress)
+    queue.awaits_clock(member, head.time).then_some(progress)
 }
 
-/// Whether `member` has not acknowledged delivered messages, which keeps the windows of their senders
-/// closed, or the head of the queue if it lacks a majority (c).
+/// Whether `member` has not acknowledged delivered messages, which keeps the windows of their
+/// senders closed, or the head of the queue if a majority is missing (c).
 fn owed_receipts(queue: &Queue, member: usize, underway: u64) -> Progress {
     let head = queue.head().filter(|head| !queue.has_majority(*head));
     let due = |sender: usize| match head {

@@ -12,7 +12,6 @@ use super::{
     resend::Resend,
     slow::SlowMembers,
     snapshot::Donation,
-    stream::Limits,
     types::{Config, Refusal, Report, Ticket},
     window::Window,
 };
@@ -25,11 +24,11 @@ pub(super) type Cx<'a> = Context<'a, Multicast>;
 /// The state machine of the total order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Multicast {
-    /// The membership in the current view. It contains the order while there is one.
+    /// The state in the current view, if this node is in one. It then contains the order.
     pub(super) membership: Option<Membership>,
     /// The order, while this node is in no view.
     pub(super) order: Option<Order>,
-    /// The progress of catch-up, while this node lacks a part of the order.
+    /// The progress of catch-up, while a part of the order is missing.
     pub(super) catch_up: Option<CatchUp>,
 }
 
@@ -67,12 +66,12 @@ pub(super) struct Order {
     pub(super) ignored: Tally,
 }
 
-/// Sends of an incarnation that was removed from the group. They may or may not be in the order (T8).
+/// The pending sends of a removed incarnation. They may or may not be in the order (T8).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct FormerSends {
     pub(super) incarnation: u64,
     pub(super) sends: VecDeque<FormerSend>,
-    /// Whether a part of the order was missed since. A send that is not found may then be in that part.
+    /// Whether a part of the order was missed since. An unresolved send may be in that part.
     pub(super) has_missed: bool,
 }
 
@@ -88,7 +87,6 @@ pub(super) struct FormerSend {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Membership {
     pub(super) order: Order,
-    pub(super) limits: Limits,
     /// The number of the view.
     pub(super) view: u64,
     pub(super) me: usize,
@@ -96,8 +94,7 @@ pub(super) struct Membership {
     pub(super) incarnations: Vec<u64>,
     pub(super) others: Arc<[NodeId]>,
     pub(super) role: Role,
-    /// The number of messages of this view that were delivered before it began here. They are not delivered
-    /// again.
+    /// The number of messages of this view that catch-up or the log has already delivered.
     pub(super) delivered_early: u64,
     /// The report of this member, once it is wedged (V2).
     pub(super) report: Option<Report>,
@@ -114,7 +111,7 @@ pub(super) struct Membership {
     pub(super) slow: SlowMembers,
     /// Whether the current input cannot unblock the queue.
     pub(super) stays_blocked: bool,
-    /// The position at which the ceiling has to be raised (V5).
+    /// The ceiling has to be raised when the order reaches this position (V5).
     pub(super) raise_at: u64,
 }
 
@@ -137,7 +134,7 @@ pub(super) struct Role {
     pub(super) restored: Option<Memory>,
 }
 
-/// What an instance knows about the messages of an earlier one.
+/// The knowledge of an instance about the messages of an earlier one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Memory {
     Lost,
@@ -153,7 +150,6 @@ impl Role {
 }
 
 impl Order {
-    /// An empty order.
     pub(super) fn new(config: Config) -> Self {
         Self {
             incarnation: 0,
@@ -177,14 +173,9 @@ impl Order {
         }
     }
 
-    /// Whether so much is unread that nothing more is delivered.
+    /// Whether delivery pauses because the application has too many unread bytes.
     pub(super) fn is_paused(&self) -> bool {
         self.unread > self.config.unread_bytes_max
-    }
-
-    /// Whether the application may pass another message, or learns why it cannot.
-    pub(super) fn accepts_sends(&self) -> bool {
-        self.window.is_open() || self.is_leaving || self.incarnation == 0
     }
 
     /// The reason to refuse a message of this size, if there is one.
@@ -212,6 +203,11 @@ impl Membership {
     /// Whether this member sends, acknowledges and delivers.
     pub(super) fn is_active(&self) -> bool {
         !self.role.is_mute && self.report.is_none()
+    }
+
+    /// The position of another member.
+    pub(super) fn peer_position(&self, peer: NodeId) -> Option<usize> {
+        self.members.iter().position(|id| *id == peer).filter(|position| *position != self.me)
     }
 
     /// The last message of this member that was sent. Later ones wait for the disk (T9).

@@ -22,13 +22,13 @@ pub(super) struct Fragment {
 }
 
 impl Fragment {
-    /// The fragment as its sender sends it.
+    /// The fragment as a message from its original sender.
     pub(super) fn data(self, collects: bool) -> Body {
         let Self { sequence, time, index, count, payload } = self;
         Body::Data { sequence, time, index, count, payload, collects }
     }
 
-    /// The fragment as another member supplies it.
+    /// The fragment as an answer to `Fetch`.
     pub(super) fn fetched(self, sender: u16) -> Body {
         let Self { sequence, time, index, count, payload } = self;
         Body::Fetched { sender, sequence, time, index, count, payload }
@@ -63,8 +63,8 @@ pub(super) struct Limits {
     message: usize,
     /// The most fragments of a message.
     fragments: usize,
-    /// The most bytes that are buffered of messages that are incomplete or follow a gap. A sender has no
-    /// more than this outstanding.
+    /// The most bytes that are buffered of messages that are incomplete or follow a gap. A sender
+    /// has no more than this outstanding.
     pub(super) buffered: usize,
     /// The most bytes that a sender has unstable, unless it is a single message.
     unstable: usize,
@@ -113,7 +113,7 @@ struct Partial {
 }
 
 impl Partial {
-    /// The memory that it takes, including the table of its fragments.
+    /// The memory that the message takes, including the table of its fragments.
     fn cost(&self) -> usize {
         self.bytes + table_bytes(self.fragments.len())
     }
@@ -146,12 +146,13 @@ pub(super) struct Stream {
     clock: u64,
     /// The latest clock `(after, time)` that is not valid yet.
     promised: Option<(u64, u64)>,
-    /// The last received messages: first those that are delivered but may be missing at another member,
-    /// which can fetch them when the view ends (T7), then the undelivered ones.
+    /// The last received messages: first those that are delivered but may be missing at another
+    /// member, which can fetch them when the view ends (T7), then the undelivered ones.
     kept: VecDeque<Received>,
     kept_bytes: usize,
     undelivered: usize,
     undelivered_bytes: usize,
+    /// The messages that are incomplete or follow a gap, by sequence.
     buffer: BTreeMap<u64, Partial>,
     buffered_bytes: usize,
     /// The highest sequence with an arrived fragment.
@@ -169,17 +170,14 @@ impl Stream {
         Self { received, time: clock, clock, seen, announced, requested, ..Self::default() }
     }
 
-    /// The last received sequence: complete and contiguous (T5).
     pub(super) fn received(&self) -> u64 {
         self.received
     }
 
-    /// The time of the last received message.
     pub(super) fn time(&self) -> u64 {
         self.time
     }
 
-    /// The last valid clock of the sender (T1).
     pub(super) fn clock(&self) -> u64 {
         self.clock
     }
@@ -189,12 +187,10 @@ impl Stream {
         self.received - self.undelivered as u64
     }
 
-    /// The number of received messages that are not delivered.
     pub(super) fn undelivered(&self) -> usize {
         self.undelivered
     }
 
-    /// The bytes of received messages that are not delivered.
     pub(super) fn undelivered_bytes(&self) -> usize {
         self.undelivered_bytes
     }
@@ -220,8 +216,8 @@ impl Stream {
         (start..).zip(self.kept.range((start - first) as usize..(end - first) as usize))
     }
 
-    /// Drops delivered messages that all members have, which is everything up to `stable`. Also drops
-    /// messages beyond the sender's limits: it could not have sent more if a member lacked them.
+    /// Drops the delivered messages up to `stable`, which all members have. Also drops messages
+    /// beyond the sender's limits: it could not have sent more if a member were missing them.
     pub(super) fn release(&mut self, stable: u64, limits: &Limits) {
         while self.kept.len() > self.undelivered {
             let first = self.received + 1 - self.kept.len() as u64;
@@ -256,13 +252,12 @@ impl Stream {
         self.seen > self.received + 1
     }
 
-    /// The bytes of buffered fragments.
     pub(super) fn buffered_bytes(&self) -> usize {
         self.buffered_bytes
     }
 
-    /// Takes a clock: all messages after sequence `after` have a time above `time`. Returns false if it
-    /// is invalid.
+    /// Takes a clock: all messages after sequence `after` have a time above `time`. Returns false
+    /// if it is invalid.
     pub(super) fn take_clock(&mut self, time: u64, after: u64) -> bool {
         if after > self.received + UNSTABLE_MESSAGES_MAX as u64 {
             return false;
@@ -271,8 +266,8 @@ impl Stream {
         if after <= self.received {
             self.clock = self.clock.max(time);
         } else {
-            // T1: the clock becomes valid when everything up to `after` is received. Keeping the latest is
-            // enough, because the messages in between are clocks too.
+            // T1: the clock becomes valid when everything up to `after` is received. Keeping the
+            // latest is enough, because the messages in between are clocks too.
             self.promised = self.promised.max(Some((after, time)));
         }
         true
@@ -305,7 +300,7 @@ impl Stream {
         if fragment.sequence <= self.received {
             return Outcome::Duplicate;
         }
-        // The sender's window ends before this sequence, or its valid clock excludes this time (T1).
+        // The sequence is beyond the sender's window, or its clock excludes this time (T1).
         if fragment.sequence - self.received > UNSTABLE_MESSAGES_MAX as u64
             || fragment.time <= self.clock
         {
@@ -328,8 +323,8 @@ impl Stream {
         if self.received > before { Outcome::Received } else { Outcome::Buffered }
     }
 
-    /// The missing ranges that were not requested in this interval. Only messages before the latest one
-    /// are included: on ordered links these are lost, while later ones may still be on their way.
+    /// The missing ranges before the latest message that were not requested in this interval. On
+    /// ordered links these are lost, while later messages may still be on their way.
     pub(super) fn missing_ranges(&mut self) -> Vec<(u64, u64)> {
         let end = self.seen.saturating_sub(1);
         let mut next = self.received.max(self.requested) + 1;

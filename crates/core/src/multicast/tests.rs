@@ -1,3 +1,5 @@
+//! Helpers for the tests of the total order, which compare the exact effects of single machines.
+
 mod collector;
 mod cut;
 mod durable;
@@ -12,6 +14,7 @@ mod walks;
 use super::*;
 use crate::{
     id::{InstanceId, Name, NodeId},
+    mutation::Mutation,
     protocol::{Context, Effect, EffectOf, Input, InputOf, Protocol, Rng, To},
     time::Time,
     tokenring::Mode,
@@ -19,7 +22,7 @@ use crate::{
 };
 use alloc::{boxed::Box, format, vec, vec::Vec};
 use bytes::Bytes;
-use core::time::Duration;
+use core::{ops::RangeInclusive, time::Duration};
 use rand_core::SeedableRng as _;
 
 type Out = EffectOf<Multicast>;
@@ -35,26 +38,46 @@ fn id(position: usize) -> NodeId {
     name(position).id()
 }
 
-fn view(members: usize) -> View {
-    let members: Vec<_> = (0..members).map(|position| (position, 1)).collect();
-    later(1, &members)
+/// A view of the first nodes, all in their first incarnation.
+fn view(number: u64, members: usize) -> View {
+    view_of(number, &(0..members).map(|position| (position, 1)).collect::<Vec<_>>())
 }
 
-/// A view of these members, each with its incarnation.
-fn later(number: u64, members: &[(usize, u64)]) -> View {
-    let member = |(position, incarnation): &(usize, u64)| Member {
-        id: id(*position),
-        name: name(*position),
-        life: InstanceId(u128::from(*incarnation) << 64 | (*position as u128 + 1)),
-        incarnation: *incarnation,
-    };
-    View {
-        number,
-        members: members.iter().map(member).collect(),
-        ring: (0..members.len() as u16).collect(),
-        mode: Mode::Rest,
-        lease: Duration::from_secs(10),
-    }
+/// A view of these nodes, each with its incarnation.
+fn view_of(number: u64, members: &[(usize, u64)]) -> View {
+    let ring = (0..members.len() as u16).collect();
+    let members = members.iter().map(|&(node, incarnation)| member(node, incarnation)).collect();
+    View { number, members, ring, mode: Mode::Rest, lease: Duration::from_secs(10) }
+}
+
+fn member(node: usize, incarnation: u64) -> Member {
+    Member { id: id(node), name: name(node), life: InstanceId(1), incarnation }
+}
+
+/// The end of a first view whose members all continue. No message is stable.
+fn cut(ends: &[u64], clock: u64) -> Cut {
+    let (stable, position) = (vec![0; ends.len()], ends.iter().sum());
+    Cut { ends: ends.to_vec(), stable, begins: ends.to_vec(), clock, position, lost: false }
+}
+
+/// The cut that results from these reports at the end of `old`.
+fn cut_of(
+    (old, began): (&View, &Cut),
+    reports: &[(usize, &Report)],
+    next: &View,
+    mutation: Option<Mutation>,
+) -> Cut {
+    let (mut rng, mut effects) = (Rng::seed_from_u64(1), Vec::new());
+    let cx = Context::<Multicast>::new(Time::ZERO, &mut rng, &mut effects).with_mutation(mutation);
+    Cut::of(old, began, reports, next, &cx)
+}
+
+fn report(received: &[u64], clock: u64) -> Report {
+    Report { received: received.to_vec(), clock }
+}
+
+fn holder(node: usize, received: &[u64]) -> Holder {
+    Holder { node: id(node), received: received.to_vec() }
 }
 
 fn config(position: usize) -> Config {
@@ -75,6 +98,7 @@ fn config(position: usize) -> Config {
 }
 
 /// A single machine. The test passes its inputs and checks the effects.
+#[derive(Clone)]
 struct Driver {
     machine: Multicast,
     now: Time,
@@ -88,28 +112,19 @@ impl Driver {
     }
 
     fn with(config: Config, members: usize) -> Self {
-        let mut driver = Self::before_install(config);
+        let mut driver = Self::outside(config);
         assert_eq!(driver.bootstrap(members), []);
         driver
     }
 
-    fn before_install(config: Config) -> Self {
-        let rng = Rng::seed_from_u64(1);
-        Self { machine: Multicast::new(config), now: Time::ZERO, rng }
-    }
-
-    /// Begins view 1 with this many members.
-    fn bootstrap(&mut self, members: usize) -> Vec<Out> {
-        self.command(Command::Install {
-            view: view(members),
-            cut: Box::new(Cut::bootstrap(members)),
-        })
+    /// A node without a view.
+    fn outside(config: Config) -> Self {
+        Self { machine: Multicast::new(config), now: Time::ZERO, rng: Rng::seed_from_u64(1) }
     }
 
     fn handle(&mut self, input: InputOf<Multicast>) -> Vec<Out> {
         let mut effects = Vec::new();
-        let mut cx = Context::new(self.now, &mut self.rng, &mut effects);
-        self.machine.handle(input, &mut cx);
+        self.machine.handle(input, &mut Context::new(self.now, &mut self.rng, &mut effects));
         effects
     }
 
@@ -117,12 +132,44 @@ impl Driver {
         self.handle(Input::Command(command))
     }
 
-    fn send(&mut self, ticket: Ticket, payload: &'static str) -> Vec<Out> {
-        self.command(Command::Send { ticket, payload: Bytes::from_static(payload.as_bytes()) })
+    /// Begins view 1 with this many members.
+    fn bootstrap(&mut self, members: usize) -> Vec<Out> {
+        self.install(view(1, members), &Cut::bootstrap(members))
     }
 
+    fn install(&mut self, view: View, cut: &Cut) -> Vec<Out> {
+        self.command(Command::Install { view, cut: cut.clone().into() })
+    }
+
+    fn gather(&mut self, cut: &Cut, holders: &[Holder]) -> Vec<Out> {
+        let (cut, holders) = (cut.clone().into(), holders.to_vec());
+        self.command(Command::Gather { cut, holders, insists: true })
+    }
+
+    fn close(&mut self, cut: &Cut) -> Vec<Out> {
+        self.command(Command::Close { cut: cut.clone().into() })
+    }
+
+    fn catch_up(&mut self, sources: &[usize]) -> Vec<Out> {
+        self.command(Command::Learn { teachers: sources.iter().copied().map(id).collect() })
+    }
+
+    fn send(&mut self, ticket: Ticket, payload: impl Into<Bytes>) -> Vec<Out> {
+        self.command(Command::Send { ticket, payload: payload.into() })
+    }
+
+    /// Sends a message of one byte for each ticket.
+    fn send_all(&mut self, tickets: RangeInclusive<Ticket>) {
+        tickets.for_each(|ticket| drop(self.send(ticket, "x")));
+    }
+
+    /// Receives a message of view 1.
     fn receive(&mut self, from: usize, body: Body) -> Vec<Out> {
-        self.handle(Input::Message { from: id(from), message: in_first_view(body) })
+        self.receive_in(1, from, body)
+    }
+
+    fn receive_in(&mut self, view: u64, from: usize, body: Body) -> Vec<Out> {
+        self.handle(Input::Message { from: id(from), message: Message { view, body } })
     }
 
     fn fire(&mut self, timer: Timer) -> Vec<Out> {
@@ -138,54 +185,99 @@ impl Driver {
     }
 }
 
-fn in_first_view(body: Body) -> Message {
-    Message { view: 1, body }
-}
+// ---- Messages ----
 
 fn data(sequence: u64, time: u64, payload: &'static str) -> Body {
     fragment(sequence, time, 0, 1, payload)
 }
 
 fn fragment(sequence: u64, time: u64, index: u32, count: u32, payload: &'static str) -> Body {
-    let payload = Bytes::from_static(payload.as_bytes());
-    Body::Data { sequence, time, index, count, payload, collects: false }
+    Body::Data { sequence, time, index, count, payload: payload.into(), collects: false }
 }
 
 fn clock(time: u64, after: u64, received: &[u64]) -> Body {
     Body::Clock { time, after, received: received.to_vec(), heeds: true }
 }
 
-fn all(peers: &[usize], body: Body) -> Out {
-    Effect::Send {
-        to: To::Many(peers.iter().map(|p| id(*p)).collect()),
-        message: in_first_view(body),
-    }
+/// The clock of a member that does not support T11, such as one with a durable log.
+fn plain_clock(time: u64, after: u64, received: &[u64]) -> Body {
+    Body::Clock { time, after, received: received.to_vec(), heeds: false }
 }
+
+fn fetch(sender: u16, from: u64, to: u64) -> Body {
+    Body::Fetch { sender, from, to }
+}
+
+fn fetched(sender: u16, sequence: u64, time: u64, payload: &'static str) -> Body {
+    Body::Fetched { sender, sequence, time, index: 0, count: 1, payload: payload.into() }
+}
+
+/// The message at `position` of an order in which only p1 sends.
+fn delivery(position: u64) -> Delivery {
+    let (time, sequence) = (position, position);
+    Delivery { position, time, sender: id(0), incarnation: 1, sequence, payload: "x".into() }
+}
+
+/// A catch-up chunk for a request from position `from` on.
+fn chunk(from: u64, positions: RangeInclusive<u64>, position: u64) -> Body {
+    Body::Lesson { from, deliveries: positions.map(delivery).collect(), position }
+}
+
+fn empty_chunk(from: u64, position: u64) -> Body {
+    Body::Lesson { from, deliveries: vec![], position }
+}
+
+// ---- Effects ----
 
 fn one(peer: usize, body: Body) -> Out {
-    Effect::Send { to: To::One(id(peer)), message: in_first_view(body) }
+    one_in(1, peer, body)
 }
 
-fn flush() -> Out {
-    Effect::SetTimer { timer: Timer::Flush, after: Duration::ZERO }
+fn one_in(view: u64, peer: usize, body: Body) -> Out {
+    Effect::Send { to: To::One(id(peer)), message: Message { view, body } }
 }
 
-fn heartbeat() -> Out {
-    Effect::SetTimer { timer: Timer::Heartbeat, after: HEARTBEAT }
+fn all(peers: &[usize], body: Body) -> Out {
+    all_in(1, peers, body)
 }
 
-fn want() -> Out {
-    Effect::SetTimer { timer: Timer::Want, after: REPEAT }
+fn all_in(view: u64, peers: &[usize], body: Body) -> Out {
+    let to = To::Many(peers.iter().copied().map(id).collect());
+    Effect::Send { to, message: Message { view, body } }
 }
+
+/// A catch-up request.
+fn request(source: usize, from: u64) -> Out {
+    one_in(0, source, Body::Learn { from })
+}
+
+/// The messages that these effects send.
+fn bodies(effects: &[Out]) -> Vec<Body> {
+    let body = |effect: &Out| match effect {
+        Effect::Send { message, .. } => Some(message.body.clone()),
+        _ => None,
+    };
+    effects.iter().filter_map(body).collect()
+}
+
+const FLUSH: Out = Effect::SetTimer { timer: Timer::Flush, after: Duration::ZERO };
+const BEAT_TIMER: Out = Effect::SetTimer { timer: Timer::Heartbeat, after: HEARTBEAT };
+const FETCH_TIMER: Out = Effect::SetTimer { timer: Timer::Fetch, after: REPEAT };
+const LEARN_TIMER: Out = Effect::SetTimer { timer: Timer::Learn, after: REPEAT };
+const CANCEL_LEARN: Out = Effect::CancelTimer(Timer::Learn);
+const CAUGHT_UP: Out = Effect::Emit(Event::CaughtUp);
+const LEARNED: Out = Effect::Emit(Event::Learned);
+const DRAINED: Out = Effect::Emit(Event::Drained);
+const GATHERED: [Out; 2] = [Effect::CancelTimer(Timer::Fetch), Effect::Emit(Event::Gathered)];
 
 fn delivered(position: u64, time: u64, sender: usize, sequence: u64, payload: &'static str) -> Out {
+    let (sender, payload) = (id(sender), payload.into());
     Effect::Emit(Event::Delivered(Delivery {
-        position,
         time,
-        sender: id(sender),
-        incarnation: 1,
+        sender,
         sequence,
-        payload: Bytes::from_static(payload.as_bytes()),
+        payload,
+        ..delivery(position)
     }))
 }
 
@@ -197,42 +289,6 @@ fn refused(ticket: Ticket, reason: Refusal) -> Out {
     Effect::Emit(Event::Refused { ticket, reason })
 }
 
-fn fetch(sender: u16, from: u64, to: u64) -> Body {
-    Body::Fetch { sender, from, to }
-}
-
-fn fetched(sender: u16, sequence: u64, time: u64, payload: &'static str) -> Body {
-    let payload = Bytes::from_static(payload.as_bytes());
-    Body::Fetched { sender, sequence, time, index: 0, count: 1, payload }
-}
-
-fn drained() -> Out {
-    Effect::Emit(Event::Drained)
-}
-
-fn gathered() -> [Out; 2] {
-    [Effect::CancelTimer(Timer::Fetch), Effect::Emit(Event::Gathered)]
-}
-
-fn timer(timer: Timer) -> Out {
-    Effect::SetTimer { timer, after: REPEAT }
-}
-
-fn message_in(view: u64, body: Body) -> Message {
-    Message { view, body }
-}
-
-fn one_in(view: u64, peer: usize, body: Body) -> Out {
-    Effect::Send { to: To::One(id(peer)), message: message_in(view, body) }
-}
-
-fn all_in(view: u64, peers: &[usize], body: Body) -> Out {
-    let to = To::Many(peers.iter().map(|p| id(*p)).collect());
-    Effect::Send { to, message: message_in(view, body) }
-}
-
-impl Driver {
-    fn receive_in(&mut self, view: u64, from: usize, body: Body) -> Vec<Out> {
-        self.handle(Input::Message { from: id(from), message: message_in(view, body) })
-    }
+fn missed(from: u64, to: u64) -> Out {
+    Effect::Emit(Event::Missed { from, to })
 }

@@ -3,12 +3,12 @@
 use crate::time::Time;
 use core::time::Duration;
 
-/// How often the time-out doubles without progress. It also limits the time-out to 2^4 = 16 times the
-/// configured minimum.
+/// How often the time-out doubles without progress. It also limits the time-out to 2^4 = 16 times
+/// the configured minimum.
 const DOUBLINGS_MAX: u32 = 4;
 
-/// The time-out for the acknowledgements of one member: the smoothed round-trip time plus four times its
-/// deviation (RFC 6298), between 1 and 16 times the configured minimum.
+/// The time-out for the acknowledgements of one member: the smoothed round-trip time plus four
+/// times its deviation (RFC 6298), between 1 and 16 times the configured minimum.
 ///
 /// All values are in nanoseconds, because they are updated with each acknowledgement.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

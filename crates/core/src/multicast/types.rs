@@ -6,8 +6,8 @@ use alloc::{boxed::Box, vec::Vec};
 use bytes::Bytes;
 use core::time::Duration;
 
-/// The bytes that a delivered message counts for in addition to its payload, until the application has
-/// read it. [`Command::Read`] includes them.
+/// The bytes that a delivered message counts for in addition to its payload, until the application
+/// has read it. [`Command::Read`] includes them.
 pub const DELIVERY_OVERHEAD: usize = 32;
 
 /// The largest snapshot of an application's state, in bytes.
@@ -26,13 +26,14 @@ pub struct Config {
     pub message_bytes_max: usize,
     /// The largest fragment of a message that is sent in one frame, in bytes.
     pub fragment_bytes: usize,
-    /// The limit for the unstable bytes of a view, divided equally among its members. A member that has
-    /// used its share accepts no more messages until the others have received some. The same limit
-    /// applies to the messages of each sender that this node keeps for members that may lack them.
+    /// The limit for the unstable bytes of a view, divided equally among its members. A member that
+    /// has used its share accepts no more messages until the others have received some. The same
+    /// limit applies to the messages of each sender that this node keeps for members that may be
+    /// missing them.
     pub unstable_bytes_max: usize,
     /// The limit for delivered bytes that the application has not read, including
-    /// [`DELIVERY_OVERHEAD`] for each message. Above it, this node stops delivering and acknowledging,
-    /// so senders wait.
+    /// [`DELIVERY_OVERHEAD`] for each message. Above it, this node stops delivering and
+    /// acknowledging, so senders wait.
     pub unread_bytes_max: usize,
     /// The most delivered messages that are kept for other nodes.
     pub history_messages_max: usize,
@@ -65,8 +66,8 @@ pub struct Message {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Body {
-    /// A message of the application, or a fragment of one. It is also a clock: all later messages of the
-    /// sender have a larger time (T1).
+    /// A message of the application, or a fragment of one. It is also a clock: all later messages
+    /// of the sender have a larger time (T1).
     Data {
         /// Counts the sender's messages in this incarnation, from 1.
         sequence: u64,
@@ -74,7 +75,7 @@ pub enum Body {
         time: u64,
         /// The number of this fragment, from 0.
         index: u32,
-        /// The number of fragments; 1 if the message is sent in one piece.
+        /// The number of fragments; 1 if the message is not split.
         count: u32,
         /// The bytes of this fragment.
         payload: Bytes,
@@ -87,21 +88,21 @@ pub enum Body {
         time: u64,
         /// The last sequence that the member has sent.
         after: u64,
-        /// For each position of the view, the last sequence that the member has received without gaps.
+        /// For each position, the last sequence that the member has received without gaps.
         received: Vec<u64>,
-        /// Whether the member supports `collects`. The first versions do not.
+        /// Whether the member supports `collects`. Members with a durable log do not (T11).
         heeds: bool,
     },
-    /// The combined clocks and receipts of all other members, from the member that collected them (T11).
+    /// The combined clocks and receipts of all other members, from their collector (T11).
     Clocks {
         /// The lowest of their clocks. It covers each member up to its sequence in `after`.
         time: u64,
         /// For each position, the last sequence that the collecting member has received.
         after: Vec<u64>,
-        /// For each position, how much that member has received of the collecting member's messages.
+        /// For each position, the last sequence of the collector that the member has received.
         received: Vec<u64>,
     },
-    /// A request for messages of the receiver and for its clock. An empty range requests only the clock.
+    /// A request for the receiver's clock, and for a range of its messages, which may be empty.
     Want {
         /// The first sequence.
         from: u64,
@@ -110,7 +111,7 @@ pub enum Body {
     },
     /// A request for messages of a cut, from a member that is wedged in this view or ends it (T7).
     Fetch {
-        /// The position of their sender.
+        /// The position of the original sender.
         sender: u16,
         /// The first sequence.
         from: u64,
@@ -119,22 +120,22 @@ pub enum Body {
     },
     /// The answer to `Fetch`: one message, or a fragment of one.
     Fetched {
-        /// The position of its sender.
+        /// The position of the original sender.
         sender: u16,
-        /// As in `Data`.
+        /// The sequence of the message at its sender.
         sequence: u64,
-        /// As in `Data`.
+        /// The Lamport time of the message.
         time: u64,
-        /// As in `Data`.
+        /// The number of this fragment, from 0.
         index: u32,
-        /// As in `Data`.
+        /// The number of fragments.
         count: u32,
-        /// As in `Data`.
+        /// The bytes of this fragment.
         payload: Bytes,
     },
     /// A catch-up request from a node that missed a part of the order.
     Learn {
-        /// The first position that it lacks.
+        /// The first missing position.
         from: u64,
     },
     /// A catch-up chunk: the answer to `Learn`, as large as one frame may be.
@@ -150,19 +151,18 @@ pub enum Body {
     Load {
         /// The name of the snapshot that the node has begun to load, or 0.
         snapshot: u64,
-        /// How many bytes of it the node has.
+        /// How many bytes of the snapshot the node has.
         offset: u64,
     },
     /// The answer to `Load`: a part of a snapshot.
     Loaded {
-        /// The name of the snapshot, different for every snapshot of every node (T8). 0 if the node has
-        /// none.
+        /// The random name of the snapshot (T8), or 0 if the node has none.
         snapshot: u64,
         /// The position of the last message that the state includes.
         position: u64,
         /// The size of the whole state, in bytes.
         size: u64,
-        /// The place of this part in the state.
+        /// The offset of this part in the state, in bytes.
         offset: u64,
         /// The bytes of this part.
         bytes: Bytes,
@@ -175,7 +175,7 @@ pub enum Body {
 pub struct Holder {
     /// The member.
     pub node: NodeId,
-    /// For each position of the ending view, the last sequence that it has.
+    /// For each position of the ending view, the last sequence that the member has.
     pub received: Vec<u64>,
 }
 
@@ -211,9 +211,9 @@ pub enum Command {
         /// The cut at its beginning.
         cut: Box<Cut>,
     },
-    /// Represent an earlier instance in this view: wedged, and without sending anything (V6). This node
-    /// knows what the durable log contains, if there is one (T9). It can gather a cut and answer
-    /// requests for messages.
+    /// Represent an earlier instance in this view: wedged, and without sending anything (V6). This
+    /// node knows what the durable log contains, if there is one (T9). It can gather a cut and
+    /// answer requests for messages.
     Restore {
         /// The view.
         view: View,
@@ -239,8 +239,8 @@ pub enum Command {
     },
     /// The view continues without this node.
     Out,
-    /// Catch up with the order, to join the group. Answered by [`Event::Learned`], and repeated when
-    /// other nodes can be asked.
+    /// Catch up with the order, to join the group. Answered by [`Event::Learned`], and repeated
+    /// when other nodes can be asked.
     Learn {
         /// Members of the group that are up.
         teachers: Vec<NodeId>,
@@ -254,23 +254,23 @@ pub enum Command {
     },
     /// The application has read delivered messages.
     Read {
-        /// Their payloads, and [`DELIVERY_OVERHEAD`] for each.
+        /// The size of their payloads, plus [`DELIVERY_OVERHEAD`] for each.
         bytes: usize,
     },
     /// The answer to [`Event::SnapshotWanted`].
     Snapshot {
         /// The requested position.
         position: u64,
-        /// The state after all messages up to that position, at most [`SNAPSHOT_BYTES_MAX`] long. None if
-        /// the application does not provide it.
+        /// The state after all messages up to that position, at most [`SNAPSHOT_BYTES_MAX`] long.
+        /// None if the application does not provide it.
         state: Option<Bytes>,
     },
-    /// Accept no more messages, and report [`Event::Drained`] once all accepted ones have a position.
+    /// Accept no more messages, and report [`Event::Drained`] once all have a position.
     Leave,
     /// Check at each heartbeat which members delay the others without making progress (V11). The
     /// result is [`Multicast::pace`](super::Multicast::pace).
     Watch {
-        /// How long a member may do so.
+        /// How long a member may delay the others.
         allowed: Duration,
         /// For each position, the last [`Pace::underway`] that the member has reported.
         underway: Vec<u64>,
@@ -285,7 +285,7 @@ pub struct Pace {
     pub accused: u64,
     /// Changes whenever the member makes progress with something that it cannot acknowledge yet.
     pub underway: u64,
-    /// Whether the member lacks messages from before the view (V4).
+    /// Whether the member is missing messages from before the view (V4).
     pub behind: bool,
 }
 
@@ -297,14 +297,14 @@ pub enum Event {
     Delivered(Delivery),
     /// A message of this node has its position, and a majority has received it.
     Sent {
-        /// The send.
+        /// The ticket of the send.
         ticket: Ticket,
         /// The position.
         position: u64,
     },
-    /// A message was not sent. Unless the reason is [`Refusal::Unknown`], it will never be in the order.
+    /// A send failed. Its message can be in the order only after [`Refusal::Unknown`].
     Refused {
-        /// The send.
+        /// The ticket of the send.
         ticket: Ticket,
         /// The reason.
         reason: Refusal,
@@ -322,7 +322,7 @@ pub enum Event {
         /// The last position.
         to: u64,
     },
-    /// Another node needs the state of the application, answered by [`Command::Snapshot`] at any time.
+    /// Another node needs the application's state, answered by [`Command::Snapshot`] at any time.
     SnapshotWanted {
         /// The position of the last message that the state must include.
         position: u64,
@@ -330,7 +330,7 @@ pub enum Event {
     /// The state of another member's application, in place of messages that no node keeps any more.
     /// It counts as unread like a message of its size.
     Restored {
-        /// The position of the last message that it includes.
+        /// The position of the last message that the state includes.
         position: u64,
         /// The state.
         state: Bytes,
@@ -377,9 +377,9 @@ pub struct Status {
     pub unread_bytes: usize,
     /// Received messages that are not delivered yet, in their order.
     pub queue: Vec<Waiting>,
-    /// The node that this one waits for, and since when: the member that delays the first message of the
-    /// queue, or the node that was asked for missing messages. This node itself, if its application does
-    /// not read.
+    /// The node that this one waits for, and since when: the member that delays the first message
+    /// of the queue, or the node that was asked for missing messages. This node itself, if its
+    /// application does not read.
     pub waiting_for: Option<(NodeId, Time)>,
     /// Everything that the first message of the queue waits for.
     pub head: Option<HeadWait>,
@@ -391,26 +391,26 @@ pub struct Status {
     pub ignored: u64,
 }
 
-/// What the first message of the queue waits for. Both lists are empty if it only waits for the
-/// application to read.
+/// The members that the first message of the queue waits for. Both lists are empty if it only waits
+/// for the application to read.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct HeadWait {
-    /// The time since which it is first in the queue and cannot be delivered.
+    /// When the message became the first of the queue.
     pub since: Time,
-    /// The members whose clocks have not reached its time. Each of them must.
+    /// The members whose clocks have not reached the time of the message. All are needed.
     pub clocks: Vec<NodeId>,
-    /// The members that have not acknowledged it, while a majority is missing. Some of them must.
+    /// The members that have not acknowledged the message, unless a majority has.
     pub receipts: Vec<NodeId>,
 }
 
 /// A received message that is not delivered yet.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Waiting {
-    /// Its Lamport time.
+    /// The Lamport time of the message.
     pub time: u64,
-    /// The node that sent it.
+    /// The node that sent the message.
     pub sender: NodeId,
-    /// Its sequence.
+    /// The sequence of the message at its sender.
     pub sequence: u64,
     /// The content.
     pub payload: Bytes,

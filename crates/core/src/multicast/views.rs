@@ -2,12 +2,12 @@
 
 use super::{
     acks::{Acks, Collector},
-    gather::{Gathering, Step},
+    gather::Gathering,
     journal::Journal,
     previous::PreviousView,
     queue::Queue,
     replay::Segment,
-    resend::{PART_BYTES_MAX, PART_MESSAGES_MAX, Resend},
+    resend::{PART_MESSAGES_MAX, Resend, part_limit},
     slow::SlowMembers,
     state::{Cx, FormerSend, Membership, Memory, Order, Role, Timers},
     stream::{Fragment, Limits, Received, Stream, fragments},
@@ -23,19 +23,16 @@ use bytes::Bytes;
 impl Membership {
     // ---- Beginning ----
 
-    /// Begins `view` at `cut`. First sends the messages again that are not in the order of the view
-    /// before, with the same sequences (T10).
+    /// Begins `view` at `cut`. Own messages beyond the cut are sent again first, with the same
+    /// sequences (T10).
     pub(super) fn begin(order: Order, view: &View, cut: &Cut, cx: &mut Cx<'_>) -> Self {
-        let (mut member, again) = Self::new(order, view, cut, cx);
+        let (mut member, unordered) = Self::new(order, view, cut, cx);
         if let Some(journal) = &mut member.order.journal {
             cx.append(journal.begin(view, cut, member.order.position));
         }
-        assert_eq!(
-            member.order.tickets.len(),
-            again.len(),
-            "delivered messages are not sent again"
-        );
-        for payload in again {
+        let tickets = member.order.tickets.len();
+        assert_eq!(tickets, unordered.len(), "delivered messages are not sent again");
+        for payload in unordered {
             member.send_again(payload, cx);
         }
         if !member.role.is_behind {
@@ -44,8 +41,8 @@ impl Membership {
         member
     }
 
-    /// Represents an earlier instance in `view` (V6). With a durable log, it has the messages of `segment`
-    /// (T9).
+    /// Represents an earlier instance in `view` (V6). With a durable log, it has the messages of
+    /// `segment` (T9).
     pub(super) fn restore(
         mut order: Order,
         view: &View,
@@ -70,26 +67,25 @@ impl Membership {
         member
     }
 
-    /// The state at the beginning of a view, and the messages to send again. It is computed from the cut,
-    /// so that new and surviving members agree (T6).
+    /// The state at the beginning of a view, and the messages to send again. It is computed from
+    /// the cut, so that new and surviving members agree (T6).
     fn new(mut order: Order, view: &View, cut: &Cut, cx: &mut Cx<'_>) -> (Self, Vec<Bytes>) {
         let n = view.len();
         let me = view.position(order.config.me).expect("only members install a view");
         let incarnation = view.members[me].incarnation;
         let survives = order.incarnation == incarnation;
         let is_ended = !survives || cut.lost || order.position == cut.position;
-        assert!(is_ended, "the view before has ended");
+        assert!(is_ended, "the previous view has ended");
         order.incarnation = incarnation;
         order.clock = order.clock.max(cut.clock);
         let share = (order.config.unstable_bytes_max / n).max(1);
-        let again = order.window.begin(share, cut.begins[me]);
+        let unordered = order.window.begin(share, cut.begins[me]);
         if cut.lost && order.position < cut.position {
             order.miss(cut.position + 1, cx); // V5
         }
         let is_behind = order.position < cut.position;
         let resend = Resend::new(cut.begins[me], order.config.repeat, cx.now());
         let member = Self {
-            limits: Limits::new(&order.config, n),
             view: view.number,
             me,
             members: view.members.iter().map(|member| member.id).collect(),
@@ -99,8 +95,8 @@ impl Membership {
             delivered_early: order.position.saturating_sub(cut.position),
             report: None,
             gathering: None,
-            queue: Queue::new(cut, me, view.majority()),
-            acks: Acks::new(&cut.begins, cut.clock),
+            queue: Queue::new(cut, me, view.majority(), Limits::new(&order.config, n)),
+            acks: Acks { received: cut.begins.clone(), announced: cut.clock, ..Acks::default() },
             collector: Collector::default(),
             resends: vec![resend; n],
             clock_sent: cx.now(),
@@ -110,11 +106,11 @@ impl Membership {
             raise_at: cut.position + POSITIONS_AHEAD / 2,
             order,
         };
-        (member, again)
+        (member, unordered)
     }
 
-    /// Takes part in the view, now that everything from before it is delivered here (V4). A member that is
-    /// already wedged stays mute.
+    /// Takes part in the view, now that everything from before it is delivered here (V4). A member
+    /// that is already wedged stays mute.
     pub(super) fn on_caught_up(&mut self, cx: &mut Cx<'_>) {
         self.role.is_behind = false;
         cx.emit(Event::CaughtUp);
@@ -140,8 +136,8 @@ impl Membership {
         if self.report.is_some() {
             return;
         }
-        // A report contains only what a restart preserves, because other members drop messages that are
-        // reported by all (T9). An earlier instance has left its messages on disk.
+        // A report contains only what a restart preserves, because other members drop messages that
+        // are reported by all (T9). An earlier instance has left its messages on disk.
         let is_restored = self.role.is_restored();
         let received = |(sender, stream): (usize, &Stream)| {
             if is_restored { stream.received() } else { self.queue.receipts.of(self.me, sender) }
@@ -151,8 +147,8 @@ impl Membership {
         self.stop_timers(cx);
     }
 
-    /// The report of a wedged member. None if it lacks messages from before the view (V4), or represents an
-    /// earlier instance without its memory (V6).
+    /// The report of a wedged member. None if it is missing messages from before the view (V4), or
+    /// represents an earlier instance without its memory (V6).
     pub(super) fn report(&self) -> Option<Report> {
         let has_memory = !self.role.is_mute || self.role.restored == Some(Memory::Complete);
         self.report.clone().filter(|_| has_memory)
@@ -185,15 +181,14 @@ impl Membership {
         let has_memory = self.has_memory();
         let streams = |cut: &Cut| {
             let begin = |(stream, stable): (&Stream, &u64)| {
-                // Without memory, this member only keeps messages that others may lack.
+                // Without memory, this member only keeps messages that others may need.
                 let skipped = if has_memory { 0 } else { *stable };
                 Stream::beginning(stream.received().max(skipped), stream.clock())
             };
             self.queue.streams.iter().zip(&cut.stable).map(begin).collect()
         };
         let before = self.gathering.take();
-        let gathering = Gathering::new(cut, holders, insists, before, streams, cx.now());
-        self.gathering = Some(gathering);
+        self.gathering = Some(Gathering::new(cut, holders, insists, before, streams, cx.now()));
         self.fetch(cx);
         if self.gathering.as_ref().is_some_and(|gathering| !gathering.is_done) {
             cx.set_timer(Timer::Fetch, self.order.config.repeat);
@@ -205,23 +200,17 @@ impl Membership {
         self.role.restored != Some(Memory::Lost)
     }
 
-    pub(super) fn on_fetched(
-        &mut self,
-        sender: usize,
-        fragment: Fragment,
-        cx: &mut Cx<'_>,
-    ) -> bool {
-        let has_memory = self.has_memory();
+    pub(super) fn on_fetched(&mut self, sender: u16, fragment: Fragment, cx: &mut Cx<'_>) -> bool {
+        let (sender, has_memory) = (usize::from(sender), self.has_memory());
         let Some(gathering) = &mut self.gathering else { return true };
         if sender >= self.members.len() {
             return false;
         }
-        let before = gathering.stream(sender).received();
-        let Some(is_answered) = gathering.receive(sender, fragment, &self.limits, cx.now()) else {
-            return false;
-        };
+        let before = gathering.streams[sender].received();
+        let is_answered = gathering.receive(sender, fragment, &self.queue.limits, cx.now());
+        let Some(is_answered) = is_answered else { return false };
         if let Some(journal) = self.order.journal.as_mut().filter(|_| has_memory) {
-            let stream = gathering.stream(sender);
+            let stream = &gathering.streams[sender];
             for (sequence, message) in stream.range(before + 1, stream.received()) {
                 cx.append(journal.fetch(sender, sequence, message));
             }
@@ -244,26 +233,25 @@ impl Membership {
     fn fetch(&mut self, cx: &mut Cx<'_>) {
         let has_memory = self.has_memory();
         let Some(gathering) = &mut self.gathering else { return };
-        match gathering.next_step(!has_memory, self.order.config.repeat, cx.now()) {
-            Step::Complete => self.report_gathered(cx),
-            Step::Fetch { request, is_silent } => {
-                if is_silent && has_memory {
-                    cx.emit(Event::Lacking);
-                }
-                if let Some((holder, body)) = request {
-                    cx.send(holder, self.message(body));
-                }
-            }
+        let is_silent = gathering.is_silent(self.order.config.repeat, cx.now());
+        if !has_memory {
+            gathering.skip_unavailable(is_silent);
+        } else if is_silent && gathering.missing_sender().is_some() {
+            cx.emit(Event::Lacking);
+        }
+        match gathering.next_request(cx.now()) {
+            Some((holder, body)) => cx.send(holder, self.message(body)),
+            None => self.report_gathered(cx),
         }
     }
 
-    /// Reports that this member has the whole cut, on disk if there is a durable log (T9), and everything
-    /// from before the view.
+    /// Emits `Gathered` once this member has the whole cut and everything from before the view, on
+    /// disk if there is a durable log (T9).
     pub(super) fn report_gathered(&mut self, cx: &mut Cx<'_>) {
         let Some(gathering) = &mut self.gathering else { return };
         let is_behind = self.role.is_behind && !self.role.is_restored();
         let is_synced = self.order.journal.as_ref().is_none_or(Journal::is_synced);
-        if !gathering.is_done && !gathering.is_incomplete() && !is_behind && is_synced {
+        if !gathering.is_done && gathering.missing_sender().is_none() && !is_behind && is_synced {
             gathering.is_done = true;
             cx.cancel_timer(Timer::Fetch);
             cx.emit(Event::Gathered);
@@ -281,11 +269,10 @@ impl Membership {
         if sender >= self.members.len() || !self.members.contains(&from) {
             return false;
         }
-        let fetched = self.gathering.iter().map(|gathering| gathering.stream(sender));
+        let fetched = self.gathering.iter().map(|gathering| &gathering.streams[sender]);
         let streams = [&self.queue.streams[sender]].into_iter().chain(fetched);
         let messages = streams.flat_map(|stream| stream.range(first, to));
-        let fragment_bytes = self.order.config.fragment_bytes;
-        send_fetched(from, (self.view, sender), messages, fragment_bytes, cx);
+        self.order.send_fetched(from, (self.view, sender), messages, cx);
         true
     }
 
@@ -294,15 +281,12 @@ impl Membership {
         let has_memory = self.has_memory();
         let Some(gathering) = self.gathering.take() else { return };
         if !has_memory {
-            // It has not fetched stable messages, so the fetched ones do not follow the received ones.
-            self.queue.set_streams(gathering.into_streams());
-            return;
+            // Stable messages were skipped, so the fetched ones do not follow the received ones.
+            return self.queue.set_streams(gathering.streams);
         }
-        for sender in 0..self.members.len() {
+        for (sender, stream) in gathering.streams.iter().enumerate() {
             let first = self.queue.streams[sender].received() + 1;
-            for (_, Received { time, payload }) in
-                gathering.stream(sender).range(first, cut.ends[sender])
-            {
+            for (_, Received { time, payload }) in stream.range(first, cut.ends[sender]) {
                 self.queue.push(sender, *time, payload.clone());
             }
         }
@@ -310,8 +294,8 @@ impl Membership {
 
     // ---- Ending ----
 
-    /// Whether the view can end with this cut: nothing beyond it is delivered here, unless the group has
-    /// lost messages (V5).
+    /// Whether the view can end with this cut: nothing beyond it is delivered here, unless the
+    /// group has lost messages (V5).
     fn can_end(&self, cut: &Cut) -> bool {
         let n = self.members.len();
         let mut ends = self.queue.streams.iter().zip(&cut.ends);
@@ -322,7 +306,7 @@ impl Membership {
 
     /// Whether this member has all messages of the cut.
     fn has_all(&self, cut: &Cut) -> bool {
-        let fetched = |p| self.gathering.as_ref().map_or(0, |it| it.stream(p).received());
+        let fetched = |p: usize| self.gathering.as_ref().map_or(0, |it| it.streams[p].received());
         let received = |p: usize| self.queue.streams[p].received().max(fetched(p));
         self.can_end(cut) && (0..self.members.len()).all(|p| received(p) >= cut.ends[p])
     }
@@ -341,45 +325,38 @@ impl Membership {
         self.end(cut, cx)
     }
 
-    /// Ends the view of an earlier instance. Delivers the rest of the cut only if this node has all of it
-    /// (T9), and returns whether it does.
-    pub(super) fn close_restored(self, next: u64, cut: &Cut, cx: &mut Cx<'_>) -> (Order, bool) {
+    /// Ends the view of an earlier instance. Delivers the rest of the cut only if this node has all
+    /// of it (T9), and returns whether it does.
+    pub(super) fn close_restored(mut self, next: u64, cut: &Cut, cx: &mut Cx<'_>) -> (Order, bool) {
         if self.role.restored == Some(Memory::Complete) {
-            let is_next = is_successor(self.view, next) && !cut.lost;
-            return if is_next && self.has_all(cut) {
-                (self.close(cut, cx), true)
-            } else {
-                (self.leave(cx), false)
-            };
+            let is_whole = is_successor(self.view, next) && !cut.lost && self.has_all(cut);
+            return (if is_whole { self.close(cut, cx) } else { self.leave(cx) }, is_whole);
         }
-        let mut member = self;
-        member.take_gathered(cut);
+        self.take_gathered(cut);
         cx.cancel_timer(Timer::Fetch);
-        let is_cut = member.queue.streams.len() == cut.stable.len();
-        (if is_cut { member.end(cut, cx) } else { member.order }, false)
+        let fits_view = self.queue.streams.len() == cut.stable.len();
+        (if fits_view { self.end(cut, cx) } else { self.order }, false)
     }
 
-    /// Leaves a view that continues without this node. The others may still request its messages (V1).
+    /// Leaves a view that continues without this node. Others may still fetch its messages (V1).
     pub(super) fn leave(mut self, cx: &mut Cx<'_>) -> Order {
         self.stop_timers(cx);
         cx.cancel_timer(Timer::Fetch);
         self.order.leave_view();
-        let cut = self.gathering.as_ref().map(|gathering| gathering.cut.clone());
-        let cut = cut.unwrap_or_default();
+        let cut = self.gathering.as_ref().map(|it| it.cut.clone()).unwrap_or_default();
         self.take_gathered(&cut);
-        // Which messages are stable is unknown, so all are kept.
-        self.keep_for_others(&Cut { stable: Vec::new(), ..cut })
+        self.keep_for_others(&[]) // Which messages are stable is unknown, so all are kept.
     }
 
     fn end(mut self, cut: &Cut, cx: &mut Cx<'_>) -> Order {
         cx.cancel_timer(Timer::Fetch);
         self.order.window.release(cut.ends[self.me]);
-        self.keep_for_others(cut)
+        self.keep_for_others(&cut.stable)
     }
 
-    fn keep_for_others(mut self, cut: &Cut) -> Order {
+    fn keep_for_others(mut self, stable: &[u64]) -> Order {
         let (members, streams) = (self.members, self.queue.streams);
-        let previous = PreviousView::new(self.view, members, streams, cut, &self.limits);
+        let previous = PreviousView::new(self.view, members, streams, stable, &self.queue.limits);
         self.order.previous = Some(previous);
         self.order
     }
@@ -391,36 +368,31 @@ impl Order {
         &self,
         from: NodeId,
         (view, sender): (u64, usize),
-        range: (u64, u64),
+        (first, to): (u64, u64),
         cx: &mut Cx<'_>,
     ) -> bool {
-        let Some(previous) = self.previous.as_ref().filter(|previous| previous.number == view)
-        else {
+        let Some(previous) = self.previous.as_ref().filter(|it| it.number == view) else {
             return true;
         };
-        let Some(messages) = previous.requested(from, sender, range) else { return false };
-        send_fetched(from, (view, sender), messages, self.config.fragment_bytes, cx);
+        let Some(stream) = previous.stream_for(from, sender) else { return false };
+        self.send_fetched(from, (view, sender), stream.range(first, to), cx);
         true
     }
-}
 
-/// Sends these messages of one sender, as many as one frame may contain.
-fn send_fetched<'a>(
-    to: NodeId,
-    (view, sender): (u64, usize),
-    messages: impl Iterator<Item = (u64, &'a Received)>,
-    fragment_bytes: usize,
-    cx: &mut Cx<'_>,
-) {
-    let mut bytes = 0;
-    for (sequence, message) in messages.take(PART_MESSAGES_MAX) {
-        // A single message may have any size.
-        if bytes > 0 && bytes + message.payload.len() > PART_BYTES_MAX {
-            return;
-        }
-        bytes += message.payload.len();
-        for fragment in fragments(sequence, message.time, &message.payload, fragment_bytes) {
-            cx.send(to, Message { view, body: fragment.fetched(sender as u16) });
+    /// Sends these messages of one sender, as many as fit into one part.
+    fn send_fetched<'a>(
+        &self,
+        to: NodeId,
+        (view, sender): (u64, usize),
+        messages: impl Iterator<Item = (u64, &'a Received)>,
+        cx: &mut Cx<'_>,
+    ) {
+        let mut fits = part_limit();
+        let part = messages.take(PART_MESSAGES_MAX).take_while(|(_, it)| fits(&it.payload));
+        for (sequence, Received { time, payload }) in part {
+            for fragment in fragments(sequence, *time, payload, self.config.fragment_bytes) {
+                cx.send(to, Message { view, body: fragment.fetched(sender as u16) });
+            }
         }
     }
 }

@@ -8,7 +8,7 @@ use core::time::Duration;
 
 /// A message of this node that another member may still need.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Own {
+pub(super) struct Outgoing {
     pub(super) time: u64,
     pub(super) payload: Bytes,
     pub(super) sent: Time,
@@ -20,10 +20,10 @@ pub(super) struct Window {
     share: usize,
     /// The sequence of the last message.
     last: u64,
-    messages: VecDeque<Own>,
+    messages: VecDeque<Outgoing>,
     bytes: usize,
     /// The next message, which waits for room in the window.
-    parked: Option<(Ticket, Bytes)>,
+    pub(super) parked: Option<(Ticket, Bytes)>,
 }
 
 impl Window {
@@ -37,7 +37,6 @@ impl Window {
         self.last
     }
 
-    /// The bytes in the window.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
@@ -54,8 +53,7 @@ impl Window {
             && self.messages.len() < UNSTABLE_MESSAGES_MAX
     }
 
-    /// Whether a message of this size can be sent now. One that is larger than the share is sent alone
-    /// (T7).
+    /// Whether a message of this size can be sent now. One above the share is sent alone (T7).
     pub(super) fn has_room(&self, bytes: usize) -> bool {
         self.messages.is_empty()
             || (self.bytes + bytes <= self.share && self.messages.len() < UNSTABLE_MESSAGES_MAX)
@@ -73,24 +71,14 @@ impl Window {
         if self.has_room(bytes) { self.parked.take() } else { None }
     }
 
-    /// Discards the message that waits for room.
-    pub(super) fn discard_parked(&mut self) -> Option<Ticket> {
-        self.parked.take().map(|(ticket, _)| ticket)
-    }
-
-    /// Whether a message waits for room.
-    pub(super) fn has_parked(&self) -> bool {
-        self.parked.is_some()
-    }
-
     /// Drops all messages, except the one that waits for room.
     pub(super) fn clear(&mut self) {
         self.messages.clear();
         self.bytes = 0;
     }
 
-    /// Begins a view, with room for `share` bytes after sequence `last`. Returns the messages without a
-    /// position, which must be sent again.
+    /// Begins a view, with room for `share` bytes after sequence `last`. Returns the messages
+    /// without a position, which must be sent again.
     pub(super) fn begin(&mut self, share: usize, last: u64) -> Vec<Bytes> {
         let again = self.messages.drain(..).map(|own| own.payload).collect();
         (self.share, self.last, self.bytes) = (share, last, 0);
@@ -98,7 +86,7 @@ impl Window {
     }
 
     /// Adds a message and returns its sequence.
-    pub(super) fn push(&mut self, own: Own) -> u64 {
+    pub(super) fn push(&mut self, own: Outgoing) -> u64 {
         self.last += 1;
         self.bytes += own.payload.len();
         self.messages.push_back(own);
@@ -119,13 +107,13 @@ impl Window {
         self.first() - 1 + old as u64
     }
 
-    /// The time when a message was first sent, if it is still in the window.
-    pub(super) fn sent(&self, sequence: u64) -> Option<Time> {
-        self.range(sequence, sequence).next().map(|(_, own)| own.sent)
+    /// The message with this sequence, if it is in the window.
+    pub(super) fn get(&self, sequence: u64) -> Option<&Outgoing> {
+        self.messages.get(usize::try_from(sequence.checked_sub(self.first())?).ok()?)
     }
 
     /// The messages from `from` to `to` that are still in the window, with their sequences.
-    pub(super) fn range(&self, from: u64, to: u64) -> impl Iterator<Item = (u64, &Own)> {
+    pub(super) fn range(&self, from: u64, to: u64) -> impl Iterator<Item = (u64, &Outgoing)> {
         let first = self.first();
         let start = from.max(first).min(self.last + 1);
         let end = to.min(self.last).max(start - 1);

@@ -8,10 +8,7 @@ fn near(position: usize) -> Driver {
 }
 
 fn collects(sequence: u64, time: u64, payload: &'static str) -> Body {
-    let Body::Data { index, count, payload, .. } = data(sequence, time, payload) else {
-        unreachable!()
-    };
-    Body::Data { sequence, time, index, count, payload, collects: true }
+    Body::Data { sequence, time, index: 0, count: 1, payload: payload.into(), collects: true }
 }
 
 fn clocks(time: u64, after: &[u64], received: &[u64]) -> Body {
@@ -21,11 +18,8 @@ fn clocks(time: u64, after: &[u64], received: &[u64]) -> Body {
 /// A member whose first message all others have acknowledged.
 fn sender() -> Driver {
     let mut a = near(0);
-    assert_eq!(
-        a.send(1, "a"),
-        [all(&[1, 2, 3], data(1, 1, "a")), heartbeat()],
-        "no round trip was measured yet"
-    );
+    // No round trip was measured yet.
+    assert_eq!(a.send(1, "a"), [all(&[1, 2, 3], data(1, 1, "a")), BEAT_TIMER]);
     for member in 1..4 {
         a.receive(member, clock(1, 0, &[1, 0, 0, 0]));
     }
@@ -38,10 +32,10 @@ fn sole_sender_sends_collected_clocks() {
     assert_eq!(a.send(2, "b"), [all(&[1, 2, 3], collects(2, 2, "b"))]);
     a.receive(1, clock(2, 0, &[2, 0, 0, 0]));
     a.receive(2, clock(9, 0, &[2, 0, 0, 0]));
-    let now = [delivered(2, 2, 0, 2, "b"), sent(2, 2), flush()];
+    let now = [delivered(2, 2, 0, 2, "b"), sent(2, 2), FLUSH];
     assert_eq!(a.receive(3, clock(3, 0, &[2, 0, 0, 0])), now);
-    let in_first_view = clocks(2, &[2, 0, 0, 0], &[2, 2, 2, 2]);
-    assert_eq!(a.fire(Timer::Flush), [all(&[1, 2, 3], in_first_view)], "the lowest clock");
+    let collected = clocks(2, &[2, 0, 0, 0], &[2, 2, 2, 2]);
+    assert_eq!(a.fire(Timer::Flush), [all(&[1, 2, 3], collected)], "the lowest clock");
     assert_eq!(a.fire(Timer::Flush), [], "once");
 }
 
@@ -50,8 +44,8 @@ fn collected_clocks_allow_delivery() {
     let mut b = near(1);
     b.receive(0, collects(1, 1, "a"));
     assert_eq!(b.fire(Timer::Flush), [one(0, clock(1, 0, &[1, 0, 0, 0]))]);
-    let word = clocks(1, &[1, 0, 0, 0], &[1, 1, 1, 1]);
-    assert_eq!(b.receive(0, word), [delivered(1, 1, 0, 1, "a")]);
+    let collected = clocks(1, &[1, 0, 0, 0], &[1, 1, 1, 1]);
+    assert_eq!(b.receive(0, collected), [delivered(1, 1, 0, 1, "a")]);
     assert_eq!(b.fire(Timer::Flush), [], "it owes nothing");
 }
 
@@ -59,7 +53,7 @@ fn collected_clocks_allow_delivery() {
 fn collected_clock_waits_for_messages() {
     let mut b = near(1);
     b.receive(0, collects(1, 2, "a"));
-    // The sender has received a message of p3 that this member lacks.
+    // The sender has received a message of p3 that is missing here.
     assert_eq!(b.receive(0, clocks(2, &[1, 0, 1, 0], &[1, 1, 1, 1])), []);
     b.receive(2, data(1, 1, "c"));
     let both = [delivered(1, 1, 2, 1, "c"), delivered(2, 2, 0, 1, "a")];
@@ -107,23 +101,15 @@ fn concurrent_senders_do_not_collect() {
 }
 
 #[test]
-fn distant_and_old_members_prevent_collecting() {
-    let mut far = Driver::new(0, 4);
-    let mut old = near(0);
-    far.send(1, "a");
-    old.send(1, "a");
-    far.pass(Duration::from_millis(1));
-    for member in 1..4 {
-        let received = vec![1, 0, 0, 0];
-        far.receive(
-            member,
-            Body::Clock { time: 1, after: 0, received: received.clone(), heeds: true },
-        );
-        old.receive(member, Body::Clock { time: 1, after: 0, received, heeds: member != 2 });
+fn distant_or_durable_members_prevent_collecting() {
+    for (mut a, heeds) in [(Driver::new(0, 4), true), (near(0), false)] {
+        a.send(1, "a");
+        a.pass(Duration::from_millis(1));
+        a.receive(1, clock(1, 0, &[1, 0, 0, 0]));
+        a.receive(2, Body::Clock { time: 1, after: 0, received: vec![1, 0, 0, 0], heeds });
+        a.receive(3, clock(1, 0, &[1, 0, 0, 0]));
+        assert_eq!(a.send(2, "b")[0], all(&[1, 2, 3], data(2, 2, "b")));
     }
-    let plain = [all(&[1, 2, 3], data(2, 2, "b"))];
-    assert_eq!(far.send(2, "b")[..1], plain);
-    assert_eq!(old.send(2, "b")[..1], plain);
 }
 
 #[test]

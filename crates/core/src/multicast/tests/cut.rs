@@ -1,25 +1,13 @@
 //! The cut, computed from reports.
 
 use super::*;
-use crate::mutation::Mutation;
-use rand_core::SeedableRng as _;
-
-fn report(received: &[u64], clock: u64) -> Report {
-    Report { received: received.to_vec(), clock }
-}
-
-fn cut(began: &Cut, reports: &[(usize, &Report)], next: &View, mutation: Option<Mutation>) -> Cut {
-    let (mut rng, mut effects) = (Rng::seed_from_u64(1), Vec::new());
-    let cx = Context::<Multicast>::new(Time::ZERO, &mut rng, &mut effects).with_mutation(mutation);
-    Cut::of(&view(3), began, reports, next, &cx)
-}
 
 #[test]
 fn cut_contains_all_received_messages() {
     let began = Cut { begins: vec![2, 0, 5], clock: 10, position: 7, ..Cut::default() };
     let (a, c) = (report(&[4, 3, 5], 30), report(&[3, 4, 5], 20));
     // p2 has restarted with a new incarnation, and p3 is now the first member.
-    let next = later(2, &[(2, 1), (0, 1), (1, 2)]);
+    let next = view_of(2, &[(2, 1), (0, 1), (1, 2)]);
     let expected = Cut {
         ends: vec![4, 4, 5],
         stable: vec![3, 3, 5],
@@ -28,8 +16,9 @@ fn cut_contains_all_received_messages() {
         position: 7 + 2 + 4,
         lost: false,
     };
-    assert_eq!(cut(&began, &[(0, &a), (2, &c)], &next, None), expected);
-    let least = cut(&began, &[(0, &a), (2, &c)], &next, Some(Mutation::CutIsLeast));
+    assert_eq!(cut_of((&view(1, 3), &began), &[(0, &a), (2, &c)], &next, None), expected);
+    let least =
+        cut_of((&view(1, 3), &began), &[(0, &a), (2, &c)], &next, Some(Mutation::CutIsLeast));
     assert_eq!((least.ends, least.position), (vec![3, 3, 5], 7 + 1 + 3));
 }
 
@@ -37,14 +26,14 @@ fn cut_contains_all_received_messages() {
 fn nothing_is_stable_without_all_reports() {
     let began = Cut::bootstrap(3);
     let (a, b) = (report(&[2, 1, 0], 3), report(&[2, 2, 0], 3));
-    let next = later(2, &[(0, 1), (1, 1), (2, 1)]);
-    let cut = cut(&began, &[(0, &a), (1, &b)], &next, None);
+    let next = view(2, 3);
+    let cut = cut_of((&view(1, 3), &began), &[(0, &a), (1, &b)], &next, None);
     assert_eq!((cut.ends, cut.stable), (vec![2, 2, 0], vec![0, 0, 0]));
 }
 
 #[test]
 fn cut_without_reports_is_empty() {
     let began = Cut { begins: vec![2, 0, 5], clock: 10, position: 7, ..Cut::default() };
-    let cut = cut(&began, &[], &later(2, &[(0, 1)]), None);
+    let cut = cut_of((&view(1, 3), &began), &[], &view_of(2, &[(0, 1)]), None);
     assert_eq!((cut.ends, cut.position, cut.clock), (vec![2, 0, 5], 7, 10));
 }

@@ -8,14 +8,14 @@ fn gap_is_requested_and_filled() {
     a.send(1, "x");
     a.send(2, "y");
     a.send(3, "z");
-    assert_eq!(b.receive(0, data(3, 3, "z")), [flush(), heartbeat()]);
+    assert_eq!(b.receive(0, data(3, 3, "z")), [FLUSH, BEAT_TIMER]);
     let ask = Body::Want { from: 1, to: 2 };
-    let asked = [want(), one(0, ask.clone())];
+    let asked = [Effect::SetTimer { timer: Timer::Want, after: REPEAT }, one(0, ask.clone())];
     assert_eq!(b.fire(Timer::Flush), asked, "no clock is owed");
     // It is not requested again in the same interval.
     b.receive(0, data(3, 3, "z"));
     assert_eq!(b.fire(Timer::Flush), []);
-    let answer = [one(1, data(1, 1, "x")), one(1, data(2, 2, "y")), flush()];
+    let answer = [one(1, data(1, 1, "x")), one(1, data(2, 2, "y")), FLUSH];
     assert_eq!(a.receive(1, ask.clone()), answer);
     assert_eq!(a.fire(Timer::Flush), [one(1, clock(3, 3, &[3, 0, 0]))]);
     assert_eq!(b.fire(Timer::Want), asked);
@@ -30,28 +30,27 @@ fn gap_is_requested_and_filled() {
 fn missing_tail_is_not_requested() {
     let mut b = Driver::new(1, 3);
     // Clocks may overtake messages, which are probably still on their way.
-    assert_eq!(b.receive(0, clock(2, 2, &[2, 0, 0])), [heartbeat()]);
+    assert_eq!(b.receive(0, clock(2, 2, &[2, 0, 0])), [BEAT_TIMER]);
     b.receive(0, data(1, 1, "x"));
     assert_eq!(b.fire(Timer::Flush), [all(&[0, 2], clock(2, 0, &[1, 0, 0]))]);
     // The clock shows which messages are missing.
     b.pass(HEARTBEAT);
-    let told = all(&[0, 2], clock(2, 0, &[1, 0, 0]));
+    let repeated = all(&[0, 2], clock(2, 0, &[1, 0, 0]));
     let poll = one(2, Body::Want { from: 1, to: 0 });
-    assert_eq!(b.fire(Timer::Heartbeat), [told, poll, heartbeat()]);
+    assert_eq!(b.fire(Timer::Heartbeat), [repeated, poll, BEAT_TIMER]);
 }
 
 #[test]
 fn fragments_are_reassembled() {
     let mut a = Driver::with(Config { fragment_bytes: 2, ..config(0) }, 3);
     let sent = a.send(1, "abcde");
-    let fragments = ["ab", "cd", "e"];
-    let expected =
-        (0..3).map(|index| all(&[1, 2], fragment(1, 1, index, 3, fragments[index as usize])));
-    assert_eq!(sent[..3], expected.collect::<Vec<_>>());
+    for (index, part) in (0..).zip(["ab", "cd", "e"]) {
+        assert_eq!(sent[index as usize], all(&[1, 2], fragment(1, 1, index, 3, part)));
+    }
 
     let mut b = Driver::new(1, 3);
     b.receive(2, clock(9, 0, &[0, 0, 0]));
-    assert_eq!(b.receive(0, fragment(1, 1, 2, 3, "e")), [heartbeat()]);
+    assert_eq!(b.receive(0, fragment(1, 1, 2, 3, "e")), [BEAT_TIMER]);
     b.receive(0, fragment(1, 1, 0, 3, "ab"));
     b.receive(0, fragment(1, 1, 0, 3, "ab"));
     // T5: a later message has to wait, although it is complete.
@@ -82,8 +81,7 @@ fn buffered_messages_are_limited() {
     b.receive(0, data(2, 2, "12345678"));
     b.receive(0, data(3, 3, "12345678"));
     assert_eq!(b.receive(0, data(1, 1, "12345678")), []);
-    let queue = b.status().queue.len();
-    assert_eq!(queue, 2, "the third message did not fit into the buffer");
+    assert_eq!(b.status().queue.len(), 2, "the third message did not fit into the buffer");
     b.receive(0, data(3, 3, "12345678"));
     assert_eq!(b.status().queue.len(), 3);
     assert_eq!(b.status().ignored, 0);
@@ -91,8 +89,7 @@ fn buffered_messages_are_limited() {
 
 #[test]
 fn fragment_tables_are_limited() {
-    let limits = Config { message_bytes_max: 1000, unstable_bytes_max: 3000, ..config(1) };
-    let mut b = Driver::with(Config { fragment_bytes: 100, ..limits }, 3);
+    let mut b = Driver::new(1, 3); // A buffer of 1000 bytes.
     for sequence in 2..50 {
         b.receive(0, fragment(sequence, sequence, 0, 10, "x"));
     }
@@ -112,17 +109,17 @@ fn resends_back_off() {
     a.send(1, "x");
     a.receive(1, clock(1, 0, &[1, 0, 0]));
     a.pass(HEARTBEAT);
-    let told = all(&[1, 2], clock(1, 1, &[1, 0, 0]));
+    let repeated = all(&[1, 2], clock(1, 1, &[1, 0, 0]));
     let poll = one(2, Body::Want { from: 1, to: 0 });
     // The clock is repeated, and that of p3 is requested.
-    assert_eq!(a.fire(Timer::Heartbeat), [told.clone(), poll.clone(), heartbeat()]);
+    assert_eq!(a.fire(Timer::Heartbeat), [repeated.clone(), poll.clone(), BEAT_TIMER]);
     let mut resent = vec![];
     for _ in 0..40 {
         a.pass(HEARTBEAT);
         let mut effects = a.fire(Timer::Heartbeat);
         resent.push(effects.contains(&one(2, data(1, 1, "x"))));
         effects.retain(|effect| *effect != one(2, data(1, 1, "x")));
-        assert_eq!(effects, [told.clone(), poll.clone(), heartbeat()]);
+        assert_eq!(effects, [repeated.clone(), poll.clone(), BEAT_TIMER]);
     }
     let times: Vec<_> = (0..40).filter(|beat| resent[*beat]).collect();
     assert_eq!(times, [0, 2, 6, 14, 30]);
@@ -137,30 +134,24 @@ fn duplicate_is_answered_with_clock() {
     b.receive(2, clock(1, 0, &[1, 0, 0]));
     b.fire(Timer::Flush);
     // p1 has not received the clock.
-    assert_eq!(b.receive(0, data(1, 1, "x")), [flush()]);
+    assert_eq!(b.receive(0, data(1, 1, "x")), [FLUSH]);
     assert_eq!(b.fire(Timer::Flush), [one(0, clock(1, 0, &[1, 0, 0]))]);
-    assert_eq!(b.receive(0, Body::Want { from: 1, to: 0 }), [flush()]);
+    assert_eq!(b.receive(0, Body::Want { from: 1, to: 0 }), [FLUSH]);
     assert_eq!(b.fire(Timer::Flush), [one(0, clock(1, 0, &[1, 0, 0]))]);
 }
 
 /// The sequences of the messages in these effects.
 fn sequences(effects: &[Out]) -> Vec<u64> {
-    let data = effects.iter().filter_map(|effect| match effect {
-        Effect::Send { message: Message { body: Body::Data { sequence, .. }, .. }, .. } => {
-            Some(*sequence)
-        }
-        _ => None,
-    });
-    data.collect()
+    let sequence =
+        |body| if let Body::Data { sequence, .. } = body { Some(sequence) } else { None };
+    bodies(effects).into_iter().filter_map(sequence).collect()
 }
 
 /// A member of two that has sent this many messages.
 fn sender(messages: u64) -> Driver {
     let large = Config { unstable_bytes_max: 1 << 20, unread_bytes_max: 1 << 20, ..config(0) };
     let mut a = Driver::with(large, 2);
-    for ticket in 1..=messages {
-        a.send(ticket, "x");
-    }
+    a.send_all(1..=messages);
     a
 }
 

@@ -5,8 +5,8 @@ use super::*;
 #[test]
 fn message_is_delivered_after_two_steps() {
     let (mut a, mut b) = (Driver::new(0, 3), Driver::new(1, 3));
-    assert_eq!(a.send(7, "x"), [all(&[1, 2], data(1, 1, "x")), heartbeat()]);
-    assert_eq!(b.receive(0, data(1, 1, "x")), [flush(), heartbeat()]);
+    assert_eq!(a.send(7, "x"), [all(&[1, 2], data(1, 1, "x")), BEAT_TIMER]);
+    assert_eq!(b.receive(0, data(1, 1, "x")), [FLUSH, BEAT_TIMER]);
     assert_eq!(b.fire(Timer::Flush), [all(&[0, 2], clock(1, 0, &[1, 0, 0]))]);
     assert_eq!(a.receive(1, clock(1, 0, &[1, 0, 0])), []);
     // A majority has received it, but p3 could still send a smaller message (b).
@@ -55,7 +55,7 @@ fn message_is_stable_once_all_have_it() {
     assert_eq!((a.status().position, a.status().stable), (2, 0));
     a.receive(2, clock(2, 0, &[1, 0, 0]));
     assert_eq!(a.status().stable, 1);
-    // p3 also lacks a message of p2.
+    // p3 is also missing a message of p2.
     a.receive(1, data(1, 3, "z"));
     a.receive(2, clock(3, 0, &[2, 0, 0]));
     assert_eq!((a.status().position, a.status().stable), (3, 2));
@@ -71,11 +71,8 @@ fn order_is_by_time_then_position() {
     c.receive(1, data(2, 2, "b2"));
     let order: Vec<_> = c.status().queue.iter().map(|w| (w.time, w.sender, w.sequence)).collect();
     assert_eq!(order, [(1, id(0), 1), (1, id(1), 1), (2, id(1), 2)]);
-    assert_eq!(
-        c.receive(3, clock(2, 0, &[1, 2, 0, 0])),
-        [delivered(1, 1, 0, 1, "a"), delivered(2, 1, 1, 1, "b")],
-        "p1 may still send something of time 2"
-    );
+    let first = [delivered(1, 1, 0, 1, "a"), delivered(2, 1, 1, 1, "b")];
+    assert_eq!(c.receive(3, clock(2, 0, &[1, 2, 0, 0])), first, "p1 may still send at time 2");
 }
 
 #[test]
@@ -111,11 +108,8 @@ fn clock_is_invalid_before_its_message() {
     assert_eq!(b.receive(0, clock(9, 1, &[1, 0, 1])), []);
     assert_eq!(b.status().position, 0);
     assert_eq!(b.status().clocks[0], (id(0), 0));
-    assert_eq!(
-        b.receive(0, data(1, 4, "a")),
-        [delivered(1, 4, 0, 1, "a"), delivered(2, 5, 2, 1, "c")],
-        "the clock is valid once the message has arrived"
-    );
+    let both = [delivered(1, 4, 0, 1, "a"), delivered(2, 5, 2, 1, "c")];
+    assert_eq!(b.receive(0, data(1, 4, "a")), both, "the message makes the clock valid");
     assert_eq!(b.status().clocks[0], (id(0), 9));
 }
 
@@ -124,7 +118,7 @@ fn majority_of_two_is_both() {
     let mut a = Driver::new(0, 2);
     a.send(1, "x");
     // T3: the clock of p2 is high enough, but it has not received the message.
-    assert_eq!(a.receive(1, data(1, 5, "y")), [flush()]);
+    assert_eq!(a.receive(1, data(1, 5, "y")), [FLUSH]);
     assert_eq!(a.status().position, 0);
     assert_eq!(a.status().waiting_for, Some((id(1), Time::ZERO)));
     let first = [delivered(1, 1, 0, 1, "x"), sent(1, 1), delivered(2, 5, 1, 1, "y")];
@@ -151,14 +145,12 @@ fn sole_member_delivers_immediately() {
 
 #[test]
 fn refused_sends_have_a_reason() {
-    let mut a = Driver::before_install(config(0));
+    let mut a = Driver::outside(config(0));
     assert!(a.machine.accepts_sends());
     assert_eq!(a.send(1, "x"), [refused(1, Refusal::NotStarted)]);
     a.bootstrap(2);
-    let payload = Bytes::from(vec![0; 1001]);
-    let too_large = a.command(Command::Send { ticket: 2, payload });
-    assert_eq!(too_large, [refused(2, Refusal::TooLarge)]);
-    assert_eq!(a.command(Command::Leave), [Effect::Emit(Event::Drained)]);
+    assert_eq!(a.send(2, vec![0; 1001]), [refused(2, Refusal::TooLarge)]);
+    assert_eq!(a.command(Command::Leave), [DRAINED]);
     assert!(a.machine.accepts_sends());
     assert_eq!(a.send(3, "x"), [refused(3, Refusal::Leaving)]);
 }
@@ -167,8 +159,7 @@ fn refused_sends_have_a_reason() {
 fn messages_of_other_views_are_ignored() {
     let mut a = Driver::new(0, 2);
     let before = a.machine.clone();
-    let message = Message { view: 2, body: data(1, 1, "x") };
-    assert_eq!(a.handle(Input::Message { from: id(1), message }), []);
+    assert_eq!(a.receive_in(2, 1, data(1, 1, "x")), []);
     assert_eq!(a.machine, before);
 }
 
@@ -180,9 +171,9 @@ fn invalid_messages_are_counted() {
         data(0, 6, "there is no message 0"),
         data(2, 5, "not later than the clock"),
         data(2 + 65_536, 9, "beyond any window"),
-        data(2, 6 + (1 << 40), "absurd"),
-        fragment(2, 6, 2, 2, "piece 2 of 0 and 1"),
-        fragment(2, 6, 0, 0, "of none"),
+        data(2, 6 + (1 << 40), "too far ahead"),
+        fragment(2, 6, 2, 2, "the index is too large"),
+        fragment(2, 6, 0, 0, "there are no fragments"),
         fragment(2, 6, 0, 12, "more fragments than a message can have"),
         clock(6 + (1 << 40), 1, &[0, 0, 0]),
         clock(6, 1, &[0, 0]),
@@ -199,30 +190,28 @@ fn invalid_messages_are_counted() {
         assert_eq!(a.status().ignored, before + 1, "{shown}");
         assert_eq!(a.status().clock, 5, "{shown}");
     }
-    let stranger = Input::Message { from: id(5), message: in_first_view(data(1, 6, "x")) };
-    assert_eq!(a.handle(stranger), []);
-    let stranger = Input::Message { from: id(5), message: in_first_view(fetch(0, 1, 1)) };
-    assert_eq!(a.handle(stranger), []);
+    // p6 is not a member.
+    assert_eq!(a.receive(5, data(1, 6, "x")), []);
+    assert_eq!(a.receive(5, fetch(0, 1, 1)), []);
     assert_eq!(a.status().ignored, 17);
 }
 
 #[test]
 fn full_window_waits_for_all_members() {
     let mut a = Driver::new(0, 3); // A share of 1000 bytes.
-    let payload = Bytes::from(vec![7; 600]);
-    a.command(Command::Send { ticket: 1, payload: payload.clone() });
+    a.send(1, vec![7; 600]);
     assert!(a.machine.accepts_sends());
     // The second message is accepted, but waits for room.
-    assert_eq!(a.command(Command::Send { ticket: 2, payload }), []);
+    assert_eq!(a.send(2, vec![7; 600]), []);
     assert!(!a.machine.accepts_sends());
     assert_eq!(a.send(3, "x"), [refused(3, Refusal::WindowFull)]);
     a.receive(1, clock(1, 0, &[1, 0, 0]));
-    assert!(!a.machine.accepts_sends(), "p3 lacks it");
+    assert!(!a.machine.accepts_sends(), "p3 has not received it");
     let effects = a.receive(2, clock(1, 0, &[1, 0, 0]));
     assert!(matches!(effects[0], Effect::Emit(Event::Delivered(_))));
     assert_eq!(effects[1], sent(1, 1));
-    assert!(matches!(&effects[2], Effect::Send { message, .. }
-        if matches!(message.body, Body::Data { sequence: 2, time: 2, index: 0, count: 6, .. })));
+    let first = &bodies(&effects)[0];
+    assert!(matches!(first, Body::Data { sequence: 2, time: 2, index: 0, count: 6, .. }));
     assert!(a.machine.accepts_sends());
     assert_eq!(a.status().unstable_bytes, 600);
 }
@@ -252,14 +241,14 @@ fn unread_messages_stop_delivery() {
     // The clock continues, the acknowledgements do not.
     assert_eq!(b.fire(Timer::Flush), [all(&[0, 2], clock(2, 0, &[0, 0, 0]))]);
     let read = b.command(Command::Read { bytes: 1 + DELIVERY_OVERHEAD });
-    assert_eq!(read, [flush(), delivered(2, 2, 0, 2, "y")]);
+    assert_eq!(read, [FLUSH, delivered(2, 2, 0, 2, "y")]);
     b.command(Command::Read { bytes: 1 + DELIVERY_OVERHEAD });
     assert_eq!(b.fire(Timer::Flush), [all(&[0, 2], clock(2, 0, &[2, 0, 0]))]);
 }
 
 #[test]
 fn undelivered_messages_are_limited() {
-    // This member does not receive the clock of p3. p1 does, and sends as long as it gets acknowledgements.
+    // Only this member misses the clock of p3, so p1 sends as long as it gets acknowledgements.
     let mut b =
         Driver::with(Config { message_bytes_max: 10, unstable_bytes_max: 30, ..config(1) }, 3);
     for sequence in 1..=4 {
@@ -267,7 +256,7 @@ fn undelivered_messages_are_limited() {
     }
     // 20 bytes are undelivered, and the limit is 10. Only the oldest message is acknowledged.
     assert_eq!(b.fire(Timer::Flush), [all(&[0, 2], clock(4, 0, &[1, 0, 0]))]);
-    assert!(b.receive(2, clock(9, 0, &[0, 0, 0])).contains(&flush()), "there is room again");
+    assert!(b.receive(2, clock(9, 0, &[0, 0, 0])).contains(&FLUSH), "there is room again");
     assert_eq!(b.status().position, 4);
     assert_eq!(b.fire(Timer::Flush), [all(&[0, 2], clock(9, 0, &[4, 0, 0]))]);
 }
@@ -275,42 +264,36 @@ fn undelivered_messages_are_limited() {
 #[test]
 fn history_is_limited() {
     let mut a = Driver::with(Config { history_messages_max: 3, ..config(0) }, 1);
-    for ticket in 1..=5 {
-        a.send(ticket, "x");
-    }
+    a.send_all(1..=5);
     let positions = |from| a.machine.history(from).map(|d| d.position).collect::<Vec<_>>();
     assert_eq!(positions(1), [3, 4, 5]);
     assert_eq!(positions(4), [4, 5]);
     assert_eq!(positions(6), []);
     let mut a = Driver::with(Config { history_bytes_max: 2, ..config(0) }, 1);
-    for ticket in 1..=5 {
-        a.send(ticket, "x");
-    }
+    a.send_all(1..=5);
     assert_eq!(a.machine.history(0).count(), 2);
 }
 
 #[test]
 fn leaving_waits_for_own_messages() {
     let mut a = Driver::new(0, 2);
-    let payload = Bytes::from(vec![7; 900]);
-    a.command(Command::Send { ticket: 1, payload: payload.clone() });
-    a.command(Command::Send { ticket: 2, payload });
+    a.send(1, vec![7; 900]);
+    a.send(2, vec![7; 900]);
     // The second message waits for room and is still sent.
     assert_eq!(a.command(Command::Leave), []);
     let second = a.receive(1, clock(1, 0, &[1, 0]));
-    assert!(matches!(&second[2], Effect::Send { message, .. }
-        if matches!(message.body, Body::Data { sequence: 2, .. })));
+    assert!(matches!(bodies(&second)[0], Body::Data { sequence: 2, .. }));
     // The member still receives, acknowledges and delivers.
-    assert_eq!(a.receive(1, data(1, 3, "y")), [flush()]);
+    assert_eq!(a.receive(1, data(1, 3, "y")), [FLUSH]);
     assert_eq!(a.fire(Timer::Flush), [all(&[1], clock(3, 2, &[2, 1]))]);
     let done = a.receive(1, clock(3, 1, &[2, 1]));
-    assert_eq!(done[1..], [sent(2, 2), delivered(3, 3, 1, 1, "y"), drained()]);
+    assert_eq!(done[1..], [sent(2, 2), delivered(3, 3, 1, 1, "y"), DRAINED]);
     assert_eq!(a.command(Command::Leave), [], "once");
 }
 
 #[test]
 fn leaving_without_messages_is_immediate() {
-    let mut a = Driver::before_install(config(0));
-    assert_eq!(a.command(Command::Leave), [drained()]);
+    let mut a = Driver::outside(config(0));
+    assert_eq!(a.command(Command::Leave), [DRAINED]);
     assert_eq!(a.send(1, "x"), [refused(1, Refusal::Leaving)]);
 }

@@ -9,41 +9,28 @@ const WEDGED: [Out; 3] = [
     Effect::CancelTimer(Timer::Want),
 ];
 
-fn report(received: &[u64], clock: u64) -> Report {
-    Report { received: received.to_vec(), clock }
-}
-
-fn holder(position: usize, received: &[u64]) -> Holder {
-    Holder { node: id(position), received: received.to_vec() }
-}
-
-fn gather(cut: &Cut, holders: Vec<Holder>) -> Command {
-    Command::Gather { cut: Box::new(cut.clone()), holders, insists: true }
-}
-
 /// p2 of three members. It has sent one message and received one from p1. Neither is deliverable.
-fn member() -> Driver {
+fn active() -> Driver {
     let mut b = Driver::new(1, 3);
     b.send(1, "b1");
     b.receive(0, data(1, 5, "a1"));
     b
 }
 
+fn wedged() -> Driver {
+    let mut b = active();
+    b.command(Command::Wedge);
+    b
+}
+
 /// The cut of view 1. It has two more messages, which only p3 has received or sent.
 fn ending() -> Cut {
-    Cut {
-        ends: vec![2, 1, 1],
-        stable: vec![0, 0, 0],
-        begins: vec![2, 1, 1],
-        clock: 9,
-        position: 4,
-        lost: false,
-    }
+    cut(&[2, 1, 1], 9)
 }
 
 #[test]
 fn wedged_member_does_nothing() {
-    let mut b = member();
+    let mut b = active();
     assert_eq!(b.machine.report(), None);
     assert_eq!(b.command(Command::Wedge), WEDGED);
     assert_eq!(b.command(Command::Wedge), []);
@@ -64,8 +51,7 @@ fn wedged_member_does_nothing() {
 
 #[test]
 fn one_send_waits_for_the_next_view() {
-    let mut b = member();
-    b.command(Command::Wedge);
+    let mut b = wedged();
     assert!(b.machine.accepts_sends());
     assert_eq!(b.send(2, "b2"), []);
     assert!(!b.machine.accepts_sends());
@@ -74,15 +60,14 @@ fn one_send_waits_for_the_next_view() {
 
 #[test]
 fn fetched_messages_do_not_change_report() {
-    let mut b = member();
-    b.command(Command::Wedge);
+    let mut b = wedged();
     let ask = one(2, fetch(0, 2, 2));
-    let gathering = b.command(gather(&ending(), vec![holder(2, &[2, 1, 1])]));
-    assert_eq!(gathering, [ask.clone(), timer(Timer::Fetch)]);
+    let gathering = b.gather(&ending(), &[holder(2, &[2, 1, 1])]);
+    assert_eq!(gathering, [ask.clone(), FETCH_TIMER]);
     assert_eq!(b.status().waiting_for, Some((id(2), Time::ZERO)));
-    assert_eq!(b.fire(Timer::Fetch), [timer(Timer::Fetch), ask]);
+    assert_eq!(b.fire(Timer::Fetch), [FETCH_TIMER, ask]);
     assert_eq!(b.receive(2, fetched(0, 2, 6, "a2")), [one(2, fetch(2, 1, 1))]);
-    assert_eq!(b.receive(2, fetched(2, 1, 9, "c1")), gathered());
+    assert_eq!(b.receive(2, fetched(2, 1, 9, "c1")), GATHERED);
     assert_eq!(b.receive(2, fetched(2, 1, 9, "c1")), []);
     assert_eq!(b.machine.report(), Some(report(&[1, 1, 0], 5)), "the same for every ballot (V2)");
     assert_eq!(b.fire(Timer::Fetch), []);
@@ -93,23 +78,20 @@ fn fetched_messages_do_not_change_report() {
 
 #[test]
 fn holders_take_turns_without_progress() {
-    let mut b = member();
-    b.command(Command::Wedge);
-    let holders = vec![holder(0, &[2, 1, 0]), holder(1, &[9, 9, 9]), holder(2, &[2, 1, 1])];
-    b.command(gather(&ending(), holders));
-    assert_eq!(b.fire(Timer::Fetch), [timer(Timer::Fetch), one(2, fetch(0, 2, 2))]);
+    let mut b = wedged();
+    b.gather(&ending(), &[holder(0, &[2, 1, 0]), holder(1, &[9, 9, 9]), holder(2, &[2, 1, 1])]);
+    assert_eq!(b.fire(Timer::Fetch), [FETCH_TIMER, one(2, fetch(0, 2, 2))]);
     b.receive(2, fetched(0, 2, 6, "a2"));
     // Only p3 has the next message.
-    assert_eq!(b.fire(Timer::Fetch), [timer(Timer::Fetch), one(2, fetch(2, 1, 1))]);
-    assert_eq!(b.fire(Timer::Fetch), [timer(Timer::Fetch), one(2, fetch(2, 1, 1))]);
+    assert_eq!(b.fire(Timer::Fetch), [FETCH_TIMER, one(2, fetch(2, 1, 1))]);
+    assert_eq!(b.fire(Timer::Fetch), [FETCH_TIMER, one(2, fetch(2, 1, 1))]);
 }
 
 #[test]
 fn cut_is_fetched_in_parts() {
     let mut b = Driver::new(1, 2);
     b.command(Command::Wedge);
-    let cut = Cut { ends: vec![600, 0], stable: vec![0, 0], ..Cut::bootstrap(2) };
-    let gathering = b.command(gather(&cut, vec![holder(0, &[600, 0])]));
+    let gathering = b.gather(&cut(&[600, 0], 0), &[holder(0, &[600, 0])]);
     assert_eq!(gathering[0], one(0, fetch(0, 1, 256)));
     for sequence in 1..256 {
         assert_eq!(b.receive(0, fetched(0, sequence, sequence, "x")), []);
@@ -118,7 +100,7 @@ fn cut_is_fetched_in_parts() {
     // One message is lost. After the time-out it is requested, with those that follow.
     b.receive(0, fetched(0, 258, 258, "x"));
     assert_eq!(b.receive(0, fetched(0, 257, 257, "x")), []);
-    assert_eq!(b.fire(Timer::Fetch), [timer(Timer::Fetch), one(0, fetch(0, 259, 514))]);
+    assert_eq!(b.fire(Timer::Fetch), [FETCH_TIMER, one(0, fetch(0, 259, 514))]);
 }
 
 #[test]
@@ -132,19 +114,14 @@ fn full_answer_leads_to_next_request() {
     };
     let (mut a, mut b) = (Driver::with(large(0), 2), Driver::with(large(1), 2));
     for ticket in 1..=3 {
-        a.command(Command::Send { ticket, payload: Bytes::from(vec![7; 150 << 10]) });
+        a.send(ticket, vec![7; 150 << 10]);
     }
     b.command(Command::Wedge);
-    let cut = Cut { ends: vec![3, 0], stable: vec![0, 0], ..Cut::bootstrap(2) };
-    b.command(gather(&cut, vec![holder(0, &[3, 0])]));
-    let answer = a.receive(1, fetch(0, 1, 3));
-    assert_eq!(answer.len(), 2, "one message in two fragments");
-    let mut bodies = answer.into_iter().map(|effect| match effect {
-        Effect::Send { message, .. } => message.body,
-        other => panic!("{other:?}"),
-    });
-    assert_eq!(b.receive(0, bodies.next().unwrap()), []);
-    assert_eq!(b.receive(0, bodies.next().unwrap()), [one(0, fetch(0, 2, 3))]);
+    b.gather(&cut(&[3, 0], 0), &[holder(0, &[3, 0])]);
+    let answer = bodies(&a.receive(1, fetch(0, 1, 3)));
+    let [first, second] = answer.try_into().expect("one message in two fragments");
+    assert_eq!(b.receive(0, first), []);
+    assert_eq!(b.receive(0, second), [one(0, fetch(0, 2, 3))]);
 }
 
 #[test]
@@ -155,7 +132,7 @@ fn next_view_begins_at_the_cut() {
     b.receive(0, data(1, 5, "a1"));
     b.command(Command::Wedge);
     b.send(2, "b2");
-    b.command(gather(&ending(), vec![holder(2, &[2, 1, 1])]));
+    b.gather(&ending(), &[holder(2, &[2, 1, 1])]);
     b.receive(2, fetched(0, 2, 6, "a2"));
     b.receive(2, fetched(2, 1, 6, "c1"));
     let rest = [
@@ -166,61 +143,39 @@ fn next_view_begins_at_the_cut() {
         delivered(4, 6, 2, 1, "c1"),
         Effect::CancelTimer(Timer::Fetch),
     ];
-    assert_eq!(b.command(Command::Close { cut: Box::new(ending()) }), rest);
+    assert_eq!(b.close(&ending()), rest);
     assert_eq!(b.machine.report(), None);
-    let next = later(2, &[(0, 1), (1, 1), (2, 1)]);
-    let waited = all_in(2, &[0, 2], data(2, 10, "b2"));
-    let install = Command::Install { view: next, cut: Box::new(ending()) };
-    assert_eq!(b.command(install), [waited, heartbeat()], "later than the cut (T6)");
-    let status = b.status();
-    assert_eq!(status.clocks, [(id(0), 9), (id(1), 10), (id(2), 9)]);
+    let parked = all_in(2, &[0, 2], data(2, 10, "b2"));
+    assert_eq!(b.install(view(2, 3), &ending()), [parked, BEAT_TIMER], "later than the cut (T6)");
+    assert_eq!(b.status().clocks, [(id(0), 9), (id(1), 10), (id(2), 9)]);
     // Messages of the old view are dropped. New ones continue the sequences.
     assert_eq!(b.receive(0, data(3, 20, "old")), []);
-    assert_eq!(b.receive_in(2, 0, data(3, 11, "a3")), [flush()]);
+    assert_eq!(b.receive_in(2, 0, data(3, 11, "a3")), [FLUSH]);
     assert_eq!(b.status().queue.len(), 2);
     // Other members can still fetch messages of the old view.
-    let answer = one(0, fetched(2, 1, 6, "c1"));
-    assert_eq!(b.receive_in(1, 0, fetch(2, 1, 1)), [answer]);
+    assert_eq!(b.receive_in(1, 0, fetch(2, 1, 1)), [one(0, fetched(2, 1, 6, "c1"))]);
     assert_eq!(b.receive_in(1, 0, fetch(1, 1, 1)), [one(0, fetched(1, 1, 1, "b1"))]);
 }
 
 #[test]
 fn messages_beyond_the_cut_are_dropped() {
-    let mut b = member();
-    b.command(Command::Wedge);
-    b.command(gather(&ending(), vec![holder(2, &[2, 1, 1])]));
+    let mut b = wedged();
+    b.gather(&ending(), &[holder(2, &[2, 1, 1])]);
     b.receive(2, fetched(0, 2, 6, "a2"));
     b.receive(2, fetched(2, 1, 9, "c1"));
-    let smaller = Cut {
-        ends: vec![1, 1, 0],
-        stable: vec![0, 0, 0],
-        begins: vec![1, 1],
-        clock: 5,
-        position: 2,
-        lost: false,
-    };
-    assert_eq!(b.command(gather(&smaller, vec![])), gathered());
-    let close = b.command(Command::Close { cut: Box::new(smaller.clone()) });
+    let smaller = Cut { begins: vec![1, 1], ..cut(&[1, 1, 0], 5) };
+    assert_eq!(b.gather(&smaller, &[]), GATHERED);
+    let close = b.close(&smaller);
     assert_eq!(close[..3], [delivered(1, 1, 1, 1, "b1"), sent(1, 1), delivered(2, 5, 0, 1, "a1")]);
-    let next = later(2, &[(0, 1), (1, 1)]);
-    assert_eq!(b.command(Command::Install { view: next, cut: Box::new(smaller) }), []);
-    let other = [flush(), delivered(3, 7, 0, 2, "a2")];
-    assert_eq!(b.receive_in(2, 0, data(2, 7, "a2")), other);
+    assert_eq!(b.install(view(2, 2), &smaller), []);
+    assert_eq!(b.receive_in(2, 0, data(2, 7, "a2")), [FLUSH, delivered(3, 7, 0, 2, "a2")]);
 }
 
 #[test]
 fn stable_messages_are_not_kept() {
-    let mut b = member();
-    b.command(Command::Wedge);
-    let cut = Cut {
-        ends: vec![1, 1, 0],
-        stable: vec![1, 0, 0],
-        begins: vec![1, 1, 0],
-        clock: 5,
-        position: 2,
-        lost: false,
-    };
-    b.command(Command::Close { cut: Box::new(cut) });
+    let mut b = wedged();
+    let cut = Cut { stable: vec![1, 0, 0], ..cut(&[1, 1, 0], 5) };
+    b.close(&cut);
     assert_eq!(b.receive(0, fetch(0, 1, 1)), []);
     assert_eq!(b.receive(0, fetch(1, 1, 1)), [one(0, fetched(1, 1, 1, "b1"))]);
     assert_eq!(b.receive(5, fetch(1, 1, 1)), [], "not a member");
@@ -262,24 +217,12 @@ fn messages_outside_cut_keep_sequence() {
     b.send(3, "b3");
     b.command(Command::Wedge);
     b.send(4, "b4");
-    let cut = Cut {
-        ends: vec![0, 1, 0],
-        stable: vec![0, 0, 0],
-        begins: vec![0, 1],
-        clock: 7,
-        position: 1,
-        lost: false,
-    };
-    let close = b.command(Command::Close { cut: Box::new(cut.clone()) });
-    assert_eq!(close[..2], [delivered(1, 1, 1, 1, "b1"), sent(1, 1)]);
-    let view = later(2, &[(0, 1), (1, 1)]);
-    let again = [
-        all_in(2, &[0], data(2, 8, "b2")),
-        all_in(2, &[0], data(3, 9, "b3")),
-        all_in(2, &[0], data(4, 10, "b4")),
-        heartbeat(),
-    ];
-    assert_eq!(b.command(Command::Install { view, cut: Box::new(cut) }), again, "T10");
+    let cut = Cut { begins: vec![0, 1], ..cut(&[0, 1, 0], 7) };
+    assert_eq!(b.close(&cut)[..2], [delivered(1, 1, 1, 1, "b1"), sent(1, 1)]);
+    let installed = b.install(view(2, 2), &cut);
+    let again = [data(2, 8, "b2"), data(3, 9, "b3"), data(4, 10, "b4")];
+    assert_eq!(installed[..3], again.map(|body| all_in(2, &[0], body)), "T10");
+    assert_eq!(installed[3..], [BEAT_TIMER]);
     let effects = b.receive_in(2, 0, clock(10, 0, &[0, 4]));
     assert_eq!(effects[..2], [delivered(2, 8, 1, 2, "b2"), sent(2, 2)]);
     assert_eq!(effects[4..], [delivered(4, 10, 1, 4, "b4"), sent(4, 4)]);
@@ -287,47 +230,29 @@ fn messages_outside_cut_keep_sequence() {
 
 #[test]
 fn leaving_completes_in_the_next_view() {
-    let mut b = member();
+    let mut b = active();
     assert_eq!(b.command(Command::Leave), []);
     b.command(Command::Wedge);
     assert_eq!(b.send(2, "b2"), [refused(2, Refusal::Leaving)]);
-    let cut = Cut {
-        ends: vec![1, 1, 0],
-        stable: vec![0, 0, 0],
-        begins: vec![1, 1, 0],
-        clock: 5,
-        position: 2,
-        lost: false,
-    };
-    let close = b.command(Command::Close { cut: Box::new(cut.clone()) });
-    assert_eq!(close[..2], [delivered(1, 1, 1, 1, "b1"), sent(1, 1)]);
-    let view = later(2, &[(0, 1), (1, 1), (2, 1)]);
-    assert_eq!(b.command(Command::Install { view, cut: Box::new(cut) }), [drained()]);
-    assert_eq!(b.receive_in(2, 0, data(2, 6, "a2")), [flush(), heartbeat()], "still a member");
+    let cut = cut(&[1, 1, 0], 5);
+    assert_eq!(b.close(&cut)[..2], [delivered(1, 1, 1, 1, "b1"), sent(1, 1)]);
+    assert_eq!(b.install(view(2, 3), &cut), [DRAINED]);
+    assert_eq!(b.receive_in(2, 0, data(2, 6, "a2")), [FLUSH, BEAT_TIMER], "still a member");
 }
 
 #[test]
 #[should_panic = "the cut is gathered"]
 fn view_is_not_closed_with_missing_messages() {
-    let mut b = member();
-    b.command(Command::Wedge);
-    b.command(Command::Close { cut: Box::new(ending()) });
+    let mut b = wedged();
+    b.close(&ending());
 }
 
 #[test]
 fn clocks_and_receipts_begin_at_the_cut() {
-    let mut b = member();
-    b.command(Command::Wedge);
-    let cut = Cut {
-        ends: vec![1, 1, 0],
-        stable: vec![1, 1, 0],
-        begins: vec![1, 1],
-        clock: 5,
-        position: 2,
-        lost: false,
-    };
-    b.command(Command::Close { cut: Box::new(cut.clone()) });
-    b.command(Command::Install { view: later(2, &[(0, 1), (1, 1)]), cut: Box::new(cut) });
+    let mut b = wedged();
+    let cut = Cut { stable: vec![1, 1, 0], begins: vec![1, 1], ..cut(&[1, 1, 0], 5) };
+    b.close(&cut);
+    b.install(view(2, 2), &cut);
     // Before this message, the clock of p1 was that of the cut.
     b.receive_in(2, 0, data(2, 6, "a2"));
     assert_eq!(b.fire(Timer::Flush), [all_in(2, &[0], clock(6, 1, &[2, 1]))]);
@@ -338,13 +263,13 @@ fn clocks_and_receipts_begin_at_the_cut() {
     assert_eq!(b.receive_in(2, 0, clock(7, 2, &[2, 2])), now);
 }
 
-/// It does not fetch messages that all members have (V6).
+/// A restarted member does not fetch messages that all members have (V6).
 #[test]
 fn restarted_member_keeps_sequences() {
-    let mut b = Driver::before_install(config(1));
-    b.command(Command::Restore { view: view(3), cut: Cut::bootstrap(3) });
+    let mut b = Driver::outside(config(1));
+    b.command(Command::Restore { view: view(1, 3), cut: Cut::bootstrap(3) });
     let cut = Cut { ends: vec![3, 0, 0], stable: vec![2, 0, 0], position: 3, ..ending() };
-    b.command(gather(&cut, vec![holder(2, &[3, 0, 0])]));
+    b.gather(&cut, &[holder(2, &[3, 0, 0])]);
     b.receive(2, fetched(0, 3, 9, "a3"));
     b.command(Command::Out);
     assert_eq!(b.receive(2, fetch(0, 1, 3)), [one(2, fetched(0, 3, 9, "a3"))]);
@@ -352,16 +277,15 @@ fn restarted_member_keeps_sequences() {
 
 #[test]
 fn unavailable_messages_are_reported() {
-    let mut b = member();
-    b.command(Command::Wedge);
-    b.command(gather(&ending(), vec![holder(0, &[2, 1, 0]), holder(2, &[2, 1, 1])]));
-    let lacking = Effect::Emit(Event::Lacking);
+    let mut b = wedged();
+    b.gather(&ending(), &[holder(0, &[2, 1, 0]), holder(2, &[2, 1, 1])]);
+    let unavailable = Effect::Emit(Event::Lacking);
     for _ in 0..2 * 16 {
         b.pass(REPEAT);
-        assert!(!b.fire(Timer::Fetch).contains(&lacking));
+        assert!(!b.fire(Timer::Fetch).contains(&unavailable));
     }
     b.pass(REPEAT);
-    assert!(b.fire(Timer::Fetch).contains(&lacking));
+    assert!(b.fire(Timer::Fetch).contains(&unavailable));
     b.receive(2, fetched(0, 2, 6, "a2"));
-    assert!(!b.fire(Timer::Fetch).contains(&lacking), "a message has arrived");
+    assert!(!b.fire(Timer::Fetch).contains(&unavailable), "a message has arrived");
 }

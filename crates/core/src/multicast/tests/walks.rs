@@ -1,13 +1,11 @@
-//! Random runs across views: messages are lost, duplicated and reordered, members are removed, crash and
-//! restart. An oracle replaces the agreement on views. The guarantees of the order are checked.
+//! Random runs across views: messages are lost, duplicated and reordered, members are removed,
+//! crash and restart. An oracle replaces the agreement on views.
 
 use super::*;
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::mem::take;
 
 const NODES: usize = 5;
-
-const WALKS: u64 = 100;
 
 /// A decided view.
 #[derive(Clone)]
@@ -24,7 +22,7 @@ struct Change {
     asked: BTreeSet<usize>,
     /// The proposal, once all have reported.
     proposed: Option<Decided>,
-    coordinator: usize,
+    proposer: usize,
 }
 
 struct Node {
@@ -52,30 +50,29 @@ struct World {
     healed: bool,
 }
 
-fn settings(position: usize) -> Config {
-    let near = if position.is_multiple_of(2) { Duration::MAX } else { Duration::ZERO };
-    Config { history_messages_max: 10_000, history_bytes_max: 1 << 20, near, ..config(position) }
+impl Node {
+    fn new(position: usize, instance: u64) -> Self {
+        let near = if position.is_multiple_of(2) { Duration::MAX } else { Duration::ZERO };
+        let config = Config { history_messages_max: 10_000, near, ..config(position) };
+        Self {
+            driver: Driver::outside(Config { history_bytes_max: 1 << 20, ..config }),
+            instance,
+            installed: None,
+            wedged: false,
+            gathered: false,
+            learned: false,
+            next_ticket: 1,
+            open: BTreeSet::new(),
+        }
+    }
 }
 
 impl World {
     fn new(members: usize, seed: u64) -> Self {
-        let node = |position| {
-            let driver = Driver::before_install(settings(position));
-            Node {
-                driver,
-                instance: 1,
-                installed: None,
-                wedged: false,
-                gathered: false,
-                learned: false,
-                next_ticket: 1,
-                open: BTreeSet::new(),
-            }
-        };
         let first =
-            Decided { view: view(members), cut: Cut::bootstrap(members), holders: Vec::new() };
+            Decided { view: view(1, members), cut: Cut::bootstrap(members), holders: Vec::new() };
         let mut world = Self {
-            nodes: (0..NODES).map(node).collect(),
+            nodes: (0..NODES).map(|position| Node::new(position, 1)).collect(),
             network: Vec::new(),
             timers: BTreeSet::new(),
             chain: vec![first],
@@ -86,7 +83,7 @@ impl World {
             healed: false,
         };
         (0..members).for_each(|node| world.install(node, 0));
-        (members..NODES).for_each(|node| world.learn(node));
+        (members..NODES).for_each(|node| world.catch_up(node));
         world
     }
 
@@ -99,7 +96,7 @@ impl World {
     }
 
     fn input(&mut self, node: usize, input: InputOf<Multicast>) {
-        self.nodes[node].driver.now = self.nodes[node].driver.now + Duration::from_millis(1);
+        self.nodes[node].driver.pass(Duration::from_millis(1));
         for effect in self.nodes[node].driver.handle(input) {
             match effect {
                 Effect::Send { to, message } => {
@@ -120,6 +117,10 @@ impl World {
         self.input(node, Input::Command(command));
     }
 
+    fn gather(&mut self, node: usize, cut: &Cut, holders: Vec<Holder>) {
+        self.command(node, Command::Gather { cut: cut.clone().into(), holders, insists: true });
+    }
+
     fn check(&mut self, node: usize, event: Event) {
         match event {
             Event::Delivered(d) => {
@@ -128,13 +129,12 @@ impl World {
                 assert_eq!(before, what, "total order");
                 let position = *self.payloads.entry(d.payload).or_insert(d.position);
                 assert_eq!(position, d.position, "integrity");
-                let read = self.nodes[node].driver.status().position;
-                assert!(d.position <= read);
+                assert!(d.position <= self.nodes[node].driver.status().position);
             }
             Event::Sent { ticket, position } => {
                 assert!(self.nodes[node].open.remove(&ticket));
                 let name = self.payload(node, ticket);
-                assert_eq!(self.payloads.get(&name), Some(&position), "the answer is true");
+                assert_eq!(self.payloads.get(&name), Some(&position), "the reported position");
             }
             Event::Refused { ticket, reason } => {
                 assert_eq!(reason, Refusal::NotStarted);
@@ -144,8 +144,8 @@ impl World {
             // Missing messages will arrive, because no member loses its memory.
             Event::Lacking | Event::CaughtUp | Event::Advanced { .. } => {}
             Event::Learned => self.nodes[node].learned = true,
-            Event::Missed { .. } => panic!("everything is kept"),
-            Event::SnapshotWanted { .. } | Event::Restored { .. } => panic!("nobody wants that"),
+            Event::Missed { .. } => panic!("the history keeps all messages"),
+            Event::SnapshotWanted { .. } | Event::Restored { .. } => panic!("snapshots are off"),
             Event::Drained => panic!("nobody leaves"),
         }
     }
@@ -203,23 +203,20 @@ impl World {
 
     // ---- Views ----
 
-    fn position(&self, node: usize, decided: &Decided) -> Option<usize> {
-        decided.view.position_of(id(node), self.instance(node, decided))
+    /// Whether the last view lists the incarnation with which this node has installed its view.
+    fn is_member(&self, node: usize) -> bool {
+        let incarnation = |view: &View| Some(view.members[view.position(id(node))?].incarnation);
+        let own = self.nodes[node].installed.map(|at| incarnation(&self.chain[at].view));
+        own == Some(incarnation(&self.last().view))
     }
 
-    fn instance(&self, node: usize, decided: &Decided) -> InstanceId {
-        let position = decided.view.position(id(node));
-        let member = position.map(|p| &decided.view.members[p]);
-        let same =
-            member.filter(|member| member.life.0 >> 64 == u128::from(self.incarnation(node)));
-        same.map_or(InstanceId(0), |member| member.life)
+    fn is_current(&self, node: usize) -> bool {
+        self.nodes[node].installed == Some(self.chain.len() - 1)
     }
 
-    /// The incarnation of its membership.
-    fn incarnation(&self, node: usize) -> u64 {
-        let Some(at) = self.nodes[node].installed else { return 0 };
-        let view = &self.chain[at].view;
-        view.position(id(node)).map_or(0, |p| view.members[p].incarnation)
+    fn is_quorum<'a>(&self, nodes: impl IntoIterator<Item = &'a usize>) -> bool {
+        let view = &self.last().view;
+        view.is_quorum(nodes.into_iter().map(|p| 1 << view.position(id(*p)).unwrap()).sum())
     }
 
     fn install(&mut self, node: usize, at: usize) {
@@ -229,7 +226,7 @@ impl World {
         self.command(node, Command::Install { view, cut: Box::new(cut) });
     }
 
-    fn learn(&mut self, node: usize) {
+    fn catch_up(&mut self, node: usize) {
         let members = self.last().view.members.iter().map(|member| member.id);
         let teachers = members.filter(|peer| *peer != id(node)).collect();
         self.command(node, Command::Learn { teachers });
@@ -238,36 +235,27 @@ impl World {
     fn crash(&mut self) {
         let node = self.dice(NODES);
         // A majority of the members must keep their memory (V5).
-        let last = self.chain.len() - 1;
-        let n = self.last().view.len();
-        let fit = |p: &usize| {
-            let other = &self.nodes[*p];
-            *p != node
-                && other.installed == Some(last)
-                && self.position(*p, self.last()).is_some()
-                && other.driver.machine.membership.as_ref().is_some_and(|it| !it.role.is_mute)
+        let is_intact = |p: &usize| {
+            let member = self.nodes[*p].driver.machine.membership.as_ref();
+            *p != node && self.is_current(*p) && member.is_some_and(|it| !it.role.is_mute)
         };
-        if self.change.is_some() || (0..NODES).filter(fit).count() <= n / 2 {
+        let intact = (0..NODES).filter(is_intact).count();
+        if self.change.is_some() || intact < self.last().view.majority() {
             return;
         }
-        self.nodes[node].driver = Driver::before_install(settings(node));
-        self.nodes[node].instance += 1;
-        self.nodes[node].installed = None;
-        self.nodes[node].wedged = false;
-        self.nodes[node].learned = false;
-        self.nodes[node].open.clear();
+        self.nodes[node] = Node::new(node, self.nodes[node].instance + 1);
         self.timers.retain(|(of, _)| *of != node);
-        self.learn(node);
+        self.catch_up(node);
     }
 
     /// The next step of a view change, or of a member that lags behind.
     fn advance(&mut self) {
         let node = self.dice(NODES);
-        if self.nodes[node].installed != Some(self.chain.len() - 1) {
+        if !self.is_current(node) {
             return self.follow(node);
         }
         match self.change.take() {
-            Some(change) => self.go_on(change),
+            Some(change) => self.continue_change(change),
             None if self.healed || self.dice(20) == 0 => self.begin_change(),
             None => {}
         }
@@ -275,32 +263,26 @@ impl World {
 
     /// A member that lags behind learns the next view.
     fn follow(&mut self, node: usize) {
-        let last = self.chain.len() - 1;
         match self.nodes[node].installed {
             None => {
-                let view = &self.chain[last].view;
-                let new = |p: usize| view.members[p].incarnation == view.number && last > 0;
-                let instance = u128::from(self.nodes[node].instance);
-                let mine = |p: usize| view.members[p].life.0 & u128::from(u64::MAX) == instance;
-                if view.position(id(node)).is_some_and(|p| new(p) && mine(p)) {
-                    self.install(node, last);
+                let (view, instance) = (&self.last().view, self.nodes[node].instance);
+                let position = view.position_of(id(node), InstanceId(instance.into()));
+                if position.is_some_and(|p| view.members[p].is_new(view.number)) {
+                    self.install(node, self.chain.len() - 1);
                 }
             }
-            Some(_) if self.position(node, self.last()).is_none() => {
+            Some(_) if !self.is_member(node) => {
                 self.nodes[node].installed = None;
                 self.nodes[node].learned = false;
                 self.command(node, Command::Out);
-                self.learn(node);
+                self.catch_up(node);
             }
             Some(at) => {
                 let Decided { cut, holders, .. } = self.chain[at + 1].clone();
                 if !self.nodes[node].wedged {
                     self.nodes[node].wedged = true;
                     self.nodes[node].gathered = false;
-                    self.command(
-                        node,
-                        Command::Gather { cut: Box::new(cut.clone()), holders, insists: true },
-                    );
+                    self.gather(node, &cut, holders);
                 } else if take(&mut self.nodes[node].gathered) {
                     self.command(node, Command::Close { cut: Box::new(cut) });
                     self.install(node, at + 1);
@@ -310,33 +292,24 @@ impl World {
     }
 
     fn begin_change(&mut self) {
-        let last = self.chain.len() - 1;
-        let able = |p: &usize| self.nodes[*p].installed == Some(last);
-        let able: Vec<_> = (0..NODES).filter(able).collect();
-        let kept = able.into_iter().filter(|_| self.healed || self.dice(8) > 0);
-        let asked: BTreeSet<usize> = kept.collect();
-        let view = &self.last().view;
-        let bits = asked.iter().map(|p| 1 << view.position(id(*p)).unwrap()).sum();
-        if !view.is_quorum(bits) || (self.healed && !self.is_change_due()) {
+        let mut asked: BTreeSet<usize> = (0..NODES).filter(|p| self.is_current(*p)).collect();
+        asked.retain(|_| self.healed || self.dice(8) > 0);
+        if !self.is_quorum(&asked) || (self.healed && !self.is_change_due()) {
             return;
         }
         // Slow nodes get some time.
-        let up = |node: &Node| {
-            node.installed
-                .map_or(node.learned && node.driver.machine.membership.is_none(), |at| at == last)
-        };
-        if self.healed && !self.nodes.iter().all(up) && self.dice(500) > 0 {
-            return;
+        let may_join = |node: &Node| node.installed.is_none() && node.learned;
+        let are_ready = (0..NODES).all(|p| self.is_current(p) || may_join(&self.nodes[p]));
+        if !self.healed || are_ready || self.dice(500) == 0 {
+            self.change = Some(Change { asked, proposed: None, proposer: 0 });
         }
-        self.change = Some(Change { asked, proposed: None, coordinator: 0 });
     }
 
     fn is_change_due(&self) -> bool {
-        let last = self.chain.len() - 1;
-        self.nodes.iter().any(|node| node.installed != Some(last) || node.wedged)
+        (0..NODES).any(|p| !self.is_current(p) || self.nodes[p].wedged)
     }
 
-    fn go_on(&mut self, mut change: Change) {
+    fn continue_change(&mut self, mut change: Change) {
         let asked: Vec<_> = change.asked.iter().copied().collect();
         if let Some(node) = asked.iter().find(|p| !self.nodes[**p].wedged) {
             self.nodes[*node].wedged = true;
@@ -350,21 +323,14 @@ impl World {
             self.change = change.proposed.is_some().then_some(change);
             return;
         };
-        if !self.nodes[change.coordinator].gathered {
+        if !self.nodes[change.proposer].gathered {
             self.change = Some(change);
             return;
         }
-        let holders =
-            vec![Holder { node: id(change.coordinator), received: decided.cut.ends.clone() }];
-        let ready = |p: &&usize| self.nodes[**p].gathered;
-        let ready: Vec<usize> = asked.iter().filter(ready).copied().collect();
-        let view = &self.last().view;
-        let bits = ready.iter().map(|p| 1 << view.position(id(*p)).unwrap()).sum();
-        if view.is_quorum(bits) && self.dice(3) == 0 {
-            let received = decided.cut.ends.clone();
-            let holders = ready.iter().map(|p| Holder { node: id(*p), received: received.clone() });
+        let ready: Vec<usize> = asked.iter().copied().filter(|p| self.nodes[*p].gathered).collect();
+        if self.is_quorum(&ready) && self.dice(3) == 0 {
             // The others gather the cut again, from all of these.
-            let holders = holders.collect();
+            let holders = ready.iter().map(|p| holder(*p, &decided.cut.ends)).collect();
             for p in asked.iter().filter(|p| !ready.contains(p)) {
                 self.nodes[*p].wedged = false;
             }
@@ -372,10 +338,7 @@ impl World {
         } else {
             let node = asked[self.dice(asked.len())];
             if !self.nodes[node].gathered {
-                self.command(
-                    node,
-                    Command::Gather { cut: Box::new(decided.cut.clone()), holders, insists: true },
-                );
+                self.gather(node, &decided.cut, vec![holder(change.proposer, &decided.cut.ends)]);
             }
             self.change = Some(change);
         }
@@ -389,55 +352,40 @@ impl World {
             return;
         }
         let number = old.view.number + 1;
-        let member = |p: usize, new: bool| {
-            let before = old.view.position(id(p)).filter(|_| !new);
-            let incarnation = before.map_or(number, |at| old.view.members[at].incarnation);
-            let mut member = later(number, &[(p, incarnation)]).members[0].clone();
-            member.life =
-                InstanceId(u128::from(incarnation) << 64 | u128::from(self.nodes[p].instance));
-            member
-        };
-        let whole = |p: &usize| reports.iter().any(|(of, _)| of == p);
-        let mut members: Vec<_> =
-            (0..NODES).filter(|p| whole(p)).map(|p| member(p, false)).collect();
+        let listed = |p: &usize| old.view.members[old.view.position(id(*p)).unwrap()].clone();
+        let has_reported = |p: &&usize| reports.iter().any(|(of, _)| of == *p);
+        let mut members: Vec<_> = change.asked.iter().filter(has_reported).map(listed).collect();
         let survivors = members.len();
-        let others = change.asked.iter().filter(|p| !whole(p)).map(|p| member(*p, false));
+        let others = change.asked.iter().filter(|p| !has_reported(p)).map(listed);
+        let newcomer = |p: usize| Member {
+            life: InstanceId(self.nodes[p].instance.into()),
+            ..member(p, number)
+        };
         let joins = |p: &usize| {
             self.nodes[*p].installed.is_none()
                 && (self.nodes[*p].learned || number.is_multiple_of(2))
         };
-        let new = (0..NODES).filter(joins).map(|p| member(p, true));
+        let new = (0..NODES).filter(joins).map(newcomer);
         members.extend(others.chain(new).take(survivors));
-        let view = View { number, members: members.into(), ..later(number, &[]) };
+        let view = View { members: members.into(), ..view(number, 0) };
         let at = |p: usize| old.view.position(id(p)).unwrap();
         let merged: Vec<_> = reports.iter().map(|(p, report)| (at(*p), report)).collect();
-        let (mut rng, mut effects) = (Rng::seed_from_u64(1), Vec::new());
-        let cx = Context::<Multicast>::new(Time::ZERO, &mut rng, &mut effects);
-        let cut = Cut::of(&old.view, &old.cut, &merged, &view, &cx);
-        let holder = |(p, report): &(usize, Report)| Holder {
-            node: id(*p),
-            received: report.received.clone(),
-        };
-        let holders: Vec<_> = reports.iter().map(holder).collect();
-        let coordinator = reports[0].0;
+        let cut = cut_of((&old.view, &old.cut), &merged, &view, None);
+        let holders = reports.iter().map(|(p, report)| holder(*p, &report.received)).collect();
         change.asked.iter().for_each(|p| self.nodes[*p].gathered = false);
-        change.coordinator = coordinator;
-        change.proposed = Some(Decided { view, cut: cut.clone(), holders: Vec::new() });
-        self.command(coordinator, Command::Gather { cut: Box::new(cut), holders, insists: true });
+        change.proposer = reports[0].0;
+        self.gather(change.proposer, &cut, holders);
+        change.proposed = Some(Decided { view, cut, holders: Vec::new() });
     }
 
-    /// Whether all are members of one view, have delivered the same messages, and all sends are complete.
+    /// Whether all nodes are in one view, with the same deliveries and without pending sends.
     fn is_settled(&self) -> bool {
-        let last = self.chain.len() - 1;
         let end = self.order.last_key_value().map_or(0, |(position, _)| *position);
-        !self.is_change_due()
-            && self.nodes.iter().all(|node| {
-                let status = node.driver.status();
-                node.installed == Some(last)
-                    && status.position == end
-                    && status.queue.is_empty()
-                    && node.open.is_empty()
-            })
+        let is_idle = |node: &Node| {
+            let status = node.driver.status();
+            status.position == end && status.queue.is_empty() && node.open.is_empty()
+        };
+        !self.is_change_due() && self.nodes.iter().all(is_idle)
     }
 }
 
@@ -458,5 +406,5 @@ fn walk(seed: u64) {
 
 #[test]
 fn order_holds_across_random_views() {
-    (0..WALKS).for_each(walk);
+    (0..100).for_each(walk);
 }
