@@ -97,20 +97,8 @@ mutations! {
     /// Token ring, §4, rule 4: after the loss of a member, its locks are granted at once.
     NoEmbargo,
 
-    /// Jobs, J1: the period counts from the end of a run, not from its call.
-    PeriodFromEnd,
-    /// Jobs, J1: a job is due only after its whole period.
-    WholePeriod,
-    /// Jobs, J2: a run that failed counts as a success.
-    FailedJobCounts,
     /// Jobs, J3: a success counts as recorded although no other member has it.
     JobRecordedEarly,
-    /// Jobs, J4: a call runs however long it has waited.
-    JobRunsLate,
-    /// Jobs, J6: new members do not get the records.
-    JobsNotHandedOff,
-    /// Jobs, J7: a job starts although a member cannot store its record.
-    JobsWithOldMembers,
 
     /// Bootstrap, V8: a node that agrees to a bootstrap does not give up its own.
     YesNotKept,

@@ -72,7 +72,7 @@ impl Protocol for Jobs {
             Input::Command(Command::Out) => self.on_out(cx),
             Input::Command(Command::Restore(records)) => self.on_restore(records, cx),
             Input::Command(Command::Begin { ticket, lock, fence, call, waited }) => {
-                match self.refusal(&call, waited, cx) {
+                match self.refusal(&call, waited) {
                     Some(refusal) => refuse(ticket, refusal, cx),
                     None => self.exchange(ticket, lock, Then::Decide { fence, call: *call }, cx),
                 }
@@ -116,19 +116,18 @@ impl Jobs {
         view.members.iter().find(|member| !has_records(member))
     }
 
-    fn refusal(&self, call: &Call, waited: Duration, cx: &Cx<'_>) -> Option<Refusal> {
-        let old = self.view.as_ref().and_then(Self::old_member);
-        if let Some(old) = old.filter(|_| !cx.has(Mutation::JobsWithOldMembers)) {
+    /// Returns why a call must not start a run (J7, J4).
+    fn refusal(&self, call: &Call, waited: Duration) -> Option<Refusal> {
+        if let Some(old) = self.view.as_ref().and_then(Self::old_member) {
             return Some(Refusal::OldMember(old.name.clone()));
         }
-        let is_late = waited > longest_wait(Duration::from_millis(call.period_ms));
-        (is_late && !cx.has(Mutation::JobRunsLate)).then_some(Refusal::TooLate)
+        (waited > longest_wait(Duration::from_millis(call.period_ms))).then_some(Refusal::TooLate)
     }
 
     fn on_finish(&mut self, ticket: Ticket, lock: LockName, run: Run, cx: &mut Cx<'_>) {
         // J2: only a success keeps the next caller from running the job.
         let succeeded = run.outcome.is_some_and(|outcome| outcome.exit_code == 0);
-        let success = (succeeded || cx.has(Mutation::FailedJobCounts)).then(|| run.clone());
+        let success = succeeded.then(|| run.clone());
         let record = Record { lock, last: Some(run), success, forgotten: 0 };
         if cx.has(Mutation::JobRecordedEarly) {
             self.merge([record], cx);
@@ -162,7 +161,7 @@ impl Jobs {
             let stays = before.as_ref().is_some_and(|view| view.members.contains(member));
             stays && !self.uninformed.contains(&member.id)
         };
-        let has_any = self.records().next().is_some() && !cx.has(Mutation::JobsNotHandedOff);
+        let has_any = self.records().next().is_some();
         let uninformed = self.others().filter(|member| has_any && !is_informed(member));
         self.uninformed = uninformed.map(|member| member.id).collect();
         let others = self.other_ids();
@@ -214,7 +213,8 @@ impl Jobs {
     fn decide(&mut self, ticket: Ticket, lock: LockName, fence: u64, call: Call, cx: &mut Cx<'_>) {
         let record = self.table.get(&lock);
         let number = record.next_number(fence);
-        if let Some(success) = record.success.filter(|success| !is_due(&call, success, cx)) {
+        // J1: the period counts from call to call.
+        if let Some(success) = record.success.filter(|run| !call.is_due_after(run.call.time_ms)) {
             return cx.emit(Event::Answered { ticket, answer: Answer::Skipped(success.into()) });
         }
         if !self.table.has_room(&lock, call.time_ms) {
@@ -281,18 +281,6 @@ impl Jobs {
 
 fn has_records(member: &Member) -> bool {
     rules::known_to(member.life) >= rules::JOBS
-}
-
-/// J1: the period counts from call to call.
-fn is_due(call: &Call, success: &Run, cx: &Cx<'_>) -> bool {
-    let mut since = success.call.time_ms;
-    if cx.has(Mutation::PeriodFromEnd) {
-        since += success.outcome.map_or(0, |outcome| outcome.duration_ms);
-    }
-    if cx.has(Mutation::WholePeriod) {
-        since += call.period_ms / 10;
-    }
-    call.is_due_after(since)
 }
 
 fn refuse(ticket: Ticket, refusal: Refusal, cx: &mut Cx<'_>) {

@@ -3,7 +3,6 @@
 use super::*;
 use crate::{
     id::{InstanceId, Name},
-    mutation::Mutation,
     protocol::Input,
     rules,
     testing::{Faults, Group},
@@ -17,12 +16,14 @@ const MINUTE: u64 = 60_000;
 const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
 
-/// Four nodes that take turns with a daily job. The first three are in view 1.
+/// Nodes that take turns with a daily job. The first three are in view 1. Node 4 runs version 0.1.
 struct Cron {
     group: Group<Jobs>,
     lock: LockName,
     /// The last ticket, which is also the fence.
     ticket: u64,
+    /// How long each call has waited for the lock.
+    waited: Duration,
 }
 
 fn name(index: u16) -> Name {
@@ -30,19 +31,21 @@ fn name(index: u16) -> Name {
 }
 
 impl Cron {
-    fn new(mutation: Option<Mutation>) -> Self {
-        let ids = (0..4).map(|index| name(index).id());
+    fn new() -> Self {
+        let ids = (0..5).map(|index| name(index).id());
         let mut group = Group::new(ids.map(|id| (id, Jobs::new(id))), 1);
-        (group.faults, group.mutation) = (Faults { loss: 10, duplication: 10 }, mutation);
-        let mut cron = Self { group, lock: LockName::default_lock(), ticket: 0 };
+        group.faults = Faults { loss: 10, duplication: 10 };
+        let (lock, waited) = (LockName::default_lock(), Duration::ZERO);
+        let mut cron = Self { group, lock, ticket: 0, waited };
         cron.install(1, &[0, 1, 2]);
         cron
     }
 
     fn install(&mut self, number: u64, indexes: &[u16]) {
-        let life = rules::instance(InstanceId(1));
-        let member =
-            |at: &u16| Member { id: name(*at).id(), name: name(*at), life, incarnation: 1 };
+        let member = |&at: &u16| {
+            let life = if at == 4 { InstanceId(1) } else { rules::instance(InstanceId(1)) };
+            Member { id: name(at).id(), name: name(at), life, incarnation: 1 }
+        };
         let (members, ring) =
             (indexes.iter().map(member).collect(), (0..indexes.len() as u16).collect());
         let view = View { number, members, ring, mode: Mode::Rest, lease: Duration::from_secs(5) };
@@ -68,7 +71,7 @@ impl Cron {
 
     fn begin(&mut self, at: u16, time_ms: u64) -> Answer {
         let call = Box::new(Call { machine: name(at), time_ms, period_ms: DAY });
-        let waited = Duration::ZERO;
+        let waited = self.waited;
         self.ask(at, |ticket, lock| Command::Begin { ticket, lock, fence: ticket, call, waited })
             .unwrap()
     }
@@ -86,28 +89,43 @@ impl Cron {
     }
 }
 
+/// J1: each run takes six hours, the clocks differ, and summer time shortens one day.
 #[test]
 fn job_runs_once_every_night_of_a_year() {
-    let runs = |mutation| {
-        let mut cron = Cron::new(mutation);
-        let night = |day: u64| {
-            let summer = if (85..300).contains(&day) { HOUR } else { 0 };
-            let mut call = |at| {
-                let skew = cron.group.dice(10 * MINUTE);
-                cron.runs(at, (day + 1) * DAY - summer + skew)
-            };
-            (0..3).filter(|at| call(*at)).count()
-        };
-        (0..365).map(night).filter(|runs| *runs == 1).count()
-    };
-    assert_eq!(runs(None), 365);
-    assert!(runs(Some(Mutation::WholePeriod)) < 330);
-    assert!(runs(Some(Mutation::PeriodFromEnd)) < 200);
+    let mut cron = Cron::new();
+    for day in 0..365 {
+        let summer = if (85..300).contains(&day) { HOUR } else { 0 };
+        let runs = (0..3).filter(|at| {
+            let skew = cron.group.dice(10 * MINUTE);
+            cron.runs(*at, (day + 1) * DAY - summer + skew)
+        });
+        assert_eq!(runs.count(), 1, "day {day}");
+    }
 }
 
+/// J4.
+#[test]
+fn late_call_is_refused() {
+    let mut cron = Cron { waited: Duration::from_millis(18 * HOUR + 1), ..Cron::new() };
+    assert_eq!(cron.begin(0, DAY), Answer::Refused(Refusal::TooLate));
+    cron.waited = Duration::from_millis(18 * HOUR);
+    assert!(cron.runs(0, DAY));
+}
+
+/// J7.
+#[test]
+fn old_member_prevents_jobs() {
+    let mut cron = Cron::new();
+    cron.install(2, &[0, 1, 4]);
+    assert_eq!(cron.begin(0, DAY), Answer::Refused(Refusal::OldMember(name(4))));
+    cron.install(3, &[0, 1]);
+    assert!(cron.runs(0, DAY));
+}
+
+/// J2.
 #[test]
 fn failed_and_unfinished_runs_are_repeated() {
-    let mut cron = Cron::new(None);
+    let mut cron = Cron::new();
     let started = cron.begin(0, DAY);
     assert_eq!(cron.finish(0, started, 1), Some(Answer::Recorded));
     let Answer::Started { run: unfinished, .. } = cron.begin(1, DAY) else { panic!("not due") };
@@ -118,7 +136,7 @@ fn failed_and_unfinished_runs_are_repeated() {
 
 #[test]
 fn success_is_recorded_when_all_have_it() {
-    let mut cron = Cron::new(None);
+    let mut cron = Cron::new();
     let started = cron.begin(0, DAY);
     cron.group.cut.insert((name(0).id(), name(2).id()));
     assert_eq!(cron.finish(0, started, 0), None);
@@ -128,36 +146,38 @@ fn success_is_recorded_when_all_have_it() {
 
 #[test]
 fn excluded_member_records_nothing() {
-    let mut cron = Cron::new(None);
+    let mut cron = Cron::new();
     let started = cron.begin(0, DAY);
     cron.install(2, &[1, 2]);
     assert_eq!(cron.finish(0, started, 0), None);
     assert_eq!(cron.ask(0, |_, _| Command::Out), Some(Answer::Refused(Refusal::Outside)));
 }
 
+/// J6.
 #[test]
 fn record_outlives_all_its_first_members() {
-    for (mutation, runs_again) in [(None, false), (Some(Mutation::JobsNotHandedOff), true)] {
-        let mut cron = Cron::new(mutation);
-        assert!(cron.runs(0, DAY));
-        cron.install(2, &[2, 3]);
-        cron.wait();
-        cron.install(3, &[3]);
-        assert_eq!(cron.runs(3, DAY + HOUR), runs_again);
-    }
+    let mut cron = Cron::new();
+    assert!(cron.runs(0, DAY));
+    cron.install(2, &[2, 3]);
+    cron.wait();
+    cron.install(3, &[3]);
+    assert!(!cron.runs(3, DAY + HOUR));
 }
 
 #[test]
 fn newcomer_reads_the_record_before_it_runs() {
-    let mut cron = Cron::new(Some(Mutation::JobsNotHandedOff));
+    let mut cron = Cron::new();
     assert!(cron.runs(0, DAY));
+    // The hand-off is lost, and the call is answered before the hand-off is repeated.
+    cron.group.faults = Faults { loss: 100, duplication: 0 };
     cron.install(2, &[2, 3]);
+    cron.group.faults = Faults::NONE;
     assert!(!cron.runs(3, DAY + HOUR));
 }
 
 #[test]
 fn wrong_clock_does_not_stop_a_job() {
-    let mut cron = Cron::new(None);
+    let mut cron = Cron::new();
     assert!(cron.runs(0, 1000 * DAY));
     assert!(cron.runs(1, DAY));
     assert!(!cron.runs(2, DAY - MINUTE));
@@ -165,7 +185,7 @@ fn wrong_clock_does_not_stop_a_job() {
 
 #[test]
 fn forgotten_job_stays_forgotten() {
-    let mut cron = Cron::new(None);
+    let mut cron = Cron::new();
     assert!(cron.runs(0, DAY));
     cron.install(2, &[0, 1]);
     cron.ask(1, |ticket, lock| Command::Forget { ticket, lock, fence: ticket });
@@ -176,7 +196,7 @@ fn forgotten_job_stays_forgotten() {
 
 #[test]
 fn record_of_an_earlier_group_is_replaced() {
-    let mut cron = Cron::new(None);
+    let mut cron = Cron::new();
     let call = Call { machine: name(0), time_ms: DAY, period_ms: DAY };
     let outcome = Some(Outcome { duration_ms: 0, exit_code: 0 });
     let last = Some(Run { number: 1 << 50, fence: 1 << 50, call, outcome });
@@ -188,7 +208,7 @@ fn record_of_an_earlier_group_is_replaced() {
 
 #[test]
 fn full_table_drops_only_expired_records() {
-    let mut cron = Cron::new(None);
+    let mut cron = Cron::new();
     for number in 0..=JOBS_MAX {
         cron.lock = LockName::new(&format!("job{number}")).unwrap();
         assert_eq!(cron.runs(0, DAY), number < JOBS_MAX);

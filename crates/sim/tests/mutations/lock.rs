@@ -21,12 +21,7 @@ super::mutations! {
     a_fence_without_its_view_is_found: ViewNotInFence breaks "fences" within 200 seeds,
     a_grant_without_a_lease_is_found: GrantsWithoutLease breaks "exclusion" within 400 seeds,
     a_missing_embargo_is_found: NoEmbargo breaks "exclusion" within 1000 seeds,
-    a_period_from_the_end_is_found: PeriodFromEnd breaks "once_per_period" within 400 seeds,
-    a_whole_period_is_found: WholePeriod breaks "once_per_period" within 400 seeds,
-    a_failure_as_success_is_found: FailedJobCounts breaks "once_per_period" within 400 seeds,
     an_early_record_is_found: JobRecordedEarly breaks "once_per_period" within 400 seeds,
-    a_late_job_is_found: JobRunsLate breaks "once_per_period" within 400 seeds,
-    a_job_with_old_members_is_found: JobsWithOldMembers breaks "once_per_period" within 400 seeds,
     a_yes_that_is_not_kept_is_found: YesNotKept breaks "consent" within 200 seeds,
     a_view_used_early_is_found: UsedEarly breaks "active_majority" within 200 seeds,
     lasting_split_is_found: NobodyGivesWay never_reaches "still split" within 1000 seeds,
@@ -34,9 +29,8 @@ super::mutations! {
     a_peer_up_without_a_link_is_found: UpWithoutLink breaks "peer_states" within 200 seeds,
 }
 
-/// Random runs detect these too rarely. The model checker does (`model/mutations.rs`), or a test of the core.
-pub(crate) const SHOWN_BY_STEPS: &[Mutation] =
-    &[Mutation::ProposesAnew, Mutation::HalfDecides, Mutation::JobsNotHandedOff];
+/// Random runs detect these too rarely. The model checker detects them (`model/mutations.rs`).
+pub(crate) const SHOWN_BY_STEPS: &[Mutation] = &[Mutation::ProposesAnew, Mutation::HalfDecides];
 
 /// Grants every requested lock at once.
 #[derive(Debug, Default)]
