@@ -300,23 +300,14 @@ impl Group {
         if follows && self.bootstrap.machine.run() == Some(message.cluster) {
             self.bootstrap.handle(Input::Command(bootstrap::Command::Use), cx);
         }
-        if let change::Body::Join { shares, .. } = message.body {
-            // H8: an old node would grant locks that clients here share. It repeats its request
-            // later.
-            let is_too_old = !shares && self.has_permits();
-            // The group would wait for a node that has left meanwhile.
-            if is_too_old || !self.up.contains(&from) {
-                return;
-            }
+        // Ignore a joiner that is no longer up, because the group would wait for it.
+        if matches!(message.body, change::Body::Join { .. }) && !self.up.contains(&from) {
+            return;
         }
         self.change.handle(Input::Message { from, message }, cx);
         if let Some(branch) = decided.filter(|_| self.change.machine.is_outside()) {
             self.rivals.follow(branch);
         }
-    }
-
-    fn has_permits(&self) -> bool {
-        self.lock.as_ref().is_some_and(|lock| lock.machine.has_permits())
     }
 
     fn review_up(&mut self, cx: &mut Cx<'_>) {

@@ -33,9 +33,10 @@ impl TokenRing {
         let in_turn = turn_left > 0 || cx.has(Mutation::EndlessTurn);
         if lock.is_wanted_here() && (in_turn || next.is_none()) {
             let access = lock.next_access();
-            if self.may_grant(ring, lock, token, cx) && ring.knows_permit_support(access) {
-                let support = ring.check_permit_support(access);
-                return match support.and_then(|()| lock.admits(token, access)) {
+            if self.may_grant(ring, lock, token, cx)
+                && (access == Access::Exclusive || ring.has_heard_all())
+            {
+                return match lock.admits(token, access) {
                     Ok(slot) => self.grant(name, slot, cx),
                     Err(obstacle) => self.withhold(name, obstacle, cx),
                 };

@@ -94,7 +94,7 @@ impl TokenRing {
         self.end_view(cx);
         let links = view.members.iter().map(|member| {
             let mut link = Link::new(self.reachable.contains(&member.id), cx.now());
-            link.supports_permits = self.ring.as_ref().and_then(|it| it.supports_permits(member));
+            link.was_heard = self.ring.as_ref().is_some_and(|ring| ring.has_heard(member));
             link
         });
         self.ring = Some(Ring {

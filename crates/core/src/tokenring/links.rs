@@ -23,8 +23,8 @@ pub(super) struct Link {
     /// Whether the peer is probably reachable.
     pub(super) up: bool,
     pub(super) down_since: Time,
-    /// Whether the peer supports permits, once it has said so.
-    pub(super) supports_permits: Option<bool>,
+    /// Whether this instance of the peer has sent a stamp, in this view or an earlier one.
+    pub(super) was_heard: bool,
     ack_is_due: bool,
     sent: u64,
     /// The passes by number. A map would allocate for each pass, and there is seldom more than one.

@@ -62,9 +62,9 @@ impl TokenRing {
         };
         let is_wedged = ring.is_wedged();
         match message.body {
-            Body::Stamp { stamp, echo, answer, shares } => {
+            Body::Stamp { stamp, echo, answer, .. } => {
                 self.on_stamp(from, (stamp, echo), answer, cx);
-                self.on_permit_support(from, shares, cx);
+                self.on_heard(from, cx);
             }
             // V2: the report has to stay true.
             _ if is_wedged => {}

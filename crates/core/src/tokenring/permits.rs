@@ -12,7 +12,7 @@ use super::{
     state::{Ring, TokenRing},
     types::{Access, Body, Event, Kind, PERMITS_MAX, Permits, Refusal, Taken, Timer, Token},
 };
-use crate::{id::Name, protocol::Context, view::Member};
+use crate::{protocol::Context, view::Member};
 use alloc::vec::Vec;
 
 /// A member that has answered a recall reports by itself when another permit ends. Its recall is repeated so many
@@ -26,8 +26,6 @@ pub(super) enum Obstacle {
     InUse,
     /// The lock is used in another way.
     OtherKind(Kind),
-    /// This member does not support permits.
-    OldMember(Name),
 }
 
 impl Access {
@@ -116,15 +114,10 @@ fn slots<'a>(grants: impl Iterator<Item = &'a Grant>) -> Vec<u16> {
 }
 
 impl TokenRing {
-    /// Notes whether the member at `from` supports permits. A local client may have waited for that.
-    pub(super) fn on_permit_support(
-        &mut self,
-        from: usize,
-        supports_permits: bool,
-        cx: &mut Context<'_, Self>,
-    ) {
+    /// Notes a stamp of the member at `from`. A local client may have waited for its first one.
+    pub(super) fn on_heard(&mut self, from: usize, cx: &mut Context<'_, Self>) {
         let ring = self.ring.as_mut().expect("messages are of a view");
-        if ring.links[from].supports_permits.replace(supports_permits).is_none() {
+        if !core::mem::replace(&mut ring.links[from].was_heard, true) {
             self.serve_blocked(cx);
         }
     }
@@ -151,7 +144,6 @@ impl TokenRing {
                 self.locks.get_mut(name).expect("the caller has it").recall = None;
                 Refusal::OtherKind(kind)
             }
-            Obstacle::OldMember(member) => Refusal::OldMember(member),
             Obstacle::InUse if self.recall(name, cx) => return false,
             Obstacle::InUse => Refusal::NotAvailable,
         };
@@ -245,27 +237,15 @@ impl TokenRing {
 }
 
 impl Ring {
-    /// Returns whether a member of this view supports permits, if it has said so. An instance does not change that.
-    pub(super) fn supports_permits(&self, member: &Member) -> Option<bool> {
-        self.links[self.view.position_of(member.id, member.life)?].supports_permits
+    /// Returns whether this instance is in the view and has sent a stamp.
+    pub(super) fn has_heard(&self, member: &Member) -> bool {
+        self.view.position_of(member.id, member.life).is_some_and(|p| self.links[p].was_heard)
     }
 
-    /// Returns a member that does not support permits as an obstacle to granting one. It would grant the lock to
-    /// others at the same time (H8).
-    pub(super) fn check_permit_support(&self, access: Access) -> Result<(), Obstacle> {
-        if access == Access::Exclusive {
-            return Ok(());
-        }
-        match self.order.iter().find(|p| self.links[**p].supports_permits == Some(false)) {
-            Some(old) => Err(Obstacle::OldMember(self.view.members[*old].name.clone())),
-            None => Ok(()),
-        }
-    }
-
-    /// Returns whether all members have said whether they support permits, if that matters for this access.
-    pub(super) fn knows_permit_support(&self, access: Access) -> bool {
-        access == Access::Exclusive
-            || self.order.iter().all(|p| self.links[*p].supports_permits.is_some())
+    /// Returns whether all other members have sent a stamp, which permits require (H8). A member
+    /// that this version cannot connect to may be too old to respect permits.
+    pub(super) fn has_heard_all(&self) -> bool {
+        self.order.iter().all(|p| self.links[*p].was_heard)
     }
 
     /// Asks all members that the token lists which permits are still in use (H14).

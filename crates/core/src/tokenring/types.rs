@@ -194,7 +194,7 @@ pub enum Body {
         echo: u64,
         /// Whether the sender needs an answer at once.
         answer: bool,
-        /// Whether the sender supports permits. Nodes of protocol version 1 do not.
+        /// Always true. Version 0.1 grants permits only if all members set it.
         shares: bool,
     },
 }
@@ -485,7 +485,7 @@ pub enum Refusal {
     FencesUsedUp,
     /// The lock is used in another way.
     OtherKind(Kind),
-    /// This member does not support permits.
+    /// This member does not support permits. Not reported any more: all supported versions do.
     OldMember(Name),
     /// A lock cannot have this number of permits.
     NoSuchPermits,

@@ -97,31 +97,3 @@ fn node_joins_the_group_of_its_contact() {
     group.run(5000 * MS);
     assert_eq!(members(&group, 2), [name(1), name(2)]);
 }
-
-/// p3 runs version 1 and asks two members to join, while clients of one of them share a lock. No
-/// view change follows.
-#[test]
-fn who_does_not_know_of_permits_is_not_heard_where_there_are_some() {
-    let mut group = group(2, 1);
-    let (lock, ticket) = (tokenring::LockName::default_lock(), 1);
-    let (access, wait) = (tokenring::Access::Shared, tokenring::Wait::Queue);
-    let share = tokenring::Command::Lock { lock: lock.clone(), ticket, access, wait };
-    let unlock = tokenring::Command::Unlock { lock, ticket };
-    let (hears, life) = (vec![id(0), id(1)], InstanceId(9));
-    let body = change::Body::Join { name: name(2), life, next: None, hears, shares: false };
-    let cluster = group.records[&id(0)].cluster;
-    let message = Message::Change(change::Message { cluster, view: 0, body });
-    for i in [0, 1] {
-        group.input(id(i), Input::LinkUp(id(2)));
-    }
-    let views = [share, unlock].map(|command| {
-        group.input(id(1), Input::Command(Command::Lock(command)));
-        group.run(100 * MS);
-        for i in [0, 1] {
-            group.input(id(i), Input::Message { from: id(2), message: message.clone() });
-        }
-        group.run(500 * MS);
-        group.machines[&id(0)].view().map(|view| view.number)
-    });
-    assert_eq!(views, [Some(1), Some(2)]);
-}

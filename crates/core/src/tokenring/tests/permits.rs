@@ -230,41 +230,20 @@ fn try_is_refused_when_token_goes_on() {
     assert_eq!(readers.refusals(), [(1, Refusal::NotAvailable)]);
 }
 
-/// A member of protocol version 1 would grant a shared lock exclusively.
-#[test]
-fn old_member_prevents_sharing() {
-    let mut readers = Readers::new();
-    let body = Body::Stamp { stamp: 9, echo: 0, answer: false, shares: false };
-    let message = Message { view: 1, body };
-    readers.hand.input(0, Input::Message { from: id(2), message });
-    readers.want(0, 1, SHARED);
-    readers.want(0, 2, ALONE);
-    assert_eq!(readers.grants().len(), 1);
-    assert_eq!(readers.refusals(), [(1, Refusal::OldMember(Name::new("p2").unwrap()))]);
-}
-
-/// The first stamp of a new member says whether it supports permits.
 #[test]
 fn sharing_waits_for_stamp_of_new_member() {
-    for shares in [true, false] {
-        let mut readers = Readers::new();
-        let mut next = view(3, Mode::Rest);
-        let mut members = next.members.to_vec();
-        (members[2].life, members[2].incarnation, next.number) = (InstanceId(9), 2, 2);
-        next.members = members.into();
-        let placement = Placement::default();
-        let install = Command::Install { view: next, placement, joins: false };
-        readers.hand.input(0, Input::Command(install));
-        readers.want(0, 1, SHARED);
-        assert_eq!((readers.grants().len(), readers.refusals().len()), (0, 0));
-        let message = |from| {
-            let body = Body::Stamp { stamp: 9, echo: 0, answer: false, shares };
-            Input::Message { from, message: Message { view: 2, body } }
-        };
-        readers.hand.input(0, message(id(2)));
-        let ended = (usize::from(shares), usize::from(!shares));
-        assert_eq!((readers.grants().len(), readers.refusals().len()), ended);
-    }
+    let mut readers = Readers::new();
+    let mut next = view(3, Mode::Rest);
+    let mut members = next.members.to_vec();
+    (members[2].life, members[2].incarnation, next.number) = (InstanceId(9), 2, 2);
+    next.members = members.into();
+    let install = Command::Install { view: next, placement: Placement::default(), joins: false };
+    readers.hand.input(0, Input::Command(install));
+    readers.want(0, 1, SHARED);
+    assert_eq!((readers.grants().len(), readers.refusals().len()), (0, 0));
+    let body = Body::Stamp { stamp: 9, echo: 0, answer: false, shares: true };
+    readers.hand.input(0, Input::Message { from: id(2), message: Message { view: 2, body } });
+    assert_eq!((readers.grants().len(), readers.refusals().len()), (1, 0));
 }
 
 #[test]
