@@ -123,7 +123,7 @@ impl fmt::Debug for NodeId {
 pub struct InstanceId(pub u128);
 
 /// The former name of [`InstanceId`].
-#[doc(hidden)]
+#[deprecated(note = "use `InstanceId`")]
 pub use self::InstanceId as Life;
 
 impl fmt::Debug for InstanceId {

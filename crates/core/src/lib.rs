@@ -48,5 +48,9 @@ pub use view::{Member, View};
 /// The former name of [`bootstrap`].
 #[deprecated(note = "use `bootstrap`")]
 pub mod founding {
-    pub use crate::bootstrap::*;
+    pub use crate::bootstrap::{Bootstrap as Founding, *};
 }
+
+/// The former name of [`InstanceId`]. A type alias would not provide the constructor `Life(…)`.
+#[deprecated(note = "use `InstanceId`")]
+pub use id::InstanceId as Life;
