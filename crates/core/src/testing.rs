@@ -7,14 +7,36 @@ use crate::{
     mutation::Mutation,
     protocol::{Context, Effect, EffectOf, Input, InputOf, Protocol, Rng},
     time::Time,
-    view::Record,
+    view::{Record, Saved},
 };
 use alloc::{
+    boxed::Box,
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
 };
 use core::time::Duration;
 use rand_core::{Rng as _, SeedableRng as _};
+
+/// Lets a single machine handle one input, and returns the effects.
+pub(crate) fn effects_of<P: Protocol>(
+    machine: &mut P,
+    now: Time,
+    input: InputOf<P>,
+) -> Vec<EffectOf<P>> {
+    mutated_effects_of(machine, now, input, None)
+}
+
+/// Like [`effects_of`], but the machine leaves out a rule.
+pub(crate) fn mutated_effects_of<P: Protocol>(
+    machine: &mut P,
+    now: Time,
+    input: InputOf<P>,
+    mutation: Option<Mutation>,
+) -> Vec<EffectOf<P>> {
+    let (mut rng, mut effects) = (Rng::seed_from_u64(1), Vec::new());
+    machine.handle(input, &mut Context::new(now, &mut rng, &mut effects).with_mutation(mutation));
+    effects
+}
 
 /// The share of messages that are lost and duplicated, in percent.
 #[derive(Clone, Copy, Debug)]
@@ -56,6 +78,7 @@ enum Due<P: Protocol> {
     },
 }
 
+/// Machines of one protocol, with their network, timers and disks.
 pub(crate) struct Group<P: Protocol> {
     pub(crate) machines: BTreeMap<NodeId, P>,
     /// All emitted events, in order.
@@ -109,21 +132,60 @@ impl<P: Protocol> Group<P> {
             self.input(*id, Input::Start(None));
         }
         for id in &ids {
-            for peer in ids.iter().filter(|peer| *peer != id) {
-                self.input(*id, Input::LinkUp(*peer));
+            for peer in self.peers_of(*id) {
+                self.input(*id, Input::LinkUp(peer));
             }
         }
     }
 
-    /// Crashes a node and removes its timers.
+    /// Starts a new instance of a node, and links it to all running nodes.
+    pub(crate) fn start_instance(&mut self, node: NodeId, machine: P, saved: Option<Saved>) {
+        self.machines.insert(node, machine);
+        self.input(node, Input::Start(saved.map(Box::new)));
+        for peer in self.peers_of(node) {
+            self.input(node, Input::LinkUp(peer));
+            self.input(peer, Input::LinkUp(node));
+        }
+    }
+
+    /// Connects or disconnects two nodes, and tells both.
+    pub(crate) fn set_link(&mut self, a: NodeId, b: NodeId, is_up: bool) {
+        for (node, peer) in [(a, b), (b, a)] {
+            if is_up {
+                self.cut.remove(&(node, peer));
+            } else {
+                self.cut.insert((node, peer));
+            }
+            self.input(node, if is_up { Input::LinkUp(peer) } else { Input::LinkDown(peer) });
+        }
+    }
+
+    /// Crashes a node, and tells all others that its link is down.
+    pub(crate) fn kill_node(&mut self, node: NodeId) {
+        self.remove(node);
+        for peer in self.peers_of(node) {
+            self.input(peer, Input::LinkDown(node));
+        }
+    }
+
+    fn peers_of(&self, node: NodeId) -> Vec<NodeId> {
+        self.machines.keys().copied().filter(|peer| *peer != node).collect()
+    }
+
+    /// Returns the events of a node, in order.
+    pub(crate) fn events_at(&self, node: NodeId) -> impl Iterator<Item = &P::Event> {
+        self.events.iter().filter(move |(at, _)| *at == node).map(|(_, event)| event)
+    }
+
+    /// Crashes a node and removes its timers. The others are not told.
     pub(crate) fn remove(&mut self, node: NodeId) {
         self.machines.remove(&node);
         self.timers.retain(|(owner, _), _| *owner != node);
         // Some entries that are not durable may have reached the disk.
-        let luck = self.dice(4);
+        let survivors = self.dice(4);
         let log = self.logs.entry(node).or_default();
         log.instance += 1;
-        log.entries.retain(|entry| entry.number <= log.durable + luck);
+        log.entries.retain(|entry| entry.number <= log.durable + survivors);
         log.durable = log.entries.last().map_or(0, |entry| entry.number);
     }
 
@@ -178,7 +240,7 @@ impl<P: Protocol> Group<P> {
             }
             Effect::Trim(number) => {
                 let log = self.logs.entry(node).or_default();
-                assert!(number <= log.durable, "what is not durable is needed");
+                assert!(number <= log.durable, "only durable entries are trimmed");
                 log.entries.retain(|entry| entry.number > number);
             }
         }
