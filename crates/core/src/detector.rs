@@ -16,15 +16,15 @@ use core::time::Duration;
 /// Above this number, peers without a link are forgotten.
 const PEERS_MAX: usize = 4096;
 
-/// The number of heartbeats that measure the round trip to a peer that otherwise needs none.
-const MEASURE: u64 = 5;
-/// The number of heartbeats between these measurements.
-const MEASURE_AGAIN: u64 = 1024;
+/// The number of heartbeats that an exempt peer still gets, to measure the round trip.
+const PROBE_BEATS: u64 = 5;
+/// The number of heartbeat intervals between these measurements.
+const PROBE_INTERVAL: u64 = 1024;
 
 /// The most microseconds that one clock can gain on another within a heartbeat.
-const FAST: u32 = 20_000;
+const CLOCK_GAIN_MAX: u32 = 20_000;
 /// The longest valid round trip, in microseconds.
-const TRIP_MAX: u32 = 60_000_000;
+const ROUND_TRIP_MAX: u32 = 60_000_000;
 
 /// Settings of the detector.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -46,8 +46,9 @@ pub enum Message {
     Goodbye,
 }
 
-/// Times of heartbeats, in microseconds and modulo 2^32. The receiver of its own time subtracts how long the
-/// peer kept it, and knows the round trip (RFC 3550, section 6.4.1: `LSR` and `DLSR`). 0 means none.
+/// The timestamps in a heartbeat, in microseconds modulo 2^32. 0 means none. The receiver computes
+/// the round trip as the time since `answers`, minus `kept` (RFC 3550, section 6.4.1: `LSR` and
+/// `DLSR`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Beat {
@@ -114,15 +115,16 @@ pub struct Detector {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Peer {
     state: State,
-    link: bool,
+    has_link: bool,
     /// The time when the link came up.
-    since: Time,
-    /// Whether it needs no heartbeats: see [`Detector::rest`].
-    rests: bool,
+    linked_at: Time,
+    /// Whether the peer is exempt from heartbeats: see [`Detector::rest`].
+    is_exempt: bool,
+    /// The time of the last message.
     heard: Option<Time>,
-    /// The smoothed time between two messages, in nanoseconds: the estimator of Jacobson and Karels (1988).
+    /// The smoothed time between two messages, in nanoseconds (Jacobson and Karels 1988).
     gap: u64,
-    /// The mean deviation of that time.
+    /// The mean deviation of `gap`.
     deviation: u64,
     /// The times when its last heartbeat was sent and received.
     beat: Option<(u32, Time)>,
@@ -153,22 +155,22 @@ impl Detector {
 
     /// The shortest recent round trip to a linked peer.
     pub fn round_trip(&self, id: NodeId) -> Option<Duration> {
-        let peer = self.peers.get(&id).filter(|peer| peer.link)?;
+        let peer = self.peers.get(&id).filter(|peer| peer.has_link)?;
         Some(Duration::from_micros(peer.round_trip?.into()))
     }
 
     fn peer(&mut self, id: NodeId) -> &mut Peer {
         if self.peers.len() >= PEERS_MAX && !self.peers.contains_key(&id) {
-            // In a changing network, the number of names is unlimited.
-            let gone = self.peers.iter().find(|(_, peer)| !peer.link).map(|(id, _)| *id);
+            // Peers come and go, so the table would grow without limit.
+            let gone = self.peers.iter().find(|(_, peer)| !peer.has_link).map(|(id, _)| *id);
             gone.map(|gone| self.peers.remove(&gone));
         }
         let gap = nanos(self.config.heartbeat);
         self.peers.entry(id).or_insert(Peer {
             state: State::Down,
-            link: false,
-            since: Time::ZERO,
-            rests: false,
+            has_link: false,
+            linked_at: Time::ZERO,
+            is_exempt: false,
             heard: None,
             gap,
             deviation: gap / 4,
@@ -177,16 +179,16 @@ impl Detector {
         })
     }
 
-    /// Sets which peers need no heartbeats, because other nodes detect their failures.
-    pub fn rest(&mut self, needs_none: impl Fn(NodeId) -> bool) {
+    /// Exempts peers from heartbeats and suspicion, because other nodes detect their failures.
+    pub fn rest(&mut self, is_exempt: impl Fn(NodeId) -> bool) {
         for (id, peer) in &mut self.peers {
-            peer.rests = needs_none(*id);
+            peer.is_exempt = is_exempt(*id);
         }
     }
 
     /// The median time that a message takes to a linked peer.
     pub fn latency(&self) -> Option<Duration> {
-        let linked = self.peers.values().filter(|peer| peer.link);
+        let linked = self.peers.values().filter(|peer| peer.has_link);
         let mut trips: Vec<u32> = linked.filter_map(|peer| peer.round_trip).collect();
         trips.sort_unstable();
         let median = trips.get(trips.len() / 2)?;
@@ -199,19 +201,25 @@ impl Detector {
         if beat.answers != 0 {
             let trip = micros(now).wrapping_sub(beat.answers).wrapping_sub(beat.kept);
             // If a clock is slightly fast, the result can be negative.
-            let trip = if trip >= 0_u32.wrapping_sub(FAST) { 0 } else { trip };
-            if trip > TRIP_MAX {
+            let trip = if trip >= 0_u32.wrapping_sub(CLOCK_GAIN_MAX) { 0 } else { trip };
+            if trip > ROUND_TRIP_MAX {
                 return;
             }
-            // A longer time may only be a delay, so the measured one rises slowly.
+            // A longer sample may be an outlier, so the estimate rises slowly.
             let before = peer.round_trip.map_or(trip, |before| before + before / 64 + 1);
             peer.round_trip = Some(trip.min(before));
         }
     }
 
-    /// Takes a message from a peer that is up, which is the most frequent case and causes no event.
-    /// Returns false in any other case, which needs [`Command::Heard`].
+    /// The former name of [`Detector::hear_if_up`].
+    #[deprecated(note = "use `hear_if_up`")]
     pub fn hears_as_ever(&mut self, id: NodeId, now: Time) -> bool {
+        self.hear_if_up(id, now)
+    }
+
+    /// Notes a message from a peer that is up. This is the fast path, which causes no event.
+    /// Returns false for any other peer: the caller must then give [`Command::Heard`].
+    pub fn hear_if_up(&mut self, id: NodeId, now: Time) -> bool {
         let gap_max = nanos(self.config.suspect_min);
         let peer = self.peers.get_mut(&id).filter(|peer| peer.state == State::Up);
         peer.map(|peer| peer.hear(now, gap_max)).is_some()
@@ -221,66 +229,67 @@ impl Detector {
         let (now, gap_max) = (cx.now(), nanos(self.config.suspect_min));
         let peer = self.peer(id);
         peer.hear(now, gap_max);
-        if peer.link || cx.has(Mutation::UpWithoutLink) {
-            change(id, peer, State::Up, cx);
+        if peer.has_link || cx.has(Mutation::UpWithoutLink) {
+            set_state(id, peer, State::Up, cx);
         }
     }
 
     fn on_link_up(&mut self, id: NodeId, cx: &mut Context<'_, Self>) {
         let now = cx.now();
         let peer = self.peer(id);
-        (peer.link, peer.since) = (true, now);
+        (peer.has_link, peer.linked_at) = (true, now);
         // The peer may have restarted, with another clock.
         (peer.beat, peer.round_trip) = (None, None);
         // The handshake proves that the peer is alive.
         peer.heard = Some(now);
-        change(id, peer, State::Up, cx);
+        set_state(id, peer, State::Up, cx);
     }
 
     fn on_link_down(&mut self, id: NodeId, cx: &mut Context<'_, Self>) {
         let peer = self.peer(id);
-        peer.link = false;
+        peer.has_link = false;
         if peer.state != State::Left {
-            change(id, peer, State::Down, cx);
+            set_state(id, peer, State::Down, cx);
         }
     }
 
     fn on_goodbye(&mut self, id: NodeId, cx: &mut Context<'_, Self>) {
         let peer = self.peer(id);
-        peer.link = false;
-        change(id, peer, State::Left, cx);
+        peer.has_link = false;
+        set_state(id, peer, State::Left, cx);
     }
 
     fn on_tick(&mut self, cx: &mut Context<'_, Self>) {
         let (now, silence_min) = (cx.now(), nanos(self.config.suspect_min));
         // If this node was suspended, it received nothing. That time does not count as silence.
-        let asleep = now.since(self.due);
+        let suspended = now.since(self.due);
         for (id, peer) in &mut self.peers {
-            let beats = nanos(now.since(peer.since)) / nanos(self.config.heartbeat).max(1);
-            if !peer.link || peer.rests && beats % MEASURE_AGAIN > MEASURE {
+            let beats = nanos(now.since(peer.linked_at)) / nanos(self.config.heartbeat).max(1);
+            if !peer.has_link || peer.is_exempt && beats % PROBE_INTERVAL > PROBE_BEATS {
                 continue;
             }
-            let (answers, kept) = peer.beat.map_or((0, 0), |(sent, came)| (sent, since(came, now)));
+            let echo = |(sent, arrived)| (sent, now.since(arrived).as_micros() as u32);
+            let (answers, kept) = peer.beat.map_or((0, 0), echo);
             cx.send(*id, Message::Heartbeat(Beat { sent: micros(now).max(1), answers, kept }));
-            peer.heard = peer.heard.map(|heard| now.min(heard + asleep));
+            peer.heard = peer.heard.map(|heard| now.min(heard + suspended));
             let silence = peer.heard.map_or(0, |heard| nanos(now.since(heard)));
             // Two intervals, so that a single lost message raises no suspicion.
             let silence_max = silence_min.max(2 * peer.gap + 4 * peer.deviation);
-            if silence > silence_max && !peer.rests {
-                change(*id, peer, State::Suspect, cx);
+            if silence > silence_max && !peer.is_exempt {
+                set_state(*id, peer, State::Suspect, cx);
             }
         }
-        self.tick_later(cx);
+        self.set_tick_timer(cx);
     }
 
-    fn tick_later(&mut self, cx: &mut Context<'_, Self>) {
+    fn set_tick_timer(&mut self, cx: &mut Context<'_, Self>) {
         self.due = cx.now() + self.config.heartbeat;
         cx.set_timer(Timer::Tick, self.config.heartbeat);
     }
 
     fn on_leave(&mut self, cx: &mut Context<'_, Self>) {
         for (id, peer) in &self.peers {
-            if peer.link {
+            if peer.has_link {
                 cx.send(*id, Message::Goodbye);
             }
         }
@@ -289,19 +298,15 @@ impl Detector {
 
 impl Peer {
     fn hear(&mut self, now: Time, gap_max: u64) {
-        if let Some(heard) = self.heard.replace(now) {
-            self.measure(nanos(now.since(heard)).min(gap_max));
-        }
-    }
-
-    fn measure(&mut self, gap: u64) {
+        let Some(heard) = self.heard.replace(now) else { return };
+        let gap = nanos(now.since(heard)).min(gap_max);
         let error = gap.abs_diff(self.gap);
         self.gap = self.gap - self.gap / 8 + gap / 8;
         self.deviation = self.deviation - self.deviation / 4 + error / 4;
     }
 }
 
-fn change(id: NodeId, peer: &mut Peer, state: State, cx: &mut Context<'_, Detector>) {
+fn set_state(id: NodeId, peer: &mut Peer, state: State, cx: &mut Context<'_, Detector>) {
     if peer.state != state {
         peer.state = state;
         cx.emit(Event::Changed { peer: id, state });
@@ -310,10 +315,6 @@ fn change(id: NodeId, peer: &mut Peer, state: State, cx: &mut Context<'_, Detect
 
 fn micros(time: Time) -> u32 {
     (time.as_nanos() / 1000) as u32
-}
-
-fn since(earlier: Time, now: Time) -> u32 {
-    now.since(earlier).as_micros() as u32
 }
 
 fn nanos(span: Duration) -> u64 {
@@ -328,7 +329,7 @@ impl Protocol for Detector {
 
     fn handle(&mut self, input: InputOf<Self>, cx: &mut Context<'_, Self>) {
         match input {
-            Input::Start(_) => self.tick_later(cx),
+            Input::Start(_) => self.set_tick_timer(cx),
             Input::Message { from, message: Message::Heartbeat(beat) } => {
                 self.on_heartbeat(from, beat, cx.now());
             }
@@ -346,118 +347,103 @@ impl Protocol for Detector {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::{Effect, Rng};
-    use rand_core::SeedableRng as _;
+    use crate::{protocol::Effect, testing::effects_of};
+    use core::ops::RangeInclusive;
 
-    const P: NodeId = NodeId::from_raw(7);
+    const PEER: NodeId = NodeId::from_raw(7);
+    const HEARD: InputOf<Detector> = Input::Command(Command::Heard(PEER));
 
-    fn detector() -> Detector {
-        Detector::new(Config {
-            heartbeat: Duration::from_secs(1),
-            suspect_min: Duration::from_secs(3),
-        })
+    /// Returns a detector whose peer came up at time zero.
+    fn connected() -> Detector {
+        let (heartbeat, suspect_min) = (Duration::from_secs(1), Duration::from_secs(3));
+        let mut detector = Detector::new(Config { heartbeat, suspect_min });
+        detector.changes(0, Input::Start(None));
+        assert_eq!(detector.changes(0, Input::LinkUp(PEER)), [State::Up]);
+        detector
     }
 
-    /// The state changes that `input` causes at `seconds`.
-    fn states(d: &mut Detector, seconds: u64, input: InputOf<Detector>) -> Vec<State> {
-        let (mut rng, mut effects) = (Rng::seed_from_u64(0), Vec::new());
-        let now = Time::from_nanos(seconds * 1_000_000_000);
-        d.handle(input, &mut Context::new(now, &mut rng, &mut effects));
-        let change = |effect| match effect {
-            Effect::Emit(Event::Changed { peer: P, state }) => Some(state),
-            _ => None,
-        };
-        effects.into_iter().filter_map(change).collect()
+    impl Detector {
+        /// Returns the state changes that `input` causes at this second.
+        fn changes(&mut self, second: u64, input: InputOf<Self>) -> Vec<State> {
+            let effects = effects_of(self, Time::ZERO + Duration::from_secs(second), input);
+            let state = |effect| match effect {
+                Effect::Emit(Event::Changed { peer: PEER, state }) => Some(state),
+                _ => None,
+            };
+            effects.into_iter().filter_map(state).collect()
+        }
+
+        fn ticks(&mut self, seconds: RangeInclusive<u64>) -> Vec<State> {
+            seconds.flat_map(|second| self.changes(second, Input::Timer(Timer::Tick))).collect()
+        }
     }
 
     #[test]
     fn closed_link_is_down() {
-        let mut d = detector();
-        assert_eq!(states(&mut d, 0, Input::LinkUp(P)), [State::Up]);
-        assert_eq!(states(&mut d, 1, Input::LinkDown(P)), [State::Down]);
-        assert_eq!(states(&mut d, 2, Input::LinkDown(P)), []);
-        // Late messages from a closed link change nothing.
-        assert_eq!(states(&mut d, 2, Input::Command(Command::Heard(P))), []);
+        let mut detector = connected();
+        assert_eq!(detector.changes(1, Input::LinkDown(PEER)), [State::Down]);
+        assert_eq!(detector.changes(2, Input::LinkDown(PEER)), []);
+        assert_eq!(detector.changes(2, HEARD), [], "a late message changes nothing");
     }
 
     #[test]
     fn silent_peer_is_suspect_until_heard() {
-        let mut d = detector();
-        states(&mut d, 0, Input::Start(None));
-        states(&mut d, 0, Input::LinkUp(P));
-        for second in 1..=3 {
-            assert_eq!(states(&mut d, second, Input::Timer(Timer::Tick)), []);
-        }
-        assert_eq!(states(&mut d, 4, Input::Timer(Timer::Tick)), [State::Suspect]);
-        assert_eq!(states(&mut d, 5, Input::Command(Command::Heard(P))), [State::Up]);
+        let mut detector = connected();
+        assert_eq!(detector.ticks(1..=3), []);
+        assert_eq!(detector.ticks(4..=4), [State::Suspect]);
+        assert_eq!(detector.changes(5, HEARD), [State::Up]);
     }
 
     #[test]
     fn timeout_adapts_to_intervals() {
-        let mut d = detector();
-        states(&mut d, 0, Input::Start(None));
-        states(&mut d, 0, Input::LinkUp(P));
-        for second in 1..=60 {
-            states(&mut d, second, Input::Timer(Timer::Tick));
-            if second % 3 == 0 {
-                states(&mut d, second, Input::Command(Command::Heard(P)));
-            }
+        let mut detector = connected();
+        for second in (3..=60).step_by(3) {
+            detector.ticks(second - 2..=second);
+            detector.changes(second, HEARD);
         }
         // This peer usually sends every three seconds, so four are not suspicious.
-        for second in 61..=64 {
-            assert_eq!(states(&mut d, second, Input::Timer(Timer::Tick)), []);
-        }
-        let later = (65..80).flat_map(|s| states(&mut d, s, Input::Timer(Timer::Tick)));
-        assert_eq!(later.collect::<Vec<_>>(), [State::Suspect]);
+        assert_eq!(detector.ticks(61..=64), []);
+        assert_eq!(detector.ticks(65..=79), [State::Suspect]);
     }
 
     #[test]
     fn suspended_node_suspects_nobody() {
-        let mut d = detector();
-        states(&mut d, 0, Input::Start(None));
-        states(&mut d, 0, Input::LinkUp(P));
-        states(&mut d, 1, Input::Timer(Timer::Tick));
-        assert_eq!(states(&mut d, 60, Input::Timer(Timer::Tick)), []);
-        let later = (61..70).flat_map(|s| states(&mut d, s, Input::Timer(Timer::Tick)));
-        assert_eq!(later.collect::<Vec<_>>(), [State::Suspect]);
+        let mut detector = connected();
+        detector.ticks(1..=1);
+        assert_eq!(detector.ticks(60..=60), []);
+        assert_eq!(detector.ticks(61..=69), [State::Suspect]);
     }
 
     #[test]
     fn goodbye_is_not_a_failure() {
-        let mut d = detector();
-        states(&mut d, 0, Input::LinkUp(P));
-        let goodbye = Input::Message { from: P, message: Message::Goodbye };
-        assert_eq!(states(&mut d, 1, goodbye), [State::Left]);
-        assert_eq!(states(&mut d, 1, Input::LinkDown(P)), []);
-        // After a restart it is up again.
-        assert_eq!(states(&mut d, 2, Input::LinkUp(P)), [State::Up]);
+        let mut detector = connected();
+        let goodbye = Input::Message { from: PEER, message: Message::Goodbye };
+        assert_eq!(detector.changes(1, goodbye), [State::Left]);
+        assert_eq!(detector.changes(1, Input::LinkDown(PEER)), []);
+        assert_eq!(detector.changes(2, Input::LinkUp(PEER)), [State::Up], "it has restarted");
     }
 
     /// Two peers with unrelated clocks. Each message takes 30 ms.
     #[test]
     fn heartbeats_measure_round_trips() {
         let ms = |ms: u64| Time::from_nanos(ms * 1_000_000);
-        let mut detectors = [detector(), detector()];
+        let mut detectors = [connected(), connected()];
         let clock = [ms(5), ms(u64::from(u32::MAX) / 1000 - 2000)];
-        let mut rng = Rng::seed_from_u64(0);
-        let mut input = |who: usize, at: u64, input: InputOf<Detector>| {
-            let (mut effects, now) = (Vec::new(), clock[who] + Duration::from_millis(at));
-            detectors[who].handle(input, &mut Context::new(now, &mut rng, &mut effects));
-            let says = effects.into_iter().find_map(|effect| match effect {
+        let mut input = |node: usize, at: u64, input: InputOf<Detector>| {
+            let now = clock[node] + Duration::from_millis(at);
+            let effects = effects_of(&mut detectors[node], now, input);
+            let sent = effects.into_iter().find_map(|effect| match effect {
                 Effect::Send { message, .. } => Some(message),
                 _ => None,
             });
-            (says, detectors[who].latency())
+            (sent, detectors[node].latency())
         };
-        for who in [0, 1] {
-            input(who, 0, Input::LinkUp(P));
-        }
         for second in 1..=6 {
-            for (who, other, at) in [(0, 1, 1000 * second), (1, 0, 1000 * second + 400)] {
-                let message = input(who, at, Input::Timer(Timer::Tick)).0.unwrap();
-                let heard = Input::Message { from: P, message };
+            for (node, other, at) in [(0, 1, 1000 * second), (1, 0, 1000 * second + 400)] {
+                let message = input(node, at, Input::Timer(Timer::Tick)).0.unwrap();
+                let heard = Input::Message { from: PEER, message };
                 let (_, latency) = input(other, at + 30, heard);
-                let known = second > 1 || who == 1;
+                let known = second > 1 || node == 1;
                 assert_eq!(latency, known.then_some(Duration::from_millis(30)), "{second}");
             }
         }
