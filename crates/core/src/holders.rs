@@ -1,7 +1,7 @@
 //! Asks the members who holds a lock.
 //!
-//! Each member answers for its own clients. Nothing is stored or repeated: the answers only inform, and the caller asks
-//! again if one is missing.
+//! Each member answers for its own clients. The answers are only informational, so nothing is
+//! stored or repeated. The caller asks again if an answer is missing.
 
 use crate::{
     id::NodeId,
@@ -10,7 +10,7 @@ use crate::{
 };
 use alloc::vec::Vec;
 
-/// The most holders in the answer of one member. Only readers can be more.
+/// The maximum number of holders in one answer. Only a shared lock can have more.
 pub const HOLDERS_MAX: usize = PERMITS_MAX as usize;
 
 /// A question or its answer.
@@ -21,7 +21,7 @@ pub enum Message {
     Ask {
         /// The number of the question.
         ticket: Ticket,
-        /// Which lock.
+        /// The name of the lock.
         lock: LockName,
     },
     /// Answers a question.
@@ -46,7 +46,7 @@ pub struct Clients {
 pub struct Question {
     /// The number of the question.
     pub ticket: Ticket,
-    /// Which lock.
+    /// The name of the lock.
     pub lock: LockName,
     /// The other members.
     pub members: Vec<NodeId>,
@@ -62,7 +62,7 @@ impl Clients {
     ) -> Self {
         let guards = locks.into_iter().flat_map(|locks| locks.valid_guards(lock, now));
         let holders = guards.map(|(fence, since)| (fence, now.since(since).as_millis() as u64));
-        let waiting = locks.map_or(0, |locks| locks.waiters_of(lock) as u64);
+        let waiting = locks.map_or(0, |locks| locks.waiter_count(lock) as u64);
         Self { ticket, holders: holders.take(HOLDERS_MAX).collect(), waiting }
     }
 }

@@ -5,7 +5,7 @@
 //! * In [`Mode::Rest`], the token stays where it was last used. It goes directly to the next member in ring order
 //!   that wants it. Each member on the way of a request records it. (The token of Suzuki and Kasami 1985 carries the
 //!   same two vectors, but requests are broadcast there.)
-//! * In [`Mode::Circulate`], the token of the default lock goes round the ring all the time (Le Lann 1977).
+//! * In [`Mode::Circulate`], the token of the default lock circles the ring all the time (Le Lann 1977).
 //!
 //! *Guarantees,* whatever messages are lost, duplicated, delayed or reordered:
 //!
@@ -15,7 +15,8 @@
 //! * A token that is lost with its member is replaced in the next view. It is granted only when no guard from the lost
 //!   token can be valid, if clocks run at nearly the same rate (§4).
 //!
-//! A lock can also be shared by readers, or have a number of permits. Its token then lists the permits, and goes on.
+//! A lock can also be shared by readers, or have a number of permits. Its token then lists the
+//! permits in use, and moves on while clients hold them.
 
 mod acks;
 mod clients;

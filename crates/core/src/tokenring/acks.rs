@@ -5,38 +5,26 @@
 //! with every 256th pass.
 
 use super::{
-    links::ACKNOWLEDGED_AT_ONCE,
+    links::ACK_EVERY,
     lock::Lock,
     name::LockName,
-    state::TokenRing,
-    types::{Body, Config, Received, Timer},
+    state::{Cx, TokenRing},
+    types::{Body, Received, Timer},
 };
-use crate::protocol::Context;
 use core::time::Duration;
 
-impl Config {
-    /// Returns the longest delay of an acknowledgement, which is much shorter than the time until a repetition.
-    fn ack_delay(&self) -> Duration {
-        self.repeat / 4
-    }
-}
-
 impl TokenRing {
-    fn acknowledge_later(&mut self, cx: &mut Context<'_, Self>) {
+    /// Sets the timer for acknowledgements, which fires well before the sender repeats.
+    fn acknowledge_later(&mut self, cx: &mut Cx<'_>) {
         if !self.ack_timer_is_set {
             self.ack_timer_is_set = true;
-            cx.set_timer(Timer::Acknowledge, self.config.ack_delay());
+            cx.set_timer(Timer::Acknowledge, self.config.repeat / 4);
         }
     }
 
-    /// Acknowledges a pass that has come, or was repeated.
-    pub(super) fn acknowledge_pass(
-        &mut self,
-        number: u64,
-        again: bool,
-        cx: &mut Context<'_, Self>,
-    ) {
-        if again || number.is_multiple_of(ACKNOWLEDGED_AT_ONCE) {
+    /// Schedules the acknowledgement of a new or repeated pass.
+    pub(super) fn acknowledge_pass(&mut self, number: u64, is_repeat: bool, cx: &mut Cx<'_>) {
+        if is_repeat || number.is_multiple_of(ACK_EVERY) {
             self.ack_timer_is_set = true;
             cx.set_timer(Timer::Acknowledge, Duration::ZERO);
         } else {
@@ -49,13 +37,13 @@ impl TokenRing {
         &mut self,
         name: &LockName,
         requester: usize,
-        again: bool,
-        cx: &mut Context<'_, Self>,
+        is_repeat: bool,
+        cx: &mut Cx<'_>,
     ) {
-        let ring = self.ring.as_ref().expect("messages are of a view");
+        let ring = self.ring.as_ref().expect("messages are handled only in a view");
         let Some(lock) = self.locks.get_mut(name) else { return };
         let Some(number) = lock.waiting_request(requester) else { return };
-        if again {
+        if is_repeat {
             return ring.send(requester, Body::Recorded { lock: name.clone(), number }, cx);
         }
         if lock.unconfirmed == 0 {
@@ -66,12 +54,9 @@ impl TokenRing {
     }
 
     /// Sends all acknowledgements and confirmations that are due.
-    pub(super) fn on_acknowledge(&mut self, cx: &mut Context<'_, Self>) {
+    pub(super) fn on_acknowledge(&mut self, cx: &mut Cx<'_>) {
         self.ack_timer_is_set = false;
-        let Some(ring) = &mut self.ring else { return };
-        if ring.is_wedged() {
-            return;
-        }
+        let Some(ring) = self.ring.as_mut().filter(|ring| !ring.is_wedged()) else { return };
         for position in 0..ring.links.len() {
             if let Some(received) = ring.links[position].take_ack() {
                 ring.send(position, Body::PassAck(received), cx);
@@ -81,7 +66,7 @@ impl TokenRing {
             let Some(lock) = self.locks.get_mut(&name) else { continue };
             let unconfirmed = core::mem::take(&mut lock.unconfirmed);
             for position in (0..ring.links.len()).filter(|p| unconfirmed >> p & 1 == 1) {
-                // If the token has gone on, the requester repeats its request to the next holder.
+                // If the token has left, the requester repeats its request to the next holder.
                 if let Some(number) = lock.waiting_request(position) {
                     ring.send(position, Body::Recorded { lock: name.clone(), number }, cx);
                 }
@@ -89,13 +74,8 @@ impl TokenRing {
         }
     }
 
-    pub(super) fn on_pass_ack(
-        &mut self,
-        from: usize,
-        received: &Received,
-        cx: &mut Context<'_, Self>,
-    ) {
-        let ring = self.ring.as_mut().expect("messages are of a view");
+    pub(super) fn on_pass_ack(&mut self, from: usize, received: &Received, cx: &mut Cx<'_>) {
+        let ring = self.ring.as_mut().expect("messages are handled only in a view");
         ring.links[from].acknowledge(received);
         // There may be room for more passes now.
         self.serve_blocked(cx);

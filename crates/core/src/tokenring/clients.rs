@@ -1,23 +1,17 @@
-//! What local clients ask for: to get a lock, to release it, and to stop waiting.
+//! Commands of local clients: acquiring a lock, releasing it, and cancelling a wait.
 
 use super::{
     lock::{Lock, Request, Try, Waiter},
     name::LockName,
-    state::{Leaving, Ring, TokenRing},
+    state::{Cx, Leaving, TokenRing},
     types::{Access, Event, Refusal, Ticket, Wait},
 };
-use crate::protocol::Context;
+use crate::time::Time;
 
 impl TokenRing {
-    pub(super) fn on_lock(
-        &mut self,
-        name: LockName,
-        waiter: Waiter,
-        wait: Wait,
-        cx: &mut Context<'_, Self>,
-    ) {
-        if let Some(reason) = self.refusal(&name, waiter, wait, cx) {
-            return cx.emit(Event::Refused { lock: name, ticket: waiter.ticket, reason });
+    pub(super) fn on_lock(&mut self, name: LockName, waiter: Waiter, wait: Wait, cx: &mut Cx<'_>) {
+        if let Some(reason) = self.refusal(&name, waiter, wait, cx.now()) {
+            return cx.emit(waiter.refused(&name, reason));
         }
         match wait {
             Wait::Queue => {
@@ -29,23 +23,23 @@ impl TokenRing {
         }
     }
 
-    /// Returns why a client cannot even wait, if so.
+    /// Returns the reason to refuse a client without queueing it, if there is one.
     fn refusal(
         &mut self,
         name: &LockName,
         waiter: Waiter,
         wait: Wait,
-        cx: &Context<'_, Self>,
+        now: Time,
     ) -> Option<Refusal> {
-        if !waiter.access.is_possible() {
+        if !waiter.access.is_valid() {
             Some(Refusal::NoSuchPermits)
         } else if self.leaving != Leaving::No {
             Some(Refusal::Leaving)
-        } else if self.waiters >= self.config.waiters_max || !self.has_room(name, cx) {
+        } else if self.waiters >= self.config.waiters_max || !self.has_room(name, now) {
             Some(Refusal::TooMany)
         } else if wait == Wait::Try && self.ring.is_none() {
             Some(Refusal::NotStarted)
-        } else if wait == Wait::Try && self.ring.as_ref().is_some_and(Ring::is_wedged) {
+        } else if wait == Wait::Try && self.is_wedged() {
             Some(Refusal::NotAvailable)
         } else {
             None
@@ -53,13 +47,13 @@ impl TokenRing {
     }
 
     /// Grants a lock to its local waiters, or requests its token.
-    pub(super) fn advance(&mut self, name: &LockName, cx: &mut Context<'_, Self>) {
+    pub(super) fn advance(&mut self, name: &LockName, cx: &mut Cx<'_>) {
         let circulates = self.circulates(name);
         let Some(lock) = self.locks.get(name) else { return };
         if lock.token.is_some() {
             return self.serve(name, cx);
         }
-        if self.ring.as_ref().is_some_and(|ring| !ring.is_wedged()) {
+        if self.open_ring().is_some() {
             if !circulates && !lock.waiters.is_empty() && lock.request.is_none() {
                 self.requests += 1;
                 let request = Request { number: self.requests, recorded: false, sent: cx.now() };
@@ -70,20 +64,18 @@ impl TokenRing {
         }
     }
 
-    pub(super) fn on_unlock(&mut self, name: LockName, ticket: Ticket, cx: &mut Context<'_, Self>) {
+    pub(super) fn on_unlock(&mut self, name: LockName, ticket: Ticket, cx: &mut Cx<'_>) {
         let refused = |reason| Event::Refused { lock: name.clone(), ticket, reason };
         let Some(lock) = self.locks.get_mut(&name) else {
             return cx.emit(refused(Refusal::NotHeld));
         };
-        if let Some(grant) = lock.granted.filter(|grant| grant.ticket == ticket) {
-            lock.granted = None;
+        if let Some(grant) = lock.granted.take_if(|grant| grant.ticket == ticket) {
             lock.used = true;
-            cx.emit(Event::Released { lock: name.clone(), ticket, fence: grant.fence });
+            cx.emit(grant.released(&name));
             self.serve(&name, cx);
         } else if let Some(i) = lock.permits.iter().position(|grant| grant.ticket == ticket) {
-            let fence = lock.permits.remove(i).fence;
             lock.used = true;
-            cx.emit(Event::Released { lock: name.clone(), ticket, fence });
+            cx.emit(lock.permits.remove(i).released(&name));
             self.on_permit_ended(&name, cx);
         } else if let Some(i) = lock.waiters.iter().position(|waiter| waiter.ticket == ticket) {
             lock.waiters.remove(i);
@@ -105,14 +97,16 @@ impl TokenRing {
         name: LockName,
         ticket: Ticket,
         next: Waiter,
-        cx: &mut Context<'_, Self>,
+        cx: &mut Cx<'_>,
     ) {
-        let may_wait = self.refusal(&name, next, Wait::Queue, cx).is_none();
-        let is_last = |lock: &Lock| {
-            let has_it = lock.granted.is_some_and(|grant| grant.ticket == ticket);
-            has_it && lock.token.is_some() && !lock.is_wanted_here()
+        let may_wait = self.refusal(&name, next, Wait::Queue, cx.now()).is_none();
+        let is_only_client = |lock: &Lock| {
+            let is_holder = lock.granted.is_some_and(|grant| grant.ticket == ticket);
+            is_holder && lock.token.is_some() && !lock.is_wanted_here()
         };
-        if let Some(lock) = self.locks.get_mut(&name).filter(|lock| may_wait && is_last(lock)) {
+        if let Some(lock) =
+            self.locks.get_mut(&name).filter(|lock| may_wait && is_only_client(lock))
+        {
             // The turn is over, so other members come first.
             lock.turn_left = 0;
             lock.waiters.push_back(next);
@@ -124,18 +118,17 @@ impl TokenRing {
     }
 
     /// Grants the lock at once if that is possible, or asks the member that has the token.
-    fn try_lock(&mut self, name: LockName, waiter: Waiter, cx: &mut Context<'_, Self>) {
+    fn try_lock(&mut self, name: LockName, waiter: Waiter, cx: &mut Cx<'_>) {
         let circulates = self.circulates(&name);
         self.requests += 1;
         let attempt =
             Try { waiter, number: self.requests, deadline: cx.now() + self.config.try_timeout };
         let lock = self.lock_mut(&name);
         // Several clients may get permits at once.
-        let with_others = waiter.access != Access::Exclusive || lock.tries.is_empty();
-        let free = lock.granted.is_none() && lock.waiters.is_empty() && with_others;
+        let may_overlap = waiter.access != Access::Exclusive || lock.tries.is_empty();
+        let free = lock.granted.is_none() && lock.waiters.is_empty() && may_overlap;
         if !free || (circulates && lock.token.is_none()) {
-            let (ticket, reason) = (waiter.ticket, Refusal::NotAvailable);
-            return cx.emit(Event::Refused { lock: name, ticket, reason });
+            return cx.emit(waiter.refused(&name, Refusal::NotAvailable));
         }
         lock.tries.push(attempt);
         // Answers to earlier recalls may be out of date.

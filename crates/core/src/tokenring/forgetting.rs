@@ -1,23 +1,23 @@
 //! Idle locks are forgotten, so memory and reports grow with the locks in use, not with all names ever used.
 //!
-//! A token that nobody has used for a while goes to its home. The home drops it together with its record that the
-//! lock exists. It keeps one number for all such locks: the *floor*, the largest sequence of a forgotten token.
-//! New tokens begin after the floor, so fences grow (H10). Other members only remember where they passed the token,
-//! and who wanted it then. That is a cache.
+//! A token that is unused for a while returns to its home. The home drops it together with its
+//! record that the lock exists. It keeps one number for all such locks: the *floor*, the largest
+//! sequence of a forgotten token. New tokens begin after the floor, so fences grow (H10). Other
+//! members only cache where they passed the token and which members wanted it.
 
 use super::{
     name::LockName,
-    state::{Ring, TokenRing},
+    state::{Cx, TokenRing},
     types::Timer,
 };
-use crate::protocol::Context;
+use crate::time::Time;
 use core::time::Duration;
 
-/// How many locks are checked in one step. Clients wait no longer than that takes.
-const CHECKED_AT_ONCE: usize = 256;
+/// How many locks are checked in one step. This bounds the delay for clients.
+const CHECKS_PER_STEP: usize = 256;
 
 /// How many locks are checked to make room for another one.
-const CHECKED_FOR_ROOM: usize = 8;
+const CHECKS_FOR_ROOM: usize = 8;
 
 /// What to do with a lock that was not used for a while.
 enum Action {
@@ -31,7 +31,7 @@ enum Action {
 }
 
 impl TokenRing {
-    /// Queues all known locks for a check. A view has begun or ended.
+    /// Queues all known locks for a check, when a view begins or ends.
     pub(super) fn requeue_all(&mut self) {
         self.idle.names.clear();
         self.idle.due = 0;
@@ -44,40 +44,38 @@ impl TokenRing {
     }
 
     /// Sets the timer if there are locks to check.
-    pub(super) fn set_idle_timer(&mut self, cx: &mut Context<'_, Self>) {
+    pub(super) fn set_idle_timer(&mut self, cx: &mut Cx<'_>) {
         let Some(idle) = self.config.idle.filter(|_| !self.idle.timer_is_set) else { return };
-        if !self.idle.names.is_empty() && !self.ring.as_ref().is_some_and(Ring::is_wedged) {
+        if !self.idle.names.is_empty() && !self.is_wedged() {
             self.idle.timer_is_set = true;
             let after = if self.idle.due > 0 { Duration::ZERO } else { idle };
             cx.set_timer(Timer::Idle, after);
         }
     }
 
-    pub(super) fn on_idle(&mut self, cx: &mut Context<'_, Self>) {
+    pub(super) fn on_idle(&mut self, cx: &mut Cx<'_>) {
         self.idle.timer_is_set = false;
-        if self.ring.as_ref().is_some_and(Ring::is_wedged) {
+        if self.is_wedged() {
             // The report has to stay true (V2).
             return;
         }
         if self.idle.due == 0 {
             self.idle.due = self.idle.names.len();
         }
-        for _ in 0..self.idle.due.min(CHECKED_AT_ONCE) {
+        for _ in 0..self.idle.due.min(CHECKS_PER_STEP) {
             let Some(name) = self.idle.pop() else { return };
             self.check_use(name, cx);
         }
     }
 
-    fn check_use(&mut self, name: LockName, cx: &mut Context<'_, Self>) {
+    fn check_use(&mut self, name: LockName, cx: &mut Cx<'_>) {
         let Some(lock) = self.locks.get_mut(&name) else { return };
         let was_used = core::mem::take(&mut lock.used);
-        let action = if was_used { Action::Keep } else { self.idle_action(&name, cx) };
+        let action = if was_used { Action::Keep } else { self.idle_action(&name, cx.now()) };
         match action {
             Action::Keep => self.idle.names.push_back(name),
             Action::RecallPermits => {
-                let (ring, lock) = (self.ring.as_ref(), self.locks.get(&name));
-                if let (Some(ring), Some(token)) = (ring, lock.and_then(|lock| lock.token.as_ref()))
-                {
+                if let (Some(ring), Some(token)) = (&self.ring, &self.locks[&name].token) {
                     ring.send_recalls(&name, token, cx);
                 }
                 self.idle.names.push_back(name);
@@ -91,17 +89,17 @@ impl TokenRing {
         }
     }
 
-    fn idle_action(&self, name: &LockName, cx: &Context<'_, Self>) -> Action {
+    fn idle_action(&self, name: &LockName, now: Time) -> Action {
         let Some(lock) = self.locks.get(name) else { return Action::Keep };
-        let held = lock.guards().next().is_some();
-        if held || lock.is_wanted_here() || lock.request.is_some() || self.circulates(name) {
+        let is_in_use = lock.is_held() || lock.is_wanted_here() || lock.request.is_some();
+        if is_in_use || self.circulates(name) {
             return Action::Keep;
         }
         let Some(ring) = &self.ring else { return Action::Forget };
         let home = ring.home(name);
         // The home would create a token that does not wait for the embargo.
         let must_wait =
-            if ring.homes.are_older_half { cx.now() < lock.embargo } else { !ring.unknown_fresh };
+            if ring.homes.are_older_half { now < lock.embargo } else { !ring.unknown_fresh };
         match &lock.token {
             None if home == ring.me && lock.exists => Action::KeepRecord,
             None => Action::Forget,
@@ -110,30 +108,30 @@ impl TokenRing {
             Some(token) if !token.taken.is_empty() => Action::RecallPermits,
             Some(token) if token.fresh && must_wait => Action::Keep,
             Some(_) if home == ring.me => Action::Forget,
-            Some(_) if ring.links[home].takes_tokens() => Action::PassHome(home),
+            Some(_) if ring.links[home].accepts_tokens() => Action::PassHome(home),
             Some(_) => Action::Keep,
         }
     }
 
     /// Forgets a lock. The sequence of a forgotten token raises the floor (H9, H10).
     fn forget(&mut self, name: &LockName) {
-        let lock = self.locks.remove(name);
         self.to_repeat.remove(name);
         self.blocked.remove(name);
-        let token = lock.and_then(|lock| lock.token);
-        let (Some(token), Some(ring)) = (token, &mut self.ring) else { return };
-        ring.floor = ring.floor.max(token.sequence);
+        let token = self.locks.remove(name).and_then(|lock| lock.token);
+        if let (Some(token), Some(ring)) = (token, &mut self.ring) {
+            ring.floor = ring.floor.max(token.sequence);
+        }
     }
 
     /// Returns whether this member can remember a lock, after forgetting a cached one if necessary.
-    pub(super) fn has_room(&mut self, name: &LockName, cx: &Context<'_, Self>) -> bool {
+    pub(super) fn has_room(&mut self, name: &LockName, now: Time) -> bool {
         if self.locks.contains_key(name) || self.locks.len() < self.config.locks_max {
             return true;
         }
-        for _ in 0..CHECKED_FOR_ROOM.min(self.idle.names.len()) {
+        for _ in 0..CHECKS_FOR_ROOM.min(self.idle.names.len()) {
             let Some(other) = self.idle.pop() else { break };
             let is_cache = self.locks.get(&other).is_some_and(|lock| lock.token.is_none())
-                && matches!(self.idle_action(&other, cx), Action::Forget);
+                && matches!(self.idle_action(&other, now), Action::Forget);
             if is_cache {
                 self.forget(&other);
                 return true;

@@ -1,27 +1,28 @@
-//! Grants: which client gets a lock next, and when its token goes on.
+//! Grants locks to local waiters, and decides when to pass a token on.
 
 use super::{
     fences::SEQUENCE_BITS,
     lock::{Grant, Lock, Waiter},
     name::LockName,
-    state::{Ring, TokenRing},
+    state::{Cx, Ring, TokenRing},
     types::{Access, Event, Refusal, Timer, Token},
 };
-use crate::{mutation::Mutation, protocol::Context, time::Time, view::VIEWS_MAX};
+use crate::{mutation::Mutation, time::Time, view::VIEWS_MAX};
 
 impl TokenRing {
     /// Decides what happens to a token that is here and not in use.
-    pub(super) fn serve(&mut self, name: &LockName, cx: &mut Context<'_, Self>) {
+    pub(super) fn serve(&mut self, name: &LockName, cx: &mut Cx<'_>) {
         // A client with a permit does not keep the token, so there may be more to grant.
         while self.serve_one(name, cx) {}
     }
 
-    /// Grants the lock, passes its token on, or leaves the token here. Returns whether there is more to decide.
-    fn serve_one(&mut self, name: &LockName, cx: &mut Context<'_, Self>) -> bool {
+    /// Grants the lock, passes its token on, or leaves it here. Returns true if another waiter may
+    /// be served.
+    fn serve_one(&mut self, name: &LockName, cx: &mut Cx<'_>) -> bool {
         let circulates = self.circulates(name);
         let Some(lock) = self.locks.get(name) else { return false };
         let Some(token) = &lock.token else { return false };
-        let ring = self.ring.as_ref().expect("a token is in a view");
+        let ring = self.ring.as_ref().expect("tokens exist only in a view");
         let held = lock.granted.is_some() && !cx.has(Mutation::PassedWhileHeld);
         if held || ring.is_wedged() {
             return false;
@@ -38,7 +39,7 @@ impl TokenRing {
             {
                 return match lock.admits(token, access) {
                     Ok(slot) => self.grant(name, slot, cx),
-                    Err(obstacle) => self.withhold(name, obstacle, cx),
+                    Err(obstacle) => self.recall_or_refuse(name, obstacle, cx),
                 };
             }
             self.postpone(name, cx);
@@ -66,11 +67,11 @@ impl TokenRing {
     }
 
     /// Returns whether this token may be granted here and now (H10; §4, rules 3 and 4).
-    fn may_grant(&self, ring: &Ring, lock: &Lock, token: &Token, cx: &Context<'_, Self>) -> bool {
+    fn may_grant(&self, ring: &Ring, lock: &Lock, token: &Token, cx: &Cx<'_>) -> bool {
         let now = cx.now();
         let leased = now < ring.lease.deadline(now) || cx.has(Mutation::GrantsWithoutLease);
         let embargoed = self.embargo_of(lock).is_some_and(|end| now < end);
-        leased && !embargoed && !ring.is_wedged() && !ring.has_used_up(token)
+        leased && !embargoed && !ring.is_wedged() && !ring.fences_exhausted(token)
     }
 
     /// Returns the end of the embargo of a lock, if this member has its token, and the token is fresh (§4, rule 4).
@@ -79,13 +80,14 @@ impl TokenRing {
         Some(if ring.homes.are_older_half { lock.embargo } else { self.embargo })
     }
 
-    /// Decides when to look again at a token that is wanted here, but may not be granted yet. Clients that do not
-    /// want to wait are refused during an embargo.
-    fn postpone(&mut self, name: &LockName, cx: &mut Context<'_, Self>) {
+    /// Schedules another attempt for a token that is wanted here but may not be granted yet.
+    /// Refuses tries during an embargo.
+    fn postpone(&mut self, name: &LockName, cx: &mut Cx<'_>) {
         let embargo = self.embargo_of(&self.locks[name]).filter(|end| cx.now() < *end);
-        let lock = self.locks.get_mut(name).expect("the caller has it");
-        let has_used_up = |ring: &Ring| lock.token.as_ref().is_some_and(|it| ring.has_used_up(it));
-        if self.ring.as_ref().is_some_and(has_used_up) {
+        let lock = self.locks.get_mut(name).expect("the lock is known");
+        let fences_exhausted =
+            |ring: &Ring| lock.token.as_ref().is_some_and(|it| ring.fences_exhausted(it));
+        if self.ring.as_ref().is_some_and(fences_exhausted) {
             lock.refuse_tries(name, cx);
             cx.emit(Event::FencesUsedUp);
         }
@@ -106,12 +108,12 @@ impl TokenRing {
     }
 
     /// Grants the locks whose embargo is over.
-    pub(super) fn on_embargo(&mut self, cx: &mut Context<'_, Self>) {
+    pub(super) fn on_embargo(&mut self, cx: &mut Cx<'_>) {
         self.embargo_timer = None;
         self.serve_blocked(cx);
     }
 
-    pub(super) fn serve_blocked(&mut self, cx: &mut Context<'_, Self>) {
+    pub(super) fn serve_blocked(&mut self, cx: &mut Cx<'_>) {
         for name in core::mem::take(&mut self.blocked) {
             self.serve(&name, cx);
         }
@@ -119,9 +121,9 @@ impl TokenRing {
 
     /// Without a lease, passes the tokens that other members want.
     ///
-    /// This does not happen at once. The next member may have no lease either, and return the token. And this member
-    /// may first learn that others have replaced the token.
-    pub(super) fn pass_blocked(&mut self, cx: &mut Context<'_, Self>) {
+    /// The caller waits for the repetition timer first. The next member may have no lease either
+    /// and return the token, and this member may yet learn that the token was replaced.
+    pub(super) fn pass_blocked(&mut self, cx: &mut Cx<'_>) {
         if self.has_lease(cx.now()) {
             return;
         }
@@ -136,8 +138,8 @@ impl TokenRing {
         }
     }
 
-    /// Lets a circulating token go on.
-    pub(super) fn on_hold(&mut self, cx: &mut Context<'_, Self>) {
+    /// Passes a circulating token on after its hold time.
+    pub(super) fn on_hold(&mut self, cx: &mut Cx<'_>) {
         let name = LockName::default_lock();
         if let Some(lock) = self.locks.get_mut(&name) {
             lock.turn_left = 0;
@@ -147,39 +149,34 @@ impl TokenRing {
 
     /// Takes the next local client of a lock out of the queue.
     pub(super) fn pop_waiter(&mut self, name: &LockName) -> Waiter {
-        let lock = self.locks.get_mut(name).expect("the caller has it");
-        match lock.waiters.pop_front() {
-            Some(waiter) => {
-                self.waiters -= 1;
-                waiter
-            }
-            None => lock.tries.remove(0).waiter,
-        }
+        let lock = self.locks.get_mut(name).expect("the lock is known");
+        let Some(waiter) = lock.waiters.pop_front() else { return lock.tries.remove(0).waiter };
+        self.waiters -= 1;
+        waiter
     }
 
     /// Grants the lock, or this permit of it, to the next local client. Returns whether the token is still free.
-    fn grant(&mut self, name: &LockName, slot: u16, cx: &mut Context<'_, Self>) -> bool {
+    fn grant(&mut self, name: &LockName, slot: u16, cx: &mut Cx<'_>) -> bool {
         let circulates = self.circulates(name);
         let turn = self.turn(name);
-        let ring = self.ring.as_ref().expect("a token is in a view");
+        let ring = self.ring.as_ref().expect("tokens exist only in a view");
         let view = ring.view.number;
-        let start = if cx.has(Mutation::ViewNotInFence) { 0 } else { ring.first_sequence };
-        let Waiter { ticket, access } = self.pop_waiter(name);
-        let lock = self.locks.get_mut(name).expect("the caller has it");
+        let (fence_view, start) =
+            if cx.has(Mutation::ViewNotInFence) { (1, 0) } else { (view, ring.first_sequence) };
+        let waiter @ Waiter { ticket, access } = self.pop_waiter(name);
+        let lock = self.locks.get_mut(name).expect("the lock is known");
         if access == Access::Exclusive {
             lock.refuse_tries(name, cx);
         }
         lock.used = true;
         let is_free = lock.token.as_ref().is_some_and(|token| lock.is_free(token));
-        let token = lock.token.as_mut().expect("the caller has seen it");
+        let token = lock.token.as_mut().expect("the token is here");
         if view > VIEWS_MAX {
             // H10: no view has larger fences.
             lock.refuse_tries(name, cx);
-            let waiters = core::mem::take(&mut lock.waiters);
-            self.waiters -= waiters.len();
-            for ticket in waiters.into_iter().map(|waiter| waiter.ticket).chain([ticket]) {
-                let reason = Refusal::FencesUsedUp;
-                cx.emit(Event::Refused { lock: name.clone(), ticket, reason });
+            self.waiters -= lock.waiters.len();
+            for waiter in lock.waiters.drain(..).chain([waiter]) {
+                cx.emit(waiter.refused(name, Refusal::FencesUsedUp));
             }
             return false;
         }
@@ -193,8 +190,7 @@ impl TokenRing {
             // If no other member can take the token, another turn begins. Readers use up no turns.
             lock.turn_left = if lock.turn_left == 0 { turn } else { lock.turn_left } - 1;
         }
-        let view = if cx.has(Mutation::ViewNotInFence) { 1 } else { view };
-        let fence = (view - 1) << SEQUENCE_BITS | token.sequence;
+        let fence = (fence_view - 1) << SEQUENCE_BITS | token.sequence;
         let grant = Grant { ticket, fence, access, slot, since: cx.now() };
         let has_permit = access != Access::Exclusive;
         if has_permit {
@@ -214,7 +210,7 @@ impl TokenRing {
 impl Ring {
     /// Returns whether the lock of this token has used up the fences of the view. Only the next view has larger
     /// ones (H10).
-    fn has_used_up(&self, token: &Token) -> bool {
+    fn fences_exhausted(&self, token: &Token) -> bool {
         token.sequence + 1 >= 1 << SEQUENCE_BITS && self.view.number <= VIEWS_MAX
     }
 }

@@ -1,11 +1,11 @@
-//! Guards: what a client holds while it has a lock. A guard that has become invalid stays invalid (H7).
+//! Guards represent the clients that hold a lock. An invalid guard stays invalid (H7).
 
 use super::{
     name::LockName,
-    state::TokenRing,
-    types::{Event, Loss, Ticket},
+    state::{Cx, TokenRing},
+    types::{Loss, Ticket},
 };
-use crate::{protocol::Context, time::Time};
+use crate::time::Time;
 use alloc::vec::Vec;
 
 impl TokenRing {
@@ -28,19 +28,19 @@ impl TokenRing {
     }
 
     /// Returns how many local clients wait for this lock.
-    pub(crate) fn waiters_of(&self, name: &LockName) -> usize {
+    pub(crate) fn waiter_count(&self, name: &LockName) -> usize {
         self.locks.get(name).map_or(0, |lock| lock.waiters.len())
     }
 
     /// Drops all guards if the lease is over, and serves others that want these locks.
-    pub(super) fn expire_guards(&mut self, cx: &mut Context<'_, Self>) {
+    pub(super) fn expire_guards(&mut self, cx: &mut Cx<'_>) {
         for name in self.drop_expired_guards(cx) {
             self.on_permit_ended(&name, cx);
         }
     }
 
     /// Drops all guards if the lease is over, and returns their locks. Their tokens stay here.
-    pub(super) fn drop_expired_guards(&mut self, cx: &mut Context<'_, Self>) -> Vec<LockName> {
+    pub(super) fn drop_expired_guards(&mut self, cx: &mut Cx<'_>) -> Vec<LockName> {
         if self.has_lease(cx.now()) {
             return Vec::new();
         }
@@ -48,20 +48,13 @@ impl TokenRing {
     }
 
     /// Drops all guards, and returns their locks.
-    pub(super) fn drop_guards(
-        &mut self,
-        reason: Loss,
-        cx: &mut Context<'_, Self>,
-    ) -> Vec<LockName> {
+    pub(super) fn drop_guards(&mut self, reason: Loss, cx: &mut Cx<'_>) -> Vec<LockName> {
         let mut lost = Vec::new();
         for (name, lock) in &mut self.locks {
-            if lock.guards().next().is_some() {
+            if lock.is_held() {
                 lost.push(name.clone());
             }
-            for grant in lock.granted.take().into_iter().chain(lock.permits.drain(..)) {
-                let (ticket, fence) = (grant.ticket, grant.fence);
-                cx.emit(Event::Lost { lock: name.clone(), ticket, fence, reason });
-            }
+            lock.take_guards().for_each(|grant| cx.emit(grant.lost(name, reason)));
         }
         lost
     }

@@ -10,8 +10,8 @@ use alloc::vec::Vec;
 
 /// The members of a view that are homes of locks.
 ///
-/// These are the older half, if all members know rules 2. A member that restarts again and again is then no
-/// home, so some other member knows each lock that it can have held.
+/// If all members know rules 2, only the older half are homes. A member that restarts repeatedly is
+/// then no home, so another member knows each lock that it may have held.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Homes {
     /// One bit per position.

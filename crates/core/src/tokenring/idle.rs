@@ -1,10 +1,10 @@
-//! The queue of locks that are checked for use from time to time, and forgotten if nobody uses them.
+//! The queue of locks that are checked periodically, and forgotten if they are unused.
 
 use super::{lock::Lock, name::LockName};
 use alloc::collections::VecDeque;
 
-/// A queue shrinks only if it has room for more names than this.
-const ROOM_MIN: usize = 64;
+/// The queue does not shrink below this capacity.
+const CAPACITY_MIN: usize = 64;
 
 /// The locks that may be forgotten, in the order of their checks.
 ///
@@ -29,9 +29,9 @@ impl IdleQueue {
     pub(super) fn pop(&mut self) -> Option<LockName> {
         self.due = self.due.saturating_sub(1);
         // A burst of locks leaves a large buffer behind.
-        let room = self.names.capacity();
-        if room > ROOM_MIN && self.names.len() < room / 4 {
-            self.names.shrink_to(room / 2);
+        let capacity = self.names.capacity();
+        if capacity > CAPACITY_MIN && self.names.len() < capacity / 4 {
+            self.names.shrink_to(capacity / 2);
         }
         self.names.pop_front()
     }

@@ -1,4 +1,4 @@
-//! How a view ends for this member, and how the next one begins (§4, V2).
+//! Ends a view at this member, and installs the next one (§4, V2).
 
 use super::{
     fences::first_sequence,
@@ -7,13 +7,12 @@ use super::{
     links::Link,
     lock::{Grant, Lock},
     name::LockName,
-    placement::goes_on,
-    state::{Leaving, Ring, TokenRing},
+    placement::position_in_next,
+    state::{Cx, Leaving, Ring, TokenRing},
     types::{Event, Known, Loss, Mode, Placement, Refusal, Report, Sent, Taken, Timer, Token},
 };
 use crate::{
     mutation::Mutation,
-    protocol::Context,
     time::{Time, longest_elsewhere},
     view::View,
 };
@@ -30,8 +29,8 @@ impl TokenRing {
 
     /// Freezes this member, so that its report stays true (V2, H6). It grants, passes, accepts and acknowledges
     /// nothing more in this view. Clients may still release locks, and queue.
-    pub(super) fn on_wedge(&mut self, cx: &mut Context<'_, Self>) {
-        if self.ring.as_ref().is_none_or(Ring::is_wedged) {
+    pub(super) fn on_wedge(&mut self, cx: &mut Cx<'_>) {
+        if self.open_ring().is_none() {
             return;
         }
         self.drop_expired_guards(cx);
@@ -41,15 +40,13 @@ impl TokenRing {
         ring.lease.promised = Some(cx.now());
         ring.wedged = Some(report);
         self.cancel_view_timers(cx);
-        self.set_lease_timer_for_guards(cx);
+        self.watch_guards(cx);
     }
 
     fn new_report(&self) -> Report {
         let ring = self.ring.as_ref().expect("checked by the caller");
-        let held = self
-            .locks
-            .iter()
-            .filter_map(|(name, lock)| Some(Known::of(name, lock.token.as_ref()?)));
+        let tokens =
+            self.locks.iter().filter_map(|(name, lock)| Some((name, lock.token.as_ref()?)));
         let sent = ring.links.iter().enumerate().flat_map(|(to, link)| {
             link.in_flight().map(move |(number, name, token)| Sent {
                 to: to as u16,
@@ -58,10 +55,10 @@ impl TokenRing {
             })
         });
         let is_home = |(name, lock): &(&LockName, &Lock)| lock.exists && ring.home(name) == ring.me;
-        let guarded = || self.locks.iter().filter(|(_, lock)| lock.guards().next().is_some());
+        let guarded = || self.locks.iter().filter(|(_, lock)| lock.is_held());
         let permits = guarded().filter_map(|(name, lock)| lock.reported_permits(name, ring.me));
         Report {
-            held: held.collect(),
+            held: tokens.map(|(name, token)| Known::of(name, token)).collect(),
             sent: sent.collect(),
             received: ring.links.iter().map(Link::received).collect(),
             home: self.locks.iter().filter(is_home).map(|(name, _)| name.clone()).collect(),
@@ -75,14 +72,14 @@ impl TokenRing {
         view: View,
         placement: &Placement,
         joins: bool,
-        cx: &mut Context<'_, Self>,
+        cx: &mut Cx<'_>,
     ) {
         let Some(me) = view.position(self.config.me) else { return };
         if self.ring.as_ref().is_some_and(|ring| ring.view.number >= view.number) {
             return;
         }
         if joins {
-            // Nothing counts that this instance had before (H7).
+            // A new member keeps no guards or tokens from before (H7).
             self.on_out(cx);
         }
         // Expired guards are dropped first, so that a new lease does not make them valid again (H7).
@@ -119,18 +116,13 @@ impl TokenRing {
 
     /// Starts the wait after which no guard of a lost instance can be valid (§4, rule 4). A new member does not know
     /// when the last instance was lost, so it always waits.
-    fn set_embargo(
-        &mut self,
-        view: &View,
-        placement: &Placement,
-        joins: bool,
-        cx: &Context<'_, Self>,
-    ) {
+    fn set_embargo(&mut self, view: &View, placement: &Placement, joins: bool, cx: &Cx<'_>) {
         let lost = placement.lost && !cx.has(Mutation::NoEmbargo);
         if view.number > 1 && (lost || joins) {
             self.embargo = self.embargo.max(cx.now() + longest_elsewhere(view.lease));
         }
-        // Even without a loss: a view with an earlier version may forget a lock that still has to wait.
+        // This applies even without a loss, because a view with a member of version 0.1 may forget
+        // a lock that is still under embargo.
         if joins || placement.unknown_fresh {
             self.unknown_embargo = self.embargo;
         }
@@ -141,7 +133,8 @@ impl TokenRing {
     fn continued_embargoes(&self, next: &View) -> BTreeMap<LockName, Time> {
         let Some(ring) = &self.ring else { return BTreeMap::new() };
         let continues = |(_, lock): &(&LockName, &Lock)| {
-            let has_gone = |taken: &Taken| goes_on(&ring.view, taken.at.into(), next).is_none();
+            let has_gone =
+                |taken: &Taken| position_in_next(&ring.view, taken.at.into(), next).is_none();
             let token = lock.token.as_ref().filter(|token| token.fresh);
             token.is_some_and(|token| !token.taken.iter().any(has_gone))
         };
@@ -159,8 +152,8 @@ impl TokenRing {
         replaced.map(|placed| placed.lock.clone()).collect()
     }
 
-    /// Drops what belongs to the old view. Only clients stay.
-    fn end_view(&mut self, cx: &mut Context<'_, Self>) {
+    /// Drops the state of the old view, except for the clients.
+    fn end_view(&mut self, cx: &mut Cx<'_>) {
         self.refuse_all_tries(cx);
         if self.ring.is_some() {
             self.cancel_view_timers(cx);
@@ -171,7 +164,7 @@ impl TokenRing {
         self.waiting_for = None;
     }
 
-    fn cancel_view_timers(&mut self, cx: &mut Context<'_, Self>) {
+    fn cancel_view_timers(&mut self, cx: &mut Cx<'_>) {
         if core::mem::take(&mut self.ack_timer_is_set) {
             cx.cancel_timer(Timer::Acknowledge);
         }
@@ -180,7 +173,7 @@ impl TokenRing {
         }
     }
 
-    fn refuse_all_tries(&mut self, cx: &mut Context<'_, Self>) {
+    fn refuse_all_tries(&mut self, cx: &mut Cx<'_>) {
         for (name, lock) in &mut self.locks {
             lock.refuse_tries(name, cx);
         }
@@ -191,15 +184,12 @@ impl TokenRing {
         &mut self,
         placement: &Placement,
         embargoes: &BTreeMap<LockName, Time>,
-        cx: &mut Context<'_, Self>,
+        cx: &mut Cx<'_>,
     ) {
         self.drop_misplaced_guards(placement, cx);
         let ring = self.ring.as_ref().expect("just installed");
         let (me, n) = (ring.me, ring.view.len());
-        self.locks.retain(|_, lock| {
-            lock.begin_view(n);
-            lock.has_clients()
-        });
+        self.reset_locks(n);
         for placed in &placement.tokens {
             let ring = self.ring.as_ref().expect("just installed");
             let at = usize::from(placed.at);
@@ -208,7 +198,7 @@ impl TokenRing {
                 let (kind, taken) = (placed.kind, placed.taken.clone());
                 let token = Token { kind, taken, ..Token::new(n, placed.hops, placed.fresh) };
                 let embargo = embargoes.get(&placed.lock).copied().unwrap_or(self.embargo);
-                self.lock_mut(&placed.lock).take_in(token, me, turn, embargo);
+                self.lock_mut(&placed.lock).accept_token(token, me, turn, embargo);
             } else if ring.home(&placed.lock) == me {
                 // The home must not create a second token (H2).
                 let lock = self.lock_mut(&placed.lock);
@@ -219,86 +209,74 @@ impl TokenRing {
     }
 
     /// Drops the guards whose token was placed elsewhere, and the permits that no token lists.
-    fn drop_misplaced_guards(&mut self, placement: &Placement, cx: &mut Context<'_, Self>) {
+    fn drop_misplaced_guards(&mut self, placement: &Placement, cx: &mut Cx<'_>) {
         let me = self.ring.as_ref().expect("just installed").me;
         let is_here = |at: u16| usize::from(at) == me;
-        let here: BTreeSet<&LockName> = placement
-            .tokens
-            .iter()
-            .filter(|placed| is_here(placed.at) && !placed.fresh)
-            .map(|placed| &placed.lock)
-            .collect();
+        let kept = placement.tokens.iter().filter(|placed| is_here(placed.at) && !placed.fresh);
+        let kept: BTreeSet<&LockName> = kept.map(|placed| &placed.lock).collect();
         let taken = placement.tokens.iter().filter_map(|placed| {
-            let own = placed.taken.iter().find(|taken| is_here(taken.at));
-            Some((&placed.lock, own?))
+            Some((&placed.lock, placed.taken.iter().find(|taken| is_here(taken.at))?))
         });
         let taken: BTreeMap<&LockName, &Taken> = taken.collect();
         for (name, lock) in &mut self.locks {
-            if let Some(grant) = lock.granted.filter(|_| !here.contains(name)) {
-                lock.granted = None;
-                let (lock, ticket, fence) = (name.clone(), grant.ticket, grant.fence);
-                cx.emit(Event::Lost { lock, ticket, fence, reason: Loss::Elsewhere });
-            }
+            let misplaced = lock.granted.take_if(|_| !kept.contains(name));
             // A permit that the token does not list excludes nobody (H8).
-            let listed = |grant: &mut Grant| taken.get(name).is_some_and(|taken| taken.has(grant));
-            for Grant { ticket, fence, .. } in lock.permits.extract_if(.., |grant| !listed(grant)) {
-                let (lock, reason) = (name.clone(), Loss::Elsewhere);
-                cx.emit(Event::Lost { lock, ticket, fence, reason });
+            let is_listed = |grant: &Grant| taken.get(name).is_some_and(|taken| taken.has(grant));
+            let unlisted = lock.permits.extract_if(.., |grant| !is_listed(grant));
+            for grant in misplaced.into_iter().chain(unlisted) {
+                cx.emit(grant.lost(name, Loss::Elsewhere));
             }
         }
     }
 
     /// Sends the first stamps of the view, and serves or requests all locks that are wanted here.
-    fn begin_view(&mut self, cx: &mut Context<'_, Self>) {
+    fn begin_view(&mut self, cx: &mut Cx<'_>) {
         let ring = self.ring.as_ref().expect("just installed");
         for position in &ring.order {
             ring.send_stamp(*position, true, cx);
         }
-        let names: Vec<LockName> = self.locks.keys().cloned().collect();
-        for name in names {
+        for name in self.known().cloned().collect::<Vec<_>>() {
             self.advance(&name, cx);
         }
-        self.set_lease_timer_for_guards(cx);
+        self.watch_guards(cx);
     }
 
-    /// Drops all guards, because the group goes on without this instance (H7). Waiting clients keep their places.
-    pub(super) fn on_out(&mut self, cx: &mut Context<'_, Self>) {
+    /// Drops all guards, because the group continues without this instance (H7). Waiting clients keep their places.
+    pub(super) fn on_out(&mut self, cx: &mut Cx<'_>) {
         self.drop_guards(Loss::Excluded, cx);
         self.end_view(cx);
         self.ring = None;
+        self.reset_locks(0);
+        self.requeue_all();
+    }
+
+    /// Keeps only the locks with local clients, and resets them for a view of this size.
+    fn reset_locks(&mut self, members: usize) {
         self.locks.retain(|_, lock| {
-            lock.begin_view(0);
+            lock.begin_view(members);
             lock.has_clients()
         });
-        self.requeue_all();
     }
 
     /// Dismisses all clients. Other members still get the tokens that they want, and the next view places the rest.
     ///
     /// Abandoned guards stay in the report, so that the next view waits for their end (§4, rule 4).
-    pub(super) fn on_leave(&mut self, cx: &mut Context<'_, Self>) {
+    pub(super) fn on_leave(&mut self, cx: &mut Cx<'_>) {
         let before = core::mem::replace(&mut self.leaving, Leaving::Yes);
         if before == Leaving::Yes {
             return;
         }
-        let mut dismissed = 0;
         for (name, lock) in &mut self.locks {
             if before != Leaving::Abandoning {
-                for grant in lock.granted.take().into_iter().chain(lock.permits.drain(..)) {
-                    let (lock, ticket, fence) = (name.clone(), grant.ticket, grant.fence);
-                    cx.emit(Event::Released { lock, ticket, fence });
-                }
+                lock.take_guards().for_each(|grant| cx.emit(grant.released(name)));
             }
-            dismissed += lock.waiters.len();
+            self.waiters -= lock.waiters.len();
             let tries = lock.tries.drain(..).map(|attempt| attempt.waiter);
-            for ticket in lock.waiters.drain(..).chain(tries).map(|waiter| waiter.ticket) {
-                let reason = Refusal::Leaving;
-                cx.emit(Event::Refused { lock: name.clone(), ticket, reason });
+            for waiter in lock.waiters.drain(..).chain(tries) {
+                cx.emit(waiter.refused(name, Refusal::Leaving));
             }
         }
-        self.waiters -= dismissed;
-        let names: Vec<LockName> = self.locks.keys().cloned().collect();
-        for name in names {
+        for name in self.known().cloned().collect::<Vec<_>>() {
             self.on_permit_ended(&name, cx);
         }
     }

@@ -1,8 +1,9 @@
-//! The lease (§4): until when this member may grant locks.
+//! The lease, which limits how long this member may grant locks (§4).
 //!
-//! Members exchange readings of their own clocks. If a quorum has returned a reading of this member, none of them was
-//! wedged when the reading was made, so no view without this member can have begun before. Only readings of the same
-//! clock are compared. A message that is delayed in some buffer brings back an old reading (H5).
+//! Members exchange readings of their own clocks. If a quorum has returned a reading of this
+//! member, none of them was wedged at that time, so no view without this member can have begun
+//! earlier. Only readings of the same clock are compared, so a delayed message cannot extend the
+//! lease (H5).
 
 use crate::{time::Time, view::View};
 use alloc::{vec, vec::Vec};
@@ -25,7 +26,8 @@ pub(super) struct Lease {
 }
 
 impl Lease {
-    /// Installing a view does not extend the lease: `deadline` is that of the view before.
+    /// Creates the lease for a view. Installing a view does not extend the lease, so `deadline` is
+    /// that of the previous view.
     pub(super) fn new(view: &View, me: usize, deadline: Time) -> Self {
         Self {
             length: view.lease,
@@ -63,8 +65,8 @@ impl Lease {
     /// Returns the newest reading that a quorum has returned. The own vote is never older.
     fn newest_at_quorum(&self, view: &View, me: usize) -> Option<Time> {
         let is_enough = |since: Time| {
-            let had = |p: &usize| *p != me && self.returned[*p] >= since;
-            let quorum = (0..view.len()).filter(had).fold(1 << me, |all, p| all | 1 << p);
+            let has_returned = |p: &usize| *p != me && self.returned[*p] >= since;
+            let quorum = (0..view.len()).filter(has_returned).fold(1 << me, |all, p| all | 1 << p);
             view.is_quorum(quorum)
         };
         let returned = self.returned.iter().copied().filter(|reading| *reading > Time::ZERO);
@@ -77,7 +79,7 @@ impl Lease {
     }
 
     /// Returns whether a peer has not yet returned a reading in this view.
-    pub(super) fn lacks_answer_of(&self, peer: usize) -> bool {
+    pub(super) fn awaits_echo_from(&self, peer: usize) -> bool {
         !self.is_quorum && self.returned[peer] == Time::ZERO
     }
 }

@@ -1,4 +1,4 @@
-//! Numbered passes: each token arrives exactly once, however often its message does (H1, H9).
+//! Numbers the passes on a link, so that each token is accepted exactly once (H1, H9).
 
 use super::{
     name::LockName,
@@ -14,8 +14,9 @@ use core::time::Duration;
 /// How many passes to one peer may be unacknowledged, and how far beyond a gap a pass is accepted.
 pub(super) const WINDOW: u64 = 4096;
 
-/// Passes with a multiple of this number are acknowledged at once, long before the window is full.
-pub(super) const ACKNOWLEDGED_AT_ONCE: u64 = WINDOW / 16;
+/// Every pass whose number is a multiple of this is acknowledged at once, long before the window is
+/// full.
+pub(super) const ACK_EVERY: u64 = WINDOW / 16;
 
 /// The passes to one peer, and from it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -48,7 +49,7 @@ impl Link {
     }
 
     /// Returns whether a token may be passed to the peer (H16).
-    pub(super) fn takes_tokens(&self) -> bool {
+    pub(super) fn accepts_tokens(&self) -> bool {
         self.up && (self.unacknowledged.len() as u64) < WINDOW
     }
 

@@ -1,8 +1,8 @@
-//! What a member remembers of one lock.
+//! The state of one lock at one member.
 
 use super::{
     name::LockName,
-    types::{Access, Event, Kind, Refusal, Ticket, Token},
+    types::{Access, Event, Kind, Loss, Refusal, Ticket, Token},
 };
 use crate::{
     protocol::{Context, Protocol},
@@ -11,7 +11,7 @@ use crate::{
 use alloc::{collections::VecDeque, vec, vec::Vec};
 
 /// One lock, as this member knows it.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Lock {
     /// The token, if this member has it.
     pub(super) token: Option<Token>,
@@ -19,13 +19,13 @@ pub(super) struct Lock {
     pub(super) embargo: Time,
     /// Whether the lock has a token somewhere, so that the home does not create another one (H2).
     pub(super) exists: bool,
-    /// The guard of the local client that has the lock, and with it the token.
+    /// The guard of the local exclusive holder, which keeps the token here.
     pub(super) granted: Option<Grant>,
     /// The permits of local clients, the newest last. The token may be elsewhere.
     pub(super) permits: Vec<Grant>,
-    /// The member with the token waits for permits of this node.
+    /// Set while the member with the token waits for permits of this member.
     pub(super) recalled: Option<Recalled>,
-    /// This member has the token, and waits for permits of others.
+    /// Set while this member has the token and waits for permits of others.
     pub(super) recall: Option<Recall>,
     /// Local clients that wait, first come, first served.
     pub(super) waiters: VecDeque<Waiter>,
@@ -35,13 +35,13 @@ pub(super) struct Lock {
     pub(super) request: Option<Request>,
     /// By position: the newest request that has passed here (§5, rule 2).
     pub(super) wanted: Vec<u64>,
-    /// Where this member has passed the token, or the placement of the view says that it is.
+    /// The last known position of the token: the receiver of the last pass, or its initial place.
     pub(super) passed_to: Option<usize>,
     /// The number of the last pass from here, or 0.
     pub(super) pass_number: u64,
     /// One bit for each member whose request is in the token, but was not confirmed yet.
     pub(super) unconfirmed: u64,
-    /// How many more local waiters are served before the token goes on.
+    /// How many more local waiters are served before the token is passed on.
     pub(super) turn_left: usize,
     /// The hops of a circulating token when it was last here.
     pub(super) hops: u64,
@@ -106,27 +106,7 @@ pub(super) struct Recalled {
 impl Lock {
     /// Returns an unknown lock in a view of this many members.
     pub(super) fn new(members: usize) -> Self {
-        Self {
-            token: None,
-            embargo: Time::ZERO,
-            exists: false,
-            granted: None,
-            permits: Vec::new(),
-            recalled: None,
-            recall: None,
-            waiters: VecDeque::new(),
-            tries: Vec::new(),
-            request: None,
-            wanted: vec![0; members],
-            passed_to: None,
-            pass_number: 0,
-            unconfirmed: 0,
-            turn_left: 0,
-            hops: 0,
-            sequence: 0,
-            used: false,
-            queued: false,
-        }
+        Self { wanted: vec![0; members], ..Self::default() }
     }
 
     /// Forgets everything but local clients, when a view of this many members begins.
@@ -138,7 +118,17 @@ impl Lock {
 
     /// Returns whether a local client has the lock, or waits for it.
     pub(super) fn has_clients(&self) -> bool {
-        self.granted.is_some() || !self.permits.is_empty() || !self.waiters.is_empty()
+        self.is_held() || !self.waiters.is_empty()
+    }
+
+    /// Returns whether a local client has the lock or a permit.
+    pub(super) fn is_held(&self) -> bool {
+        self.granted.is_some() || !self.permits.is_empty()
+    }
+
+    /// Removes the guards of local clients, and returns them.
+    pub(super) fn take_guards(&mut self) -> impl Iterator<Item = Grant> {
+        self.granted.take().into_iter().chain(self.permits.drain(..))
     }
 
     /// Returns the guards of local clients.
@@ -152,8 +142,7 @@ impl Lock {
         P: Protocol<Event = Event>,
     {
         for attempt in self.tries.drain(..) {
-            let (lock, ticket) = (name.clone(), attempt.waiter.ticket);
-            cx.emit(Event::Refused { lock, ticket, reason: Refusal::NotAvailable });
+            cx.emit(attempt.waiter.refused(name, Refusal::NotAvailable));
         }
     }
 
@@ -174,7 +163,7 @@ impl Lock {
         }
     }
 
-    /// Returns what the next local client wants.
+    /// Returns the access that the next local client wants.
     pub(super) fn next_access(&self) -> Access {
         let tries = self.tries.iter().map(|attempt| &attempt.waiter);
         self.waiters.iter().chain(tries).next().map_or(Access::default(), |waiter| waiter.access)
@@ -189,9 +178,9 @@ impl Lock {
         }
     }
 
-    /// Receives the token, and adds the requests recorded here. A turn of member `me` begins, which serves all of
-    /// its requests so far. If the token is fresh, it waits for the end of the embargo.
-    pub(super) fn take_in(&mut self, mut token: Token, me: usize, turn: usize, embargo: Time) {
+    /// Takes the token, and adds the requests recorded here. This starts a turn of member `me`,
+    /// which serves all of its requests so far. A fresh token waits until `embargo`.
+    pub(super) fn accept_token(&mut self, mut token: Token, me: usize, turn: usize, embargo: Time) {
         self.embargo = embargo;
         for (known, recorded) in token.wanted.iter_mut().zip(&self.wanted) {
             *known = (*known).max(*recorded);
@@ -219,6 +208,22 @@ impl Lock {
         if let Some(token) = self.token.as_mut().filter(|_| self.embargo <= now) {
             token.fresh = false;
         }
+    }
+}
+
+impl Grant {
+    pub(super) fn released(self, name: &LockName) -> Event {
+        Event::Released { lock: name.clone(), ticket: self.ticket, fence: self.fence }
+    }
+
+    pub(super) fn lost(self, name: &LockName, reason: Loss) -> Event {
+        Event::Lost { lock: name.clone(), ticket: self.ticket, fence: self.fence, reason }
+    }
+}
+
+impl Waiter {
+    pub(super) fn refused(self, name: &LockName, reason: Refusal) -> Event {
+        Event::Refused { lock: name.clone(), ticket: self.ticket, reason }
     }
 }
 

@@ -2,12 +2,12 @@
 
 use super::{
     lock::Waiter,
-    state::{Leaving, TokenRing},
+    state::{Cx, Leaving, TokenRing},
     types::{Body, Command, Event, Message, Timer},
 };
 use crate::{
     id::NodeId,
-    protocol::{Context, Input, InputOf, Protocol},
+    protocol::{Input, InputOf, Protocol},
 };
 
 impl Protocol for TokenRing {
@@ -16,7 +16,7 @@ impl Protocol for TokenRing {
     type Command = Command;
     type Event = Event;
 
-    fn handle(&mut self, input: InputOf<Self>, cx: &mut Context<'_, Self>) {
+    fn handle(&mut self, input: InputOf<Self>, cx: &mut Cx<'_>) {
         match input {
             Input::Start(_) | Input::Appended(_) => {}
             Input::Message { from, message } => self.on_message(from, message, cx),
@@ -52,12 +52,12 @@ impl Protocol for TokenRing {
 }
 
 impl TokenRing {
-    fn on_message(&mut self, from: NodeId, message: Message, cx: &mut Context<'_, Self>) {
+    fn on_message(&mut self, from: NodeId, message: Message, cx: &mut Cx<'_>) {
         // H17: messages of other views are ignored, and not acknowledged.
         let Some(ring) = self.ring.as_ref().filter(|ring| ring.view.number == message.view) else {
             return;
         };
-        let Some(from) = ring.view.position(from).filter(|p| *p != ring.me) else {
+        let Some(from) = ring.peer_position(from) else {
             return self.ignored.add();
         };
         let is_wedged = ring.is_wedged();

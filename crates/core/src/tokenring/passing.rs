@@ -1,30 +1,30 @@
-//! Passing tokens: where a token goes next, and what its receiver does with it (H1, H9, H16).
+//! Sends and receives tokens, and chooses their next holder (H1, H9, H16).
 
 use super::{
     fences::SEQUENCE_BITS,
     links::Receipt,
     lock::Request,
     name::LockName,
-    state::{Ring, TokenRing},
+    state::{Cx, Ring, TokenRing},
     types::{Body, Event, Token},
 };
-use crate::{mutation::Mutation, protocol::Context};
+use crate::mutation::Mutation;
 use core::time::Duration;
 
 impl TokenRing {
     /// Passes the token of a lock to the member at `to`.
-    pub(super) fn pass(&mut self, name: &LockName, to: usize, cx: &mut Context<'_, Self>) {
+    pub(super) fn pass(&mut self, name: &LockName, to: usize, cx: &mut Cx<'_>) {
         let circulates = self.circulates(name);
-        let ring = self.ring.as_mut().expect("a token is in a view");
+        let ring = self.ring.as_mut().expect("tokens exist only in a view");
         if ring.is_wedged() {
             return;
         }
         self.blocked.remove(name);
-        let lock = self.locks.get_mut(name).expect("the caller has it");
+        let lock = self.locks.get_mut(name).expect("the lock is known");
         if ring.homes.are_older_half {
             lock.end_embargo(cx.now());
         }
-        let mut token = lock.token.take().expect("the caller has seen it");
+        let mut token = lock.token.take().expect("the token is here");
         if !lock.tries.is_empty() {
             // These clients do not wait until the token is back.
             lock.refuse_tries(name, cx);
@@ -56,14 +56,15 @@ impl TokenRing {
         number: u64,
         name: LockName,
         token: Token,
-        cx: &mut Context<'_, Self>,
+        cx: &mut Cx<'_>,
     ) {
         let (circulates, turn, embargo) = (self.circulates(&name), self.turn(&name), self.embargo);
-        let ring = self.ring.as_mut().expect("messages are of a view");
+        let ring = self.ring.as_mut().expect("messages are handled only in a view");
         let (n, me) = (ring.view.len(), ring.me);
-        let countable = token.sequence < 1 << SEQUENCE_BITS && token.hops < 1 << 62;
-        let known = token.taken.iter().all(|taken| usize::from(taken.at) < n);
-        if token.wanted.len() != n || token.served.len() != n || !countable || !known {
+        let is_in_range = token.sequence < 1 << SEQUENCE_BITS && token.hops < 1 << 62;
+        let has_valid_positions = token.taken.iter().all(|taken| usize::from(taken.at) < n);
+        let has_valid_size = token.wanted.len() == n && token.served.len() == n;
+        if !(has_valid_size && is_in_range && has_valid_positions) {
             return self.ignored.add();
         }
         let receipt = ring.links[from].receive(number);
@@ -73,9 +74,9 @@ impl TokenRing {
         let hop = token.hops;
         let sender = ring.view.members[from].id;
         let view = ring.view.number;
-        let again = receipt == Receipt::Duplicate;
-        self.acknowledge_pass(number, again, cx);
-        if again && !cx.has(Mutation::DuplicatePass) {
+        let is_repeat = receipt == Receipt::Duplicate;
+        self.acknowledge_pass(number, is_repeat, cx);
+        if is_repeat && !cx.has(Mutation::DuplicatePass) {
             return;
         }
         self.confirm_returned_pass(&name);
@@ -84,7 +85,7 @@ impl TokenRing {
             // No correct member sends a second token.
             return self.ignored.add();
         }
-        lock.take_in(token, me, turn, embargo);
+        lock.accept_token(token, me, turn, embargo);
         self.to_repeat.remove(&name);
         if circulates {
             cx.emit(Event::Token { view, hop, from: sender });
@@ -94,23 +95,23 @@ impl TokenRing {
 }
 
 impl Ring {
-    /// Returns where this token goes next. A circulating token goes to the successor only.
+    /// Returns the next holder of this token. A circulating token goes only to the successor.
     pub(super) fn next_holder(
         &self,
         token: &Token,
         circulates: bool,
-        cx: &Context<'_, TokenRing>,
+        cx: &Cx<'_>,
     ) -> Option<usize> {
         if circulates {
-            return self.order.first().copied().filter(|p| self.links[*p].takes_tokens());
+            return self.order.first().copied().filter(|p| self.links[*p].accepts_tokens());
         }
         // The first waiting member in ring order that can be reached (§5, rule 3).
-        let reached = |p: &usize| self.links[*p].takes_tokens();
+        let is_reachable = |p: &usize| self.links[*p].accepts_tokens();
         let mut waiting = self.order.iter().copied().filter(|p| token.is_wanted_by(*p));
         if cx.has(Mutation::FarthestFirst) {
-            return waiting.rfind(reached);
+            return waiting.rfind(is_reachable);
         }
-        waiting.find(reached)
+        waiting.find(is_reachable)
     }
 
     /// Returns whether the token should go to another member, reachable or not.
@@ -119,12 +120,7 @@ impl Ring {
     }
 
     /// Repeats the passes to a member that were sent `after` ago or earlier (H1).
-    pub(super) fn repeat_passes(
-        &mut self,
-        to: usize,
-        after: Duration,
-        cx: &mut Context<'_, TokenRing>,
-    ) {
+    pub(super) fn repeat_passes(&mut self, to: usize, after: Duration, cx: &mut Cx<'_>) {
         if cx.has(Mutation::PassSentOnce) {
             return;
         }

@@ -1,28 +1,28 @@
 //! Permits of shared and counted locks (§5, H8, H14).
 //!
-//! Holders of such a lock do not keep its token. The token visits a member, lists the permits that its clients have,
-//! and goes on. The member itself is the authority on its permits, and the list never lacks one that is in use.
-//! Ending a permit sends no message unless somebody waits for it. A waiter keeps the token, so nobody else gets a
-//! permit, and recalls those in use: a writer that waits stops later readers (phase-fair locks; Brandenburg and
-//! Anderson 2010).
+//! Holders of such a lock do not keep its token. The token visits a member, lists the permits of
+//! its clients, and moves on. Each member is the authority on its own permits, and the list never
+//! omits one that is in use. Ending a permit sends no message unless a client waits for it. A
+//! waiter keeps the token and recalls the permits in use, so a waiting writer blocks later readers
+//! (phase-fair locks; Brandenburg and Anderson 2010).
 
 use super::{
     lock::{Grant, Lock, Recall, Recalled},
     name::LockName,
-    state::{Ring, TokenRing},
-    types::{Access, Body, Event, Kind, PERMITS_MAX, Permits, Refusal, Taken, Timer, Token},
+    state::{Cx, Ring, TokenRing},
+    types::{Access, Body, Kind, PERMITS_MAX, Permits, Refusal, Taken, Timer, Token},
 };
-use crate::{protocol::Context, view::Member};
+use crate::view::Member;
 use alloc::vec::Vec;
 
-/// A member that has answered a recall reports by itself when another permit ends. Its recall is repeated so many
-/// times less often, in case that report is lost.
+/// A member that has answered a recall reports the end of each permit without being asked. The
+/// recall is still repeated in case that report is lost, but this many times less often.
 const ANSWERED_FACTOR: u32 = 10;
 
 /// Why the next local client does not get a lock, although this member has the token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Obstacle {
-    /// Others have the lock, or all of its permits.
+    /// Other clients hold the lock, or all of its permits.
     InUse,
     /// The lock is used in another way.
     OtherKind(Kind),
@@ -38,7 +38,7 @@ impl Access {
     }
 
     /// Returns whether the number of permits is valid.
-    pub(super) fn is_possible(self) -> bool {
+    pub(super) fn is_valid(self) -> bool {
         !matches!(self, Self::Counted(permits) if !(1..=PERMITS_MAX).contains(&permits))
     }
 }
@@ -65,8 +65,7 @@ impl Lock {
     /// Returns whether all members that the token lists have answered the recall.
     fn is_answered(&self) -> bool {
         let answered = self.recall.map_or(0, |recall| recall.answered);
-        let taken = self.token.iter().flat_map(|token| &token.taken);
-        taken.into_iter().all(|taken| answered >> taken.at & 1 == 1)
+        self.token.iter().flat_map(|token| &token.taken).all(|taken| answered >> taken.at & 1 == 1)
     }
 
     /// Returns the first permit that is not in use.
@@ -115,8 +114,8 @@ fn slots<'a>(grants: impl Iterator<Item = &'a Grant>) -> Vec<u16> {
 
 impl TokenRing {
     /// Notes a stamp of the member at `from`. A local client may have waited for its first one.
-    pub(super) fn on_heard(&mut self, from: usize, cx: &mut Context<'_, Self>) {
-        let ring = self.ring.as_mut().expect("messages are of a view");
+    pub(super) fn on_heard(&mut self, from: usize, cx: &mut Cx<'_>) {
+        let ring = self.ring.as_mut().expect("messages are handled only in a view");
         if !core::mem::replace(&mut ring.links[from].was_heard, true) {
             self.serve_blocked(cx);
         }
@@ -127,12 +126,13 @@ impl TokenRing {
         self.locks.values().any(|lock| !lock.permits.is_empty())
     }
 
-    /// Recalls permits for the next local client, or refuses it. Returns whether to look at another client.
-    pub(super) fn withhold(
+    /// Recalls permits for the next local client, or refuses it. Returns true if another client may
+    /// be served.
+    pub(super) fn recall_or_refuse(
         &mut self,
         name: &LockName,
         obstacle: Obstacle,
-        cx: &mut Context<'_, Self>,
+        cx: &mut Cx<'_>,
     ) -> bool {
         let reason = match obstacle {
             // The permits that the token lists may have ended.
@@ -141,32 +141,31 @@ impl TokenRing {
             }
             Obstacle::OtherKind(kind) => {
                 // The next client recalls them again.
-                self.locks.get_mut(name).expect("the caller has it").recall = None;
+                self.locks.get_mut(name).expect("the lock is known").recall = None;
                 Refusal::OtherKind(kind)
             }
             Obstacle::InUse if self.recall(name, cx) => return false,
             Obstacle::InUse => Refusal::NotAvailable,
         };
-        let ticket = self.pop_waiter(name).ticket;
-        cx.emit(Event::Refused { lock: name.clone(), ticket, reason });
+        cx.emit(self.pop_waiter(name).refused(name, reason));
         true
     }
 
-    /// Keeps the token, and asks for permits until enough are returned. Returns whether a client waits for that. A
-    /// client that does not want to wait has its answer once all members have answered.
-    fn recall(&mut self, name: &LockName, cx: &mut Context<'_, Self>) -> bool {
+    /// Keeps the token and recalls its permits. Returns false if the client should be refused
+    /// instead, because it is a try and all members have answered.
+    fn recall(&mut self, name: &LockName, cx: &mut Cx<'_>) -> bool {
         let circulates = self.circulates(name);
-        let lock = self.locks.get_mut(name).expect("the caller has it");
-        let token = lock.token.as_ref().expect("the caller has seen it");
+        let lock = self.locks.get_mut(name).expect("the lock is known");
+        let token = lock.token.as_ref().expect("the token is here");
         let answered = lock.recall.map_or(0, |recall| recall.answered);
-        let all = lock.is_answered();
-        if all && lock.waiters.is_empty() {
+        let all_answered = lock.is_answered();
+        if all_answered && lock.waiters.is_empty() {
             return false;
         }
         if lock.recall.is_none_or(|recall| recall.due <= cx.now()) {
-            let after = self.config.repeat * if all { ANSWERED_FACTOR } else { 1 };
+            let after = self.config.repeat * if all_answered { ANSWERED_FACTOR } else { 1 };
             lock.recall = Some(Recall { due: cx.now() + after, answered });
-            self.ring.as_ref().expect("a token is in a view").send_recalls(name, token, cx);
+            self.ring.as_ref().expect("tokens exist only in a view").send_recalls(name, token, cx);
         }
         if circulates {
             cx.cancel_timer(Timer::Hold);
@@ -179,14 +178,8 @@ impl TokenRing {
     }
 
     /// Answers which permits are still in use. Another answer follows when one of them ends.
-    pub(super) fn on_recall(
-        &mut self,
-        from: usize,
-        name: LockName,
-        fence: u64,
-        cx: &mut Context<'_, Self>,
-    ) {
-        let ring = self.ring.as_ref().expect("messages are of a view");
+    pub(super) fn on_recall(&mut self, from: usize, name: LockName, fence: u64, cx: &mut Cx<'_>) {
+        let ring = self.ring.as_ref().expect("messages are handled only in a view");
         let mut slots = Vec::new();
         if let Some(lock) = self.locks.get_mut(&name) {
             slots = lock.permits_up_to(fence);
@@ -202,13 +195,14 @@ impl TokenRing {
         name: &LockName,
         fence: u64,
         slots: &[u16],
-        cx: &mut Context<'_, Self>,
+        cx: &mut Cx<'_>,
     ) {
         let Some(lock) = self.locks.get_mut(name) else { return };
         let Some(token) = &mut lock.token else { return };
         // H8: an answer about earlier permits does not end a newer one.
-        let is_it = |taken: &Taken| usize::from(taken.at) == from && taken.fence == fence;
-        let Some(at) = token.taken.iter().position(is_it) else { return };
+        let is_answered_entry =
+            |taken: &Taken| usize::from(taken.at) == from && taken.fence == fence;
+        let Some(at) = token.taken.iter().position(is_answered_entry) else { return };
         token.taken[at].slots.retain(|slot| slots.contains(slot));
         if token.taken[at].slots.is_empty() {
             token.taken.remove(at);
@@ -220,7 +214,7 @@ impl TokenRing {
     }
 
     /// Serves the next waiter after a permit has ended here, or tells the member that has the token.
-    pub(super) fn on_permit_ended(&mut self, name: &LockName, cx: &mut Context<'_, Self>) {
+    pub(super) fn on_permit_ended(&mut self, name: &LockName, cx: &mut Cx<'_>) {
         let Some(lock) = self.locks.get_mut(name) else { return };
         if lock.token.is_some() {
             return self.serve(name, cx);
@@ -249,12 +243,7 @@ impl Ring {
     }
 
     /// Asks all members that the token lists which permits are still in use (H14).
-    pub(super) fn send_recalls(
-        &self,
-        name: &LockName,
-        token: &Token,
-        cx: &mut Context<'_, TokenRing>,
-    ) {
+    pub(super) fn send_recalls(&self, name: &LockName, token: &Token, cx: &mut Cx<'_>) {
         for taken in &token.taken {
             let body = Body::Recall { lock: name.clone(), fence: taken.fence };
             self.send(taken.at.into(), body, cx);

@@ -33,7 +33,7 @@ impl Placement {
         let lost = (0..view.len()).filter(|p| merge.is_lost(*p)).fold(0, |all, p| all | 1 << p);
         let unknown_fresh = match (homes.are_older_half, next_homes.are_older_half) {
             (true, true) => merge.has_lost_home(),
-            // An old member does not remember when the last home was lost.
+            // A member of version 0.1 does not remember when the last home was lost.
             (true, false) => true,
             (false, _) => lost != 0 || old.unknown_fresh,
         };
@@ -64,8 +64,8 @@ impl Placed {
     }
 }
 
-/// Returns the position in the next view of a member that goes on as the same instance.
-pub(super) fn goes_on(view: &View, position: usize, next: &View) -> Option<usize> {
+/// Returns the position in the next view of a member that continues as the same instance.
+pub(super) fn position_in_next(view: &View, position: usize, next: &View) -> Option<usize> {
     let member = &view.members[position];
     let new = next.position_of(member.id, member.life)?;
     (next.members[new].incarnation == member.incarnation).then_some(new)
@@ -85,19 +85,19 @@ impl<'a> Merge<'a> {
     }
 
     fn new_position(&self, position: usize) -> Option<usize> {
-        goes_on(self.view, position, self.next)
+        position_in_next(self.view, position, self.next)
     }
 
     /// Returns whether a member leaves without a guard.
-    fn leaves_clean(&self, position: usize) -> bool {
+    fn leaves_without_guard(&self, position: usize) -> bool {
         let report = self.reports.get(position).copied().flatten();
         report.is_some_and(|(report, leaves)| leaves && report.guards.is_empty())
     }
 
     /// Returns whether a member may have guards or tokens that nobody knows of (§4, rule 4).
     fn is_lost(&self, position: usize) -> bool {
-        let goes_on = self.report(position).is_some() && self.new_position(position).is_some();
-        !goes_on && !self.leaves_clean(position)
+        let survives = self.report(position).is_some() && self.new_position(position).is_some();
+        !survives && !self.leaves_without_guard(position)
     }
 
     /// Returns all tokens whose place is certain (H1).
@@ -107,7 +107,7 @@ impl<'a> Merge<'a> {
             let new = Found { token, at };
             let newest = found.entry(&token.lock).or_insert(new);
             let count = |found: &Found<'_>| (found.token.sequence, found.token.hops);
-            // There should be one token at most. Of two, the later one was granted since (H1).
+            // There should be at most one token. If there are two, the newer one wins (H1).
             if count(newest) < count(&new) {
                 *newest = new;
             }
@@ -128,8 +128,8 @@ impl<'a> Merge<'a> {
         found
     }
 
-    /// Returns the permits of the members that go on, and how their locks are used. The holders are the authority on
-    /// permits, not the list in the token (H8).
+    /// Returns the permits of the surviving members, and the kinds of their locks. The holders are
+    /// the authority on permits, not the list in the token (H8).
     fn permits(&self) -> BTreeMap<&'a LockName, (Kind, Vec<Taken>)> {
         let mut all: BTreeMap<&LockName, (Kind, Vec<Taken>)> = BTreeMap::new();
         for position in 0..self.view.len() {
@@ -167,8 +167,8 @@ impl<'a> Merge<'a> {
 
     /// Places the token where it was found, or a new one at the home of the lock.
     fn place(&self, name: &LockName, found: Option<&Found<'_>>) -> Placed {
-        let goes_on = found.and_then(|found| Some((self.next_holder(found.at)?, found.token)));
-        let Some((at, Known { hops, fresh, kind, .. })) = goes_on else {
+        let kept = found.and_then(|found| Some((self.next_holder(found.at)?, found.token)));
+        let Some((at, Known { hops, fresh, kind, .. })) = kept else {
             let home = self.next_homes.home(self.next, name);
             return Placed { fresh: true, ..Placed::new(name.clone(), home as u16) };
         };
@@ -182,13 +182,12 @@ impl<'a> Merge<'a> {
         if let Some(new) = self.new_position(position) {
             return Some(new);
         }
-        if !self.leaves_clean(position) {
+        if !self.leaves_without_guard(position) {
             return None;
         }
-        let mut after = core::iter::successors(Some(position), |p| Some(self.view.successor(*p)));
+        let after = core::iter::successors(Some(position), |p| Some(self.view.successor(*p)));
         let remembers = |p: &usize| self.report(*p).is_some();
-        let mut ring = after.by_ref().take(self.view.len()).filter(remembers);
-        ring.find_map(|p| self.new_position(p))
+        after.take(self.view.len()).filter(remembers).find_map(|p| self.new_position(p))
     }
 }
 

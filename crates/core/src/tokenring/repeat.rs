@@ -1,29 +1,28 @@
-//! Repetition of messages that may be lost, and the unreachable member that a lock waits for.
+//! Repeats messages that may be lost, and reports the unreachable member that a lock waits for.
 
 use super::{
     lock::Lock,
     name::LockName,
-    state::{Ring, TokenRing},
-    types::{Event, Refusal, Taken, Ticket, Timer},
+    state::{Cx, Ring, TokenRing},
+    types::{Event, Refusal, Taken, Timer},
 };
-use crate::{id::NodeId, protocol::Context};
-use alloc::vec::Vec;
+use crate::id::NodeId;
 use core::time::Duration;
 
 /// How long a member is unreachable before the lock reports that it waits for it. Most links are up again by then.
 const UNREACHABLE_MIN: Duration = Duration::from_secs(1);
 
 impl TokenRing {
-    pub(super) fn set_repeat_timer(&mut self, cx: &mut Context<'_, Self>) {
+    pub(super) fn set_repeat_timer(&mut self, cx: &mut Cx<'_>) {
         if !self.repeat_timer_is_set {
             self.repeat_timer_is_set = true;
             cx.set_timer(Timer::Repeat, self.config.repeat);
         }
     }
 
-    pub(super) fn on_repeat(&mut self, cx: &mut Context<'_, Self>) {
+    pub(super) fn on_repeat(&mut self, cx: &mut Cx<'_>) {
         self.repeat_timer_is_set = false;
-        if self.ring.as_ref().is_none_or(Ring::is_wedged) {
+        if self.open_ring().is_none() {
             return;
         }
         for name in self.to_repeat.clone() {
@@ -44,7 +43,7 @@ impl TokenRing {
     }
 
     /// Repeats passes and requests to a member that has just installed the view. It has ignored earlier ones.
-    pub(super) fn repeat_to(&mut self, to: usize, cx: &mut Context<'_, Self>) {
+    pub(super) fn repeat_to(&mut self, to: usize, cx: &mut Cx<'_>) {
         let Some(ring) = &mut self.ring else { return };
         ring.repeat_passes(to, Duration::ZERO, cx);
         for name in self.to_repeat.clone() {
@@ -56,34 +55,29 @@ impl TokenRing {
         }
     }
 
-    fn repeat_lock(&mut self, name: &LockName, cx: &mut Context<'_, Self>) {
+    fn repeat_lock(&mut self, name: &LockName, cx: &mut Cx<'_>) {
         let (now, after) = (cx.now(), self.config.repeat);
         let lock = self.locks.get_mut(name).expect("locks to repeat are known");
-        let late: Vec<Ticket> =
-            lock.tries.iter().filter(|t| t.deadline <= now).map(|t| t.waiter.ticket).collect();
-        lock.tries.retain(|attempt| attempt.deadline > now);
-        for ticket in late {
-            let reason = Refusal::NotAvailable;
-            cx.emit(Event::Refused { lock: name.clone(), ticket, reason });
+        for late in lock.tries.extract_if(.., |attempt| attempt.deadline <= now) {
+            cx.emit(late.waiter.refused(name, Refusal::NotAvailable));
         }
         if lock.token.is_some() {
             // A client waits for permits, or for a lease.
             self.to_repeat.remove(name);
             return self.serve(name, cx);
         }
-        let unrecorded = lock.request.is_some_and(|request| !request.recorded);
-        let overdue = lock.request.is_some_and(|r| !r.recorded && r.sent + after <= now);
-        if overdue {
+        let unrecorded = lock.request.filter(|request| !request.recorded);
+        if unrecorded.is_some_and(|request| request.sent + after <= now) {
             self.send_request(name, cx);
-        } else if !unrecorded && lock.tries.is_empty() {
+        } else if unrecorded.is_none() && lock.tries.is_empty() {
             self.to_repeat.remove(name);
         }
     }
 
-    pub(super) fn on_link_up(&mut self, peer: NodeId, cx: &mut Context<'_, Self>) {
+    pub(super) fn on_link_up(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
         self.reachable.insert(peer);
         let Some(ring) = &mut self.ring else { return };
-        let Some(position) = ring.view.position(peer).filter(|p| *p != ring.me) else { return };
+        let Some(position) = ring.peer_position(peer) else { return };
         ring.links[position].up = true;
         if ring.is_wedged() {
             return;
@@ -102,32 +96,33 @@ impl TokenRing {
         self.update_waiting_for(cx);
     }
 
-    pub(super) fn on_link_down(&mut self, peer: NodeId, cx: &mut Context<'_, Self>) {
+    pub(super) fn on_link_down(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
         self.reachable.remove(&peer);
         let Some(ring) = &mut self.ring else { return };
-        let Some(position) = ring.view.position(peer).filter(|p| *p != ring.me) else { return };
+        let Some(position) = ring.peer_position(peer) else { return };
         ring.links[position].up = false;
         ring.links[position].down_since = cx.now();
         self.update_waiting_for(cx);
     }
 
     /// Finds the unreachable member that a lock waits for, and reports a change once.
-    pub(super) fn update_waiting_for(&mut self, cx: &mut Context<'_, Self>) {
+    pub(super) fn update_waiting_for(&mut self, cx: &mut Cx<'_>) {
         let Some(ring) = self.ring.as_ref().filter(|ring| !ring.is_wedged()) else { return };
         let is_down = |p: &&usize| !ring.links[**p].up;
-        let is_long = |p: &&usize| ring.links[**p].down_since + UNREACHABLE_MIN <= cx.now();
+        let is_down_long = |p: &&usize| ring.links[**p].down_since + UNREACHABLE_MIN <= cx.now();
         let has_pass = |p: &&usize| ring.links[**p].unacknowledged() > 0;
         let blocks_token =
             |p: &&usize| self.blocked.iter().any(|name| self.is_blocked_for(ring, name, **p));
         let waits = |lock: &Lock| lock.token.is_none() && !lock.waiters.is_empty();
         let mut unreachable = ring.order.iter().filter(is_down);
-        let certain = unreachable.clone().find(|p| has_pass(p) || blocks_token(p));
-        if certain.is_some_and(|p| !is_long(&p)) {
+        let blocker = unreachable.clone().find(|p| has_pass(p) || blocks_token(p));
+        if blocker.is_some_and(|p| !is_down_long(&p)) {
             return self.set_repeat_timer(cx);
         }
-        let waiting_for = certain.or_else(|| {
+        let waiting_for = blocker.or_else(|| {
             // The unreachable member may have the token. Nobody else could tell.
-            unreachable.find(|p| is_long(p) && self.waiters > 0 && self.locks.values().any(waits))
+            unreachable
+                .find(|p| is_down_long(p) && self.waiters > 0 && self.locks.values().any(waits))
         });
         let waiting_for = waiting_for.map(|p| ring.view.members[*p].id);
         if waiting_for != self.waiting_for {

@@ -1,10 +1,10 @@
-//! Stamps: how members exchange the clock readings that the lease is based on (§4).
+//! Exchanges *stamps*: the clock readings that the lease is based on (§4).
 
 use super::{
-    state::{Ring, TokenRing},
+    state::{Cx, Ring, TokenRing},
     types::{Body, Timer},
 };
-use crate::{protocol::Context, time::Time};
+use crate::time::Time;
 
 impl TokenRing {
     /// Returns until when guards of this node are valid. A guard is valid if it is among [`TokenRing::guards`], and
@@ -14,12 +14,12 @@ impl TokenRing {
     }
 
     pub(super) fn has_lease(&self, now: Time) -> bool {
-        self.ring.as_ref().is_some_and(|ring| now < ring.lease.deadline(now))
+        now < self.lease_until(now)
     }
 
     /// Sends a stamp to every member, with each heartbeat.
-    pub(super) fn on_beat(&mut self, cx: &mut Context<'_, Self>) {
-        let Some(ring) = self.ring.as_ref().filter(|ring| !ring.is_wedged()) else { return };
+    pub(super) fn on_beat(&mut self, cx: &mut Cx<'_>) {
+        let Some(ring) = self.open_ring() else { return };
         let answer = ring.lease.is_short(cx.now());
         for position in &ring.order {
             ring.send_stamp(*position, answer, cx);
@@ -31,17 +31,17 @@ impl TokenRing {
         from: usize,
         (stamp, echo): (u64, u64),
         answer: bool,
-        cx: &mut Context<'_, Self>,
+        cx: &mut Cx<'_>,
     ) {
         let now = cx.now();
         if Time::from_nanos(echo) > now {
-            // This instance has not read its clock at that time.
+            // This instance cannot have sent a reading from the future.
             return self.ignored.add();
         }
         // Expired guards are dropped first, so that the new lease does not make them valid again (H7).
         self.expire_guards(cx);
         let had_lease = self.has_lease(now);
-        let ring = self.ring.as_mut().expect("messages are of a view");
+        let ring = self.ring.as_mut().expect("messages are handled only in a view");
         if echo > 0 {
             ring.lease.on_returned(from, Time::from_nanos(echo), &ring.view, ring.me);
         }
@@ -52,7 +52,7 @@ impl TokenRing {
             *received = stamp.max(*received);
             if answer {
                 // A member that installs the view late has missed the first stamp.
-                ring.send_stamp(from, ring.lease.lacks_answer_of(from), cx);
+                ring.send_stamp(from, ring.lease.awaits_echo_from(from), cx);
             }
             if is_first {
                 self.repeat_to(from, cx);
@@ -64,14 +64,14 @@ impl TokenRing {
     }
 
     /// Drops the guards if the lease was not renewed.
-    pub(super) fn on_lease(&mut self, cx: &mut Context<'_, Self>) {
+    pub(super) fn on_lease(&mut self, cx: &mut Cx<'_>) {
         self.lease_timer = None;
         self.expire_guards(cx);
-        self.set_lease_timer_for_guards(cx);
+        self.watch_guards(cx);
     }
 
     /// Sets the timer that notices the end of the lease. One timer serves all guards.
-    pub(super) fn set_lease_timer(&mut self, cx: &mut Context<'_, Self>) {
+    pub(super) fn set_lease_timer(&mut self, cx: &mut Cx<'_>) {
         let Some(ring) = self.ring.as_ref().filter(|_| self.lease_timer.is_none()) else { return };
         if let Some(end) = ring.lease.end().filter(|end| *end > cx.now()) {
             self.lease_timer = Some(end);
@@ -79,8 +79,8 @@ impl TokenRing {
         }
     }
 
-    /// Sets the same timer if there are guards.
-    pub(super) fn set_lease_timer_for_guards(&mut self, cx: &mut Context<'_, Self>) {
+    /// Sets the lease timer if there are guards.
+    pub(super) fn watch_guards(&mut self, cx: &mut Cx<'_>) {
         if self.guards().next().is_some() {
             self.set_lease_timer(cx);
         }
@@ -89,13 +89,13 @@ impl TokenRing {
 
 impl Ring {
     /// Sends a stamp to a peer whose link is up again, if the lease needs its answer.
-    pub(super) fn renew_lease_with(&self, peer: usize, cx: &mut Context<'_, TokenRing>) {
-        if self.lease.is_short(cx.now()) || self.lease.lacks_answer_of(peer) {
+    pub(super) fn renew_lease_with(&self, peer: usize, cx: &mut Cx<'_>) {
+        if self.lease.is_short(cx.now()) || self.lease.awaits_echo_from(peer) {
             self.send_stamp(peer, true, cx);
         }
     }
 
-    pub(super) fn send_stamp(&self, to: usize, answer: bool, cx: &mut Context<'_, TokenRing>) {
+    pub(super) fn send_stamp(&self, to: usize, answer: bool, cx: &mut Cx<'_>) {
         let (stamp, echo) = (cx.now().as_nanos(), self.lease.received[to]);
         self.send(to, Body::Stamp { stamp, echo, answer, shares: true }, cx);
     }

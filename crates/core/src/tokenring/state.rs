@@ -5,9 +5,9 @@ use super::{
     idle::IdleQueue,
     lease::Lease,
     links::Link,
-    lock::Lock,
+    lock::{Grant, Lock},
     name::LockName,
-    types::{Body, Config, Holder, LockStatus, Message, Mode, Report, Status, Token},
+    types::{Body, Config, Holder, LockStatus, Message, Mode, Report, Status, Taken, Token},
 };
 use crate::{id::NodeId, protocol::Context, tally::Tally, time::Time, view::View};
 use alloc::{
@@ -15,6 +15,8 @@ use alloc::{
     vec::Vec,
 };
 use core::ops::Bound;
+
+pub(super) type Cx<'a> = Context<'a, TokenRing>;
 
 /// Whether this member leaves the group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -36,9 +38,10 @@ pub struct TokenRing {
     pub(super) leaving: Leaving,
     /// The peers with a working link.
     pub(super) reachable: BTreeSet<NodeId>,
-    /// Guards of all instances that are lost so far have expired at this instant (§4, rule 4).
+    /// The instant at which the guards of all instances lost so far have expired (§4, rule 4).
     pub(super) embargo: Time,
-    /// The same for lost homes. Until then, a lock that no home knows may be in use (H2).
+    /// The end of the embargo after the loss of a home. Until then, a lock that no home knows may
+    /// be in use (H2).
     pub(super) unknown_embargo: Time,
     /// How many local clients wait, over all locks.
     pub(super) waiters: usize,
@@ -147,15 +150,15 @@ impl TokenRing {
     /// Returns the holders of a lock, as far as this member knows.
     fn holders(&self, lock: &Lock) -> Vec<Holder> {
         let member = self.config.me;
-        let here =
-            lock.guards().map(|grant| Holder { member, fence: grant.fence, slot: grant.slot });
-        let taken = lock.token.iter().flat_map(|token| &token.taken);
-        let elsewhere = taken.flat_map(|taken| {
-            let member = self.ring.as_ref().map(|ring| ring.view.members[usize::from(taken.at)].id);
-            let slots = taken.slots.iter().filter_map(move |slot| Some((member?, *slot)));
-            slots.map(|(member, slot)| Holder { member, fence: taken.fence, slot })
-        });
-        here.chain(elsewhere).collect()
+        let local = lock.guards().map(|&Grant { fence, slot, .. }| Holder { member, fence, slot });
+        let mut holders: Vec<Holder> = local.collect();
+        if let (Some(ring), Some(token)) = (&self.ring, &lock.token) {
+            for &Taken { at, fence, ref slots } in &token.taken {
+                let member = ring.view.members[usize::from(at)].id;
+                holders.extend(slots.iter().map(|&slot| Holder { member, fence, slot }));
+            }
+        }
+        holders
     }
 
     /// Returns the tokens of this member: the lock, and the sequence of its last grant.
@@ -168,6 +171,15 @@ impl TokenRing {
         self.locks.keys()
     }
 
+    pub(super) fn is_wedged(&self) -> bool {
+        self.ring.as_ref().is_some_and(Ring::is_wedged)
+    }
+
+    /// Returns the installed view, unless this member is wedged.
+    pub(super) fn open_ring(&self) -> Option<&Ring> {
+        self.ring.as_ref().filter(|ring| !ring.is_wedged())
+    }
+
     pub(super) fn circulates(&self, name: &LockName) -> bool {
         let mode = self.ring.as_ref().map(|ring| ring.view.mode);
         mode == Some(Mode::Circulate) && name.is_default()
@@ -178,13 +190,13 @@ impl TokenRing {
         if self.circulates(name) { 1 } else { self.config.turn }
     }
 
-    /// Returns what is remembered of a lock, which counts as used.
+    /// Returns the state of a lock, which is created if necessary, and marks the lock as used.
     pub(super) fn lock_mut(&mut self, name: &LockName) -> &mut Lock {
         if !self.locks.contains_key(name) {
             let members = self.ring.as_ref().map_or(0, |ring| ring.view.len());
             self.locks.insert(name.clone(), Lock::new(members));
         }
-        let lock = self.locks.get_mut(name).expect("just made");
+        let lock = self.locks.get_mut(name).expect("inserted above");
         if self.config.idle.is_some() {
             self.idle.mark_used(name, lock);
         }
@@ -193,6 +205,11 @@ impl TokenRing {
 }
 
 impl Ring {
+    /// Returns the position of another member.
+    pub(super) fn peer_position(&self, peer: NodeId) -> Option<usize> {
+        self.view.position(peer).filter(|position| *position != self.me)
+    }
+
     /// Returns the position of the home of a lock.
     pub(super) fn home(&self, name: &LockName) -> usize {
         self.homes.home(&self.view, name)
@@ -208,7 +225,7 @@ impl Ring {
         self.links.iter().map(Link::unacknowledged).sum()
     }
 
-    pub(super) fn send(&self, to: usize, body: Body, cx: &mut Context<'_, TokenRing>) {
+    pub(super) fn send(&self, to: usize, body: Body, cx: &mut Cx<'_>) {
         cx.send(self.view.members[to].id, Message { view: self.view.number, body });
     }
 }

@@ -9,11 +9,12 @@ mod views;
 use super::*;
 use crate::{
     id::{InstanceId, Name, NodeId},
-    protocol::Input,
+    mutation::Mutation,
+    protocol::{Effect, EffectOf, Input, InputOf, To},
     rules,
-    testing::{Faults, Group},
+    testing::{Faults, Group, mutated_effects_of},
     time::Time,
-    view::{Member, View},
+    view::{Member, Value, View},
 };
 use alloc::{
     collections::{BTreeMap, BTreeSet},
@@ -23,16 +24,24 @@ use alloc::{
 use core::time::Duration;
 
 fn id(i: usize) -> NodeId {
-    Name::new(&format!("p{i}")).unwrap().id()
+    NodeId::from_name(&format!("p{i}"))
 }
 
+fn index(node: NodeId) -> usize {
+    (0..64).find(|i| id(*i) == node).unwrap()
+}
+
+fn name(text: &str) -> LockName {
+    LockName::new(text).unwrap()
+}
+
+fn member(i: usize) -> Member {
+    let name = Name::new(&format!("p{i}")).unwrap();
+    Member { id: id(i), name, life: InstanceId(i as u128), incarnation: 1 }
+}
+
+/// Returns view 1, with members of version 0.1.
 fn view(n: usize, mode: Mode) -> View {
-    let member = |i: usize| Member {
-        id: id(i),
-        name: Name::new(&format!("p{i}")).unwrap(),
-        life: InstanceId(i as u128),
-        incarnation: 1,
-    };
     View {
         number: 1,
         members: (0..n).map(member).collect(),
@@ -44,20 +53,40 @@ fn view(n: usize, mode: Mode) -> View {
 
 /// Returns the same view with instances that know the current rules.
 fn with_current_rules(view: View) -> View {
-    let member = |member: &Member| {
-        let life = rules::instance(member.life);
-        Member { life, ..member.clone() }
-    };
+    let member = |member: &Member| Member { life: rules::instance(member.life), ..member.clone() };
     View { members: view.members.iter().map(member).collect(), ..view }
 }
 
-/// Begins view 1. The member at position 0 is the bootstrap leader.
-fn founded(view: &View) -> Command {
-    let lock = LockName::default_lock();
-    let token = Placed::new(lock, 0);
-    let tokens = if view.mode == Mode::Circulate { vec![token] } else { vec![] };
-    let placement = Placement { tokens, ..Placement::default() };
+/// Installs view 1, with the bootstrap leader at position 0.
+fn install_first(view: &View) -> Command {
+    let placement = Value::first(view.clone(), 0).lock;
     Command::Install { view: view.clone(), placement, joins: false }
+}
+
+/// Returns locks whose home is the member at `position` of `n`.
+fn locks_with_home(n: usize, position: usize) -> impl Iterator<Item = LockName> {
+    let view = view(n, Mode::Rest);
+    (0..100_000).map(|k| name(&format!("l{k}"))).filter(move |lock| home(&view, lock) == position)
+}
+
+fn lock_with_home(n: usize, position: usize) -> LockName {
+    locks_with_home(n, position).next().unwrap()
+}
+
+fn acquire(name: &LockName, ticket: Ticket, access: Access, wait: Wait) -> InputOf<TokenRing> {
+    Input::Command(Command::Lock { lock: name.clone(), ticket, access, wait })
+}
+
+fn lock(name: &LockName, ticket: Ticket) -> InputOf<TokenRing> {
+    acquire(name, ticket, Access::Exclusive, Wait::Queue)
+}
+
+fn unlock(name: &LockName, ticket: Ticket) -> InputOf<TokenRing> {
+    Input::Command(Command::Unlock { lock: name.clone(), ticket })
+}
+
+fn message(from: usize, view: u64, body: Body) -> InputOf<TokenRing> {
+    Input::Message { from: id(from), message: Message { view, body } }
 }
 
 fn config(i: usize) -> Config {
@@ -76,7 +105,6 @@ fn config(i: usize) -> Config {
 /// Clients of a group that check the invariants.
 struct Clients {
     group: Group<TokenRing>,
-    n: usize,
     ticket: Ticket,
     holders: BTreeMap<LockName, (usize, Ticket)>,
     fences: BTreeMap<LockName, u64>,
@@ -91,11 +119,10 @@ impl Clients {
         let mut group = Group::new((0..n).map(machine), seed);
         group.start();
         for i in 0..n {
-            group.input(id(i), Input::Command(founded(&view(n, mode))));
+            group.input(id(i), Input::Command(install_first(&view(n, mode))));
         }
         Self {
             group,
-            n,
             ticket: 0,
             holders: BTreeMap::new(),
             fences: BTreeMap::new(),
@@ -105,24 +132,22 @@ impl Clients {
         }
     }
 
-    fn lock(&mut self, i: usize, name: &str, wait: Wait) -> Ticket {
+    fn lock(&mut self, i: usize, lock: &str, wait: Wait) -> Ticket {
         self.ticket += 1;
-        let (lock, ticket) = (LockName::new(name).unwrap(), self.ticket);
-        self.waiting.insert(ticket, (i, lock.clone()));
-        let access = Access::Exclusive;
-        self.group.input(id(i), Input::Command(Command::Lock { lock, ticket, access, wait }));
+        let (lock, ticket) = (name(lock), self.ticket);
+        self.group.input(id(i), acquire(&lock, ticket, Access::Exclusive, wait));
+        self.waiting.insert(ticket, (i, lock));
         self.check();
         ticket
     }
 
-    fn unlock(&mut self, i: usize, name: &str, ticket: Ticket) {
-        let lock = LockName::new(name).unwrap();
-        self.group.input(id(i), Input::Command(Command::Unlock { lock, ticket }));
+    fn unlock(&mut self, i: usize, lock: &str, ticket: Ticket) {
+        self.group.input(id(i), unlock(&name(lock), ticket));
         self.check();
     }
 
     fn beat(&mut self) {
-        for i in 0..self.n {
+        for i in 0..self.group.machines.len() {
             self.group.input(id(i), Input::Command(Command::Beat));
         }
     }
@@ -137,15 +162,12 @@ impl Clients {
 
     /// Checks that each lock has one token and one holder, and that its fences increase.
     fn check(&mut self) {
-        let mut tokens: BTreeMap<LockName, usize> = BTreeMap::new();
-        for machine in self.group.machines.values() {
-            for (name, _) in machine.tokens() {
-                *tokens.entry(name.clone()).or_default() += 1;
-            }
+        let mut tokens = BTreeSet::new();
+        for (name, _) in self.group.machines.values().flat_map(TokenRing::tokens) {
+            assert!(tokens.insert(name), "{name} has two tokens");
         }
-        assert!(tokens.values().all(|count| *count == 1), "{tokens:?}");
         for (node, event) in core::mem::take(&mut self.group.events) {
-            let i = (0..self.n).find(|i| id(*i) == node).unwrap();
+            let i = index(node);
             match event {
                 Event::Granted { lock, ticket, fence, .. } => {
                     assert_eq!(self.waiting.remove(&ticket), Some((i, lock.clone())));
@@ -265,7 +287,7 @@ fn circulating_token_visits_all_members() {
 }
 
 #[test]
-fn circulating_token_serves_one_waiter_a_visit() {
+fn circulating_token_serves_one_waiter_per_visit() {
     let mut clients = Clients::new(3, Mode::Circulate, 1);
     for i in 0..3 {
         clients.lock(i, "default", Wait::Queue);
@@ -273,7 +295,7 @@ fn circulating_token_serves_one_waiter_a_visit() {
     }
     clients.drain();
     let nodes: Vec<usize> = clients.grants.iter().map(|(i, _)| *i).collect();
-    assert_eq!(nodes, [0, 1, 2, 0, 1, 2], "one local waiter a visit");
+    assert_eq!(nodes, [0, 1, 2, 0, 1, 2]);
 }
 
 #[test]
@@ -291,21 +313,22 @@ fn unreachable_successor_is_reported() {
 fn invalid_messages_are_ignored() {
     let mut clients = Clients::new(2, Mode::Rest, 1);
     let lock = LockName::default_lock();
-    let token = |n: usize| Token { sequence: 9, ..Token::new(n, 0, false) };
+    let pass = |number, token| Body::Pass { number, lock: lock.clone(), token };
     for body in [
-        Body::Pass { number: 1, lock: lock.clone(), token: token(5) },
-        Body::Pass { number: u64::MAX, lock: lock.clone(), token: token(2) },
+        pass(1, Token::new(5, 0, false)),
+        pass(u64::MAX, Token::new(2, 0, false)),
+        pass(1, Token::new(2, u64::MAX, false)),
+        pass(1, Token { sequence: u64::MAX, ..Token::new(2, 0, false) }),
         Body::Request { lock: lock.clone(), requester: 9, number: 1, hops: 0 },
         Body::Stamp { stamp: 1, echo: u64::MAX, answer: false, shares: true },
     ] {
-        let message = Message { view: 1, body };
-        clients.group.input(id(0), Input::Message { from: id(1), message });
+        clients.group.input(id(0), message(1, 1, body));
     }
-    assert_eq!(clients.group.machines[&id(0)].status().ignored, 4);
+    assert_eq!(clients.group.machines[&id(0)].status().ignored, 6);
     assert_eq!(clients.group.machines[&id(0)].tokens().count(), 0);
 }
 
-/// Clients and links do everything at random. Afterwards, every wait ends.
+/// Clients lock and unlock at random, while links fail. Afterwards, every wait ends.
 #[test]
 fn random_runs_keep_one_token_and_end_all_waits() {
     for seed in 0..400 {

@@ -19,24 +19,24 @@ pub enum Mode {
     /// The token stays where it was last used, and goes directly to the next member that wants it.
     #[default]
     Rest,
-    /// The token goes round the ring all the time, as in textbooks.
+    /// The token circles the ring all the time, as in textbooks.
     Circulate,
 }
 
-/// Which other clients cannot have a lock at the same time.
+/// How a client wants to hold a lock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Access {
-    /// All others.
+    /// The client holds the lock alone.
     #[default]
     Exclusive,
-    /// Clients that want the lock exclusively. Others can share it.
+    /// The client shares the lock with other readers.
     Shared,
-    /// Clients beyond this number: each one takes a permit of the lock, which has 1 to [`PERMITS_MAX`].
+    /// The client takes one of this many permits (1 to [`PERMITS_MAX`]).
     Counted(u16),
 }
 
-/// How a lock is used. The first grant decides that, until nobody has the lock.
+/// How a lock is used. The first grant sets the kind, which stays until the lock has no holder.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Kind {
@@ -57,7 +57,7 @@ pub struct Config {
     pub me: NodeId,
     /// How long an idle node keeps a circulating token.
     pub hold: Duration,
-    /// How many local waiters are served before the token goes on.
+    /// How many local waiters are served before the token is passed on.
     pub turn: usize,
     /// How many local clients may wait, over all locks.
     pub waiters_max: usize,
@@ -68,12 +68,13 @@ pub struct Config {
     pub repeat: Duration,
     /// How long a `try` waits for the answer of the holder.
     pub try_timeout: Duration,
-    /// How long a lock is remembered that nobody uses. Its token goes to its home after this time to twice this time,
-    /// and is forgotten there in the same way. With `None`, locks are remembered until the view ends.
+    /// How long an unused lock is remembered. Its token returns to its home after one to two times
+    /// this span, and is forgotten there after a similar delay. With `None`, locks are remembered
+    /// until the view ends.
     pub idle: Option<Duration>,
 }
 
-/// The token of a lock. It carries all that members need to know of the lock.
+/// The token of a lock, which carries the shared state of the lock.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Token {
@@ -125,7 +126,7 @@ pub enum Body {
     Pass {
         /// Counts the passes from this sender to this receiver. This number alone identifies duplicates (H1, H9).
         number: u64,
-        /// Which lock.
+        /// The name of the lock.
         lock: LockName,
         /// The token.
         token: Token,
@@ -134,7 +135,7 @@ pub enum Body {
     PassAck(Received),
     /// A member wants a lock. The request follows the token, and each member on the way records it (§5).
     Request {
-        /// Which lock.
+        /// The name of the lock.
         lock: LockName,
         /// The position of the requester.
         requester: u16,
@@ -145,7 +146,7 @@ pub enum Body {
     },
     /// Confirms that a request is recorded in the token. A member that gets the token soon needs no confirmation.
     Recorded {
-        /// Which lock.
+        /// The name of the lock.
         lock: LockName,
         /// The number of the request.
         number: u64,
@@ -153,7 +154,7 @@ pub enum Body {
     /// A client wants a lock only if it is free. The question is forwarded to the member with the token, and not
     /// recorded.
     Try {
-        /// Which lock.
+        /// The name of the lock.
         lock: LockName,
         /// The position of the requester.
         requester: u16,
@@ -164,7 +165,7 @@ pub enum Body {
     },
     /// Refuses a try, or a request that the home has no room for.
     Busy {
-        /// Which lock.
+        /// The name of the lock.
         lock: LockName,
         /// The number of the question.
         number: u64,
@@ -172,14 +173,14 @@ pub enum Body {
     /// Asks which permits are still in use, because a client waits for them. The member with the token repeats this,
     /// and each time it is answered (H14).
     Recall {
-        /// Which lock.
+        /// The name of the lock.
         lock: LockName,
         /// The newest fence that the token lists.
         fence: u64,
     },
     /// Answers which permits are still in use.
     Returned {
-        /// Which lock.
+        /// The name of the lock.
         lock: LockName,
         /// The fence of the recall, so that a late answer does not end a newer permit (H8).
         fence: u64,
@@ -221,13 +222,13 @@ pub struct Report {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Permits {
-    /// Which lock.
+    /// The name of the lock.
     pub lock: LockName,
     /// How it is used.
     pub kind: Kind,
     /// The fence of the newest permit.
     pub fence: u64,
-    /// Which permits.
+    /// The permits in use, counted from 0.
     pub slots: Vec<u16>,
 }
 
@@ -235,7 +236,7 @@ pub struct Permits {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Known {
-    /// Which lock.
+    /// The name of the lock.
     pub lock: LockName,
     /// The sequence of its last grant in this view.
     pub sequence: u64,
@@ -269,10 +270,10 @@ pub struct Placement {
     pub tokens: Vec<Placed>,
     /// Whether an instance of the view before is lost, so that fresh tokens wait for the embargo (§4, rule 4).
     pub lost: bool,
-    /// Whether locks that nobody knows may be in use (H2).
+    /// Whether locks that appear in no report may be in use (H2).
     ///
-    /// If all members know rules 2, a home was lost in this change. Otherwise some instance was lost in this change or
-    /// an earlier one.
+    /// If all members know [rules](crate::rules) 2, this means that a home was lost in this change.
+    /// Otherwise it means that some instance was lost in this change or an earlier one.
     pub unknown_fresh: bool,
 }
 
@@ -280,7 +281,7 @@ pub struct Placement {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Placed {
-    /// Which lock.
+    /// The name of the lock.
     pub lock: LockName,
     /// The position of the member that has it, in the new view.
     pub at: u16,
@@ -290,7 +291,7 @@ pub struct Placed {
     pub fresh: bool,
     /// How the lock is used.
     pub kind: Kind,
-    /// The permits of members that go on, by their positions in the new view.
+    /// The permits of the surviving members, by their positions in the new view.
     pub taken: Vec<Taken>,
 }
 
@@ -312,7 +313,7 @@ pub enum Timer {
     Acknowledge,
     /// Repeat messages that were not acknowledged.
     Repeat,
-    /// Let the circulating token go on.
+    /// Pass the circulating token on.
     Hold,
     /// Check whether the lease has ended.
     Lease,
@@ -340,26 +341,26 @@ pub enum Command {
     },
     /// Freeze the state of this view for [`TokenRing::report`](super::TokenRing::report) (V2, H6).
     Wedge,
-    /// Drop all guards, because the group goes on without this instance (H7).
+    /// Drop all guards, because the group continues without this instance (H7).
     Out,
     /// Send stamps, with a heartbeat.
     Beat,
     /// Get the lock, answered by [`Event::Granted`] or [`Event::Refused`].
     Lock {
-        /// Which lock.
+        /// The name of the lock.
         lock: LockName,
         /// The number of this wait.
         ticket: Ticket,
-        /// Which other clients it excludes.
+        /// How the client holds the lock.
         access: Access,
-        /// Whether to give up at once if somebody else has it.
+        /// Whether to wait if the lock is in use.
         wait: Wait,
     },
     /// Release the lock, or stop waiting for it.
     Unlock {
-        /// Which lock.
+        /// The name of the lock.
         lock: LockName,
-        /// Which wait.
+        /// The number of the wait.
         ticket: Ticket,
     },
     /// Dismiss all clients, because this member leaves with the next view.
@@ -368,13 +369,13 @@ pub enum Command {
     Abandon,
     /// Release the lock, and wait for it again. The token carries the new request, so it costs no message.
     Relock {
-        /// Which lock.
+        /// The name of the lock.
         lock: LockName,
-        /// Which wait.
+        /// The number of the wait.
         ticket: Ticket,
         /// The number of the new wait.
         next: Ticket,
-        /// Which other clients the new wait excludes.
+        /// How the client wants to hold the lock next.
         access: Access,
     },
 }
@@ -395,20 +396,20 @@ pub enum Wait {
 pub enum Event {
     /// The lock was granted.
     Granted {
-        /// Which lock.
+        /// The name of the lock.
         lock: LockName,
         /// The number of the wait.
         ticket: Ticket,
         /// The fencing token: larger than that of any earlier grant of this lock.
         fence: u64,
-        /// Which other clients it excludes.
+        /// How the client holds the lock.
         access: Access,
         /// The permit of a counted lock, from 0. Other locks have permit 0.
         slot: u16,
     },
     /// The lock was released.
     Released {
-        /// Which lock.
+        /// The name of the lock.
         lock: LockName,
         /// The number of the wait.
         ticket: Ticket,
@@ -417,11 +418,11 @@ pub enum Event {
     },
     /// The wait ended without a grant.
     Refused {
-        /// Which lock.
+        /// The name of the lock.
         lock: LockName,
-        /// Which wait.
+        /// The number of the wait.
         ticket: Ticket,
-        /// Why.
+        /// The cause.
         reason: Refusal,
     },
     /// A circulating token arrived here.
@@ -437,18 +438,18 @@ pub enum Event {
     WaitingFor(NodeId),
     /// A guard is no longer valid.
     Lost {
-        /// Which lock.
+        /// The name of the lock.
         lock: LockName,
-        /// Which wait.
+        /// The number of the wait.
         ticket: Ticket,
         /// Its fencing token.
         fence: u64,
-        /// Why.
+        /// The cause.
         reason: Loss,
     },
     /// A lost token is replaced at this member.
     Regenerated {
-        /// Which lock.
+        /// The name of the lock.
         lock: LockName,
     },
     /// A lock has used up the fences of this view, so the node has to end the view (H10).
@@ -461,7 +462,7 @@ pub enum Event {
 pub enum Loss {
     /// The lease has ended, because no quorum has answered this node in time.
     LeaseEnded,
-    /// The group goes on without this node.
+    /// The group continues without this node.
     Excluded,
     /// The token was placed elsewhere in a new view.
     Elsewhere,
@@ -513,13 +514,13 @@ pub struct Status {
 /// The state of one lock, as this node knows it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct LockStatus {
-    /// Which lock.
+    /// The name of the lock.
     pub lock: LockName,
     /// Whether this node has the token.
     pub token: bool,
     /// The newest fence of a local holder.
     pub fence: Option<u64>,
-    /// Which other clients the holders exclude.
+    /// How the lock is held.
     pub access: Access,
     /// The known holders. Permits of other members may have ended since.
     pub holders: Vec<Holder>,

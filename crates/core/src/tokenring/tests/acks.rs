@@ -1,58 +1,19 @@
 //! Acknowledgements: when they are sent, effect by effect.
 
-use super::{steps::lock_with_home, *};
-use crate::{
-    protocol::{Context, Effect, EffectOf, InputOf, Protocol as _, Rng, To},
-    time::Time,
+use super::{
+    lease::{Out, Single, timer},
+    *,
 };
-use rand_core::SeedableRng as _;
-
-type Out = EffectOf<TokenRing>;
 
 const REPEAT: Duration = Duration::from_millis(100);
 const DELAY: Duration = Duration::from_millis(25);
-const NOW: Time = Time::from_nanos(1_000);
 
-/// The member at position 1 of three.
-struct Hand {
-    machine: TokenRing,
-    rng: Rng,
-}
-
-impl Hand {
-    fn new() -> Self {
-        let config = Config { locks_max: 10_000, ..config(1) };
-        let mut hand = Self { machine: TokenRing::new(config), rng: Rng::seed_from_u64(1) };
-        for peer in [0, 2] {
-            assert_eq!(hand.handle(Input::LinkUp(id(peer))), []);
-        }
-        hand.handle(Input::Command(founded(&view(3, Mode::Rest))));
-        let echo = NOW.as_nanos();
-        assert_eq!(hand.hear(0, Body::Stamp { stamp: 1, echo, answer: false, shares: true }), []);
-        hand
-    }
-
-    fn handle(&mut self, input: InputOf<TokenRing>) -> Vec<Out> {
-        let mut effects = Vec::new();
-        self.machine.handle(input, &mut Context::new(NOW, &mut self.rng, &mut effects));
-        effects
-    }
-
-    fn hear(&mut self, from: usize, body: Body) -> Vec<Out> {
-        self.handle(Input::Message { from: id(from), message: Message { view: 1, body } })
-    }
-
-    fn fire(&mut self, timer: Timer) -> Vec<Out> {
-        self.handle(Input::Timer(timer))
-    }
-
-    fn unacknowledged(&self) -> usize {
-        self.machine.status().unacknowledged
-    }
-}
-
-fn name(text: &str) -> LockName {
-    LockName::new(text).unwrap()
+/// Returns member 1 of three, which has the token of lock "a" and has acknowledged it.
+fn with_token() -> Single {
+    let mut node = Single::leased(1, None);
+    node.receive(0, unwanted(1, "a"));
+    node.fire(Timer::Acknowledge);
+    node
 }
 
 fn pass(number: u64, lock: &str, wanted: [u64; 3], served: [u64; 3]) -> Body {
@@ -62,7 +23,7 @@ fn pass(number: u64, lock: &str, wanted: [u64; 3], served: [u64; 3]) -> Body {
     Body::Pass { number, lock: name(lock), token }
 }
 
-fn idle(number: u64, lock: &str) -> Body {
+fn unwanted(number: u64, lock: &str) -> Body {
     pass(number, lock, [0; 3], [0; 3])
 }
 
@@ -82,101 +43,84 @@ fn recorded(to: usize, number: u64) -> Out {
     send(to, Body::Recorded { lock: name("a"), number })
 }
 
-fn set(timer: Timer, after: Duration) -> Out {
-    Effect::SetTimer { timer, after }
-}
-
 #[test]
 fn acknowledgements_are_cumulative() {
-    let mut hand = Hand::new();
-    assert_eq!(hand.hear(0, idle(1, "a")), [set(Timer::Acknowledge, DELAY)]);
-    assert_eq!(hand.hear(0, idle(2, "b")), []);
-    assert_eq!(hand.hear(2, idle(1, "c")), []);
-    assert_eq!(hand.fire(Timer::Acknowledge), [ack(0, 2), ack(2, 1)]);
+    let mut node = Single::leased(1, None);
+    assert_eq!(node.receive(0, unwanted(1, "a")), [timer(Timer::Acknowledge, DELAY)]);
+    assert_eq!(node.receive(0, unwanted(2, "b")), []);
+    assert_eq!(node.receive(2, unwanted(1, "c")), []);
+    assert_eq!(node.fire(Timer::Acknowledge), [ack(0, 2), ack(2, 1)]);
     // Nothing is left to acknowledge. The next acknowledgement is delayed again.
-    assert_eq!(hand.fire(Timer::Acknowledge), []);
-    assert_eq!(hand.hear(0, idle(3, "d")), [set(Timer::Acknowledge, DELAY)]);
+    assert_eq!(node.fire(Timer::Acknowledge), []);
+    assert_eq!(node.receive(0, unwanted(3, "d")), [timer(Timer::Acknowledge, DELAY)]);
 }
 
 #[test]
 fn repeated_pass_is_acknowledged_at_once() {
-    let mut hand = Hand::new();
-    hand.hear(0, idle(1, "a"));
-    hand.fire(Timer::Acknowledge);
-    assert_eq!(hand.hear(0, idle(1, "a")), [set(Timer::Acknowledge, Duration::ZERO)]);
-    assert_eq!(hand.fire(Timer::Acknowledge), [ack(0, 1)]);
+    let mut node = with_token();
+    assert_eq!(node.receive(0, unwanted(1, "a")), [timer(Timer::Acknowledge, Duration::ZERO)]);
+    assert_eq!(node.fire(Timer::Acknowledge), [ack(0, 1)]);
 }
 
 #[test]
 fn every_256th_pass_is_acknowledged_at_once() {
-    let mut hand = Hand::new();
+    let mut node = Single::leased(1, None);
     for number in 1..=255 {
-        let effects = hand.hear(0, idle(number, &format!("l{number}")));
+        let effects = node.receive(0, unwanted(number, &format!("l{number}")));
         assert!(number == 1 || effects.is_empty(), "{number}: {effects:?}");
     }
-    assert_eq!(hand.hear(0, idle(256, "a")), [set(Timer::Acknowledge, Duration::ZERO)]);
-    assert_eq!(hand.fire(Timer::Acknowledge), [ack(0, 256)]);
+    assert_eq!(node.receive(0, unwanted(256, "a")), [timer(Timer::Acknowledge, Duration::ZERO)]);
+    assert_eq!(node.fire(Timer::Acknowledge), [ack(0, 256)]);
 }
 
 #[test]
 fn returning_token_acknowledges_one_pass() {
-    let mut hand = Hand::new();
+    let mut node = Single::leased(1, None);
     // The member p2 wants both tokens.
-    let acknowledge = set(Timer::Acknowledge, DELAY);
-    let repeat = set(Timer::Repeat, REPEAT);
-    let gone = |number, lock| pass(number, lock, [0, 0, 1], [0; 3]);
-    let effects = hand.hear(0, gone(1, "a"));
-    assert_eq!(effects, [acknowledge, send(2, gone(1, "a")), repeat]);
-    assert_eq!(hand.hear(0, gone(2, "b")), [send(2, gone(2, "b"))]);
-    assert_eq!(hand.unacknowledged(), 2);
-    hand.hear(2, pass(1, "b", [0, 0, 1], [0, 0, 1]));
-    assert_eq!(hand.unacknowledged(), 1);
+    let acknowledge = timer(Timer::Acknowledge, DELAY);
+    let repeat = timer(Timer::Repeat, REPEAT);
+    let wanted = |number, lock| pass(number, lock, [0, 0, 1], [0; 3]);
+    let effects = node.receive(0, wanted(1, "a"));
+    assert_eq!(effects, [acknowledge, send(2, wanted(1, "a")), repeat]);
+    assert_eq!(node.receive(0, wanted(2, "b")), [send(2, wanted(2, "b"))]);
+    assert_eq!(node.machine.status().unacknowledged, 2);
+    node.receive(2, pass(1, "b", [0, 0, 1], [0, 0, 1]));
+    assert_eq!(node.machine.status().unacknowledged, 1);
     // The other pass has to be acknowledged.
-    hand.hear(2, Body::PassAck(Received { up_to: 0, also: vec![2] }));
-    assert_eq!(hand.unacknowledged(), 1);
-    hand.hear(2, Body::PassAck(Received { up_to: 2, also: vec![] }));
-    assert_eq!(hand.unacknowledged(), 0);
+    node.receive(2, Body::PassAck(Received { up_to: 0, also: vec![2] }));
+    assert_eq!(node.machine.status().unacknowledged, 1);
+    node.receive(2, Body::PassAck(Received { up_to: 2, also: vec![] }));
+    assert_eq!(node.machine.status().unacknowledged, 0);
 }
 
 #[test]
 fn waiting_request_is_confirmed_once() {
-    let mut hand = Hand::new();
-    hand.hear(0, idle(1, "a"));
-    hand.fire(Timer::Acknowledge);
-    let lock =
-        Command::Lock { lock: name("a"), ticket: 1, access: Access::Exclusive, wait: Wait::Queue };
-    hand.handle(Input::Command(lock));
-    assert_eq!(hand.hear(2, request(2, 3)), [set(Timer::Acknowledge, DELAY)]);
-    assert_eq!(hand.hear(2, request(2, 5)), []);
-    assert_eq!(hand.hear(0, request(0, 1)), []);
-    assert_eq!(hand.fire(Timer::Acknowledge), [recorded(0, 1), recorded(2, 5)]);
-    assert_eq!(hand.fire(Timer::Acknowledge), []);
+    let mut node = with_token();
+    node.lock(1, Wait::Queue);
+    assert_eq!(node.receive(2, request(2, 3)), [timer(Timer::Acknowledge, DELAY)]);
+    assert_eq!(node.receive(2, request(2, 5)), []);
+    assert_eq!(node.receive(0, request(0, 1)), []);
+    assert_eq!(node.fire(Timer::Acknowledge), [recorded(0, 1), recorded(2, 5)]);
+    assert_eq!(node.fire(Timer::Acknowledge), []);
     // A repeated request means that the confirmation was lost.
-    assert_eq!(hand.hear(2, request(2, 5)), [recorded(2, 5)]);
+    assert_eq!(node.receive(2, request(2, 5)), [recorded(2, 5)]);
 }
 
 #[test]
 fn served_request_is_not_confirmed() {
-    let mut hand = Hand::new();
-    hand.hear(0, idle(1, "a"));
-    hand.fire(Timer::Acknowledge);
-    let lock =
-        Command::Lock { lock: name("a"), ticket: 1, access: Access::Exclusive, wait: Wait::Queue };
-    hand.handle(Input::Command(lock));
-    hand.hear(2, request(2, 5));
-    let unlock = Command::Unlock { lock: name("a"), ticket: 1 };
+    let mut node = with_token();
+    node.lock(1, Wait::Queue);
+    node.receive(2, request(2, 5));
     let released = Effect::Emit(Event::Released { lock: name("a"), ticket: 1, fence: 8 });
     let token =
         Token { sequence: 8, wanted: vec![0, 0, 5], kind: Kind::Plain, ..Token::new(3, 0, false) };
     let passed = send(2, Body::Pass { number: 1, lock: name("a"), token });
-    let repeat = set(Timer::Repeat, REPEAT);
-    assert_eq!(hand.handle(Input::Command(unlock)), [released, passed, repeat]);
-    assert_eq!(hand.fire(Timer::Acknowledge), []);
+    let repeat = timer(Timer::Repeat, REPEAT);
+    assert_eq!(node.unlock(1), [released, passed, repeat]);
+    assert_eq!(node.fire(Timer::Acknowledge), []);
     // A late copy of the request follows the token.
-    assert_eq!(
-        hand.hear(2, request(2, 5)),
-        [send(2, Body::Request { lock: name("a"), requester: 2, number: 5, hops: 2 })]
-    );
+    let forwarded = Body::Request { lock: name("a"), requester: 2, number: 5, hops: 2 };
+    assert_eq!(node.receive(2, request(2, 5)), [send(2, forwarded)]);
 }
 
 /// The acknowledgement of a pass is lost. After the repetition, no more messages are sent.

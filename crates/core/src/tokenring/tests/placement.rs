@@ -1,7 +1,6 @@
 //! Where tokens are placed, depending on the reports.
 
 use super::*;
-use crate::tokenring::home;
 
 /// A change of a view with three members, whose reports are empty at first.
 struct Change {
@@ -10,7 +9,7 @@ struct Change {
     reports: Vec<Option<Report>>,
     /// The members that leave.
     leavers: Vec<usize>,
-    /// The old positions of the members that go on.
+    /// The old positions of the members of the next view.
     survivors: Vec<usize>,
 }
 
@@ -28,10 +27,6 @@ fn change() -> Change {
 
 fn token(lock: &str, sequence: u64) -> Known {
     Known { lock: name(lock), sequence, hops: 0, fresh: false, kind: Kind::Unused, taken: 0 }
-}
-
-fn name(text: &str) -> LockName {
-    LockName::new(text).unwrap()
 }
 
 impl Change {
@@ -60,10 +55,12 @@ impl Change {
     }
 
     fn place(&self) -> Placement {
-        let leaves = |p: usize| self.leavers.contains(&p);
-        let reports: Vec<Option<(&Report, bool)>> =
-            (0..3).map(|p| self.reports[p].as_ref().map(|report| (report, leaves(p)))).collect();
-        Placement::of(&self.old, &self.placement, &reports, &self.next())
+        self.place_in(&self.next())
+    }
+
+    fn place_in(&self, next: &View) -> Placement {
+        let report = |p: usize| Some((self.reports[p].as_ref()?, self.leavers.contains(&p)));
+        Placement::of(&self.old, &self.placement, &[0, 1, 2].map(report), next)
     }
 
     /// Returns a new token at the home of the lock.
@@ -197,16 +194,12 @@ fn member_without_memory_counts_as_lost() {
     change.reports[2] = None;
     assert!(change.place().lost);
     // Another instance or incarnation with the same name is another member.
-    for incarnation in [1, 2] {
-        let change = self::change();
-        let mut next = change.next();
-        let mut members = next.members.to_vec();
-        members[2].incarnation = incarnation;
-        members[2].life = if incarnation == 1 { InstanceId(99) } else { members[2].life };
-        next.members = members.into();
-        let reports: Vec<Option<(&Report, bool)>> =
-            change.reports.iter().map(|report| Some((report.as_ref().unwrap(), false))).collect();
-        assert!(Placement::of(&change.old, &change.placement, &reports, &next).lost);
+    let change = self::change();
+    for other in
+        [Member { life: InstanceId(99), ..member(2) }, Member { incarnation: 2, ..member(2) }]
+    {
+        let members = [member(0), member(1), other].into();
+        assert!(change.place_in(&View { members, ..change.next() }).lost);
     }
 }
 
@@ -289,16 +282,13 @@ fn unknown_locks_are_fresh_only_after_loss_of_home() {
     }
 }
 
-/// An old member does not remember when the last home was lost.
+/// A member of version 0.1 does not remember when the last home was lost.
 #[test]
 fn unknown_locks_are_fresh_when_old_member_joins() {
     let mut change = change();
     change.old = with_current_rules(change.old);
     let mut next = change.next();
-    let joiner = Member { incarnation: 2, ..view(4, Mode::Rest).members[3].clone() };
+    let joiner = Member { incarnation: 2, ..member(3) };
     next.members = next.members.iter().cloned().chain([joiner]).collect();
-    let reports: Vec<Option<(&Report, bool)>> =
-        change.reports.iter().map(|report| Some((report.as_ref().unwrap(), false))).collect();
-    let placement = Placement::of(&change.old, &change.placement, &reports, &next);
-    assert_eq!(placement, Placement { unknown_fresh: true, ..Placement::default() });
+    assert_eq!(change.place_in(&next), Placement { unknown_fresh: true, ..Placement::default() });
 }

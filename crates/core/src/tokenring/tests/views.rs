@@ -4,12 +4,7 @@
 //! different rates. The walk itself decides each view, because agreement is tested elsewhere.
 
 use super::*;
-use crate::{
-    mutation::Mutation,
-    protocol::{Context, Effect, InputOf, Protocol as _, Rng},
-    rules,
-    tokenring::lock::Grant,
-};
+use crate::{protocol::Rng, tokenring::lock::Grant};
 use rand_core::{Rng as _, SeedableRng as _};
 
 const LEASE: Duration = Duration::from_secs(1);
@@ -20,7 +15,7 @@ type Violation = alloc::string::String;
 /// A node. Restarts replace its machine and its instance.
 struct Peer {
     machine: TokenRing,
-    life: u128,
+    instance: InstanceId,
     /// The installed view.
     view: Option<u64>,
     leaving: bool,
@@ -28,24 +23,26 @@ struct Peer {
     rate: u64,
     timers: BTreeMap<Timer, Time>,
     paused_until: u64,
-    waiting: Vec<(Ticket, LockName)>,
+    waiting: BTreeSet<Ticket>,
 }
 
 /// A guard whose node has ended. Its client may use the lock until the deadline.
-struct Ghost {
+struct Orphan {
     lock: LockName,
     grant: Grant,
     node: usize,
     deadline: Time,
 }
 
-struct Flying {
-    from: (usize, u128),
-    to: (usize, u128),
+/// A message in flight between two instances.
+#[derive(Clone)]
+struct Packet {
+    from: (usize, InstanceId),
+    to: (usize, InstanceId),
     message: Message,
 }
 
-/// Which instances know the current rules. Others are of an earlier version.
+/// Which instances know the current rules. The others run version 0.1.
 #[derive(Clone, Copy)]
 enum Rules {
     Nobody,
@@ -54,20 +51,20 @@ enum Rules {
 }
 
 impl Rules {
-    fn instance(self, number: u128) -> u128 {
+    fn instance(self, number: u128) -> InstanceId {
         let knows = match self {
             Self::Nobody => false,
             Self::Some => !number.is_multiple_of(4),
             Self::All => true,
         };
-        if knows { rules::instance(InstanceId(number)).0 } else { number }
+        if knows { rules::instance(InstanceId(number)) } else { InstanceId(number) }
     }
 }
 
 struct Walk {
     peers: Vec<Peer>,
-    ghosts: Vec<Ghost>,
-    flying: Vec<Flying>,
+    orphans: Vec<Orphan>,
+    in_flight: Vec<Packet>,
     /// The decided views, beginning with view 1.
     views: Vec<(View, Placement)>,
     now: u64,
@@ -75,14 +72,10 @@ struct Walk {
     mutation: Option<Mutation>,
     fences: BTreeMap<LockName, u64>,
     grants: usize,
-    lives: u128,
+    instances: u128,
     rules: Rules,
     tickets: Ticket,
-    wrong: Option<Violation>,
-}
-
-fn names() -> [LockName; 3] {
-    ["default", "a", "b"].map(|name| LockName::new(name).unwrap())
+    violation: Option<Violation>,
 }
 
 /// Returns whether two guards of a lock exclude each other.
@@ -105,46 +98,38 @@ impl Walk {
         let n = 2 + (seed % 4) as usize;
         let mode = if seed % 5 == 4 { Mode::Circulate } else { Mode::Rest };
         let rules = [Rules::Nobody, Rules::Some, Rules::All, Rules::All][(seed / 4 % 4) as usize];
-        let mut first = View { lease: LEASE, ..view(n, mode) };
-        let member = |member: &Member| {
-            let life = InstanceId(rules.instance(member.life.0));
-            Member { life, ..member.clone() }
-        };
-        first.members = first.members.iter().map(member).collect();
-        let Command::Install { placement, .. } = founded(&first) else { unreachable!() };
+        let member = |i: usize| Member { life: rules.instance(i as u128), ..member(i) };
+        let first = View { lease: LEASE, members: (0..n).map(member).collect(), ..view(n, mode) };
+        let placement = Value::first(first.clone(), 0).lock;
         let idle = seed.is_multiple_of(3).then_some(Duration::from_millis(200));
         let peer = |i: usize| Peer {
             machine: TokenRing::new(Config { idle, ..config(i) }),
-            life: rules.instance(i as u128),
+            instance: rules.instance(i as u128),
             view: None,
             leaving: false,
             rate: [900, 1_000, 1_100][(rng.next_u64() % 3) as usize],
             timers: BTreeMap::new(),
             paused_until: 0,
-            waiting: Vec::new(),
+            waiting: BTreeSet::new(),
         };
         let peers = (0..n).map(peer).collect();
         let mut walk = Self {
             peers,
-            ghosts: Vec::new(),
-            flying: Vec::new(),
+            orphans: Vec::new(),
+            in_flight: Vec::new(),
             views: vec![(first, placement)],
             now: 1_000_000_000,
             rng,
             mutation,
             fences: BTreeMap::new(),
             grants: 0,
-            lives: 100,
+            instances: 100,
             rules,
             tickets: 0,
-            wrong: None,
+            violation: None,
         };
-        for i in 0..n {
-            walk.link(i);
-        }
-        for i in 0..n {
-            walk.install(i);
-        }
+        (0..n).for_each(|i| walk.link(i));
+        (0..n).for_each(|i| walk.install(i));
         walk
     }
 
@@ -166,59 +151,47 @@ impl Walk {
     }
 
     fn input(&mut self, i: usize, input: InputOf<TokenRing>) {
-        let mut effects = Vec::new();
         let now = self.clock(i);
-        let cx = Context::new(now, &mut self.rng, &mut effects);
-        self.peers[i].machine.handle(input, &mut cx.with_mutation(self.mutation));
-        for effect in effects {
+        for effect in mutated_effects_of(&mut self.peers[i].machine, now, input, self.mutation) {
             match effect {
                 Effect::Send { to, message } => {
-                    for peer in to.peers() {
-                        let to = (0..self.peers.len()).find(|j| id(*j) == *peer).unwrap();
-                        let (from, to) = ((i, self.peers[i].life), (to, self.peers[to].life));
-                        self.flying.push(Flying { from, to, message: message.clone() });
+                    for j in to.peers().iter().copied().map(index) {
+                        let (from, to) = ((i, self.peers[i].instance), (j, self.peers[j].instance));
+                        self.in_flight.push(Packet { from, to, message: message.clone() });
                     }
                 }
                 Effect::SetTimer { timer, after } => {
                     self.peers[i].timers.insert(timer, now + after);
                 }
-                Effect::CancelTimer(timer) => {
-                    self.peers[i].timers.remove(&timer);
-                }
-                Effect::Emit(event) => self.heard(i, &event),
+                Effect::CancelTimer(timer) => _ = self.peers[i].timers.remove(&timer),
+                Effect::Emit(event) => self.on_event(i, &event),
                 Effect::Save(_) | Effect::Append(_) | Effect::Trim(_) => {}
             }
         }
         self.check();
     }
 
-    fn heard(&mut self, i: usize, event: &Event) {
-        match event {
-            Event::Granted { lock, ticket, fence, .. } => {
-                self.grants += 1;
-                let last = self.fences.insert(lock.clone(), *fence).unwrap_or(0);
-                if last >= *fence {
-                    self.wrong = Some(format!("the fence of {lock} goes back: {last}, {fence}"));
-                }
-                self.peers[i].waiting.retain(|(waiting, _)| waiting != ticket);
+    fn on_event(&mut self, i: usize, event: &Event) {
+        if let Event::Granted { lock, fence, .. } = event {
+            self.grants += 1;
+            let last = self.fences.insert(lock.clone(), *fence).unwrap_or(0);
+            if last >= *fence {
+                self.violation = Some(format!("the fence of {lock} goes back: {last}, {fence}"));
             }
-            Event::Refused { ticket, .. } => {
-                self.peers[i].waiting.retain(|(waiting, _)| waiting != ticket);
-            }
-            _ => {}
+        }
+        if let Event::Granted { ticket, .. } | Event::Refused { ticket, .. } = event {
+            self.peers[i].waiting.remove(ticket);
         }
     }
 
     /// Checks that each lock has one token per view, and that valid guards do not exclude each other.
     fn check(&mut self) {
-        let mut tokens: BTreeSet<(LockName, u64)> = BTreeSet::new();
+        let mut tokens: BTreeSet<(&LockName, u64)> = BTreeSet::new();
         let mut valid: Vec<(&LockName, &Grant)> = Vec::new();
         for (i, peer) in self.peers.iter().enumerate() {
-            if let Some(view) = peer.view {
-                for (name, _) in peer.machine.tokens() {
-                    if !tokens.insert((name.clone(), view)) {
-                        self.wrong = Some(format!("two tokens of {name} in view {view}"));
-                    }
+            for (name, _) in peer.machine.tokens() {
+                if let Some(view) = peer.view.filter(|view| !tokens.insert((name, *view))) {
+                    self.violation = Some(format!("two tokens of {name} in view {view}"));
                 }
             }
             let now = self.clock(i);
@@ -226,13 +199,14 @@ impl Walk {
                 valid.extend(guards(&peer.machine));
             }
         }
-        let ghosts = self.ghosts.iter().filter(|ghost| self.clock(ghost.node) < ghost.deadline);
-        valid.extend(ghosts.map(|ghost| (&ghost.lock, &ghost.grant)));
+        let orphans =
+            self.orphans.iter().filter(|orphan| self.clock(orphan.node) < orphan.deadline);
+        valid.extend(orphans.map(|orphan| (&orphan.lock, &orphan.grant)));
         for (at, (name, one)) in valid.iter().enumerate() {
-            let others = valid[..at].iter().filter(|(other, _)| other == name);
-            if let Some((_, other)) = others.into_iter().find(|(_, other)| excludes(one, other)) {
-                let wrong = format!("two valid guards of {name}: {one:?}, {other:?}");
-                self.wrong = Some(wrong);
+            let conflict =
+                valid[..at].iter().find(|(lock, other)| lock == name && excludes(one, other));
+            if let Some((_, other)) = conflict {
+                self.violation = Some(format!("two valid guards of {name}: {one:?}, {other:?}"));
                 return;
             }
         }
@@ -243,7 +217,8 @@ impl Walk {
         match self.dice(100) {
             0..45 => (0..3).for_each(|_| self.deliver()),
             45..52 => self.pass_time(),
-            52..58 => self.beat(i),
+            52..83 | 86..95 if self.is_paused(i) => {}
+            52..58 => self.input(i, Input::Command(Command::Beat)),
             58..68 => self.lock(i),
             68..77 => self.unlock(i),
             77..83 => self.wedge(i),
@@ -260,33 +235,36 @@ impl Walk {
     }
 
     fn deliver(&mut self) {
-        if self.flying.is_empty() {
+        if self.in_flight.is_empty() {
             return;
         }
         // Most messages are delivered in order.
-        let k = if self.dice(3) == 0 { self.dice(self.flying.len()) } else { 0 };
-        let to = self.flying[k].to.0;
-        if self.peers[to].paused_until > self.now {
+        let k = if self.dice(3) == 0 { self.dice(self.in_flight.len()) } else { 0 };
+        if self.is_paused(self.in_flight[k].to.0) {
             return;
         }
-        let what = self.dice(20);
-        let flying = &self.flying[k];
-        let (from, message) = (flying.from, flying.message.clone());
-        let is_there = flying.to.1 == self.peers[to].life;
-        if what != 0 {
-            self.flying.remove(k);
+        match self.dice(20) {
+            0 => self.receive(self.in_flight[k].clone()), // Duplicated.
+            1 => _ = self.in_flight.remove(k),            // Lost.
+            _ => {
+                let packet = self.in_flight.remove(k);
+                self.receive(packet);
+            }
         }
-        if what == 1 || !is_there || !self.is_known(to, from) {
-            return;
-        }
-        self.input(to, Input::Message { from: id(from.0), message });
     }
 
-    /// Returns whether the view of the node lists this instance.
-    fn is_known(&self, node: usize, (peer, life): (usize, u128)) -> bool {
-        self.peers[node].view.is_some_and(|view| {
-            self.views[view as usize - 1].0.position_of(id(peer), InstanceId(life)).is_some()
-        })
+    /// Delivers a message if its receiver still runs, and is in a view with the sender.
+    fn receive(&mut self, Packet { from, to, message }: Packet) {
+        let peer = &self.peers[to.0];
+        let view = peer.view.map(|view| &self.views[view as usize - 1].0);
+        let knows_sender = view.is_some_and(|view| view.position_of(id(from.0), from.1).is_some());
+        if peer.instance == to.1 && knows_sender {
+            self.input(to.0, Input::Message { from: id(from.0), message });
+        }
+    }
+
+    fn is_paused(&self, i: usize) -> bool {
+        self.peers[i].paused_until > self.now
     }
 
     fn pass_time(&mut self) {
@@ -294,7 +272,7 @@ impl Walk {
         self.now += self.dice(longest) as u64;
         self.check();
         for i in 0..self.peers.len() {
-            if self.peers[i].paused_until <= self.now {
+            if !self.is_paused(i) {
                 self.fire(i);
             }
         }
@@ -302,49 +280,40 @@ impl Walk {
 
     fn fire(&mut self, i: usize) {
         let now = self.clock(i);
-        let due = |(timer, at): (&Timer, &Time)| (*at <= now).then_some(*timer);
-        let due: Vec<Timer> = self.peers[i].timers.iter().filter_map(due).collect();
-        for timer in due {
-            self.peers[i].timers.remove(&timer);
+        let due: Vec<_> = self.peers[i].timers.extract_if(.., |_, at| *at <= now).collect();
+        for (timer, _) in due {
             self.input(i, Input::Timer(timer));
         }
     }
 
-    fn beat(&mut self, i: usize) {
-        if self.peers[i].paused_until <= self.now {
-            self.input(i, Input::Command(Command::Beat));
-        }
-    }
-
     fn lock(&mut self, i: usize) {
-        if self.peers[i].paused_until > self.now {
-            return;
-        }
         self.tickets += 1;
-        let (ticket, lock) = (self.tickets, names()[self.dice(3)].clone());
+        let (ticket, lock) = (self.tickets, name(["default", "a", "b"][self.dice(3)]));
         let wait = if self.dice(6) == 0 { Wait::Try } else { Wait::Queue };
-        self.peers[i].waiting.push((ticket, lock.clone()));
+        self.peers[i].waiting.insert(ticket);
         let access = match lock.as_str() {
             "b" => Access::Counted(2),
             _ if self.dice(2) == 0 => Access::Shared,
             _ => Access::Exclusive,
         };
-        self.input(i, Input::Command(Command::Lock { lock, ticket, access, wait }));
+        self.input(i, acquire(&lock, ticket, access, wait));
+    }
+
+    /// Returns a command to release each guard of a node.
+    fn unlocks(&self, i: usize) -> Vec<InputOf<TokenRing>> {
+        self.peers[i].machine.guards().map(|(lock, ticket, _)| unlock(lock, ticket)).collect()
     }
 
     fn unlock(&mut self, i: usize) {
-        let guards = self.peers[i].machine.guards();
-        let guards: Vec<(LockName, Ticket)> = guards.map(|(l, t, _)| (l.clone(), t)).collect();
-        if guards.is_empty() || self.peers[i].paused_until > self.now {
-            return;
+        let mut unlocks = self.unlocks(i);
+        if !unlocks.is_empty() {
+            let unlock = unlocks.swap_remove(self.dice(unlocks.len()));
+            self.input(i, unlock);
         }
-        let (lock, ticket) = guards[self.dice(guards.len())].clone();
-        self.input(i, Input::Command(Command::Unlock { lock, ticket }));
     }
 
     fn wedge(&mut self, i: usize) {
-        let peer = &self.peers[i];
-        if peer.paused_until <= self.now && peer.view == Some(self.views.len() as u64) {
+        if self.peers[i].view == Some(self.views.len() as u64) {
             self.input(i, Input::Command(Command::Wedge));
         }
     }
@@ -356,18 +325,17 @@ impl Walk {
 
     /// Replaces a member with a new instance, which waits to join. The clients of the old one continue.
     fn restart(&mut self, i: usize) {
-        if !self.goes_on_without(i) {
+        if !self.has_quorum_without(i) {
             return;
         }
         let deadline = self.peers[i].machine.lease_until(self.clock(i));
         for (lock, grant) in guards(&self.peers[i].machine) {
-            let (lock, grant) = (lock.clone(), *grant);
-            self.ghosts.push(Ghost { lock, grant, node: i, deadline });
+            self.orphans.push(Orphan { lock: lock.clone(), grant: *grant, node: i, deadline });
         }
-        self.lives += 1;
+        self.instances += 1;
         let peer = &mut self.peers[i];
         peer.machine = TokenRing::new(config(i));
-        peer.life = self.rules.instance(self.lives);
+        peer.instance = self.rules.instance(self.instances);
         peer.view = None;
         peer.leaving = false;
         peer.timers.clear();
@@ -376,14 +344,13 @@ impl Walk {
     }
 
     /// Returns whether the other members can still decide the next view.
-    fn goes_on_without(&self, i: usize) -> bool {
+    fn has_quorum_without(&self, i: usize) -> bool {
         let (last, _) = self.views.last().unwrap();
         let remembers = |p: &usize| {
-            let node = (0..self.peers.len()).find(|j| last.members[*p].id == id(*j)).unwrap();
-            let peer = &self.peers[node];
+            let (member, node) = (&last.members[*p], index(last.members[*p].id));
             // A new member may not have installed the view yet.
-            let follows = peer.view.is_some() || last.members[*p].incarnation == last.number;
-            node != i && follows && peer.life == last.members[*p].life.0
+            let follows = self.peers[node].view.is_some() || member.incarnation == last.number;
+            node != i && follows && self.peers[node].instance == member.life
         };
         last.is_quorum((0..last.len()).filter(remembers).fold(0, |all, p| all | 1 << p))
     }
@@ -391,22 +358,20 @@ impl Walk {
     /// Decides the next view if a quorum is wedged.
     fn decide(&mut self) {
         let (last, old) = self.views.last().unwrap().clone();
-        let node = |p: usize| (0..self.peers.len()).find(|i| last.members[p].id == id(*i)).unwrap();
+        let node = |p: usize| index(last.members[p].id);
         let reporter = |p: &usize| {
             let peer = &self.peers[node(*p)];
-            let same = peer.life == last.members[*p].life.0 && peer.view == Some(last.number);
-            same && peer.machine.ring.as_ref().is_some_and(|ring| ring.wedged.is_some())
+            let is_member =
+                peer.instance == last.members[*p].life && peer.view == Some(last.number);
+            is_member && peer.machine.is_wedged()
         };
         let merged: Vec<usize> = (0..last.len()).filter(reporter).collect();
         if !last.is_quorum(merged.iter().fold(0, |all, p| all | 1 << p)) {
             return;
         }
-        let reports: Vec<Option<(Report, bool)>> = (0..last.len())
-            .map(|p| {
-                let peer = &self.peers[node(p)];
-                merged.contains(&p).then(|| (peer.machine.report(), peer.leaving))
-            })
-            .collect();
+        let report = |peer: &Peer| (peer.machine.report(), peer.leaving);
+        let report = |p: usize| merged.contains(&p).then(|| report(&self.peers[node(p)]));
+        let reports: Vec<Option<(Report, bool)>> = (0..last.len()).map(report).collect();
         let nodes: Vec<usize> = merged.iter().map(|p| node(*p)).collect();
         let stays = |i: &&usize| !self.peers[**i].leaving;
         let mut survivors: Vec<usize> = nodes.iter().filter(stays).copied().collect();
@@ -417,21 +382,15 @@ impl Walk {
             survivors = nodes;
         }
         let number = last.number + 1;
-        let mut members: Vec<Member> = survivors
-            .iter()
-            .map(|i| last.members.iter().find(|m| m.id == id(*i)).unwrap().clone())
-            .collect();
-        let room = members.len();
+        let survivor = |i: &usize| last.members[last.position(id(*i)).unwrap()].clone();
+        let mut members: Vec<Member> = survivors.iter().map(survivor).collect();
         let joiners = (0..self.peers.len()).filter(|i| {
             let peer = &self.peers[*i];
             !survivors.contains(i) && peer.view.is_none() && !peer.leaving
         });
-        members.extend(joiners.take(room).map(|i| Member {
-            id: id(i),
-            name: Name::new(&format!("p{i}")).unwrap(),
-            life: InstanceId(self.peers[i].life),
-            incarnation: number,
-        }));
+        let joiner =
+            |i: usize| Member { life: self.peers[i].instance, incarnation: number, ..member(i) };
+        members.extend(joiners.take(survivors.len()).map(joiner));
         let ring = (0..members.len() as u16).collect();
         let next = View { number, members: members.into(), ring, ..last.clone() };
         let reports: Vec<Option<(&Report, bool)>> =
@@ -443,18 +402,15 @@ impl Walk {
     /// Installs the next view at a node, or the one that admits it.
     fn install(&mut self, i: usize) {
         let peer = &self.peers[i];
-        if peer.paused_until > self.now {
-            return;
-        }
         let is_listed = |view: &View, incarnation: u64| {
-            let position = view.position_of(id(i), InstanceId(peer.life));
+            let position = view.position_of(id(i), peer.instance);
             position.is_some_and(|p| view.members[p].incarnation == incarnation)
         };
         let (view, joins) = match peer.view {
             Some(view) if view == self.views.len() as u64 => return,
             Some(view) => {
                 let (old, _) = &self.views[view as usize - 1];
-                let p = old.position_of(id(i), InstanceId(peer.life)).unwrap();
+                let p = old.position_of(id(i), peer.instance).unwrap();
                 if !is_listed(&self.views[view as usize].0, old.members[p].incarnation) {
                     self.peers[i].view = None;
                     return self.input(i, Input::Command(Command::Out));
@@ -474,6 +430,12 @@ impl Walk {
         self.input(i, Input::Command(Command::Install { view, placement, joins }));
     }
 
+    fn install_all(&mut self) {
+        for i in 0..self.peers.len() {
+            (0..self.views.len()).for_each(|_| self.install(i));
+        }
+    }
+
     /// Ends all faults, installs the last view everywhere, and checks that all waits end. After too many restarts, no
     /// further view can be decided.
     fn heal(&mut self) {
@@ -481,41 +443,22 @@ impl Walk {
             peer.paused_until = 0;
         }
         for _ in 0..3 {
-            for i in 0..self.peers.len() {
-                for _ in 0..self.views.len() {
-                    self.install(i);
-                }
-            }
-            for i in 0..self.peers.len() {
-                self.wedge(i);
-            }
+            self.install_all();
+            (0..self.peers.len()).for_each(|i| self.wedge(i));
             let last = self.views.len();
             self.decide();
             if self.views.len() == last {
                 return;
             }
         }
-        for i in 0..self.peers.len() {
-            for _ in 0..self.views.len() {
-                self.install(i);
-            }
-        }
+        self.install_all();
         for _ in 0..2_000 {
             for i in 0..self.peers.len() {
                 self.input(i, Input::Command(Command::Beat));
-                let guards = self.peers[i].machine.guards();
-                let guards: Vec<(LockName, Ticket)> =
-                    guards.map(|(lock, ticket, _)| (lock.clone(), ticket)).collect();
-                for (lock, ticket) in guards {
-                    self.input(i, Input::Command(Command::Unlock { lock, ticket }));
-                }
+                self.unlocks(i).into_iter().for_each(|unlock| self.input(i, unlock));
             }
-            for flying in core::mem::take(&mut self.flying) {
-                let ((from, life), to) = (flying.from, flying.to);
-                if to.1 == self.peers[to.0].life && self.is_known(to.0, (from, life)) {
-                    let message = flying.message;
-                    self.input(to.0, Input::Message { from: id(from), message });
-                }
+            for packet in core::mem::take(&mut self.in_flight) {
+                self.receive(packet);
             }
             self.now += 20_000_000;
             (0..self.peers.len()).for_each(|i| self.fire(i));
@@ -524,7 +467,7 @@ impl Walk {
                 return;
             }
         }
-        self.wrong = Some("a wait does not end".into());
+        self.violation = Some("a wait does not end".into());
     }
 }
 
@@ -533,7 +476,7 @@ fn walk(seed: u64, mutation: Option<Mutation>) -> Walk {
     let mut walk = Walk::new(seed, mutation);
     for _ in 0..600 {
         walk.step();
-        if walk.wrong.is_some() {
+        if walk.violation.is_some() {
             return walk;
         }
     }
@@ -548,7 +491,7 @@ fn random_walks_keep_guards_exclusive() {
     let (mut grants, mut views) = (0, 0);
     for seed in 0..2_000 {
         let walk = walk(seed, None);
-        assert_eq!(walk.wrong, None, "seed {seed}");
+        assert_eq!(walk.violation, None, "seed {seed}");
         grants += walk.grants;
         views += walk.views.len();
     }
@@ -564,8 +507,9 @@ fn random_walks_detect_missing_rules() {
         (Mutation::NoEmbargo, "two valid guards"),
         (Mutation::GrantsWithoutLease, "goes back"),
     ] {
-        let found =
-            |seed| walk(seed, Some(mutation)).wrong.is_some_and(|wrong| wrong.contains(what));
+        let found = |seed| {
+            walk(seed, Some(mutation)).violation.is_some_and(|violation| violation.contains(what))
+        };
         assert!((0..2_000).any(found), "{mutation:?}");
     }
 }
