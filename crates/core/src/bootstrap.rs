@@ -7,12 +7,12 @@
 //! active.
 
 mod absent;
+mod discovery;
 mod machine;
+mod outsiders;
 mod state;
-mod strangers;
 #[cfg(test)]
 mod tests;
-mod walk;
 
 pub use state::Bootstrap;
 
@@ -89,7 +89,7 @@ pub struct Step {
 pub enum Message {
     /// The walk, sent along the `next` pointers. The starter repeats it until it returns.
     Walk {
-        /// Which walk.
+        /// The identity of the walk.
         start: Start,
         /// Hash of the ordered list of names, which must be the same everywhere.
         digest: u64,
@@ -98,14 +98,14 @@ pub enum Message {
     },
     /// A no, sent to the starter.
     Refuse {
-        /// Which walk.
+        /// The identity of the walk.
         run: u64,
-        /// Why.
+        /// The cause.
         reason: Refusal,
     },
     /// The starter has given up this walk.
     Withdraw {
-        /// Which walk.
+        /// The identity of the walk.
         run: u64,
     },
     /// Asks for the view that the receiver is active in, and whether its walk is still under way.
@@ -135,7 +135,7 @@ pub enum Message {
     },
     /// A walk that leaves out members which are not running.
     WalkWithout {
-        /// Which walk.
+        /// The identity of the walk.
         start: Start,
         /// Hash of the list of names and of `absent`. Members that do not know this message refuse the hash.
         digest: u64,
@@ -194,25 +194,26 @@ pub enum Command {
     Leave,
     /// This instance has joined the group, and has to tell the others that it is active.
     Adopt {
-        /// Which group.
+        /// The group.
         run: u64,
         /// The view that lists this instance.
         view: View,
     },
     /// The first view is in use, so a majority is active, or was.
     Use,
-    /// This node found the network through that one, and belongs to its group.
+    /// This node found the network through the given peer, and belongs to that peer's group.
     Follow(NodeId),
     /// This instance is in another group now, created by recovery without quorum (V9).
     Change {
-        /// Which.
+        /// The new group.
         run: u64,
         /// Its first view.
         view: View,
     },
     /// Start the group without these members. A person has said that they are not running.
     StartWithout(Vec<Name>),
-    /// Agree to such starts. Only for nodes that remember nothing of a group once they stop.
+    /// Agree when others use [`Command::StartWithout`]. This is only safe for a node without a data
+    /// directory.
     AllowAbsent,
 }
 
@@ -224,7 +225,7 @@ pub enum Event {
     WaitingFor(Vec<Name>),
     /// A strict majority is active in the first view, so it may be used.
     Installed {
-        /// Which group.
+        /// The group.
         run: u64,
         /// The view, and the initial state of lock and order.
         value: Box<Value>,
@@ -233,12 +234,12 @@ pub enum Event {
     Refused(StartError),
     /// The group exists, and its first view does not list this instance, which may join (V6, V8).
     Outside {
-        /// Which group.
+        /// The group.
         run: u64,
     },
     /// A listed node is in another group. If both have the same origin, one of them gives way (V12).
     OtherGroup {
-        /// Which node.
+        /// The other node.
         peer: NodeId,
         /// The group of that node.
         its: u64,
@@ -267,9 +268,9 @@ pub enum Kin {
 pub enum StartError {
     /// This node is already starting the group.
     Starting,
-    /// This node has already started the group.
+    /// The named node has already started the group.
     AlreadyStarted(Name),
-    /// A start by this node takes precedence.
+    /// The start of the named node takes precedence.
     GaveWay(Name),
     /// A node has a different list.
     OtherList,
@@ -284,7 +285,7 @@ pub enum StartError {
 /// The state of the bootstrap.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Status {
-    /// Its progress.
+    /// The progress of this node.
     pub phase: Phase,
     /// Listed nodes that are not connected.
     pub absent: Vec<NodeId>,

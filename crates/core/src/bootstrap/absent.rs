@@ -5,49 +5,50 @@
 
 use super::{
     Message, Refusal, Start, Step,
-    state::{Active, Bootstrap, State},
+    state::{Active, Bootstrap, Cx, State},
 };
 use crate::{
     id::{Name, NodeId, mix64},
-    protocol::Context,
     view::{EPOCH_VIEWS, Member, View},
 };
 use alloc::vec::Vec;
 
 impl Bootstrap {
-    /// Starts without these members, also if a start of this node waits for them. If too few are left, it waits for all.
-    pub(super) fn on_start_without(&mut self, names: &[Name], cx: &mut Context<'_, Self>) {
+    /// Starts without these members, even if a start of this node already waits for them. If the
+    /// others are no majority, the start waits for all.
+    pub(super) fn on_start_without(&mut self, names: &[Name], cx: &mut Cx<'_>) {
         let is_named = |p: &usize| names.contains(&self.config.list[*p]);
         let named = bits((0..self.ids.len()).filter(is_named));
         let is_possible = named != 0 && self.absent.allowed && self.is_majority_without(named);
-        if self.own_walk().is_none() && (is_possible || !self.wanting) {
-            self.wanting = false;
+        if self.own_start().is_none() && (is_possible || !self.wants_start) {
+            self.wants_start = false;
             self.absent.named = if is_possible { named } else { 0 };
         }
         self.on_command_start(cx);
     }
 
-    /// Whether those that are left are a strict majority of the list, with this node.
+    /// Returns whether the remaining members include this node and are a strict majority of the
+    /// list.
     pub(super) fn is_majority_without(&self, absent: u64) -> bool {
         let (n, gone) = (self.ids.len(), absent.count_ones() as usize);
         let is_inside = absent.checked_shr(n as u32).unwrap_or(0) == 0;
         is_inside && absent >> self.me & 1 == 0 && 2 * (n - gone) > n
     }
 
-    /// The members among these that have a link to this node: they are running.
+    /// Returns those of the `absent` members that are in fact connected to this node.
     pub(super) fn running(&self, absent: u64) -> u64 {
-        let is_running = |p: &usize| absent >> p & 1 == 1 && self.reached.contains(&self.ids[*p]);
+        let is_running = |p: &usize| absent >> p & 1 == 1 && self.connected.contains(&self.ids[*p]);
         bits((0..self.ids.len()).filter(is_running))
     }
 
-    /// Why this node does not agree to a walk without these members.
-    pub(super) fn objects_to(&self, absent: u64) -> Option<Refusal> {
+    /// Returns the reason to refuse a walk without these members, if there is one.
+    pub(super) fn check_absent(&self, absent: u64) -> Option<Refusal> {
         let needed = if self.absent.allowed { self.running(absent) } else { absent };
         (needed != 0).then(|| Refusal::LeftOut(positions(needed)))
     }
 
-    /// A member that the walk under way leaves out is running after all: nobody has to do without it.
-    pub(super) fn on_absent_up(&mut self, peer: NodeId, cx: &mut Context<'_, Self>) {
+    /// Gives up the current walk if it leaves out a member that has just connected.
+    pub(super) fn on_absent_up(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
         let State::Tentative(start) = self.state else { return };
         let position = self.ids.iter().position(|id| *id == peer);
         if position.is_none_or(|position| self.absent.agreed >> position & 1 == 0) {
@@ -55,25 +56,25 @@ impl Bootstrap {
         }
         if start.index == self.me {
             self.withdraw(cx);
-            self.wanting = true;
+            self.wants_start = true;
         } else {
-            self.forget();
-            let reason = Refusal::Forgotten;
-            self.send_to(start.index, Message::Refuse { run: start.run, reason }, cx);
+            self.abandon();
+            self.refuse(start, Refusal::Forgotten, cx);
         }
     }
 
-    /// Whether a refusal names members that the own start leaves out. Then it waits for them.
-    pub(super) fn waits_for(&mut self, reason: &Refusal) -> bool {
+    /// Stops leaving out the members that a refusal names. Returns whether there were any.
+    pub(super) fn stop_leaving_out(&mut self, reason: &Refusal) -> bool {
         let Refusal::LeftOut(positions) = reason else { return false };
         let running = bits(positions.iter().map(|p| usize::from(*p)));
-        let is_news = self.absent.named & running != 0;
+        let has_changed = self.absent.named & running != 0;
         self.absent.named &= !running;
-        is_news
+        has_changed
     }
 
-    /// The next node of a walk that has come so far: that of the `next` pointer, or else the next one of the list that
-    /// the walk has not passed. After the last one, it returns to its starter.
+    /// Returns the next node of a walk that skips `absent`. It is the target of the `next` pointer,
+    /// or else the next listed node that the walk has not passed. After the last node, it is the
+    /// starter.
     pub(super) fn next_without(&self, path: &[Step], absent: u64) -> u16 {
         let n = self.ids.len() as u16;
         let is_ahead = |p: &u16| {
@@ -83,55 +84,33 @@ impl Bootstrap {
         (0..n).map(|i| (self.next + i) % n).find(is_ahead).unwrap_or(starter)
     }
 
-    /// The first view after such a walk. It begins a recovery epoch, so its fences are larger than those of all
-    /// groups that all members have started.
-    pub(super) fn view_without(&self, path: &[Step]) -> View {
-        let mut steps: Vec<&Step> = path.iter().collect();
-        steps.sort_by_key(|step| step.position);
-        let member = |step: &&Step| {
-            let name = self.config.list[usize::from(step.position)].clone();
-            Member { id: name.id(), name, life: step.life, incarnation: 1 }
-        };
-        let place = |step: &Step| steps.iter().position(|it| it.position == step.position);
-        let ring: Vec<u16> = path.iter().filter_map(place).map(|p| p as u16).collect();
-        let first = ring.iter().position(|p| *p == 0).unwrap_or(0);
-        View {
-            number: EPOCH_VIEWS,
-            members: steps.iter().map(member).collect(),
-            ring: ring[first..].iter().chain(&ring[..first]).copied().collect(),
-            mode: self.config.mode,
-            lease: self.config.lease,
-        }
-    }
-
     /// Whether this can be the first view of a group that a majority of the list has started.
-    pub(super) fn is_view_without(&self, view: &View) -> bool {
-        let is_founder = |member: &Member| member.incarnation == 1 && self.ids.contains(&member.id);
+    pub(super) fn is_partial_view(&self, view: &View) -> bool {
+        let is_listed = |member: &Member| member.incarnation == 1 && self.ids.contains(&member.id);
         !self.config.open
             && view.number == EPOCH_VIEWS
             && 2 * view.len() > self.ids.len()
-            && view.members.iter().all(is_founder)
+            && view.members.iter().all(is_listed)
     }
 
     /// The position of the bootstrap leader in the list.
-    pub(super) fn leader(&self, active: &Active) -> u16 {
-        if !self.is_view_without(&active.view) {
-            return active.founder;
+    pub(super) fn listed_leader(&self, active: &Active) -> u16 {
+        if !self.is_partial_view(&active.view) {
+            return active.leader;
         }
-        let id = active.view.members[usize::from(active.founder)].id;
+        let id = active.view.members[usize::from(active.leader)].id;
         self.ids.iter().position(|it| *it == id).unwrap_or(0) as u16
     }
 
-    /// How many members have to be active before the first view is used. With absent members, this is a strict majority
-    /// of the list: two groups can never both have one.
-    pub(super) fn enough(&self, view: &View) -> usize {
-        let is_partial = self.is_view_without(view);
-        if is_partial { self.ids.len() / 2 + 1 } else { view.majority() }
+    /// Returns how many members must be active before the first view is used. With absent members,
+    /// this is a strict majority of the list, which two groups can never both have.
+    pub(super) fn active_needed(&self, view: &View) -> usize {
+        if self.is_partial_view(view) { self.ids.len() / 2 + 1 } else { view.majority() }
     }
 
-    pub(super) fn send_own_walk(&self, start: Start, cx: &mut Context<'_, Self>) {
+    pub(super) fn send_own_walk(&self, start: Start, cx: &mut Cx<'_>) {
         let (absent, path) = (self.absent.agreed, [self.step(&[])].to_vec());
-        self.send_to(self.next_of(&[]), walk(start, self.digest, absent, path), cx);
+        cx.send(self.id(self.next_of(&[])), walk(start, self.digest, absent, path));
     }
 
     /// The next node of the walk that this node has agreed to.

@@ -3,6 +3,7 @@
 use super::{Config, Message, Start, StartError};
 use crate::{
     id::{InstanceId, NodeId},
+    protocol::Context,
     view::View,
 };
 use alloc::{
@@ -15,12 +16,14 @@ use core::time::Duration;
 /// The interval at which unanswered messages are repeated.
 pub(super) const REPEAT: Duration = Duration::from_millis(300);
 
-/// How many walks that were given up are remembered, to ignore late copies of them.
-pub(super) const FORGOTTEN_MAX: usize = 64;
+/// How many abandoned walks are remembered, to ignore late copies of them.
+pub(super) const ABANDONED_MAX: usize = 64;
+
+pub(super) type Cx<'a> = Context<'a, Bootstrap>;
 
 /// The bootstrap of one node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[expect(clippy::struct_excessive_bools, reason = "facts that do not depend on one another")]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub struct Bootstrap {
     pub(super) config: Config,
     /// The ids of the listed nodes, in their order.
@@ -31,32 +34,32 @@ pub struct Bootstrap {
     pub(super) next: u16,
     pub(super) digest: u64,
     /// Listed nodes with a link; in an open group, all nodes with a link.
-    pub(super) reached: BTreeSet<NodeId>,
-    /// The group in which each node has said to be active since its link came up (rule 6), also before this node was
-    /// active itself.
+    pub(super) connected: BTreeSet<NodeId>,
+    /// The group that each node has announced since its link came up (rule 6). It is recorded even
+    /// before this node is active.
     pub(super) groups: BTreeMap<NodeId, u64>,
     /// The node through which this one found the network.
-    pub(super) guide: Option<NodeId>,
+    pub(super) contact: Option<NodeId>,
     /// Whether a start of this node waits for absent nodes.
-    pub(super) wanting: bool,
+    pub(super) wants_start: bool,
     pub(super) absent: Absent,
     /// Whether this node takes part in no further bootstrap.
     pub(super) leaving: bool,
-    /// Whether this node was told that the group exists, and asks for its view.
-    pub(super) inquiring: bool,
+    /// Whether this node has learned that the group exists, and asks for its view.
+    pub(super) is_asking: bool,
     pub(super) state: State,
     /// Earlier instances of this node that may have said yes (V8).
     pub(super) earlier: Vec<InstanceId>,
     /// Whether a record says that this instance may have said yes.
-    pub(super) known: bool,
+    pub(super) has_saved_yes: bool,
     /// Walks that this node has said yes to and then given up for good.
-    pub(super) forgotten: VecDeque<u64>,
+    pub(super) abandoned: VecDeque<u64>,
     /// Listed nodes that are active in another group.
-    pub(super) strangers: BTreeMap<NodeId, Stranger>,
+    pub(super) outsiders: BTreeMap<NodeId, Outsider>,
     /// The nonce of the last question.
     pub(super) nonce: u64,
     /// The last refusal that was reported. An automatic start does not report it again.
-    pub(super) told: Option<StartError>,
+    pub(super) reported: Option<StartError>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -73,42 +76,41 @@ pub(super) enum State {
 pub(super) struct Active {
     pub(super) run: u64,
     pub(super) view: View,
-    pub(super) founder: u16,
+    /// The position of the bootstrap leader in the view.
+    pub(super) leader: u16,
     pub(super) installed: bool,
 }
 
 impl Active {
-    /// The bootstrap leader is a position in the view. A later view may have fewer members, and there the leader does
-    /// not matter.
-    pub(super) fn new(run: u64, view: View, founder: u16, installed: bool) -> Self {
-        let founder = if usize::from(founder) < view.len() { founder } else { 0 };
-        Self { run, view, founder, installed }
+    /// A later view may be too small for the position of the leader, which no longer matters there.
+    pub(super) fn new(run: u64, view: View, leader: u16, installed: bool) -> Self {
+        let leader = if usize::from(leader) < view.len() { leader } else { 0 };
+        Self { run, view, leader, installed }
     }
 
     pub(super) fn announce(&self, nonce: u64) -> Message {
-        let (run, view, founder) = (self.run, self.view.clone(), self.founder);
-        Message::Announce { nonce, run, view, founder }
+        Message::Announce { nonce, run: self.run, view: self.view.clone(), founder: self.leader }
     }
 }
 
 /// The members that a start leaves out.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Absent {
-    /// In a start of this node, a bit for each position in the list,
+    /// The members that the start of this node leaves out, one bit per position in the list.
     pub(super) named: u64,
-    /// and in the walk that this node has said yes to.
+    /// The members left out by the walk that this node has said yes to.
     pub(super) agreed: u64,
-    /// Whether this node agrees to such walks.
+    /// Whether this node agrees to walks that leave out members.
     pub(super) allowed: bool,
 }
 
 /// A listed node that is active in another group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct Stranger {
+pub(super) struct Outsider {
     /// How often it has been asked for its group.
     pub(super) asked: u32,
     /// Whether it has been reported.
-    pub(super) told: bool,
+    pub(super) is_reported: bool,
     /// Whether recovery without quorum created its group after the one of this node.
-    pub(super) newer: bool,
+    pub(super) is_newer: bool,
 }

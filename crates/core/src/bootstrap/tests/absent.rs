@@ -4,8 +4,8 @@ use super::*;
 use crate::view::EPOCH_VIEWS;
 
 /// A ring of `n` listed nodes. Only `present` are running.
-fn class(n: usize, present: &[usize], seed: u64) -> Group<Bootstrap> {
-    let machine = |i: &usize| (name(*i).id(), Bootstrap::new(config(*i, n, (i + 1) % n)));
+fn ring(n: usize, present: &[usize], seed: u64) -> Group<Bootstrap> {
+    let machine = |i: &usize| (id(*i), Bootstrap::new(config(*i, n, (i + 1) % n)));
     let mut group = Group::new(present.iter().map(machine), seed);
     group.start();
     for i in present {
@@ -15,40 +15,19 @@ fn class(n: usize, present: &[usize], seed: u64) -> Group<Bootstrap> {
 }
 
 fn allow(group: &mut Group<Bootstrap>, i: usize) {
-    group.input(name(i).id(), Input::Command(Command::AllowAbsent));
+    group.input(id(i), Input::Command(Command::AllowAbsent));
 }
 
 fn start_without(group: &mut Group<Bootstrap>, i: usize, absent: &[usize]) {
     let names = absent.iter().map(|i| name(*i)).collect();
-    group.input(name(i).id(), Input::Command(Command::StartWithout(names)));
+    group.input(id(i), Input::Command(Command::StartWithout(names)));
 }
 
-/// Starts a process of this name, or starts it again, with links to all that are running.
-fn run_again(group: &mut Group<Bootstrap>, i: usize, n: usize, life: u128) {
-    let id = name(i).id();
-    let again = Config { life: InstanceId(life), ..config(i, n, (i + 1) % n) };
-    group.machines.insert(id, Bootstrap::new(again));
-    group.input(id, Input::Start(None));
+/// Starts a new instance of a node, with working links to all running nodes.
+fn restart(group: &mut Group<Bootstrap>, i: usize, n: usize, number: u128) {
+    group.cut.retain(|(from, to)| ![*from, *to].contains(&id(i)));
+    group.start_instance(id(i), instance(i, n, number), None);
     allow(group, i);
-    let others: Vec<NodeId> = group.machines.keys().copied().filter(|peer| *peer != id).collect();
-    for peer in others {
-        link(group, id, peer, true);
-    }
-}
-
-fn link(group: &mut Group<Bootstrap>, a: NodeId, b: NodeId, up: bool) {
-    for (node, peer) in [(a, b), (b, a)] {
-        group.input(node, if up { Input::LinkUp(peer) } else { Input::LinkDown(peer) });
-        if up {
-            group.cut.remove(&(node, peer))
-        } else {
-            group.cut.insert((node, peer))
-        };
-    }
-}
-
-fn phase(group: &Group<Bootstrap>, i: usize) -> Phase {
-    group.machines[&name(i).id()].status().phase
 }
 
 /// The groups that are in use among running nodes.
@@ -59,7 +38,7 @@ fn in_use(group: &Group<Bootstrap>) -> BTreeSet<u64> {
 
 #[test]
 fn majority_starts_without_absent() {
-    let mut group = class(5, &[4, 0, 2], 1);
+    let mut group = ring(5, &[4, 0, 2], 1);
     start(&mut group, 2);
     group.run(LONG);
     assert!(installed(&group).is_empty(), "a plain start waits for all");
@@ -76,7 +55,7 @@ fn majority_starts_without_absent() {
 
 #[test]
 fn minority_waits_for_absent() {
-    let mut group = class(4, &[0, 1], 1);
+    let mut group = ring(4, &[0, 1], 1);
     start_without(&mut group, 0, &[2, 3]);
     group.run(LONG);
     assert!(installed(&group).is_empty());
@@ -85,10 +64,10 @@ fn minority_waits_for_absent() {
 
 #[test]
 fn late_member_joins_the_group() {
-    let mut group = class(4, &[0, 2, 3], 1);
+    let mut group = ring(4, &[0, 2, 3], 1);
     start_without(&mut group, 3, &[1]);
     group.run(LONG);
-    run_again(&mut group, 1, 4, 900);
+    restart(&mut group, 1, 4, 900);
     start(&mut group, 1);
     start_without(&mut group, 1, &[0]);
     group.run(LONG);
@@ -101,13 +80,13 @@ fn late_member_joins_the_group() {
 
 #[test]
 fn running_member_is_not_left_out() {
-    let mut group = class(4, &[0, 1, 2, 3], 1);
+    let mut group = ring(4, &[0, 1, 2, 3], 1);
     // p4 is cut off from p1, which starts, but not from the others.
-    link(&mut group, name(0).id(), name(3).id(), false);
+    group.set_link(id(0), id(3), false);
     start_without(&mut group, 0, &[3]);
     group.run(LONG);
-    assert_eq!(group.events, [(name(0).id(), Event::WaitingFor(vec![name(3)]))]);
-    link(&mut group, name(0).id(), name(3).id(), true);
+    assert_eq!(group.events, [(id(0), Event::WaitingFor(vec![name(3)]))]);
+    group.set_link(id(0), id(3), true);
     group.run(LONG);
     assert!(installed(&group).iter().all(|(_, view, _)| view.number == 1));
     assert_eq!(installed(&group).len(), 4);
@@ -115,40 +94,34 @@ fn running_member_is_not_left_out() {
 
 #[test]
 fn nodes_with_disks_wait_for_all() {
-    let mut group = class(3, &[0, 1], 1);
-    run_again(&mut group, 1, 3, 900);
-    group.machines.get_mut(&name(1).id()).unwrap().absent.allowed = false;
+    let mut group = ring(3, &[0, 1], 1);
+    restart(&mut group, 1, 3, 900);
+    group.machines.get_mut(&id(1)).unwrap().absent.allowed = false;
     start_without(&mut group, 0, &[2]);
     group.run(LONG);
     assert!(installed(&group).is_empty());
-    assert_eq!(group.events, [(name(0).id(), Event::WaitingFor(vec![name(2)]))]);
+    assert_eq!(group.events, [(id(0), Event::WaitingFor(vec![name(2)]))]);
 }
 
-/// Nodes stop, are started again without a memory, and are cut off from each other. Several start the group, each
-/// without exactly those that are not running.
+/// Nodes stop, restart without memory, and are cut off from each other. Several start the group,
+/// each without exactly the nodes that are not running.
 #[test]
-fn true_answers_create_one_group() {
+fn correct_absence_creates_one_group() {
     const N: usize = 5;
     let mut used = 0;
     for seed in 0..300 {
-        let mut group = class(N, &[0, 1, 2, 3, 4], seed);
+        let mut group = ring(N, &[0, 1, 2, 3, 4], seed);
         group.faults = Faults { loss: 20, duplication: 20 };
         for step in 0..40 {
             let (i, j) = (group.dice(N as u64) as usize, group.dice(N as u64) as usize);
-            let (a, b) = (name(i).id(), name(j).id());
-            let is_running = |i: usize| group.machines.contains_key(&name(i).id());
-            let absent: Vec<usize> = (0..N).filter(|i| !is_running(*i)).collect();
+            let (a, b) = (id(i), id(j));
+            let absent: Vec<usize> =
+                (0..N).filter(|i| !group.machines.contains_key(&id(*i))).collect();
             match group.dice(5) {
-                0 if absent.len() < 2 && is_on(&group, i) => {
-                    group.remove(a);
-                    for peer in (0..N).map(|p| name(p).id()).filter(|peer| *peer != a) {
-                        group.input(peer, Input::LinkDown(a));
-                    }
-                }
-                1 if !is_on(&group, i) => run_again(&mut group, i, N, 1000 + step),
-                2 if i != j && is_on(&group, i) && is_on(&group, j) => {
-                    let up = group.cut.contains(&(a, b));
-                    link(&mut group, a, b, up);
+                0 if absent.len() < 2 && !absent.contains(&i) => group.kill_node(a),
+                1 if absent.contains(&i) => restart(&mut group, i, N, 1000 + step),
+                2 if i != j && !absent.contains(&i) && !absent.contains(&j) => {
+                    group.set_link(a, b, group.cut.contains(&(a, b)));
                 }
                 _ => start_without(&mut group, i, &absent),
             }
@@ -162,26 +135,21 @@ fn true_answers_create_one_group() {
     assert!(used > 500, "{used}");
 }
 
-fn is_on(group: &Group<Bootstrap>, i: usize) -> bool {
-    group.machines.contains_key(&name(i).id())
-}
-
-/// People start without nodes that are running but cut off. As long as no node forgets, one group is used at most.
+/// Operators leave out nodes that are running but cut off. As long as no node restarts, at most one
+/// group is in use.
 #[test]
-fn false_answers_create_one_group() {
+fn wrong_absence_creates_one_group() {
     const N: usize = 5;
     for seed in 0..300 {
-        let mut group = class(N, &[0, 1, 2, 3, 4], seed);
+        let mut group = ring(N, &[0, 1, 2, 3, 4], seed);
         for _ in 0..30 {
             let (i, j) = (group.dice(N as u64) as usize, group.dice(N as u64) as usize);
-            let (a, b) = (name(i).id(), name(j).id());
+            let (a, b) = (id(i), id(j));
             if group.dice(3) > 0 && i != j {
-                let up = group.cut.contains(&(a, b));
-                link(&mut group, a, b, up);
+                group.set_link(a, b, group.cut.contains(&(a, b)));
             } else {
-                let unheard = group.machines[&a].status().absent;
-                let absent: Vec<usize> =
-                    (0..N).filter(|p| unheard.contains(&name(*p).id())).collect();
+                let unreachable = group.machines[&a].status().absent;
+                let absent: Vec<usize> = (0..N).filter(|p| unreachable.contains(&id(*p))).collect();
                 start_without(&mut group, i, &absent);
             }
             let pause = group.dice(300);
@@ -194,11 +162,10 @@ fn false_answers_create_one_group() {
 /// p3 agrees to start with p4 and p5, does not hear that they have, and then starts with p1 and p2.
 #[test]
 fn two_groups_need_two_majorities() {
-    let mut group = class(5, &[0, 1, 2, 3, 4], 1);
-    let id = |i: usize| name(i).id();
+    let mut group = ring(5, &[0, 1, 2, 3, 4], 1);
     let sides = [(0, 2), (0, 3), (0, 4), (1, 2), (1, 3), (1, 4)];
     for (a, b) in sides {
-        link(&mut group, id(a), id(b), false);
+        group.set_link(id(a), id(b), false);
     }
     start_without(&mut group, 4, &[0, 1]);
     while phase(&group, 2) == Phase::Idle {
@@ -208,7 +175,7 @@ fn two_groups_need_two_majorities() {
     group.run(Duration::from_secs(1));
     assert_ne!(phase(&group, 3), Phase::Tentative);
     for (i, up) in [(3, false), (4, false), (0, true), (1, true)] {
-        link(&mut group, id(2), id(i), up);
+        group.set_link(id(2), id(i), up);
     }
     start_without(&mut group, 0, &[3, 4]);
     group.run(LONG);

@@ -1,35 +1,35 @@
 //! Ring discovery: the walk along the `next` pointers, and its refusals.
 
 use super::{
-    Event, Message, Refusal, Start, StartError, Step, Timer, Trigger,
+    Config, Event, Message, Refusal, Start, StartError, Step, Timer, Trigger,
     absent::{digest_without, walk},
-    state::{Bootstrap, FORGOTTEN_MAX, REPEAT, State},
+    state::{ABANDONED_MAX, Bootstrap, Cx, REPEAT, State},
 };
 use crate::{
-    id::{Name, NodeId},
+    id::NodeId,
     mutation::Mutation,
-    protocol::Context,
-    view::{Member, View},
+    view::{EPOCH_VIEWS, Member, View},
 };
 use alloc::{collections::BTreeSet, vec::Vec};
 use core::time::Duration;
 
 impl Bootstrap {
     /// Says yes to `start`, which leaves out `absent`. Any other walk is given up for good (V8).
-    pub(super) fn say_yes(&mut self, start: Start, absent: u64, cx: &mut Context<'_, Self>) {
+    pub(super) fn say_yes(&mut self, start: Start, absent: u64, cx: &mut Cx<'_>) {
         self.save_yes(start.run, cx);
-        self.forget();
+        self.abandon();
         // Answers to earlier questions are not fresh any more.
         self.nonce = 0;
         self.state = State::Tentative(start);
         self.absent.agreed = absent;
     }
 
-    pub(super) fn forget(&mut self) {
+    /// Gives up the current yes for good.
+    pub(super) fn abandon(&mut self) {
         if let State::Tentative(start) = self.state {
-            self.forgotten.push_back(start.run);
-            if self.forgotten.len() > FORGOTTEN_MAX {
-                self.forgotten.pop_front();
+            self.abandoned.push_back(start.run);
+            if self.abandoned.len() > ABANDONED_MAX {
+                self.abandoned.pop_front();
             }
             self.nonce = 0;
             self.state = State::Idle;
@@ -41,8 +41,8 @@ impl Bootstrap {
         from: NodeId,
         start: Start,
         (digest, absent): (u64, u64),
-        path: Vec<Step>,
-        cx: &mut Context<'_, Self>,
+        mut path: Vec<Step>,
+        cx: &mut Cx<'_>,
     ) {
         let run = start.run;
         let own = if absent == 0 { self.digest } else { digest_without(self.digest, absent) };
@@ -51,44 +51,39 @@ impl Bootstrap {
             // returns the refusal.
             return cx.send(from, Message::Refuse { run, reason: Refusal::OtherList });
         }
-        if !self.is_walk_to_me(from, start, &path) || !self.is_majority_without(absent) {
+        if !self.is_valid_walk(from, start, &path) || !self.is_majority_without(absent) {
             return;
         }
-        if self.forgotten.contains(&run) {
-            if start.index == self.me {
-                // The starter has given up this walk.
-                return;
+        if self.abandoned.contains(&run) {
+            if start.index != self.me {
+                self.refuse(start, Refusal::Forgotten, cx);
             }
-            let reason = Refusal::Forgotten;
-            return self.send_to(start.index, Message::Refuse { run, reason }, cx);
+            return;
         }
-        if self.own_walk() == Some(start) {
-            return self.on_walk_back(&path, cx);
+        if self.own_start() == Some(start) {
+            return self.on_walk_returned(&path, cx);
         }
         match self.judge(start, absent, &path) {
             Verdict::Yes => {}
             Verdict::Ignore => return,
-            Verdict::No(reason) => {
-                return self.send_to(start.index, Message::Refuse { run, reason }, cx);
-            }
+            Verdict::No(reason) => return self.refuse(start, reason, cx),
         }
-        let keeps_own = self.own_walk().is_some() && cx.has(Mutation::YesNotKept);
-        if !keeps_own && (self.wanting || self.own_walk().is_some()) {
+        let keeps_own = self.own_start().is_some() && cx.has(Mutation::YesNotKept);
+        if !keeps_own && (self.wants_start || self.own_start().is_some()) {
             self.give_up(StartError::GaveWay(self.name(start.index)), cx);
-            self.wanting = false;
+            self.wants_start = false;
         }
         if self.state != State::Tentative(start) && !keeps_own {
             self.say_yes(start, absent, cx);
         }
-        let mut path = path;
         let next = self.next_of(&path);
         path.push(self.step(&path));
-        self.send_to(next, walk(start, self.digest, absent, path), cx);
+        cx.send(self.id(next), walk(start, self.digest, absent, path));
         cx.set_timer(Timer::Repeat, REPEAT);
     }
 
     /// Whether `from` can have forwarded this walk to this node.
-    fn is_walk_to_me(&self, from: NodeId, start: Start, path: &[Step]) -> bool {
+    fn is_valid_walk(&self, from: NodeId, start: Start, path: &[Step]) -> bool {
         let n = self.ids.len();
         let inside = |p: u16| usize::from(p) < n;
         let (Some(first), Some(last)) = (path.first(), path.last()) else { return false };
@@ -98,35 +93,36 @@ impl Bootstrap {
             && path.windows(2).all(|pair| pair[0].next == pair[1].position)
             && first.position == start.index
             && last.next == self.me
-            && self.ids[usize::from(last.position)] == from
+            && self.id(last.position) == from
     }
 
+    /// Decides whether this node says yes to a walk.
     fn judge(&self, start: Start, absent: u64, path: &[Step]) -> Verdict {
         match &self.state {
             State::Active(active) if active.run == start.run => return Verdict::Ignore,
             State::Active(active) => {
-                return Verdict::No(Refusal::AlreadyStarted { by: self.leader(active) });
+                return Verdict::No(Refusal::AlreadyStarted { by: self.listed_leader(active) });
             }
             // A node changes only to a smaller index, so that one of two starters succeeds.
             State::Tentative(held) if held.index < start.index => {
                 return Verdict::No(Refusal::GaveWay { to: held.index });
             }
             // This node may be about to join the group, as long as any member of it is connected.
-            State::Outside(group) if self.hears_of_it() => {
-                return Verdict::No(Refusal::AlreadyStarted { by: self.leader(group) });
+            State::Outside(group) if self.reaches_own_group() => {
+                return Verdict::No(Refusal::AlreadyStarted { by: self.listed_leader(group) });
             }
             State::Tentative(_) | State::Idle | State::Outside(_) => {}
         }
         if self.leaving {
             return Verdict::Ignore;
         }
-        if self.wanting && self.me < start.index {
+        if self.wants_start && self.me < start.index {
             return Verdict::No(Refusal::GaveWay { to: self.me });
         }
         if absent != 0 {
             // The `next` pointers need not form a ring: the walk finds its way past the absent nodes.
             let is_new = path.iter().all(|step| step.position != self.me);
-            let objection = self.objects_to(absent).map_or(Verdict::Yes, Verdict::No);
+            let objection = self.check_absent(absent).map_or(Verdict::Yes, Verdict::No);
             return if is_new { objection } else { Verdict::Ignore };
         }
         // A node that is its own next one has two predecessors: itself and the sender.
@@ -150,12 +146,13 @@ impl Bootstrap {
     }
 
     /// Whether an active member of the group of this node is connected.
-    fn hears_of_it(&self) -> bool {
-        self.reached.iter().any(|peer| self.is_active_with(*peer))
+    fn reaches_own_group(&self) -> bool {
+        self.connected.iter().any(|peer| self.is_active_with(*peer))
     }
 
-    /// The own walk has returned.
-    pub(super) fn on_walk_back(&mut self, path: &[Step], cx: &mut Context<'_, Self>) {
+    /// Creates the first view after the walk of this node has returned, unless it has missed a
+    /// node.
+    pub(super) fn on_walk_returned(&mut self, path: &[Step], cx: &mut Cx<'_>) {
         let absent = self.absent.agreed;
         let all = (0..self.ids.len() as u16).filter(|p| absent >> p & 1 == 0);
         let left_out: Vec<u16> =
@@ -163,57 +160,51 @@ impl Bootstrap {
         if !left_out.is_empty() {
             return self.on_refusal(Refusal::LeftOut(left_out), cx);
         }
-        let start = self.own_walk().expect("only an own walk comes back");
-        if absent != 0 {
-            let view = self.view_without(path);
-            let me = view.position(self.ids[usize::from(self.me)]).unwrap_or(0);
-            return self.activate(start.run, view, me as u16, cx);
-        }
-        let life = |p: usize| path.iter().find(|step| usize::from(step.position) == p);
-        let member = |(p, name): (usize, &Name)| {
-            let (life, incarnation) = (life(p)?.life, 1);
-            Some(Member { id: name.id(), name: name.clone(), life, incarnation })
-        };
-        let members = self.config.list.iter().enumerate().filter_map(member);
-        let first = path.iter().position(|step| step.position == 0).expect("it has passed all");
-        let ring = (0..path.len()).map(|i| path[(first + i) % path.len()].position);
-        let view = View {
-            number: self.config.first_view,
-            members: members.collect(),
-            ring: ring.collect(),
-            mode: self.config.mode,
-            lease: self.config.lease,
-        };
-        self.activate(start.run, view, self.me, cx);
+        let start = self.own_start().expect("the caller has checked that the walk is ours");
+        let view = self.first_view(path);
+        let me = view.position(self.id(self.me)).unwrap_or(0);
+        self.activate(start.run, view, me as u16, cx);
     }
 
-    pub(super) fn on_refuse(&mut self, run: u64, reason: Refusal, cx: &mut Context<'_, Self>) {
+    /// Returns the view of the nodes that a walk has passed: the members in the order of the list,
+    /// and the ring in the order of the walk.
+    fn first_view(&self, path: &[Step]) -> View {
+        let mut steps = path.to_vec();
+        steps.sort_by_key(|step| step.position);
+        let member = |step: &Step| {
+            let name = self.name(step.position);
+            Member { id: name.id(), name, life: step.life, incarnation: 1 }
+        };
+        let position_in_view = |step| steps.iter().position(|it| it == step).map(|p| p as u16);
+        let mut ring: Vec<u16> = path.iter().filter_map(position_in_view).collect();
+        let first = ring.iter().position(|p| *p == 0).unwrap_or(0);
+        ring.rotate_left(first);
+        // A start without some members begins a recovery epoch, so its fences exceed those of every
+        // group that all members have started (rule 9).
+        let number = if self.absent.agreed == 0 { self.config.first_view } else { EPOCH_VIEWS };
+        let Config { mode, lease, .. } = self.config;
+        View { number, members: steps.iter().map(member).collect(), ring: ring.into(), mode, lease }
+    }
+
+    pub(super) fn on_refuse(&mut self, run: u64, reason: Refusal, cx: &mut Cx<'_>) {
         match self.state {
             State::Tentative(start) if start.run != run => {}
             State::Tentative(start) if start.index == self.me => self.on_refusal(reason, cx),
-            State::Tentative(start) => {
-                self.send_to(start.index, Message::Refuse { run, reason }, cx);
-            }
+            State::Tentative(start) => self.refuse(start, reason, cx),
             _ => {}
         }
     }
 
-    fn on_refusal(&mut self, reason: Refusal, cx: &mut Context<'_, Self>) {
-        if self.waits_for(&reason) {
-            self.withdraw(cx);
-            self.wanting = true;
-            return self.start_or_wait(cx);
+    fn on_refusal(&mut self, reason: Refusal, cx: &mut Cx<'_>) {
+        if self.stop_leaving_out(&reason) {
+            return self.start_again(cx);
         }
         let names = |positions: Vec<u16>| positions.into_iter().map(|p| self.name(p)).collect();
         let error = match reason {
-            Refusal::Forgotten => {
-                self.withdraw(cx);
-                self.wanting = true;
-                return self.start_or_wait(cx);
-            }
+            Refusal::Forgotten => return self.start_again(cx),
             Refusal::AlreadyStarted { by } => {
                 // Active nodes know the view, and whether it lists this instance.
-                self.inquiring = true;
+                self.is_asking = true;
                 cx.set_timer(Timer::Repeat, Duration::ZERO);
                 StartError::AlreadyStarted(self.name(by))
             }
@@ -226,22 +217,22 @@ impl Bootstrap {
         };
         self.give_up(error, cx);
         // An automatic start tries again when something has changed.
-        self.wanting = self.is_automatic() && !self.leaving;
+        self.wants_start = self.is_automatic() && !self.leaving;
     }
 
-    /// Gives up the own start, and reports why.
-    pub(super) fn give_up(&mut self, error: StartError, cx: &mut Context<'_, Self>) {
+    /// Gives up the start of this node, and reports why.
+    pub(super) fn give_up(&mut self, error: StartError, cx: &mut Cx<'_>) {
         self.withdraw(cx);
         self.absent.named = 0;
-        if self.told.as_ref() != Some(&error) || !self.is_automatic() {
-            self.told = Some(error.clone());
+        if self.reported.as_ref() != Some(&error) || !self.is_automatic() {
+            self.reported = Some(error.clone());
             cx.emit(Event::Refused(error));
         }
     }
 
-    pub(super) fn withdraw(&mut self, cx: &mut Context<'_, Self>) {
-        if let Some(start) = self.own_walk() {
-            self.forget();
+    pub(super) fn withdraw(&mut self, cx: &mut Cx<'_>) {
+        if let Some(start) = self.own_start() {
+            self.abandon();
             cx.send_many(&self.others, Message::Withdraw { run: start.run });
         }
     }
@@ -253,9 +244,9 @@ impl Bootstrap {
     pub(super) fn on_withdraw(&mut self, from: NodeId, run: u64) {
         if let State::Tentative(start) = self.state
             && start.run == run
-            && self.ids[usize::from(start.index)] == from
+            && self.id(start.index) == from
         {
-            self.forget();
+            self.abandon();
         }
     }
 }
