@@ -1,12 +1,13 @@
-//! What a process runs: all protocols composed into one.
+//! The node: all protocols of one process, composed into a single [`Protocol`].
 //!
-//! The node is itself a [`Protocol`]. A child's events are returned to it, and that is how a view
-//! reaches the lock and the order: see `node/group.rs`.
+//! Each protocol is a child of the node. The node forwards most events of a child to the
+//! application, and handles the others itself. For example, it passes a decided view to the lock
+//! and the total order (`node/group.rs`).
 
 mod group;
 mod rivals;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use crate::{
     bootstrap,
@@ -23,23 +24,25 @@ use crate::{
     tokenring::{self, TokenRing},
     view::{Saved, View},
 };
-use alloc::vec::Vec;
+use alloc::{boxed::Box, vec::Vec};
 use core::time::Duration;
 use group::Group;
+
+type Cx<'a> = Context<'a, Node>;
 
 /// Settings of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Config {
-    /// Its name.
+    /// The name of the node.
     pub name: Name,
-    /// This run of the process.
+    /// The instance: this run of the process.
     pub life: InstanceId,
-    /// The detector.
+    /// Settings of the failure detector.
     pub detector: detector::Config,
-    /// The group for lock and order, if the node is in one.
+    /// Settings of the group, which locks and total order need. `None` if the node joins no group.
     pub group: Option<GroupConfig>,
-    /// The gossip, if the node takes part.
+    /// Settings of gossip. `None` disables it.
     pub gossip: Option<gossip::Config>,
 }
 
@@ -47,31 +50,31 @@ pub struct Config {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct GroupConfig {
-    /// How the group comes to be,
+    /// Settings of the bootstrap, which creates the first view.
     pub bootstrap: bootstrap::Config,
-    /// and how it changes.
+    /// Settings of the view change.
     pub change: change::Config,
-    /// The lock, if the group has it.
+    /// Settings of the lock. `None` disables it.
     pub lock: Option<tokenring::Config>,
-    /// The order, if the group has it.
+    /// Settings of the total order. `None` disables it.
     pub order: Option<multicast::Config>,
 }
 
-/// What nodes send to each other.
+/// A message between nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Message {
-    /// Of the detector.
+    /// A message of the failure detector.
     Detector(detector::Message),
-    /// Of the founding.
+    /// A message of the bootstrap.
     Bootstrap(bootstrap::Message),
-    /// Of the view change.
+    /// A message of the view change.
     Change(change::Message),
-    /// Of the lock.
+    /// A message of the lock.
     Lock(tokenring::Message),
-    /// Of the order.
+    /// A message of the total order.
     Order(multicast::Message),
-    /// Of the gossip.
+    /// A message of gossip.
     Gossip(gossip::Message),
     /// Records of jobs.
     Jobs(jobs::Message),
@@ -83,41 +86,41 @@ pub enum Message {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Timer {
-    /// Of the detector.
+    /// A timer of the failure detector.
     Detector(detector::Timer),
-    /// Of the founding.
+    /// A timer of the bootstrap.
     Bootstrap(bootstrap::Timer),
-    /// Of the view change.
+    /// A timer of the view change.
     Change(change::Timer),
-    /// Of the lock.
+    /// A timer of the lock.
     Lock(tokenring::Timer),
-    /// Of the order.
+    /// A timer of the total order.
     Order(multicast::Timer),
-    /// Of the gossip.
+    /// A timer of gossip.
     Gossip(gossip::Timer),
     /// The timer of jobs.
     Jobs(jobs::Timer),
 }
 
-/// What the application can ask.
+/// A command of the application.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Command {
-    /// Found the group from here.
+    /// Start the bootstrap from this node.
     Start,
-    /// Of the lock.
+    /// A command for the lock.
     Lock(tokenring::Command),
-    /// Of the order.
+    /// A command for the total order.
     Order(multicast::Command),
-    /// Of the gossip.
+    /// A command for gossip.
     Gossip(gossip::Command),
-    /// Leave everything in order, answered by [`Event::LeaveDone`].
+    /// Leave the group and the network gracefully, answered by [`Event::LeaveDone`].
     Leave,
-    /// Go on without a quorum, as another group: these members can never return (V9).
+    /// Recover without a quorum, as a new group. The named members can never return (V9).
     Force(Vec<Name>),
-    /// Start the group without these members, which are not running (V8, 9).
+    /// Start the group without these members, which are not running (V8, rule 9).
     StartWithout(Vec<Name>),
-    /// Agree to such starts of others.
+    /// Agree when another node starts the group with [`Command::StartWithout`].
     AllowAbsent,
     /// A request about a job.
     Jobs(jobs::Command),
@@ -125,86 +128,87 @@ pub enum Command {
     Holders(holders::Question),
 }
 
-/// What a node reports.
+/// An event for the application.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Event {
     /// A peer's state changed.
     Peer {
-        /// Whose.
+        /// The peer.
         peer: NodeId,
-        /// What it is now.
+        /// Its new state.
         state: detector::State,
     },
-    /// Of the founding.
+    /// An event of the bootstrap.
     Bootstrap(bootstrap::Event),
-    /// A view begins: everything of the one before has been reported.
+    /// A view begins. All events of the previous view have been emitted.
     View {
         /// The view.
         view: View,
-        /// Whether this life was not a member before. (Of view 1 all are.)
+        /// Whether this view admits this instance. False for the first view of a group.
         joins: bool,
-        /// Messages after `position` may be lost (V5).
+        /// Whether messages after `position` may be lost (V5).
         loss: bool,
-        /// The position of the last message before it, in the order.
+        /// The position of the last ordered message before this view.
         position: u64,
     },
-    /// The group goes on without this life, which does what it can to come back.
+    /// The group continues without this instance, which tries to rejoin unless it has left.
     Out {
-        /// It has asked for that, and does not.
+        /// Whether this instance asked to leave.
         left: bool,
-        /// It has held the order up for too long: the others take it in later (V11).
+        /// Whether it was removed for delaying the total order. It is admitted again later (V11).
         slow: bool,
     },
-    /// Of the view change.
+    /// An event of the view change.
     Change(change::Event),
-    /// Of the lock.
+    /// An event of the lock.
     Lock(tokenring::Event),
-    /// Of the order.
+    /// An event of the total order.
     Order(multicast::Event),
-    /// Of the gossip.
+    /// An event of gossip.
     Gossip(gossip::Event),
-    /// Everything is handed over: the node may stop.
+    /// The node has left and handed everything over, so the process may stop.
     LeaveDone,
     /// An event of jobs.
     Jobs(jobs::Event),
-    /// This member has these clients of a lock.
+    /// A member's answer to [`Command::Holders`].
     Holders(NodeId, holders::Clients),
 }
 
-/// What people may look at.
+/// The state of a node, for status reports.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Status {
     /// The peers and their states.
     pub peers: Vec<(NodeId, detector::State)>,
-    /// When those of them that are silent or down were heard last.
+    /// The time of the last message from each peer that is suspect or down.
     pub silent: Vec<(NodeId, Time)>,
-    /// The founding of the group.
+    /// The state of the bootstrap.
     pub founding: Option<bootstrap::Status>,
-    /// Its view.
+    /// The state of the view change.
     pub change: Option<change::Status>,
-    /// The lock.
+    /// The state of the lock.
     pub lock: Option<tokenring::Status>,
-    /// The order; nothing of it is stable while a member may lack what comes before the view.
+    /// The state of the total order. No message counts as stable while a member may still miss
+    /// messages of earlier views.
     pub order: Option<multicast::Status>,
-    /// The gossip.
+    /// The state of gossip.
     pub gossip: Option<gossip::Status>,
 }
 
-/// A child and the scratch space that its effects pass through.
+/// One protocol of the node, with a reusable buffer for its effects.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Child<C: Protocol> {
     machine: C,
     scratch: Vec<EffectOf<C>>,
-    /// What it has reported and the node has to act on.
+    /// The events that the node has yet to handle.
     events: Vec<C::Event>,
 }
 
-/// What a child reports, and the node passes on, in its place among what is sent: who hears that a
-/// lock is released hears it before its token is on its way.
-trait Report: Into<Event> {
-    /// Whether the node acts on it, and passes it on itself if at all.
-    fn is_for_node(&self) -> bool {
+/// An event of a child. Forwarded events keep their place among the other effects. For example, the
+/// application learns that a lock is released before the token is sent.
+trait ChildEvent: Into<Event> {
+    /// Returns whether the node handles the event instead of forwarding it.
+    fn is_internal(&self) -> bool {
         false
     }
 }
@@ -213,24 +217,28 @@ impl<C: Protocol> Child<C>
 where
     Message: From<C::Message>,
     Timer: From<C::Timer>,
-    C::Event: Report,
+    C::Event: ChildEvent,
 {
     fn new(machine: C) -> Self {
         Self { machine, scratch: Vec::new(), events: Vec::new() }
     }
 
-    fn handle(&mut self, input: InputOf<C>, cx: &mut Context<'_, Node>) {
+    fn handle(&mut self, input: InputOf<C>, cx: &mut Cx<'_>) {
         cx.drive(&mut self.machine, input, &mut self.scratch, |event| {
-            if event.is_for_node() {
+            if event.is_internal() {
                 self.events.push(event);
                 return None;
             }
             Some(event.into())
         });
     }
+
+    fn command(&mut self, command: C::Command, cx: &mut Cx<'_>) {
+        self.handle(Input::Command(command), cx);
+    }
 }
 
-/// What a process runs.
+/// All protocols of one process.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Node {
     id: NodeId,
@@ -241,7 +249,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// A node that has not started.
+    /// Creates a node, which waits for [`Input::Start`].
     pub fn new(config: Config) -> Self {
         Self {
             id: config.name.id(),
@@ -252,12 +260,12 @@ impl Node {
         }
     }
 
-    /// This node's id.
+    /// Returns the id of this node.
     pub fn id(&self) -> NodeId {
         self.id
     }
 
-    /// What people may look at.
+    /// Returns the state for status reports.
     pub fn status(&self) -> Status {
         let group = self.group.as_ref();
         let mut peers = self.detector.machine.peers();
@@ -265,21 +273,22 @@ impl Node {
             let is_silent =
                 || self.gossip().is_some_and(|it| it.hears_of_silence(*id) && it.is_silent(*id));
             *state = match *state {
-                detector::State::Down if !self.is_missed(*id) => detector::State::Left,
+                detector::State::Down if !self.is_expected(*id) => detector::State::Left,
                 detector::State::Up if is_silent() => detector::State::Suspect,
                 state => state,
             };
         }
         let is_silent = |state| matches!(state, detector::State::Suspect | detector::State::Down);
         let silent = peers.iter().filter(|(_, state)| is_silent(*state));
-        let silent = silent.filter_map(|(id, _)| Some((*id, self.detector.machine.heard(*id)?)));
-        let silent = silent.collect();
+        let last_heard = |(id, _): &(NodeId, _)| Some((*id, self.detector.machine.heard(*id)?));
+        let silent = silent.filter_map(last_heard).collect();
         let change = group.map(|group| group.change.machine.status());
         let mut order = self.order().map(Multicast::status);
-        if let Some(order) =
-            order.as_mut().filter(|_| !change.as_ref().is_some_and(|it| it.complete))
+        if let Some(order) = &mut order
+            && !change.as_ref().is_some_and(|change| change.complete)
         {
-            order.stable = 0; // In the view all count as having what comes before it.
+            // The total order assumes that all members have the messages of earlier views.
+            order.stable = 0;
         }
         Status {
             peers,
@@ -292,39 +301,39 @@ impl Node {
         }
     }
 
-    /// How long it takes there and back, to a peer that has a link: the shortest of late.
+    /// Returns the shortest recent round-trip time to a connected peer.
     pub fn round_trip(&self, id: NodeId) -> Option<Duration> {
         self.detector.machine.round_trip(id)
     }
 
-    /// Whether somebody who is down should be there: the members of the view, and those that the group has
-    /// gone on without. Others come and go, or were forgotten.
-    fn is_missed(&self, id: NodeId) -> bool {
+    /// Returns whether a peer counts as failed when it is down. That applies to members of the
+    /// view, and to those that gossip still misses. Other peers have left or were forgotten.
+    fn is_expected(&self, id: NodeId) -> bool {
         let in_view = self.view().is_some_and(|view| view.position(id).is_some());
         in_view || self.gossip().is_none_or(|gossip| gossip.misses(id))
     }
 
-    /// The view of which this life is a member.
+    /// Returns the current view, if this instance is a member.
     pub fn view(&self) -> Option<&View> {
         self.group.as_ref()?.change.machine.view()
     }
 
-    /// The group that this node is in, if others can come into it.
+    /// Returns the group of this node, if other nodes can join it.
     pub fn open_group(&self) -> Option<bootstrap::GroupId> {
         self.group.as_ref()?.bootstrap.machine.open_group()
     }
 
-    /// The branch of its group that this node is on.
+    /// Returns the branch of the group that this node is on (V12).
     pub fn branch(&self) -> Option<&Branch> {
         self.group.as_ref()?.rivals.branch.as_ref()
     }
 
-    /// The order, to look at its history.
+    /// Returns the total order, if it is enabled.
     pub fn order(&self) -> Option<&Multicast> {
         Some(&self.group.as_ref()?.order.as_ref()?.machine)
     }
 
-    /// The lock, to look at it.
+    /// Returns the lock protocol, if it is enabled.
     pub fn lock(&self) -> Option<&TokenRing> {
         Some(&self.group.as_ref()?.lock.as_ref()?.machine)
     }
@@ -334,18 +343,18 @@ impl Node {
         Some(&self.group.as_ref()?.jobs.machine)
     }
 
-    /// The gossip, to look at it.
+    /// Returns the gossip protocol, if it is enabled.
     pub fn gossip(&self) -> Option<&Gossip> {
         self.gossip.as_ref().map(|child| &child.machine)
     }
 
-    /// Whether the order takes another message now. If not, keep it and ask again after the next
-    /// input: that is the back-pressure on the application.
+    /// Returns whether the total order accepts another message. This is the back-pressure on the
+    /// application: if it is false, keep the message and ask again after the next input.
     pub fn accepts_sends(&self) -> bool {
         self.order().is_none_or(Multicast::accepts_sends)
     }
 
-    /// Whether the gossip takes another rumor now.
+    /// Returns whether gossip accepts another rumor.
     pub fn accepts_rumors(&self) -> bool {
         self.gossip().is_none_or(Gossip::accepts_rumors)
     }
@@ -357,100 +366,53 @@ impl Protocol for Node {
     type Command = Command;
     type Event = Event;
 
-    fn handle(&mut self, input: InputOf<Self>, cx: &mut Context<'_, Self>) {
+    fn handle(&mut self, input: InputOf<Self>, cx: &mut Cx<'_>) {
         match input {
-            Input::Start(saved) => self.on_start(saved.map(|saved| *saved), cx),
+            Input::Start(saved) => self.on_start(saved, cx),
             Input::Message { from, message } => self.on_message(from, message, cx),
             Input::Timer(timer) => self.on_timer(timer, cx),
             Input::Command(command) => self.on_command(command, cx),
-            Input::LinkUp(peer) => self.on_link(&Link::Up(peer), cx),
-            Input::LinkDown(peer) => self.on_link(&Link::Down(peer), cx),
+            Input::LinkUp(peer) => self.on_link(peer, true, cx),
+            Input::LinkDown(peer) => self.on_link(peer, false, cx),
             Input::Appended(number) => {
                 if let Some(group) = &mut self.group {
-                    group.tell_order(Input::Appended(number), cx);
+                    group.drive_order(Input::Appended(number), cx);
                 }
             }
         }
         if let Some(group) = self.group.as_mut().filter(|group| group.has_events()) {
             group.on_events(cx);
-            if group.has_left() {
+            if group.take_left() {
                 self.finish_leave(cx);
             }
         }
     }
 }
 
-enum Link {
-    Up(NodeId),
-    Down(NodeId),
-}
-
-impl Link {
-    fn input<M, T, C>(&self) -> Input<M, T, C> {
-        match self {
-            Self::Up(peer) => Input::LinkUp(*peer),
-            Self::Down(peer) => Input::LinkDown(*peer),
-        }
-    }
-}
-
 impl Node {
-    fn on_start(&mut self, saved: Option<Saved>, cx: &mut Context<'_, Self>) {
+    fn on_start(&mut self, saved: Option<Box<Saved>>, cx: &mut Cx<'_>) {
         self.detector.handle(Input::Start(None), cx);
         if let Some(group) = &mut self.group {
             group.on_start(saved, cx);
         }
-        if let Some(gossip) = &mut self.gossip {
-            gossip.handle(Input::Start(None), cx);
-        }
+        self.drive_gossip(Input::Start(None), cx);
     }
 
-    fn on_message(&mut self, from: NodeId, message: Message, cx: &mut Context<'_, Self>) {
-        // Who says goodbye is not up first, though it was suspect before.
-        let goodbye = matches!(message, Message::Detector(detector::Message::Goodbye));
-        if !goodbye && !self.detector.machine.hears_as_ever(from, cx.now()) {
-            self.detector.handle(Input::Command(detector::Command::Heard(from)), cx);
-            self.review(from, cx);
+    fn on_message(&mut self, from: NodeId, message: Message, cx: &mut Cx<'_>) {
+        // A suspected peer that says goodbye changes to `Left` without being `Up` first.
+        let is_goodbye = matches!(message, Message::Detector(detector::Message::Goodbye));
+        if !is_goodbye && !self.detector.machine.hear_if_up(from, cx.now()) {
+            self.detector.command(detector::Command::Heard(from), cx);
+            self.update_peer(from, cx);
         }
         match message {
             Message::Detector(message) => {
                 self.detector.handle(Input::Message { from, message }, cx);
-                if goodbye {
-                    self.review(from, cx);
+                if is_goodbye {
+                    self.update_peer(from, cx);
                 }
             }
-            Message::Gossip(message) => {
-                if let Some(gossip) = &mut self.gossip {
-                    gossip.handle(Input::Message { from, message }, cx);
-                }
-            }
-            Message::Bootstrap(message) => {
-                if let Some(group) = &mut self.group {
-                    group.on_bootstrap_message(from, message, cx);
-                    self.review(from, cx);
-                }
-            }
-            Message::Change(change::Message {
-                cluster, body: change::Body::Claim(claim), ..
-            }) => {
-                // An instance that has given way takes no further part in a group.
-                self.group.take_if(|group| group.on_claim(from, cluster, *claim, cx).is_break());
-            }
-            Message::Change(message) => {
-                if let Some(group) = &mut self.group {
-                    group.on_change_message(from, message, cx);
-                }
-            }
-            Message::Lock(message) => {
-                if let Some(group) = &mut self.group {
-                    group.on_lock_message(from, message, cx);
-                }
-            }
-            Message::Jobs(message) => {
-                if let Some(group) = &mut self.group {
-                    group.on_jobs_message(from, message, cx);
-                }
-            }
+            Message::Gossip(message) => self.drive_gossip(Input::Message { from, message }, cx),
             Message::Holders(holders::Message::Ask { ticket, lock }) => {
                 let clients = holders::Clients::of(self.lock(), &lock, ticket, cx.now());
                 cx.send(from, Message::Holders(holders::Message::Answer(clients)));
@@ -458,121 +420,118 @@ impl Node {
             Message::Holders(holders::Message::Answer(clients)) => {
                 cx.emit(Event::Holders(from, clients));
             }
-            Message::Order(message) => {
-                if let Some(group) = &mut self.group {
-                    group.on_order_message(from, message, cx);
-                }
+            Message::Change(change::Message {
+                cluster, body: change::Body::Claim(claim), ..
+            }) => {
+                // An instance that has given way takes no further part in a group.
+                self.group.take_if(|group| group.on_claim(from, cluster, *claim, cx).is_break());
             }
+            Message::Bootstrap(message) if let Some(group) = &mut self.group => {
+                group.on_bootstrap_message(from, message, cx);
+                self.update_peer(from, cx);
+            }
+            Message::Change(message) if let Some(group) = &mut self.group => {
+                group.on_change_message(from, message, cx);
+            }
+            Message::Lock(message) if let Some(group) = &mut self.group => {
+                group.on_lock_message(from, message, cx);
+            }
+            Message::Order(message) if let Some(group) = &mut self.group => {
+                group.on_order_message(from, message, cx);
+            }
+            Message::Jobs(message) if let Some(group) = &mut self.group => {
+                group.on_jobs_message(from, message, cx);
+            }
+            // This node is in no group.
+            _ => {}
         }
     }
 
-    fn on_timer(&mut self, timer: Timer, cx: &mut Context<'_, Self>) {
-        match timer {
-            Timer::Detector(timer @ detector::Timer::Tick) => {
-                self.let_rest();
-                self.detector.handle(Input::Timer(timer), cx);
-                self.review_all(cx);
-                if let Some((gossip, latency)) =
-                    self.gossip.as_mut().zip(self.detector.machine.latency())
-                {
-                    let latency = gossip::Command::Latency(latency);
-                    gossip.handle(Input::Command(latency), cx);
-                }
-                if let Some(group) = &mut self.group {
-                    group.on_beat(cx);
-                }
+    fn on_timer(&mut self, timer: Timer, cx: &mut Cx<'_>) {
+        match (timer, &mut self.group) {
+            (Timer::Detector(detector::Timer::Tick), _) => self.on_tick(cx),
+            (Timer::Gossip(timer), _) => self.drive_gossip(Input::Timer(timer), cx),
+            (_, None) => {}
+            (Timer::Bootstrap(timer), Some(group)) => {
+                group.bootstrap.handle(Input::Timer(timer), cx);
             }
-            Timer::Gossip(timer) => {
-                if let Some(gossip) = &mut self.gossip {
-                    gossip.handle(Input::Timer(timer), cx);
-                }
-            }
-            Timer::Bootstrap(_)
-            | Timer::Change(_)
-            | Timer::Lock(_)
-            | Timer::Order(_)
-            | Timer::Jobs(_) => {
-                if let Some(group) = &mut self.group {
-                    group.on_timer(timer, cx);
-                }
-            }
+            (Timer::Change(timer), Some(group)) => group.change.handle(Input::Timer(timer), cx),
+            (Timer::Lock(timer), Some(group)) => group.drive_lock(Input::Timer(timer), cx),
+            (Timer::Order(timer), Some(group)) => group.drive_order(Input::Timer(timer), cx),
+            (Timer::Jobs(timer), Some(group)) => group.jobs.handle(Input::Timer(timer), cx),
         }
     }
 
-    /// In a network that was joined others notice who falls silent. Members of a group find that out themselves.
-    fn let_rest(&mut self) {
-        let Some(gossip) = self.gossip.as_ref().map(|gossip| &gossip.machine) else { return };
-        let group = self.group.as_ref();
-        let is_listed = |peer| group.is_some_and(|group| group.bootstrap.machine.lists(peer));
-        self.detector.machine.rest(|peer| gossip.hears_of_silence(peer) && !is_listed(peer));
+    /// Sends heartbeats, and runs the periodic work of the other protocols with them.
+    fn on_tick(&mut self, cx: &mut Cx<'_>) {
+        if let Some(Child { machine: gossip, .. }) = &self.gossip {
+            // A peer needs no heartbeats if gossip reports its failure. The listed members of a
+            // group always monitor each other directly.
+            let group = self.group.as_ref();
+            let is_listed = |peer| group.is_some_and(|group| group.bootstrap.machine.lists(peer));
+            self.detector.machine.rest(|peer| gossip.hears_of_silence(peer) && !is_listed(peer));
+        }
+        self.detector.handle(Input::Timer(detector::Timer::Tick), cx);
+        for (peer, _) in self.detector.machine.peers() {
+            self.update_peer(peer, cx);
+        }
+        if let Some(latency) = self.detector.machine.latency() {
+            self.drive_gossip(Input::Command(gossip::Command::Latency(latency)), cx);
+        }
+        if let Some(group) = &mut self.group {
+            group.on_beat(cx);
+        }
     }
 
-    fn on_command(&mut self, command: Command, cx: &mut Context<'_, Self>) {
+    fn on_command(&mut self, command: Command, cx: &mut Cx<'_>) {
         match (command, &mut self.group) {
             (Command::Leave, _) => self.on_leave(cx),
             (Command::Gossip(command), group) => {
                 if let (gossip::Command::Join { name, .. }, Some(group)) = (&command, group) {
-                    let command = bootstrap::Command::Follow(name.id());
-                    group.bootstrap.handle(Input::Command(command), cx);
+                    group.bootstrap.command(bootstrap::Command::Follow(name.id()), cx);
                 }
-                if let Some(gossip) = &mut self.gossip {
-                    gossip.handle(Input::Command(command), cx);
-                }
+                self.drive_gossip(Input::Command(command), cx);
             }
             (Command::Holders(holders::Question { ticket, lock, members }), _) => {
                 let own = holders::Clients::of(self.lock(), &lock, ticket, cx.now());
                 cx.emit(Event::Holders(self.id, own));
-                cx.send_many(
-                    &members.into(),
-                    Message::Holders(holders::Message::Ask { ticket, lock }),
-                );
+                let question = Message::Holders(holders::Message::Ask { ticket, lock });
+                cx.send_many(&members.into(), question);
             }
             (command, Some(group)) => group.on_command(command, cx),
-            (Command::AllowAbsent, None) => {}
             (Command::Start | Command::StartWithout(_), None) => {
-                cx.emit(Event::Bootstrap(bootstrap::Event::Refused(
-                    bootstrap::StartError::NoGroup,
-                )));
+                cx.emit(bootstrap::Event::Refused(bootstrap::StartError::NoGroup).into());
             }
             (Command::Force(_), None) => {
-                let error = change::ForceError::NotAMember;
-                cx.emit(Event::Change(change::Event::ForceRefused(error)));
+                cx.emit(change::Event::ForceRefused(change::ForceError::NotAMember).into());
             }
-            (Command::Lock(_) | Command::Order(_) | Command::Jobs(_), None) => {}
+            (
+                Command::Lock(_) | Command::Order(_) | Command::Jobs(_) | Command::AllowAbsent,
+                None,
+            ) => {}
         }
     }
 
-    fn on_link(&mut self, link: &Link, cx: &mut Context<'_, Self>) {
-        self.detector.handle(link.input(), cx);
+    fn on_link(&mut self, peer: NodeId, is_up: bool, cx: &mut Cx<'_>) {
+        self.detector.handle(link_input(peer, is_up), cx);
         if let Some(group) = &mut self.group {
-            if let Link::Up(peer) = link {
-                group.introduce(*peer, cx);
+            if is_up {
+                group.introduce(peer, cx);
             }
-            group.bootstrap.handle(link.input(), cx);
+            group.bootstrap.handle(link_input(peer, is_up), cx);
         }
-        if let Some(gossip) = &mut self.gossip {
-            gossip.handle(link.input(), cx);
-        }
-        let (Link::Up(peer) | Link::Down(peer)) = *link;
-        self.review(peer, cx);
+        self.drive_gossip(link_input(peer, is_up), cx);
+        self.update_peer(peer, cx);
     }
 
-    /// The group hears of a peer only once it has said that it is active in the same group: another
-    /// life of a member, which is not, is not there for it.
-    fn review(&mut self, peer: NodeId, cx: &mut Context<'_, Self>) {
+    /// Passes the detector's state of a peer to the group.
+    fn update_peer(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
         if let Some(group) = &mut self.group {
-            group.review(peer, self.detector.machine.state(peer), cx);
+            group.update_peer(peer, self.detector.machine.state(peer), cx);
         }
     }
 
-    fn review_all(&mut self, cx: &mut Context<'_, Self>) {
-        let peers = self.detector.machine.peers();
-        for (peer, _) in peers {
-            self.review(peer, cx);
-        }
-    }
-
-    fn on_leave(&mut self, cx: &mut Context<'_, Self>) {
+    fn on_leave(&mut self, cx: &mut Cx<'_>) {
         if core::mem::replace(&mut self.leaving, true) {
             return;
         }
@@ -582,63 +541,64 @@ impl Node {
         }
     }
 
-    fn finish_leave(&mut self, cx: &mut Context<'_, Self>) {
-        if let Some(gossip) = &mut self.gossip {
-            gossip.handle(Input::Command(gossip::Command::Leave), cx);
-        }
-        self.detector.handle(Input::Command(detector::Command::Leave), cx);
+    fn finish_leave(&mut self, cx: &mut Cx<'_>) {
+        self.drive_gossip(Input::Command(gossip::Command::Leave), cx);
+        self.detector.command(detector::Command::Leave, cx);
         cx.emit(Event::LeaveDone);
+    }
+
+    fn drive_gossip(&mut self, input: InputOf<Gossip>, cx: &mut Cx<'_>) {
+        if let Some(gossip) = &mut self.gossip {
+            gossip.handle(input, cx);
+        }
     }
 }
 
-macro_rules! lift {
-    ($($variant:ident from $module:ident),*) => {$(
-        impl From<$module::Message> for Message {
-            fn from(message: $module::Message) -> Self {
-                Self::$variant(message)
-            }
-        }
+fn link_input<M, T, C>(peer: NodeId, is_up: bool) -> Input<M, T, C> {
+    if is_up { Input::LinkUp(peer) } else { Input::LinkDown(peer) }
+}
 
-        impl From<$module::Timer> for Timer {
-            fn from(timer: $module::Timer) -> Self {
-                Self::$variant(timer)
+/// Wraps types of a protocol in a variant of the node's types of the same name.
+macro_rules! impl_from {
+    ($module:ident as $variant:ident: $($kind:ident),*) => {$(
+        impl From<$module::$kind> for $kind {
+            fn from(inner: $module::$kind) -> Self {
+                Self::$variant(inner)
             }
         }
     )*};
 }
 
-lift!(
-    Detector from detector,
-    Bootstrap from bootstrap,
-    Change from change,
-    Lock from tokenring,
-    Order from multicast,
-    Gossip from gossip,
-    Jobs from jobs
-);
+impl_from!(detector as Detector: Message, Timer);
+impl_from!(bootstrap as Bootstrap: Message, Timer, Event);
+impl_from!(change as Change: Message, Timer, Event);
+impl_from!(tokenring as Lock: Message, Timer, Event);
+impl_from!(multicast as Order: Message, Timer, Event);
+impl_from!(gossip as Gossip: Message, Timer, Event);
+impl_from!(jobs as Jobs: Message, Timer, Event);
 
-impl Report for detector::Event {}
+impl ChildEvent for detector::Event {}
 
-impl Report for bootstrap::Event {
-    fn is_for_node(&self) -> bool {
+impl ChildEvent for bootstrap::Event {
+    fn is_internal(&self) -> bool {
         matches!(self, Self::Installed { .. } | Self::Outside { .. })
     }
 }
 
-impl Report for change::Event {
-    fn is_for_node(&self) -> bool {
+impl ChildEvent for change::Event {
+    fn is_internal(&self) -> bool {
         !matches!(self, Self::Quorum { .. } | Self::JoinRefused(_) | Self::ForceRefused(_))
     }
 }
 
-impl Report for tokenring::Event {
-    fn is_for_node(&self) -> bool {
+impl ChildEvent for tokenring::Event {
+    fn is_internal(&self) -> bool {
         matches!(self, Self::FencesUsedUp)
     }
 }
 
-impl Report for multicast::Event {
-    fn is_for_node(&self) -> bool {
+impl ChildEvent for multicast::Event {
+    fn is_internal(&self) -> bool {
         matches!(
             self,
             Self::Gathered
@@ -651,9 +611,9 @@ impl Report for multicast::Event {
     }
 }
 
-impl Report for gossip::Event {}
+impl ChildEvent for gossip::Event {}
 
-impl Report for jobs::Event {}
+impl ChildEvent for jobs::Event {}
 
 impl From<detector::Event> for Event {
     fn from(event: detector::Event) -> Self {
@@ -661,22 +621,3 @@ impl From<detector::Event> for Event {
         Self::Peer { peer, state }
     }
 }
-
-macro_rules! lift_events {
-    ($($variant:ident from $module:ident),*) => {$(
-        impl From<$module::Event> for Event {
-            fn from(event: $module::Event) -> Self {
-                Self::$variant(event)
-            }
-        }
-    )*};
-}
-
-lift_events!(
-    Bootstrap from bootstrap,
-    Change from change,
-    Lock from tokenring,
-    Order from multicast,
-    Gossip from gossip,
-    Jobs from jobs
-);

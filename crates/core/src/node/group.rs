@@ -5,21 +5,19 @@
 
 mod branches;
 
-use super::{Child, Command, Event, GroupConfig, Node, Timer, rivals::Rivals};
+use super::{Child, Command, Cx, Event, GroupConfig, link_input, rivals::Rivals};
 use crate::{
     bootstrap::{self, Bootstrap},
     change::{self, ForceError, ViewChange},
-    detector,
+    detector::State,
     id::{Name, NodeId},
     jobs::{self, Jobs},
     multicast::{self, Multicast},
-    protocol::{Context, Input},
+    protocol::{Input, InputOf},
     tokenring::{self, TokenRing},
     view::{Record, Saved, Value, View},
 };
 use alloc::{boxed::Box, collections::BTreeSet, vec, vec::Vec};
-
-type Cx<'a> = Context<'a, Node>;
 
 /// A current or future member of a group.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -32,13 +30,14 @@ pub(super) struct Group {
     pub(super) rivals: Rivals,
     /// The peers that are up.
     up: BTreeSet<NodeId>,
-    /// The peers that are active in the same group.
+    /// The peers that are up and active in the same group. Only they count as reachable for the
+    /// view change, the lock and the total order. A restarted member is not among them at first.
     trusted: BTreeSet<NodeId>,
     leaving: Leaving,
     /// Whether no message was ever sent or acknowledged here, according to the record (V5).
-    silent: bool,
+    is_silent: bool,
     /// Whether the application has sent a message, perhaps before the first view.
-    sends: bool,
+    has_sent: bool,
 }
 
 /// The progress of leaving the group.
@@ -51,9 +50,9 @@ enum Leaving {
     Draining,
     /// Waits for a view without this node.
     Asking,
-    /// The group has been left, and that has yet to be reported.
+    /// This node has left, but has not reported that yet.
     Done,
-    /// The group has been left.
+    /// This node has left.
     Left,
 }
 
@@ -69,13 +68,13 @@ impl Group {
             up: BTreeSet::new(),
             trusted: BTreeSet::new(),
             leaving: Leaving::No,
-            silent: false,
-            sends: false,
+            is_silent: false,
+            has_sent: false,
         }
     }
 
-    /// Returns true once after the group has been left.
-    pub(super) fn has_left(&mut self) -> bool {
+    /// Returns true once, after this node has left the group.
+    pub(super) fn take_left(&mut self) -> bool {
         let done = self.leaving == Leaving::Done;
         if done {
             self.leaving = Leaving::Left;
@@ -85,92 +84,76 @@ impl Group {
 
     // ---- Inputs ----
 
-    pub(super) fn on_start(&mut self, saved: Option<Saved>, cx: &mut Cx<'_>) {
+    pub(super) fn on_start(&mut self, saved: Option<Box<Saved>>, cx: &mut Cx<'_>) {
         let record = saved.as_ref().map(|saved| saved.record.clone());
-        let alone = || record.clone().map(|record| Box::new(record.into()));
-        self.bootstrap.handle(Input::Start(alone()), cx);
-        self.tell_lock(Input::Start(None), cx);
-        self.tell_order(Input::Start(saved.map(Box::new)), cx);
-        if let Some(record) = record.as_ref().filter(|record| !record.is_blank()) {
-            self.remember(record, cx);
+        let without_log = || record.clone().map(|record| Box::new(record.into()));
+        self.bootstrap.handle(Input::Start(without_log()), cx);
+        self.drive_lock(Input::Start(None), cx);
+        self.drive_order(Input::Start(saved), cx);
+        match &record {
+            Some(record) if !record.is_blank() => self.restore_order(record, cx),
+            Some(record) if record.gave_way() => {
+                self.enter_branch(&record.installed);
+                self.rivals.gave_way = self.rivals.branch.is_some();
+            }
+            _ => {}
         }
-        if let Some(record) = record.as_ref().filter(|record| record.gave_way()) {
-            self.enter_branch(&record.installed);
-            self.rivals.gave_way = self.rivals.branch.is_some();
-        }
-        self.change.handle(Input::Start(alone()), cx);
+        self.change.handle(Input::Start(without_log()), cx);
     }
 
-    /// Passes on the stored state of the total order, which is reported with the first promise: the
-    /// log (T9), or what the last member had when it stopped (V5).
-    fn remember(&mut self, record: &Record, cx: &mut Cx<'_>) {
+    /// Restores the total order, whose state is reported with the first promise. That state is the
+    /// log (T9), or the report that the last member saved when it stopped (V5).
+    fn restore_order(&mut self, record: &Record, cx: &mut Cx<'_>) {
         let Value { view, order: cut, .. } = record.installed.clone();
         let members = view.len();
-        self.tell_order(Input::Command(multicast::Command::Restore { view, cut }), cx);
-        let has_log = self.order.as_ref().is_some_and(|order| order.machine.is_durable());
-        let stopped = record.stopped.clone().filter(|_| !has_log);
+        self.drive_order(Input::Command(multicast::Command::Restore { view, cut }), cx);
+        let stopped = record.stopped.clone().filter(|_| !self.has_log());
         if let Some(report) = self.order_report(members).or(stopped) {
-            self.change.handle(Input::Command(change::Command::Remember(report)), cx);
+            self.change.command(change::Command::Remember(report), cx);
         }
     }
 
-    pub(super) fn on_timer(&mut self, timer: Timer, cx: &mut Cx<'_>) {
-        match timer {
-            Timer::Bootstrap(timer) => self.bootstrap.handle(Input::Timer(timer), cx),
-            Timer::Change(timer) => self.change.handle(Input::Timer(timer), cx),
-            Timer::Lock(timer) => self.tell_lock(Input::Timer(timer), cx),
-            Timer::Order(timer) => self.tell_order(Input::Timer(timer), cx),
-            Timer::Jobs(timer) => self.jobs.handle(Input::Timer(timer), cx),
-            Timer::Detector(_) | Timer::Gossip(_) => {}
-        }
+    fn has_log(&self) -> bool {
+        self.order.as_ref().is_some_and(|order| order.machine.is_durable())
     }
 
     pub(super) fn on_command(&mut self, command: Command, cx: &mut Cx<'_>) {
         match command {
-            Command::Start => {
-                self.bootstrap.handle(Input::Command(bootstrap::Command::Start), cx);
-            }
+            Command::Start => self.bootstrap.command(bootstrap::Command::Start, cx),
             Command::StartWithout(names) => {
-                let command = bootstrap::Command::StartWithout(names);
-                self.bootstrap.handle(Input::Command(command), cx);
+                self.bootstrap.command(bootstrap::Command::StartWithout(names), cx);
             }
-            Command::AllowAbsent => {
-                self.bootstrap.handle(Input::Command(bootstrap::Command::AllowAbsent), cx);
-            }
-            Command::Force(names) => match self.objection_to_force(&names, cx) {
+            Command::AllowAbsent => self.bootstrap.command(bootstrap::Command::AllowAbsent, cx),
+            Command::Force(names) => match self.recovery_error(&names, cx) {
                 Some(error) => cx.emit(Event::Change(change::Event::ForceRefused(error))),
-                None => self.change.handle(Input::Command(change::Command::Force(names)), cx),
+                None => self.change.command(change::Command::Force(names), cx),
             },
-            Command::Lock(command) => self.tell_lock(Input::Command(command), cx),
+            Command::Lock(command) => self.drive_lock(Input::Command(command), cx),
             Command::Order(command) => {
                 if matches!(command, multicast::Command::Send { .. }) {
-                    self.sends = true;
+                    self.has_sent = true;
                     self.end_silence(cx);
                 }
-                self.tell_order(Input::Command(command), cx);
+                self.drive_order(Input::Command(command), cx);
             }
-            Command::Jobs(command) => self.jobs.handle(Input::Command(command), cx),
+            Command::Jobs(command) => self.jobs.command(command, cx),
             Command::Gossip(_) | Command::Holders(_) | Command::Leave => {}
         }
     }
 
-    /// A heartbeat is due. All additions to it leave in one frame.
+    /// Sends the periodic messages of the group, which share a frame with the heartbeat.
     pub(super) fn on_beat(&mut self, cx: &mut Cx<'_>) {
         self.repeat_claim(cx);
-        self.say_pace(cx);
-        self.change.handle(Input::Command(change::Command::Beat), cx);
-        self.tell_lock(Input::Command(tokenring::Command::Beat), cx);
-    }
-
-    /// The heartbeat names members that delay the total order (V11).
-    fn say_pace(&mut self, cx: &mut Cx<'_>) {
+        // V11: the heartbeat names the members that delay the total order.
         if let Some(allowed) = self.change.machine.evict_slow() {
             let underway = self.change.machine.underway();
-            self.tell_order(Input::Command(multicast::Command::Watch { allowed, underway }), cx);
+            self.drive_order(Input::Command(multicast::Command::Watch { allowed, underway }), cx);
         }
         if self.order.is_some() {
             self.report_pace(cx);
         }
+        self.change.command(change::Command::Beat, cx);
+        self.drive_lock(Input::Command(tokenring::Command::Beat), cx);
     }
 
     pub(super) fn on_lock_message(
@@ -179,9 +162,9 @@ impl Group {
         message: tokenring::Message,
         cx: &mut Cx<'_>,
     ) {
-        if self.knows(from) {
+        if self.is_in_group(from) {
             self.note_stray(from, message.view, cx);
-            self.tell_lock(Input::Message { from, message }, cx);
+            self.drive_lock(Input::Message { from, message }, cx);
         }
     }
 
@@ -191,7 +174,7 @@ impl Group {
         message: jobs::Message,
         cx: &mut Cx<'_>,
     ) {
-        if self.knows(from) {
+        if self.is_in_group(from) {
             self.jobs.handle(Input::Message { from, message }, cx);
         }
     }
@@ -204,34 +187,33 @@ impl Group {
     ) {
         use multicast::Body;
         match message.body {
-            // A joiner is not active yet. A rival would carry these messages into its branch (V12).
+            // A joiner may request history although it is not active yet. A rival may not, because
+            // it would carry the messages into its branch (V12).
             Body::Learn { .. } | Body::Load { .. } => {
                 if self.rivals.all(self.local(cx)).any(|(rival, _)| rival == from) {
                     return;
                 }
             }
-            _ if !self.knows(from) => return,
-            Body::Lesson { .. } | Body::Loaded { .. } if self.rivals.is_doubtful(from) => return,
-            Body::Lesson { .. }
-            | Body::Loaded { .. }
-            | Body::Fetch { .. }
-            | Body::Fetched { .. } => {}
+            _ if !self.is_in_group(from) => return,
+            Body::Lesson { .. } | Body::Loaded { .. } if self.rivals.is_unverified(from) => return,
+            Body::Lesson { .. } | Body::Loaded { .. } => {}
+            Body::Fetch { .. } | Body::Fetched { .. } => {}
             Body::Data { .. } => {
                 self.note_stray(from, message.view, cx);
                 self.end_silence(cx);
             }
             _ => self.note_stray(from, message.view, cx),
         }
-        self.tell_order(Input::Message { from, message }, cx);
+        self.drive_order(Input::Message { from, message }, cx);
     }
 
-    /// Refuses a recovery if a member that was declared dead is active elsewhere (V9), or if another
-    /// branch works (V12).
-    fn objection_to_force(&self, dead: &[Name], cx: &Cx<'_>) -> Option<ForceError> {
+    /// Returns why a recovery without quorum is refused: a member that was declared dead is active
+    /// elsewhere (V9), or another branch works (V12).
+    fn recovery_error(&self, dead: &[Name], cx: &Cx<'_>) -> Option<ForceError> {
         let is_alive = |name: &&Name| {
             let id = name.id();
             self.up.contains(&id)
-                && (self.bootstrap.machine.is_active_elsewhere(id) || self.rivals.is_apart(id))
+                && (self.bootstrap.machine.is_active_elsewhere(id) || self.rivals.has_diverged(id))
         };
         let Some(name) = dead.iter().find(is_alive).cloned() else {
             return self.rivals.is_replaced(self.local(cx)).then_some(ForceError::Majority);
@@ -239,31 +221,30 @@ impl Group {
         Some(ForceError::Alive { name, by: self.change.machine.config().name.clone() })
     }
 
-    /// Lock and total order accept only messages of nodes that are active in the same group, and on
-    /// the same branch.
-    fn knows(&self, peer: NodeId) -> bool {
-        self.bootstrap.machine.is_active_with(peer) && !self.rivals.is_apart(peer)
+    /// Returns whether a peer is active in the same group and on the same branch. The lock, the
+    /// total order and jobs ignore all other peers (V8, rule 6).
+    fn is_in_group(&self, peer: NodeId) -> bool {
+        self.bootstrap.machine.is_active_with(peer) && !self.rivals.has_diverged(peer)
     }
 
     /// Tells the view change about a message of another view or of a frozen one (V1, V10).
     fn note_stray(&mut self, peer: NodeId, view: u64, cx: &mut Cx<'_>) {
         if !self.change.machine.is_open(view) {
-            self.change.handle(Input::Command(change::Command::Stray { peer, view }), cx);
+            self.change.command(change::Command::Stray { peer, view }, cx);
         }
     }
 
-    /// A peer that reported to be active before this node was counts from now on (rule 6).
     pub(super) fn on_bootstrap_message(
         &mut self,
         from: NodeId,
         message: bootstrap::Message,
         cx: &mut Cx<'_>,
     ) {
-        if self.rivals.is_apart(from) && !self.change.machine.is_listed() {
+        if self.rivals.has_diverged(from) && !self.change.machine.is_listed() {
             return; // A joiner must not be led to another branch.
         }
         let before = self.bootstrap.machine.run();
-        let asks = match message {
+        let is_query = match message {
             bootstrap::Message::Active { run, answer } => answer && before == Some(run),
             _ => false,
         };
@@ -272,13 +253,14 @@ impl Group {
             self.change.machine.note_superseded();
         }
         if self.bootstrap.machine.run() != before {
+            // Peers that became active before this node count from now on (V8, rule 6).
             self.update_branch(cx);
-            self.review_up(cx);
+            self.update_peers(cx);
         }
         // The peer may have missed that view 1 has begun and ended.
         let view = self.change.machine.view();
-        if asks && view.is_some_and(|view| view.number > 1 && view.position(from).is_none()) {
-            self.change.handle(Input::Command(change::Command::Stray { peer: from, view: 1 }), cx);
+        if is_query && view.is_some_and(|view| view.number > 1 && view.position(from).is_none()) {
+            self.change.command(change::Command::Stray { peer: from, view: 1 }, cx);
         }
     }
 
@@ -290,15 +272,16 @@ impl Group {
     ) {
         self.update_branch(cx);
         let decided = self.decided_branch(&message);
-        if self.rivals.is_apart(from)
+        if self.rivals.has_diverged(from)
             || decided.as_ref().is_some_and(|it| self.rivals.excludes(it, self.local(cx)))
         {
             return;
         }
         // The successor of view 1 was decided by members that used view 1.
-        let follows = matches!(message.body, change::Body::Decided { .. }) || message.view > 1;
-        if follows && self.bootstrap.machine.run() == Some(message.cluster) {
-            self.bootstrap.handle(Input::Command(bootstrap::Command::Use), cx);
+        let follows_view_1 =
+            matches!(message.body, change::Body::Decided { .. }) || message.view > 1;
+        if follows_view_1 && self.bootstrap.machine.run() == Some(message.cluster) {
+            self.bootstrap.command(bootstrap::Command::Use, cx);
         }
         // Ignore a joiner that is no longer up, because the group would wait for it.
         if matches!(message.body, change::Body::Join { .. }) && !self.up.contains(&from) {
@@ -310,60 +293,57 @@ impl Group {
         }
     }
 
-    fn review_up(&mut self, cx: &mut Cx<'_>) {
+    fn update_peers(&mut self, cx: &mut Cx<'_>) {
         for peer in self.up.clone() {
-            self.review(peer, Some(detector::State::Up), cx);
+            self.update_peer(peer, Some(State::Up), cx);
         }
     }
 
     /// Updates the state of a peer for the protocols that depend on it.
-    pub(super) fn review(&mut self, peer: NodeId, state: Option<detector::State>, cx: &mut Cx<'_>) {
-        let is_up = state == Some(detector::State::Up);
-        let is_lost = !is_up && self.up.remove(&peer);
+    pub(super) fn update_peer(&mut self, peer: NodeId, state: Option<State>, cx: &mut Cx<'_>) {
+        let is_up = state == Some(State::Up);
+        let went_down = !is_up && self.up.remove(&peer);
         if is_up {
             self.up.insert(peer);
         }
-        let active = self.knows(peer);
-        let trusted = active && is_up;
-        let link = !matches!(state, Some(detector::State::Suspect | detector::State::Left));
-        if trusted == self.trusted.contains(&peer) {
-            if is_lost {
+        let is_trusted = is_up && self.is_in_group(peer);
+        let link = !matches!(state, Some(State::Suspect | State::Left));
+        if is_trusted == self.trusted.contains(&peer) {
+            if went_down {
                 // It may have asked to join before it was known to be active.
-                self.change.handle(Input::Command(change::Command::Suspect { peer, link }), cx);
+                self.change.command(change::Command::Suspect { peer, link }, cx);
             }
             return;
         }
-        if trusted {
+        if is_trusted {
             self.trusted.insert(peer);
-            self.change.handle(Input::Command(change::Command::Trust(peer)), cx);
-            self.tell_lock(Input::LinkUp(peer), cx);
-            self.tell_order(Input::LinkUp(peer), cx);
+            self.change.command(change::Command::Trust(peer), cx);
         } else {
             self.trusted.remove(&peer);
-            self.change.handle(Input::Command(change::Command::Suspect { peer, link }), cx);
-            self.tell_lock(Input::LinkDown(peer), cx);
-            self.tell_order(Input::LinkDown(peer), cx);
+            self.change.command(change::Command::Suspect { peer, link }, cx);
         }
+        self.drive_lock(link_input(peer, is_trusted), cx);
+        self.drive_order(link_input(peer, is_trusted), cx);
         if self.change.machine.is_outside() {
-            self.learn(cx);
+            self.catch_up(cx);
         }
     }
 
     pub(super) fn on_leave(&mut self, cx: &mut Cx<'_>) {
-        self.bootstrap.handle(Input::Command(bootstrap::Command::Leave), cx);
-        // The others already count on this member, so it must leave properly.
-        let active = self.bootstrap.machine.status().phase == bootstrap::Phase::Active;
-        self.leaving = if active { Leaving::Later } else { Leaving::Draining };
-        if !active {
+        self.bootstrap.command(bootstrap::Command::Leave, cx);
+        if self.bootstrap.machine.status().phase == bootstrap::Phase::Active {
+            self.leaving = Leaving::Later;
+        } else {
             self.drain(cx);
         }
     }
 
+    /// Dismisses the clients, and waits until the messages sent here have positions.
     fn drain(&mut self, cx: &mut Cx<'_>) {
         self.leaving = Leaving::Draining;
-        self.tell_lock(Input::Command(tokenring::Command::Leave), cx);
+        self.drive_lock(Input::Command(tokenring::Command::Leave), cx);
         let waits = self.order.is_some() && self.change.machine.view().is_some();
-        self.tell_order(Input::Command(multicast::Command::Leave), cx);
+        self.drive_order(Input::Command(multicast::Command::Leave), cx);
         if !waits {
             self.ask_to_leave(cx);
         }
@@ -372,26 +352,27 @@ impl Group {
     fn ask_to_leave(&mut self, cx: &mut Cx<'_>) {
         if self.leaving == Leaving::Draining {
             self.leaving = Leaving::Asking;
-            self.change.handle(Input::Command(change::Command::Leave), cx);
+            self.change.command(change::Command::Leave, cx);
         }
     }
 
-    /// The others wait until a newcomer has caught up (V4).
+    /// Tells the view change how far the total order is. The others wait until a newcomer has
+    /// caught up (V4).
     fn report_pace(&mut self, cx: &mut Cx<'_>) {
         let pace = self.order.as_ref().map(|order| order.machine.pace()).unwrap_or_default();
-        self.change.handle(Input::Command(change::Command::Pace(pace)), cx);
+        self.change.command(change::Command::Pace(pace), cx);
     }
 
-    /// The record is updated before the first message is sent or acknowledged here (V5).
+    /// Updates the record before this node sends or acknowledges its first message (V5).
     fn end_silence(&mut self, cx: &mut Cx<'_>) {
-        if core::mem::take(&mut self.silent) {
-            self.change.handle(Input::Command(change::Command::Raise { position: 0 }), cx);
+        if core::mem::take(&mut self.is_silent) {
+            self.change.command(change::Command::Raise { position: 0 }, cx);
         }
     }
 
     // ---- Events ----
 
-    /// Whether a protocol has an event for the node.
+    /// Returns whether a protocol has an event that the node must handle.
     pub(super) fn has_events(&self) -> bool {
         !self.bootstrap.events.is_empty()
             || !self.change.events.is_empty()
@@ -409,9 +390,9 @@ impl Group {
                 let event = self.bootstrap.events.remove(0);
                 self.on_bootstrap_event(event, cx);
             } else if let Some(lock) = self.lock.as_mut().filter(|lock| !lock.events.is_empty()) {
-                // The only event of this kind means that the fences are used up (H10).
+                // The only internal event of the lock is `FencesUsedUp` (H10).
                 lock.events.clear();
-                self.change.handle(Input::Command(change::Command::Renew), cx);
+                self.change.command(change::Command::Renew, cx);
             } else if let Some(order) = &mut self.order {
                 let event = order.events.remove(0);
                 self.on_order_event(&event, cx);
@@ -422,14 +403,12 @@ impl Group {
     fn on_bootstrap_event(&mut self, event: bootstrap::Event, cx: &mut Cx<'_>) {
         match event {
             bootstrap::Event::Installed { run, value } => {
-                let command = change::Command::Found { cluster: run, value };
-                self.change.handle(Input::Command(command), cx);
+                self.change.command(change::Command::Found { cluster: run, value }, cx);
             }
             bootstrap::Event::Outside { run } => {
-                let command = change::Command::Join { cluster: run };
-                self.change.handle(Input::Command(command), cx);
+                self.change.command(change::Command::Join { cluster: run }, cx);
                 cx.emit(Event::Out { left: false, slow: false });
-                self.learn(cx);
+                self.catch_up(cx);
             }
             bootstrap::Event::WaitingFor(_)
             | bootstrap::Event::Refused(_)
@@ -444,18 +423,17 @@ impl Group {
                 self.change_group(&value, cx);
                 let Value { view, order: cut, .. } = *value;
                 let command = multicast::Command::Restore { view: view.clone(), cut };
-                self.tell_order(Input::Command(command), cx);
-                // This outside node is one of the acceptors, so the others must be able to hear it
-                // (V6).
+                self.drive_order(Input::Command(command), cx);
+                // V6: this node is outside, but the others need it as an acceptor.
                 self.adopt(view, cx);
             }
             change::Event::Wedged => self.on_wedged(cx),
             change::Event::Gather { cut, holders, insists } => {
                 if self.order.is_none() {
-                    return self.change.handle(Input::Command(change::Command::Gathered), cx);
+                    return self.change.command(change::Command::Gathered, cx);
                 }
                 let command = multicast::Command::Gather { cut, holders, insists };
-                self.tell_order(Input::Command(command), cx);
+                self.drive_order(Input::Command(command), cx);
             }
             change::Event::Installed { value, joins } => {
                 self.enter_branch(&value);
@@ -463,18 +441,18 @@ impl Group {
                 self.claim_view(cx);
             }
             change::Event::Out { left, slow } => {
-                self.tell_lock(Input::Command(tokenring::Command::Out), cx);
-                self.jobs.handle(Input::Command(jobs::Command::Out), cx);
-                self.tell_order(Input::Command(multicast::Command::Out), cx);
+                self.drive_lock(Input::Command(tokenring::Command::Out), cx);
+                self.jobs.command(jobs::Command::Out, cx);
+                self.drive_order(Input::Command(multicast::Command::Out), cx);
                 if left || self.leaving == Leaving::No {
                     cx.emit(Event::Out { left, slow });
                 }
                 if left {
                     self.leaving = Leaving::Done;
                 } else if self.leaving == Leaving::No {
-                    self.learn(cx);
+                    self.catch_up(cx);
                 } else {
-                    self.change.handle(Input::Command(change::Command::Leave), cx);
+                    self.change.command(change::Command::Leave, cx);
                 }
             }
             change::Event::Quorum { .. }
@@ -485,26 +463,24 @@ impl Group {
         }
     }
 
-    /// V2: freezes the lock and the total order, and reports their state. A group without one of
-    /// them does not use it.
+    /// Freezes the lock and the total order, and reports their state (V2). A disabled protocol
+    /// reports an empty state.
     fn on_wedged(&mut self, cx: &mut Cx<'_>) {
-        self.tell_lock(Input::Command(tokenring::Command::Wedge), cx);
-        self.tell_order(Input::Command(multicast::Command::Wedge), cx);
+        self.drive_lock(Input::Command(tokenring::Command::Wedge), cx);
+        self.drive_order(Input::Command(multicast::Command::Wedge), cx);
         let members = self.change.machine.view().map_or(0, View::len);
         let order = self.order_report(members);
-        let lock = self.lock.as_ref().map_or_else(
-            || {
-                let received = vec![tokenring::Received::default(); members];
-                tokenring::Report { received, ..tokenring::Report::default() }
-            },
-            |lock| lock.machine.report(),
-        );
-        let lock = Some(lock.into());
-        self.change.handle(Input::Command(change::Command::Report { order, lock }), cx);
+        let lock = if let Some(lock) = &self.lock {
+            lock.machine.report()
+        } else {
+            let received = vec![tokenring::Received::default(); members];
+            tokenring::Report { received, ..tokenring::Report::default() }
+        };
+        self.change.command(change::Command::Report { order, lock: Some(lock.into()) }, cx);
     }
 
-    /// The state of the total order in a view with this number of members. Without a total order,
-    /// there is nothing to forget.
+    /// Returns the report of the total order for a view of this size. A disabled total order has
+    /// nothing to forget, so it always has a report.
     fn order_report(&self, members: usize) -> Option<multicast::Report> {
         match &self.order {
             Some(order) => order.machine.report(),
@@ -516,26 +492,24 @@ impl Group {
         self.change_group(&value, cx);
         let Value { view, order: cut, lock: placement, loss, .. } = value;
         if !joins && view.number > 1 {
-            self.tell_order(
-                Input::Command(multicast::Command::Close { cut: cut.clone().into() }),
-                cx,
-            );
+            let close = multicast::Command::Close { cut: cut.clone().into() };
+            self.drive_order(Input::Command(close), cx);
         }
-        self.silent = self.change.machine.is_silent();
-        if self.sends || self.order.as_ref().is_some_and(|order| order.machine.is_durable()) {
+        self.is_silent = self.change.machine.is_silent();
+        if self.has_sent || self.has_log() {
             // Earlier messages, including those from the log of an earlier instance, can be sent
             // when the view begins.
             self.end_silence(cx);
         }
-        // Reported before anything is sent or done in the view.
+        // The application learns of the view before anything happens in it.
         cx.emit(Event::View { view: view.clone(), joins, loss, position: cut.position });
         if joins {
             self.adopt(view.clone(), cx);
         }
         let command = tokenring::Command::Install { view: view.clone(), placement, joins };
-        self.tell_lock(Input::Command(command), cx);
-        self.jobs.handle(Input::Command(jobs::Command::Install(view.clone())), cx);
-        self.tell_order(Input::Command(multicast::Command::Install { view, cut: cut.into() }), cx);
+        self.drive_lock(Input::Command(command), cx);
+        self.jobs.command(jobs::Command::Install(view.clone()), cx);
+        self.drive_order(Input::Command(multicast::Command::Install { view, cut: cut.into() }), cx);
         // A newcomer counts as behind until it reports otherwise.
         if joins != self.order.as_ref().is_some_and(|order| order.machine.is_behind()) {
             self.report_pace(cx);
@@ -545,26 +519,26 @@ impl Group {
         }
     }
 
-    /// The group has admitted this instance, so the others must hear that it is active.
+    /// Announces that this instance is active, after the group has admitted it.
     fn adopt(&mut self, view: View, cx: &mut Cx<'_>) {
         let run = self.change.machine.cluster();
-        self.bootstrap.handle(Input::Command(bootstrap::Command::Adopt { run, view }), cx);
+        self.bootstrap.command(bootstrap::Command::Adopt { run, view }, cx);
     }
 
-    /// In the first view after a recovery without a quorum, peers count only after they have
-    /// reported to be in the new group (V9).
+    /// Moves to the new group in the first view after a recovery without quorum. Peers count again
+    /// only once they are active in that group (V9).
     fn change_group(&mut self, value: &Value, cx: &mut Cx<'_>) {
         let Some(run) = value.recovery.map(|recovery| recovery.cluster) else { return };
         if self.bootstrap.machine.run() == Some(run) {
             return;
         }
         let view = value.view.clone();
-        self.bootstrap.handle(Input::Command(bootstrap::Command::Change { run, view }), cx);
+        self.bootstrap.command(bootstrap::Command::Change { run, view }, cx);
         for peer in core::mem::take(&mut self.trusted) {
-            self.tell_lock(Input::LinkDown(peer), cx);
-            self.tell_order(Input::LinkDown(peer), cx);
+            self.drive_lock(Input::LinkDown(peer), cx);
+            self.drive_order(Input::LinkDown(peer), cx);
         }
-        self.review_up(cx);
+        self.update_peers(cx);
     }
 
     fn on_order_event(&mut self, event: &multicast::Event, cx: &mut Cx<'_>) {
@@ -579,28 +553,28 @@ impl Group {
             multicast::Event::Drained => return self.ask_to_leave(cx),
             _ => return,
         };
-        self.change.handle(Input::Command(command), cx);
+        self.change.command(command, cx);
     }
 
-    /// A node outside of the group catches up and then asks to join.
-    fn learn(&mut self, cx: &mut Cx<'_>) {
+    /// Catches up with the total order, after which a node outside of the group asks to join.
+    fn catch_up(&mut self, cx: &mut Cx<'_>) {
         if self.leaving != Leaving::No {
             return;
         }
         if self.order.is_none() {
-            return self.change.handle(Input::Command(change::Command::Ready), cx);
+            return self.change.command(change::Command::Ready, cx);
         }
         let teachers: Vec<NodeId> = self.trusted.iter().copied().collect();
-        self.tell_order(Input::Command(multicast::Command::Learn { teachers }), cx);
+        self.drive_order(Input::Command(multicast::Command::Learn { teachers }), cx);
     }
 
-    fn tell_lock(&mut self, input: crate::InputOf<TokenRing>, cx: &mut Cx<'_>) {
+    pub(super) fn drive_lock(&mut self, input: InputOf<TokenRing>, cx: &mut Cx<'_>) {
         if let Some(lock) = &mut self.lock {
             lock.handle(input, cx);
         }
     }
 
-    pub(super) fn tell_order(&mut self, input: crate::InputOf<Multicast>, cx: &mut Cx<'_>) {
+    pub(super) fn drive_order(&mut self, input: InputOf<Multicast>, cx: &mut Cx<'_>) {
         if let Some(order) = &mut self.order {
             order.handle(input, cx);
         }

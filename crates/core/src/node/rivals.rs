@@ -1,7 +1,9 @@
 //! Decides which side gives way when two branches of a group meet (V12).
 //!
-//! The side that stays first raises its view, and with it its fences, above the other one. A node gives way only to
-//! a larger view. So no fence of the other side is forgotten, and two nodes never give way to each other.
+//! Each node sends *claims*, which describe its branch. A side *works* if it has a quorum and a
+//! lease. The winning side first raises its view, and with it its fences, above the other side's. A
+//! node gives way only to a larger view. Fences therefore keep growing, and two nodes never give
+//! way to each other.
 
 use crate::{
     branch::Branch,
@@ -10,7 +12,7 @@ use crate::{
 };
 use alloc::collections::BTreeMap;
 
-/// A claim counts for this number of heartbeats.
+/// A claim expires after this number of heartbeats.
 const CLAIM_BEATS: u32 = 8;
 /// A side that does not work has this number of heartbeats to recover, once it hears a rival that does.
 const STALL_BEATS: u32 = 4;
@@ -20,13 +22,14 @@ const SPLIT_BEATS: u32 = 20;
 /// The branch of this node, and the claims of its peers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Rivals {
-    /// The last view of this node. Outside of the group, it is the newest known view that follows.
+    /// The branch of this node's last view. Outside of the group, the newest known view after it.
     pub(super) branch: Option<Branch>,
-    /// The position of this node when it entered its view. Catching up may have led it beyond the view.
+    /// The delivered position when this node entered its view. After a catch-up, it may lie beyond
+    /// the start of the view.
     entered: u64,
     /// Whether the previous instance gave way, and this one has not joined yet.
     pub(super) gave_way: bool,
-    claims: BTreeMap<NodeId, Heard>,
+    claims: BTreeMap<NodeId, PeerClaim>,
     /// The number of consecutive heartbeats at which a rival worked, and this side did not.
     stalled: u32,
     /// The number of consecutive heartbeats at which another branch was heard.
@@ -35,7 +38,7 @@ pub(super) struct Rivals {
 
 /// The last claim of a peer.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Heard {
+struct PeerClaim {
     /// The group of the peer, or 0 if it has none.
     cluster: u64,
     claim: Claim,
@@ -55,7 +58,7 @@ pub(super) struct Local {
 }
 
 impl Rivals {
-    /// The claim of this node, once it is on a branch.
+    /// Returns the claim of this node, if it is on a branch.
     pub(super) fn claim(&self, local: Local) -> Option<Claim> {
         let condition = if local.works {
             Condition::Working
@@ -79,8 +82,8 @@ impl Rivals {
         }
     }
 
-    pub(super) fn hear(&mut self, peer: NodeId, cluster: u64, claim: Claim) {
-        self.claims.insert(peer, Heard { cluster, claim, age: 0 });
+    pub(super) fn on_claim(&mut self, peer: NodeId, cluster: u64, claim: Claim) {
+        self.claims.insert(peer, PeerClaim { cluster, claim, age: 0 });
     }
 
     /// Drops the claim of a peer that may be another instance by now.
@@ -115,13 +118,14 @@ impl Rivals {
         });
         self.stalled = if self.is_replaced(local) { self.stalled.saturating_add(1) } else { 0 };
         let is_split =
-            |it: &Heard| self.is_rival(it, local) || self.excludes(&it.claim.branch, local);
+            |it: &PeerClaim| self.is_rival(it, local) || self.excludes(&it.claim.branch, local);
         let peer = self.claims.iter().find(|(_, heard)| is_split(heard)).map(|(peer, _)| *peer);
         self.split = peer.map_or(0, |_| self.split.saturating_add(1));
         peer.filter(|_| self.split == SPLIT_BEATS)
     }
 
-    /// Whether this node must not follow this view. A view that still works cannot be a whole history behind.
+    /// Returns whether this node must not follow a branch. A branch that is a whole history ahead
+    /// of a working view cannot descend from it.
     pub(super) fn excludes(&self, other: &Branch, local: Local) -> bool {
         let is_outrun = self.branch.as_ref().is_some_and(|own| other.has_outrun(own));
         self.diverges(other) || (local.works && is_outrun)
@@ -133,25 +137,27 @@ impl Rivals {
 
     /// Whether this peer is on another branch, although it may use the same numbers for group and view.
     #[inline]
-    pub(super) fn is_apart(&self, peer: NodeId) -> bool {
+    pub(super) fn has_diverged(&self, peer: NodeId) -> bool {
         !self.claims.is_empty()
             && self.claims.get(&peer).is_some_and(|heard| self.diverges(&heard.claim.branch))
     }
 
     /// Whether this peer may still be on the branch that the previous instance has given up.
-    pub(super) fn is_doubtful(&self, peer: NodeId) -> bool {
+    pub(super) fn is_unverified(&self, peer: NodeId) -> bool {
         self.gave_way && !self.claims.contains_key(&peer)
     }
 
-    /// Whether a rival works, but no known member of this side. An old copy replaces no member, which may have the
-    /// last copy of acknowledged messages.
+    /// Returns whether a rival works while no known member of this side does. A rival that started
+    /// from an outdated disk never replaces a member, which may have the last copy of acknowledged
+    /// messages.
     pub(super) fn is_replaced(&self, local: Local) -> bool {
         let origin = self.branch.as_ref().map(|own| own.origin);
         let related = self.claims.values().filter(|it| Some(it.claim.branch.origin) == origin);
         let mut working = related.filter(|it| it.claim.condition == Condition::Working).peekable();
         let is_copy =
-            |it: &Heard| self.branch.as_ref().is_some_and(|own| own.outdates(&it.claim.branch));
-        let replaces = |it: &Heard| self.is_rival(it, local) && !(local.is_listed && is_copy(it));
+            |it: &PeerClaim| self.branch.as_ref().is_some_and(|own| own.outdates(&it.claim.branch));
+        let replaces =
+            |it: &PeerClaim| self.is_rival(it, local) && !(local.is_listed && is_copy(it));
         !local.works && working.peek().is_some() && working.all(replaces)
     }
 
@@ -161,7 +167,7 @@ impl Rivals {
         rivals.map(|(peer, heard)| (*peer, &heard.claim))
     }
 
-    /// The largest view of a rival that gives way once this member has a larger one.
+    /// Returns the largest view of a losing rival, if this member has yet to exceed it.
     pub(super) fn view_to_exceed(&self, local: Local) -> Option<u64> {
         let own = self.branch.as_ref().filter(|_| local.works)?;
         let loses =
@@ -184,9 +190,9 @@ impl Rivals {
         self.stalled >= STALL_BEATS && self.is_replaced(local)
     }
 
-    fn is_rival(&self, heard: &Heard, local: Local) -> bool {
-        let (Some(own), its) = (&self.branch, &heard.claim.branch) else { return false };
+    fn is_rival(&self, heard: &PeerClaim, local: Local) -> bool {
+        let (Some(own), theirs) = (&self.branch, &heard.claim.branch) else { return false };
         let is_elsewhere = local.cluster != 0 && ![0, local.cluster].contains(&heard.cluster);
-        own.diverges_from(its) || (own.origin == its.origin && is_elsewhere)
+        own.diverges_from(theirs) || (own.origin == theirs.origin && is_elsewhere)
     }
 }

@@ -11,48 +11,20 @@ mod slow;
 use super::*;
 use crate::{
     mutation::Mutation,
-    protocol::{Effect, Rng},
-    testing::Group,
-    time::Time,
-    view::Record,
+    protocol::Effect,
+    rules,
+    testing::{Faults, Group, effects_of},
+    view::{EPOCH_VIEWS, Record, Value},
 };
-use alloc::{boxed::Box, format, vec};
+use alloc::{
+    collections::{BTreeMap, BTreeSet},
+    format, vec,
+};
 use bytes::Bytes;
-use core::time::Duration;
-use rand_core::SeedableRng as _;
+use core::ops::Range;
 
-#[test]
-fn a_suspect_that_says_goodbye_has_left_and_was_not_up() {
-    let name = Name::new("a").expect("a name");
-    let peer = Name::new("b").expect("a name").id();
-    let second = Duration::from_secs(1);
-    let detector = detector::Config { heartbeat: second, suspect_min: second };
-    let life = InstanceId(1);
-    let mut node = Node::new(Config { name, life, detector, group: None, gossip: None });
-    let mut rng = Rng::seed_from_u64(0);
-    let mut states = |seconds, input| {
-        let mut effects = Vec::new();
-        let now = Time::ZERO + Duration::from_secs(seconds);
-        node.handle(input, &mut Context::new(now, &mut rng, &mut effects));
-        let state = |effect| match effect {
-            Effect::Emit(Event::Peer { state, .. }) => Some(state),
-            _ => None,
-        };
-        effects.into_iter().filter_map(state).collect::<Vec<_>>()
-    };
-    assert_eq!(states(0, Input::Start(None)), []);
-    assert_eq!(states(0, Input::LinkUp(peer)), [detector::State::Up]);
-    let tick = || Input::Timer(Timer::Detector(detector::Timer::Tick));
-    for second in 1..=3 {
-        assert_eq!(states(second, tick()), []);
-    }
-    assert_eq!(states(4, tick()), [detector::State::Suspect]);
-    let message = Message::Detector(detector::Message::Goodbye);
-    let goodbye = Input::Message { from: peer, message };
-    assert_eq!(states(9, goodbye), [detector::State::Left]);
-}
-
-// ---- A group of nodes ----
+const MS: Duration = Duration::from_millis(1);
+const LEASE: Duration = Duration::from_secs(2);
 
 fn name(i: usize) -> Name {
     Name::new(&format!("p{}", i + 1)).unwrap()
@@ -62,19 +34,9 @@ fn id(i: usize) -> NodeId {
     name(i).id()
 }
 
-const MS: Duration = Duration::from_millis(1);
-
-fn machine(i: usize, n: usize, life: u128) -> Node {
-    machine_with(i, n, life, false)
-}
-
-/// With or without a durable log.
-fn machine_with(i: usize, n: usize, life: u128, durable: bool) -> Node {
-    Node::new(config(i, n, life, durable))
-}
-
-fn config(i: usize, n: usize, life: u128, durable: bool) -> Config {
-    let (name, life) = (name(i), InstanceId(life));
+/// Returns the settings of an instance of node `i` of `n`, with or without a durable log.
+pub(crate) fn config(i: usize, n: usize, instance: u128, durable: bool) -> Config {
+    let (name, life) = (name(i), InstanceId(instance));
     let bootstrap = bootstrap::Config {
         name: name.clone(),
         life,
@@ -124,258 +86,363 @@ fn config(i: usize, n: usize, life: u128, durable: bool) -> Config {
     Config { name, life, detector, group, gossip: None }
 }
 
-const LEASE: Duration = Duration::from_secs(2);
+/// Returns a number for an instance that knows the current rules. Others run version 0.1.
+fn current(number: u128) -> u128 {
+    rules::instance(InstanceId(number)).0
+}
 
-/// A group of nodes created by the first one.
-fn group(n: usize, seed: u64) -> Group<Node> {
-    let mut group = Group::new((0..n).map(|i| (id(i), machine(i, n, i as u128))), seed);
+/// Returns `n` linked nodes, the first of which has just started the bootstrap.
+fn starting(n: usize, seed: u64, config: impl Fn(usize) -> Config) -> Group<Node> {
+    let mut group = Group::new((0..n).map(|i| (id(i), Node::new(config(i)))), seed);
     group.start();
-    group.input(id(0), Input::Command(Command::Start));
-    group.run(3000 * MS);
-    for i in 0..n {
-        assert_eq!(group.machines[&id(i)].view().map(|view| view.number), Some(1), "p{}", i + 1);
-    }
+    group.command(0, Command::Start);
     group
 }
 
-/// Removes a node. The others notice.
-fn kill(group: &mut Group<Node>, i: usize) {
-    group.remove(id(i));
-    let ids: Vec<NodeId> = group.machines.keys().copied().collect();
-    for peer in ids {
-        group.input(peer, Input::LinkDown(id(i)));
+/// Returns a group in view 1.
+fn group_of(n: usize, seed: u64, config: impl Fn(usize) -> Config) -> Group<Node> {
+    let mut group = starting(n, seed, config);
+    group.run(3000 * MS);
+    assert!((0..n).all(|i| group.view_number(i) == Some(1)), "seed {seed}");
+    group
+}
+
+fn group_with(n: usize, seed: u64, durable: bool) -> Group<Node> {
+    group_of(n, seed, |i| config(i, n, i as u128, durable))
+}
+
+fn group(n: usize, seed: u64) -> Group<Node> {
+    group_with(n, seed, false)
+}
+
+fn payload(ticket: u64) -> Bytes {
+    format!("message {ticket}, which is long enough to be cut in two").into()
+}
+
+/// Returns the seeds for a random test. The environment variables `FROM` and `TO` select others.
+fn seeds() -> Range<u64> {
+    extern crate std;
+    let variable = |name| std::env::var(name).ok()?.parse().ok();
+    variable("FROM").unwrap_or(0)..variable("TO").unwrap_or(60)
+}
+
+/// These methods take the index of a node.
+impl Group<Node> {
+    fn command(&mut self, i: usize, command: Command) {
+        self.input(id(i), Input::Command(command));
+    }
+
+    fn lock(&mut self, i: usize, ticket: u64) {
+        let (lock, wait) = (tokenring::LockName::default_lock(), tokenring::Wait::Queue);
+        let access = tokenring::Access::Exclusive;
+        self.command(i, Command::Lock(tokenring::Command::Lock { lock, ticket, access, wait }));
+    }
+
+    fn unlock(&mut self, i: usize, ticket: u64) {
+        let lock = tokenring::LockName::default_lock();
+        self.command(i, Command::Lock(tokenring::Command::Unlock { lock, ticket }));
+    }
+
+    fn send(&mut self, i: usize, ticket: u64) {
+        let payload = payload(ticket);
+        self.command(i, Command::Order(multicast::Command::Send { ticket, payload }));
+    }
+
+    /// Recovers without a quorum.
+    fn force(&mut self, i: usize, dead: &[usize]) {
+        self.command(i, Command::Force(dead.iter().copied().map(name).collect()));
+    }
+
+    /// Tells node `to` that `value` was decided as the successor of the view before it.
+    fn announce(&mut self, from: usize, to: usize, value: Value) {
+        let (cluster, view) = (self.records[&id(from)].cluster, value.view.number.wrapping_sub(1));
+        let body = change::Body::Decided { value: value.into() };
+        let message = Message::Change(change::Message { cluster, view, body });
+        self.input(id(to), Input::Message { from: id(from), message });
+    }
+
+    fn kill(&mut self, i: usize) {
+        self.kill_node(id(i));
+    }
+
+    /// Starts a new instance with the record and the log of the previous one.
+    fn restart(&mut self, config: Config) {
+        let node = config.name.id();
+        let log = self.logs.get(&node).map(|log| log.entries.clone()).unwrap_or_default();
+        let saved = self.records.get(&node).cloned().map(|record| Saved { record, log });
+        self.start_instance(node, Node::new(config), saved);
+    }
+
+    /// Starts a new instance without a disk.
+    fn replace(&mut self, config: Config) {
+        self.start_instance(config.name.id(), Node::new(config), None);
+    }
+
+    /// Crashes all `n` nodes at once, and restarts the first `returning` ones with their disks.
+    fn power_cut(&mut self, n: usize, returning: usize, durable: bool) {
+        (0..n).for_each(|i| self.remove(id(i)));
+        (0..returning).for_each(|i| self.restart(config(i, n, 100 + i as u128, durable)));
+    }
+
+    /// Lets a random time of up to three seconds pass.
+    fn pause(&mut self) {
+        let longest = [1, 10, 100, 3000][self.dice(4) as usize];
+        let span = Duration::from_millis(self.dice(longest));
+        self.run(span);
+    }
+
+    #[track_caller]
+    fn run_until(&mut self, is_done: impl Fn(&Self) -> bool) {
+        while !is_done(self) {
+            assert!(self.step(), "nothing happens any more");
+        }
+    }
+
+    fn is_running(&self, i: usize) -> bool {
+        self.machines.contains_key(&id(i))
+    }
+
+    fn node(&self, i: usize) -> &Node {
+        &self.machines[&id(i)]
+    }
+
+    fn change(&self, i: usize) -> change::Status {
+        self.node(i).status().change.unwrap()
+    }
+
+    fn view_number(&self, i: usize) -> Option<u64> {
+        self.node(i).view().map(|view| view.number)
+    }
+
+    /// Returns the members of a node's view, or none if it is outside.
+    fn members(&self, i: usize) -> Vec<usize> {
+        let members = self.node(i).view().into_iter().flat_map(|view| view.members.iter());
+        members.filter_map(|member| (0..64).find(|i| id(*i) == member.id)).collect()
+    }
+
+    /// Returns the number and the size of a node's view.
+    fn view_size(&self, i: usize) -> Option<(u64, usize)> {
+        self.node(i).view().map(|view| (view.number, view.len()))
+    }
+
+    fn fences(&self, i: usize) -> Vec<u64> {
+        let fence = |event: &Event| match event {
+            Event::Lock(tokenring::Event::Granted { fence, .. }) => Some(*fence),
+            _ => None,
+        };
+        self.events_at(id(i)).filter_map(fence).collect()
+    }
+
+    /// Returns the first fence of a lock in the view of a member.
+    fn first_fence(&self, i: usize) -> u64 {
+        tokenring::first_fence(self.node(i).view().unwrap())
+    }
+
+    /// Returns position, sender and payload of each message delivered at a node.
+    fn delivered(&self, i: usize) -> Vec<(u64, NodeId, Bytes)> {
+        let message = |event: &Event| match event {
+            Event::Order(multicast::Event::Delivered(it)) => {
+                Some((it.position, it.sender, it.payload.clone()))
+            }
+            _ => None,
+        };
+        self.events_at(id(i)).filter_map(message).collect()
+    }
+
+    /// Returns the messages of `n` nodes by position, and checks that each has a single position.
+    fn total_order(&self, n: usize, seed: u64) -> BTreeMap<u64, Bytes> {
+        let mut order: BTreeMap<u64, Bytes> = BTreeMap::new();
+        for (position, _, payload) in (0..n).flat_map(|i| self.delivered(i)) {
+            let first = order.entry(position).or_insert_with(|| payload.clone());
+            assert_eq!(*first, payload, "seed {seed}: position {position}");
+        }
+        let payloads: BTreeSet<&Bytes> = order.values().collect();
+        assert_eq!(payloads.len(), order.len(), "seed {seed}: a message has two positions");
+        order
+    }
+
+    /// Returns how often a node has reported that messages may be lost.
+    fn losses(&self) -> usize {
+        self.events.iter().filter(|(_, it)| matches!(it, Event::View { loss: true, .. })).count()
     }
 }
 
-/// Restarts a node without its disk and connects it to all others.
-fn revive(group: &mut Group<Node>, i: usize, n: usize, life: u128) {
-    restart(group, i, n, life, None);
-}
-
-/// Restarts a node with its disk.
-fn restart(group: &mut Group<Node>, i: usize, n: usize, life: u128, record: Option<Record>) {
-    let others: Vec<NodeId> = group.machines.keys().copied().collect();
-    group.machines.insert(id(i), machine(i, n, life));
-    group.input(id(i), Input::Start(record.map(|record| Box::new(record.into()))));
-    for peer in others {
-        group.input(id(i), Input::LinkUp(peer));
-        group.input(peer, Input::LinkUp(id(i)));
-    }
-}
-
-fn lock(ticket: u64) -> InputOf<Node> {
-    let (lock, wait) = (tokenring::LockName::default_lock(), tokenring::Wait::Queue);
-    let access = tokenring::Access::Exclusive;
-    Input::Command(Command::Lock(tokenring::Command::Lock { lock, ticket, access, wait }))
-}
-
-fn send(ticket: u64) -> InputOf<Node> {
-    let payload = Bytes::from(format!("message {ticket}, which is long enough to be cut in two"));
-    Input::Command(Command::Order(multicast::Command::Send { ticket, payload }))
-}
-
-fn fences(group: &Group<Node>, i: usize) -> Vec<u64> {
-    let of = |(node, event): &(NodeId, Event)| match event {
-        Event::Lock(tokenring::Event::Granted { fence, .. }) if *node == id(i) => Some(*fence),
-        _ => None,
+#[test]
+fn leaving_suspect_is_never_up() {
+    let detector = detector::Config { heartbeat: 1000 * MS, suspect_min: 1000 * MS };
+    let mut node = Node::new(Config { detector, group: None, ..config(0, 2, 1, false) });
+    let mut states = |seconds, input| {
+        let effects = effects_of(&mut node, Time::ZERO + Duration::from_secs(seconds), input);
+        let state = |effect| match effect {
+            Effect::Emit(Event::Peer { state, .. }) => Some(state),
+            _ => None,
+        };
+        effects.into_iter().filter_map(state).collect::<Vec<_>>()
     };
-    group.events.iter().filter_map(of).collect()
-}
-
-/// The first fence of a lock in the current view of this member.
-fn first_fence(group: &Group<Node>, i: usize) -> u64 {
-    tokenring::first_fence(group.machines[&id(i)].view().expect("a member"))
+    assert_eq!(states(0, Input::Start(None)), []);
+    assert_eq!(states(0, Input::LinkUp(id(1))), [detector::State::Up]);
+    let tick = || Input::Timer(Timer::Detector(detector::Timer::Tick));
+    for second in 1..=3 {
+        assert_eq!(states(second, tick()), []);
+    }
+    assert_eq!(states(4, tick()), [detector::State::Suspect]);
+    let message = Message::Detector(detector::Message::Goodbye);
+    assert_eq!(states(9, Input::Message { from: id(1), message }), [detector::State::Left]);
 }
 
 /// H10: fences exceed those of a former group, and continue after a restart.
 #[test]
-fn a_group_begins_above_the_fences_of_another() {
+fn fences_exceed_those_of_former_group() {
     for (mutation, above) in [(None, 5), (None, 3 << 40 | 7), (Some(Mutation::ViewNotInFence), 5)] {
-        let mut config = config(0, 1, 0, false);
-        let bootstrap = config.group.as_mut().map(|group| &mut group.bootstrap);
-        bootstrap.unwrap().first_view = tokenring::first_view_above(above);
-        let mut group = Group::new([(id(0), Node::new(config))], 1);
+        let mut settings = config(0, 1, 0, false);
+        settings.group.as_mut().unwrap().bootstrap.first_view = tokenring::first_view_above(above);
+        let mut group = starting(1, 1, |_| settings.clone());
         group.mutation = mutation;
-        group.start();
-        group.input(id(0), Input::Command(Command::Start));
-        group.input(id(0), lock(1));
+        group.lock(0, 1);
         group.run(1000 * MS);
-        let first = fences(&group, 0)[0];
+        let first = group.fences(0)[0];
         assert_eq!(first > above, mutation.is_none(), "{first} after {above}");
-        let record = group.records.get(&id(0)).cloned();
-        group.remove(id(0));
-        restart(&mut group, 0, 1, 1, record);
-        group.input(id(0), lock(2));
+        group.power_cut(1, 1, false);
+        group.lock(0, 2);
         group.run(20_000 * MS);
-        assert_eq!(fences(&group, 0)[1] > first, mutation.is_none());
+        assert_eq!(group.fences(0)[1] > first, mutation.is_none());
     }
 }
 
-/// The position, sender and text of each message delivered at a node.
-fn delivered(group: &Group<Node>, i: usize) -> Vec<(u64, NodeId, Bytes)> {
-    let of = |(node, event): &(NodeId, Event)| match event {
-        Event::Order(multicast::Event::Delivered(d)) if *node == id(i) => {
-            Some((d.position, d.sender, d.payload.clone()))
-        }
-        _ => None,
-    };
-    group.events.iter().filter_map(of).collect()
-}
-
 #[test]
-fn a_lost_holders_token_is_made_anew_after_the_lease() {
+fn lost_token_is_replaced_after_lease() {
     let mut group = group(3, 1);
-    group.input(id(0), lock(1));
+    group.lock(0, 1);
     group.run(1000 * MS);
-    assert_eq!(fences(&group, 0), [1]);
-    group.input(id(1), lock(2));
+    assert_eq!(group.fences(0), [1]);
+    group.lock(1, 2);
     group.run(1000 * MS);
-    kill(&mut group, 0);
+    group.kill(0);
     group.run(LEASE);
-    assert_eq!(fences(&group, 1), [], "the lost guard may still be valid");
+    assert_eq!(group.fences(1), [], "the lost guard may still be valid");
     group.run(1000 * MS);
-    assert_eq!(fences(&group, 1), [first_fence(&group, 1)]);
+    assert_eq!(group.fences(1), [group.first_fence(1)]);
 }
 
 #[test]
-fn the_order_goes_on_without_a_dead_member_and_with_its_next_life() {
+fn order_survives_crash_and_rejoin() {
     let mut group = group(3, 1);
     for ticket in 1..=5 {
-        for i in 0..3 {
-            group.input(id(i), send(ticket));
-        }
+        (0..3).for_each(|i| group.send(i, ticket));
         group.run(3 * MS);
     }
-    kill(&mut group, 2);
+    group.kill(2);
     for ticket in 6..=8 {
-        for i in 0..2 {
-            group.input(id(i), send(ticket));
-        }
+        (0..2).for_each(|i| group.send(i, ticket));
         group.run(50 * MS);
     }
     group.run(2000 * MS);
-    revive(&mut group, 2, 3, 100);
+    group.replace(config(2, 3, 100, false));
     group.run(3000 * MS);
     for i in 0..3 {
-        assert_eq!(group.machines[&id(i)].view().map(View::len), Some(3), "p{}", i + 1);
-        group.input(id(i), send(100));
+        assert_eq!(group.members(i).len(), 3, "p{}", i + 1);
+        group.send(i, 100);
     }
     group.run(1000 * MS);
-    let order = delivered(&group, 0);
+    let order = group.delivered(0);
     assert!(order.len() >= 2 * 8 + 3, "{}", order.len());
     assert_eq!(order.iter().map(|(p, ..)| *p).max(), Some(order.len() as u64));
-    assert_eq!(delivered(&group, 1), order);
-    let both_lives = delivered(&group, 2);
-    let second = both_lives.iter().rposition(|(position, ..)| *position == 1).expect("history");
-    assert_eq!(both_lives[second..], order, "the new life has it all");
-    assert!(order.starts_with(&both_lives[..second]), "the first had a prefix");
+    assert_eq!(group.delivered(1), order);
+    let both_instances = group.delivered(2);
+    let second = both_instances.iter().rposition(|(position, ..)| *position == 1).unwrap();
+    assert_eq!(both_instances[second..], order, "the second instance has all");
+    assert!(order.starts_with(&both_instances[..second]), "the first instance had a prefix");
 }
 
 /// All members are restarted at once with their disks. Messages that some members had not delivered
 /// may be lost, which is reported. No position and no fence is used twice.
 #[test]
-fn a_full_restart_goes_on_behind_an_announced_loss() {
+fn full_restart_reports_a_loss() {
     for n in [1, 2, 3, 5] {
         let mut group = group(n, 1);
-        group.input(id(0), lock(1));
-        group.input(id(0), send(1));
+        group.lock(0, 1);
+        group.send(0, 1);
         group.run(1000 * MS);
-        let records = group.records.clone();
-        for i in 0..n {
-            group.remove(id(i));
-        }
-        for i in 0..n {
-            restart(&mut group, i, n, 100 + i as u128, records.get(&id(i)).cloned());
-        }
+        group.power_cut(n, n, false);
         group.run(2000 * MS);
         for i in 0..n {
-            let view = group.machines[&id(i)].view().expect("a member again");
-            assert_eq!((view.number, view.len()), (2, n), "p{} of {n}", i + 1);
+            assert_eq!(group.view_size(i), Some((2, n)), "p{} of {n}", i + 1);
         }
-        let loss = |(_, event): &(NodeId, Event)| matches!(event, Event::View { loss: true, .. });
-        assert_eq!(group.events.iter().filter(|event| loss(event)).count(), n);
-        group.input(id(n - 1), send(2));
-        group.input(id(n - 1), lock(2));
+        assert_eq!(group.losses(), n);
+        group.send(n - 1, 2);
+        group.lock(n - 1, 2);
         group.run(LEASE + 1000 * MS);
-        assert_eq!(delivered(&group, n - 1).last().expect("one").0, (1 << 20) + 1);
-        let first = first_fence(&group, n - 1);
-        assert_eq!(fences(&group, n - 1).last(), Some(&first), "of {n}");
+        assert_eq!(group.delivered(n - 1).last().unwrap().0, (1 << 20) + 1);
+        let first = group.first_fence(n - 1);
+        assert_eq!(group.fences(n - 1).last(), Some(&first), "of {n}");
     }
 }
 
-/// A group of two survives the restart of either member with its disk: the record of the first one
-/// gives the quorum, and the memory of the second one the cut.
+/// The first of two members restarts with its disk. Its record provides the quorum, and the memory
+/// of the second member provides the cut.
 #[test]
-fn a_group_of_two_survives_the_restart_of_its_first_member() {
+fn pair_survives_restart_of_first_member() {
     let mut group = group(2, 1);
-    group.input(id(1), send(1));
+    group.send(1, 1);
     group.run(1000 * MS);
-    let record = group.records.get(&id(0)).cloned();
-    kill(&mut group, 0);
+    group.kill(0);
     group.run(3000 * MS);
-    assert_eq!(group.machines[&id(1)].view().map(|view| view.number), Some(1), "no quorum");
-    restart(&mut group, 0, 2, 100, record);
+    assert_eq!(group.view_number(1), Some(1), "no quorum");
+    group.restart(config(0, 2, 100, false));
     group.run(3000 * MS);
-    group.input(id(0), send(2));
+    group.send(0, 2);
     group.run(1000 * MS);
-    assert_eq!(delivered(&group, 0).len(), 1 + 2, "before, and as a new life from the beginning");
-    assert_eq!(delivered(&group, 1).len(), 2);
-    let lost = |(_, event): &(NodeId, Event)| matches!(event, Event::View { loss: true, .. });
-    assert!(!group.events.iter().any(lost));
+    assert_eq!(group.delivered(0).len(), 1 + 2, "the second instance delivers from the start");
+    assert_eq!(group.delivered(1).len(), 2);
+    assert_eq!(group.losses(), 0);
 }
 
 #[test]
 fn members_leave_and_the_last_one_stops() {
     let mut group = group(3, 1);
-    group.input(id(1), lock(1));
+    group.lock(1, 1);
     group.run(1000 * MS);
     for i in [1, 0, 2] {
-        group.input(id(i), send(7));
-        group.input(id(i), Input::Command(Command::Leave));
+        group.send(i, 7);
+        group.command(i, Command::Leave);
         group.run(500 * MS);
         assert!(group.events.contains(&(id(i), Event::LeaveDone)), "p{}", i + 1);
-        kill(&mut group, i);
+        group.kill(i);
     }
 }
 
-/// One of seven members hears that the group was created, and nothing more until all but one have
+/// One of seven members becomes active in view 1, and is then cut off until all others but one have
 /// left.
 #[test]
-fn who_has_missed_that_view_1_was_used_is_taken_in() {
+fn member_that_missed_view_1_rejoins() {
     let (n, late, last) = (7, 6, 5);
-    let mut group = Group::new((0..n).map(|i| (id(i), machine(i, n, i as u128))), 1);
+    let mut group = starting(n, 1, |i| config(i, n, i as u128, false));
     group.cut.extend((1..last).map(|i| (id(i), id(late))));
-    group.start();
-    group.input(id(0), Input::Command(Command::Start));
     let is_active = |group: &Group<Node>| {
-        let bootstrap = group.machines[&id(late)].status().founding;
+        let bootstrap = group.node(late).status().founding;
         bootstrap.is_some_and(|bootstrap| bootstrap.phase == bootstrap::Phase::Active)
     };
-    while !is_active(&group) {
-        assert!(group.step());
-    }
+    group.run_until(is_active);
     group.cut.extend([0, last].map(|i| (id(i), id(late))));
     for i in 0..last {
         group.run(2000 * MS);
-        group.input(id(i), Input::Command(Command::Leave));
+        group.command(i, Command::Leave);
         group.run(2000 * MS);
         assert!(group.events.contains(&(id(i), Event::LeaveDone)), "p{}", i + 1);
-        kill(&mut group, i);
+        group.kill(i);
     }
-    assert!(is_active(&group), "it waits");
+    assert!(is_active(&group), "it waits for a majority");
     group.cut.clear();
     group.run(10_000 * MS);
-    for i in [late, last] {
-        assert_eq!(group.machines[&id(i)].view().map(View::len), Some(2), "p{}", i + 1);
-    }
+    assert_eq!([late, last].map(|i| group.members(i).len()), [2, 2]);
 }
 
 /// The successor of view 1 was decided, and the members with all messages of its cut restarted
 /// without them. The others do not wait for lost messages (V5).
 #[test]
-fn a_cut_that_nobody_has_any_more_ends_with_a_loss() {
+fn unavailable_cut_ends_with_a_loss() {
     let mut group = group(3, 1);
-    let Record { cluster, installed, .. } = group.records[&id(0)].clone();
+    let installed = group.records[&id(0)].installed.clone();
     let order = multicast::Cut {
         ends: vec![1, 0, 0],
         stable: vec![0; 3],
@@ -385,66 +452,47 @@ fn a_cut_that_nobody_has_any_more_ends_with_a_loss() {
         lost: false,
     };
     let view = View { number: 2, ..installed.view.clone() };
-    let value = crate::view::Value { view, order, ..installed };
-    let body = change::Body::Decided { value: value.into() };
-    let message = Message::Change(change::Message { cluster, view: 1, body });
-    for i in 0..3 {
-        let (from, message) = (id((i + 1) % 3), message.clone());
-        group.input(id(i), Input::Message { from, message });
-    }
+    let value = Value { view, order, ..installed };
+    (0..3).for_each(|i| group.announce((i + 1) % 3, i, value.clone()));
     group.run(20_000 * MS);
-    group.input(id(0), send(1));
+    group.send(0, 1);
     group.run(1000 * MS);
-    let lost = |(_, event): &(NodeId, Event)| matches!(event, Event::View { loss: true, .. });
-    let count = group.events.iter().filter(|event| lost(event)).count();
-    let goes_on = (count, (0..3).filter(|i| !delivered(&group, *i).is_empty()).count());
-    assert_eq!(goes_on, (3, 3));
+    assert_eq!(group.losses(), 3);
+    assert!((0..3).all(|i| !group.delivered(i).is_empty()));
 }
 
 /// A group that does not use the total order has nothing to forget.
 #[test]
-fn a_quorum_is_enough_after_a_full_restart_without_an_order() {
-    let with_lock = |i: usize, life: u128| {
-        let mut config = config(i, 3, life, false);
-        config.group.as_mut().expect("it is in one").order = None;
-        Node::new(config)
+fn quorum_restarts_without_total_order() {
+    let without_order = |i: usize, instance: u128| {
+        let mut config = config(i, 3, instance, false);
+        config.group.as_mut().unwrap().order = None;
+        config
     };
-    let mut group = Group::new((0..3).map(|i| (id(i), with_lock(i, i as u128))), 1);
-    group.start();
-    group.input(id(0), Input::Command(Command::Start));
-    group.run(3000 * MS);
+    let mut group = group_of(3, 1, |i| without_order(i, i as u128));
     (0..3).for_each(|i| group.remove(id(i)));
-    for i in [0, 1] {
-        let record = group.records[&id(i)].clone();
-        group.machines.insert(id(i), with_lock(i, 100 + i as u128));
-        group.input(id(i), Input::Start(Some(Box::new(record.into()))));
-    }
-    group.input(id(0), Input::LinkUp(id(1)));
-    group.input(id(1), Input::LinkUp(id(0)));
+    (0..2).for_each(|i| group.restart(without_order(i, 100 + i as u128)));
     group.run(5000 * MS);
-    for i in [0, 1] {
-        assert_eq!(group.machines[&id(i)].view().map(View::len), Some(2), "p{}", i + 1);
-    }
+    assert_eq!([0, 1].map(|i| group.members(i).len()), [2, 2]);
 }
 
 #[test]
-fn what_comes_before_a_view_is_stable_once_all_have_said_that_they_have_it() {
+fn earlier_view_is_stable_once_confirmed() {
     let mut group = group(4, 1);
-    group.input(id(0), send(1));
+    group.send(0, 1);
     group.run(1000 * MS);
-    let stable = |group: &Group<Node>| group.machines[&id(0)].status().order.unwrap().stable;
-    let view = |group: &Group<Node>, i| group.machines[&id(i)].view().map(|view| view.number);
+    let stable = |group: &Group<Node>| group.node(0).status().order.unwrap().stable;
     assert_eq!(stable(&group), 1);
-    kill(&mut group, 3);
+    group.kill(3);
     let mut is_first = false;
-    while (1..3).any(|i| view(&group, i) == Some(1)) {
+    while (1..3).any(|i| group.view_number(i) == Some(1)) {
         assert!(group.step());
-        if view(&group, 0) == Some(2) {
+        if group.view_number(0) == Some(2) {
             is_first = true;
-            assert_eq!(stable(&group), 0, "somebody may still fetch it");
+            assert_eq!(stable(&group), 0, "another member may still fetch the message");
         }
     }
-    assert!(is_first, "another seed has to let p1 be in the view before the others");
+    assert!(is_first, "choose a seed with which p1 installs the view first");
     group.run(1000 * MS);
     assert_eq!(stable(&group), 1);
 }

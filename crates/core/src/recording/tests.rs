@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{
-    bootstrap, change, detector, gossip,
+    bootstrap, detector, gossip,
     id::{InstanceId, Name, NodeId},
     multicast,
     node::{Command, Message, Timer},
@@ -23,7 +23,7 @@ fn id() -> impl Strategy<Value = NodeId> {
     any::<u64>().prop_map(NodeId::from_raw)
 }
 
-fn life() -> impl Strategy<Value = InstanceId> {
+fn instance() -> impl Strategy<Value = InstanceId> {
     any::<u128>().prop_map(InstanceId)
 }
 
@@ -32,7 +32,7 @@ fn payload() -> impl Strategy<Value = Bytes> {
 }
 
 fn view() -> impl Strategy<Value = View> {
-    (any::<u64>(), prop::collection::vec((any::<u8>(), life(), any::<u64>()), 0..5)).prop_map(
+    (any::<u64>(), prop::collection::vec((any::<u8>(), instance(), any::<u64>()), 0..5)).prop_map(
         |(number, members)| {
             let ring = (0..members.len() as u16).rev().collect();
             let member = |(n, life, incarnation): (u8, InstanceId, u64)| {
@@ -47,13 +47,9 @@ fn view() -> impl Strategy<Value = View> {
 }
 
 fn message() -> impl Strategy<Value = Message> {
-    let walk = (any::<u64>(), prop::collection::vec((any::<u16>(), life()), 0..4)).prop_map(
+    let walk = (any::<u64>(), prop::collection::vec((any::<u16>(), instance()), 0..4)).prop_map(
         |(digest, path)| {
-            let step = |(position, life)| bootstrap::Step {
-                position,
-                life,
-                next: position.wrapping_add(1),
-            };
+            let step = |(position, life)| bootstrap::Step { position, life, next: position ^ 1 };
             let start = bootstrap::Start { index: 3, run: digest };
             let path = path.into_iter().map(step).collect();
             Message::Bootstrap(bootstrap::Message::Walk { start, digest, path })
@@ -72,17 +68,19 @@ fn message() -> impl Strategy<Value = Message> {
         let body = tokenring::Body::Pass { number: n, lock, token };
         Message::Lock(tokenring::Message { view: 1, body })
     });
-    let rumor = (id(), life(), any::<u64>(), payload()).prop_map(|(node, life, sequence, text)| {
-        Message::Gossip(gossip::Message::Rumor(gossip::Rumor {
-            origin: gossip::Origin { node, life },
-            sequence,
-            hops: 7,
-            content: gossip::Content::User {
-                topic: gossip::Topic::new(["default", "a topic"][sequence as usize % 2]).unwrap(),
-                payload: text,
-            },
-        }))
-    });
+    let rumor =
+        (id(), instance(), any::<u64>(), payload()).prop_map(|(node, life, sequence, text)| {
+            Message::Gossip(gossip::Message::Rumor(gossip::Rumor {
+                origin: gossip::Origin { node, life },
+                sequence,
+                hops: 7,
+                content: gossip::Content::User {
+                    topic: gossip::Topic::new(["default", "a topic"][sequence as usize % 2])
+                        .unwrap(),
+                    payload: text,
+                },
+            }))
+        });
     let beat = Just(Message::Detector(detector::Message::Heartbeat(detector::Beat::default())));
     prop_oneof![walk, announce, pass, rumor, beat]
 }
@@ -95,13 +93,9 @@ fn input() -> impl Strategy<Value = InputOf<Node>> {
         prop::option::of((any::<u64>(), view())).prop_map(|record| {
             let installed = |view| view::Value::first(view, 0);
             let record = record.map(|(cluster, view)| Record {
-                cluster,
-                ceiling: cluster / 2,
-                stopped: None,
-                lives: [InstanceId(u128::from(cluster))].into(),
                 promised: Some(Ballot { round: 3, by: 1 }),
                 accepted: Some((Ballot::default(), installed(view.clone()))),
-                installed: installed(view),
+                ..Record::of(cluster, vec![InstanceId(cluster.into())], installed(view))
             });
             Input::Start(record.map(|record| Box::new(record.into())))
         }),
@@ -121,76 +115,39 @@ fn effects() -> impl Strategy<Value = Vec<EffectOf<Node>>> {
     prop::collection::vec(send, 0..3)
 }
 
-type Lived = Vec<(Time, InputOf<Node>, Vec<EffectOf<Node>>)>;
+/// The inputs of one instance, with their times and effects.
+type Run = Vec<(Time, InputOf<Node>, Vec<EffectOf<Node>>)>;
 
-fn lived() -> impl Strategy<Value = Lived> {
+fn run() -> impl Strategy<Value = Run> {
     let time = any::<u64>().prop_map(Time::from_nanos);
     prop::collection::vec((time, input(), effects()), 0..8)
 }
 
 fn some_header() -> Header {
-    let limits = Duration::from_millis(1500);
-    let me = name(1).id();
-    let config = node::Config {
+    let span = Duration::from_millis(1500);
+    let gossip = Some(gossip::Config {
         name: name(1),
-        life: InstanceId(u128::MAX - 5),
-        detector: detector::Config { heartbeat: limits, suspect_min: limits },
-        group: Some(node::GroupConfig {
-            bootstrap: bootstrap::Config {
-                name: name(1),
-                life: InstanceId(7),
-                list: vec![name(1), name(2)],
-                next: Some(name(2)),
-                trigger: bootstrap::Trigger::FirstOfList,
-                mode: tokenring::Mode::Rest,
-                lease: limits,
-                first_view: 1,
-                open: true,
-            },
-            change: change::Config {
-                name: name(1),
-                life: InstanceId(7),
-                next: None,
-                grace: limits,
-                patience: limits,
-                repeat: limits,
-                evict_slow: Some(limits),
-            },
-            lock: Some(tokenring::Config {
-                me,
-                hold: limits,
-                turn: 8,
-                waiters_max: 9,
-                locks_max: usize::MAX,
-                repeat: limits,
-                try_timeout: limits,
-                idle: Some(limits),
-            }),
-            order: None,
-        }),
-        gossip: Some(gossip::Config {
-            name: name(1),
-            life: InstanceId(7),
-            neighbors: gossip::Neighbors::Listed([me].into()),
-            strategy: gossip::Strategy::Rumor { k: 3 },
-            rumor_bytes_max: 1,
-            piece_bytes: 1,
-            retention_age: limits,
-            retention_bytes: 2,
-            round: limits,
-            anti_entropy: limits,
-            origins_max: 3,
-        }),
-    };
+        life: InstanceId(7),
+        neighbors: gossip::Neighbors::Listed([name(2).id()].into()),
+        strategy: gossip::Strategy::Rumor { k: 3 },
+        rumor_bytes_max: 1,
+        piece_bytes: 1,
+        retention_age: span,
+        retention_bytes: 2,
+        round: span,
+        anti_entropy: span,
+        origins_max: usize::MAX,
+    });
+    let config = node::Config { gossip, ..node::tests::config(0, 2, u128::MAX - 5, true) };
     Header { version: "1.2.3".to_string(), config, seed: [7; 32], started: u64::MAX }
 }
 
 /// A recording of these inputs, the end of each part, and the hash.
-fn record(life: &Lived) -> (Vec<u8>, Vec<usize>, u64) {
+fn record(run: &Run) -> (Vec<u8>, Vec<usize>, u64) {
     let mut bytes = Vec::new();
     let mut recorder = Recorder::new(&some_header(), &mut bytes).unwrap();
     let mut ends = vec![bytes.len()];
-    for (time, input, effects) in life {
+    for (time, input, effects) in run {
         recorder.input(*time, input, &mut bytes).unwrap();
         recorder.effects(effects, &mut bytes);
         ends.push(bytes.len());
@@ -211,9 +168,9 @@ fn read(bytes: &[u8]) -> Result<(Vec<Entry>, usize), Error> {
 }
 
 /// Whether the trace hashes of these entries, with these effects, are the recorded ones.
-fn follows(entries: &[Entry], life: &Lived) -> bool {
+fn has_recorded_hashes(entries: &[Entry], run: &Run) -> bool {
     let mut trace = TraceHasher::default();
-    entries.iter().zip(life).all(|(entry, (_, _, effects))| {
+    entries.iter().zip(run).all(|(entry, (_, _, effects))| {
         entry.arrived == arrive(&mut trace, entry.time, &entry.input)
             && entry.handled.is_none_or(|hash| hash == handle(&mut trace, effects))
     })
@@ -232,22 +189,22 @@ proptest! {
     #![proptest_config(seeded())]
 
     #[test]
-    fn recording_can_be_read(life in lived()) {
-        let (bytes, _, hash) = record(&life);
+    fn recording_can_be_read(run in run()) {
+        let (bytes, _, hash) = record(&run);
         let (entries, length) = read(&bytes).unwrap();
         prop_assert_eq!(length, bytes.len());
-        prop_assert!(follows(&entries, &life));
+        prop_assert!(has_recorded_hashes(&entries, &run));
         prop_assert_eq!(entries.last().map_or(0, |entry| entry.handled.unwrap()), hash);
         let inputs: Vec<_> = entries.into_iter().map(|entry| (entry.time, entry.input)).collect();
-        let lived: Vec<_> = life.into_iter().map(|(time, input, _)| (time, input)).collect();
-        prop_assert_eq!(inputs, lived);
+        let expected: Vec<_> = run.into_iter().map(|(time, input, _)| (time, input)).collect();
+        prop_assert_eq!(inputs, expected);
     }
 
     #[test]
     fn torn_recording_is_read_to_last_entry(
-        life in lived(), cut in any::<prop::sample::Index>(),
+        run in run(), cut in any::<prop::sample::Index>(),
     ) {
-        let (bytes, ends, _) = record(&life);
+        let (bytes, ends, _) = record(&run);
         let cut = cut.index(bytes.len() + 1);
         let (entries, length) = read(&bytes[..cut]).unwrap();
         let whole = ends.iter().skip(1).filter(|end| **end <= cut).count();
@@ -256,22 +213,22 @@ proptest! {
         prop_assert_eq!(handled, whole);
         prop_assert!(entries.len() - handled <= 1);
         prop_assert!(length <= cut);
-        prop_assert!(follows(&entries, &life));
+        prop_assert!(has_recorded_hashes(&entries, &run));
     }
 
     #[test]
     fn changed_byte_is_detected(
-        life in lived(), at in any::<prop::sample::Index>(), change in 1..=u8::MAX,
+        run in run(), at in any::<prop::sample::Index>(), change in 1..=u8::MAX,
     ) {
         // Without entries, a length that became too long cannot be detected.
-        prop_assume!(!life.is_empty());
-        let (mut bytes, ..) = record(&life);
+        prop_assume!(!run.is_empty());
+        let (mut bytes, ..) = record(&run);
         let whole = read(&bytes).unwrap().0.len();
         let at = at.index(bytes.len());
         bytes[at] ^= change;
         // A length that became too long looks like a torn end.
         if let Ok((entries, _)) = read(&bytes) {
-            prop_assert!(entries.len() < whole || !follows(&entries, &life));
+            prop_assert!(entries.len() < whole || !has_recorded_hashes(&entries, &run));
         }
     }
 
@@ -288,12 +245,12 @@ proptest! {
 #[test]
 fn missing_entry_is_detected() {
     let beat = |n| (Time::from_nanos(n), Input::LinkUp(NodeId::from_raw(n)), vec![]);
-    let life = vec![beat(1), beat(2), beat(3)];
-    let (mut bytes, ends, _) = record(&life);
+    let run = vec![beat(1), beat(2), beat(3)];
+    let (mut bytes, ends, _) = record(&run);
     bytes.drain(ends[1]..ends[2]);
     let (entries, _) = read(&bytes).unwrap();
     assert_eq!(entries.len(), 2);
-    assert!(!follows(&entries, &vec![life[0].clone(), life[2].clone()]));
+    assert!(!has_recorded_hashes(&entries, &vec![run[0].clone(), run[2].clone()]));
 }
 
 #[test]
@@ -304,8 +261,8 @@ fn errors_name_the_cause() {
     let next = (VERSION + 1).to_string();
     let newer = alloc::format!("roundelay recording {next}\nand so on");
     assert_eq!(header(newer.as_bytes()), Err(Error::Version(next)));
-    let silly = [b"roundelay recording \x1b".as_slice(), &[b'9'; 1000]].concat();
-    let Err(Error::Version(version)) = header(&silly) else { panic!("{:?}", header(&silly)) };
+    let garbled = [b"roundelay recording \x1b".as_slice(), &[b'9'; 1000]].concat();
+    let Err(Error::Version(version)) = header(&garbled) else { panic!("{:?}", header(&garbled)) };
     assert!(version.len() < 2 * FIRST_LINE_MAX && version.starts_with("\\u{1b}9"), "{version}");
 }
 

@@ -1,13 +1,13 @@
 //! Exchanges claims with nodes that may be on another branch, and acts on them (V12).
 
-use super::{Cx, Group};
+use super::Group;
 use crate::{
     branch::Branch,
     change::{self, Body, Claim},
     id::NodeId,
     multicast,
     mutation::Mutation,
-    node::{Event, rivals::Local},
+    node::{Cx, Event, rivals::Local},
     protocol::Input,
     rules, tokenring,
     view::{Record, Value, View},
@@ -16,7 +16,8 @@ use alloc::{collections::BTreeSet, vec};
 use core::ops::ControlFlow;
 
 impl Group {
-    /// Sends the claim as the first message of a link, so that the peer has it before it trusts this node.
+    /// Sends the claim as the first message of a link, so that the peer has it before it trusts
+    /// this node.
     pub(in crate::node) fn introduce(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
         self.rivals.forget(peer);
         self.send_claim([peer], cx);
@@ -30,10 +31,10 @@ impl Group {
         claim: Claim,
         cx: &mut Cx<'_>,
     ) -> ControlFlow<()> {
-        if !self.knows_branches() {
+        if !self.supports_branches() {
             return ControlFlow::Continue(());
         }
-        self.rivals.hear(from, cluster, claim);
+        self.rivals.on_claim(from, cluster, claim);
         self.update_branch(cx);
         let local = self.local(cx);
         let view = self.rivals.branch.as_ref().map_or(0, |own| own.view);
@@ -45,7 +46,7 @@ impl Group {
             return ControlFlow::Break(());
         }
         self.change.machine.note_replaced(self.rivals.is_replaced(local));
-        self.review_up(cx);
+        self.update_peers(cx);
         self.lift_fences(cx);
         ControlFlow::Continue(())
     }
@@ -58,33 +59,33 @@ impl Group {
             cx.emit(Event::Change(change::Event::Split { from }));
         }
         self.change.machine.note_replaced(self.rivals.is_replaced(local));
-        // A member that does not work may have rivals even in its view.
-        self.claim_beyond(self.change.machine.view().filter(|_| local.works), cx);
+        // A member without a quorum or a lease may have rivals even within its view.
+        self.claim_outside_of(self.change.machine.view().filter(|_| local.works), cx);
     }
 
     /// Sends the claim to all rivals, and to all peers outside of this view.
-    fn claim_beyond(&self, view: Option<&View>, cx: &mut Cx<'_>) {
+    fn claim_outside_of(&self, view: Option<&View>, cx: &mut Cx<'_>) {
         let is_outside = |peer: &NodeId| view.is_none_or(|view| view.position(*peer).is_none());
         let mut peers: BTreeSet<NodeId> = self.up.iter().copied().filter(is_outside).collect();
         peers.extend(self.rivals.all(self.local(cx)).map(|(peer, _)| peer));
         self.send_claim(peers, cx);
     }
 
-    /// Tells rivals and joiners of a new view at once, and ends it again if its fences are still too small.
+    /// Announces a new view to rivals and joiners. Ends it again if its fences are still too small.
     pub(super) fn claim_view(&mut self, cx: &mut Cx<'_>) {
-        self.claim_beyond(self.change.machine.view(), cx);
+        self.claim_outside_of(self.change.machine.view(), cx);
         self.lift_fences(cx);
     }
 
     /// Puts this node on the branch of a value that it has installed or restored.
     pub(super) fn enter_branch(&mut self, value: &Value) {
-        if self.knows_branches() {
+        if self.supports_branches() {
             self.rivals.enter(Branch::of(self.change.machine.cluster(), value), self.position());
         }
     }
 
-    /// Brings the branch of this node up to date. A joiner follows the members of one branch, catches up with them, and
-    /// may then join only that branch.
+    /// Updates the branch of this node. A joiner follows the members of one branch, catches up with
+    /// them, and may then join only that branch.
     pub(super) fn update_branch(&mut self, cx: &Cx<'_>) {
         let local = self.local(cx);
         if !local.is_listed {
@@ -98,10 +99,10 @@ impl Group {
         self.order.as_ref().map_or(0, |order| order.machine.position())
     }
 
-    /// The branch of the value that a message of this group announces as decided.
+    /// Returns the branch of the decided value in a message, if the message is from this group.
     pub(super) fn decided_branch(&self, message: &change::Message) -> Option<Branch> {
         let Body::Decided { value } = &message.body else { return None };
-        let counts = self.knows_branches() && message.cluster == self.change.machine.cluster();
+        let counts = self.supports_branches() && message.cluster == self.change.machine.cluster();
         counts.then(|| Branch::of(message.cluster, value))
     }
 
@@ -118,7 +119,7 @@ impl Group {
         }
     }
 
-    fn knows_branches(&self) -> bool {
+    fn supports_branches(&self) -> bool {
         rules::known_to(self.change.machine.config().life) >= rules::BRANCHES
     }
 
@@ -130,18 +131,19 @@ impl Group {
         cx.send_many(&peers.into_iter().collect(), message);
     }
 
+    /// Moves to a view above that of a losing rival, so that the rival can give way.
     fn lift_fences(&mut self, cx: &mut Cx<'_>) {
         if let Some(view) = self.rivals.view_to_exceed(self.local(cx))
             && !cx.has(Mutation::FencesNotLifted)
         {
-            self.change.handle(Input::Command(change::Command::Exceed(view)), cx);
+            self.change.command(change::Command::Exceed(view), cx);
         }
     }
 
     /// Drops all guards, and replaces the record by one that leads the next instance to the winner.
     fn give_way(&mut self, to: NodeId, cluster: u64, winner: &Branch, cx: &mut Cx<'_>) {
-        self.tell_lock(Input::Command(tokenring::Command::Out), cx);
-        self.tell_order(Input::Command(multicast::Command::Out), cx);
+        self.drive_lock(Input::Command(tokenring::Command::Out), cx);
+        self.drive_order(Input::Command(multicast::Command::Out), cx);
         cx.emit(Event::Change(change::Event::GaveWay { to }));
         let config = self.change.machine.config();
         let mut record = Record::of_lives(cluster, &config.name, vec![config.life]);

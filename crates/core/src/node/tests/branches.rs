@@ -1,25 +1,19 @@
 //! Two branches of one group meet (V12).
 
 use super::*;
-use crate::{rules, view::EPOCH_VIEWS};
 
-/// An instance of this version that starts now.
+/// Returns a number for an instance of this version that starts now.
 fn instance(group: &Group<Node>, i: usize) -> u128 {
-    rules::instance(InstanceId(u128::from(group.now.as_nanos() / 1_000_000) << 80 | i as u128)).0
+    current(u128::from(group.now.as_nanos() / 1_000_000) << 80 | i as u128)
 }
 
 fn current_group(n: usize) -> Group<Node> {
-    let mut group = Group::new([], 1);
-    group.machines = (0..n).map(|i| (id(i), machine(i, n, instance(&group, i)))).collect();
-    group.start();
-    group.input(id(0), Input::Command(Command::Start));
-    group.run(3000 * MS);
-    group
+    group_of(n, 1, |i| config(i, n, current(i as u128), false))
 }
 
 fn reboot(group: &mut Group<Node>, i: usize, n: usize) {
-    kill(group, i);
-    restart(group, i, n, instance(group, i), group.records.get(&id(i)).cloned());
+    group.kill(i);
+    group.restart(config(i, n, instance(group, i), false));
     group.run(8000 * MS);
 }
 
@@ -29,15 +23,16 @@ fn isolate(group: &mut Group<Node>, i: usize, n: usize) {
 }
 
 fn force(group: &mut Group<Node>, i: usize, dead: &[usize]) {
-    group.input(id(i), Input::Command(Command::Force(dead.iter().copied().map(name).collect())));
+    group.force(i, dead);
     group.run(1000 * MS);
 }
 
+/// Acquires the lock, and returns the fence.
 fn hold(group: &mut Group<Node>, i: usize) -> u64 {
     group.events.clear();
-    group.input(id(i), lock(1));
+    group.lock(i, 1);
     group.run(2 * LEASE);
-    fences(group, i)[0]
+    group.fences(i)[0]
 }
 
 /// Heals the network, and returns the nodes that give way.
@@ -49,7 +44,7 @@ fn meet(group: &mut Group<Node>) -> Vec<NodeId> {
 }
 
 fn view(group: &Group<Node>, i: usize) -> &View {
-    group.machines[&id(i)].view().expect("a member")
+    group.node(i).view().expect("a member")
 }
 
 #[test]
@@ -60,7 +55,7 @@ fn mistaken_force_gives_way_to_the_majority() {
     let forced = hold(&mut group, 2);
     assert_eq!(meet(&mut group), [id(2)]);
     let is_lost = |event: &Event| matches!(event, Event::Lock(tokenring::Event::Lost { .. }));
-    assert!(group.events.iter().any(|(node, event)| *node == id(2) && is_lost(event)));
+    assert!(group.events_at(id(2)).any(is_lost));
     assert!(hold(&mut group, 0) > forced);
     reboot(&mut group, 2, 3);
     assert_eq!(view(&group, 2).len(), 3);
@@ -69,7 +64,7 @@ fn mistaken_force_gives_way_to_the_majority() {
 #[test]
 fn side_without_a_lease_gives_way() {
     let mut group = current_group(2);
-    kill(&mut group, 0);
+    group.kill(0);
     group.run(3000 * MS);
     force(&mut group, 1, &[0]);
     reboot(&mut group, 0, 2);
@@ -81,7 +76,7 @@ fn side_without_a_lease_gives_way() {
 fn force_from_the_earlier_view_gives_way() {
     let mut group = current_group(3);
     isolate(&mut group, 2, 3);
-    kill(&mut group, 0);
+    group.kill(0);
     force(&mut group, 2, &[0, 1]);
     group.run(3000 * MS);
     force(&mut group, 1, &[0]);
@@ -93,7 +88,7 @@ fn force_from_the_earlier_view_gives_way() {
 fn old_copy_with_a_larger_view_gives_way() {
     let mut group = current_group(2);
     let backup = group.records[&id(0)].clone();
-    group.input(id(0), Input::Command(Command::Leave));
+    group.command(0, Command::Leave);
     group.run(3000 * MS);
     isolate(&mut group, 0, 2);
     group.records.insert(id(0), backup);
@@ -109,7 +104,7 @@ fn old_copy_with_a_larger_view_gives_way() {
 fn group_beside_old_copy() -> Group<Node> {
     let mut group = current_group(3);
     for i in [2, 1] {
-        kill(&mut group, i);
+        group.kill(i);
         group.run(3000 * MS);
     }
     let backup = group.records[&id(0)].clone();
@@ -128,7 +123,7 @@ fn reports_split(group: &Group<Node>, i: usize) -> bool {
 #[test]
 fn old_copy_does_not_win_after_a_power_cut() {
     let mut group = group_beside_old_copy();
-    kill(&mut group, 1);
+    group.kill(1);
     group.cut.clear();
     reboot(&mut group, 2, 3);
     assert_eq!(meet(&mut group), []);
