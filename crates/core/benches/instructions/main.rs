@@ -36,13 +36,13 @@ fn main() -> ExitCode {
     let mut args = env::args().skip(1);
     if args.next().as_deref() == Some("--count") {
         let name = args.next().expect("--count is followed by a path");
-        let path = PATHS.iter().find(|path| path.name == name).expect("it is one of the paths");
+        let path = PATHS.iter().find(|path| path.name == name).expect("the path exists");
         execute(path);
         return ExitCode::SUCCESS;
     }
     let counted: Vec<(&str, u64)> = PATHS.iter().map(|path| (path.name, count(path))).collect();
     if env::var_os("UPDATE_INSTRUCTIONS").is_some() {
-        fs::write(FILE, written(&counted)).expect("the figures can be written");
+        fs::write(FILE, render(&counted)).expect("the file is writable");
     }
     compare(&counted)
 }
@@ -50,40 +50,43 @@ fn main() -> ExitCode {
 /// Prints the table. Fails if a count differs by too much and the compiler is the same.
 fn compare(counted: &[(&str, u64)]) -> ExitCode {
     let text = fs::read_to_string(FILE).unwrap_or_default();
-    let (compiler, figures) = read(&text);
+    let (compiler, recorded) = read(&text);
     println!("{:44} {:>12} {:>12} {:>8}", "path", "instructions", "checked in", "");
     let mut differs = false;
     for (name, now) in counted {
-        let Some(before) = figures.get(name) else {
+        let Some(before) = recorded.get(name) else {
             println!("{name:44} {now:>12} {:>12} {:>8}", "-", "new");
             differs = true;
             continue;
         };
-        let off = now.abs_diff(*before) * 1000 > before * TOLERANCE;
-        differs |= off;
+        let is_off = now.abs_diff(*before) * 1000 > before * TOLERANCE;
+        differs |= is_off;
         let change = per_cent(*now, *before);
-        println!("{name:44} {now:>12} {before:>12} {change:>+7.1}%{}", if off { " !" } else { "" });
+        println!(
+            "{name:44} {now:>12} {before:>12} {change:>+7.1}%{}",
+            if is_off { " !" } else { "" }
+        );
     }
     if compiler != rustc() {
-        println!("\nThe figures checked in are those of another compiler, so nothing is compared:");
+        println!("\nThe recorded counts are for another compiler, so they are not compared:");
         println!("  {compiler}, and this is {}", rustc());
         return ExitCode::SUCCESS;
     }
     if differs {
-        println!("\nSomething differs by more than {}.{} %.", TOLERANCE / 10, TOLERANCE % 10);
-        println!("If that is meant: UPDATE_INSTRUCTIONS=1 make instructions");
+        println!("\nA count differs by more than {}.{} %.", TOLERANCE / 10, TOLERANCE % 10);
+        println!("If that is intended, run: UPDATE_INSTRUCTIONS=1 make instructions");
         return ExitCode::FAILURE;
     }
     ExitCode::SUCCESS
 }
 
-#[expect(clippy::cast_precision_loss, reason = "paths are short")]
+#[expect(clippy::cast_precision_loss, reason = "the counts are small")]
 fn per_cent(now: u64, before: u64) -> f64 {
     (now as f64 / before as f64 - 1.0) * 100.0
 }
 
 /// The content of the file: the compiler, and one line per operation.
-fn written(counted: &[(&str, u64)]) -> String {
+fn render(counted: &[(&str, u64)]) -> String {
     let lines = counted.iter().map(|(name, count)| format!("{name}\t{count}"));
     let lines: Vec<String> = [format!("compiler\t{}", rustc())].into_iter().chain(lines).collect();
     lines.join("\n") + "\n"
@@ -97,7 +100,7 @@ fn read(text: &str) -> (&str, BTreeMap<&str, u64>) {
 
 fn rustc() -> String {
     let rustc = env::var("RUSTC").unwrap_or_else(|_| "rustc".to_owned());
-    let version = Command::new(rustc).arg("--version").output().expect("rustc is at hand");
+    let version = Command::new(rustc).arg("--version").output().expect("rustc is installed");
     String::from_utf8_lossy(&version.stdout).trim().to_owned()
 }
 
@@ -111,25 +114,26 @@ fn count(path: &Path) -> u64 {
         .args(["--count", path.name])
         .output()
         .expect("valgrind is installed");
-    let (told, count) =
+    let (stderr, count) =
         (String::from_utf8_lossy(&output.stderr), String::from_utf8_lossy(&output.stdout));
     let collected =
-        told.lines().find_map(|line| line.split_once("Collected :")?.1.trim().parse().ok());
+        stderr.lines().find_map(|line| line.split_once("Collected :")?.1.trim().parse().ok());
     let collected: u64 =
-        collected.unwrap_or_else(|| panic!("valgrind has counted nothing:\n{told}"));
-    let operations: u64 = count.trim().parse().unwrap_or_else(|_| panic!("it has failed:\n{told}"));
+        collected.unwrap_or_else(|| panic!("valgrind has counted nothing:\n{stderr}"));
+    let operations: u64 =
+        count.trim().parse().unwrap_or_else(|_| panic!("the workload failed:\n{stderr}"));
     assert!(collected > 0, "{} executes nothing", path.name);
     (collected + operations / 2) / operations
 }
 
 /// Repeats the inputs at a node, and prints the number of operations.
 fn execute(path: &Path) {
-    let work = path.work();
+    let work = (path.work)();
     let (mut node, mut rng) = (work.node, rand_core::SeedableRng::seed_from_u64(1));
     let mut effects: Vec<EffectOf<Node>> = Vec::with_capacity(1024);
     let mut inputs = 0;
     for arrival in work.inputs {
-        if (path.has)(&arrival.1) {
+        if path.filter.is_none_or(|filter| filter(&arrival.1)) {
             inputs += 1;
             counted_input(&mut node, arrival, &mut rng, &mut effects);
         } else {
@@ -137,8 +141,8 @@ fn execute(path: &Path) {
         }
         effects.clear();
     }
-    assert!(inputs > 0, "no input is of the path");
-    println!("{}", if path.per_round { work.operations } else { inputs });
+    assert!(inputs > 0, "the workload contains no such input");
+    println!("{}", if path.filter.is_none() { work.operations } else { inputs });
 }
 
 /// Handles an input that belongs to the operation. Valgrind counts the instructions in this function.

@@ -18,8 +18,8 @@ use std::{
 /// An input of a node, and its time.
 pub(crate) type Arrival = (Time, InputOf<Node>);
 
-/// The commands with which the application at a node answers an event.
-pub(crate) type Application = fn(usize, &Event) -> Vec<Command>;
+/// The application at each node, which may answer an event with a command.
+pub(crate) type Application = fn(&Event) -> Option<Command>;
 
 /// The time between two inputs.
 const STEP: Duration = Duration::from_micros(5);
@@ -30,11 +30,11 @@ pub(crate) struct Network {
     now: Time,
     rng: Rng,
     application: Application,
-    under_way: VecDeque<(usize, InputOf<Node>)>,
+    queue: VecDeque<(usize, InputOf<Node>)>,
     /// When each timer fires. None means at the end of the batch.
     timers: BTreeMap<(usize, Timer), Option<Time>>,
     /// The inputs of the first node.
-    pub(crate) heard: Vec<Arrival>,
+    pub(crate) recorded: Vec<Arrival>,
 }
 
 impl Network {
@@ -46,24 +46,24 @@ impl Network {
             now: Time::ZERO,
             rng: rand_core::SeedableRng::seed_from_u64(1),
             application,
-            under_way: VecDeque::new(),
+            queue: VecDeque::new(),
             timers: BTreeMap::new(),
-            heard: Vec::new(),
+            recorded: Vec::new(),
         };
         let ids: Vec<_> = network.nodes.iter().map(Node::id).collect();
         for node in 0..ids.len() {
-            network.under_way.push_back((node, Input::Start(None)));
+            network.queue.push_back((node, Input::Start(None)));
             let peers = ids.iter().filter(|id| **id != ids[node]);
-            network.under_way.extend(peers.map(|id| (node, Input::LinkUp(*id))));
+            network.queue.extend(peers.map(|id| (node, Input::LinkUp(*id))));
         }
-        network.under_way.push_back((0, Input::Command(Command::Start)));
+        network.queue.push_back((0, Input::Command(Command::Start)));
         network.settle();
         network
     }
 
     /// Sends a command to a node.
-    pub(crate) fn ask(&mut self, node: usize, command: Command) {
-        self.under_way.push_back((node, Input::Command(command)));
+    pub(crate) fn command(&mut self, node: usize, command: Command) {
+        self.queue.push_back((node, Input::Command(command)));
     }
 
     /// Handles the next input or timer. Returns false if there is none.
@@ -72,7 +72,7 @@ impl Network {
         let boundary = |(_, at): &(&(usize, Timer), &Option<Time>)| at.is_none();
         let (node, input) = if let Some((key, _)) = self.timers.iter().find(due) {
             (key.0, Input::Timer(key.1))
-        } else if let Some(next) = self.under_way.pop_front() {
+        } else if let Some(next) = self.queue.pop_front() {
             next
         } else if let Some((key, _)) = self.timers.iter().find(boundary) {
             (key.0, Input::Timer(key.1))
@@ -84,7 +84,7 @@ impl Network {
         }
         self.now = self.now + STEP;
         if node == 0 {
-            self.heard.push((self.now, input.clone()));
+            self.recorded.push((self.now, input.clone()));
         }
         let mut effects = Vec::new();
         self.nodes[node].handle(input, &mut Context::new(self.now, &mut self.rng, &mut effects));
@@ -98,7 +98,7 @@ impl Network {
         while self.step() {}
     }
 
-    pub(crate) fn pass(&mut self, span: Duration) {
+    pub(crate) fn advance(&mut self, span: Duration) {
         self.now = self.now + span;
         self.settle();
     }
@@ -111,7 +111,7 @@ impl Network {
                     let message = message.clone();
                     let at = self.nodes.iter().position(|node| node.id() == *peer);
                     let at = at.expect("only nodes of the group are known");
-                    self.under_way.push_back((at, Input::Message { from, message }));
+                    self.queue.push_back((at, Input::Message { from, message }));
                 }
             }
             Effect::SetTimer { timer, after } => {
@@ -122,9 +122,8 @@ impl Network {
                 self.timers.remove(&(node, timer));
             }
             Effect::Emit(event) => {
-                let commands = (self.application)(node, &event);
-                let inputs = commands.into_iter().map(|command| (node, Input::Command(command)));
-                self.under_way.extend(inputs);
+                let command = (self.application)(&event);
+                self.queue.extend(command.map(|command| (node, Input::Command(command))));
             }
             Effect::Save(_) | Effect::Append(_) | Effect::Trim(_) => {}
         }
@@ -141,7 +140,7 @@ pub(crate) enum Part {
 
 /// The settings of a group of `n` nodes, as the programs use them.
 pub(crate) fn configs(n: usize, part: Part) -> Vec<node::Config> {
-    let name = |i: usize| Name::new(&format!("p{}", i + 1)).expect("a short word");
+    let name = |i: usize| Name::new(&format!("p{}", i + 1)).expect("the name is valid");
     let list: Vec<Name> = (0..n).map(name).collect();
     let config = |(i, name): (usize, &Name)| {
         let life = InstanceId(i as u128 + 1);

@@ -1,6 +1,6 @@
-//! The paths that are counted: what a node does, in a group that works.
+//! The operations whose instructions are counted, and the workloads that produce their inputs.
 
-use crate::network::{Application, Arrival, Network, Part, configs};
+use crate::network::{Arrival, Network, Part, configs};
 use bytes::Bytes;
 use rand_core::SeedableRng;
 use roundelay_core::{
@@ -15,247 +15,173 @@ use roundelay_core::{
 };
 use std::time::Duration;
 
-/// How often the group works before the counting begins: by then all buffers have their size.
+/// The number of rounds before the counting begins, so that all buffers have their final size.
 const WARM_UP: usize = 200;
 
-/// How often it works while what a node does is taken down.
+/// The number of rounds whose inputs are counted.
 const ROUNDS: usize = 100;
 
 /// How many messages each member sends in a round.
 const BATCH: usize = 16;
 
-/// The bytes of a message.
+/// The content of each message.
 const PAYLOAD: Bytes = Bytes::from_static(&[7; 64]);
 
-/// Something that a node does, again and again.
+/// An operation that a node repeats.
 pub(crate) struct Path {
-    /// What it is, for people, and in the file of the figures.
+    /// The name in the table and in `instructions.txt`.
     pub(crate) name: &'static str,
-    /// What the group does, of which it is a part.
-    work: fn() -> Work,
-    /// The inputs that belong to it.
-    pub(crate) has: fn(&InputOf<Node>) -> bool,
-    /// Whether the instructions are for each round of the work, not for each input.
-    pub(crate) per_round: bool,
+    /// The workload that contains the operation. It is deterministic.
+    pub(crate) work: fn() -> Work,
+    /// Selects the inputs that are one operation each. `None` counts all inputs, and divides by
+    /// [`Work::operations`].
+    pub(crate) filter: Option<Filter>,
 }
 
-/// A node in the middle of its work, and the inputs that come next.
+type Filter = fn(&InputOf<Node>) -> bool;
+
+/// A warmed-up node, and its next inputs.
 pub(crate) struct Work {
     pub(crate) node: Node,
     pub(crate) inputs: Vec<Arrival>,
-    /// How many operations these inputs are.
+    /// The number of operations that all inputs together perform.
     pub(crate) operations: usize,
 }
 
-impl Path {
-    /// The node and its inputs, always the same.
-    pub(crate) fn work(&self) -> Work {
-        (self.work)()
-    }
-}
-
-/// All of them.
 pub(crate) const PATHS: &[Path] = &[
-    Path { name: "lock: a hand-over, with all it takes", work: lock, has: any, per_round: true },
-    Path { name: "lock: a pass comes in, granted", work: lock, has: is_pass, per_round: false },
-    Path {
-        name: "lock: released and wanted again, a pass goes out",
-        work: lock,
-        has: is_relock,
-        per_round: false,
-    },
-    Path {
-        name: "order of 3: a message, with all it takes",
-        work: order::<3>,
-        has: any,
-        per_round: true,
-    },
-    Path {
-        name: "order of 3: a message goes out",
-        work: order::<3>,
-        has: is_send,
-        per_round: false,
-    },
-    Path {
-        name: "order of 3: a message comes in",
-        work: order::<3>,
-        has: is_data,
-        per_round: false,
-    },
-    Path {
-        name: "order of 3: a clock comes in",
-        work: order::<3>,
-        has: is_clock,
-        per_round: false,
-    },
-    Path {
-        name: "order of 3: a clock goes out",
-        work: order::<3>,
-        has: is_flush,
-        per_round: false,
-    },
-    Path {
-        name: "order of 5: a message, with all it takes",
-        work: order::<5>,
-        has: any,
-        per_round: true,
-    },
-    Path {
-        name: "order of 5: a message goes out",
-        work: order::<5>,
-        has: is_send,
-        per_round: false,
-    },
-    Path {
-        name: "order of 5: a message comes in",
-        work: order::<5>,
-        has: is_data,
-        per_round: false,
-    },
-    Path {
-        name: "order of 5: a clock comes in",
-        work: order::<5>,
-        has: is_clock,
-        per_round: false,
-    },
-    Path { name: "gossip: a rumor goes out", work: gossip::<0>, has: is_publish, per_round: false },
-    Path {
-        name: "gossip: a rumor comes in and goes on",
-        work: gossip::<1>,
-        has: is_rumor,
-        per_round: false,
-    },
-    Path { name: "gossip of 5,000: a member comes", work: crowd, has: is_news, per_round: false },
-    Path {
-        name: "gossip of 5,000: a rumor comes in and goes on",
-        work: crowd,
-        has: is_delegated,
-        per_round: false,
-    },
-    Path {
-        name: "gossip of 5,000: a neighbour has something else",
-        work: crowd,
-        has: is_table,
-        per_round: false,
-    },
-    Path {
-        name: "node: a heartbeat comes in",
-        work: heartbeats,
-        has: is_heartbeat,
-        per_round: false,
-    },
+    total("lock: hand-over, in total", lock),
+    per_input("lock: receive a pass and grant", lock, is_pass),
+    per_input("lock: relock and send a pass", lock, is_relock),
+    total("order of 3: message, in total", order::<3>),
+    per_input("order of 3: send a message", order::<3>, is_send),
+    per_input("order of 3: receive a message", order::<3>, is_data),
+    per_input("order of 3: receive a clock", order::<3>, is_clock),
+    per_input("order of 3: send a clock", order::<3>, is_flush),
+    total("order of 5: message, in total", order::<5>),
+    per_input("order of 5: send a message", order::<5>, is_send),
+    per_input("order of 5: receive a message", order::<5>, is_data),
+    per_input("order of 5: receive a clock", order::<5>, is_clock),
+    per_input("gossip: publish a rumor", gossip::<0>, is_publish),
+    per_input("gossip: forward a rumor", gossip::<1>, is_rumor),
+    per_input("gossip of 5,000: add a member", crowd, is_members),
+    per_input("gossip of 5,000: forward a rumor", crowd, is_delegated),
+    per_input("gossip of 5,000: compare a different table", crowd, is_table),
+    per_input("node: receive a heartbeat", heartbeats, is_heartbeat),
 ];
 
-/// Takes down what the first node hears while the group works.
-fn taken(network: &mut Network, operations: usize, mut round: impl FnMut(&mut Network)) -> Work {
+const fn total(name: &'static str, work: fn() -> Work) -> Path {
+    Path { name, work, filter: None }
+}
+
+const fn per_input(name: &'static str, work: fn() -> Work, filter: Filter) -> Path {
+    Path { name, work, filter: Some(filter) }
+}
+
+/// Records the inputs of the first node. Each `round` performs this many `operations`.
+fn record(network: &mut Network, operations: usize, mut round: impl FnMut(&mut Network)) -> Work {
     for _ in 0..WARM_UP {
         round(network);
     }
     let node = network.nodes[0].clone();
-    network.heard.clear();
+    network.recorded.clear();
     for _ in 0..ROUNDS {
         round(network);
     }
-    Work { node, inputs: core::mem::take(&mut network.heard), operations: operations * ROUNDS }
+    Work { node, inputs: core::mem::take(&mut network.recorded), operations: operations * ROUNDS }
 }
 
-// ---- The lock: three members want it, all the time ----
-
+/// Three members compete for one lock.
 fn lock() -> Work {
-    let again: Application = |_, event| match event {
-        Event::Lock(tokenring::Event::Granted { lock, ticket, .. }) => {
-            vec![relock(lock, *ticket)]
-        }
-        _ => Vec::new(),
-    };
-    let mut network = Network::new(configs(3, Part::Lock), again);
+    let (lock, access, wait) = (LockName::default_lock(), Access::Exclusive, Wait::Queue);
+    let mut network = Network::new(configs(3, Part::Lock), relock);
     for node in 0..3 {
-        network.ask(node, wait_for(&LockName::default_lock(), 1));
+        let lock = lock.clone();
+        network.command(
+            node,
+            Command::Lock(tokenring::Command::Lock { lock, ticket: 1, access, wait }),
+        );
     }
-    taken(&mut network, 1, |network| {
-        // Until it is granted here again.
-        let grants = |network: &Network| network.heard.iter().filter(|(_, i)| is_relock(i)).count();
+    record(&mut network, 1, |network| {
+        // A round ends with the next grant at the first node.
+        let grants =
+            |network: &Network| network.recorded.iter().filter(|(_, i)| is_relock(i)).count();
         let before = grants(network);
         while grants(network) == before {
-            assert!(network.step(), "everybody wants it");
+            assert!(network.step(), "the token keeps moving");
         }
     })
 }
 
-fn wait_for(lock: &LockName, ticket: Ticket) -> Command {
-    let lock = lock.clone();
-    let (access, wait) = (Access::Exclusive, Wait::Queue);
-    Command::Lock(tokenring::Command::Lock { lock, ticket, access, wait })
+/// Answers each grant by releasing the lock and requesting it again.
+fn relock(event: &Event) -> Option<Command> {
+    let Event::Lock(tokenring::Event::Granted { lock, ticket, .. }) = event else { return None };
+    let (lock, ticket, access) = (lock.clone(), *ticket, Access::Exclusive);
+    Some(Command::Lock(tokenring::Command::Relock { lock, ticket, next: ticket + 1, access }))
 }
 
-fn relock(lock: &LockName, ticket: Ticket) -> Command {
-    let (lock, next, access) = (lock.clone(), ticket + 1, Access::Exclusive);
-    Command::Lock(tokenring::Command::Relock { lock, ticket, next, access })
-}
-
-// ---- The order: all members send, and read what is delivered ----
-
+/// All `N` members send ordered messages, and read their deliveries.
 fn order<const N: usize>() -> Work {
-    let mut network = Network::new(configs(N, Part::Order), |_, _| Vec::new());
-    taken(&mut network, BATCH * N, |network| {
+    let mut network = Network::new(configs(N, Part::Order), |_| None);
+    record(&mut network, BATCH * N, |network| {
         for ticket in 0..BATCH as Ticket {
             let send = || Command::Order(multicast::Command::Send { ticket, payload: PAYLOAD });
-            (0..N).for_each(|node| network.ask(node, send()));
+            (0..N).for_each(|node| network.command(node, send()));
         }
         network.settle();
         let bytes = (PAYLOAD.len() + multicast::DELIVERY_OVERHEAD) * BATCH * N;
         let read = || Command::Order(multicast::Command::Read { bytes });
-        (0..N).for_each(|node| network.ask(node, read()));
+        (0..N).for_each(|node| network.command(node, read()));
         network.settle();
     })
 }
 
-// ---- The gossip: rumors of one node, along a chain ----
-
+/// The node at index `AT` of a chain publishes rumors.
 fn gossip<const AT: usize>() -> Work {
-    let mut network = Network::new(configs(3, Part::Gossip), |_, _| Vec::new());
-    taken(&mut network, 1, |network| {
+    let mut network = Network::new(configs(3, Part::Gossip), |_| None);
+    record(&mut network, 1, |network| {
         let topic = gossip::Topic::default();
         let publish = gossip::Command::Publish { ticket: 1, topic, payload: PAYLOAD };
-        network.ask(AT, Command::Gossip(publish));
+        network.command(AT, Command::Gossip(publish));
         network.settle();
     })
 }
 
-// ---- The gossip of many: what must not grow with their number ----
-
-/// How many members there are. Each has said something.
+/// The number of members in the large network. Each has published a rumor.
 const CROWD: usize = 5_000;
 
+/// Gossip in a large network. These counts must not grow with the number of members.
 fn crowd() -> Work {
     let mut config = configs(3, Part::Gossip).swap_remove(0);
     let (address, in_group, known) = (String::new(), false, Vec::new());
-    let gossip = config.gossip.as_mut().expect("it gossips");
+    let gossip = config.gossip.as_mut().expect("gossip is enabled");
     gossip.neighbors = Neighbors::Joined { address, in_group, known };
     let (mut node, mut rng) = (Node::new(config), SeedableRng::seed_from_u64(1));
     let mut now = Time::ZERO;
-    let mut tell = |node: &mut Node, input: InputOf<Node>| {
+    let mut handle = |node: &mut Node, input: InputOf<Node>| {
         now = now + Duration::from_millis(1);
         let mut effects = Vec::new();
         node.handle(input, &mut Context::new(now, &mut rng, &mut effects));
         effects
     };
     let from = member(0).name.id();
-    let hear = |message| Input::Message { from, message: Message::Gossip(message) };
-    tell(&mut node, Input::Start(None));
-    tell(&mut node, Input::LinkUp(from));
-    tell(&mut node, hear(gossip::Message::Neighbor { hash: 0, answer: false, by_parts: true }));
+    let receive = |message| Input::Message { from, message: Message::Gossip(message) };
+    handle(&mut node, Input::Start(None));
+    handle(&mut node, Input::LinkUp(from));
+    handle(
+        &mut node,
+        receive(gossip::Message::Neighbor { hash: 0, answer: false, by_parts: true }),
+    );
     for n in 0..CROWD {
         let members = vec![member(n)];
-        tell(&mut node, hear(gossip::Message::Members { level: LAST_LEVEL, members }));
+        handle(&mut node, receive(gossip::Message::Members { level: LAST_LEVEL, members }));
     }
-    for effect in tell(&mut node, Input::Timer(Timer::Gossip(gossip::Timer::Relink))) {
+    for effect in handle(&mut node, Input::Timer(Timer::Gossip(gossip::Timer::Relink))) {
         if let Effect::Emit(Event::Gossip(gossip::Event::LinkWanted { name, .. })) = effect {
-            tell(&mut node, Input::LinkUp(name.id()));
+            handle(&mut node, Input::LinkUp(name.id()));
         }
     }
     for n in 0..CROWD {
-        tell(&mut node, hear(gossip::Message::Rumor(rumor(n, 1))));
+        handle(&mut node, receive(gossip::Message::Rumor(rumor(n, 1))));
     }
     let inputs = (0..ROUNDS).flat_map(|n| {
         let (hash, rumors, whole, watch_me) = (1, Some(1), false, Some(false));
@@ -265,15 +191,15 @@ fn crowd() -> Work {
             gossip::Message::Table { hash, rumors, whole, watch_me },
         ]
     });
-    let inputs = inputs.map(|message| (now, hear(message))).collect();
+    let inputs = inputs.map(|message| (now, receive(message))).collect();
     Work { node, inputs, operations: ROUNDS }
 }
 
-/// Who gets something of this level passes it on to nobody.
+/// A message of this level is not forwarded.
 const LAST_LEVEL: u8 = 32;
 
 fn member(n: usize) -> gossip::Member {
-    let name = Name::new(&format!("machine-{n}")).expect("it is a name");
+    let name = Name::new(&format!("machine-{n}")).expect("the name is valid");
     let (life, address) = (InstanceId(1), format!("10.0.{}.{}:7464", n >> 8, n & 255));
     let state = gossip::MemberState::Alive;
     gossip::Member { name, life, address, incarnation: 0, state, in_group: false }
@@ -286,18 +212,13 @@ fn rumor(n: usize, sequence: u64) -> gossip::Rumor {
     gossip::Rumor { origin, sequence, hops: 1, content }
 }
 
-// ---- The node: nothing but heartbeats ----
-
+/// An idle group exchanges heartbeats.
 fn heartbeats() -> Work {
-    let mut network = Network::new(configs(3, Part::Order), |_, _| Vec::new());
-    taken(&mut network, 2, |network| network.pass(Duration::from_secs(1)))
+    let mut network = Network::new(configs(3, Part::Order), |_| None);
+    record(&mut network, 2, |network| network.advance(Duration::from_secs(1)))
 }
 
-// ---- Which inputs ----
-
-fn any(_: &InputOf<Node>) -> bool {
-    true
-}
+// ---- Filters ----
 
 fn is_relock(input: &InputOf<Node>) -> bool {
     matches!(input, Input::Command(Command::Lock(tokenring::Command::Relock { .. })))
@@ -330,26 +251,25 @@ fn is_publish(input: &InputOf<Node>) -> bool {
     matches!(input, Input::Command(Command::Gossip(gossip::Command::Publish { .. })))
 }
 
-fn is_rumor(input: &InputOf<Node>) -> bool {
-    matches!(input, Input::Message { message: Message::Gossip(gossip::Message::Rumor(_)), .. })
+fn gossip_message(input: &InputOf<Node>) -> Option<&gossip::Message> {
+    let Input::Message { message: Message::Gossip(message), .. } = input else { return None };
+    Some(message)
 }
 
-fn is_news(input: &InputOf<Node>) -> bool {
-    matches!(
-        input,
-        Input::Message { message: Message::Gossip(gossip::Message::Members { .. }), .. }
-    )
+fn is_rumor(input: &InputOf<Node>) -> bool {
+    matches!(gossip_message(input), Some(gossip::Message::Rumor(_)))
+}
+
+fn is_members(input: &InputOf<Node>) -> bool {
+    matches!(gossip_message(input), Some(gossip::Message::Members { .. }))
 }
 
 fn is_delegated(input: &InputOf<Node>) -> bool {
-    matches!(
-        input,
-        Input::Message { message: Message::Gossip(gossip::Message::Delegated { .. }), .. }
-    )
+    matches!(gossip_message(input), Some(gossip::Message::Delegated { .. }))
 }
 
 fn is_table(input: &InputOf<Node>) -> bool {
-    matches!(input, Input::Message { message: Message::Gossip(gossip::Message::Table { .. }), .. })
+    matches!(gossip_message(input), Some(gossip::Message::Table { .. }))
 }
 
 fn is_heartbeat(input: &InputOf<Node>) -> bool {
