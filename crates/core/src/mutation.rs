@@ -5,7 +5,7 @@
 //! what a rule is for. Each one is a condition at the line that implements the rule. A simulator
 //! selects it with [`Context::with_mutation`](crate::Context::with_mutation); a running node cannot.
 
-/// Declares the mutations, and the list of them all.
+/// Declares the enum of mutations, with a list of its variants and their descriptions.
 macro_rules! mutations {
     ($($(#[doc = $doc:literal])* $mutation:ident,)*) => {
         /// A protocol rule that can be left out.

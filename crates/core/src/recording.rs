@@ -36,9 +36,9 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 /// The first line of a recording, with the version of the format.
 const FIRST_LINE: &[u8] = b"roundelay recording 7\n";
 /// The version of the format.
-const VERSION: u8 = FIRST_LINE[FAMILY.len()] - b'0';
+const VERSION: u8 = FIRST_LINE[PREFIX.len()] - b'0';
 /// The common beginning of the first lines of all versions.
-const FAMILY: &[u8] = b"roundelay recording ";
+const PREFIX: &[u8] = b"roundelay recording ";
 /// The longest first line that is searched for a version.
 const FIRST_LINE_MAX: usize = 40;
 
@@ -47,9 +47,9 @@ pub const HEADER_BYTES_MAX: usize = 4 << 20;
 /// The longest time and input, in bytes.
 pub const INPUT_BYTES_MAX: usize = 256 << 20;
 
-/// The length of a length.
+/// The size of a length field.
 const LENGTH: usize = size_of::<u32>();
-/// The length of a hash.
+/// The size of a hash field.
 const HASH: usize = size_of::<u64>();
 
 /// The initial state of a node.
@@ -109,7 +109,7 @@ impl Recorder {
     /// Writes the beginning of a recording.
     pub fn new(header: &Header, out: &mut Vec<u8>) -> Result<Self, Error> {
         out.extend_from_slice(FIRST_LINE);
-        let body = framed(header, HEADER_BYTES_MAX, out)?;
+        let body = write_part(header, HEADER_BYTES_MAX, out)?;
         let hash = hash_of(&out[body..]);
         out.extend_from_slice(&hash.to_le_bytes());
         Ok(Self::default())
@@ -123,7 +123,7 @@ impl Recorder {
         input: &InputOf<Node>,
         out: &mut Vec<u8>,
     ) -> Result<(), Error> {
-        framed(&(time, input), INPUT_BYTES_MAX, out)?;
+        write_part(&(time, input), INPUT_BYTES_MAX, out)?;
         out.extend_from_slice(&arrive(&mut self.trace, time, input).to_le_bytes());
         Ok(())
     }
@@ -157,29 +157,29 @@ pub fn header(bytes: &[u8]) -> Result<Option<(Header, usize)>, Error> {
         return Ok(None);
     }
     let bytes = &bytes[FIRST_LINE.len()..];
-    let Some(body) = body(bytes, HEADER_BYTES_MAX)? else { return Ok(None) };
+    let Some(body) = read_part(bytes, HEADER_BYTES_MAX)? else { return Ok(None) };
     let end = LENGTH + body.len();
-    let Some(hash) = hash(&bytes[end..]) else { return Ok(None) };
+    let Some(hash) = read_hash(&bytes[end..]) else { return Ok(None) };
     if hash != hash_of(body) {
         return Err(Error::Header);
     }
-    Ok(Some((decoded(body)?, FIRST_LINE.len() + end + HASH)))
+    Ok(Some((decode(body)?, FIRST_LINE.len() + end + HASH)))
 }
 
 /// Reads an entry. Returns the entry and its length, or None if more bytes are needed. If these are the
 /// `last` bytes, the final hash of the entry may be missing.
 pub fn entry(bytes: &[u8], last: bool) -> Result<Option<(Entry, usize)>, Error> {
-    let Some(body) = body(bytes, INPUT_BYTES_MAX)? else { return Ok(None) };
+    let Some(body) = read_part(bytes, INPUT_BYTES_MAX)? else { return Ok(None) };
     let mut end = LENGTH + body.len();
-    let Some(arrived) = hash(&bytes[end..]) else { return Ok(None) };
+    let Some(arrived) = read_hash(&bytes[end..]) else { return Ok(None) };
     end += HASH;
-    let handled = hash(&bytes[end..]);
+    let handled = read_hash(&bytes[end..]);
     end = match handled {
         Some(_) => end + HASH,
         None if last => bytes.len(),
         None => return Ok(None),
     };
-    let (time, input) = decoded(body)?;
+    let (time, input) = decode(body)?;
     Ok(Some((Entry { time, input, arrived, handled }, end)))
 }
 
@@ -191,14 +191,14 @@ fn first_line(bytes: &[u8]) -> Result<bool, Error> {
     if FIRST_LINE.starts_with(bytes) {
         return Ok(false);
     }
-    let Some(version) = bytes.strip_prefix(FAMILY) else { return Err(Error::NotARecording) };
+    let Some(version) = bytes.strip_prefix(PREFIX) else { return Err(Error::NotARecording) };
     let version = &version[..version.len().min(FIRST_LINE_MAX)];
     let line = version.split(|byte| *byte == b'\n').next().unwrap_or_default();
     Err(Error::Version(String::from_utf8_lossy(line).escape_debug().collect()))
 }
 
 /// The part at the beginning of `bytes`, after its length. None if more bytes are needed.
-fn body(bytes: &[u8], max: usize) -> Result<Option<&[u8]>, Error> {
+fn read_part(bytes: &[u8], max: usize) -> Result<Option<&[u8]>, Error> {
     let Some((length, rest)) = bytes.split_first_chunk::<LENGTH>() else { return Ok(None) };
     let bytes = usize::try_from(u32::from_le_bytes(*length)).unwrap_or(usize::MAX);
     if bytes > max {
@@ -207,7 +207,7 @@ fn body(bytes: &[u8], max: usize) -> Result<Option<&[u8]>, Error> {
     Ok(rest.get(..bytes))
 }
 
-fn hash(bytes: &[u8]) -> Option<u64> {
+fn read_hash(bytes: &[u8]) -> Option<u64> {
     bytes.first_chunk().map(|bytes| u64::from_le_bytes(*bytes))
 }
 
@@ -217,7 +217,7 @@ fn hash_of(bytes: &[u8]) -> u64 {
     hasher.finish()
 }
 
-fn decoded<T: DeserializeOwned>(body: &[u8]) -> Result<T, Error> {
+fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, Error> {
     match postcard::take_from_bytes(body) {
         Ok((value, [])) => Ok(value),
         Ok(_) => Err(Error::Malformed(postcard::Error::DeserializeBadEncoding)),
@@ -225,8 +225,8 @@ fn decoded<T: DeserializeOwned>(body: &[u8]) -> Result<T, Error> {
     }
 }
 
-/// Appends the length of `value`, then `value`. Returns the place of `value`.
-fn framed<T: Serialize>(value: &T, max: usize, out: &mut Vec<u8>) -> Result<usize, Error> {
+/// Appends `value` with a length prefix, and returns the offset of `value`.
+fn write_part<T: Serialize>(value: &T, max: usize, out: &mut Vec<u8>) -> Result<usize, Error> {
     let at = out.len();
     let start = at + LENGTH;
     out.resize(start, 0);

@@ -1,8 +1,9 @@
-//! The rules that an instance follows.
+//! Versions of the protocol rules.
 //!
-//! New rules change what the members of a group decide. The id of each instance contains the number of the newest
-//! rules that its program knows, as a UUID contains its version. Members therefore know it without a message, even of
-//! an instance that has sent nothing yet. Recordings of earlier versions keep their results.
+//! New rules change what the members of a group decide. The id of each instance contains the newest
+//! version of the rules that its program knows, as a UUID contains its version. Members can
+//! therefore tell the version of an instance that has sent nothing yet, and recordings of earlier
+//! versions replay with the same results.
 
 use crate::id::InstanceId;
 
@@ -16,20 +17,20 @@ pub const CURRENT: u8 = 3;
 /// The first rules with [`jobs`](crate::jobs) and [`holders`](crate::holders).
 pub const JOBS: u8 = 3;
 
-/// The first rules with which a view of newcomers skips the messages that all of them lack.
+/// The first rules under which a view of newcomers skips the messages that all of them miss.
 pub const COMMON_GAPS: u8 = 3;
 
 /// The first rules with a history of [branches](crate::branch).
 pub const BRANCHES: u8 = 3;
 
-/// The lowest bit of the number in the id of an instance. A mark precedes the number. These bits are random in version
-/// 0.1.
+/// The offset of the version in the id of an instance. The 32 bits above the version are a fixed
+/// mark. In version 0.1, all of these bits are random.
 const SHIFT: u32 = 40;
-/// The 40 bits of mark and number.
+/// The 40 bits of mark and version.
 const BITS: u128 = 0xff_ffff_ffff << SHIFT;
 const MARK: u128 = 0x0072_756c_6500 << SHIFT;
 
-/// Returns the id of an instance of this version for a random id.
+/// Embeds the current version of the rules in a random id.
 pub const fn instance(random: InstanceId) -> InstanceId {
     InstanceId(random.0 & !BITS | MARK | (CURRENT as u128) << SHIFT)
 }

@@ -9,12 +9,12 @@ const DRIFT: u64 = 10;
 /// The resolution of a clock.
 const TICK: Duration = Duration::from_nanos(1);
 
-/// The longest duration of `span` on another clock.
+/// Returns the longest time that another clock can measure while this one measures `span`.
 pub fn longest_elsewhere(span: Duration) -> Duration {
     scaled(span, 100 + DRIFT, 100 - DRIFT) + TICK
 }
 
-/// The shortest duration of `span` on another clock.
+/// Returns the shortest time that another clock can measure while this one measures `span`.
 pub fn shortest_elsewhere(span: Duration) -> Duration {
     scaled(span, 100 - DRIFT, 100 + DRIFT).saturating_sub(TICK)
 }

@@ -43,7 +43,8 @@ impl Hasher for TraceHasher {
     }
 
     fn write_u64(&mut self, value: u64) {
-        // The rotation makes the order matter, and the sum makes zeros count.
+        // The rotation makes the hash depend on the order, and the addition makes it depend on
+        // zeros.
         let mixed = (self.0.rotate_left(5) ^ value).wrapping_add(PI);
         let product = u128::from(mixed) * u128::from(PI);
         self.0 = (product as u64) ^ ((product >> 64) as u64);

@@ -32,7 +32,7 @@ pub struct Jobs {
     /// The exchanges that are under way, by their numbers.
     exchanges: BTreeMap<u64, Exchange>,
     last_exchange: u64,
-    /// The members that may lack records from before they were in a view with this one (J6).
+    /// The members that have not acknowledged the hand-off of all records (J6).
     uninformed: Vec<NodeId>,
     timer_is_set: bool,
 }
@@ -44,12 +44,12 @@ struct Exchange {
     lock: LockName,
     /// The members that have not replied in this view.
     awaited: Vec<NodeId>,
-    then: Then,
+    next: Next,
 }
 
 /// The step after an exchange.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-enum Then {
+enum Next {
     Decide { fence: u64, call: Call },
     Forget { fence: u64 },
     Answer(Answer),
@@ -74,14 +74,14 @@ impl Protocol for Jobs {
             Input::Command(Command::Begin { ticket, lock, fence, call, waited }) => {
                 match self.refusal(&call, waited) {
                     Some(refusal) => refuse(ticket, refusal, cx),
-                    None => self.exchange(ticket, lock, Then::Decide { fence, call: *call }, cx),
+                    None => self.exchange(ticket, lock, Next::Decide { fence, call: *call }, cx),
                 }
             }
             Input::Command(Command::Finish { ticket, lock, run }) => {
                 self.on_finish(ticket, lock, *run, cx);
             }
             Input::Command(Command::Forget { ticket, lock, fence }) => {
-                self.exchange(ticket, lock, Then::Forget { fence }, cx);
+                self.exchange(ticket, lock, Next::Forget { fence }, cx);
             }
             Input::Command(Command::Cancel(ticket)) => {
                 self.exchanges.retain(|_, exchange| exchange.ticket != ticket);
@@ -144,9 +144,9 @@ impl Jobs {
             return;
         }
         if !is_reply {
-            let news =
+            let update =
                 |theirs: &Record| Some(self.table.get(&theirs.lock)).filter(|own| own != theirs);
-            let records = records.iter().filter_map(news).collect();
+            let records = records.iter().filter_map(update).collect();
             cx.send(from, Message { view, exchange, is_reply: true, records });
         } else if exchange == HAND_OFF {
             self.uninformed.retain(|member| *member != from);
@@ -188,19 +188,15 @@ impl Jobs {
     fn advance(&mut self, cx: &mut Cx<'_>) {
         loop {
             let done = self.exchanges.extract_if(.., |_, it| it.awaited.is_empty()).next();
-            let Some((_, Exchange { ticket, lock, then, .. })) = done else { break };
-            match then {
-                Then::Decide { fence, call } => self.decide(ticket, lock, fence, call, cx),
-                Then::Forget { fence } => {
+            let Some((_, Exchange { ticket, lock, next, .. })) = done else { break };
+            match next {
+                Next::Decide { fence, call } => self.decide(ticket, lock, fence, call, cx),
+                Next::Forget { fence } => {
                     let forgotten = self.table.get(&lock).next_number(fence);
-                    self.write(
-                        ticket,
-                        Record { forgotten, ..Record::new(lock) },
-                        Answer::Recorded,
-                        cx,
-                    );
+                    let record = Record { forgotten, ..Record::new(lock) };
+                    self.write(ticket, record, Answer::Recorded, cx);
                 }
-                Then::Answer(answer) => cx.emit(Event::Answered { ticket, answer }),
+                Next::Answer(answer) => cx.emit(Event::Answered { ticket, answer }),
             }
         }
         let waits = !self.exchanges.is_empty() || !self.uninformed.is_empty();
@@ -209,7 +205,7 @@ impl Jobs {
         }
     }
 
-    /// Skips or starts a run, now that this member knows all that the others do.
+    /// Skips or starts a run, after the records of all members have been merged.
     fn decide(&mut self, ticket: Ticket, lock: LockName, fence: u64, call: Call, cx: &mut Cx<'_>) {
         let record = self.table.get(&lock);
         let number = record.next_number(fence);
@@ -230,17 +226,17 @@ impl Jobs {
     fn write(&mut self, ticket: Ticket, record: Record, answer: Answer, cx: &mut Cx<'_>) {
         let lock = record.lock.clone();
         self.merge([record], cx);
-        self.exchange(ticket, lock, Then::Answer(answer), cx);
+        self.exchange(ticket, lock, Next::Answer(answer), cx);
     }
 
-    fn exchange(&mut self, ticket: Ticket, lock: LockName, then: Then, cx: &mut Cx<'_>) {
+    fn exchange(&mut self, ticket: Ticket, lock: LockName, next: Next, cx: &mut Cx<'_>) {
         if self.view.is_none() {
             return refuse(ticket, Refusal::Outside, cx);
         }
         self.last_exchange += 1;
         let awaited = self.other_ids();
         self.send(&awaited, self.last_exchange, vec![self.table.get(&lock)], cx);
-        self.exchanges.insert(self.last_exchange, Exchange { ticket, lock, awaited, then });
+        self.exchanges.insert(self.last_exchange, Exchange { ticket, lock, awaited, next });
     }
 
     fn merge(&mut self, records: impl IntoIterator<Item = Record>, cx: &mut Cx<'_>) {

@@ -39,7 +39,7 @@ pub struct Outcome {
     pub exit_code: u32,
 }
 
-/// The history of a job, as far as it matters.
+/// The last run and the last success of a job.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Record {
@@ -66,7 +66,8 @@ impl Call {
 
     /// Returns whether the job is due for this call after a success that was called at this time (J1).
     ///
-    /// A success that lies as far in the future comes from a wrong clock, and must not stop the job.
+    /// A success that lies equally far in the future comes from a wrong clock, and must not stop
+    /// the job.
     pub fn is_due_after(&self, success_ms: u64) -> bool {
         self.time_ms.abs_diff(success_ms) >= self.pause_ms()
     }
@@ -98,8 +99,8 @@ impl Record {
         fence.max(newest.saturating_add(1))
     }
 
-    /// Returns until when the record can keep the job from running.
-    pub(super) fn counts_until_ms(&self) -> u64 {
+    /// Returns the time from which the record no longer keeps the job from running.
+    pub(super) fn expiry_ms(&self) -> u64 {
         self.last.iter().chain(&self.success).map(|run| run.call.next_due_ms()).max().unwrap_or(0)
     }
 }

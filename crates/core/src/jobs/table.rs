@@ -21,7 +21,8 @@ impl Table {
         self.0.get(lock).cloned().unwrap_or_else(|| Record::new(lock.clone()))
     }
 
-    /// Adds a record, and returns whether it had any news. A full table drops the record that expires first.
+    /// Merges a record, and returns whether that changed anything. A full table drops the record
+    /// that expires first.
     pub(super) fn merge(&mut self, record: Record) -> bool {
         let before = self.get(&record.lock);
         let mut merged = before.clone();
@@ -31,17 +32,17 @@ impl Table {
         }
         self.0.insert(before.lock, merged);
         if self.0.len() > JOBS_MAX
-            && let Some(first) = self.records().min_by_key(|record| record.counts_until_ms())
+            && let Some(first) = self.records().min_by_key(|record| record.expiry_ms())
         {
             self.0.remove(&first.lock.clone());
         }
         true
     }
 
-    /// Returns whether this job fits without dropping a record that still counts (J6).
+    /// Returns whether this job fits without dropping a record that has not expired (J6).
     pub(super) fn has_room(&self, lock: &LockName, now_ms: u64) -> bool {
         self.0.len() < JOBS_MAX
             || self.0.contains_key(lock)
-            || self.records().any(|record| record.counts_until_ms() <= now_ms)
+            || self.records().any(|record| record.expiry_ms() <= now_ms)
     }
 }

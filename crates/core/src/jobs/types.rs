@@ -17,7 +17,8 @@ pub struct Message {
     pub view: u64,
     /// The number of the exchange at the member that began it.
     pub exchange: u64,
-    /// Whether this is a reply. It has those records that the first message lacked news of.
+    /// Whether this is a reply. A reply contains only records that differ from those of the
+    /// request.
     pub is_reply: bool,
     /// The records.
     pub records: Vec<Record>,
@@ -45,7 +46,7 @@ pub enum Command {
     Begin {
         /// The number of this request.
         ticket: Ticket,
-        /// Which job.
+        /// The lock of the job.
         lock: LockName,
         /// The fencing token of the lock.
         fence: u64,
@@ -58,7 +59,7 @@ pub enum Command {
     Finish {
         /// The number of this request.
         ticket: Ticket,
-        /// Which job.
+        /// The lock of the job.
         lock: LockName,
         /// The run, with its outcome.
         run: Box<Run>,
@@ -67,7 +68,7 @@ pub enum Command {
     Forget {
         /// The number of this request.
         ticket: Ticket,
-        /// Which job.
+        /// The lock of the job.
         lock: LockName,
         /// The fencing token of the lock.
         fence: u64,
@@ -82,7 +83,7 @@ pub enum Command {
 pub enum Event {
     /// A request has ended.
     Answered {
-        /// Which request.
+        /// The number of the request.
         ticket: Ticket,
         /// The result.
         answer: Answer,

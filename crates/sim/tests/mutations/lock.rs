@@ -11,22 +11,22 @@ use roundelay_sim::scenario::Protocols;
 
 super::mutations! {
     in runs with Protocols { lock: true, order: false, gossip: false };
-    a_pass_taken_twice_is_found: DuplicatePass breaks "one_token" within 300 seeds,
-    a_pass_sent_once_is_found: PassSentOnce never_reaches "waits for lock" within 200 seeds,
-    a_request_that_nobody_records_is_found: RequestNotRecorded breaks "recorded" within 400 seeds,
-    the_farthest_first_is_found: FarthestFirst breaks "ring_order" within 200 seeds,
-    an_endless_turn_is_found: EndlessTurn breaks "bounded_turns" within 200 seeds,
-    a_lock_passed_while_it_is_held_is_found: PassedWhileHeld breaks "exclusion" within 200 seeds,
-    a_hop_that_is_not_counted_is_found: HopNotCounted breaks "circulation" within 200 seeds,
-    a_fence_without_its_view_is_found: ViewNotInFence breaks "fences" within 200 seeds,
-    a_grant_without_a_lease_is_found: GrantsWithoutLease breaks "exclusion" within 400 seeds,
-    a_missing_embargo_is_found: NoEmbargo breaks "exclusion" within 1000 seeds,
-    an_early_record_is_found: JobRecordedEarly breaks "once_per_period" within 400 seeds,
-    a_yes_that_is_not_kept_is_found: YesNotKept breaks "consent" within 200 seeds,
-    a_view_used_early_is_found: UsedEarly breaks "active_majority" within 200 seeds,
+    duplicate_pass_is_found: DuplicatePass breaks "one_token" within 300 seeds,
+    unrepeated_pass_is_found: PassSentOnce never_reaches "waits for lock" within 200 seeds,
+    unrecorded_request_is_found: RequestNotRecorded breaks "recorded" within 400 seeds,
+    wrong_ring_order_is_found: FarthestFirst breaks "ring_order" within 200 seeds,
+    endless_turn_is_found: EndlessTurn breaks "bounded_turns" within 200 seeds,
+    pass_of_held_lock_is_found: PassedWhileHeld breaks "exclusion" within 200 seeds,
+    uncounted_hop_is_found: HopNotCounted breaks "circulation" within 200 seeds,
+    fence_without_view_is_found: ViewNotInFence breaks "fences" within 200 seeds,
+    grant_without_lease_is_found: GrantsWithoutLease breaks "exclusion" within 400 seeds,
+    missing_embargo_is_found: NoEmbargo breaks "exclusion" within 1000 seeds,
+    early_job_record_is_found: JobRecordedEarly breaks "once_per_period" within 400 seeds,
+    broken_consent_is_found: YesNotKept breaks "consent" within 200 seeds,
+    early_use_of_view_is_found: UsedEarly breaks "active_majority" within 200 seeds,
     lasting_split_is_found: NobodyGivesWay never_reaches "still split" within 1000 seeds,
     smaller_fences_after_a_split_are_found: FencesNotLifted breaks "branch_fences" within 1000 seeds,
-    a_peer_up_without_a_link_is_found: UpWithoutLink breaks "peer_states" within 200 seeds,
+    peer_up_without_link_is_found: UpWithoutLink breaks "peer_states" within 200 seeds,
 }
 
 /// Random runs detect these too rarely. The model checker detects them (`model/mutations.rs`).
@@ -44,13 +44,8 @@ impl Bend for GrantsEverything {
             lock, ticket, ..
         })) = &input
         {
-            let event = tokenring::Event::Granted {
-                lock: lock.clone(),
-                ticket: *ticket,
-                fence: 1,
-                access: tokenring::Access::Exclusive,
-                slot: 0,
-            };
+            let (lock, ticket, access) = (lock.clone(), *ticket, tokenring::Access::Exclusive);
+            let event = tokenring::Event::Granted { lock, ticket, fence: 1, access, slot: 0 };
             self.grants.push(Effect::Emit(node::Event::Lock(event)));
         }
         vec![input]
