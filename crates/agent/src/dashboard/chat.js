@@ -1,17 +1,17 @@
 // The chat: totally ordered messages of all members.
 
-import { chip, digits, h, keyed, list, say, set } from "./draw.js";
+import { chip, digits, h, keyed, list, set, setText } from "./draw.js";
 import { send } from "./source.js";
 
-/** An input line that sends its text through the agent. `placed` receives the result. */
-export function composer(path, label, button, placed) {
+/** An input line that sends its text through the agent. `onSend` returns a callback for the result. */
+export function composer(path, label, button, onSend) {
   const input = h("input", { type: "text", maxlength: 4000, autocomplete: "off", placeholder: label, "aria-label": label });
   const error = h("p", { class: "error", role: "alert" });
   const attempt = async (text) => {
     try {
       return await send(path, text);
     } catch (reason) {
-      say(error, `“${text}” was not sent: ${reason.message}`);
+      setText(error, `“${text}” was not sent: ${reason.message}`);
       return null;
     }
   };
@@ -20,8 +20,8 @@ export function composer(path, label, button, placed) {
     const text = input.value.trim();
     if (!text) return;
     input.value = "";
-    say(error, "");
-    const done = placed?.(text);
+    setText(error, "");
+    const done = onSend?.(text);
     const number = await attempt(text);
     done?.(number);
   };
@@ -57,10 +57,10 @@ function open(root, group, redraw) {
       return h("li", { "--hue": group.hue(one.sender), class: one.sender === group.self ? "own" : null },
         chip(group, one.sender), h("p", {}, one.text), h("span", { class: "note" }));
     }, (item, one) => {
-      // Most messages have been at all members for long.
+      // Skips messages that all members have already delivered.
       if (one.key !== undefined || item.allOf === group.ring) return;
       const missing = group.ring.filter((name) => !one.held.has(name));
-      say(item.lastChild, `${digits(one.position)} ${missing.length ? "✓" : "✓✓"}`);
+      setText(item.lastChild, `${digits(one.position)} ${missing.length ? "✓" : "✓✓"}`);
       set(item.lastChild, { title: missing.length ? `not delivered yet at ${list(missing)}` : "delivered at all members" });
       item.allOf = missing.length ? null : group.ring;
     });

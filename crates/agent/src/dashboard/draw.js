@@ -3,20 +3,20 @@
 const SVG = "http://www.w3.org/2000/svg";
 
 /** Creates an HTML element: h("p", { class: "note" }, "text", child). */
-export const h = (tag, given, ...children) => fill(document.createElement(tag), given, children);
+export const h = (tag, attributes, ...children) => fill(document.createElement(tag), attributes, children);
 
 /** Creates an SVG element. */
-export const s = (tag, given, ...children) => fill(document.createElementNS(SVG, tag), given, children);
+export const s = (tag, attributes, ...children) => fill(document.createElementNS(SVG, tag), attributes, children);
 
-function fill(node, given, children) {
-  set(node, given ?? {});
+function fill(node, attributes, children) {
+  set(node, attributes ?? {});
   node.append(...children);
   return node;
 }
 
 /** Sets attributes. "on…" adds a listener, "--…" sets a CSS property. */
-export function set(node, given) {
-  for (const [name, value] of Object.entries(given)) {
+export function set(node, attributes) {
+  for (const [name, value] of Object.entries(attributes)) {
     if (name.startsWith("on")) node.addEventListener(name.slice(2), value);
     else if (name.startsWith("--")) node.style.setProperty(name, value);
     else if (value === false || value == null) node.removeAttribute(name);
@@ -26,7 +26,7 @@ export function set(node, given) {
 }
 
 /** Changes the text only if it differs, so that nothing is announced or drawn twice. */
-export function say(node, text) {
+export function setText(node, text) {
   if (node.textContent !== text) node.textContent = text;
 }
 
@@ -45,9 +45,9 @@ export function keyed(parent, items, key, make, update) {
   parent.kept = kept;
 }
 
+const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
 /** Whether the user accepts animations. */
-const still = matchMedia("(prefers-reduced-motion: reduce)");
-export const moves = () => !still.matches;
+export const animates = () => !reducedMotion.matches;
 
 /** Shortens a long name in the middle, because names often differ at the end. */
 export function shorten(name, longest = 16) {

@@ -1,6 +1,6 @@
 // Recent events of the group, and charts of the agent's work.
 
-import { digits, h, keyed, s, say, set } from "./draw.js";
+import { digits, h, keyed, s, set, setText } from "./draw.js";
 import { metrics } from "./source.js";
 
 /** The interval between requests for metrics, and the time span of the charts, in milliseconds. */
@@ -40,7 +40,7 @@ function drawChart(figure, samples, chart) {
   const most = Math.max(1, ...all.map(([, value]) => value));
   const last = all.at(-1)?.[1] ?? 0;
   const shown = last < 10 && last % 1 ? last.toFixed(1) : digits(Math.round(last));
-  say(caption.lastChild, shown);
+  setText(caption.lastChild, shown);
   const place = ([at, value]) => `${(WIDTH - ((now - at) / WINDOW) * WIDTH).toFixed(1)} ${(HEIGHT - 2 - (value / most) * (HEIGHT - 8)).toFixed(1)}`;
   set(picture.firstChild, { d: all.length ? `M${all.map(place).join("L")}` : "" });
   set(picture, { "aria-label": `${CHARTS[chart][0]}: ${shown} ${CHARTS[chart][1]}; maximum of the last five minutes: ${digits(Math.round(most))}` });
@@ -55,24 +55,24 @@ function open(root, group) {
   if (metrics) root.append(card);
   const samples = [];
 
-  async function look() {
+  async function poll() {
     if (!card.isConnected) return;
     const answer = document.hidden ? null : await fetch(metrics).catch(() => null);
     const text = answer?.ok ? await answer.text().catch(() => "") : "";
     // A fixed pause, because two answers at the same moment would have no rate.
-    setTimeout(look, PAUSE);
+    setTimeout(poll, PAUSE);
     if (!text) return;
     samples.push(read(text));
     while (samples[0].at < samples.at(-1).at - WINDOW) samples.shift();
     CHARTS.forEach((_, chart) => drawChart(charts.children[chart], samples, chart));
   }
-  if (metrics) look();
+  if (metrics) poll();
 
   return () => {
     keyed(news, group.news.length ? group.news : [{}], (one) => one.key ?? "", (one) =>
       one.key ? h("li", { class: one.kind }, h("time", {}, one.time), h("span", { class: "text" }))
         : h("li", { class: "none" }, "No events since you opened this page"),
-    (item, one) => one.key && say(item.lastChild, one.text));
+    (item, one) => one.key && setText(item.lastChild, one.text));
   };
 }
 

@@ -1,6 +1,6 @@
 // Gossip: the origin, spread and coverage of messages.
 
-import { chip, h, keyed, moves, s, say, set } from "./draw.js";
+import { animates, chip, h, keyed, s, set, setText } from "./draw.js";
 import { composer } from "./chat.js";
 import { drawMembers } from "./members.js";
 import { treesCard } from "./trees.js";
@@ -10,7 +10,7 @@ const HOP = 350;
 /** The most messages that are animated at a time. */
 const SPARKS_MAX = 300;
 /** Canvas pixels per unit of the drawing. */
-const SHARP = Math.min(devicePixelRatio, 2);
+const PIXEL_RATIO = Math.min(devicePixelRatio, 2);
 
 /** Messages that travel between the members, drawn below them. */
 function sparkCanvas() {
@@ -20,7 +20,7 @@ function sparkCanvas() {
 
   function fly(now) {
     const [left, top, width, height] = canvas.sight;
-    context.setTransform(SHARP, 0, 0, SHARP, -left * SHARP, -top * SHARP);
+    context.setTransform(PIXEL_RATIO, 0, 0, PIXEL_RATIO, -left * PIXEL_RATIO, -top * PIXEL_RATIO);
     context.clearRect(left, top, width, height);
     sparks = sparks.filter((spark) => now < spark.since + 2 * HOP);
     for (const { since, from, to, disc, color } of sparks) {
@@ -40,10 +40,10 @@ function sparkCanvas() {
   canvas.see = (viewBox) => {
     if (canvas.sight?.join(" ") === viewBox) return;
     canvas.sight = viewBox.split(" ").map(Number);
-    [canvas.width, canvas.height] = canvas.sight.slice(2).map((length) => length * SHARP);
+    [canvas.width, canvas.height] = canvas.sight.slice(2).map((length) => length * PIXEL_RATIO);
   };
   canvas.add = (spark) => {
-    if (!moves() || sparks.length >= SPARKS_MAX) return;
+    if (!animates() || sparks.length >= SPARKS_MAX) return;
     if (!sparks.length) requestAnimationFrame(fly);
     sparks.push(spark);
   };
@@ -77,7 +77,7 @@ function open(root, group) {
   );
 
   /** The visible links. */
-  let wired = null;
+  let drawnWiring = null;
   const neighbors = (name) => group.members.get(name)?.state?.gossip?.neighbors ?? [];
 
   function drawLinks({ names, place }) {
@@ -107,8 +107,8 @@ function open(root, group) {
     set(links, { viewBox, class: disc > 15 ? "links" : "links fine" });
     sparks.see(viewBox);
     const wiring = JSON.stringify(names.map((name) => [name, neighbors(name)]));
-    if (wiring !== wired) drawLinks(circle);
-    wired = wiring;
+    if (wiring !== drawnWiring) drawLinks(circle);
+    drawnWiring = wiring;
     for (const rumor of group.rumors) {
       const seen = shown.get(rumor.key) ?? new Set();
       shown.set(rumor.key, seen);
@@ -139,7 +139,7 @@ function open(root, group) {
         mark.hops = hops ?? null;
         const heard = hops !== undefined;
         set(mark, { class: heard ? "on" : null, title: heard ? `${name}: after ${hops} hops` : `${name}: not yet` });
-        say(mark, heard ? String(hops) : "");
+        setText(mark, heard ? String(hops) : "");
       });
     });
 
@@ -149,12 +149,12 @@ function open(root, group) {
       trees.update();
       keyed(curve, [...coverage(group).entries()], ([hops]) => hops, ([hops]) => h("li", {}, h("i"), h("b"), h("span", {}, String(hops))), (bar, [, part]) => {
         set(bar.firstChild, { "--part": part.toFixed(3) });
-        say(bar.children[1], `${Math.round(100 * part)} %`);
+        setText(bar.children[1], `${Math.round(100 * part)} %`);
       });
     }
     const own = group.members.get(group.self)?.state?.gossip;
     const figures = own ? [["stored for repair", own.retained], ["duplicates", own.duplicates], ["repaired", own.repaired], ["missing", own.missing]] : [];
-    keyed(counts, figures, ([name]) => name, ([name]) => h("div", {}, h("dt", {}, name), h("dd", {})), (figure, [, value]) => say(figure.lastChild, String(value)));
+    keyed(counts, figures, ([name]) => name, ([name]) => h("div", {}, h("dt", {}, name), h("dd", {})), (figure, [, value]) => setText(figure.lastChild, String(value)));
   };
 }
 

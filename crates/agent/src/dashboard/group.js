@@ -7,8 +7,8 @@ const RUMORS_MAX = 60;
 const GRANTS_MAX = 400;
 const NEWS_MAX = 60;
 /** Reports of several members within this time are the same event. */
-const TOGETHER = 3000;
-/** Hues, the first ones as different as possible. */
+const MERGE_MS = 3000;
+/** The colors of members. The first ones differ the most. */
 const HUES = [255, 25, 150, 320, 80, 200, 285, 115, 0, 230, 175, 50];
 
 export class Group {
@@ -44,40 +44,40 @@ export class Group {
   }
 
   /** Handles an update of a member. */
-  take(piece) {
+  take(update) {
     const now = this.now();
-    if (piece.self) {
-      this.self = piece.self;
-      for (const member of this.members.values()) member.met = false;
+    if (update.self) {
+      this.self = update.self;
+      for (const member of this.members.values()) member.hasReported = false;
       return;
     }
-    const member = this.#member(piece.node);
-    member.unseen = piece.unseen ?? null;
-    if (piece.unseen) {
-      this.#end(member, now);
+    const member = this.#member(update.node);
+    member.unseen = update.unseen ?? null;
+    if (update.unseen) {
+      this.#endGrants(member, now);
       member.state = null;
     }
-    if (piece.state) this.#state(member, piece.state, now);
+    if (update.state) this.#state(member, update.state, now);
     // The first update describes the past, so the delivery times are unknown.
-    for (const message of piece.delivered ?? []) this.#delivered(member, message, member.met ? now : null);
-    member.met = true;
-    for (const rumor of piece.rumors ?? []) this.#heard(member, rumor);
-    for (const what of piece.happened ?? []) this.#happened(member, what);
+    for (const message of update.delivered ?? []) this.#delivered(member, message, member.hasReported ? now : null);
+    member.hasReported = true;
+    for (const rumor of update.rumors ?? []) this.#rumor(member, rumor);
+    for (const what of update.happened ?? []) this.#happened(member, what);
   }
 
   #member(name) {
-    if (!this.members.has(name)) this.members.set(name, { name, state: null, unseen: null, met: false });
+    if (!this.members.has(name)) this.members.set(name, { name, state: null, unseen: null, hasReported: false });
     return this.members.get(name);
   }
 
   #state(member, state, now) {
     const before = member.state;
     member.state = state;
-    const news = state.view !== null && BigInt(state.view) - BigInt(this.view ?? 0);
-    if (news > 0 || (news < 0 && member.name === this.self)) {
-      if (this.view !== null) this.#tell("view", `View ${state.view}: ${state.members.join(", ")}`);
-      // Another group starts new fences.
-      if (news < 0) this.grants = [];
+    const advance = state.view !== null && BigInt(state.view) - BigInt(this.view ?? 0);
+    if (advance > 0 || (advance < 0 && member.name === this.self)) {
+      if (this.view !== null) this.#addNews("view", `View ${state.view}: ${state.members.join(", ")}`);
+      // A new group restarts the fencing tokens.
+      if (advance < 0) this.grants = [];
       [this.view, this.ring] = [state.view, state.members];
     }
     for (const name of state.members) this.#member(name);
@@ -114,7 +114,7 @@ export class Group {
   }
 
   /** A member has gone silent, so its grants end here as far as this page knows. */
-  #end(member, now) {
+  #endGrants(member, now) {
     for (const { lock, fence } of member.state?.locks ?? []) {
       if (fence !== null) this.#release(member, lock, fence, now);
     }
@@ -123,7 +123,7 @@ export class Group {
   #delivered(member, message, now) {
     let known = this.positions.get(message.position);
     if (known && (known.sender !== message.sender || known.time !== message.time)) {
-      // Another group starts new positions.
+      // A new group restarts the positions.
       this.positions.clear();
       this.messages = [];
       known = undefined;
@@ -141,7 +141,7 @@ export class Group {
     if (!known.held.has(member.name)) known.held.set(member.name, now);
   }
 
-  #heard(member, { hops, from, topic, ...rumor }) {
+  #rumor(member, { hops, from, topic, ...rumor }) {
     const key = `${rumor.origin} ${rumor.life} ${rumor.sequence}`;
     let known = this.rumors.find((other) => other.key === key);
     if (!known) {
@@ -156,7 +156,7 @@ export class Group {
 
   #happened({ name }, what) {
     const text = {
-      peer: () => this.#witnessed(name, what),
+      peer: () => this.#peerChanged(name, what),
       quorum: () => (what.regained ? `${name} can reach a majority again` : `${name} cannot reach a majority`),
       lost: () => `${name} lost the lock ${what.lock} (fence ${what.fence})`,
       regenerated: () => `The token of ${what.lock} was lost with its member; ${name} created a new one`,
@@ -164,18 +164,18 @@ export class Group {
       missed: () => `${name} missed the messages ${what.from} to ${what.to}`,
     }[what.event];
     const kind = what.event === "peer" && what.state === "up" || what.regained ? "good" : "bad";
-    const said = text?.();
-    if (said) this.#tell(kind, said);
+    const line = text?.();
+    if (line) this.#addNews(kind, line);
   }
 
   /** Merges reports of several members about the same event. */
-  #witnessed(witness, { name, state }) {
+  #peerChanged(witness, { name, state }) {
     const about = `${state} ${name}`;
     const verb = { up: "connected to", down: "lost the connection to", suspect: "got no answer from", left: "saw" }[state];
     const tell = (names) => `${list(names)} ${verb} ${name}${state === "left" ? " leave" : ""}`;
-    const known = this.news.find((other) => other.about === about && this.now() - other.since < TOGETHER);
+    const known = this.news.find((other) => other.about === about && this.now() - other.since < MERGE_MS);
     if (!known) {
-      this.#tell(state === "up" ? "good" : "bad", tell([witness]));
+      this.#addNews(state === "up" ? "good" : "bad", tell([witness]));
       Object.assign(this.news[0], { about, since: this.now(), witnesses: [witness] });
     } else if (!known.witnesses.includes(witness)) {
       known.witnesses.push(witness);
@@ -184,7 +184,7 @@ export class Group {
     return null;
   }
 
-  #tell(kind, text) {
+  #addNews(kind, text) {
     if (this.news[0]?.text === text) return;
     this.news.unshift({ kind, text, key: (this.news[0]?.key ?? 0) + 1, time: this.clock() });
     this.news.length = Math.min(this.news.length, NEWS_MAX);
@@ -203,7 +203,7 @@ export class Group {
   }
 
   /** The state of a member as the agent of this page sees it, with a word for it. */
-  standing(name) {
+  stateOf(name) {
     const own = this.members.get(this.self)?.state;
     const seen = name === this.self ? "up" : own?.peers.find(([peer]) => peer === name)?.[1];
     if (!this.ring.includes(name)) return { state: seen === "up" ? "outside" : "down", word: "not in the group" };
@@ -257,7 +257,7 @@ export class Group {
       return { state: "wait", text: absent ? `Waiting for ${absent}` : "Not in a group at the moment" };
     }
     if (!own.quorum) return { state: "bad", text: "No majority: locks and messages are waiting" };
-    const silent = this.ring.filter((name) => this.standing(name).state !== "up");
+    const silent = this.ring.filter((name) => this.stateOf(name).state !== "up");
     if (silent.length > 0) return { state: "wait", text: `Not responding: ${silent.join(", ")}` };
     const count = this.ring.length;
     const text = count === 1 ? "The only member is online" : `All ${count} members are online`;

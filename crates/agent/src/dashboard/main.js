@@ -1,6 +1,6 @@
 // The frame of the page: selects the view and schedules drawing.
 
-import { h, say, set } from "./draw.js";
+import { h, set, setText } from "./draw.js";
 import { Group } from "./group.js";
 import overview from "./overview.js";
 import ring from "./ring.js";
@@ -19,17 +19,17 @@ const health = document.getElementById("health");
 const story = storyCard(group);
 main.before(story);
 let draw = () => {};
-let asked = false;
+let isScheduled = false;
 
 /** Draws before the next frame, once for any number of changes. */
 function redraw() {
-  if (asked) return;
-  asked = true;
+  if (isScheduled) return;
+  isScheduled = true;
   requestAnimationFrame(() => {
-    asked = false;
+    isScheduled = false;
     const { state, text } = group.health();
     set(health, { class: state });
-    say(health, text);
+    setText(health, text);
     story.update();
     draw();
   });

@@ -1,16 +1,16 @@
 // The members on a circle, for the lock and gossip views.
 
-import { keyed, s, say, set, shorten } from "./draw.js";
+import { keyed, s, set, setText, shorten } from "./draw.js";
 
 const RADIUS = 165;
 const DISC = 31;
 /** Longer names do not fit into a disc. */
-const INSIDE = 5;
+const INSIDE_NAME_MAX = 5;
 /** With more members, names are written around the circle. */
-const ROOMY = 16;
-const ROOMY_LONG = 8;
+const UPRIGHT_MAX = 16;
+const UPRIGHT_LONG_MAX = 8;
 /** The longest name around the circle. */
-const AROUND = 13;
+const AROUND_NAME_MAX = 13;
 
 /** The part of the radius reserved for the text in the middle. Links lead around it. */
 const MIDDLE = 0.66;
@@ -30,8 +30,8 @@ export function drawMembers(picture, discs, group) {
   const names = group.names();
   const count = names.length;
   const index = new Map(names.map((name, at) => [name, at]));
-  const isLong = names.some((name) => name.length > INSIDE);
-  const around = count > (isLong ? ROOMY_LONG : ROOMY);
+  const isLong = names.some((name) => name.length > INSIDE_NAME_MAX);
+  const around = count > (isLong ? UPRIGHT_LONG_MAX : UPRIGHT_MAX);
   const disc = DISC * Math.min(1, 14 / Math.max(count, 1));
   const place = (name) => {
     const angle = ((index.get(name) ?? 0) / Math.max(count, 1)) * 2 * Math.PI - Math.PI / 2;
@@ -40,13 +40,13 @@ export function drawMembers(picture, discs, group) {
   };
 
   function label(text, name, angle) {
-    say(text, around ? shorten(name, AROUND) : shorten(name));
+    setText(text, around ? shorten(name, AROUND_NAME_MAX) : shorten(name));
     if (around) {
       // Names are never upside down: they run outwards on the right and inwards on the left.
       const left = Math.cos(angle) < -0.001;
       const turned = (angle * 180) / Math.PI + (left ? 180 : 0);
       set(text, { class: left ? "around end" : "around", x: (disc + 7) * (left ? -1 : 1), y: 4, transform: `rotate(${turned.toFixed(1)})` });
-    } else if (name.length > INSIDE) {
+    } else if (name.length > INSIDE_NAME_MAX) {
       set(text, { class: "outside", x: 0, y: Math.sin(angle) < -0.5 ? -disc - 14 : disc + 20, transform: null });
     } else set(text, { class: null, x: 0, y: 5.5, transform: null });
   }
@@ -54,13 +54,13 @@ export function drawMembers(picture, discs, group) {
   const viewBox = around ? "-270 -270 540 540" : isLong ? "-240 -226 480 448" : "-232 -212 464 408";
   set(picture, { viewBox });
   // Usually nothing has changed.
-  const drawn = names.map((name) => `${name} ${group.standing(name).state}`).join(" ");
+  const drawn = names.map((name) => `${name} ${group.stateOf(name).state}`).join(" ");
   if (discs.drawn === drawn) return { names, place, disc, radius: RADIUS, viewBox };
   discs.drawn = drawn;
   keyed(discs, names, (name) => name, (name) => s("g", {}, s("circle", {}), s("text", {}), s("title", {}, name)), (node, name) => {
     const { x, y, angle } = place(name);
     node.style.transform = `translate(${x}px, ${y}px)`;
-    set(node, { class: `member ${group.standing(name).state}`, "--hue": group.hue(name) });
+    set(node, { class: `member ${group.stateOf(name).state}`, "--hue": group.hue(name) });
     set(node.firstChild, { r: disc });
     label(node.children[1], name, angle);
   });

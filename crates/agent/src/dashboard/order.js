@@ -1,6 +1,6 @@
 // The total order as a space-time diagram: a line for each member, a column for each message.
 
-import { chip, digits, h, keyed, labelWidth, list, s, say, set, shorten, span } from "./draw.js";
+import { chip, digits, h, keyed, labelWidth, list, s, set, setText, shorten, span } from "./draw.js";
 
 const COLUMN = 82;
 /** Where in its column a message is sent and first delivered. */
@@ -15,7 +15,7 @@ const FLOOD = 6;
 /** After this many messages, the strip starts again. */
 const STRIP = 1000;
 /** In large groups, arrows within this many milliseconds are drawn together. */
-const TOGETHER = 50;
+const BATCH_MS = 50;
 /** The most rows of the table. */
 const ROWS = 10;
 
@@ -52,7 +52,7 @@ function drawColumn(node, message, { index, lane, height }) {
 function relation(messages, chosen, at) {
   const [early, late] = at < chosen ? [at, chosen] : [chosen, at];
   const { place, time, sender } = messages[early];
-  // Marks neighbors with the same Lamport time.
+  // Checks that no adjacent message has the same Lamport time.
   const differs = (beside, step) => beside?.place === place + step && beside.time !== time;
   const isAlone = (place === 1n || differs(messages[early - 1], -1n)) && differs(messages[early + 1], 1n);
   if (sender !== messages[late].sender && !isAlone) return "";
@@ -106,7 +106,7 @@ function diagram(group, redraw) {
       set(node.firstChild, { x1: left });
       set(node.children[1], { y: lane < 30 ? 4 : -1 });
       const clock = group.members.get(name)?.state?.order?.clock;
-      say(node.lastChild, clock === undefined || lane < 30 ? "" : `clock ${clock}`);
+      setText(node.lastChild, clock === undefined || lane < 30 ? "" : `clock ${clock}`);
     });
   }
 
@@ -145,7 +145,7 @@ function diagram(group, redraw) {
     strip.style.transform = `translateX(${first * COLUMN - frame.scrollLeft - place(0)}px)`;
     set(picture, { class: `order${lane < 30 ? " fine" : ""}${slides ? " slides" : ""}${chosen === null ? "" : " chosen"}`, "aria-label": `Diagram of ${shown.length} messages; the table below lists them` });
     const rows = names.join(" ");
-    const looked = chosen === null ? -1 : messages.findIndex((message) => message.position === chosen);
+    const selected = chosen === null ? -1 : messages.findIndex((message) => message.position === chosen);
     let at = 0;
     keyed(strip, shown, (message) => message.position, (message) => {
       const node = column(group, message);
@@ -153,14 +153,14 @@ function diagram(group, redraw) {
       return node;
     }, (node, message) => {
       node.style.transform = `translateX(${place(at)}px)`;
-      const role = looked < 0 ? "" : first + at === looked ? "this" : relation(messages, looked, first + at);
+      const role = selected < 0 ? "" : first + at === selected ? "this" : relation(messages, selected, first + at);
       at += 1;
       set(node, { class: `message ${role}` });
       const held = message.held.size;
       if (node.held === held && node.rows === rows) return;
-      // Redraws the whole column.
+      // Each change redraws the whole column, so large groups batch their changes.
       const now = performance.now();
-      const waits = lane < 30 && held < names.length && node.rows === rows && now - node.since < TOGETHER;
+      const waits = lane < 30 && held < names.length && node.rows === rows && now - node.since < BATCH_MS;
       if (waits) return redraw();
       drawColumn(node, message, layout);
       Object.assign(node, { held, rows, since: now });
@@ -197,7 +197,7 @@ function open(root, group, redraw) {
   return () => {
     const shown = frame.update();
     const chosen = shown.find((message) => message.position === frame.chosen);
-    say(detail, chosen ? describe(group, chosen)
+    setText(detail, chosen ? describe(group, chosen)
       : shown.length ? "Point at a message for details, or scroll back to earlier ones."
         : "No messages yet. Send one in the chat.");
     keyed(rows, shown.slice(-ROWS).reverse(), (one) => one.position, (one) =>
@@ -206,7 +206,7 @@ function open(root, group, redraw) {
 
     const order = group.members.get(group.self)?.state?.order;
     const queue = (order?.queue ?? []).slice(0, 8);
-    say(late, queue.length && order.waits_for.length ? `The first one is waiting for ${list(order.waits_for)}.` : "");
+    setText(late, queue.length && order.waits_for.length ? `The first one is waiting for ${list(order.waits_for)}.` : "");
     keyed(held, queue.length ? queue : [{}], (one) => (one.sender ? `${one.sender} ${one.sequence}` : ""), (one) =>
       one.sender ? h("li", {}, h("span", { class: "number" }, one.time), chip(group, one.sender), h("span", { class: "text" }, `message ${one.sequence} of this member`))
         : h("li", { class: "none" }, "None: every message received is delivered"));

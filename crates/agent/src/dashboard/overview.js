@@ -1,6 +1,6 @@
 // A summary of the group.
 
-import { chip, digits, h, keyed, list, say, set } from "./draw.js";
+import { chip, digits, h, keyed, list, set, setText } from "./draw.js";
 import { describe, ringPicture } from "./ring.js";
 
 /** In larger groups, only missing members are listed. */
@@ -30,19 +30,19 @@ function open(root, group) {
 
   return () => {
     picture.update();
-    say(view, group.view === null ? "no view yet" : `view ${digits(group.view)}`);
+    setText(view, group.view === null ? "no view yet" : `view ${digits(group.view)}`);
     const all = group.locks();
-    say(sentence, `${describe(all.find((lock) => lock.name === group.mainLock()))}.`);
+    setText(sentence, `${describe(all.find((lock) => lock.name === group.mainLock()))}.`);
     const names = group.names();
     set(members, { class: names.length > MEMBERS_MAX ? "members many" : "members" });
     keyed(members, names, (name) => name, (name) =>
       h("li", {}, h("span", { class: "dot" }), chip(group, name), h("span", { class: "word" }), h("span", { class: "note" })),
     (item, name) => {
-      const { state, word } = group.standing(name);
+      const { state, word } = group.stateOf(name);
       set(item, { class: state });
-      say(item.children[2], word);
+      setText(item.children[2], word);
       const member = group.members.get(name);
-      say(item.children[3], name === group.self ? "this agent" : member?.unseen ? "no details" : (member?.state?.listen ?? ""));
+      setText(item.children[3], name === group.self ? "this agent" : member?.unseen ? "no details" : (member?.state?.listen ?? ""));
       set(item, { title: member?.unseen ?? (member?.state ? `${member.state.listen}, version ${member.state.version}` : null) });
     });
     keyed(locks, all.length ? all.slice(0, 12) : none("No lock has been used yet"), (lock) => lock.name ?? "", (lock) =>
@@ -52,7 +52,7 @@ function open(root, group) {
       if (lock.none) return;
       const [, holder, waiting] = row.children;
       keyed(holder, [lock.holder ?? ""], (name) => name, (name) => (name ? chip(group, name) : h("span", { class: "none" }, "free")));
-      say(waiting, list(lock.queue) || "—");
+      setText(waiting, list(lock.queue) || "—");
     });
     const last = group.messages.slice(-6).reverse();
     keyed(messages, last.length ? last : none("No messages yet"), (one) => one.position ?? "", (one) =>
@@ -62,12 +62,12 @@ function open(root, group) {
     keyed(rumors, heard.length ? heard : none("None since you opened this page"), (one) => one.key ?? "", (one) =>
       one.none ? h("li", { class: "none" }, one.none)
         : h("li", {}, h("span", { class: "number" }), chip(group, one.origin), h("span", { class: "text" }, one.text)),
-    (item, one) => one.none || say(item.firstChild, `${one.heard.size}/${group.ring.length}`));
+    (item, one) => one.none || setText(item.firstChild, `${one.heard.size}/${group.ring.length}`));
     const recent = group.news.slice(0, 6);
     keyed(news, recent.length ? recent : none("No events"), (one) => one.key ?? "", (one) =>
       one.none ? h("li", { class: "none" }, one.none)
         : h("li", { class: one.kind }, h("time", {}, one.time), h("span", { class: "text" }, one.text)),
-    (item, one) => one.none || say(item.lastChild, one.text));
+    (item, one) => one.none || setText(item.lastChild, one.text));
   };
 }
 

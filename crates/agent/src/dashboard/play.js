@@ -1,17 +1,17 @@
 // The playground with simulated members. The page receives a whole run at once, so time can pause and go back. Each
 // intervention adds a line to the script and repeats the run. The script is part of the page's address.
 
-import { chip, digits, h, keyed, moves, say, set } from "./draw.js";
+import { animates, chip, digits, h, keyed, set, setText } from "./draw.js";
 
 const SPEEDS = [0.01, 0.02, 0.05, 0.1, 0.25, 0.5, 1, 2, 5, 10];
 /** The duration of a story on the page, in milliseconds. */
-const PERFORMANCE = 15_000;
+const STORY_MS = 15_000;
 /** How long a member is paused or disconnected, in seconds. */
-const SPELL = 5;
+const FAULT_SECONDS = 5;
 /** Random seeds are below this number. */
 const SEEDS = 1_000_000;
 /** How long a run continues after an intervention, in milliseconds. */
-const AFTERMATH = 10_000;
+const RUN_ON_MS = 10_000;
 
 const button = (text, label, onclick) => h("button", { type: "button", "aria-label": label, title: label, onclick }, text);
 
@@ -35,7 +35,7 @@ export async function begin(given) {
 }
 
 const seconds = (ms) => `${(ms / 1000).toFixed(2)} s`;
-/** Converts a script time to milliseconds, and finds the time of a line. */
+/** Converts a script time to milliseconds. */
 const parse = (text) => parseInt(text, 10) * (text.endsWith("ms") ? 1 : 1000);
 /** Finds the seed in the first line of a random story. */
 const seedOf = (script) => /^# Seed (\d+)/.exec(script)?.[1] ?? "";
@@ -62,15 +62,15 @@ class Player {
   }
 
   async begin() {
-    this.programme = await (await fetch("/api/stories")).json();
+    this.catalog = await (await fetch("/api/stories")).json();
     this.build();
     this.buildTransport();
     const asked = new URLSearchParams(location.search);
-    const script = asked.get("script") ?? this.programme.first;
-    await (asked.has("at") ? this.perform(script, Number(asked.get("at"))) : this.beginStory(script));
+    const script = asked.get("script") ?? this.catalog.first;
+    await (asked.has("at") ? this.runScript(script, Number(asked.get("at"))) : this.beginStory(script));
     if (!this.run) {
       const error = this.error;
-      await this.perform(this.programme.first);
+      await this.runScript(this.catalog.first);
       [this.error, this.draft] = [error, script];
     }
     let last = performance.now();
@@ -87,7 +87,7 @@ class Player {
   }
 
   /** Runs a script and moves to a time, by default to the beginning. */
-  async perform(script, at = null) {
+  async runScript(script, at = null) {
     const answer = await fetch("/api/run", { method: "POST", headers: { "content-type": "text/plain" }, body: script });
     if (!answer.ok) {
       this.error = (await answer.text()).trim();
@@ -105,15 +105,15 @@ class Player {
 
   /** Plays another story from the beginning at a suitable speed. */
   async beginStory(script) {
-    await this.perform(script);
+    await this.runScript(script);
     if (this.error) return;
-    const known = this.programme.stories.find((one) => one.script === script);
-    const needed = this.programme.rules.filter((rule) => known?.rules.includes(rule.name));
+    const known = this.catalog.stories.find((one) => one.script === script);
+    const needed = this.catalog.rules.filter((rule) => known?.rules.includes(rule.name));
     this.fitting.replaceChildren(...needed.map((rule) => h("option", { value: rule.name }, rule.text)));
     set(this.fitting, { hidden: needed.length ? null : "" });
     const { begin, until } = this.run;
-    this.speed.value = String(SPEEDS.findLast((speed) => speed <= 1 && (until - begin) / speed >= PERFORMANCE) ?? SPEEDS[0]);
-    this.playing = moves();
+    this.speed.value = String(SPEEDS.findLast((speed) => speed <= 1 && (until - begin) / speed >= STORY_MS) ?? SPEEDS[0]);
+    this.playing = animates();
   }
 
   /** Plays the random story of a seed. */
@@ -122,8 +122,8 @@ class Player {
       this.error = "A seed must be a whole number";
       return;
     }
-    const wish = { seed, nodes: this.run.nodes.length, trouble: true };
-    const answer = await fetch("/api/draw", { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(wish) });
+    const request = { seed, nodes: this.run.nodes.length, trouble: true };
+    const answer = await fetch("/api/draw", { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(request) });
     await this.beginStory(await answer.text());
   }
 
@@ -176,40 +176,40 @@ class Player {
     const lines = this.script.trimEnd().split("\n").filter((line) => !(replaced?.test(line) && timeOf(line) > now));
     const end = lines.findLastIndex((line) => line.startsWith("until "));
     // Leaves time for the effects.
-    const until = Math.max(parse(lines[end].split(" ")[1]), now + AFTERMATH);
+    const until = Math.max(parse(lines[end].split(" ")[1]), now + RUN_ON_MS);
     const acts = [what].flat().map((act) => `at ${now}ms ${act}`);
     lines.splice(end, 1, ...acts, `until ${until}ms`);
-    return this.perform(`${lines.join("\n")}\n`, this.at);
+    return this.runScript(`${lines.join("\n")}\n`, this.at);
   }
 
   /** Leaves out a rule, or none. */
   leaveOut(rule) {
     const lines = this.script.trimEnd().split("\n").filter((line) => !line.startsWith("break "));
     if (rule) lines.splice(lines.findIndex((line) => line.startsWith("nodes ")) + 1, 0, `break ${rule}`);
-    return this.perform(`${lines.join("\n")}\n`, this.at);
+    return this.runScript(`${lines.join("\n")}\n`, this.at);
   }
 
   build() {
-    const { stories, rules } = this.programme;
+    const { stories, rules } = this.catalog;
     this.verdict = h("p", { class: "verdict", role: "status" });
     this.picker = h("div", { class: "picker", role: "group", "aria-label": "Member" });
     this.kill = button("Kill", "Kill or restart this member", () => {
       const name = this.chosen;
       return this.add(`${name} ${this.isGone(name) ? "restarts" : "crashes"}`, new RegExp(` ${name} (crashes|restarts)$`));
     });
-    this.deeds = [this.kill,
-      button(`Pause for ${SPELL} s`, "Pause the process of this member", () => this.add(`${this.chosen} pauses ${SPELL}s`)),
-      button(`Cut off for ${SPELL} s`, "Disconnect this member from all others", () =>
-        this.add(`split ${this.chosen} | ${this.run.nodes.filter((name) => name !== this.chosen).join(" ")} for ${SPELL}s`))];
-    this.link = h("select", { "aria-label": `Disconnect this member from one other for ${SPELL} s`, onchange: () => {
+    this.actions = [this.kill,
+      button(`Pause for ${FAULT_SECONDS} s`, "Pause the process of this member", () => this.add(`${this.chosen} pauses ${FAULT_SECONDS}s`)),
+      button(`Cut off for ${FAULT_SECONDS} s`, "Disconnect this member from all others", () =>
+        this.add(`split ${this.chosen} | ${this.run.nodes.filter((name) => name !== this.chosen).join(" ")} for ${FAULT_SECONDS}s`))];
+    this.link = h("select", { "aria-label": `Disconnect this member from one other for ${FAULT_SECONDS} s`, onchange: () => {
       const [one, other] = [this.chosen, this.link.value];
       this.link.value = "";
-      return this.add([`cut ${one} -> ${other} for ${SPELL}s`, `cut ${other} -> ${one} for ${SPELL}s`]);
+      return this.add([`cut ${one} -> ${other} for ${FAULT_SECONDS}s`, `cut ${other} -> ${one} for ${FAULT_SECONDS}s`]);
     } });
     const groups = (all, subject, option) => [...Map.groupBy(all, subject)]
       .map(([label, members]) => h("optgroup", { label }, ...members.map(option)));
-    const given = stories.some((one) => one.script === this.programme.first) ? []
-      : [h("option", { value: this.programme.first }, seedOf(this.programme.first) ? "A group at work" : "Your script")];
+    const given = stories.some((one) => one.script === this.catalog.first) ? []
+      : [h("option", { value: this.catalog.first }, seedOf(this.catalog.first) ? "A group at work" : "Your script")];
     this.story = h("select", { "aria-label": "Story", onchange: () => this.beginStory(this.story.value) },
       h("option", { value: "", hidden: "" }, "Choose a story"), ...given,
       ...groups(stories, (one) => one.subject, (one) => h("option", { value: one.script }, one.name.replaceAll("-", " "))));
@@ -218,7 +218,7 @@ class Player {
       ...groups(rules, (rule) => rule.text.split(/[,:]/)[0], (rule) => h("option", { value: rule.name }, rule.text)));
     this.main.before(h("section", { class: "player", "aria-label": "Playground" },
       h("div", { class: "bar" }, this.story, this.buildSeeds(), this.rule),
-      h("div", { class: "bar" }, this.picker, ...this.deeds, this.link), this.verdict));
+      h("div", { class: "bar" }, this.picker, ...this.actions, this.link), this.verdict));
     // A click on a member selects it.
     this.main.addEventListener("click", (event) => {
       const name = event.target.closest(".member")?.querySelector("title")?.textContent;
@@ -261,30 +261,29 @@ class Player {
   /** The controls above each view. */
   update() {
     if (!this.run) {
-      say(this.verdict, this.error);
+      setText(this.verdict, this.error);
       return;
     }
     const { nodes, begin, until, steps, promises, broken } = this.run;
     if (!nodes.includes(this.chosen)) this.chosen = nodes[Math.min(2, nodes.length - 1)];
-    keyed(this.picker, nodes, (name) => name, (name) => {
-      const one = h("button", { type: "button", onclick: () => { this.chosen = name; } }, chip(this.group, name));
-      return one;
-    }, (one, name) => set(one, { "aria-pressed": String(name === this.chosen), class: this.isGone(name) ? "gone" : null }));
-    say(this.kill, this.isGone(this.chosen) ? "Restart" : "Kill");
+    keyed(this.picker, nodes, (name) => name, (name) =>
+      h("button", { type: "button", onclick: () => { this.chosen = name; } }, chip(this.group, name)),
+    (one, name) => set(one, { "aria-pressed": String(name === this.chosen), class: this.isGone(name) ? "gone" : null }));
+    setText(this.kill, this.isGone(this.chosen) ? "Restart" : "Kill");
     const others = ["", ...nodes.filter((name) => name !== this.chosen)];
     keyed(this.link, others, (name) => name, (name) => h("option", { value: name }, name ? `Disconnect from ${name}` : "Cut one link…"));
-    const is_broken = broken && this.at >= broken.at;
+    const isBroken = broken && this.at >= broken.at;
     const fine = `All ${promises.length} guarantees held after each of ${digits(steps)} steps`;
-    say(this.verdict, this.error || (is_broken ? `Guarantee violated: ${broken.promise}. ${broken.what} (${broken.source})`
+    setText(this.verdict, this.error || (isBroken ? `Guarantee violated: ${broken.promise}. ${broken.what} (${broken.source})`
       : broken ? `A guarantee will be violated at ${seconds(broken.at)}` : fine));
-    set(this.verdict, { class: `verdict ${this.error || is_broken ? "bad" : broken ? "wait" : "good"}` });
+    set(this.verdict, { class: `verdict ${this.error || isBroken ? "bad" : broken ? "wait" : "good"}` });
     this.rule.value = /^break (\w+)$/m.exec(this.script)?.[1] ?? "";
-    say(this.toggle, this.playing ? "❚❚" : "▶");
+    setText(this.toggle, this.playing ? "❚❚" : "▶");
     set(this.toggle, { "aria-label": this.playing ? "Pause" : "Play", title: this.playing ? "Pause" : "Play" });
     set(this.slider, { min: Math.floor(begin), max: Math.ceil(until) });
     this.slider.value = this.at;
-    say(this.time, seconds(this.at));
-    say(this.now, this.lines.findLast((line) => line.at <= this.at)?.text ?? "");
+    setText(this.time, seconds(this.at));
+    setText(this.now, this.lines.findLast((line) => line.at <= this.at)?.text ?? "");
   }
 
   /** The view with the script and the transcript. */
@@ -294,7 +293,7 @@ class Player {
     let shown = null;
     root.append(
       h("section", { class: "card half" }, h("div", { class: "head" }, h("h1", {}, "Script"),
-        h("button", { type: "button", onclick: () => this.perform(text.value, this.at) }, "Run")), text,
+        h("button", { type: "button", onclick: () => this.runScript(text.value, this.at) }, "Run")), text,
       h("p", { class: "note lead" }, "Whatever you do on the other pages is added here. ", h("code", {}, "roundelay sim story FILE"), " runs the same script in a terminal.")),
       h("section", { class: "card narrow" }, h("h2", {}, "Events"), lines));
     return () => {

@@ -1,6 +1,6 @@
 // The lock: its token, holder, waiting members and history.
 
-import { chip, digits, h, keyed, labelWidth, list, moves, s, say, set, shorten, span } from "./draw.js";
+import { animates, chip, digits, h, keyed, labelWidth, list, s, set, setText, shorten, span } from "./draw.js";
 import { bend, drawMembers } from "./members.js";
 
 /** The duration and size of a token's animation. */
@@ -30,12 +30,12 @@ export function ringPicture(group, chosen) {
   function fly(time) {
     const part = Math.max(Math.min((time - trip.since) / TRIP, 1), 0);
     const eased = part < 0.5 ? 2 * part ** 2 : 1 - 2 * (1 - part) ** 2;
-    // Moves straight to the member that requested the token.
+    // A quadratic Bézier curve to the member that requested the token.
     const [a, b, c] = [(1 - eased) ** 2, eased ** 2, 2 * eased * (1 - eased)];
     const { from, to, by, halo } = trip;
     spot = { x: a * from.x + b * to.x + c * by.x, y: a * from.y + b * to.y + c * by.y };
     // The token surrounds a member like a halo and travels as a coin.
-    const near = trip.hurries && eased < 0.5 ? 0 : Math.abs(2 * eased - 1) ** 7;
+    const near = trip.isRedirected && eased < 0.5 ? 0 : Math.abs(2 * eased - 1) ** 7;
     set(token, { cx: spot.x, cy: spot.y, r: COIN + (halo - COIN) * near });
     flying = part < 1 && picture.isConnected;
     if (flying) requestAnimationFrame(fly);
@@ -53,7 +53,7 @@ export function ringPicture(group, chosen) {
       const inwards = 1 - (disc + 13) / radius;
       const [left, top] = disc > 20 ? [x + disc - 5, y - disc + 5] : [x * inwards, y * inwards];
       turn.style.transform = `translate(${left}px, ${top}px)`;
-      say(turn.lastChild, String(queue.indexOf(name) + 1));
+      setText(turn.lastChild, String(queue.indexOf(name) + 1));
     });
     const waiting = queue.filter((name) => lock.at && name !== lock.at);
     keyed(waits, waiting, (name) => name, () => s("path", {}), (path, name) => {
@@ -68,7 +68,7 @@ export function ringPicture(group, chosen) {
       const to = place(lock.at);
       // A token that is still moving continues from its current place.
       const from = spot ?? to;
-      trip = { from, to, by: bend(from, to), halo, hurries: flying, since: moves() ? performance.now() : -TRIP };
+      trip = { from, to, by: bend(from, to), halo, isRedirected: flying, since: animates() ? performance.now() : -TRIP };
       at = lock.at;
       if (!flying) requestAnimationFrame(fly);
       flying = true;
@@ -80,13 +80,13 @@ export function ringPicture(group, chosen) {
 
     const [above, middle, below] = centre.children;
     set(centre, { class: names.length > 1 ? "centre" : "centre off" });
-    say(above, lock ? shorten(lock.name) : "no lock yet");
+    setText(above, lock ? shorten(lock.name) : "no lock yet");
     const leased = !lock?.holder && lock?.leaseUntil;
     const passed = !lock?.holder && lock?.queue.length > 0;
-    say(middle, lock ? (lock.holder ? shorten(lock.holder) : passed ? "…" : "free") : "—");
+    setText(middle, lock ? (lock.holder ? shorten(lock.holder) : passed ? "…" : "free") : "—");
     const size = middle.textContent.length > 9 ? "large long" : "large";
     set(middle, { "--hue": lock?.holder ? group.hue(lock.holder) : 0, class: lock?.holder ? `${size} of` : size });
-    say(below, lock?.holder ? `fence ${digits(lock.fence)}` : leased ? `until ${clock(leased)}` : passed ? "on its way" : lock?.at ? `token at ${lock.at}` : "");
+    setText(below, lock?.holder ? `fence ${digits(lock.fence)}` : leased ? `until ${clock(leased)}` : passed ? "on its way" : lock?.at ? `token at ${lock.at}` : "");
     set(picture, { "aria-label": describe(lock) });
   };
   return picture;
@@ -106,7 +106,7 @@ export function describe(lock) {
 }
 
 /** The history of the lock: a line for each member. */
-function score(group, chosen) {
+function timeline(group, chosen) {
   const lanes = s("g", { class: "lanes" });
   const bars = s("g");
   // Hides grants before the visible time span.
@@ -119,7 +119,7 @@ function score(group, chosen) {
 
   function move(frame) {
     if (!picture.isConnected) return;
-    if (moves() || frame - drawn > 1000) {
+    if (animates() || frame - drawn > 1000) {
       drawn = frame;
       const now = group.now();
       const width = picture.clientWidth || 600;
@@ -131,7 +131,7 @@ function score(group, chosen) {
         const long = Math.max(((until ?? now) - since) * scale, 2);
         set(box, { x: (since - origin) * scale, width: long });
         // Consecutive fences differ in their last digits.
-        say(text, long > 9 * fence.length ? fence : `…${fence.slice(-3)}`);
+        setText(text, long > 9 * fence.length ? fence : `…${fence.slice(-3)}`);
         set(text, { x: (since - origin) * scale + long / 2, class: long > 9 * text.textContent.length ? "" : "off" });
       }
     }
@@ -173,7 +173,7 @@ function open(root, group, redraw) {
   let chosen = null;
   const lockNow = () => chosen;
   const picture = ringPicture(group, lockNow);
-  const history = score(group, lockNow);
+  const history = timeline(group, lockNow);
   const sentence = h("p", { class: "lead" });
   const choice = h("select", { "aria-label": "Lock", onchange: () => {
     chosen = choice.value;
@@ -199,17 +199,17 @@ function open(root, group, redraw) {
     set(choice, { hidden: locks.length < 2 ? "" : null });
     if (name !== undefined && choice.value !== name) choice.value = name;
     const lock = locks.find((one) => one.name === name);
-    say(sentence, `${describe(lock)}.`);
+    setText(sentence, `${describe(lock)}.`);
     keyed(queue, lock?.queue.length ? lock.queue : [null], (name) => name, (name) =>
       name === null ? h("li", { class: "none" }, "Nobody") : h("li", {}, chip(group, name), " ", h("span", { class: "note" })),
     (item, name) => {
       const here = lock?.waiting.get(name) ?? 0;
-      if (name !== null) say(item.lastChild, here > 1 ? `${here} requests` : "");
+      if (name !== null) setText(item.lastChild, here > 1 ? `${here} requests` : "");
     });
     const last = group.grants.filter((grant) => grant.lock === name).slice(-8).reverse();
     keyed(grants, last, (grant) => `${grant.node} ${grant.fence}`, (grant) =>
       h("tr", {}, h("td", { class: "number" }, digits(grant.fence)), h("td", {}, chip(group, grant.node)), h("td", { class: "right number" })),
-    (row, grant) => say(row.lastChild, grant.until === null ? "now" : span(grant.until - grant.since)));
+    (row, grant) => setText(row.lastChild, grant.until === null ? "now" : span(grant.until - grant.since)));
   };
 }
 

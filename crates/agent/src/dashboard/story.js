@@ -1,6 +1,6 @@
 // The guided tour: explains current events above every view.
 
-import { h, keyed, say, set } from "./draw.js";
+import { h, keyed, set, setText } from "./draw.js";
 
 /** The current chapter, if the agent of this page has one. */
 export function storyCard(group) {
@@ -15,11 +15,11 @@ export function storyCard(group) {
     const story = group.members.get(group.self)?.state?.story;
     set(card, { hidden: story ? null : "" });
     if (!story) return;
-    say(title, story.title);
-    say(place, `${story.number} of ${story.of}`);
-    say(text, story.text);
+    setText(title, story.title);
+    setText(place, `${story.number} of ${story.of}`);
+    setText(text, story.text);
     keyed(seen, story.seen, (what) => what, (what) => h("li", {}, what));
-    say(next, story.next ?? "");
+    setText(next, story.next ?? "");
   };
   return card;
 }

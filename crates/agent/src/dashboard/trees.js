@@ -1,6 +1,6 @@
 // The path of each message: a tree per origin.
 
-import { chip, h, keyed, list, s, say, set, shorten } from "./draw.js";
+import { chip, h, keyed, list, s, set, setText, shorten } from "./draw.js";
 
 /** In larger groups, only the most recent origins have a tree. */
 const TREES_MAX = 12;
@@ -43,8 +43,8 @@ function layout({ origin, heard, from }) {
 
 /** Describes the tree in words. */
 function describe(places) {
-  const told = Map.groupBy(places.filter((place) => place.from), (place) => place.from);
-  return [...told].map(([name, all]) => `${name} sent it to ${list(all.map((place) => place.name))}`).join("; ");
+  const bySender = Map.groupBy(places.filter((place) => place.from), (place) => place.from);
+  return [...bySender].map(([name, all]) => `${name} sent it to ${list(all.map((place) => place.name))}`).join("; ");
 }
 
 function drawTree(picture, rumor, group) {
@@ -86,7 +86,7 @@ export function treesCard(group) {
       const drawn = `${rumor.key} ${rumor.heard.size} ${rumor.from.size}`;
       if (figure.drawn === drawn) return;
       figure.drawn = drawn;
-      say(figure.querySelector(".note"), rumor.text);
+      setText(figure.querySelector(".note"), rumor.text);
       drawTree(figure.lastChild, rumor, group);
     });
   }
