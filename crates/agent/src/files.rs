@@ -1,4 +1,4 @@
-//! Files that list the nodes: `machines.txt`, `peers.json`, or others. The content determines the format.
+//! Files that list nodes, such as `machines.txt` or `peers.json`. The format is detected.
 
 pub mod address;
 mod columns;
@@ -9,7 +9,7 @@ mod repair;
 use crate::failure::Usage;
 use address::{Address, DEFAULT_PORT};
 use roundelay::{Name, core::view::MEMBERS_MAX};
-use std::{borrow::Cow, fmt, net::Ipv6Addr, path::Path};
+use std::{borrow::Cow, net::Ipv6Addr, path::Path};
 
 /// The largest file that is read.
 const FILE_BYTES_MAX: usize = 1 << 20;
@@ -17,7 +17,6 @@ const FILE_BYTES_MAX: usize = 1 << 20;
 /// A node of the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Peer {
-    /// The name.
     pub name: Name,
     /// The address to listen on.
     pub address: Address,
@@ -31,8 +30,9 @@ pub struct Peers {
     list: Vec<Peer>,
 }
 
-/// An error in a file, and its place.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// An error at a position in a file.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{line}:{column}: {reason}")]
 pub struct Wrong {
     /// Counted from 1.
     pub line: usize,
@@ -43,7 +43,7 @@ pub struct Wrong {
 }
 
 impl Peers {
-    /// Reads the file. The name of this node, if known, shows how to read an ambiguous file.
+    /// Reads the file. The name of this node, if known, resolves ambiguous lines.
     pub fn read(path: &Path, own: Option<&str>) -> Result<Self, Usage> {
         let file = path.display().to_string();
         if !path.exists() {
@@ -71,16 +71,16 @@ impl Peers {
 
     /// The peer called `name`.
     pub fn named(&self, name: &str) -> Result<&Peer, Usage> {
-        let found = self.list.iter().find(|peer| peer.name.as_str() == name);
-        found.ok_or_else(|| {
-            let known = names(&self.list);
-            Usage(format!("{name:?} is not in {}, which lists {known}", self.file))
+        self.list.iter().find(|peer| peer.name.as_str() == name).ok_or_else(|| {
+            Usage(format!("{name:?} is not in {}, which lists {}", self.file, self.names()))
         })
     }
 
-    /// The names, for people to read.
+    /// The first names, for use in a message.
     pub fn names(&self) -> String {
-        names(&self.list)
+        const SHOWN: usize = 12;
+        let names = self.list.iter().take(SHOWN).map(|peer| peer.name.as_str());
+        names.chain((self.list.len() > SHOWN).then_some("…")).collect::<Vec<_>>().join(", ")
     }
 
     /// The name of the file.
@@ -90,18 +90,17 @@ impl Peers {
 
     /// Refuses a list that is too long for a group.
     pub fn check_group(&self) -> Result<(), Usage> {
-        if self.list.len() <= MEMBERS_MAX {
+        let (file, count) = (&self.file, self.list.len());
+        if count <= MEMBERS_MAX {
             return Ok(());
         }
-        let Self { file, list } = self;
-        let count = list.len();
         Err(Usage(format!(
             "{file} lists {count} nodes, but a group can have at most {MEMBERS_MAX} members; remove some lines"
         )))
     }
 }
 
-/// The nodes that a text lists, for a node without a name.
+/// Parses a list without knowing the name of this node.
 #[cfg(test)]
 pub fn parse(text: &str) -> Result<Vec<Peer>, Wrong> {
     parse_for(text, None)
@@ -109,11 +108,11 @@ pub fn parse(text: &str) -> Result<Vec<Peer>, Wrong> {
 
 /// The nodes that a text lists: as JSON, or one per line.
 fn parse_for(text: &str, own: Option<&str>) -> Result<Vec<Peer>, Wrong> {
-    let mut lines = text.lines().filter(|line| !is_remark(line)).map(str::trim_start);
+    let mut lines = text.lines().filter(|line| !is_comment(line)).map(str::trim_start);
     let start = lines.find(|line| !line.is_empty()).unwrap_or_default();
     let is_ipv6 = start.strip_prefix('[').and_then(|rest| rest.split(']').next());
     let is_ipv6 = is_ipv6.is_some_and(|inner| inner.parse::<Ipv6Addr>().is_ok());
-    if start.starts_with(['{', '[']) && !is_ipv6 && !lines::was_node(start) {
+    if start.starts_with(['{', '[']) && !is_ipv6 && !lines::is_legacy_node(start) {
         json::parse(text)
     } else {
         lines::parse(text, own)
@@ -121,7 +120,7 @@ fn parse_for(text: &str, own: Option<&str>) -> Result<Vec<Peer>, Wrong> {
 }
 
 /// Whether a line is a comment, or a code fence that was copied from a page.
-fn is_remark(line: &str) -> bool {
+fn is_comment(line: &str) -> bool {
     ["#", "//", "```"].iter().any(|start| line.trim_start().starts_with(start))
 }
 
@@ -132,16 +131,6 @@ pub fn read<T>(path: &Path, parse: impl FnOnce(&str) -> Result<T, Wrong>) -> Res
         Usage(format!("cannot read {file}: {error}; fix the file, or name another one"))
     })?;
     text(&bytes).and_then(|text| parse(&text)).map_err(|wrong| Usage(format!("{file}:{wrong}")))
-}
-
-/// The names of some peers, for people.
-fn names(list: &[Peer]) -> String {
-    const SHOWN: usize = 12;
-    let mut text: Vec<&str> = list.iter().take(SHOWN).map(|peer| peer.name.as_str()).collect();
-    if list.len() > SHOWN {
-        text.push("…");
-    }
-    text.join(", ")
 }
 
 /// The text of a file, without a byte order mark. Windows also saves UTF-16.
@@ -168,41 +157,33 @@ fn text(bytes: &[u8]) -> Result<Cow<'_, str>, Wrong> {
     Ok(Cow::Borrowed(text.strip_prefix('\u{feff}').unwrap_or(text)))
 }
 
-/// Finds duplicates in a list.
-#[derive(Default)]
-struct Seen<'a>(Vec<&'a Peer>);
-
-impl<'a> Seen<'a> {
-    /// Adds a node, or reports which part of it is a duplicate.
-    fn add(&mut self, peer: &'a Peer) -> Result<(), (Part, String)> {
-        for other in &self.0 {
-            if other.name == peer.name {
-                let reason =
-                    format!("the name {} is used twice; every node needs its own", peer.name);
-                return Err((Part::Name, reason));
-            }
-            if other.address == peer.address {
-                let (name, address) = (&other.name, &peer.address);
-                let mut reason = format!("{address} is already the address of {name}");
-                if address.port == DEFAULT_PORT {
-                    let node = format!("{} {}", peer.name, address.host);
-                    reason = format!(
-                        "{reason}; without a port, a node has port {DEFAULT_PORT}; write {node} 7002"
-                    );
-                }
-                return Err((Part::Address, reason));
-            }
-        }
-        self.0.push(peer);
-        Ok(())
-    }
+/// A parsed node, with the positions of its name and its address in the text.
+struct Entry<P> {
+    peer: Peer,
+    name_at: P,
+    address_at: P,
 }
 
-/// A part of an entry.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Part {
-    Name,
-    Address,
+/// Returns the peers, or the position and the error message of the first duplicate.
+fn without_duplicates<P>(entries: Vec<Entry<P>>) -> Result<Vec<Peer>, (P, String)> {
+    let mut peers: Vec<Peer> = Vec::new();
+    for Entry { peer: Peer { name, address }, name_at, address_at } in entries {
+        let Some(other) = peers.iter().find(|it| it.name == name || it.address == address) else {
+            peers.push(Peer { name, address });
+            continue;
+        };
+        if other.name == name {
+            let reason = format!("the name {name} is used twice; every node needs its own");
+            return Err((name_at, reason));
+        }
+        let mut reason = format!("{address} is already the address of {}", other.name);
+        if address.port == DEFAULT_PORT {
+            let hint = format!("write {name} {} 7002", address.host);
+            reason = format!("{reason}; without a port, a node has port {DEFAULT_PORT}; {hint}");
+        }
+        return Err((address_at, reason));
+    }
+    Ok(peers)
 }
 
 impl Wrong {
@@ -220,11 +201,11 @@ impl Wrong {
     }
 }
 
-impl fmt::Display for Wrong {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { line, column, reason } = self;
-        write!(f, "{line}:{column}: {reason}")
-    }
+/// The result of a parser as `name address, …`.
+#[cfg(test)]
+fn shown(parsed: Result<Vec<Peer>, Wrong>) -> String {
+    let peers = parsed.unwrap().into_iter().map(|peer| format!("{} {}", peer.name, peer.address));
+    peers.collect::<Vec<_>>().join(", ")
 }
 
 #[cfg(test)]
@@ -232,62 +213,52 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_that_are_no_text_have_a_place() {
-        assert_eq!(
-            text(b"p1 h\n\xc3\xa4 \xff"),
-            Err(Wrong::new(2, 3, "this is not UTF-8; save the file as UTF-8"))
-        );
+    fn invalid_text_has_a_position() {
+        let wrong = Wrong::new(2, 3, "this is not UTF-8; save the file as UTF-8");
+        assert_eq!(text(b"p1 h\n\xc3\xa4 \xff"), Err(wrong));
         assert!(text(b"\xff\xfe\0\xd8").is_err());
         assert!(text(&vec![b'#'; FILE_BYTES_MAX + 1]).is_err());
     }
 
     #[test]
-    fn every_unicode_file_is_read() {
+    fn all_encodings_are_read() {
         for bytes in [&b"p1"[..], b"\xef\xbb\xbfp1", b"\xff\xfep\x001\0", b"\xfe\xff\0p\x001"] {
             assert_eq!(text(bytes).as_deref(), Ok("p1"));
         }
     }
 
     #[test]
-    fn the_content_says_which_form_a_file_has() {
+    fn format_is_detected() {
         for file in [
             "// a ring\np1 ::1 7001",
             "```json\n{\"p1\": \"[::1]:7001\"}\n```",
             "\n {'p1': '[::1]:7001'}",
             "[[\"p1\", \"::1\", 7001]]",
         ] {
-            let peers = parse(file).unwrap();
-            assert_eq!(
-                (peers[0].name.as_str(), &*peers[0].address.to_string()),
-                ("p1", "[::1]:7001")
-            );
+            assert_eq!(shown(parse(file)), "p1 [::1]:7001");
         }
         assert_eq!(parse("[::1]:7001").unwrap()[0].name.as_str(), "[::1]:7001");
         assert_eq!(parse("[a] h 1\n{b} h 2").unwrap()[1].name.as_str(), "{b}");
     }
 
     #[test]
-    fn a_missing_file_is_named() {
+    fn missing_file_is_named() {
         let error = Peers::read(Path::new("no/such/file"), None).unwrap_err();
         assert!(error.0.starts_with("no/such/file does not exist; create it"), "{}", error.0);
     }
 
     #[test]
-    fn an_unknown_name_is_answered_with_the_known_ones() {
+    fn unknown_name_lists_known_ones() {
         let list = parse("p1 a\np2 b\n").unwrap();
         let peers = Peers { file: "machines.txt".into(), list };
-        assert_eq!(
-            peers.named("p9").unwrap_err().0,
-            "\"p9\" is not in machines.txt, which lists p1, p2"
-        );
+        let Usage(error) = peers.named("p9").unwrap_err();
+        assert_eq!(error, "\"p9\" is not in machines.txt, which lists p1, p2");
         assert_eq!(peers.named("p2").unwrap().name.as_str(), "p2");
     }
 
     #[test]
-    fn a_group_has_a_limit() {
+    fn oversized_group_is_refused() {
         let many: Vec<String> = (0..=MEMBERS_MAX).map(|i| format!("p{i} h {}", i + 1)).collect();
-        let list = parse(&many.join("\n")).unwrap();
-        let peers = Peers { file: "f".into(), list };
-        assert!(peers.check_group().is_err());
+        assert!(Peers::of(parse(&many.join("\n")).unwrap()).check_group().is_err());
     }
 }

@@ -1,5 +1,6 @@
 //! Addresses as people write them: a host and a port.
 
+use crate::failure::Usage;
 use std::{
     fmt,
     net::{IpAddr, Ipv4Addr, Ipv6Addr},
@@ -11,24 +12,21 @@ pub const DEFAULT_PORT: u16 = 7464;
 /// The address of a node. Two host names may still belong to one machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Address {
-    /// The host.
     pub host: Host,
-    /// The port, never 0.
+    /// Never 0.
     pub port: u16,
 }
 
 /// A host: an address, or a name to look up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Host {
-    /// An IP address.
     Ip(IpAddr),
     /// A DNS name, in lower case.
     Dns(String),
 }
 
 impl Address {
-    /// Parses `host:port` or `host`, where an IPv6 address stands in brackets. Without a port in
-    /// the text it is `default_port`.
+    /// Parses `host:port` or `host`. An IPv6 address needs brackets.
     pub fn parse(text: &str, default_port: u16) -> Result<Self, String> {
         let (host, port) = split(text)?;
         if port.is_none() && parse_port(host).is_ok() {
@@ -38,49 +36,61 @@ impl Address {
         Ok(Self { host: Host::parse(host)?, port })
     }
 
-    /// Whether `text` says which port.
+    /// Parses the value of a command-line flag.
+    pub(crate) fn of_flag(flag: &str, text: &str) -> Result<Self, Usage> {
+        Self::parse(text, DEFAULT_PORT).map_err(|reason| Usage(format!("{flag}: {reason}")))
+    }
+
+    /// The IP address, unless the host is a DNS name.
+    pub(crate) fn ip(&self) -> Option<IpAddr> {
+        if let Host::Ip(ip) = self.host { Some(ip) } else { None }
+    }
+
+    /// Whether `text` is a valid address with a port.
+    pub(super) fn is_complete(text: &str) -> bool {
+        Self::has_port(text) && Self::parse(text, DEFAULT_PORT).is_ok()
+    }
+
+    /// Whether `text` contains a port.
     pub fn has_port(text: &str) -> bool {
         matches!(split(text), Ok((_, Some(_))))
     }
 }
 
-/// The `host:port` of a URL; other texts as they are.
-pub fn without_scheme(text: &str) -> &str {
+/// Like [`IpAddr::is_loopback`], but also true for an IPv4-mapped loopback address.
+pub(crate) fn is_loopback(ip: IpAddr) -> bool {
+    ip.to_canonical().is_loopback()
+}
+
+/// The `host:port` of a URL. Other texts are returned unchanged.
+pub(super) fn without_scheme(text: &str) -> &str {
     match text.split_once("://") {
         Some((_, rest)) => rest.split('/').next().unwrap_or(rest),
         None => text,
     }
 }
 
-/// Splits `host:port`, leaving the brackets to the host.
+/// Splits `host:port`. The host keeps its brackets.
 fn split(text: &str) -> Result<(&str, Option<&str>), String> {
-    let colon = if text.starts_with('[') {
-        let Some(end) = text.find(']') else {
-            return Err(format!("{text:?} has no closing bracket"));
-        };
-        match &text[end + 1..] {
-            "" => None,
-            rest if rest.starts_with(':') => Some(end + 1),
-            rest => {
-                return Err(format!("unexpected {rest:?} after the bracket; write [address]:port"));
-            }
-        }
+    let host_end = if text.starts_with('[') {
+        text.find(']').ok_or_else(|| format!("{text:?} has no closing bracket"))? + 1
+    } else if text.matches(':').count() > 1 {
+        return Err(format!(
+            "{text:?} has several colons; put an IPv6 address in brackets, like [::1]:7001"
+        ));
     } else {
-        if text.matches(':').count() > 1 {
-            return Err(format!(
-                "{text:?} has several colons; put an IPv6 address in brackets, like [::1]:7001"
-            ));
-        }
-        text.find(':')
+        text.find(':').unwrap_or(text.len())
     };
-    Ok(match colon {
-        Some(at) => (&text[..at], Some(&text[at + 1..])),
-        None => (text, None),
-    })
+    let (host, rest) = text.split_at(host_end);
+    match rest.strip_prefix(':') {
+        None if !rest.is_empty() => {
+            Err(format!("unexpected {rest:?} after the bracket; write [address]:port"))
+        }
+        port => Ok((host, port)),
+    }
 }
 
-/// Parses a port.
-pub fn parse_port(text: &str) -> Result<u16, String> {
+pub(super) fn parse_port(text: &str) -> Result<u16, String> {
     let digits = !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
     match text.parse() {
         Ok(port @ 1..) if digits => Ok(port),
@@ -109,6 +119,11 @@ impl Host {
             return Ok(Self::Ip(ip.into()));
         }
         dns(text).map(Self::Dns)
+    }
+
+    /// Parses a host whose port is given separately, so that an IPv6 address needs no brackets.
+    pub(super) fn parse_column(text: &str) -> Result<Self, String> {
+        text.parse::<Ipv6Addr>().map(|ip| Self::Ip(ip.into())).or_else(|_| Self::parse(text))
     }
 }
 
@@ -157,7 +172,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_way_to_write_an_address() {
+    fn valid_addresses_are_parsed() {
         for (text, shown) in [
             ("127.0.0.1:7001", "127.0.0.1:7001"),
             ("127.0.0.1", "127.0.0.1:7464"),
@@ -175,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn every_malformed_address_has_its_reason() {
+    fn invalid_addresses_are_explained() {
         for (text, reason) in [
             ("", "the host is missing"),
             (":7001", "the host is missing"),

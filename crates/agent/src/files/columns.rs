@@ -1,4 +1,4 @@
-//! Which column of a title line, or field of a JSON object, holds the name, the address and the port.
+//! Finds the name, address and port among the columns of a header or the fields of a JSON object.
 
 /// Labels of names, the most specific first.
 const NAMES: [&str; 8] = ["name", "node", "peer", "machine", "id", "nome", "nom", "nombre"];
@@ -21,10 +21,10 @@ const ADDRESSES: [&str; 16] = [
     "url",
     "uri",
 ];
-/// Labels of addresses that also name a machine when an address stands beside them.
+/// Address labels that mean the name if there is another address column.
 const HOSTS: [&str; 2] = ["host", "hostname"];
 
-/// Positions of the labels that are known.
+/// The indexes of the recognized labels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Columns {
     pub(super) name: Option<usize>,
@@ -33,9 +33,9 @@ pub(super) struct Columns {
 }
 
 impl Columns {
-    /// Finds the columns by their labels, whatever their letter case.
+    /// Finds the columns by their labels, ignoring case and punctuation.
     pub(super) fn find<'a>(labels: impl IntoIterator<Item = &'a str>) -> Self {
-        let labels: Vec<String> = labels.into_iter().map(plain).collect();
+        let labels: Vec<String> = labels.into_iter().map(normalized).collect();
         let find = |wanted: &[&str]| {
             wanted.iter().find_map(|wanted| labels.iter().position(|label| label == wanted))
         };
@@ -53,8 +53,8 @@ impl Columns {
     }
 }
 
-/// "IP-Address" and `ip_address` are the same label.
-fn plain(label: &str) -> String {
+/// Makes "IP-Address" and `ip_address` the same label.
+fn normalized(label: &str) -> String {
     let letters = label.chars().filter(|c| c.is_alphanumeric());
     letters.flat_map(char::to_lowercase).collect()
 }
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn labels_are_found_in_every_spelling() {
+    fn label_variants_are_found() {
         let find = |labels: &str| {
             let Columns { name, address, port } = Columns::find(labels.split(','));
             (name, address, port)

@@ -1,11 +1,12 @@
-//! JSON that lists nodes: a list of objects or addresses, or an object with a name for each address,
-//! alone or inside another object.
+//! Parses JSON that lists nodes: a list of objects or addresses, or a map from names to addresses.
+//! Either may be nested in another object.
 
 use super::{
-    Part, Peer, Seen, Wrong,
+    Peer, Wrong,
     address::{Address, DEFAULT_PORT, Host, parse_port, without_scheme},
     columns::Columns,
     repair::{QUOTES, repaired},
+    without_duplicates,
 };
 use roundelay::Name;
 use serde::{
@@ -13,36 +14,40 @@ use serde::{
     de::{MapAccess, Visitor},
 };
 use serde_json::value::RawValue;
-use std::{fmt, net::Ipv6Addr};
+use std::fmt;
 
 const SHAPES: &str = "write [{\"name\": \"p1\", \"host\": \"127.0.0.1\", \"port\": 7001}] or {\"p1\": \"127.0.0.1:7001\"}";
-/// The field of an object that holds the list, if several could.
+/// The preferred keys of the list, if an object has several candidates.
 const LISTS: [&str; 6] = ["peers", "nodes", "machines", "members", "hosts", "servers"];
 
 /// A key and its value.
 type Field<'a> = (&'a RawValue, &'a RawValue);
 
-/// An object, in the order of the file and with what stands in it twice.
+/// The fields of an object in the order of the file, including duplicates.
 struct Fields<'a>(Vec<Field<'a>>);
 
-/// A peer, and where in the text its parts begin.
-struct Entry {
-    peer: Peer,
-    name_byte: usize,
-    address_byte: usize,
+/// Positions are byte offsets.
+type Entry = super::Entry<usize>;
+
+/// The top level of a JSON value.
+enum Shape<'a> {
+    Text,
+    List(Vec<&'a RawValue>),
+    Object(Vec<Field<'a>>),
+    Other,
 }
 
-/// The fields that say which node it is and where.
+/// The fields that describe a node.
 struct Parts<'a> {
     name: Option<&'a RawValue>,
     host: Option<&'a RawValue>,
     port: Option<&'a RawValue>,
 }
 
-/// The text, to find the places of its values.
+/// The text of the file, for the positions of errors.
 struct Source<'a> {
     original: &'a str,
-    /// What is parsed. Its bytes have the same places.
+    /// The repaired text. Its bytes have the same offsets.
     json: &'a str,
 }
 
@@ -55,172 +60,129 @@ pub(super) fn parse(text: &str) -> Result<Vec<Peer>, Wrong> {
     if entries.is_empty() {
         return Err(source.wrong(whole, format!("the file lists no nodes; {SHAPES}")));
     }
-    let mut seen = Seen::default();
-    for entry in &entries {
-        seen.add(&entry.peer).map_err(|(part, reason)| {
-            let byte = match part {
-                Part::Name => entry.name_byte,
-                Part::Address => entry.address_byte,
-            };
-            Wrong::at(text, byte, reason)
-        })?;
-    }
-    Ok(entries.into_iter().map(|entry| entry.peer).collect())
+    without_duplicates(entries).map_err(|(offset, reason)| Wrong::at(text, offset, reason))
 }
 
 impl<'a> Source<'a> {
-    /// The value that lists the nodes: the whole, or one of its fields.
+    /// The value that lists the nodes: the whole document, or one of its fields.
     fn list(&self, whole: &'a RawValue) -> Result<&'a RawValue, Wrong> {
-        if !whole.get().starts_with('{') {
-            return Ok(whole);
-        }
-        let Fields(fields) = self.decode(whole, "an object")?;
+        let Shape::Object(fields) = self.shape(whole)? else { return Ok(whole) };
         let mut lists = Vec::new();
         for (key, value) in fields {
             if self.is_address(value)? {
-                // A list beside it is no address, which the error says.
+                // The document is a map of nodes, so a list in it is reported as a bad address.
                 return Ok(whole);
             }
             if self.is_list(value)? {
                 lists.push((self.decode::<String>(key, "text")?.to_lowercase(), value));
             }
         }
-        let named = lists.iter().find(|(key, _)| LISTS.contains(&key.as_str()));
-        match (named.or(lists.first()), lists.len()) {
-            (None, _) => Ok(whole),
-            (Some((_, list)), 1) => Ok(list),
-            (Some((_, list)), _) if named.is_some() => Ok(list),
-            (Some((_, list)), _) => {
+        match (lists.iter().find(|(key, _)| LISTS.contains(&key.as_str())), &*lists) {
+            (Some((_, list)), _) | (None, [(_, list)]) => Ok(list),
+            (None, []) => Ok(whole),
+            (None, [(_, first), ..]) => {
                 let keys: Vec<&str> = lists.iter().map(|(key, _)| key.as_str()).collect();
-                let reason = format!(
-                    "{} could each be the list of nodes; call the right one \"peers\"",
-                    keys.join(", ")
-                );
-                Err(self.wrong(list, reason))
+                let text = "could each be the list of nodes; call the right one \"peers\"";
+                Err(self.wrong(first, format!("{} {text}", keys.join(", "))))
             }
         }
     }
 
     /// Whether a field is the address of a node.
     fn is_address(&self, value: &'a RawValue) -> Result<bool, Wrong> {
-        Ok(match value.get().as_bytes()[0] {
-            b'"' => {
-                let text: String = self.decode(value, "text")?;
-                let place = without_scheme(&text);
-                Address::has_port(place) && Address::parse(place, DEFAULT_PORT).is_ok()
-            }
-            b'[' => {
-                let items: Vec<&RawValue> = self.decode(value, "a list")?;
+        Ok(match self.shape(value)? {
+            Shape::Text => Address::is_complete(without_scheme(&self.text(value, "text")?)),
+            Shape::List(items) => {
                 matches!(*items, [host, port] if host.get().starts_with('"') && parse_port(port.get()).is_ok())
             }
-            b'{' => {
-                let Fields(fields) = self.decode(value, "an object")?;
-                self.parts(&fields)?.host.is_some()
-            }
-            _ => false,
+            Shape::Object(fields) => self.parts(&fields)?.host.is_some(),
+            Shape::Other => false,
         })
     }
 
     /// Whether a field holds nodes, and not the address of one.
     fn is_list(&self, value: &'a RawValue) -> Result<bool, Wrong> {
-        match value.get().as_bytes()[0] {
-            b'[' => {
-                let items: Vec<&RawValue> = self.decode(value, "a list")?;
-                // ["127.0.0.1", 7001] is an address.
-                Ok(!items.iter().any(|item| item.get().starts_with(|c: char| c.is_ascii_digit())))
-            }
-            b'{' => {
-                let Fields(fields) = self.decode(value, "an object")?;
+        let is_number = |item: &&RawValue| item.get().starts_with(|c: char| c.is_ascii_digit());
+        Ok(match self.shape(value)? {
+            // ["127.0.0.1", 7001] is an address.
+            Shape::List(items) => !items.iter().any(is_number),
+            Shape::Object(fields) => {
                 let Parts { host, port, .. } = self.parts(&fields)?;
-                Ok(host.is_none() && port.is_none() && !fields.is_empty())
+                host.is_none() && port.is_none() && !fields.is_empty()
             }
-            _ => Ok(false),
-        }
+            Shape::Text | Shape::Other => false,
+        })
     }
 
     fn entries(&self, list: &'a RawValue) -> Result<Vec<Entry>, Wrong> {
-        match list.get().as_bytes()[0] {
-            b'[' => {
-                let items: Vec<&RawValue> = self.decode(list, "a list")?;
-                items.into_iter().map(|item| self.listed(item)).collect()
-            }
-            b'{' => {
-                let Fields(fields) = self.decode(list, "an object")?;
-                fields.into_iter().map(|(key, value)| self.keyed(key, value)).collect()
-            }
+        match self.shape(list)? {
+            Shape::List(items) => items.into_iter().map(|item| self.list_entry(item)).collect(),
+            Shape::Object(fields) => fields.into_iter().map(|it| self.map_entry(it)).collect(),
             _ => Err(self.wrong(list, format!("this is not a list of nodes; {SHAPES}"))),
         }
     }
 
     /// An entry of a list: an object, an address, or `[name, host, port]`.
-    fn listed(&self, item: &'a RawValue) -> Result<Entry, Wrong> {
-        let (name, host, port) = match item.get().as_bytes()[0] {
-            b'"' => (None, item, None),
-            b'[' => match *self.decode::<Vec<&RawValue>>(item, "a list")? {
+    fn list_entry(&self, item: &'a RawValue) -> Result<Entry, Wrong> {
+        let (name, host, port) = match self.shape(item)? {
+            Shape::Text => (None, item, None),
+            Shape::List(items) => match *items {
                 [name, host, port] => (Some(name), host, Some(port)),
                 [host, port] if parse_port(unquoted(port)).is_ok() => (None, host, Some(port)),
                 [name, host] => (Some(name), host, None),
                 _ => return Err(self.wrong(item, format!("this is not a node; {SHAPES}"))),
             },
-            b'{' => {
-                let Fields(fields) = self.decode(item, "an object")?;
-                let Parts { name, host, port } = self.parts(&fields)?;
-                if let ([(key, value)], None) = (&*fields, host) {
-                    return self.keyed(key, value);
-                }
-                let Some(host) = host else { return Err(self.missing(item, "host")) };
-                (name, host, port)
-            }
-            _ => {
-                let reason =
-                    format!("this is not an object with \"name\", \"host\" and \"port\"; {SHAPES}");
-                return Err(self.wrong(item, reason));
+            Shape::Object(fields) => match (self.parts(&fields)?, &*fields) {
+                (Parts { name, host: Some(host), port }, _) => (name, host, port),
+                (_, [field]) => return self.map_entry(*field),
+                _ => return Err(self.missing(item, "host")),
+            },
+            Shape::Other => {
+                let reason = "this is not an object with \"name\", \"host\" and \"port\"";
+                return Err(self.wrong(item, format!("{reason}; {SHAPES}")));
             }
         };
         let address = self.address(item, host, port)?;
-        let peer_name = match name {
+        let (name_at, address_at) = (self.offset(name.unwrap_or(host)), self.offset(host));
+        let name = match name {
             Some(name) => self.name(name)?,
-            None => Name::new(&address.to_string())
-                .map_err(|error| self.wrong(host, error.to_string()))?,
+            None => {
+                Name::new(&address.to_string()).map_err(|it| self.wrong(host, it.to_string()))?
+            }
         };
-        Ok(Entry {
-            peer: Peer { name: peer_name, address },
-            name_byte: self.byte(name.unwrap_or(host)),
-            address_byte: self.byte(host),
-        })
+        Ok(Entry { peer: Peer { name, address }, name_at, address_at })
     }
 
-    /// An entry of an object: a name, and `"host:port"`, `{"host", "port"}` or `["host", port]`.
-    fn keyed(&self, key: &'a RawValue, value: &'a RawValue) -> Result<Entry, Wrong> {
+    /// An entry of a map: a name, and `"host:port"`, `{"host", "port"}` or `["host", port]`.
+    fn map_entry(&self, (key, value): Field<'a>) -> Result<Entry, Wrong> {
         let name = self.name(key)?;
-        let address = match value.get().as_bytes()[0] {
-            b'"' => self.address(value, value, None)?,
-            b'{' => {
-                let Fields(fields) = self.decode(value, "an object")?;
+        let (host, port) = match self.shape(value)? {
+            Shape::Text => (value, None),
+            Shape::List(items) if items.len() == 2 => (items[0], Some(items[1])),
+            Shape::Object(fields) => {
                 let Parts { host, port, .. } = self.parts(&fields)?;
-                let Some(host) = host else { return Err(self.missing(value, "host")) };
-                self.address(value, host, port)?
+                (host.ok_or_else(|| self.missing(value, "host"))?, port)
             }
-            first => {
-                let parts: Vec<&RawValue> =
-                    if first == b'[' { self.decode(value, "a list")? } else { Vec::new() };
-                let [host, port] = *parts else {
-                    let reason = format!(
-                        "the address of {name} must be \"host:port\"; write \"{name}\": \"127.0.0.1:7001\""
-                    );
-                    return Err(self.wrong(value, reason));
-                };
-                self.address(value, host, Some(port))?
+            _ => {
+                let hint = format!("write \"{name}\": \"127.0.0.1:7001\"");
+                let reason = format!("the address of {name} must be \"host:port\"; {hint}");
+                return Err(self.wrong(value, reason));
             }
         };
-        Ok(Entry {
-            peer: Peer { name, address },
-            name_byte: self.byte(key),
-            address_byte: self.byte(value),
+        let peer = Peer { name, address: self.address(value, host, port)? };
+        Ok(Entry { peer, name_at: self.offset(key), address_at: self.offset(value) })
+    }
+
+    fn shape(&self, value: &'a RawValue) -> Result<Shape<'a>, Wrong> {
+        Ok(match value.get().as_bytes()[0] {
+            b'"' => Shape::Text,
+            b'[' => Shape::List(self.decode(value, "a list")?),
+            b'{' => Shape::Object(self.decode::<Fields<'a>>(value, "an object")?.0),
+            _ => Shape::Other,
         })
     }
 
-    /// The fields of a node by their labels. Further ones mean nothing here.
+    /// Finds the fields of a node by their labels, and ignores all others.
     fn parts(&self, fields: &[Field<'a>]) -> Result<Parts<'a>, Wrong> {
         let mut labels: Vec<String> = Vec::new();
         for (key, _) in fields {
@@ -239,24 +201,21 @@ impl<'a> Source<'a> {
         self.wrong(object, format!("{field:?} is missing; {SHAPES}"))
     }
 
-    /// A name; some courses number their nodes.
+    /// Parses a name, which may also be a number.
     fn name(&self, value: &'a RawValue) -> Result<Name, Wrong> {
-        let text = if value.get().bytes().all(|byte| byte.is_ascii_digit()) {
+        let text = if value.get().bytes().all(|offset| offset.is_ascii_digit()) {
             value.get().to_owned()
         } else {
             self.text(value, "the name")?
         };
         Name::new(&text).map_err(|error| {
             let fixed = text.split([' ', ',']).collect::<Vec<_>>().join("-");
-            let hint = match Name::new(&fixed) {
-                Ok(fixed) => format!("; write \"{fixed}\""),
-                Err(_) => String::new(),
-            };
+            let hint = Name::new(&fixed).map(|it| format!("; write \"{it}\"")).unwrap_or_default();
             self.wrong(value, format!("{error}{hint}"))
         })
     }
 
-    /// The address of `node`, whose port has a field of its own or stands behind the host.
+    /// The address of `node`. Without a `port` field, the host must include the port.
     fn address(
         &self,
         node: &'a RawValue,
@@ -275,23 +234,13 @@ impl<'a> Source<'a> {
             }
             return Address::parse(place, DEFAULT_PORT).map_err(|error| self.wrong(host, error));
         };
-        // In a field of its own an IPv6 address needs no brackets.
-        let parsed = match place.parse::<Ipv6Addr>() {
-            Ok(ip) => Ok(Host::Ip(ip.into())),
-            Err(_) if !place.starts_with('[') && Address::has_port(place) => {
-                Err(format!("{text:?} contains a port; move it to \"port\""))
-            }
-            Err(_) => Host::parse(place),
-        };
-        let host = parsed.map_err(|error| self.wrong(host, error))?;
-        let port = parse_port(unquoted(port)).map_err(|_| {
-            let reason = format!(
-                "{} is not a port; use a number from 1 to 65535, such as \"port\": 7001",
-                port.get()
-            );
-            self.wrong(port, reason)
-        })?;
-        Ok(Address { host, port })
+        if !place.starts_with('[') && Address::has_port(place) {
+            return Err(self.wrong(host, format!("{text:?} contains a port; move it to \"port\"")));
+        }
+        let host = Host::parse_column(place).map_err(|error| self.wrong(host, error))?;
+        let hint = "use a number from 1 to 65535, such as \"port\": 7001";
+        let invalid = |_| self.wrong(port, format!("{} is not a port; {hint}", port.get()));
+        Ok(Address { host, port: parse_port(unquoted(port)).map_err(invalid)? })
     }
 
     fn text(&self, value: &'a RawValue, what: &str) -> Result<String, Wrong> {
@@ -302,38 +251,38 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// Decodes a value whose syntax has been checked; what fails is its text, or its depth.
+    /// Decodes a value. Its syntax is valid, so only a bad escape or too much nesting fails.
     fn decode<T: Deserialize<'a>>(&self, value: &'a RawValue, what: &str) -> Result<T, Wrong> {
         serde_json::from_str(value.get())
             .map_err(|error| self.wrong(value, format!("this is not {what}: {error}")))
     }
 
-    /// Where in the text a value begins: it is a part of it.
-    fn byte(&self, value: &RawValue) -> usize {
+    /// The byte offset of a value, which borrows from the text.
+    fn offset(&self, value: &RawValue) -> usize {
         value.get().as_ptr() as usize - self.json.as_ptr() as usize
     }
 
     fn wrong(&self, value: &RawValue, reason: impl Into<String>) -> Wrong {
-        Wrong::at(self.original, self.byte(value), reason)
+        Wrong::at(self.original, self.offset(value), reason)
     }
 
-    /// An error of the parser, which counts columns in bytes, and from 0 at the end of the text.
+    /// Converts a syntax error. The parser counts columns in bytes, and may report column 0.
     fn syntax(&self, error: &serde_json::Error) -> Wrong {
         let text = error.to_string();
-        // The place is printed before the reason already.
+        // `Wrong` prints the position itself.
         let reason = text.split(" at line ").next().unwrap_or(&text);
         let before = self.json.split_inclusive('\n').take(error.line().saturating_sub(1));
         let start: usize = before.map(str::len).sum();
         let line = self.json[start..].lines().next().unwrap_or_default();
-        let byte = start + error.column().saturating_sub(1).min(line.len());
-        if self.json[byte..].starts_with(QUOTES) {
-            return Wrong::at(self.original, byte, "the closing quote is missing in this line");
+        let offset = start + error.column().saturating_sub(1).min(line.len());
+        if self.json[offset..].starts_with(QUOTES) {
+            return Wrong::at(self.original, offset, "the closing quote is missing in this line");
         }
-        Wrong::at(self.original, byte, format!("this is not JSON: {reason}"))
+        Wrong::at(self.original, offset, format!("this is not JSON: {reason}"))
     }
 }
 
-/// A number, with quotes around it or not; spreadsheets also write it as `7001.0`.
+/// Removes the quotes around a number, and the `.0` that spreadsheets append.
 fn unquoted(value: &RawValue) -> &str {
     let text = value.get().trim_matches('"').trim();
     text.strip_suffix(".0").unwrap_or(text)
@@ -367,39 +316,24 @@ impl<'de> Deserialize<'de> for Fields<'de> {
 mod tests {
     use super::*;
 
-    fn shown(text: &str) -> Vec<String> {
-        let peers = parse(text).unwrap();
-        peers.iter().map(|peer| format!("{} {}", peer.name, peer.address)).collect()
+    use crate::files::shown;
+
+    #[test]
+    fn lists_and_maps_are_parsed() {
+        for text in [
+            r#" [{"name": "p2", "host": "127.0.0.1", "port": 7002},
+                 {"port": 7001, "host": "localhost", "name": "p1"}] "#,
+            r#"{"p2": "127.0.0.1:7002", "p1": "localhost:7001"}"#,
+            r#"{"p2": {"host": "127.0.0.1", "port": 7002}, "p1": {"host": "localhost", "port": 7001}}"#,
+        ] {
+            assert_eq!(shown(parse(text)), "p2 127.0.0.1:7002, p1 localhost:7001", "{text}");
+        }
+        let ipv6 = r#"{"a": {"host": "::1", "port": 1}, "b": {"host": "[::1]", "port": 2}, "\u0063": "[::1]:3"}"#;
+        assert_eq!(shown(parse(ipv6)), "a [::1]:1, b [::1]:2, c [::1]:3");
     }
 
     #[test]
-    fn every_shape_of_the_file() {
-        let same = ["p2 127.0.0.1:7002", "p1 localhost:7001"];
-        assert_eq!(
-            shown(
-                r#" [{"name": "p2", "host": "127.0.0.1", "port": 7002},
-                     {"port": 7001, "host": "localhost", "name": "p1"}] "#
-            ),
-            same
-        );
-        assert_eq!(shown(r#"{"p2": "127.0.0.1:7002", "p1": "localhost:7001"}"#), same);
-        assert_eq!(
-            shown(
-                r#"{"p2": {"host": "127.0.0.1", "port": 7002}, "p1": {"host": "localhost", "port": 7001}}"#
-            ),
-            same
-        );
-        assert_eq!(
-            shown(
-                r#"{"a": {"host": "::1", "port": 1}, "b": {"host": "[::1]", "port": 2}, "\u0063": "[::1]:3"}"#
-            ),
-            ["a [::1]:1", "b [::1]:2", "c [::1]:3"]
-        );
-    }
-
-    #[test]
-    fn every_spelling_of_the_fields() {
-        let same = ["p1 127.0.0.1:7001", "p2 localhost:7002"];
+    fn field_variants_are_parsed() {
         for text in [
             r#"[{"id": "p1", "addr": "127.0.0.1:7001"}, {"id": "p2", "addr": "localhost:7002"}]"#,
             r#"[{"Name": "p1", "IP": "127.0.0.1", "Port": "7001"},
@@ -414,21 +348,17 @@ mod tests {
             r#"[["p1", "127.0.0.1", 7001], ["p2", "localhost:7002"]]"#,
             r#"[{"p1": "127.0.0.1:7001"}, {"p2": "localhost:7002"}]"#,
             "{“p1”: “127.0.0.1:7001”, “p2”: “localhost:7002”}",
-            "{'p1': '127.0.0.1:7001', # the first\n 'p2': '127.0.0.1:7002',}",
+            "{'p1': '127.0.0.1:7001', # the first\n 'p2': 'localhost:7002',}",
         ] {
-            let shown = shown(text);
-            assert_eq!(shown[0], same[0], "{text}");
-            assert!(shown.len() == 2 && shown[1].replace("127.0.0.1", "localhost") == same[1]);
+            assert_eq!(shown(parse(text)), "p1 127.0.0.1:7001, p2 localhost:7002", "{text}");
         }
-        assert_eq!(
-            shown(r#"["127.0.0.1:7001", "[::1]:7002"]"#),
-            ["127.0.0.1:7001 127.0.0.1:7001", "[::1]:7002 [::1]:7002"]
-        );
-        assert_eq!(shown(r#"[{"id": 1, "host": "h", "port": 1}]"#), ["1 h:1"]);
+        let nameless = shown(parse(r#"["127.0.0.1:7001", "[::1]:7002"]"#));
+        assert_eq!(nameless, "127.0.0.1:7001 127.0.0.1:7001, [::1]:7002 [::1]:7002");
+        assert_eq!(shown(parse(r#"[{"id": 1, "host": "h", "port": 1}]"#)), "1 h:1");
     }
 
     #[test]
-    fn every_malformed_file_has_its_place_and_reason() {
+    fn errors_have_position_and_reason() {
         for (text, line, column, reason) in [
             ("[", 1, 1, "not JSON"),
             ("{\"p1\": \"h:1\"}\n x", 2, 2, "not JSON"),
@@ -437,12 +367,7 @@ mod tests {
             ("{\"p1\": \"h:1\"\n \"p2\" 3}", 2, 7, "not JSON"),
             ("{\"a\": [\"h:1\"], \"b\": [\"h:2\"]}", 1, 7, "call the right one \"peers\""),
             ("{\"p1\": \"h:1\", \"more\": [\"h:2\"]}", 1, 23, "the address of more must be"),
-            (
-                "{\"more\": [\"h:2\"], \"p1\": {\"ip\": \"h\"}}",
-                1,
-                10,
-                "the address of more must be",
-            ),
+            (r#"{"more": ["h:2"], "p1": {"ip": "h"}}"#, 1, 10, "the address of more must be"),
             ("{'p1': 'h:7001\n 'p2': 'h:7002'}", 1, 8, "closing quote is missing"),
             ("{'p1': 'h:7001', 'p2': ‘h:7002\n}", 1, 24, "closing quote is missing"),
             ("{\"p1\": \"h:7001\n}", 1, 14, "not JSON"),
@@ -477,6 +402,6 @@ mod tests {
             assert_eq!((wrong.line, wrong.column), (line, column), "{text:?}: {wrong}");
             assert!(wrong.reason.contains(reason), "{text:?}: {wrong}");
         }
-        assert!(parse(&"[".repeat(100_000)).is_err(), "no stack is deep enough for some files");
+        assert!(parse(&"[".repeat(100_000)).is_err(), "deep nesting is refused");
     }
 }

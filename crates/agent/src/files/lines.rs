@@ -1,20 +1,20 @@
-//! A text with one node per line: `name host port`, `name host:port` or `name host`, and the other
-//! orders and separators that people, Windows and spreadsheets write.
+//! Parses a text with one node per line: `name host port`, `name host:port` or `name host`. It also
+//! accepts other orders and separators, such as those of spreadsheets and `/etc/hosts`.
 
 use super::{
-    Part, Peer, Seen, Wrong,
+    Peer, Wrong,
     address::{Address, DEFAULT_PORT, Host, parse_port, without_scheme},
     columns::Columns,
-    is_remark,
+    is_comment, without_duplicates,
 };
 use roundelay::Name;
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::IpAddr;
 
 /// Quotes that spreadsheets and word processors put around a value.
 const QUOTES: [char; 12] = ['"', '\'', '`', '“', '”', '„', '‟', '‘', '’', '‚', '«', '»'];
 
-/// A title line is one of the first lines.
-const HEADING_MAX: usize = 5;
+/// A header must be among this many first lines.
+const HEADER_LINE_MAX: usize = 5;
 
 /// Characters that editors leave at the start of a line.
 const INVISIBLE: [char; 2] = ['\u{feff}', '\u{200b}'];
@@ -26,7 +26,7 @@ struct Word<'a> {
     column: usize,
 }
 
-/// A line with something in it.
+/// A line that is not empty.
 struct Line<'a> {
     /// Counted from 1.
     number: usize,
@@ -34,112 +34,104 @@ struct Line<'a> {
     content: &'a str,
 }
 
-/// A peer, and where it was found.
-struct Entry {
-    peer: Peer,
-    line: usize,
-    name_column: usize,
-    host_column: usize,
+/// Positions are a line and a column.
+type Entry = super::Entry<(usize, usize)>;
+
+impl Line<'_> {
+    fn wrong(&self, word: &Word<'_>, reason: String) -> Wrong {
+        Wrong::new(self.number, word.column, reason)
+    }
+
+    fn entry(&self, peer: Peer, name: &Word<'_>, host: &Word<'_>) -> Entry {
+        Entry { peer, name_at: (self.number, name.column), address_at: (self.number, host.column) }
+    }
 }
 
 /// Parses a text with one node per line. `own` is the name of this node, if it is known.
 pub(super) fn parse(text: &str, own: Option<&str>) -> Result<Vec<Peer>, Wrong> {
     // Spreadsheets on old Macs end lines with `\r` alone; `lines` takes the `\r` of `\r\n` off.
-    let is_old_mac = !text.contains('\n');
-    let unix = if is_old_mac { text.replace('\r', "\n") } else { String::new() };
-    let text = if is_old_mac { &unix } else { text };
+    let text = if text.contains('\n') { text } else { &text.replace('\r', "\n") };
     let lines = text.lines().enumerate().map(|(index, line)| Line {
         number: index + 1,
         content: line.split('#').next().unwrap_or_default(),
     });
     // Excel begins some files with the separator, as `sep=;`.
     let is_node = |line: &Line<'_>| {
-        let is_other = is_remark(line.content) || line.content.starts_with("sep=");
-        !words(line.content).is_empty() && (!is_other || was_node(line.content))
+        let is_other = is_comment(line.content) || line.content.starts_with("sep=");
+        !words(line.content).is_empty() && (!is_other || is_legacy_node(line.content))
     };
     let lines: Vec<Line<'_>> = lines.filter(is_node).collect();
-    let (title, lines) = split_title(&lines[heading(&lines)..], own);
+    let (header, lines) = split_header(&lines[caption_lines(&lines)..], own);
     if lines.is_empty() {
         let reason = "the file lists no nodes; write one \"name host port\" per line, such as \
                       p1 127.0.0.1 7001";
         return Err(Wrong::new(1, 1, reason));
     }
-    let keeps = keeps_names(lines, own);
-    let entries = lines.iter().map(|line| match &title {
-        Some(title) => title.read(line, keeps),
-        None => read(line, keeps),
+    let is_legacy = keeps_legacy_names(lines, own);
+    let entries = lines.iter().map(|line| match &header {
+        Some(header) => header.read(line, is_legacy),
+        None => read(line, is_legacy),
     });
-    let entries = entries.collect::<Result<Vec<Entry>, Wrong>>()?;
-    let mut seen = Seen::default();
-    for entry in &entries {
-        seen.add(&entry.peer).map_err(|(part, reason)| {
-            let column = match part {
-                Part::Name => entry.name_column,
-                Part::Address => entry.host_column,
-            };
-            Wrong::new(entry.line, column, reason)
-        })?;
-    }
-    Ok(entries.into_iter().map(|entry| entry.peer).collect())
+    without_duplicates(entries.collect::<Result<_, _>>()?)
+        .map_err(|((line, column), reason)| Wrong::new(line, column, reason))
 }
 
-/// A title line.
-struct Title<'a> {
-    /// What separates the columns; blanks if there is no such character.
+/// A line with the labels of the columns.
+struct Header<'a> {
+    /// None if blanks separate the columns.
     separator: Option<char>,
     labels: Vec<Word<'a>>,
     columns: Columns,
 }
 
-/// How many lines stand above a title line, as the name of a table does in spreadsheets. The first release refused such files.
-fn heading(lines: &[Line<'_>]) -> usize {
-    let has_value = |line: &Line<'_>| {
-        words(line.content).iter().any(|it| is_address(it.text) || port(it.text).is_ok())
-    };
-    let is_title = |at: &usize| {
-        released(&lines[*at]).is_none()
-            && split_title(&lines[*at..], None).0.is_some()
+/// The number of lines above the header, such as the caption of a spreadsheet. The first release
+/// refused such files, so no meaning changes.
+fn caption_lines(lines: &[Line<'_>]) -> usize {
+    let has_value = |line: &Line<'_>| words(line.content).iter().any(is_value);
+    let is_header = |at: &usize| {
+        read_legacy(&lines[*at]).is_none()
+            && split_header(&lines[*at..], None).0.is_some()
             && !lines[..*at].iter().any(has_value)
     };
-    (1..lines.len().min(HEADING_MAX)).find(is_title).unwrap_or(0)
+    (1..lines.len().min(HEADER_LINE_MAX)).find(is_header).unwrap_or(0)
 }
 
-/// Takes a title line off the top. Only known labels make a title, since `ana ana.local laptop` is a mistyped
-/// node. `node host` was a node in the first release and stays one, but nobody calls a node or its host `name` or `port`.
-fn split_title<'a, 'b>(
+/// Splits off the header. Only known labels make one, because `ana ana.local laptop` is a mistyped
+/// node. `node host` stays a node as in the first release, but `name` and `port` are always labels.
+fn split_header<'a, 'b>(
     lines: &'b [Line<'a>],
     own: Option<&str>,
-) -> (Option<Title<'a>>, &'b [Line<'a>]) {
+) -> (Option<Header<'a>>, &'b [Line<'a>]) {
     if let [first, others @ ..] = lines {
         let separator = first.content.chars().find(|c| [';', '\t', ','].contains(c));
         let labels = cells(first.content, separator);
         let columns = Columns::find(labels.iter().map(|word| word.text));
         let is_labeled = columns.address.is_some() && (columns.name.or(columns.port)).is_some();
-        let has_value = labels.iter().any(|word| is_address(word.text) || port(word.text).is_ok());
-        let is_node = released(first).is_some_and(|node| {
-            let is_sure = |word: &Word<'_>| {
+        let is_node = read_legacy(first).is_some_and(|node| {
+            let is_reserved = |word: &Word<'_>| {
                 ["name", "port"].iter().any(|label| word.text.eq_ignore_ascii_case(label))
             };
-            others.is_empty() || own == Some(node.peer.name.as_str()) || !labels.iter().any(is_sure)
+            others.is_empty()
+                || own == Some(node.peer.name.as_str())
+                || !labels.iter().any(is_reserved)
         });
-        if is_labeled && !has_value && !is_node {
-            return (Some(Title { separator, labels, columns }), others);
+        if is_labeled && !labels.iter().any(is_value) && !is_node {
+            return (Some(Header { separator, labels, columns }), others);
         }
     }
     (None, lines)
 }
 
-impl Title<'_> {
-    /// Reads a line by the columns of the title.
-    fn read(&self, line: &Line<'_>, keeps: bool) -> Result<Entry, Wrong> {
+impl Header<'_> {
+    /// Reads a line by the columns of the header.
+    fn read(&self, line: &Line<'_>, is_legacy: bool) -> Result<Entry, Wrong> {
         let cells = cells(line.content, self.separator);
         let cell = |column: Option<usize>| {
             column.and_then(|column| cells.get(column)).filter(|cell| !cell.text.is_empty())
         };
-        let Some(host) = cell(self.columns.address) else { return read(line, keeps) };
+        let Some(host) = cell(self.columns.address) else { return read(line, is_legacy) };
         if let (Some(_), None) = (self.columns.name, cell(self.columns.name)) {
-            let reason = format!("the name of {} is missing", host.text);
-            return Err(Wrong::new(line.number, host.column, reason));
+            return Err(line.wrong(host, format!("the name of {} is missing", host.text)));
         }
         let port = match self.columns.port {
             None if !Address::has_port(without_scheme(host.text)) => {
@@ -150,7 +142,7 @@ impl Title<'_> {
         entry(line, cell(self.columns.name).copied(), *host, port)
     }
 
-    /// Finds the port in a column that the title does not simply call `port`.
+    /// Finds the port in a column whose label is not exactly `port`.
     fn find_port<'a>(
         &self,
         line: &Line<'_>,
@@ -171,15 +163,15 @@ impl Title<'_> {
                 "{} could be a port; write port instead of {label} in the title, or delete this column",
                 cell.text
             );
-            return Err(Wrong::new(line.number, cell.column, reason));
+            return Err(line.wrong(cell, reason));
         }
         Ok(None)
     }
 }
 
-/// Reads a line without a title: the name stands first, or the address does, as in `/etc/hosts`.
-fn read(line: &Line<'_>, keeps: bool) -> Result<Entry, Wrong> {
-    if let Some(entry) = released(line).filter(|_| keeps) {
+/// Reads a line without a header. It begins with the name, or with the address as in `/etc/hosts`.
+fn read(line: &Line<'_>, is_legacy: bool) -> Result<Entry, Wrong> {
+    if let Some(entry) = read_legacy(line).filter(|_| is_legacy) {
         return Ok(entry);
     }
     let words = words(line.content);
@@ -195,7 +187,7 @@ fn read(line: &Line<'_>, keeps: bool) -> Result<Entry, Wrong> {
             let port = ports.next();
             if let Some(other) = ports.next() {
                 let reason = format!("{} is a second port; delete one of them", other.text);
-                return Err(Wrong::new(line.number, other.column, reason));
+                return Err(line.wrong(&other, reason));
             }
             entry(line, name.copied(), *host, port)
         }
@@ -211,25 +203,24 @@ fn read(line: &Line<'_>, keeps: bool) -> Result<Entry, Wrong> {
     }
 }
 
-/// Whether all lines that the first release read keep their meaning. In that release, `10.0.0.1 p1` was a node
-/// called 10.0.0.1, and `p1: 10.0.0.1` one called `p1:`. Such names stay if others in the file, or that of this
-/// node, show that they are meant.
-fn keeps_names(lines: &[Line<'_>], own: Option<&str>) -> bool {
-    lines.iter().filter_map(released).any(|node| {
+/// Whether to read lines as the first release did, where `10.0.0.1 p1` named a node 10.0.0.1 and
+/// `p1: 10.0.0.1` named one `p1:`. That applies if another line or this node's name confirms it.
+fn keeps_legacy_names(lines: &[Line<'_>], own: Option<&str>) -> bool {
+    lines.iter().filter_map(read_legacy).any(|node| {
         let name = node.peer.name.as_str();
         own == Some(name) || (bare(name) == name && !is_address(name))
     })
 }
 
-/// Whether the first release read this line as a node, although it begins like a comment or like JSON.
-pub(super) fn was_node(content: &str) -> bool {
-    let node = released(&Line { number: 1, content });
+/// Whether the first release read this line as a node, even if it looks like a comment or JSON.
+pub(super) fn is_legacy_node(content: &str) -> bool {
+    let node = read_legacy(&Line { number: 1, content });
     node.is_some_and(|node| node.peer.name.as_str().contains(char::is_alphanumeric))
 }
 
-/// Reads a line exactly as the first release did, which allowed more characters in names. Invisible ones were
-/// never meant.
-fn released(line: &Line<'_>) -> Option<Entry> {
+/// Reads a line as the first release did, which allowed more characters in names. Invisible
+/// characters are the exception, because they are never intended.
+fn read_legacy(line: &Line<'_>) -> Option<Entry> {
     let mut words = line.content.split_whitespace().map(|text| word(line.content, text));
     let (name, host, port) = (words.next()?, words.next()?, words.next());
     if name.text.contains(INVISIBLE) {
@@ -242,8 +233,7 @@ fn released(line: &Line<'_>) -> Option<Entry> {
             Address { host: Host::parse(host.text).ok()?, port: parse_port(port.text).ok()? }
         }
     };
-    let peer = Peer { name: Name::new(name.text).ok()?, address };
-    Some(Entry { peer, line: line.number, name_column: name.column, host_column: host.column })
+    Some(line.entry(Peer { name: Name::new(name.text).ok()?, address }, &name, &host))
 }
 
 /// Reads what follows a name: a host, perhaps a port, and further fields, which are ignored.
@@ -251,14 +241,14 @@ fn named(line: &Line<'_>, name: Word<'_>, rest: &[Word<'_>]) -> Result<Entry, Wr
     let host = rest[0];
     let has_port = Address::has_port(without_scheme(host.text));
     let further = if has_port { &rest[1..] } else { rest.get(2..).unwrap_or_default() };
-    if further.iter().any(|word| is_address(word.text) || port(word.text).is_ok()) {
+    if further.iter().any(is_value) {
         let word = further[0];
         let reason = if has_port && port(word.text).is_ok() {
             format!("{:?} already has a port; write {} {}", host.text, name.text, host.text)
         } else {
             format!("unexpected {:?}; write one \"name host port\" per line", word.text)
         };
-        return Err(Wrong::new(line.number, word.column, reason));
+        return Err(line.wrong(&word, reason));
     }
     entry(line, Some(name), host, rest.get(1).filter(|_| !has_port).copied())
 }
@@ -269,63 +259,58 @@ fn long_name(line: &Line<'_>, words: &[Word<'_>], host: usize) -> Wrong {
         words.iter().map(|word| word.text).collect::<Vec<_>>().join(blank)
     };
     let (name, rest) = words.split_at(host);
-    let reason = format!(
-        "a name cannot contain blanks, and {:?} does; write {} {}",
-        text(name, " "),
-        text(name, "-"),
-        text(rest, " "),
-    );
-    Wrong::new(line.number, words[0].column, reason)
+    let (name, fixed, rest) = (text(name, " "), text(name, "-"), text(rest, " "));
+    let reason = format!("a name cannot contain blanks, and {name:?} does; write {fixed} {rest}");
+    line.wrong(&words[0], reason)
 }
 
-/// Makes an entry of its parts. Without a name, the address is the name.
+/// Builds an entry. Without a name, the address is the name.
 fn entry(
     line: &Line<'_>,
     name: Option<Word<'_>>,
     host: Word<'_>,
     port_word: Option<Word<'_>>,
 ) -> Result<Entry, Wrong> {
-    let wrong = |word: Word<'_>, reason: String| Wrong::new(line.number, word.column, reason);
     let example = name.map_or("", |name| name.text);
     let place = without_scheme(host.text);
     let address = match port_word {
         None if place != host.text && !Address::has_port(place) => {
             let reason = format!("{:?} has no port; write {example} {place}:7001", host.text);
-            return Err(wrong(host, reason));
+            return Err(line.wrong(&host, reason));
         }
-        None => Address::parse(place, DEFAULT_PORT).map_err(|error| wrong(host, error))?,
+        None => Address::parse(place, DEFAULT_PORT).map_err(|error| line.wrong(&host, error))?,
         Some(port) if Address::has_port(place) => {
-            return Err(wrong(port, format!("{:?} already has a port", host.text)));
+            return Err(line.wrong(&port, format!("{:?} already has a port", host.text)));
         }
         Some(word) => Address {
-            host: match place.parse::<Ipv6Addr>() {
-                // In a column of its own an IPv6 address needs no brackets.
-                Ok(ip) => Host::Ip(ip.into()),
-                Err(_) => Host::parse(place).map_err(|error| wrong(host, error))?,
-            },
+            host: Host::parse_column(place).map_err(|error| line.wrong(&host, error))?,
             port: port(word.text).map_err(|error| {
-                let line = format!("{example} {} 7001", host.text);
-                wrong(word, format!("{error}, such as {line}, or put # before a title"))
+                let fixed = format!("{example} {} 7001", host.text);
+                line.wrong(&word, format!("{error}, such as {fixed}, or put # before a title"))
             })?,
         },
     };
     let shown = address.to_string();
     let name = name.unwrap_or(Word { text: &shown, column: host.column });
-    let peer_name = Name::new(name.text).map_err(|error| wrong(name, error.to_string()))?;
-    let peer = Peer { name: peer_name, address };
-    Ok(Entry { peer, line: line.number, name_column: name.column, host_column: host.column })
+    let parsed = Name::new(name.text).map_err(|error| line.wrong(&name, error.to_string()))?;
+    Ok(line.entry(Peer { name: parsed, address }, &name, &host))
 }
 
-/// A port; spreadsheets also write it as `7001.0`.
+/// Parses a port. Spreadsheets may write it as `7001.0`.
 fn port(text: &str) -> Result<u16, String> {
     parse_port(text.strip_suffix(".0").unwrap_or(text))
+}
+
+/// Whether this is an address or a port, and so neither a label nor a remark.
+fn is_value(word: &Word<'_>) -> bool {
+    is_address(word.text) || port(word.text).is_ok()
 }
 
 /// Whether this can only be an address: an IP address, a URL, or `host:port`.
 fn is_address(text: &str) -> bool {
     let place = without_scheme(text);
     let is_ip = place.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
-    is_ip || place != text || (Address::has_port(place) && Address::parse(place, 1).is_ok())
+    is_ip || place != text || Address::is_complete(place)
 }
 
 /// The words of a line, without punctuation around them.
@@ -354,18 +339,18 @@ fn cells(line: &str, separator: Option<char>) -> Vec<Word<'_>> {
     }
 }
 
-/// What separates words.
+/// Whether this character separates words.
 fn is_blank(c: char) -> bool {
     c.is_whitespace() || [',', ';'].contains(&c) || INVISIBLE.contains(&c)
 }
 
-/// A word without the punctuation around it: quotes, and what stands between a name and its address.
+/// Removes the quotes around a word, and a trailing `:` or `=`.
 fn bare(text: &str) -> &str {
     let is_edge = |c: char| is_blank(c) || QUOTES.contains(&c);
     text.trim_start_matches(is_edge).trim_end_matches(|c| is_edge(c) || [':', '='].contains(&c))
 }
 
-/// A part of a line, with its place.
+/// Finds the column of `text`, which borrows from `line`.
 fn word<'a>(line: &str, text: &'a str) -> Word<'a> {
     let byte = text.as_ptr() as usize - line.as_ptr() as usize;
     Word { text, column: line[..byte].chars().count() + 1 }
@@ -375,32 +360,23 @@ fn word<'a>(line: &str, text: &'a str) -> Word<'a> {
 mod tests {
     use super::*;
 
-    fn shown(text: &str) -> Vec<String> {
-        let peers = parse(text, None).unwrap();
-        peers.iter().map(|peer| format!("{} {}", peer.name, peer.address)).collect()
+    fn shown(text: &str) -> String {
+        crate::files::shown(parse(text, None))
     }
 
     #[test]
-    fn every_form_of_a_line() {
+    fn basic_lines_are_parsed() {
         let text = "# the ring\r\n\r\np1 127.0.0.1 7001\r\np2\t127.0.0.1:7002   # the second\r\n  \
                     p3 ring.example.org\n\np4 [::1] 7004\np5 [::1]:7005\np6 [fe80::1]\n";
-        assert_eq!(
-            shown(text),
-            [
-                "p1 127.0.0.1:7001",
-                "p2 127.0.0.1:7002",
-                "p3 ring.example.org:7464",
-                "p4 [::1]:7004",
-                "p5 [::1]:7005",
-                "p6 [fe80::1]:7464"
-            ]
-        );
-        assert_eq!(shown("p1 h 1"), ["p1 h:1"], "the last line may lack its newline");
+        let nodes = "p1 127.0.0.1:7001, p2 127.0.0.1:7002, p3 ring.example.org:7464, \
+                     p4 [::1]:7004, p5 [::1]:7005, p6 [fe80::1]:7464";
+        assert_eq!(shown(text), nodes);
+        assert_eq!(shown("p1 h 1"), "p1 h:1", "the last line may lack its newline");
     }
 
     #[test]
-    fn every_order_separator_and_title() {
-        let same = ["p1 127.0.0.1:7001", "p2 localhost:7002"];
+    fn line_variants_are_parsed() {
+        let same = "p1 127.0.0.1:7001, p2 localhost:7002";
         for text in [
             "p1,127.0.0.1,7001\np2,localhost,7002",
             "p1, 127.0.0.1, 7001\n\np2, localhost, 7002,,\n,,,,\n",
@@ -433,8 +409,8 @@ mod tests {
     }
 
     #[test]
-    fn a_node_without_a_name_has_that_of_its_address() {
-        let same = ["127.0.0.1:7001 127.0.0.1:7001", "[::1]:7002 [::1]:7002"];
+    fn address_is_the_default_name() {
+        let same = "127.0.0.1:7001 127.0.0.1:7001, [::1]:7002 [::1]:7002";
         for text in [
             "127.0.0.1:7001\n[::1]:7002",
             "127.0.0.1 7001\n::1 7002",
@@ -446,32 +422,30 @@ mod tests {
     }
 
     #[test]
-    fn the_order_of_etc_hosts() {
-        assert_eq!(
-            shown("10.0.0.1 p1\n10.0.0.2 p2.example.org p2\n[::1] p3"),
-            ["p1 10.0.0.1:7464", "p2.example.org 10.0.0.2:7464", "p3 [::1]:7464"]
-        );
+    fn etc_hosts_is_parsed() {
+        let nodes = shown("10.0.0.1 p1\n10.0.0.2 p2.example.org p2\n[::1] p3");
+        assert_eq!(nodes, "p1 10.0.0.1:7464, p2.example.org 10.0.0.2:7464, p3 [::1]:7464");
     }
 
     #[test]
-    fn nodes_of_the_first_release_stay() {
+    fn legacy_lines_keep_their_meaning() {
         for (text, nodes) in [
-            ("node host 7001\np2 h 7002", ["node host:7001", "p2 h:7002"]),
-            ("host machine 7001\np2 h 7002", ["host machine:7001", "p2 h:7002"]),
-            ("node host\np2 h 7002", ["node host:7464", "p2 h:7002"]),
-            ("a;b h 1\na=b h 2", ["a;b h:1", "a=b h:2"]),
-            ("10.0.0.1 10.0.0.2\na:7 10.0.0.3", ["10.0.0.1 10.0.0.2:7464", "a:7 10.0.0.3:7464"]),
-            ("db:1 dbhost\np2 h 7002", ["db:1 dbhost:7464", "p2 h:7002"]),
-            ("p2 h 7002\n10.0.0.1 web1 7001", ["p2 h:7002", "10.0.0.1 web1:7001"]),
-            ("p1: 10.0.0.1 7001\np2 h 7002", ["p1: 10.0.0.1:7001", "p2 h:7002"]),
-            ("//a h 1\nsep=x h 2", ["//a h:1", "sep=x h:2"]),
+            ("node host 7001\np2 h 7002", "node host:7001, p2 h:7002"),
+            ("host machine 7001\np2 h 7002", "host machine:7001, p2 h:7002"),
+            ("node host\np2 h 7002", "node host:7464, p2 h:7002"),
+            ("a;b h 1\na=b h 2", "a;b h:1, a=b h:2"),
+            ("10.0.0.1 10.0.0.2\na:7 10.0.0.3", "10.0.0.1 10.0.0.2:7464, a:7 10.0.0.3:7464"),
+            ("db:1 dbhost\np2 h 7002", "db:1 dbhost:7464, p2 h:7002"),
+            ("p2 h 7002\n10.0.0.1 web1 7001", "p2 h:7002, 10.0.0.1 web1:7001"),
+            ("p1: 10.0.0.1 7001\np2 h 7002", "p1: 10.0.0.1:7001, p2 h:7002"),
+            ("//a h 1\nsep=x h 2", "//a h:1, sep=x h:2"),
         ] {
             assert_eq!(shown(text), nodes, "{text:?}");
         }
     }
 
     #[test]
-    fn the_own_name_shows_how_an_old_file_is_meant() {
+    fn own_name_resolves_ambiguity() {
         for (text, old, new) in [
             ("10.0.0.1 web1 7001\n10.0.0.2 web2 7001", "10.0.0.1", "web1"),
             ("p1: 10.0.0.1 7001\np2: 10.0.0.2 7001", "p1:", "p1"),
@@ -484,7 +458,7 @@ mod tests {
     }
 
     #[test]
-    fn every_malformed_line_has_its_place_and_reason() {
+    fn errors_have_position_and_reason() {
         for (text, line, column, reason) in [
             ("", 1, 1, "lists no nodes"),
             ("# nobody\n\n", 1, 1, "lists no nodes"),

@@ -1,33 +1,30 @@
-//! Repairs of JSON that people type: what it means is clear, but no parser accepts it.
+//! Repairs common mistakes in hand-written JSON.
 
-/// Quotes of word processors and of Python, which JSON does not know.
+/// Quotes from word processors and Python that are not valid in JSON.
 pub(super) const QUOTES: [char; 9] = ['\'', '`', '“', '”', '„', '‟', '‘', '’', '‚'];
 
-/// The text with straight quotes, without comments, and with a comma between values and nowhere else. Each
-/// byte keeps its place, so the parser's positions hold for the original.
+/// Straightens quotes, removes comments, and adds or removes commas. Each byte keeps its offset, so
+/// the parser's positions are valid for the original text.
 pub(super) fn repaired(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
-    // The last comma, and whether a value ends before the blanks at the end of `out`.
+    // The offset of the last token if it is a comma, and whether that token ends a value.
     let (mut comma, mut value_ends) = (None, false);
     while let Some(c) = rest.chars().next() {
         let is_string = c == '"' || QUOTES.contains(&c);
         let length = match c {
-            _ if rest.starts_with("```") => comment(rest, "\n"),
-            // An open string stays as it is, and is an error at its quote.
-            _ if is_string => string(rest, c).unwrap_or(c.len_utf8()),
-            '#' => comment(rest, "\n"),
-            '/' if rest.starts_with("//") => comment(rest, "\n"),
-            '/' if rest.starts_with("/*") => comment(rest, "*/"),
+            _ if rest.starts_with("```") => comment_length(rest, "\n"),
+            // An unclosed string is left unchanged, so that the parser reports its quote.
+            _ if is_string => string_length(rest, c).unwrap_or(c.len_utf8()),
+            '#' => comment_length(rest, "\n"),
+            '/' if rest.starts_with("//") => comment_length(rest, "\n"),
+            '/' if rest.starts_with("/*") => comment_length(rest, "*/"),
             _ => c.len_utf8(),
         };
         let (token, after) = rest.split_at(length);
         rest = after;
-        if matches!(c, '#' | '/')
-            || token.starts_with("```")
-            || c.is_whitespace()
-            || c == '\u{feff}'
-        {
+        let is_comment = matches!(c, '#' | '/') || token.starts_with("```");
+        if is_comment || c.is_whitespace() || c == '\u{feff}' {
             let blanks = token.bytes().map(|byte| if byte == b'\n' { '\n' } else { ' ' });
             out.extend(blanks);
             continue;
@@ -53,7 +50,7 @@ pub(super) fn repaired(text: &str) -> String {
 }
 
 /// The length of the string at the start of `text`, quotes included. None if it is not closed.
-fn string(text: &str, open: char) -> Option<usize> {
+fn string_length(text: &str, open: char) -> Option<usize> {
     let closes = |c: char| match open {
         '"' | '\'' | '`' => c == open,
         '“' | '”' | '„' | '‟' => ['"', '“', '”', '‟'].contains(&c),
@@ -72,13 +69,13 @@ fn string(text: &str, open: char) -> Option<usize> {
     None
 }
 
-/// The length of the comment at the start of `text`. The end of its line stays.
-fn comment(text: &str, end: &str) -> usize {
+/// The length of the comment at the start of `text`, without a final line break.
+fn comment_length(text: &str, end: &str) -> usize {
     let length = text.find(end).unwrap_or(text.len());
     if end == "\n" { length } else { (length + end.len()).min(text.len()) }
 }
 
-/// Adds a string with straight quotes, and blanks outside of them for the bytes that this saves.
+/// Appends a string with straight quotes, padded with spaces to its original length.
 fn straighten(token: &str, out: &mut String) {
     let open = token.chars().next().map_or(0, char::len_utf8);
     let close = token.chars().next_back().map_or(0, char::len_utf8);
@@ -95,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_typed_by_hand_becomes_json() {
+    fn common_mistakes_are_repaired() {
         for (typed, json) in [
             (r#"{"a": "b"}"#, r#"{"a": "b"}"#),
             (r#"{"a": "b,]",}"#, r#"{"a": "b,]" }"#),
@@ -118,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn text_that_is_cut_off_is_no_reason_to_panic() {
+    fn truncated_text_does_not_panic() {
         let whole = "{“a”: ‘b’, 'c': \"d\\\"\", /* x */ \"e\": [1,] # ä\n}";
         for (at, _) in whole.char_indices() {
             assert_eq!(repaired(&whole[..at]).len(), at);
