@@ -36,15 +36,12 @@ pub fn without_codes(mut text: String) -> String {
 /// The exit code of an error: 2 for an error of the caller, 3 without an agent, 4 for a timeout,
 /// and 1 for anything else.
 pub fn exit_code(error: &anyhow::Error) -> ExitCode {
-    if error.is::<Usage>() {
-        ExitCode::from(2)
-    } else if error.is::<NoAgent>() {
-        ExitCode::from(3)
-    } else if error.is::<TimedOut>() {
-        ExitCode::from(4)
-    } else {
-        ExitCode::FAILURE
-    }
+    ExitCode::from(match error {
+        _ if error.is::<Usage>() => 2,
+        _ if error.is::<NoAgent>() => 3,
+        _ if error.is::<TimedOut>() => 4,
+        _ => 1,
+    })
 }
 
 #[cfg(test)]
@@ -52,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn errors_have_no_numbers() {
+    fn os_error_codes_are_removed() {
         let refused = std::io::Error::from_raw_os_error(2);
         let error = anyhow::Error::from(refused).context("it failed (again)");
         assert_eq!(in_words(&error), "it failed (again): No such file or directory");

@@ -14,16 +14,15 @@ use std::{
     process::ExitCode,
 };
 
-/// Runs the command.
+/// Runs `roundelay key`.
 pub fn run(key: &Key) -> anyhow::Result<ExitCode> {
     let KeyCommand::Generate(Generate { file }) = &key.what;
-    let made = generate(file);
-    made.map_err(|error| match error.kind() {
-        io::ErrorKind::AlreadyExists => anyhow::Error::from(Usage(format!(
+    generate(file).map_err(|error| match error.kind() {
+        io::ErrorKind::AlreadyExists => Usage(format!(
             "{} already exists; choose another name, or delete the file if no node uses it any longer",
             file.display()
-        ))),
-        _ => Usage(format!("cannot write {}: {error}", file.display())).into(),
+        )),
+        _ => Usage(format!("cannot write {}: {error}", file.display())),
     })?;
     let text = "copy it to every machine and start all nodes with \
                 --group-key. Keep it secret: any node with this key can join";

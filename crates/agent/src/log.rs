@@ -10,16 +10,21 @@ use crate::{
 use clap::ValueEnum as _;
 use json::{Lines, is_json};
 use std::{
-    env, fmt,
+    env,
     io::{self, IsTerminal as _, Write as _},
 };
 use tracing::{Level as Severity, level_filters::LevelFilter};
-use tracing_subscriber::EnvFilter;
+use tracing_subscriber::{
+    EnvFilter, Registry,
+    fmt::{self, writer::BoxMakeWriter},
+    prelude::*,
+    reload,
+};
 
 /// Sets the format of the lines on stderr. The flag overrides the environment.
 pub fn set_format(flag: Option<Format>) -> Result<(), Usage> {
     const NAME: &str = "ROUNDELAY_LOG_FORMAT";
-    let format = match (flag, set(NAME)) {
+    let format = match (flag, variable(NAME)) {
         (Some(format), _) => format,
         (None, Some(value)) => Format::from_str(&value, true)
             .map_err(|_| Usage(format!("{NAME}={value} is invalid; use human or json")))?,
@@ -52,59 +57,44 @@ pub const TARGET: &str = "roundelay::agent";
 pub type Writers = Box<dyn Fn() -> Box<dyn io::Write> + Send + Sync>;
 
 /// The log level, which can change while the program runs.
-pub struct Level(Box<Set>);
-
-impl fmt::Debug for Level {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Level").finish_non_exhaustive()
-    }
-}
-
-type Set = dyn Fn(Option<&str>) -> Result<(), Usage> + Send + Sync;
+#[derive(Debug)]
+pub struct Level(reload::Handle<EnvFilter, Registry>);
 
 impl Level {
-    /// Sets the level like the flag; none restores the default.
-    pub fn set(&self, wanted: Option<&str>) -> Result<(), Usage> {
-        (self.0)(wanted)
+    /// Sets the level like `--log`. None restores the default.
+    pub(crate) fn set(&self, wanted: Option<&str>) -> Result<(), Usage> {
+        let reloaded = self.0.reload(filter(wanted)?);
+        reloaded.map_err(|error| Usage(format!("cannot change the log level: {error}")))
     }
 }
 
-/// Starts logging to stderr, or above the line that is being typed. The filter overrides the
-/// environment.
+/// Starts logging to stderr, or to the writers `above` an input line. `wanted` overrides the filter
+/// in the environment.
 pub fn start(wanted: Option<&str>, above: Option<Writers>) -> Result<Level, Usage> {
-    let builder = tracing_subscriber::fmt().with_env_filter(filter(wanted)?).with_target(false);
-    // The two builders have different types.
-    if let Some(writers) = above {
-        let builder = builder.with_ansi(false).map_event_format(Lines);
-        builder.with_writer(writers).init();
-        return Ok(Level(Box::new(|_| Ok(()))));
-    }
-    let colored = io::stderr().is_terminal();
-    let builder = builder.with_ansi(colored).map_event_format(Lines);
-    let builder = builder.with_writer(io::stderr).with_filter_reloading();
-    let handle = builder.reload_handle();
-    builder.init();
-    Ok(Level(Box::new(move |wanted| {
-        let set = handle.reload(filter(wanted)?);
-        set.map_err(|error| Usage(format!("cannot change the log level: {error}")))
-    })))
+    let (filter, handle) = reload::Layer::new(filter(wanted)?);
+    let is_colored = above.is_none() && io::stderr().is_terminal();
+    let writer = above.map_or_else(|| BoxMakeWriter::new(io::stderr), BoxMakeWriter::new);
+    let lines = fmt::layer().with_target(false).with_ansi(is_colored).with_writer(writer);
+    let lines = lines.log_internal_errors(true).map_event_format(Lines);
+    Registry::default().with(filter).with(lines).init();
+    Ok(Level(handle))
 }
 
-fn set(name: &str) -> Option<String> {
+fn variable(name: &str) -> Option<String> {
     env::var(name).ok().filter(|value| !value.is_empty())
 }
 
 /// Refuses an invalid log level or filter.
-pub fn check(wanted: &str) -> Result<(), Usage> {
+pub(crate) fn check(wanted: &str) -> Result<(), Usage> {
     filter(Some(wanted)).map(drop)
 }
 
 fn filter(wanted: Option<&str>) -> Result<EnvFilter, Usage> {
-    let set = |name: &'static str| Some((name, set(name)?));
+    let set = |name: &'static str| Some((name, variable(name)?));
     let wanted = wanted.map(|value| ("--log", value.to_owned()));
     let wanted = wanted.or_else(|| set("ROUNDELAY_LOG")).or_else(|| set("RUST_LOG"));
     let Some((name, value)) = wanted else { return Ok(EnvFilter::new("warn")) };
-    // A single unknown word would be taken for the name of a module, and nothing would be logged.
+    // An unknown word would count as a module name, and nothing would be logged.
     let is_word = value.chars().all(char::is_alphanumeric) && name != "RUST_LOG";
     if is_word && value.parse::<LevelFilter>().is_err() {
         return Err(Usage(format!(

@@ -22,7 +22,7 @@ use bytes::Bytes;
 use std::{
     io::{self, Write},
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     thread,
@@ -34,11 +34,11 @@ use tokio::{
 };
 
 /// The lines that can wait for the writer. Further callers have to wait.
-const QUEUE: usize = 1024;
+const QUEUE_MAX: usize = 1024;
 /// The size at which buffered lines are written, in bytes.
 const BATCH_BYTES: usize = 64 << 10;
 /// How long an exiting program waits for a reader that does not read.
-const LAST_WORDS: Duration = Duration::from_millis(200);
+const EXIT_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Whether writing has failed for another reason than a closed pipe.
 static HAS_FAILED: AtomicBool = AtomicBool::new(false);
@@ -84,7 +84,7 @@ pub type Printer = Box<dyn FnMut(String) -> io::Result<()> + Send>;
 impl Output {
     /// Starts the writer. It requests `shutdown` when the output is closed.
     pub fn start(format: Format, printer: Option<Printer>, shutdown: Shutdown) -> Self {
-        let (lines, mut queue) = mpsc::channel(QUEUE);
+        let (lines, mut queue) = mpsc::channel(QUEUE_MAX);
         let hurried = Arc::<AtomicBool>::default();
         let ending = Arc::clone(&hurried);
         thread::Builder::new()
@@ -100,26 +100,17 @@ impl Output {
                     shutdown.request();
                 }
             })
-            .expect("the system has room for one more thread");
+            .expect("the system can start a thread");
         Self { format, lines, hurried }
     }
 
     /// Captures the text output for a test.
     #[cfg(test)]
-    pub fn captured() -> (Self, std::sync::mpsc::Receiver<String>) {
-        let (lines, mut queue) = mpsc::channel(QUEUE);
-        let (tell, said) = std::sync::mpsc::channel();
-        let (hurried, format) = (Arc::default(), Format::Human);
-        thread::spawn(move || {
-            while let Some(line) = queue.blocking_recv() {
-                match line {
-                    Line::Out(text) | Line::Err(text) => drop(tell.send(text)),
-                    Line::Bytes(bytes) => drop(tell.send(String::from_utf8_lossy(&bytes).into())),
-                    Line::Flush(done) => drop(done.send(())),
-                }
-            }
-        });
-        (Self { format, lines, hurried }, said)
+    pub(crate) fn captured() -> (Self, std::sync::mpsc::Receiver<String>) {
+        let (sender, lines) = std::sync::mpsc::channel();
+        let print =
+            move |text: String| sender.send(text.trim_end().into()).map_err(io::Error::other);
+        (Self::start(Format::Human, Some(Box::new(print)), Shutdown::new()), lines)
     }
 
     /// Stops waiting for a slow reader, because the program is exiting.
@@ -151,7 +142,7 @@ impl Output {
         }
     }
 
-    /// Prints a report that people read on stderr, because stdout has other content.
+    /// Prints a report. The text for people goes to stderr, because stdout has other content.
     pub async fn report_aside(&self, report: Report) {
         match self.render(&report) {
             Line::Out(text) if self.is_human() => self.aside(text).await,
@@ -164,7 +155,7 @@ impl Output {
         self.send(Line::Bytes(bytes)).await;
     }
 
-    /// Reports something about a fence, which people read as `shown`.
+    /// Prints a report. The text for people has `shown` in place of the fencing token.
     pub async fn report_fence(&self, report: Report, fence: u64, shown: &str) {
         if self.is_human() {
             let text = human::describe(&report);
@@ -179,14 +170,14 @@ impl Output {
         self.report(Report::Error { message: message.into() }).await;
     }
 
-    /// Prints a text for people only.
+    /// Prints a text, unless the format is JSON.
     pub async fn note(&self, text: impl AsRef<str>) {
         if self.is_human() {
             self.send(Line::Out(escape_lines(text.as_ref()))).await;
         }
     }
 
-    /// Answers a command.
+    /// Prints the result of a typed command.
     pub async fn answer(&self, answer: Result<String, String>) {
         match answer {
             Ok(text) => self.note(text).await,
@@ -199,7 +190,7 @@ impl Output {
         self.send(Line::Err(log::note(text.as_ref()))).await;
     }
 
-    /// Prints a line that is not an event: on stdout for people, or else on stderr.
+    /// Prints a text on stdout, or on stderr if the format is JSON.
     pub async fn line(&self, text: impl AsRef<str>) {
         if self.is_human() {
             self.note(text).await;
@@ -213,7 +204,7 @@ impl Output {
         let (done, written) = oneshot::channel();
         self.send(Line::Flush(done)).await;
         if self.hurried.load(Ordering::Relaxed) {
-            let _ = timeout(LAST_WORDS, written).await;
+            let _ = timeout(EXIT_TIMEOUT, written).await;
         } else {
             // An error means that the writer has stopped.
             let _ = written.await;
@@ -240,7 +231,7 @@ impl Output {
     async fn send(&self, line: Line) {
         // An error means that the output is closed, so the program is already stopping.
         if self.hurried.load(Ordering::Relaxed) {
-            let _ = self.lines.send_timeout(line, LAST_WORDS).await;
+            let _ = self.lines.send_timeout(line, EXIT_TIMEOUT).await;
         } else {
             let _ = self.lines.send(line).await;
         }
@@ -249,7 +240,7 @@ impl Output {
     /// Writers for log lines that print above the line that is being typed.
     pub fn log_writers(&self) -> log::Writers {
         let lines = self.lines.clone();
-        Box::new(move || Box::new(Log { lines: lines.clone(), text: Arc::default() }))
+        Box::new(move || Box::new(LogWriter { lines: lines.clone(), text: Vec::new() }))
     }
 }
 
@@ -267,10 +258,7 @@ fn write(queue: &mut mpsc::Receiver<Line>) -> io::Result<()> {
         let mut next = Some(line);
         while let Some(line) = next {
             match line {
-                Line::Out(text) => {
-                    batch.push_str(&text);
-                    batch.push('\n');
-                }
+                Line::Out(text) => batch.extend([&text, "\n"]),
                 Line::Bytes(bytes) => {
                     flush(&mut stdout, &mut batch)?;
                     stdout.write_all(&bytes)?;
@@ -308,40 +296,33 @@ fn print(
     while let Some(line) = queue.blocking_recv() {
         match line {
             Line::Out(text) | Line::Err(text) if ending.load(Ordering::Relaxed) => {
-                // The terminal may be in raw mode, where a line feed does not return to the first
-                // column.
+                // In raw mode, a line feed does not return to the first column.
                 let text = text.replace('\n', "\r\n");
                 write!(io::stdout(), "\r\x1b[K{text}\r\n")?;
                 io::stdout().flush()?;
             }
-            Line::Out(text) | Line::Err(text) => {
-                printer(format!("{text}\n"))?;
-            }
+            Line::Out(text) | Line::Err(text) => printer(format!("{text}\n"))?,
             Line::Bytes(bytes) => printer(String::from_utf8_lossy(&bytes).into())?,
-            Line::Flush(done) => {
-                let _ = done.send(());
-            }
+            Line::Flush(done) => _ = done.send(()),
         }
     }
     Ok(())
 }
 
 /// Writes log lines above the line that is being typed.
-#[derive(Clone, Debug)]
-struct Log {
+struct LogWriter {
     lines: mpsc::Sender<Line>,
-    text: Arc<Mutex<Vec<u8>>>,
+    text: Vec<u8>,
 }
 
-impl Write for Log {
+impl Write for LogWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let mut text = self.text.lock().expect("nothing panics while it holds this");
-        text.extend_from_slice(bytes);
-        while let Some(end) = text.iter().position(|b| *b == b'\n') {
-            let line: Vec<u8> = text.drain(..=end).collect();
-            let line = String::from_utf8_lossy(&line[..end]).into_owned();
+        self.text.extend_from_slice(bytes);
+        while let Some(end) = self.text.iter().position(|b| *b == b'\n') {
+            let line = escape(&String::from_utf8_lossy(&self.text[..end]));
+            self.text.drain(..=end);
             // Log lines are dropped if the queue is full, because logging must not block.
-            let _ = self.lines.try_send(Line::Err(escape(&line)));
+            let _ = self.lines.try_send(Line::Err(line));
         }
         Ok(bytes.len())
     }
@@ -369,23 +350,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_in_groups() {
+    fn digits_are_grouped() {
         let all = [0, 12, 123, 1_234, 123_456, 1_234_567].map(grouped);
         assert_eq!(all, ["0", "12", "123", "1,234", "123,456", "1,234,567"]);
     }
 
     #[tokio::test]
-    async fn a_log_keeps_its_lines_whole() {
+    async fn log_lines_stay_whole() {
         let (lines, mut queue) = mpsc::channel(4);
         let output = Output { format: Format::Human, lines, hurried: Arc::default() };
         let mut log = output.log_writers()();
         log.write_all(b"one\nt").unwrap();
         log.write_all(b"wo\n").unwrap();
         for expected in ["one", "two"] {
-            match queue.recv().await {
-                Some(Line::Err(text)) => assert_eq!(text, expected),
-                other => panic!("{other:?}"),
-            }
+            assert!(matches!(queue.recv().await, Some(Line::Err(text)) if text == expected));
         }
     }
 }

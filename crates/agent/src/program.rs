@@ -8,7 +8,10 @@ mod timer;
 use crate::{
     args::{Shared, security::Security},
     failure::Usage,
-    files::{Peer, Peers, address::Address},
+    files::{
+        Peer, Peers,
+        address::{Address, is_loopback},
+    },
     log::TARGET,
     output::{Output, Report},
     shutdown::Shutdown,
@@ -30,24 +33,23 @@ use tokio::{
 };
 
 /// How long leaving may take. With the output before and after it, this stays below 5 s.
-const LEAVE: Duration = Duration::from_millis(4500);
+const LEAVE_TIMEOUT: Duration = Duration::from_millis(4500);
 /// After this time, a message says that the node is leaving.
-const PATIENCE: Duration = Duration::from_millis(500);
+const LEAVE_NOTICE: Duration = Duration::from_millis(500);
 /// How long the resolver may take for a warning.
-const RESOLVE: Duration = Duration::from_secs(3);
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The path of this program, to start it again, also if its file has been replaced.
+/// The path that starts this program again, even if its file has been replaced.
 pub fn own_program() -> io::Result<PathBuf> {
     let path = std::env::current_exe()?;
     let is_replaced = cfg!(target_os = "linux") && !path.exists();
-    // Only in this case: the list of processes shows this path.
+    // `/proc/self/exe` is only the fallback, because process lists would show that path.
     Ok(if is_replaced { "/proc/self/exe".into() } else { path })
 }
 
 /// The output and the exit request of a program that runs a node.
 #[derive(Clone, Debug)]
 pub struct Context {
-    /// The output of the program.
     pub output: Output,
     /// Requested when the program should exit.
     pub shutdown: Shutdown,
@@ -62,7 +64,7 @@ impl Context {
         shared: &Shared,
         configure: impl FnOnce(Builder) -> Builder,
     ) -> anyhow::Result<(Node, Events)> {
-        let listen = listen_address(own, shared)?;
+        let listen = listen_address(own, shared.listen.as_deref())?;
         let builder = Node::builder(own.name.as_str()).listen(listen.to_string());
         let mut builder = shared.security.apply(builder);
         for peer in peers.list() {
@@ -72,23 +74,22 @@ impl Context {
             check_recording(path)?;
             builder = builder.record(path);
         }
-        let name = own.name.as_str();
         let mut builder = configure(builder);
         let events = builder.events();
         let started = builder.start().await;
-        Ok((started.map_err(|error| start_error(error, name, &listen))?, events))
+        Ok((started.map_err(|error| start_error(error, own.name.as_str(), &listen))?, events))
     }
 
     /// Reports that a node is ready, with warnings about its address.
     pub async fn ready(&self, node: &Node, peers: &Peers, security: &Security) {
         let (name, address) = (node.name().as_str(), node.listen_addr());
-        if security.insecure && !address.ip().to_canonical().is_loopback() {
+        if security.insecure && !is_loopback(address.ip()) {
             let warning = "warning: --insecure: anyone who can connect to";
             self.output.aside(format!("{warning} {address} can join the group")).await;
         }
         let ready = Report::Ready { node: name.into(), listen: address.to_string() };
         self.output.report(ready).await;
-        if address.ip().to_canonical().is_loopback() {
+        if is_loopback(address.ip()) {
             let others = peers.list().iter().filter(|peer| peer.name != *node.name()).cloned();
             let (name, others) = (name.to_owned(), others.collect::<Vec<_>>());
             let output = self.output.clone();
@@ -102,11 +103,10 @@ impl Context {
 
     /// Leaves the group. Returns an error if the node had stopped before.
     pub async fn leave(&self, node: &Node) -> anyhow::Result<()> {
-        let leave = timeout(LEAVE, node.leave());
-        tokio::pin!(leave);
+        let mut leave = std::pin::pin!(timeout(LEAVE_TIMEOUT, node.leave()));
         let left = tokio::select! {
             left = &mut leave => left,
-            () = sleep(PATIENCE) => {
+            () = sleep(LEAVE_NOTICE) => {
                 self.output.note("leaving…").await;
                 leave.await
             }
@@ -130,25 +130,25 @@ pub fn keep(builder: Builder, dir: Option<PathBuf>) -> Builder {
 }
 
 /// The address to listen on: that of the file, or of `--listen`.
-fn listen_address(own: &Peer, shared: &Shared) -> Result<Address, Usage> {
-    match &shared.listen {
-        None => Ok(own.address.clone()),
-        Some(text) => Address::parse(text, own.address.port)
-            .map_err(|reason| Usage(format!("--listen: {reason}"))),
-    }
+fn listen_address(own: &Peer, flag: Option<&str>) -> Result<Address, Usage> {
+    let Some(text) = flag else { return Ok(own.address.clone()) };
+    Address::parse(text, own.address.port).map_err(|reason| Usage(format!("--listen: {reason}")))
 }
 
 /// The cause of a failed start, and what to do.
 fn start_error(error: StartError, name: &str, listen: &Address) -> anyhow::Error {
     let text = match error {
-        StartError::System(_) => return error.into(),
+        StartError::System(_)
+        | StartError::Storage(StorageError::Damaged { .. } | StorageError::DamagedLog { .. }) => {
+            return error.into();
+        }
         StartError::NotLoopback(address) => format!(
             "{name} would listen on {address}, where any other machine could connect and join; add \
              --group-key FILE with a key from `roundelay key generate`, or --insecure if you trust \
              everybody on this network"
         ),
         StartError::Listen { address, source } => {
-            let todo = match source.kind() {
+            let remedy = match source.kind() {
                 io::ErrorKind::AddrInUse => format!(
                     "the port is in use; stop the program that uses it (is {name} running already?), \
                      or choose another port"
@@ -157,15 +157,10 @@ fn start_error(error: StartError, name: &str, listen: &Address) -> anyhow::Error
                     "this machine does not have that address; start {name} on the machine that has \
                      it, or add --listen with an address of this machine"
                 ),
-                io::ErrorKind::PermissionDenied => {
-                    format!("{source}; choose a port above 1023")
-                }
+                io::ErrorKind::PermissionDenied => format!("{source}; choose a port above 1023"),
                 _ => source.to_string(),
             };
-            format!("cannot listen on {address}: {todo}")
-        }
-        StartError::Storage(StorageError::Damaged { .. } | StorageError::DamagedLog { .. }) => {
-            return error.into();
+            format!("cannot listen on {address}: {remedy}")
         }
         StartError::Storage(error @ StorageError::Io { .. }) => format!("--data-dir: {error}"),
         StartError::Credentials(error) => format!("cannot use the credentials of {name}: {error}"),
@@ -195,7 +190,7 @@ pub fn check_recording(path: &Path) -> Result<(), Usage> {
 /// A warning if this node listens on loopback, but others are on other machines.
 async fn unreachable_warning(name: &str, others: &[Peer]) -> Option<String> {
     for Peer { name: other, address } in others {
-        let Ok(Ok(found)) = timeout(RESOLVE, lookup_host(address.to_string())).await else {
+        let Ok(Ok(found)) = timeout(RESOLVE_TIMEOUT, lookup_host(address.to_string())).await else {
             continue;
         };
         let ips: Vec<IpAddr> = found.map(|found| found.ip().to_canonical()).collect();
@@ -215,21 +210,19 @@ mod tests {
     use crate::files;
 
     #[test]
-    fn errors_say_what_to_do() {
+    fn start_errors_have_a_remedy() {
         let listen = Address::parse("h:7001", 1).unwrap();
         let address = "10.0.0.4:7001".parse().unwrap();
         let failed = |kind: io::ErrorKind| StartError::Listen { address, source: kind.into() };
-        for (error, todo) in [
+        let elsewhere = "p1 on the machine that has it, or add --listen";
+        for (error, remedy) in [
             (StartError::NotLoopback(address), "--insecure"),
             (failed(io::ErrorKind::AddrInUse), "is p1 running already"),
-            (
-                failed(io::ErrorKind::AddrNotAvailable),
-                "p1 on the machine that has it, or add --listen",
-            ),
+            (failed(io::ErrorKind::AddrNotAvailable), elsewhere),
             (failed(io::ErrorKind::PermissionDenied), "above 1023"),
         ] {
             let error = start_error(error, "p1", &listen);
-            assert!(error.is::<Usage>() && error.to_string().contains(todo), "{error}");
+            assert!(error.is::<Usage>() && error.to_string().contains(remedy), "{error}");
         }
         let system = StartError::System(io::ErrorKind::OutOfMemory.into());
         assert!(!start_error(system, "p1", &listen).is::<Usage>());
@@ -245,20 +238,10 @@ mod tests {
         assert!(warning.contains("where p3 (192.0.2.1:7464) cannot reach it"), "{warning}");
     }
 
-    fn shared(listen: Option<&str>) -> Shared {
-        Shared {
-            listen: listen.map(Into::into),
-            security: Security::default(),
-            output: crate::args::OutputArgs { format: crate::args::Format::Human },
-            stay: false,
-            record: None,
-        }
-    }
-
     #[test]
     fn listen_flag_overrides_the_file() {
         let own = files::parse("p1 [::1] 7001").unwrap().remove(0);
-        let listen = |text| listen_address(&own, &shared(text)).map(|a| a.to_string());
+        let listen = |text| listen_address(&own, text).map(|a| a.to_string());
         assert_eq!(listen(None), Ok("[::1]:7001".into()));
         assert_eq!(listen(Some("0.0.0.0")), Ok("0.0.0.0:7001".into()));
         assert_eq!(listen(Some("0.0.0.0:9")), Ok("0.0.0.0:9".into()));

@@ -1,14 +1,13 @@
-//! Makes texts from elsewhere safe to show on a terminal.
+//! Formats texts for a terminal, and escapes untrusted ones.
 
 use serde::Serialize;
 use std::fmt::Write as _;
 
-/// Makes a text from elsewhere safe to show: what could move the cursor, change colours or the
-/// direction of writing is spelled out.
+/// Escapes the characters that could move the cursor, or change the colors or the text direction.
 pub fn escape(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for c in text.chars() {
-        if moves_the_cursor(c) {
+        if is_unsafe(c) {
             shown.extend(c.escape_default());
         } else {
             shown.push(c);
@@ -17,22 +16,22 @@ pub fn escape(text: &str) -> String {
     shown
 }
 
-/// The same of a text that may have several lines.
+/// Like [`escape`], but keeps line breaks.
 pub fn escape_lines(text: &str) -> String {
     text.lines().map(escape).collect::<Vec<_>>().join("\n")
 }
 
 /// One line of JSON that is safe to show on a terminal.
 pub fn to_json(value: &impl Serialize) -> String {
-    let json = serde_json::to_string(value).expect("what is said has only text keys");
-    if !json.chars().any(moves_the_cursor) {
+    let json = serde_json::to_string(value).expect("all keys are strings");
+    if !json.chars().any(is_unsafe) {
         return json;
     }
-    // Outside of its strings the line is ASCII, so this changes how a text is written only.
+    // Such characters occur only in strings, where an escape sequence has the same meaning.
     let mut safe = String::with_capacity(json.len() + 16);
     for c in json.chars() {
-        if moves_the_cursor(c) {
-            write!(safe, "\\u{:04x}", u32::from(c)).expect("a string takes everything");
+        if is_unsafe(c) {
+            write!(safe, "\\u{:04x}", u32::from(c)).expect("writing to a string cannot fail");
         } else {
             safe.push(c);
         }
@@ -40,7 +39,18 @@ pub fn to_json(value: &impl Serialize) -> String {
     safe
 }
 
-/// Says roughly how long this number of milliseconds is.
+/// Formats rows as a table with aligned columns.
+pub(crate) fn align<const N: usize>(rows: &[[String; N]]) -> String {
+    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
+    let widths: [usize; N] = std::array::from_fn(|column| width(column).unwrap_or(0));
+    let line = |row: &[String; N]| {
+        let cells = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}"));
+        cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
+    };
+    rows.iter().map(line).collect::<Vec<_>>().join("\n")
+}
+
+/// Formats a duration in milliseconds, rounded down to one unit.
 pub fn lasting(ms: u64) -> String {
     match ms / 1000 {
         seconds @ ..120 => format!("{seconds} s"),
@@ -50,8 +60,8 @@ pub fn lasting(ms: u64) -> String {
     }
 }
 
-/// Control characters, and the ones that reorder the text around them.
-fn moves_the_cursor(c: char) -> bool {
+/// Whether this is a control character, a line separator or a bidirectional override.
+fn is_unsafe(c: char) -> bool {
     c.is_control()
         || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}')
         || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
@@ -62,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_from_elsewhere_moves_the_cursor() {
+    fn control_characters_are_escaped() {
         assert_eq!(
             escape("a\x1b[2Jb\r\n\u{9b}31m\u{202e}x\t."),
             "a\\u{1b}[2Jb\\r\\n\\u{9b}31m\\u{202e}x\\t."

@@ -53,11 +53,11 @@ where
         if !is_json() {
             return self.0.format_event(context, writer, event);
         }
-        let mut said = Said::default();
-        event.record(&mut said);
+        let mut parts = Parts::default();
+        event.record(&mut parts);
         let metadata = event.metadata();
-        let target = said.target.as_deref().unwrap_or(metadata.target());
-        writeln!(writer, "{}", object(*metadata.level(), target, &said.message, &said.fields))
+        let target = parts.target.as_deref().unwrap_or(metadata.target());
+        writeln!(writer, "{}", object(*metadata.level(), target, &parts.message, &parts.fields))
     }
 }
 
@@ -84,14 +84,14 @@ fn object(level: Level, target: &str, message: &str, fields: &Map<String, Value>
 
 /// The parts of an event.
 #[derive(Default)]
-struct Said {
+struct Parts {
     message: String,
     fields: Map<String, Value>,
     /// The target of events from the `log` crate.
     target: Option<String>,
 }
 
-impl Said {
+impl Parts {
     fn add(&mut self, field: &Field, value: Value) {
         match (field.name(), value) {
             ("message", Value::String(text)) => self.message = text,
@@ -102,7 +102,7 @@ impl Said {
     }
 }
 
-impl Visit for Said {
+impl Visit for Parts {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
         self.add(field, format!("{value:?}").into());
     }
@@ -133,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_from_elsewhere_breaks_a_line_or_moves_the_cursor() {
+    fn control_characters_are_escaped() {
         let text = "a\x1b[2Jb\r\n\u{9b}31m\u{202e}\"x";
         let mut fields = Map::new();
         fields.insert("peer".into(), text.into());
@@ -141,10 +141,7 @@ mod tests {
         assert!(line.is_ascii() && !line.contains(char::is_control), "{line:?}");
         let line: Value = serde_json::from_str(&line).unwrap();
         assert_eq!((&line["message"], &line["fields"]["peer"]), (&text.into(), &text.into()));
-        assert_eq!(
-            (&line["level"], &line["target"]),
-            (&"warn".into(), &"roundelay::transport".into())
-        );
+        assert_eq!([&line["level"], &line["target"]], ["warn", "roundelay::transport"]);
         let time = line["time"].as_str().unwrap();
         assert!(time.starts_with("20") && time.ends_with('Z'), "{time}");
     }

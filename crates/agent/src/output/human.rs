@@ -7,14 +7,16 @@ use super::report::{
 };
 use crate::{
     log,
-    text::{escape, lasting},
+    text::{align, escape, lasting},
 };
 use std::iter;
 
-/// How many messages or rumors of a long list are shown.
+/// The most items of a list that are shown.
 const LIST_MAX: usize = 100;
-/// The length of the lines of a longer text.
+/// The width at which paragraphs are wrapped.
 const WIDTH: usize = 80;
+
+const NO_MAJORITY: &str = "no majority is reachable, so locks and messages wait";
 
 /// Formats a report.
 pub fn describe(report: &Report) -> String {
@@ -98,30 +100,24 @@ fn quorum(state: QuorumState, unheard: &[String], force: &str) -> String {
     if state == QuorumState::Regained {
         return "a majority is reachable again".into();
     }
-    let names: Vec<String> = unheard.iter().map(|name| escape(name)).collect();
-    if names.is_empty() {
-        return "no majority is reachable, so locks and messages wait".into();
+    if unheard.is_empty() {
+        return NO_MAJORITY.into();
     }
-    let what = format!("no majority without {}, so locks and messages wait", names.join(", "));
+    let what = format!("no majority without {}, so locks and messages wait", names(unheard));
     if force.is_empty() {
         return format!(
             "{what}. They are running, but refuse the connection: see \"no link to …\" above"
         );
     }
-    format!(
-        "{what}. Restart them. Only if they are switched off for good, or ran without --data-dir: \
-         `{force} {}`",
-        names.join(",")
-    )
+    let condition = "Only if they are switched off for good, or ran without --data-dir";
+    format!("{what}. Restart them. {condition}: `{force} {}`", escape(&unheard.join(",")))
 }
 
 fn waited(ms: f64) -> String {
-    if ms < 10.0 {
-        format!("{ms:.1} ms")
-    } else if ms < 10_000.0 {
-        format!("{ms:.0} ms")
-    } else {
-        format!("{:.1} s", ms / 1000.0)
+    match ms {
+        ..10.0 => format!("{ms:.1} ms"),
+        ..10_000.0 => format!("{ms:.0} ms"),
+        _ => format!("{:.1} s", ms / 1000.0),
     }
 }
 
@@ -138,21 +134,19 @@ fn describe_reach(Reach { heard, lacking, missing }: &Reach) -> String {
     if *lacking == 0 {
         return format!("; received by all {heard} nodes");
     }
-    let names: Vec<String> = missing.iter().map(|name| escape(name)).collect();
     let more = lacking.saturating_sub(missing.len() as u64);
     let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-    format!("; received by {heard} of {} nodes, not by {}{more}", heard + lacking, names.join(", "))
+    format!("; received by {heard} of {} nodes, not by {}{more}", heard + lacking, names(missing))
 }
 
 fn describe_rumor(rumor: &Rumor) -> String {
     let Rumor { origin, hops, topic, text, .. } = rumor;
-    let about = topic.as_ref().map(|topic| format!(" on {}", escape(topic)));
-    let about = about.unwrap_or_default();
+    let subject = topic.as_ref().map(|topic| format!(" on {}", escape(topic))).unwrap_or_default();
     let (origin, text) = (escape(origin), escape(text));
     match hops {
-        0 => format!("{origin} (this node){about}: {text}"),
-        1 => format!("{origin} (1 hop){about}: {text}"),
-        _ => format!("{origin} ({hops} hops){about}: {text}"),
+        0 => format!("{origin} (this node){subject}: {text}"),
+        1 => format!("{origin} (1 hop){subject}: {text}"),
+        _ => format!("{origin} ({hops} hops){subject}: {text}"),
     }
 }
 
@@ -180,23 +174,16 @@ fn describe_waiting(names: &[String], addresses: &[String]) -> String {
 fn describe_queue(queue: &Queue) -> String {
     let mut lines = vec![list(&queue.messages, "the queue is empty", describe_queued)];
     if let (Some(name), Some(ms)) = (&queue.waiting_for, queue.waited_ms) {
-        lines.push(format!(
-            "the first message has been waiting for {} for {}",
-            escape(name),
-            waited(ms)
-        ));
+        let (name, waited) = (escape(name), waited(ms));
+        lines.push(format!("the first message has been waiting for {name} for {waited}"));
     }
     if let Some(head) = &queue.head {
-        let names = |names: &[String]| {
-            let shown: Vec<String> = names.iter().map(|name| escape(name)).collect();
-            shown.join(", ")
-        };
-        let lacks = [("clocks", &head.clocks), ("acknowledgements", &head.receipts)];
-        let lacks = lacks.iter().filter(|(_, of)| !of.is_empty());
-        let lacks: Vec<String> =
-            lacks.map(|(what, of)| format!("{what} of {}", names(of))).collect();
-        if !lacks.is_empty() {
-            lines.push(format!("missing for {}: {}", waited(head.waited_ms), lacks.join("; ")));
+        let missing = [("clocks", &head.clocks), ("acknowledgements", &head.receipts)];
+        let missing = missing.iter().filter(|(_, of)| !of.is_empty());
+        let missing: Vec<String> =
+            missing.map(|(what, of)| format!("{what} of {}", names(of))).collect();
+        if !missing.is_empty() {
+            lines.push(format!("missing for {}: {}", waited(head.waited_ms), missing.join("; ")));
         }
     }
     lines.join("\n")
@@ -218,13 +205,11 @@ fn describe_peer(peer: &PeerLine) -> String {
 }
 
 fn describe_ring(members: &[String], started: bool, next: &str) -> String {
-    let names: Vec<String> = members.iter().map(|name| escape(name)).collect();
     if started {
-        let first = names.first().cloned().unwrap_or_default();
-        return format!("{} → {first}", names.join(" → "));
+        let first = members.first().map_or("", String::as_str);
+        return escape(&format!("{} → {first}", members.join(" → ")));
     }
-    let (names, next) = (names.join(", "), escape(next));
-    format!("not started; nodes: {names}; next after this one: {next}")
+    format!("not started; nodes: {}; next after this one: {}", names(members), escape(next))
 }
 
 fn ring_status(status: &RingStatus) -> String {
@@ -234,23 +219,20 @@ fn ring_status(status: &RingStatus) -> String {
     if !status.started {
         return "the ring has not started; type start at any one node".into();
     }
-    let mut lines = vec![match (status.fence, status.token) {
+    let mut lines = vec![match (status.fence, &status.passed_to) {
         (Some(fence), _) => format!("you have the lock (fence {fence})"),
-        (None, true) => format!("this node has the token (hop {})", status.hop),
-        (None, false) => match &status.passed_to {
-            Some(name) => format!("this node passed the token on to {}", escape(name)),
-            None => "this node has not had the token yet".into(),
-        },
+        _ if status.token => format!("this node has the token (hop {})", status.hop),
+        (_, Some(name)) => format!("this node passed the token on to {}", escape(name)),
+        (_, None) => "this node has not had the token yet".into(),
     }];
     if status.waiting {
         lines.push("you are waiting for the lock".into());
     }
     if !status.wanted_by.is_empty() {
-        let names: Vec<String> = status.wanted_by.iter().map(|name| escape(name)).collect();
-        lines.push(format!("wanted by {}", names.join(", ")));
+        lines.push(format!("wanted by {}", names(&status.wanted_by)));
     }
     if !status.quorum {
-        lines.push("no majority is reachable, so locks and messages wait".into());
+        lines.push(NO_MAJORITY.into());
     }
     if let Some(name) = &status.waiting_for {
         lines.push(format!("waiting for {} to respond", escape(name)));
@@ -259,19 +241,13 @@ fn ring_status(status: &RingStatus) -> String {
 }
 
 fn rumor_status(status: &RumorStatus) -> String {
-    let neighbors: Vec<String> = status.neighbors.iter().map(|name| escape(name)).collect();
-    let neighbors = if neighbors.is_empty() { "none".into() } else { neighbors.join(", ") };
+    let RumorStatus { neighbors, waiting, said, heard, repaired, missing, .. } = status;
+    let neighbors = if neighbors.is_empty() { "none".into() } else { names(neighbors) };
     format!(
-        "connected neighbors: {neighbors}\nrumors: {} sent, {} waiting to be sent, {} received, {} repaired, {} \
-         missing\nduplicates received: {}\nstored for other nodes: {} ({} bytes)",
-        status.said,
-        status.waiting,
-        status.heard,
-        status.repaired,
-        status.missing,
-        status.duplicates,
-        status.retained,
-        status.retained_bytes
+        "connected neighbors: {neighbors}\n\
+         rumors: {said} sent, {waiting} waiting to be sent, {heard} received, {repaired} repaired, {missing} missing\n\
+         duplicates received: {}\nstored for other nodes: {} ({} bytes)",
+        status.duplicates, status.retained, status.retained_bytes
     )
 }
 
@@ -293,9 +269,9 @@ fn describe_locks(locks: &[LockLine], silent: &[String], draining: &[String]) ->
     };
     lines.extend(draining.iter().map(drains));
     if !silent.is_empty() {
+        let silent = names(silent);
         lines.push(format!(
-            "no answer from {}; locks held there may be missing from the list",
-            names(silent)
+            "no answer from {silent}; locks held there may be missing from the list"
         ));
     }
     lines.join("\n")
@@ -324,9 +300,7 @@ fn describe_lock(lock: &LockLine, silent: &[String]) -> String {
         _ if *shared => format!("shared by {holders}"),
         (Some(permits), ..) if holders.is_empty() => format!("{permits} permits, none in use"),
         (Some(permits), ..) => format!("{permits} permits, held by {holders}"),
-        (None, Some(at), Some(fence)) => {
-            format!("held by {} (fence {fence}{since})", escape(at))
-        }
+        (None, Some(at), Some(fence)) => format!("held by {} (fence {fence}{since})", escape(at)),
         (None, Some(at), None) if silent.contains(at) => format!("last held by {}", escape(at)),
         (None, Some(at), None) => format!("free, last held by {}", escape(at)),
         (None, None, _) => "free".into(),
@@ -357,46 +331,33 @@ fn describe_member(member: &MemberLine) -> String {
 }
 
 fn agent_status(status: &AgentStatus) -> String {
-    let AgentStatus {
-        node,
-        listen,
-        version,
-        view,
-        quorum,
-        waiting_for,
-        missing,
-        position,
-        order_wait,
-        through,
-        draining,
-    } = status;
-    let listen = escape(listen);
-    let mut lines = vec![format!("{} at {listen}, version {}", escape(node), escape(version))];
-    lines.push(match (view, through) {
+    let AgentStatus { view, position, waiting_for, .. } = status;
+    let [node, listen, version] =
+        [&status.node, &status.listen, &status.version].map(|it| escape(it));
+    let mut lines = vec![format!("{node} at {listen}, version {version}")];
+    lines.push(match (view, &status.through) {
         (Some(view), None) => format!("member of the group: view {view}, position {position}"),
         (Some(view), Some(member)) => {
             format!("observer through {}: view {view}, position {position}", escape(member))
         }
         (None, _) => "not in a group at the moment".into(),
     });
-    lines.extend(draining.as_ref().map(ToString::to_string));
-    let (unheard, gone): (Vec<_>, Vec<_>) = missing.iter().partition(|missing| missing.member);
-    lines.extend(match (quorum, unheard.is_empty()) {
-        (true, true) => None,
-        (true, false) => {
-            let unheard = describe_missing(&unheard);
-            Some(format!("unreachable: {unheard}; the others are a majority and continue"))
-        }
-        (false, true) => view.map(|_| "no majority is reachable, so locks and messages wait".into()),
-        (false, false) => {
-            let unheard = describe_missing(&unheard);
-            Some(format!("unreachable: {unheard}; there is no majority without them, so locks and messages wait"))
-        }
-    });
+    lines.extend(status.draining.as_ref().map(ToString::to_string));
+    let (unheard, gone): (Vec<_>, Vec<_>) = status.missing.iter().partition(|it| it.member);
+    if !unheard.is_empty() {
+        let effect = if status.quorum {
+            "the others are a majority and continue"
+        } else {
+            "there is no majority without them, so locks and messages wait"
+        };
+        lines.push(format!("unreachable: {}; {effect}", describe_missing(&unheard)));
+    } else if !status.quorum && view.is_some() {
+        lines.push(NO_MAJORITY.into());
+    }
     if !gone.is_empty() {
         lines.push(format!("down: {}; the group continues without them", describe_missing(&gone)));
     }
-    if let Some(WaitLine { member, waited_ms }) = order_wait {
+    if let Some(WaitLine { member, waited_ms }) = &status.order_wait {
         let waited = waited_ms.map(|ms| format!(", {ms} ms")).unwrap_or_default();
         lines.push(format!("message delivery is waiting for {}{waited}", escape(member)));
     }
@@ -416,38 +377,27 @@ fn describe_missing(missing: &[&MissingLine]) -> String {
 
 fn describe_finding(finding: &Finding) -> String {
     let Finding { check, of, ok, text } = finding;
-    let about = match check {
+    let subject = match check {
         Check::Group | Check::Member => escape(of),
         Check::Versions => "versions".into(),
         Check::Clocks => "clocks".into(),
         Check::Certificate => "certificate".into(),
         Check::Disk => "disk".into(),
     };
-    format!("{}  {about}: {}", if *ok { "ok   " } else { "WRONG" }, escape(text))
+    format!("{}  {subject}: {}", if *ok { "ok   " } else { "WRONG" }, escape(text))
 }
 
 fn describe_settings(file: Option<&str>, settings: &[Setting]) -> String {
-    let rows = settings.iter().map(|setting| {
-        let Setting { name, value, origin } = setting;
-        let origin = match (origin, value) {
-            (Some(origin), _) => escape(origin),
-            (None, Some(_)) => "default".into(),
-            (None, None) => String::new(),
-        };
-        (name, value.as_deref().map_or_else(|| "-".into(), escape), origin)
-    });
-    let rows: Vec<(&String, String, String)> = rows.collect();
-    let wide = rows.iter().map(|(name, ..)| name.len()).max().unwrap_or_default();
-    let wider = rows.iter().map(|(_, value, _)| value.chars().count()).max().unwrap_or_default();
-    let lines = rows.iter().map(|(name, value, origin)| {
-        format!("{name:wide$}  {value:wider$}  {origin}").trim_end().to_owned()
-    });
-    let file = file.map_or_else(|| "no roundelay.toml found".into(), escape);
-    iter::once(file).chain(lines).collect::<Vec<_>>().join("\n")
+    let row = |Setting { name, value, origin }: &Setting| {
+        let origin = origin.as_deref().unwrap_or(if value.is_some() { "default" } else { "" });
+        [name.clone(), escape(value.as_deref().unwrap_or("-")), escape(origin)]
+    };
+    let rows: Vec<_> = settings.iter().map(row).collect();
+    format!("{}\n{}", escape(file.unwrap_or("no roundelay.toml found")), align(&rows))
 }
 
 fn names(names: &[String]) -> String {
-    names.iter().map(|name| escape(name)).collect::<Vec<_>>().join(", ")
+    escape(&names.join(", "))
 }
 
 fn describe_clock(clock: &Clock) -> String {
@@ -457,18 +407,14 @@ fn describe_clock(clock: &Clock) -> String {
     format!("Lamport time {time}, position {position}; clocks of the others: {}", heard.join(", "))
 }
 
-/// The last items of a list, a line each.
+/// Formats the last items of a list, one per line.
 fn list<T>(items: &[T], none: &str, describe: impl Fn(&T) -> String) -> String {
     if items.is_empty() {
         return none.into();
     }
     let left_out = items.len().saturating_sub(LIST_MAX);
-    let mut lines = Vec::new();
-    if left_out > 0 {
-        lines.push(format!("… {left_out} earlier"));
-    }
-    lines.extend(items[left_out..].iter().map(describe));
-    lines.join("\n")
+    let earlier = (left_out > 0).then(|| format!("… {left_out} earlier"));
+    earlier.into_iter().chain(items[left_out..].iter().map(describe)).collect::<Vec<_>>().join("\n")
 }
 
 #[cfg(test)]
@@ -477,7 +423,7 @@ mod tests {
     use crate::output::report::HeadWait;
 
     #[test]
-    fn people_read_sentences() {
+    fn reports_are_sentences() {
         let waiting =
             Report::Waiting { names: vec!["p3".into()], addresses: vec!["127.0.0.1:7003".into()] };
         assert_eq!(describe(&waiting), "waiting for p3 (127.0.0.1:7003)…");
@@ -495,13 +441,9 @@ mod tests {
         assert_eq!(describe(&token), "token: hop 17 from p1");
         let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
         let (clocks, receipts) = (names(&["p4"]), names(&["p3", "p4"]));
-        let head = HeadWait { waited_ms: 400.0, clocks, receipts };
-        let queue = Queue {
-            waiting_for: Some("p4".into()),
-            waited_ms: Some(320.0),
-            head: Some(head),
-            messages: Vec::new(),
-        };
+        let head = Some(HeadWait { waited_ms: 400.0, clocks, receipts });
+        let (waiting_for, waited_ms) = (Some("p4".into()), Some(320.0));
+        let queue = Queue { waiting_for, waited_ms, head, messages: Vec::new() };
         assert_eq!(
             describe(&Report::Queue(queue)),
             "the queue is empty\nthe first message has been waiting for p4 for 320 ms\n\
@@ -510,17 +452,10 @@ mod tests {
     }
 
     #[test]
-    fn texts_of_others_are_escaped() {
+    fn remote_texts_are_escaped() {
         let text = "\x1b]0;gotcha\x07".to_owned();
-        let topic = Some("a\u{202e}b".into());
-        let rumor = Rumor {
-            origin: "p\u{9b}".into(),
-            sequence: 1,
-            hops: 2,
-            topic,
-            text: text.clone(),
-            base64: None,
-        };
+        let (origin, topic) = ("p\u{9b}".into(), Some("a\u{202e}b".into()));
+        let rumor = Rumor { origin, sequence: 1, hops: 2, topic, text: text.clone(), base64: None };
         let message = Message { position: 1, time: 1, sender: "a\x1b".into(), sequence: 1, text };
         for report in [
             Report::Rumor(rumor.clone()),
@@ -537,17 +472,9 @@ mod tests {
 
     #[test]
     fn long_lists_show_their_end() {
-        let rumors = (1..=150)
-            .map(|sequence| Rumor {
-                base64: None,
-                origin: "a".into(),
-                sequence,
-                hops: 1,
-                topic: None,
-                text: "x".into(),
-            })
-            .collect();
-        let shown = describe(&Report::Rumors { rumors });
+        let (origin, text) = ("a".into(), "x".into());
+        let rumor = Rumor { origin, sequence: 1, hops: 1, topic: None, text, base64: None };
+        let shown = describe(&Report::Rumors { rumors: vec![rumor; 150] });
         assert!(shown.starts_with("… 50 earlier\n"));
         assert_eq!(shown.lines().count(), 101);
     }

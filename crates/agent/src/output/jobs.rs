@@ -1,6 +1,6 @@
-//! Jobs and drains, for scripts and for people.
+//! Reports about jobs and drains, and their texts.
 
-use crate::text::{escape, lasting};
+use crate::text::{align, escape, lasting};
 use serde::Serialize;
 use std::{fmt, time::UNIX_EPOCH};
 
@@ -13,7 +13,7 @@ pub struct JobLine {
     pub success: Option<RunLine>,
 }
 
-/// One run of a job. Times are in milliseconds, those of the calendar since 1970.
+/// One run of a job. Points in time are milliseconds of Unix time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct RunLine {
     pub machine: String,
@@ -29,7 +29,7 @@ pub struct RunLine {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct DrainLine {
     pub locks: Vec<String>,
-    /// The time until it stops their commands.
+    /// The time until the agent stops the commands.
     pub left_ms: Option<u64>,
 }
 
@@ -74,16 +74,7 @@ pub(super) fn table(jobs: &[JobLine]) -> String {
         return "no jobs; `roundelay lock NAME --every 24h -- COMMAND` creates one".into();
     }
     let titles = ["JOB", "EVERY", "LAST RUN", "MACHINE", "TOOK", "RESULT", "DUE"].map(String::from);
-    let rows: Vec<[String; 7]> = [titles].into_iter().chain(jobs.iter().map(row)).collect();
-    let width =
-        |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
-    let widths: [usize; 7] = std::array::from_fn(width);
-    let line = |row: &[String; 7]| {
-        let cells: Vec<String> =
-            row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}")).collect();
-        cells.join("  ").trim_end().to_owned()
-    };
-    rows.iter().map(line).collect::<Vec<_>>().join("\n")
+    align(&[titles].into_iter().chain(jobs.iter().map(row)).collect::<Vec<_>>())
 }
 
 fn row(JobLine { lock, running, last, success }: &JobLine) -> [String; 7] {
@@ -99,12 +90,12 @@ fn row(JobLine { lock, running, last, success }: &JobLine) -> [String; 7] {
         }
         _ => due(success.as_ref().and_then(|run| run.next_due_ms)),
     };
-    let (every, when) = (exactly(last.period_ms), ago(last.called_ms));
+    let (every, when) = (as_flag_value(last.period_ms), ago(last.called_ms));
     [escape(lock), every, when, escape(&last.machine), took(last.duration_ms), result, due]
 }
 
-/// Writes a time as a flag takes it: `1h30m`.
-fn exactly(mut ms: u64) -> String {
+/// Formats a time exactly, such as `1h30m`.
+fn as_flag_value(mut ms: u64) -> String {
     let units = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000), ("ms", 1)];
     let parts = units.map(|(name, unit)| {
         let count = ms / unit;

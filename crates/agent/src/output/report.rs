@@ -1,4 +1,4 @@
-//! What can be reported. The events and fields are a contract that scripts rely on.
+//! The reports that programs print. Scripts rely on the JSON events and fields.
 
 use super::jobs::{DrainLine, JobLine, RunLine};
 use base64::{Engine as _, prelude::BASE64_STANDARD};
@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize, Serializer};
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub enum Report {
-    /// The files are read and the node listens. Peers may be absent; commands wait.
+    /// The node listens. Its peers may still be absent.
     Ready { node: String, listen: String },
-    /// A view is in use. `shown` is how to say it to people.
+    /// A view was installed. `shown` is its text for people.
     View {
         number: u64,
         members: Vec<String>,
@@ -28,9 +28,9 @@ pub enum Report {
     },
     /// Messages after this position may be lost.
     Loss { after: u64 },
-    /// This part of the order has passed, and nobody keeps it.
+    /// These ordered messages were not delivered here, and no member stores them any longer.
     Missed { from: u64, to: u64 },
-    /// The circulating token arrived. Hop 0 means that this node replaced a lost token, in either mode.
+    /// The token has arrived. Hop 0 means that this node has replaced a lost token.
     Token { view: u64, hop: u64, from: String },
     /// This node has the lock.
     Acquired {
@@ -43,11 +43,11 @@ pub enum Report {
     Released { lock: String, fence: u64 },
     /// This node lost the lock, which no longer protects anything.
     Lost { lock: String, fence: u64, reason: String },
-    /// A rumor, once per node.
+    /// A rumor was delivered.
     Rumor(Rumor),
-    /// The next message of the order.
+    /// An ordered message was delivered.
     Delivered(Message),
-    /// The next message of the order, if it is not UTF-8.
+    /// An ordered message that is not UTF-8 was delivered.
     #[serde(rename = "delivered")]
     DeliveredBytes {
         #[serde(flatten)]
@@ -66,7 +66,7 @@ pub enum Report {
     Handled(Handled),
     /// A peer's state changed.
     Peer { name: String, state: PeerState },
-    /// Something was refused, or went wrong.
+    /// A command was refused, or an operation has failed.
     Error { message: String },
 
     /// The operation waits for these absent peers.
@@ -126,7 +126,7 @@ pub enum Report {
     /// Answers `status` of an agent.
     #[serde(rename = "status")]
     AgentStatus(AgentStatus),
-    /// What `doctor` has looked at.
+    /// The result of one check of `doctor`.
     Checked(Finding),
     /// Answers `config show`.
     Settings { file: Option<String>, settings: Vec<Setting> },
@@ -139,13 +139,13 @@ pub enum Report {
     /// Answers `send`: the message has this position.
     Sent { position: u64 },
 
-    /// What the demo has seen so far.
+    /// The totals of the demo so far.
     Progress { seconds: u64, grants: u64, rumors: u64, messages: u64, violations: u64 },
-    /// The demo found a promise broken.
+    /// The demo has found a violated guarantee.
     Violation { what: String },
-    /// The tour has come here.
+    /// A chapter of the tour begins.
     Chapter { number: usize, of: usize, title: String, text: String },
-    /// The tour has seen this, and checked it.
+    /// A check of the tour has passed.
     Seen { what: String },
     /// The end of the demo.
     Summary { nodes: usize, grants: u64, rumors: u64, messages: u64, violations: u64 },
@@ -165,8 +165,8 @@ pub struct Queue {
     pub messages: Vec<Queued>,
 }
 
-/// What the first message waits for: the clocks of some nodes must pass its time, and a majority must
-/// have received it.
+/// The members that the first message waits for: their clocks must pass its time, and a majority
+/// must have received it.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct HeadWait {
     #[serde(serialize_with = "tenths")]
@@ -175,13 +175,13 @@ pub struct HeadWait {
     pub receipts: Vec<String>,
 }
 
-/// A rumor.
+/// A delivered rumor.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Rumor {
     pub origin: String,
     pub sequence: u64,
     pub hops: u32,
-    /// What it is about, unless that is clear.
+    /// Omitted for the default topic, or if the user has named the topic.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topic: Option<String>,
     pub text: String,
@@ -215,7 +215,7 @@ pub fn text_and_base64(payload: &[u8]) -> (String, Option<String>) {
 /// One run of a handler.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Handled {
-    /// The node that has sent the message, or that has come or gone.
+    /// The sender of the message, or the node whose state has changed.
     pub origin: String,
     pub id: Option<String>,
     pub attempt: u64,
@@ -240,7 +240,7 @@ pub struct Reach {
     pub missing: Vec<String>,
 }
 
-/// A message in the order.
+/// A delivered ordered message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Message {
     pub position: u64,
@@ -250,7 +250,7 @@ pub struct Message {
     pub text: String,
 }
 
-/// A message that is not in the order yet.
+/// An ordered message that has no position yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Queued {
     pub time: u64,
@@ -263,17 +263,17 @@ pub struct Queued {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum PeerState {
-    /// Linked and heard.
+    /// The peer is connected and responds.
     Up,
-    /// Not linked.
+    /// The peer is not connected.
     Down,
-    /// Linked and silent.
+    /// The peer is connected, but does not respond.
     Suspect,
-    /// It said goodbye.
+    /// The peer has announced that it leaves.
     Left,
 }
 
-/// Whether enough are heard.
+/// A change in whether a majority is reachable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum QuorumState {
@@ -292,33 +292,33 @@ pub struct PeerLine {
     pub pushed: Option<bool>,
 }
 
-/// What a peer of the ring knows.
+/// The status of a `tokenring` node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[expect(clippy::struct_excessive_bools, reason = "facts of their own, each a field for scripts")]
+#[expect(clippy::struct_excessive_bools, reason = "each one is a JSON field")]
 pub struct RingStatus {
-    /// Whether the ring is made.
+    /// Whether the group has been created.
     pub started: bool,
     /// The number of the view, if this peer is in it.
     pub view: Option<u64>,
-    /// Whether it hears enough of the others.
+    /// Whether a majority is reachable.
     pub quorum: bool,
     /// Whether this node has the token.
     pub token: bool,
-    /// The fence, if the lock is held here.
+    /// The fencing token, if this node holds the lock.
     pub fence: Option<u64>,
-    /// Whether the lock is wanted here.
+    /// Whether this node waits for the lock.
     pub waiting: bool,
-    /// The hops of the token when it was last here.
+    /// The hop count of the token when it was last here.
     pub hop: u64,
     /// Other nodes that want the lock, in order.
     pub wanted_by: Vec<String>,
-    /// Where the token was passed last.
+    /// The node that this one last passed the token to.
     pub passed_to: Option<String>,
     /// The absent node that blocks the ring.
     pub waiting_for: Option<String>,
 }
 
-/// What a node of the gossip knows.
+/// The status of a `gossip` node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct RumorStatus {
     pub neighbors: Vec<String>,
@@ -333,25 +333,24 @@ pub struct RumorStatus {
     pub retained_bytes: usize,
 }
 
-/// A lock, as those know it that were asked.
+/// The state of a lock, combined from the members that have answered.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct LockLine {
     pub lock: String,
-    /// The member that has it, or had it last.
+    /// The member that has the token, or had it last.
     pub at: Option<String>,
-    /// The fence, if it is held.
+    /// The fencing token, if the lock is held.
     pub fence: Option<u64>,
-    /// How many wait for it.
+    /// The number of waiting clients.
     pub waiting: u64,
-    /// The other members that want it, in order.
+    /// The other members that have requested the token, in order.
     pub wanted_by: Vec<String>,
-    /// Whether several share it,
+    /// Whether the lock is held in shared mode.
     pub shared: bool,
-    /// and how many permits it has, if it has any.
+    /// The number of permits, if the lock is a semaphore.
     pub permits: Option<u32>,
-    /// The current holders.
     pub holders: Vec<HolderLine>,
-    /// If it waits for the lease of a lost member: how much longer at most, in milliseconds.
+    /// The longest remaining wait for the lease of a lost member, if there is such a wait.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lease_ms: Option<u64>,
 }
@@ -361,53 +360,53 @@ pub struct LockLine {
 pub struct HolderLine {
     pub member: String,
     pub fence: u64,
-    /// Which permit it is, if the lock has permits.
+    /// The number of the permit, if the lock is a semaphore.
     pub slot: Option<u32>,
-    /// For how long it has it, in milliseconds, as far as that is known.
+    /// How long the lock has been held, if that is known.
     pub held_ms: Option<u64>,
 }
 
-/// Somebody whom an agent knows.
+/// A node that an agent knows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct MemberLine {
     pub name: String,
-    /// Where its peers reach it, as far as that is known.
+    /// The address that its peers dial, if that is known.
     pub address: Option<String>,
     pub role: Role,
     pub state: PeerState,
 }
 
-/// What somebody is in a group.
+/// The role of a node in a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
-    /// It is in the view.
+    /// The node is in the view.
     Member,
-    /// It takes part in the gossip, and uses a member for the rest.
+    /// The node takes part in gossip, and uses a member for locks and ordered messages.
     Observer,
-    /// It is not, or not yet.
+    /// The node is neither in the view nor an observer.
     Outside,
 }
 
-/// What `doctor` has found.
+/// The result of a check of `doctor`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Finding {
     pub check: Check,
-    /// Which member; empty if it is about none, or about all.
+    /// The member that was checked. Empty if the check is not about one member.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub of: String,
     pub ok: bool,
-    /// What is so, or what is wrong and what to do.
+    /// The observation, with a remedy if there is a problem.
     pub text: String,
 }
 
-/// What `doctor` looks at.
+/// The checks of `doctor`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Check {
     /// Whether the agent is in its group.
     Group,
-    /// Whether a member is reached, and reaches the agent.
+    /// Whether a member and the agent can reach each other.
     Member,
     Versions,
     Clocks,
@@ -421,7 +420,7 @@ pub struct Setting {
     /// The name of its flag.
     pub name: String,
     pub value: Option<String>,
-    /// Where the value is set: a variable, or a place in a file. Without one it is the default.
+    /// The environment variable or the position in a file. None for a default.
     pub origin: Option<String>,
 }
 
@@ -431,44 +430,43 @@ pub struct AgentStatus {
     pub node: String,
     pub listen: String,
     pub version: String,
-    /// The number of the view, if it is in one.
+    /// The view number, or None outside a group.
     pub view: Option<u64>,
-    /// Whether it hears enough of the members.
+    /// Whether a majority is reachable.
     pub quorum: bool,
     /// Members that must start before the group can begin.
     pub waiting_for: Vec<String>,
-    /// Members that are missing.
+    /// Nodes that do not respond.
     pub missing: Vec<MissingLine>,
-    /// The last position that it has delivered.
+    /// The position of the last ordered message.
     pub position: u64,
     /// The member that delays the next message, if the delay is long.
     pub order_wait: Option<WaitLine>,
-    /// The member that it uses, if it is an observer.
+    /// The member that an observer is connected to.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub through: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub draining: Option<DrainLine>,
 }
 
-/// A member that the order waits for.
+/// A member that delays ordered messages.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct WaitLine {
     pub member: String,
-    /// How long it has by now, in milliseconds.
     pub waited_ms: Option<u64>,
 }
 
-/// A member that an agent does not hear.
+/// A node that does not respond to an agent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct MissingLine {
     pub name: String,
-    /// Whether it is in the view, and counts for the majority.
+    /// Whether the node is in the view, and so counts for the majority.
     pub member: bool,
-    /// For how long it has said nothing, in milliseconds, if it ever has.
+    /// The time since its last message, if it has ever sent one.
     pub silent_ms: Option<u64>,
 }
 
-/// The clocks of the order.
+/// The Lamport clocks that a node knows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Clock {
     pub time: u64,
@@ -476,7 +474,7 @@ pub struct Clock {
     pub members: Vec<MemberClock>,
 }
 
-/// What has been heard of a member's clock.
+/// The last known Lamport time of a member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct MemberClock {
     pub name: String,
@@ -504,13 +502,13 @@ impl From<roundelay::MemberState> for PeerState {
     }
 }
 
-/// One digit after the point is as much as anybody can use.
+/// Rounds to one decimal place.
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
 fn tenths<S: Serializer>(value: &f64, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_f64((value * 10.0).round() / 10.0)
 }
 
-#[expect(clippy::ref_option, reason = "serde asks for it like this")]
+#[expect(clippy::ref_option, reason = "serde passes a reference")]
 fn tenths_if_any<S: Serializer>(number: &Option<f64>, to: S) -> Result<S::Ok, S::Error> {
     match number {
         Some(number) => tenths(number, to),
@@ -524,90 +522,55 @@ mod tests {
     use crate::text::to_json;
 
     #[test]
-    fn who_has_not_heard_a_rumor_is_named_if_that_was_asked() {
-        let reach = Reach { heard: 2, lacking: 1, missing: vec!["p3".into()] };
-        for (reach, json) in [
-            (None, r#"{"event":"published","sequence":3}"#),
-            (
-                Some(reach),
-                r#"{"event":"published","sequence":3,"heard":2,"lacking":1,"missing":["p3"]}"#,
-            ),
-        ] {
-            assert_eq!(to_json(&Report::Published { sequence: 3, reach }), json);
-        }
-    }
+    fn json_format_is_stable() {
+        let check = |report: Report, json: &str| assert_eq!(to_json(&report), json);
+        let (p1, lock) = (|| "p1".to_owned(), || "default".to_owned());
+        let ready = Report::Ready { node: p1(), listen: "127.0.0.1:7001".into() };
+        check(ready, r#"{"event":"ready","node":"p1","listen":"127.0.0.1:7001"}"#);
+        let view = Report::View { number: 1, members: vec![p1()], shown: "…".into() };
+        check(view, r#"{"event":"view","number":1,"members":["p1"]}"#);
+        let quorum = |state| Report::Quorum { state, unheard: vec![p1()], force: "force" };
+        check(quorum(QuorumState::Lost), r#"{"event":"quorum","state":"lost"}"#);
+        check(quorum(QuorumState::Regained), r#"{"event":"quorum","state":"regained"}"#);
+        let peer = Report::Peer { name: p1(), state: PeerState::Suspect };
+        check(peer, r#"{"event":"peer","name":"p1","state":"suspect"}"#);
 
-    fn rumor(topic: Option<String>, text: String) -> Rumor {
-        Rumor { origin: "p2".into(), sequence: 3, hops: 2, topic, text, base64: None }
-    }
+        let token = Report::Token { view: 1, hop: 17, from: p1() };
+        check(token, r#"{"event":"token","view":1,"hop":17,"from":"p1"}"#);
+        let acquired = Report::Acquired { lock: lock(), fence: 4, waited_ms: 12.345 };
+        check(acquired, r#"{"event":"acquired","lock":"default","fence":4,"waited_ms":12.3}"#);
+        let released = Report::Released { lock: lock(), fence: 4 };
+        check(released, r#"{"event":"released","lock":"default","fence":4}"#);
+        let lost = Report::Lost { lock: lock(), fence: 4, reason: "why".into() };
+        check(lost, r#"{"event":"lost","lock":"default","fence":4,"reason":"why"}"#);
 
-    #[test]
-    fn the_contract() {
-        let text = "a \"b\"\u{1b}[2J\u{7f}\u{9b}\u{202e}".to_owned();
-        let delivered =
-            Message { position: 9, time: 31, sender: "p2".into(), sequence: 4, text: "x".into() };
-        let unheard = || vec!["p3".into()];
-        let quorum = |state| Report::Quorum { state, unheard: unheard(), force: "force" };
-        for (report, json) in [
-            (
-                Report::Ready { node: "p1".into(), listen: "127.0.0.1:7001".into() },
-                r#"{"event":"ready","node":"p1","listen":"127.0.0.1:7001"}"#,
-            ),
-            (
-                Report::View { number: 1, members: vec!["p1".into()], shown: "…".into() },
-                r#"{"event":"view","number":1,"members":["p1"]}"#,
-            ),
-            (quorum(QuorumState::Lost), r#"{"event":"quorum","state":"lost"}"#),
-            (quorum(QuorumState::Regained), r#"{"event":"quorum","state":"regained"}"#),
-            (Report::Loss { after: 41 }, r#"{"event":"loss","after":41}"#),
-            (
-                Report::Lost { lock: "default".into(), fence: 4, reason: "why".into() },
-                r#"{"event":"lost","lock":"default","fence":4,"reason":"why"}"#,
-            ),
-            (
-                Report::Token { view: 1, hop: 17, from: "p1".into() },
-                r#"{"event":"token","view":1,"hop":17,"from":"p1"}"#,
-            ),
-            (
-                Report::Acquired { lock: "default".into(), fence: 4, waited_ms: 12.345 },
-                r#"{"event":"acquired","lock":"default","fence":4,"waited_ms":12.3}"#,
-            ),
-            (
-                Report::Released { lock: "default".into(), fence: 4 },
-                r#"{"event":"released","lock":"default","fence":4}"#,
-            ),
-            (
-                Report::Rumor(rumor(Some("deploys".into()), "v2".into())),
-                r#"{"event":"rumor","origin":"p2","sequence":3,"hops":2,"topic":"deploys","text":"v2"}"#,
-            ),
-            (
-                Report::Rumor(rumor(None, text)),
-                r#"{"event":"rumor","origin":"p2","sequence":3,"hops":2,"text":"a \"b\"\u001b[2J\u007f\u009b\u202e"}"#,
-            ),
-            (
-                Report::Delivered(delivered),
-                r#"{"event":"delivered","position":9,"time":31,"sender":"p2","sequence":4,"text":"x"}"#,
-            ),
-            (
-                Report::Peer { name: "p3".into(), state: PeerState::Suspect },
-                r#"{"event":"peer","name":"p3","state":"suspect"}"#,
-            ),
-            (
-                Report::Queue(Queue {
-                    waiting_for: Some("p4".into()),
-                    waited_ms: Some(320.0),
-                    head: None,
-                    messages: Vec::new(),
-                }),
-                r#"{"event":"queue","waiting_for":"p4","waited_ms":320.0,"head":null,"messages":[]}"#,
-            ),
-            (Report::Error { message: "no".into() }, r#"{"event":"error","message":"no"}"#),
-            (
-                Report::Summary { nodes: 5, grants: 1, rumors: 2, messages: 3, violations: 0 },
-                r#"{"event":"summary","nodes":5,"grants":1,"rumors":2,"messages":3,"violations":0}"#,
-            ),
-        ] {
-            assert_eq!(to_json(&report), json);
-        }
+        let rumor = |topic, text: &str| {
+            let text = text.into();
+            Report::Rumor(Rumor { origin: p1(), sequence: 3, hops: 2, topic, text, base64: None })
+        };
+        let json = r#"{"event":"rumor","origin":"p1","sequence":3,"hops":2,"topic":"deploys","text":"v2"}"#;
+        check(rumor(Some("deploys".into()), "v2"), json);
+        let json = r#"{"event":"rumor","origin":"p1","sequence":3,"hops":2,"text":"a \"b\"\u001b[2J\u007f\u009b\u202e"}"#;
+        check(rumor(None, "a \"b\"\u{1b}[2J\u{7f}\u{9b}\u{202e}"), json);
+        let published = |reach| Report::Published { sequence: 3, reach };
+        check(published(None), r#"{"event":"published","sequence":3}"#);
+        let json = r#"{"event":"published","sequence":3,"heard":2,"lacking":1,"missing":["p1"]}"#;
+        check(published(Some(Reach { heard: 2, lacking: 1, missing: vec![p1()] })), json);
+
+        let message =
+            Message { position: 9, time: 31, sender: p1(), sequence: 4, text: "x".into() };
+        let json =
+            r#"{"event":"delivered","position":9,"time":31,"sender":"p1","sequence":4,"text":"x"}"#;
+        check(Report::Delivered(message), json);
+        let queue = Queue { waiting_for: Some(p1()), waited_ms: Some(320.0), ..Queue::default() };
+        let json =
+            r#"{"event":"queue","waiting_for":"p1","waited_ms":320.0,"head":null,"messages":[]}"#;
+        check(Report::Queue(queue), json);
+        check(Report::Loss { after: 41 }, r#"{"event":"loss","after":41}"#);
+
+        check(Report::Error { message: "no".into() }, r#"{"event":"error","message":"no"}"#);
+        let json =
+            r#"{"event":"summary","nodes":5,"grants":1,"rumors":2,"messages":3,"violations":0}"#;
+        check(Report::Summary { nodes: 5, grants: 1, rumors: 2, messages: 3, violations: 0 }, json);
     }
 }

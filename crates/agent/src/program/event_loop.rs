@@ -48,7 +48,7 @@ async fn dispatch(program: &mut (impl Program + ?Sized), mut events: Events) -> 
         let monitor = program.monitor();
         let (mut first_view, mut patience) = (monitor.first_view.clone(), monitor.patience.clone());
         tokio::select! {
-            // An event comes before its consequences: a token is shown before the grant that it brings.
+            // Events come first, so that a token is shown before the grant that it causes.
             biased;
             event = events.next() => program.on_event(event.context(STOPPED)?).await,
             () = patience.expired() => {

@@ -15,11 +15,11 @@ use roundelay::{
 use std::time::Duration;
 
 /// How long peers may be absent before they are reported.
-const PATIENCE: Duration = Duration::from_secs(1);
+const ABSENCE_NOTICE: Duration = Duration::from_secs(1);
 /// How long a new node looks for an existing group before it shows its peers.
-const LOOK: Duration = Duration::from_secs(1);
-/// How long joining may take after that.
-const JOIN: Duration = Duration::from_secs(5);
+const FIRST_VIEW_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long the node waits for its first view once it has found a group.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Reports the events of a node, and remembers what it has shown.
 #[derive(Debug)]
@@ -46,7 +46,7 @@ impl Monitor {
         Self {
             book: PeerBook::new(peers, node.name().as_str()),
             view: None,
-            patience: Timer::after(PATIENCE),
+            patience: Timer::after(ABSENCE_NOTICE),
             first_view: Timer::default(),
             is_outside: false,
             node: node.clone(),
@@ -55,15 +55,20 @@ impl Monitor {
         }
     }
 
-    /// Expects a group, whose view is shown before the peers. `force` is the command for recovery without quorum.
+    /// Shows the first view before the peers. `force` is the command for recovery without quorum.
     #[must_use]
     pub fn with_group(self, force: &'static str) -> Self {
-        Self { book: self.book.holding(), first_view: Timer::after(LOOK), force, ..self }
+        Self {
+            book: self.book.holding(),
+            first_view: Timer::after(FIRST_VIEW_TIMEOUT),
+            force,
+            ..self
+        }
     }
 
     /// Gives a new peer time to connect before it is reported as absent.
     pub fn expect_peer(&mut self) {
-        self.patience = Timer::after(PATIENCE);
+        self.patience = Timer::after(ABSENCE_NOTICE);
     }
 
     /// The name of a node.
@@ -83,9 +88,7 @@ impl Monitor {
                 self.show_outside("the group is already running; joining…").await;
             }
             Event::JoinRefused(reason) => output.error(join_refused_text(reason, node, book)).await,
-            Event::Quorum { regained } => {
-                output.report(quorum_report(node, book, regained, self.force).await).await;
-            }
+            Event::Quorum { regained } => self.show_quorum(regained).await,
             Event::Founding(bootstrap::Event::OtherGroup { peer, its, own, kin }) => {
                 output.error(other_group_text(&book.name(peer, node), its, own, kin)).await;
             }
@@ -104,7 +107,7 @@ impl Monitor {
         self.is_outside = true;
         self.patience.stop();
         if self.first_view.is_running() {
-            self.first_view = Timer::after(JOIN);
+            self.first_view = Timer::after(JOIN_TIMEOUT);
         }
     }
 
@@ -129,6 +132,17 @@ impl Monitor {
         self.output.report(self.book.waiting(peers)).await;
     }
 
+    /// Shows whether a majority is reachable, and which members are not.
+    async fn show_quorum(&self, regained: bool) {
+        let state = if regained { QuorumState::Regained } else { QuorumState::Lost };
+        let change = if regained { None } else { self.node.status().await.change };
+        let unreachable = change.into_iter().flat_map(|change| change.unheard);
+        let unheard: Vec<String> = unreachable.map(|id| self.name(id)).collect();
+        let names: Vec<Name> = unheard.iter().filter_map(|name| Name::new(name).ok()).collect();
+        let force = if answering(&self.node, &names).is_some() { "" } else { self.force };
+        self.output.report(Report::Quorum { state, unheard, force }).await;
+    }
+
     /// Shows the peers, because no view has arrived in time.
     pub(super) async fn on_no_view(&mut self) {
         self.first_view.stop();
@@ -141,7 +155,7 @@ impl Monitor {
     }
 }
 
-/// The first of these nodes that answers, although there is no link to it. This is so if the keys differ.
+/// The first of these nodes that refuses our connections, as with a wrong key, and so is alive.
 pub fn answering(node: &Node, dead: &[Name]) -> Option<FailedLink> {
     let is_dead = |peer: &str| dead.iter().any(|name| name.as_str() == peer);
     let links = node.failed_links().into_iter();
@@ -152,12 +166,13 @@ pub fn answering(node: &Node, dead: &[Name]) -> Option<FailedLink> {
 fn join_refused_text(reason: JoinRefusal, node: &Node, book: &PeerBook) -> String {
     match reason {
         JoinRefusal::NameTaken => name_taken_text(node.name().as_str(), book.own_address()),
-        JoinRefusal::Unheard { of, by } => unheard_text(&book.name(of, node), &book.name(by, node)),
+        JoinRefusal::Unheard { of, by } => {
+            unreachable_text(&book.name(of, node), &book.name(by, node))
+        }
         JoinRefusal::Full => "the group is full; this node joins when a member leaves".into(),
     }
 }
 
-/// The message if another node has the name.
 fn name_taken_text(name: &str, address: Option<&str>) -> String {
     let address = address.map_or_else(String::new, |address| format!(" at {address}"));
     format!(
@@ -166,15 +181,13 @@ fn name_taken_text(name: &str, address: Option<&str>) -> String {
     )
 }
 
-/// The message about a missing link.
-fn unheard_text(of: &str, by: &str) -> String {
+fn unreachable_text(of: &str, by: &str) -> String {
     format!(
         "{by} cannot reach {of}, and every member must reach every other; make sure that each of the \
          two can connect to the address of the other"
     )
 }
 
-/// The message about a peer that is in another group.
 fn other_group_text(peer: &str, its: u64, own: u64, kin: Kin) -> String {
     let groups =
         format!("{peer} belongs to a different group ({its:016x}) than this node ({own:016x})");
@@ -195,23 +208,6 @@ fn other_group_text(peer: &str, its: u64, own: u64, kin: Kin) -> String {
     }
 }
 
-/// Reports whether a majority is reachable, and which nodes are not. `force` is the command to continue without them.
-async fn quorum_report(
-    node: &Node,
-    book: &PeerBook,
-    regained: bool,
-    force: &'static str,
-) -> Report {
-    if regained {
-        return Report::Quorum { state: QuorumState::Regained, unheard: Vec::new(), force };
-    }
-    let unheard = node.status().await.change.map(|change| change.unheard).unwrap_or_default();
-    let unheard: Vec<String> = unheard.into_iter().map(|id| book.name(id, node)).collect();
-    let names: Vec<Name> = unheard.iter().filter_map(|name| Name::new(name).ok()).collect();
-    let force = if answering(node, &names).is_some() { "" } else { force };
-    Report::Quorum { state: QuorumState::Lost, unheard, force }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -222,10 +218,8 @@ mod tests {
         let both =
             "p4 belongs to a different group (00000000000000ab) than this node (00000000000000cd)";
         assert!([Kin::Newer, Kin::Older, Kin::Apart].map(text).iter().all(|t| t.starts_with(both)));
-        assert!(
-            text(Kin::Newer)
-                .ends_with("stop this process, move its data directory away, and start it again")
-        );
+        let remedy = "stop this process, move its data directory away, and start it again";
+        assert!(text(Kin::Newer).ends_with(remedy));
         assert!(text(Kin::Older).contains("to keep the group of this node, stop p4"));
     }
 
@@ -233,6 +227,6 @@ mod tests {
     fn join_refusal_names_the_node() {
         let taken = name_taken_text("p3", Some("10.0.0.4:7001"));
         assert!(taken.contains("a member p3") && taken.contains("at 10.0.0.4:7001"), "{taken}");
-        assert!(unheard_text("p4", "p2").starts_with("p2 cannot reach p4"));
+        assert!(unreachable_text("p4", "p2").starts_with("p2 cannot reach p4"));
     }
 }

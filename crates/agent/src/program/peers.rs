@@ -22,40 +22,35 @@ pub struct PeerBook {
 #[derive(Debug)]
 struct Entry {
     name: String,
-    address: String,
+    /// A node without an address is removed once it is disconnected and in no view.
+    address: Option<String>,
     /// None if nothing is known yet.
     state: Option<PeerState>,
-    /// Whether the address is known. A node without one is removed once it is gone and in no view.
-    has_address: bool,
 }
 
 impl Entry {
-    fn new(name: String, address: String) -> Self {
-        Self { name, address, state: None, has_address: true }
+    fn new(name: &str) -> Self {
+        Self { name: name.into(), address: None, state: None }
     }
 
-    /// A node of which only the name is known.
-    fn without_address(name: &str) -> Self {
-        Self { has_address: false, ..Self::new(name.to_owned(), String::new()) }
-    }
-
-    fn is_connected(&self) -> bool {
-        matches!(self.state, Some(PeerState::Up | PeerState::Suspect))
+    fn is_needed(&self) -> bool {
+        self.address.is_some() || matches!(self.state, Some(PeerState::Up | PeerState::Suspect))
     }
 }
 
 impl PeerBook {
     /// The peers of the node called `own`.
     pub fn new(peers: &Peers, own: &str) -> Self {
-        let others = peers.list().iter().filter(|peer| peer.name.as_str() != own);
-        let others = others.map(|peer| {
-            let Peer { name, address } = peer;
-            let (text, address) = (name.to_string(), address.to_string());
-            (name.id(), Entry::new(text, address))
-        });
-        let own = peers.list().iter().find(|peer| peer.name.as_str() == own);
-        let own_address = own.map(|peer| peer.address.to_string());
-        Self { peers: others.collect(), own_address, members: Vec::new(), held: None }
+        let mut book =
+            Self { peers: BTreeMap::new(), own_address: None, members: Vec::new(), held: None };
+        for Peer { name, address } in peers.list() {
+            if name.as_str() == own {
+                book.own_address = Some(address.to_string());
+            } else {
+                book.learn(name.as_str(), address.to_string());
+            }
+        }
+        book
     }
 
     /// The address of this node in its file.
@@ -63,31 +58,28 @@ impl PeerBook {
         self.own_address.as_deref()
     }
 
-    /// Notes the address of a node that no file lists.
+    /// Records the address of a node, and returns its id.
     pub fn learn(&mut self, name: &str, address: String) -> NodeId {
         let id = NodeId::from_name(name);
-        let entry = self.peers.entry(id).or_insert_with(|| Entry::without_address(name));
-        (entry.address, entry.has_address) = (address, true);
+        self.peers.entry(id).or_insert_with(|| Entry::new(name)).address = Some(address);
         id
     }
 
     /// Removes a node that is gone and may never return. Members are removed with the next view.
     pub fn forget(&mut self, id: NodeId) {
         match self.peers.get_mut(&id) {
-            Some(entry) if self.members.contains(&id) => entry.has_address = false,
+            Some(entry) if self.members.contains(&id) => entry.address = None,
             _ => drop(self.peers.remove(&id)),
         }
     }
 
     /// Removes nodes that are gone and not in this new view.
-    pub fn tidy(&mut self, view: &View) {
+    pub fn retain_for(&mut self, view: &View) {
         self.members = view.members.iter().map(|member| member.id).collect();
-        let members = &self.members;
-        self.peers
-            .retain(|id, entry| entry.has_address || entry.is_connected() || members.contains(id));
+        self.peers.retain(|id, entry| entry.is_needed() || self.members.contains(id));
     }
 
-    /// Delays all reports until [`PeerBook::release`], so that the view of an existing group is shown first.
+    /// Delays all reports until [`PeerBook::release`], so that the first view is shown before them.
     #[must_use]
     pub fn holding(self) -> Self {
         Self { held: Some(Vec::new()), ..self }
@@ -100,12 +92,12 @@ impl PeerBook {
         }
     }
 
-    /// Notes the state of a peer, and reports changes. An unlisted node may connect, and leave again, before its
-    /// address is known.
+    /// Notes the state of a peer, and reports changes. An unlisted node may connect and leave again
+    /// before its address is known.
     pub async fn note(&mut self, id: NodeId, name: &str, state: PeerState, output: &Output) {
-        let entry = self.peers.entry(id).or_insert_with(|| Entry::without_address(name));
+        let entry = self.peers.entry(id).or_insert_with(|| Entry::new(name));
         let before = entry.state.replace(state);
-        if !entry.has_address && !entry.is_connected() && !self.members.contains(&id) {
+        if !entry.is_needed() && !self.members.contains(&id) {
             self.peers.remove(&id);
         }
         if before == Some(state) {
@@ -130,21 +122,21 @@ impl PeerBook {
 
     /// The difference between two views, such as "p3 is down; view 2: p1 p2".
     pub fn describe_change(&self, before: &View, view: &View) -> String {
-        let mut news = Vec::new();
+        let mut changes = Vec::new();
         for member in before.members.iter().filter(|member| view.position(member.id).is_none()) {
-            news.push(format!("{} {}", member.name, self.removal_reason(member.id)));
+            changes.push(format!("{} {}", member.name, self.removal_reason(member.id)));
         }
         for member in view.members.iter() {
             match before.position(member.id) {
-                None => news.push(format!("{} has joined", member.name)),
+                None => changes.push(format!("{} has joined", member.name)),
                 Some(at) if before.members[at].incarnation != member.incarnation => {
-                    news.push(format!("{} has rejoined", member.name));
+                    changes.push(format!("{} has rejoined", member.name));
                 }
                 Some(_) => {}
             }
         }
-        news.push(format!("view {}: {}", view.number, member_names(view).join(" ")));
-        news.join("; ")
+        changes.push(format!("view {}: {}", view.number, member_names(view).join(" ")));
+        changes.join("; ")
     }
 
     /// The name of a peer, or of another node.
@@ -155,11 +147,9 @@ impl PeerBook {
     /// The report "waiting for …" for these peers.
     pub fn waiting(&self, ids: &[NodeId]) -> Report {
         let entries = ids.iter().filter_map(|id| self.peers.get(id));
-        let entries: Vec<&Entry> = entries.filter(|entry| entry.has_address).collect();
-        Report::Waiting {
-            names: entries.iter().map(|entry| entry.name.clone()).collect(),
-            addresses: entries.iter().map(|entry| entry.address.clone()).collect(),
-        }
+        let known = entries.filter_map(|entry| Some((entry.name.clone(), entry.address.clone()?)));
+        let (names, addresses) = known.unzip();
+        Report::Waiting { names, addresses }
     }
 
     /// Whether this peer is connected.
@@ -167,24 +157,19 @@ impl PeerBook {
         self.peers.get(&id).is_some_and(|entry| entry.state == Some(PeerState::Up))
     }
 
-    /// Whether any peer is connected.
+    /// Whether any peer with a known address is connected.
     pub fn is_any_up(&self) -> bool {
-        self.with_addresses().any(|(_, entry)| entry.state == Some(PeerState::Up))
+        self.peers.values().any(|it| it.address.is_some() && it.state == Some(PeerState::Up))
     }
 
-    fn with_addresses(&self) -> impl Iterator<Item = (&NodeId, &Entry)> {
-        self.peers.iter().filter(|(_, entry)| entry.has_address)
-    }
-
-    /// All peers with their addresses. `pushed` adds what gossip knows of them.
+    /// The peers with a known address. `pushed` says whether gossip pushes rumors to a peer.
     pub fn lines(&self, pushed: impl Fn(NodeId) -> Option<bool>) -> Vec<PeerLine> {
-        let line = |(id, entry): (&NodeId, &Entry)| PeerLine {
-            name: entry.name.clone(),
-            address: entry.address.clone(),
-            state: entry.state.unwrap_or(PeerState::Down),
-            pushed: pushed(*id),
+        let line = |(id, entry): (&NodeId, &Entry)| {
+            let (name, address) = (entry.name.clone(), entry.address.clone()?);
+            let state = entry.state.unwrap_or(PeerState::Down);
+            Some(PeerLine { name, address, state, pushed: pushed(*id) })
         };
-        let mut lines: Vec<PeerLine> = self.with_addresses().map(line).collect();
+        let mut lines: Vec<PeerLine> = self.peers.iter().filter_map(line).collect();
         lines.sort_by(|a, b| a.name.cmp(&b.name));
         lines
     }
@@ -199,14 +184,27 @@ pub fn member_names(view: &View) -> Vec<String> {
 mod tests {
     use super::*;
     use crate::files;
-    use roundelay::core::view::Member;
-    use std::time::Duration;
+    use roundelay::{InstanceId, Mode, Name, core::view::Member};
+    use std::{sync::mpsc::Receiver, time::Duration};
+
+    fn setup(file: &str) -> (PeerBook, Output, Receiver<String>) {
+        let (output, printed) = Output::captured();
+        (PeerBook::new(&Peers::of(files::parse(file).unwrap()), "p1"), output, printed)
+    }
+
+    fn view(number: u64, members: &[(&str, u64)]) -> View {
+        let member = |&(name, incarnation): &(&str, u64)| {
+            let name = Name::new(name).unwrap();
+            Member { id: name.id(), name, life: InstanceId(1), incarnation }
+        };
+        let (ring, members) =
+            ((0..members.len() as u16).collect(), members.iter().map(member).collect());
+        View { number, members, ring, mode: Mode::Rest, lease: Duration::from_secs(5) }
+    }
 
     #[tokio::test]
     async fn peer_change_is_reported_once() {
-        let peers = Peers::of(files::parse("p1 a\np2 b\n").unwrap());
-        let mut book = PeerBook::new(&peers, "p1");
-        let (output, printed) = Output::captured();
+        let (mut book, output, printed) = setup("p1 a\np2 b\n");
         let (p2, p9) = (NodeId::from_name("p2"), NodeId::from_name("p9"));
         assert!(!book.is_any_up());
         for state in [PeerState::Up, PeerState::Up, PeerState::Down, PeerState::Left] {
@@ -216,19 +214,14 @@ mod tests {
         assert!(!book.is_any_up());
         assert_eq!(book.lines(|_| None)[0].state, PeerState::Left);
         output.flush().await;
-        let next = || printed.try_recv().ok();
-        for line in ["p2 is up", "p2 is down", "p2 has left", "p9 is up"] {
-            assert_eq!(next().as_deref(), Some(line));
-        }
-        assert_eq!(next(), None);
+        let printed: Vec<String> = printed.try_iter().collect();
+        assert_eq!(printed, ["p2 is up", "p2 is down", "p2 has left", "p9 is up"]);
     }
 
     #[tokio::test]
     async fn held_reports_follow_the_view() {
-        let peers = Peers::of(files::parse("p1 a\np2 b\n").unwrap());
-        let mut book = PeerBook::new(&peers, "p1").holding();
-        let (output, printed) = Output::captured();
-        let p2 = NodeId::from_name("p2");
+        let (book, output, printed) = setup("p1 a\np2 b\n");
+        let (mut book, p2) = (book.holding(), NodeId::from_name("p2"));
         book.note(p2, "p2", PeerState::Up, &output).await;
         output.note("a view").await;
         assert!(book.is_any_up());
@@ -240,55 +233,36 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_change_of_the_view_is_one_line() {
-        let peers = files::parse("p1 a\np2 b\np3 c\np4 d\n").unwrap();
-        let mut book = PeerBook::new(&Peers::of(peers), "p1");
-        let (output, _printed) = Output::captured();
+    async fn view_change_is_one_line() {
+        let (mut book, output, _printed) = setup("p1 a\np2 b\np3 c\np4 d\n");
         book.note(NodeId::from_name("p4"), "p4", PeerState::Left, &output).await;
         book.note(NodeId::from_name("p2"), "p2", PeerState::Up, &output).await;
-        let view = |number, members: &[(&str, u64)]| View {
-            number,
-            members: members
-                .iter()
-                .map(|(name, incarnation)| {
-                    let name = roundelay::Name::new(name).unwrap();
-                    let (id, life) = (name.id(), roundelay::InstanceId(1));
-                    Member { id, name, life, incarnation: *incarnation }
-                })
-                .collect(),
-            ring: (0..members.len() as u16).collect(),
-            mode: roundelay::Mode::Rest,
-            lease: Duration::from_secs(5),
-        };
         let all = view(1, &[("p1", 1), ("p2", 1), ("p3", 1), ("p4", 1)]);
         let two = view(2, &[("p1", 1), ("p2", 1)]);
         let one = view(3, &[("p1", 1)]);
         assert_eq!(book.describe_change(&two, &one), "p2 is no longer a member; view 3: p1");
         let back = view(3, &[("p1", 1), ("p2", 3), ("p3", 3)]);
         assert_eq!(book.describe_change(&all, &two), "p3 is down; p4 has left; view 2: p1 p2");
-        assert_eq!(
-            book.describe_change(&two, &back),
-            "p2 has rejoined; p3 has joined; view 3: p1 p2 p3"
-        );
-        // The goodbye may arrive before the view without that node.
+        let rejoined = "p2 has rejoined; p3 has joined; view 3: p1 p2 p3";
+        assert_eq!(book.describe_change(&two, &back), rejoined);
+        // A node may announce that it leaves before the view without it arrives.
         let p2 = NodeId::from_name("p2");
-        book.tidy(&two);
+        book.retain_for(&two);
         book.note(p2, "p2", PeerState::Left, &output).await;
         book.forget(p2);
         assert_eq!(book.describe_change(&two, &one), "p2 has left; view 3: p1");
-        book.tidy(&one);
+        book.retain_for(&one);
         assert!(book.lines(|_| None).iter().all(|line| line.name != "p2"));
         // The node returns: its link comes up before its address is known.
         book.note(p2, "p2", PeerState::Up, &output).await;
-        book.tidy(&one);
+        book.retain_for(&one);
         book.learn("p2", "b".into());
         assert_eq!(book.describe_change(&two, &one), "p2 is no longer a member; view 3: p1");
     }
 
     #[tokio::test]
     async fn unlisted_peer_is_forgotten() {
-        let mut book = PeerBook::new(&Peers::of(files::parse("p1 a\n").unwrap()), "p1");
-        let (output, _printed) = Output::captured();
+        let (mut book, output, _printed) = setup("p1 a\n");
         for name in ["p7", "p8", "p9"] {
             for state in [PeerState::Up, PeerState::Down] {
                 book.note(NodeId::from_name(name), name, state, &output).await;

@@ -1,4 +1,4 @@
-//! Waiting for things that may not be under way, as branches of `select!`.
+//! Optional timers and futures, for use as branches of `select!`.
 
 use std::{future::pending, time::Duration};
 use tokio::time::{Instant, sleep_until};
@@ -8,12 +8,10 @@ use tokio::time::{Instant, sleep_until};
 pub struct Timer(Option<Instant>);
 
 impl Timer {
-    /// Starts a timer.
     pub fn after(delay: Duration) -> Self {
         Self(Some(Instant::now() + delay))
     }
 
-    /// Stops the timer.
     pub fn stop(&mut self) {
         self.0 = None;
     }
@@ -31,7 +29,7 @@ impl Timer {
     }
 }
 
-/// Waits for an optional future, and removes it when it has completed. Without one, it waits forever. Cancel safe.
+/// Waits for a future and then clears its slot. An empty slot waits forever. Cancel safe.
 pub async fn maybe<F: Future + Unpin>(slot: &mut Option<F>) -> F::Output {
     let Some(future) = slot else { return pending().await };
     let output = future.await;
