@@ -42,14 +42,16 @@ pub const MESSAGE_BYTES_MAX: usize = roundelay::RUMOR_BYTES_MAX + (4 << 10);
 /// The size limit of an answer, in bytes: the same with a cursor.
 pub const ANSWER_BYTES_MAX: usize = MESSAGE_BYTES_MAX + (8 << 20);
 
-/// Encodes calls as protobuf, into small buffers: thousands of clients may each wait for one short
-/// answer.
+/// The result of a call.
+pub type Reply<T> = Result<tonic::Response<T>, tonic::Status>;
+
+/// A protobuf codec with small buffers, because thousands of clients may wait for a short answer.
 #[derive(Debug)]
 pub struct Codec<T, U>(PhantomData<(T, U)>);
 
 /// The initial size of a buffer for answers, in bytes.
 const BUFFER_BYTES: usize = 128;
-/// The number of buffered bytes at which answers are sent.
+/// Buffered answers are sent when they reach this size.
 const FULL_BYTES: usize = 32 << 10;
 
 impl<T, U> Default for Codec<T, U> {

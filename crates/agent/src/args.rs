@@ -13,7 +13,6 @@ const DURATION_MAX: Duration = Duration::from_hours(30 * 24);
 pub(crate) const PERIODS: RangeInclusive<Duration> =
     Duration::from_secs(1)..=Duration::from_hours(366 * 24);
 
-/// The shortest lease.
 const LEASE_MIN: Duration = Duration::from_secs(1);
 
 /// Flags that all programs have.
@@ -46,7 +45,7 @@ pub struct OutputArgs {
     pub format: Format,
 }
 
-/// The reader of the output.
+/// The format of the output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Format {
     // Lines for people.
@@ -55,7 +54,7 @@ pub enum Format {
     Json,
 }
 
-/// Parses a time like `500ms`, `1s`, `1.5s`, `2m` or `1h30m`; without a unit it is in seconds, as for sleep(1).
+/// Parses a time like `500ms`, `1.5s` or `1h30m`. The default unit is seconds, as for sleep(1).
 pub fn duration(text: &str) -> Result<Duration, String> {
     match time(text)? {
         Duration::ZERO => Err("the time must be longer than 0".into()),
@@ -82,7 +81,7 @@ pub fn period(text: &str) -> Result<Duration, String> {
         .ok_or_else(|| "a period must be between 1s and 366d".into())
 }
 
-/// Adds up the parts of a time. Their units have to get smaller, so that `1h30` and `1m30m` are mistakes.
+/// Adds up the parts of a time. Units must decrease, so `1h30` and `1m30m` are invalid.
 fn seconds(text: &str) -> Result<f64, String> {
     let wrong = || format!("{text:?} is not a time; write it like 500ms, 1.5s, 2m, 1h30m or 7d");
     let is_numeric = |c: char| c.is_ascii_digit() || c == '.';
@@ -110,13 +109,9 @@ fn seconds(text: &str) -> Result<f64, String> {
 
 /// Parses the lease of a group.
 pub fn lease(text: &str) -> Result<Duration, String> {
-    match duration(text)? {
-        lease if lease >= LEASE_MIN => Ok(lease),
-        _ => Err(
-            "a lease must be at least 1s, so that a short pause does not cost the holder its lock"
-                .into(),
-        ),
-    }
+    let reason =
+        "a lease must be at least 1s, so that a short pause does not cost the holder its lock";
+    Some(duration(text)?).filter(|lease| *lease >= LEASE_MIN).ok_or_else(|| reason.into())
 }
 
 #[cfg(test)]
@@ -124,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times() {
+    fn times_are_parsed() {
         assert_eq!(duration("500ms"), Ok(Duration::from_millis(500)));
         assert_eq!(duration("1.5s"), Ok(Duration::from_millis(1500)));
         assert_eq!(duration("1.5"), Ok(Duration::from_millis(1500)));
@@ -144,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn leases() {
+    fn short_leases_are_refused() {
         assert_eq!(lease("1s"), Ok(Duration::from_secs(1)));
         for text in ["999ms", "0s", "soon", "1000h"] {
             assert!(lease(text).is_err(), "{text}");

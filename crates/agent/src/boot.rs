@@ -9,7 +9,17 @@ const CLOCK: ClockId = ClockId::Boottime;
 #[cfg(not(target_os = "linux"))]
 const CLOCK: ClockId = ClockId::Monotonic;
 
+/// How often a waiting task reads the clock. Tokio's timers stand still while the machine sleeps.
+pub const POLL: Duration = Duration::from_millis(250);
+
 /// The time since the machine was booted.
 pub fn now() -> Duration {
-    Duration::try_from(clock_gettime(CLOCK)).expect("no clock is before its own start")
+    Duration::try_from(clock_gettime(CLOCK)).expect("the time since boot is not negative")
+}
+
+/// Waits until the boot clock reaches `time`.
+pub(crate) async fn sleep_until(time: Duration) {
+    while let Some(left) = time.checked_sub(now()).filter(|left| !left.is_zero()) {
+        tokio::time::sleep(left.min(POLL)).await;
+    }
 }

@@ -7,7 +7,7 @@
 mod file;
 
 use crate::{
-    args::agent::is_file,
+    args::agent::{DNS_PREFIX, is_file},
     failure::Usage,
     files::address::{Address, DEFAULT_PORT},
     log,
@@ -22,34 +22,31 @@ use roundelay::Name;
 use std::{env, error::Error as _, ffi::OsString, path::PathBuf};
 
 /// The settings of commands that use an agent.
-const OF_CLIENTS: [&str; 5] = ["agent", "group-key", "ca", "cert", "cert-key"];
-/// Flags of the agent that are not settings.
-const NO_SETTINGS: [&str; 1] = ["config"];
+const CLIENT_SETTINGS: [&str; 5] = ["agent", "group-key", "ca", "cert", "cert-key"];
 
 /// The typed command line with the settings from other sources.
 pub fn command_line(all: &Command) -> Result<Vec<OsString>, Usage> {
     let mut line: Vec<OsString> = env::args_os().collect();
-    let set = Settings::find(all, &line)?;
-    // After the name of the command.
+    let settings = Settings::find(all, &line)?;
+    // The flags go after the name of the command.
     let at = line.len().min(2);
-    line.splice(at..at, set.flags());
+    line.splice(at..at, settings.flags());
     Ok(line)
 }
 
 /// The settings that do not come from the command line.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Settings(Vec<Set>);
+pub struct Settings(Vec<Entry>);
 
-/// A setting in effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Set {
+struct Entry {
     name: String,
     values: Vec<String>,
-    /// The variable or the place in the file.
+    /// The environment variable, or the position in the file.
     origin: String,
     /// Whether the flag takes no value.
     is_switch: bool,
-    /// The reason if the agent will refuse the value, with its place.
+    /// The error message if the agent will refuse the value.
     flaw: Option<String>,
 }
 
@@ -61,7 +58,7 @@ impl Settings {
             return Ok(Self::default());
         };
         let is_agent = command.get_name() == "agent";
-        let known = if is_agent { of_agent(command) } else { of_client(command) };
+        let known = if is_agent { agent_settings(command) } else { client_settings(command) };
         let typed: Vec<&str> = line.iter().skip(2).map_while(|word| word.to_str()).collect();
         let typed = typed.split(|word| *word == "--").next().unwrap_or_default();
         if known.is_empty()
@@ -79,20 +76,21 @@ impl Settings {
             others.into_iter().chain([name(arg)]).any(|name| is_typed(typed, name))
         });
         let typed = typed.copied().collect();
-        let chosen = choose(command, typed, [of_environment(&known)?, of_file(&known, &file)?])?;
+        let chosen =
+            choose(command, typed, [from_environment(&known)?, from_file(&known, &file)?])?;
         chosen.flaw().map_or(Ok(chosen), Err)
     }
 
     /// The first value that the agent will refuse. Overridden values are ignored.
     fn flaw(&self) -> Option<Usage> {
-        self.0.iter().find_map(|set| set.flaw.clone()).map(Usage)
+        self.0.iter().find_map(|entry| entry.flaw.clone()).map(Usage)
     }
 
     fn flags(&self) -> impl Iterator<Item = OsString> {
-        let flags = self.0.iter().flat_map(|set| {
-            set.values.iter().filter_map(|value| match (set.is_switch, value.as_str()) {
-                (false, value) => Some(format!("--{}={value}", set.name)),
-                (true, "true") => Some(format!("--{}", set.name)),
+        let flags = self.0.iter().flat_map(|entry| {
+            entry.values.iter().filter_map(|value| match (entry.is_switch, value.as_str()) {
+                (false, value) => Some(format!("--{}={value}", entry.name)),
+                (true, "true") => Some(format!("--{}", entry.name)),
                 (true, _) => None,
             })
         });
@@ -100,45 +98,44 @@ impl Settings {
     }
 
     /// The value of a setting, if one of the other sources has it.
-    pub fn value(&self, name: &str) -> Option<String> {
-        self.0.iter().find(|set| set.name == name).map(|set| set.values.join(","))
+    fn value(&self, name: &str) -> Option<String> {
+        self.0.iter().find(|entry| entry.name == name).map(|entry| entry.values.join(","))
     }
 
-    /// Replaces one setting by that of `there`.
-    pub fn take(&mut self, name: &str, there: &Self) {
-        self.0.retain(|set| set.name != name);
-        self.0.extend(there.0.iter().find(|set| set.name == name).cloned());
+    /// Replaces one setting by that of `other`.
+    pub(crate) fn copy_from(&mut self, name: &str, other: &Self) {
+        self.0.retain(|entry| entry.name != name);
+        self.0.extend(other.0.iter().find(|entry| entry.name == name).cloned());
     }
 
-    /// The settings that differ in `there`, with their new values.
-    pub fn changes(&self, there: &Self) -> Vec<(String, Option<String>)> {
-        let mut names: Vec<&String> = self.0.iter().chain(&there.0).map(|set| &set.name).collect();
+    /// The settings that differ in `other`, with their new values.
+    pub(crate) fn changes(&self, other: &Self) -> Vec<(String, Option<String>)> {
+        let mut names: Vec<&String> =
+            self.0.iter().chain(&other.0).map(|entry| &entry.name).collect();
         names.sort_unstable();
         names.dedup();
-        let changed = names.into_iter().filter(|name| self.value(name) != there.value(name));
-        changed.map(|name| (name.clone(), there.value(name))).collect()
+        let changed = names.into_iter().filter(|name| self.value(name) != other.value(name));
+        changed.map(|name| (name.clone(), other.value(name))).collect()
     }
 }
 
 /// All settings, and the first value that the agent will refuse.
 pub fn show(all: &Command, config: Option<PathBuf>) -> Result<(Report, Option<Usage>), Usage> {
-    let agent = all.find_subcommand("agent").expect("there is an agent");
-    let client = all.find_subcommand("status").expect("there is a client");
-    let known: Vec<&Arg> = of_agent(agent).into_iter().chain(only_of_client(client)).collect();
+    let ([agent, _], known) = all_settings(all);
     let file = File::find(config, true)?;
     check_keys(all, &file)?;
-    let layers = [of_environment(&known)?, of_file(&known, &file)?];
+    let layers = [from_environment(&known)?, from_file(&known, &file)?];
     let chosen = choose(agent, Vec::new(), layers)?;
     let settings = known.iter().map(|arg| {
-        let set = chosen.0.iter().find(|set| set.name == name(arg));
+        let entry = chosen.0.iter().find(|entry| entry.name == name(arg));
         let default =
             arg.get_default_values().iter().map(|value| value.to_string_lossy().into_owned());
         let default = default.reduce(|all, value| format!("{all},{value}"));
         let default = default.filter(|_| !is_switch(arg));
         Setting {
             name: name(arg).to_owned(),
-            value: set.map(|set| set.values.join(",")).or(default),
-            origin: set.map(|set| set.origin.clone()),
+            value: entry.map(|entry| entry.values.join(",")).or(default),
+            origin: entry.map(|entry| entry.origin.clone()),
         }
     });
     let settings = settings.collect();
@@ -146,41 +143,40 @@ pub fn show(all: &Command, config: Option<PathBuf>) -> Result<(Report, Option<Us
     Ok((Report::Settings { file, settings }, chosen.flaw()))
 }
 
-/// Selects the settings in effect. The first source with a setting wins, and so does the first
-/// source with a conflicting one.
+/// Selects the settings in effect. An earlier source overrides the same or a conflicting setting.
 fn choose(
     command: &Command,
     typed: Vec<&Arg>,
-    sources: [Vec<(&Arg, Set)>; 2],
+    sources: [Vec<(&Arg, Entry)>; 2],
 ) -> Result<Settings, Usage> {
     let mut before = typed;
-    let mut chosen: Vec<Set> = Vec::new();
+    let mut chosen: Vec<Entry> = Vec::new();
     for source in sources {
-        let mut here: Vec<(&Arg, Set)> = Vec::new();
-        for (arg, set) in source {
-            let is_off = set.is_switch && set.values == ["false"];
+        let mut here: Vec<(&Arg, Entry)> = Vec::new();
+        for (arg, entry) in source {
+            // A switch that is off conflicts with no earlier setting.
+            let is_off = entry.is_switch && entry.values == ["false"];
             if before.iter().any(|other| {
-                other.get_id() == arg.get_id() || (!is_off && exclude(command, arg, other))
+                other.get_id() == arg.get_id() || (!is_off && conflict(command, arg, other))
             }) {
                 continue;
             }
-            let other = here.iter().find(|(other, _)| !is_off && exclude(command, arg, other));
+            let other = here.iter().find(|(other, _)| !is_off && conflict(command, arg, other));
             if let Some((_, other)) = other {
                 return Err(Usage(format!(
                     "{}: {} cannot be combined with {} ({})",
-                    set.origin, set.name, other.name, other.origin
+                    entry.origin, entry.name, other.name, other.origin
                 )));
             }
-            here.push((arg, set));
+            here.push((arg, entry));
         }
-        // A switch that is off conflicts with nothing.
         before.extend(here.iter().map(|(arg, _)| *arg));
-        chosen.extend(here.into_iter().map(|(_, set)| set));
+        chosen.extend(here.into_iter().map(|(_, entry)| entry));
     }
     Ok(Settings(chosen))
 }
 
-fn exclude(command: &Command, one: &Arg, other: &Arg) -> bool {
+fn conflict(command: &Command, one: &Arg, other: &Arg) -> bool {
     let excludes = |one: &Arg, other: &Arg| {
         // Arguments of other commands do not conflict.
         command.get_arguments().any(|arg| arg.get_id() == one.get_id())
@@ -189,24 +185,27 @@ fn exclude(command: &Command, one: &Arg, other: &Arg) -> bool {
     excludes(one, other) || excludes(other, one)
 }
 
-/// The settings of the agent: all of its flags.
-fn of_agent(agent: &Command) -> Vec<&Arg> {
+/// The settings of the agent: all of its flags except `--config`.
+fn agent_settings(agent: &Command) -> Vec<&Arg> {
     let flags = agent.get_arguments().filter(|arg| arg.get_long().is_some());
-    flags.filter(|arg| !NO_SETTINGS.contains(&name(arg))).collect()
+    flags.filter(|arg| name(arg) != "config").collect()
 }
 
 /// The settings of a command that uses an agent; none for other commands.
-fn of_client(command: &Command) -> Vec<&Arg> {
+fn client_settings(command: &Command) -> Vec<&Arg> {
     let flags: Vec<&Arg> = command.get_arguments().filter(|arg| arg.get_long().is_some()).collect();
     if !flags.iter().any(|arg| name(arg) == "agent") {
         return Vec::new();
     }
-    flags.into_iter().filter(|arg| OF_CLIENTS.contains(&name(arg))).collect()
+    flags.into_iter().filter(|arg| CLIENT_SETTINGS.contains(&name(arg))).collect()
 }
 
-/// The settings that only these commands have.
-fn only_of_client(command: &Command) -> impl Iterator<Item = &Arg> {
-    of_client(command).into_iter().filter(|arg| name(arg) == "agent")
+/// The agent's command and a client command, and the settings of both.
+fn all_settings(all: &Command) -> ([&Command; 2], Vec<&Arg>) {
+    let commands @ [agent, client] =
+        ["agent", "status"].map(|name| all.find_subcommand(name).expect("the command exists"));
+    let client_only = client_settings(client).into_iter().filter(|arg| name(arg) == "agent");
+    (commands, agent_settings(agent).into_iter().chain(client_only).collect())
 }
 
 fn name(arg: &Arg) -> &str {
@@ -236,14 +235,12 @@ fn value_of(typed: &[&str], name: &str) -> Option<String> {
 
 /// Refuses an unknown key and suggests a similar one.
 fn check_keys(all: &Command, file: &File) -> Result<(), Usage> {
-    let agent = all.find_subcommand("agent").expect("there is an agent");
-    let client = all.find_subcommand("status").expect("there is a client");
-    let known = of_agent(agent).into_iter().chain(only_of_client(client)).map(name);
-    let known: Vec<&str> = known.collect();
+    let (commands, known) = all_settings(all);
+    let known: Vec<&str> = known.into_iter().map(name).collect();
     let Some(line) = file.lines.iter().find(|line| !known.contains(&line.key.as_str())) else {
         return Ok(());
     };
-    let mut guesses = [agent, client].into_iter().filter_map(|command| meant(&line.key, command));
+    let mut guesses = commands.into_iter().filter_map(|command| suggested_flag(&line.key, command));
     let hint = match guesses.find(|name| known.contains(&name.as_str())) {
         Some(name) => format!("did you mean {name}?"),
         None => format!("valid settings are {}", known.join(", ")),
@@ -252,7 +249,7 @@ fn check_keys(all: &Command, file: &File) -> Result<(), Usage> {
 }
 
 /// The flag that the command-line parser suggests for a misspelled one.
-fn meant(key: &str, command: &Command) -> Option<String> {
+fn suggested_flag(key: &str, command: &Command) -> Option<String> {
     let probe = command.clone().no_binary_name(true);
     let refused = probe.try_get_matches_from([format!("--{key}=")]).err()?;
     match refused.get(ContextKind::SuggestedArg)? {
@@ -261,7 +258,7 @@ fn meant(key: &str, command: &Command) -> Option<String> {
     }
 }
 
-fn of_environment<'a>(known: &[&'a Arg]) -> Result<Vec<(&'a Arg, Set)>, Usage> {
+fn from_environment<'a>(known: &[&'a Arg]) -> Result<Vec<(&'a Arg, Entry)>, Usage> {
     let mut found = Vec::new();
     for arg in known {
         let variable = format!("ROUNDELAY_{}", name(arg).to_uppercase().replace('-', "_"));
@@ -269,15 +266,12 @@ fn of_environment<'a>(known: &[&'a Arg]) -> Result<Vec<(&'a Arg, Set)>, Usage> {
             continue;
         };
         let value = value.into_string().map_err(|_| Usage(format!("{variable} is not UTF-8")))?;
-        let place = |why| format!("{variable}: {why}");
-        let mut set = set(arg, vec![value], &variable).map_err(|why| Usage(place(why)))?;
-        set.flaw = set.flaw.map(place);
-        found.push((*arg, set));
+        found.push((*arg, Entry::new(arg, vec![value], &variable, &variable)?));
     }
     Ok(found)
 }
 
-fn of_file<'a>(known: &[&'a Arg], file: &File) -> Result<Vec<(&'a Arg, Set)>, Usage> {
+fn from_file<'a>(known: &[&'a Arg], file: &File) -> Result<Vec<(&'a Arg, Entry)>, Usage> {
     let mut found = Vec::new();
     for line in &file.lines {
         let Some(arg) = known.iter().find(|arg| name(arg) == line.key) else { continue };
@@ -288,52 +282,57 @@ fn of_file<'a>(known: &[&'a Arg], file: &File) -> Result<Vec<(&'a Arg, Set)>, Us
         {
             *value = file.dir().join(&*value).display().to_string();
         }
-        let place = |why| format!("{}: {}: {why}", line.value_at, line.key);
-        let mut set = set(arg, values, &line.key_at).map_err(|why| Usage(place(why)))?;
-        set.flaw = set.flaw.map(place);
-        found.push((*arg, set));
+        let place = format!("{}: {}", line.value_at, line.key);
+        found.push((*arg, Entry::new(arg, values, &line.key_at, &place)?));
     }
     Ok(found)
 }
 
-/// Checks the values of a setting like those of its flag.
-fn set(arg: &Arg, values: Vec<String>, origin: &str) -> Result<Set, String> {
-    let is_switch = is_switch(arg);
-    if values.len() != 1 && !matches!(arg.get_action(), ArgAction::Append) {
-        return Err("this setting takes one value, not a list".into());
-    }
-    for value in &values {
-        if is_switch {
-            if !["true", "false"].contains(&value.as_str()) {
-                return Err(format!("{value:?} is invalid; use true or false"));
-            }
-            continue;
+impl Entry {
+    /// Checks the values of a setting like those of its flag. Errors begin with `place`.
+    fn new(arg: &Arg, values: Vec<String>, origin: &str, place: &str) -> Result<Self, Usage> {
+        let locate = |why| format!("{place}: {why}");
+        if values.len() != 1 && !matches!(arg.get_action(), ArgAction::Append) {
+            return Err(Usage(locate("this setting takes one value, not a list".into())));
         }
-        // A value parser can only run as part of a command-line parser.
-        let alone = Arg::new("value").long("value").value_parser(arg.get_value_parser().clone());
-        let probe = Command::new("probe").no_binary_name(true).arg(alone);
-        probe.try_get_matches_from([format!("--value={value}")]).map_err(|error| {
-            let possible = error.get(ContextKind::ValidValue).map(ToString::to_string);
-            match (error.source(), possible) {
-                (Some(why), _) => why.to_string(),
-                (None, Some(possible)) => format!("{value:?} is invalid; use one of {possible}"),
-                (None, None) => format!("{value:?} is invalid"),
-            }
-        })?;
+        values.iter().try_for_each(|value| parse(arg, value)).map_err(|why| Usage(locate(why)))?;
+        let flaw = values.iter().find_map(|value| check(name(arg), value).err()).map(locate);
+        Ok(Self {
+            name: name(arg).into(),
+            values,
+            origin: origin.into(),
+            is_switch: is_switch(arg),
+            flaw,
+        })
     }
-    let flaw = values.iter().find_map(|value| check(name(arg), value).err());
-    Ok(Set { name: name(arg).to_owned(), values, origin: origin.to_owned(), is_switch, flaw })
 }
 
-/// Checks values that the command-line parser accepts as any text, and that the agent would refuse
-/// later.
+/// Runs the value parser of a flag.
+fn parse(arg: &Arg, value: &str) -> Result<(), String> {
+    if is_switch(arg) {
+        let invalid = |_| format!("{value:?} is invalid; use true or false");
+        return value.parse::<bool>().map(drop).map_err(invalid);
+    }
+    // A value parser can only run as part of a command-line parser.
+    let alone = Arg::new("value").long("value").value_parser(arg.get_value_parser().clone());
+    let probe = Command::new("probe").no_binary_name(true).arg(alone);
+    let Err(error) = probe.try_get_matches_from([format!("--value={value}")]) else {
+        return Ok(());
+    };
+    Err(match (error.source(), error.get(ContextKind::ValidValue)) {
+        (Some(why), _) => why.to_string(),
+        (None, Some(possible)) => format!("{value:?} is invalid; use one of {possible}"),
+        (None, None) => format!("{value:?} is invalid"),
+    })
+}
+
+/// Checks the values that the parser accepts as plain text, but that the agent would refuse later.
 fn check(name: &str, value: &str) -> Result<(), String> {
-    let reason = |Usage(reason)| reason;
     match name {
         "name" => Name::new(value).map(drop).map_err(|error| error.to_string()),
-        "log" => log::check(value).map_err(reason),
+        "log" => log::check(value).map_err(|Usage(reason)| reason),
         "join" => value.split(',').filter(|target| !is_file(target)).try_for_each(|target| {
-            let place = target.strip_prefix("dns:").unwrap_or(target);
+            let place = target.strip_prefix(DNS_PREFIX).unwrap_or(target);
             Address::parse(place, DEFAULT_PORT).map(drop)
         }),
         _ => Ok(()),
@@ -347,7 +346,7 @@ mod tests {
     use clap::Args as _;
 
     #[test]
-    fn what_is_typed_is_found() {
+    fn typed_flags_are_found() {
         let typed = ["--name", "a", "--group-key=k", "--insecure"];
         assert_eq!(value_of(&typed, "name").as_deref(), Some("a"));
         assert_eq!(value_of(&typed, "group-key").as_deref(), Some("k"));
@@ -356,24 +355,25 @@ mod tests {
     }
 
     #[test]
-    fn values_are_checked_like_those_of_flags() {
+    fn values_are_checked_like_flags() {
         let agent = Agent::augment_args(Command::new("agent"));
-        let set = |flag: &str, values: &[&str]| {
+        let entry = |flag: &str, values: &[&str]| {
             let arg = agent.get_arguments().find(|arg| arg.get_long() == Some(flag)).unwrap();
-            super::set(arg, values.iter().map(|value| (*value).to_owned()).collect(), "here")
+            let values = values.iter().map(|value| (*value).to_owned()).collect();
+            Entry::new(arg, values, "origin", "place").map_err(|Usage(reason)| reason)
         };
-        assert!(set("lease", &["5s"]).is_ok() && set("insecure", &["true"]).is_ok());
-        assert!(set("join", &["a", "b"]).is_ok());
-        let flaw = |name, values: &[&str]| set(name, values).unwrap().flaw.unwrap_or_default();
+        assert!(entry("lease", &["5s"]).is_ok() && entry("insecure", &["true"]).is_ok());
+        assert!(entry("join", &["a", "b"]).is_ok());
+        let flaw = |name, values: &[&str]| entry(name, values).unwrap().flaw.unwrap_or_default();
         assert_eq!(flaw("join", &["dns:web", "10.0.0.4:1", "machines.txt"]), "");
         assert_eq!(flaw("log", &["warn,roundelay=debug"]), "");
         assert!(flaw("name", &["web 1"]).contains("cannot contain ' '"));
         assert!(flaw("log", &["loud"]).contains("is not a log level"));
         assert!(flaw("join", &["a", "web 2"]).contains("neither an address"));
-        assert!(set("lease", &["soon"]).unwrap_err().contains("is not a time"));
-        assert!(set("name", &["a", "b"]).unwrap_err().contains("one value"));
-        assert!(set("insecure", &["yes"]).unwrap_err().contains("true or false"));
-        let format = set("output", &["xml"]).unwrap_err();
+        assert!(entry("lease", &["soon"]).unwrap_err().contains("is not a time"));
+        assert!(entry("name", &["a", "b"]).unwrap_err().contains("one value"));
+        assert!(entry("insecure", &["yes"]).unwrap_err().contains("true or false"));
+        let format = entry("output", &["xml"]).unwrap_err();
         assert!(format.contains("human") && format.contains("json"), "{format}");
     }
 }

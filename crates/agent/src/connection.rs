@@ -4,7 +4,7 @@ use crate::{
     api::{ANSWER_BYTES_MAX, MESSAGE_BYTES_MAX, OUTCOME, v1::agent_client::AgentClient},
     args::agent::Whom,
     failure::{NoAgent, Usage},
-    files::address::{Address, DEFAULT_PORT},
+    files::address::{Address, is_loopback},
     log::TARGET,
 };
 use http::Uri;
@@ -25,24 +25,25 @@ use tokio::{
 };
 use tonic::{Code, Status, body::Body};
 
-/// The time limit for connecting.
-const CONNECT: Duration = Duration::from_secs(5);
-/// The interval of pings to an agent on another machine, and the time limit for an answer. Without
-/// them, a call would wait forever after a power failure there.
-const KEEP_ALIVE: Duration = Duration::from_secs(10);
-const ALIVE: Duration = Duration::from_secs(10);
-/// The unread bytes of one call after which the agent pauses.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Only agents on other machines are pinged. Without pings, a call would wait forever after a power
+/// failure there.
+const PING_INTERVAL: Duration = Duration::from_secs(10);
+const PING_TIMEOUT: Duration = Duration::from_secs(10);
+/// The flow-control window of one call.
 const UNREAD_BYTES: u32 = 256 << 10;
-/// The same limit for all calls together. The HTTP/2 library treats many small unread answers as an
-/// attack, and closes the connection when they reach half of this limit at 256 bytes each. One call
-/// can never reach that.
+/// The flow-control window of the connection. The HTTP/2 library counts 256 bytes for each small
+/// unread answer, and closes the connection at half of this limit. One call never reaches that.
 const ALL_UNREAD_BYTES: u32 = 64 * UNREAD_BYTES;
+
+/// A gRPC client for an agent. Clones share the connection.
+pub type Client = AgentClient<Connection>;
 
 /// A connected agent.
 #[derive(Debug)]
 pub struct Agent {
     pub address: Address,
-    pub calls: AgentClient<Connection>,
+    pub calls: Client,
     /// The same connection, to share it with other processes and to close it.
     pub socket: net::TcpStream,
     /// Whether the agent is on this machine.
@@ -52,24 +53,28 @@ pub struct Agent {
 impl Agent {
     /// Connects to an agent.
     pub async fn reach(whom: &Whom) -> anyhow::Result<Self> {
-        let address = Address::parse(&whom.address, DEFAULT_PORT)
-            .map_err(|reason| Usage(format!("--agent: {reason}")))?;
-        let absent = |error: io::Error| NoAgent(absent(&address, &error));
-        let connected = timeout(CONNECT, TcpStream::connect(address.to_string())).await;
-        let stream = connected
-            .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
-            .and_then(TcpStream::into_std)
-            .map_err(absent)?;
-        let is_here = stream.peer_addr().map_err(absent)?.ip().to_canonical().is_loopback();
+        let address = Address::of_flag("--agent", &whom.address)?;
+        let absent = |error: io::Error| {
+            NoAgent(format!(
+                "no agent at {address} ({error}); start one with `roundelay agent --name NAME`, or name another \
+                 address with --agent"
+            ))
+        };
+        let stream = in_time(TcpStream::connect(address.to_string())).await;
+        let stream = stream.and_then(TcpStream::into_std).map_err(absent)?;
+        let is_here = is_loopback(stream.peer_addr().map_err(absent)?.ip());
         let socket = stream.try_clone()?;
         let stream = TcpStream::from_std(stream)?;
         stream.set_nodelay(true)?;
         let calls = if is_here {
-            greet(stream, None).await.map_err(absent)?
+            handshake(stream, None).await.map_err(absent)?
         } else {
-            let credentials = whom.keys.credentials().ok_or_else(|| Usage(no_key(&address)))?;
-            let secured = timeout(CONNECT, credentials.call(stream, b"h2")).await;
-            let secured = secured.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
+            let credentials = whom.keys.credentials().ok_or_else(|| {
+                Usage(format!(
+                    "an agent on another machine ({address}) requires the key of its group; add --group-key FILE"
+                ))
+            })?;
+            let secured = in_time(credentials.call(stream, b"h2")).await;
             if let Some(error) = secured.as_ref().err().and_then(io::Error::get_ref)
                 && error.is::<CredentialsError>()
             {
@@ -78,7 +83,7 @@ impl Agent {
             let refused = |error: io::Error| {
                 NoAgent(format!("cannot connect to the agent at {address}: {error}"))
             };
-            greet(secured.map_err(refused)?, Some(KEEP_ALIVE)).await.map_err(refused)?
+            handshake(secured.map_err(refused)?, Some(PING_INTERVAL)).await.map_err(refused)?
         };
         Ok(Self { address, calls, socket, is_here })
     }
@@ -116,29 +121,20 @@ pub fn is_unreachable(status: &Status) -> bool {
     causes.any(|cause| cause.downcast_ref().is_some_and(hyper::Error::is_timeout))
 }
 
-fn absent(address: &Address, error: &io::Error) -> String {
-    format!(
-        "no agent at {address} ({error}); start one with `roundelay agent --name NAME`, or name another \
-         address with --agent"
-    )
+async fn in_time<T>(step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    timeout(CONNECT_TIMEOUT, step).await.map_err(|_| io::ErrorKind::TimedOut)?
 }
 
-fn no_key(address: &Address) -> String {
-    format!(
-        "an agent on another machine ({address}) requires the key of its group; add --group-key FILE"
-    )
-}
-
-/// Opens an HTTP/2 connection. It is closed if the agent does not answer pings at this interval.
-async fn greet(
+/// Opens an HTTP/2 connection, with pings at the interval `keep_alive`.
+async fn handshake(
     io: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
     keep_alive: Option<Duration>,
-) -> io::Result<AgentClient<Connection>> {
+) -> io::Result<Client> {
     let mut builder = Builder::new(TokioExecutor::new());
     builder
         .timer(TokioTimer::new())
         .keep_alive_interval(keep_alive)
-        .keep_alive_timeout(ALIVE)
+        .keep_alive_timeout(PING_TIMEOUT)
         .initial_stream_window_size(UNREAD_BYTES)
         .initial_connection_window_size(ALL_UNREAD_BYTES);
     let (calls, connection) =
@@ -148,11 +144,9 @@ async fn greet(
             tracing::debug!(target: TARGET, %error, "the connection to the agent failed");
         }
     });
-    let origin = Uri::from_static("http://agent");
-    let calls = AgentClient::with_origin(Connection { calls }, origin)
+    Ok(AgentClient::with_origin(Connection { calls }, Uri::from_static("http://agent"))
         .max_decoding_message_size(ANSWER_BYTES_MAX)
-        .max_encoding_message_size(MESSAGE_BYTES_MAX);
-    Ok(calls)
+        .max_encoding_message_size(MESSAGE_BYTES_MAX))
 }
 
 /// An HTTP/2 connection, which is closed when its last clone is dropped.

@@ -14,12 +14,14 @@ mod group_feed;
 mod health;
 mod http;
 mod jobs;
+mod lock_call;
 mod lock_sessions;
 mod lock_table;
 mod message_log;
 mod messages;
 mod metrics;
 mod observer;
+mod options;
 mod rejoin;
 mod relayed_lock;
 mod reload;
@@ -34,8 +36,9 @@ mod subscription;
 mod systemd;
 
 pub use http::guarded;
+pub use options::Options;
 pub use server::accept;
-pub use state::{AgentState, Options};
+pub use state::AgentState;
 
 use crate::{
     args::agent::Agent,
@@ -47,7 +50,6 @@ use crate::{
 };
 use bootstrap_plan::Plan;
 use clap::Command;
-use futures_util::FutureExt as _;
 use observer::Upstream;
 use reload::Reload;
 use roundelay::{
@@ -55,7 +57,7 @@ use roundelay::{
     core::{bootstrap, tokenring::first_view_above},
 };
 use sd_notify::NotifyState;
-use std::{net::SocketAddr, ops::ControlFlow, sync::Arc, time::Duration};
+use std::{ops::ControlFlow, sync::Arc, time::Duration};
 use tokio::{
     sync::mpsc,
     time::{sleep, timeout},
@@ -63,21 +65,19 @@ use tokio::{
 
 /// The number of connections that can wait to be served.
 pub const GUESTS: usize = 64;
-/// How long all members can run without a group before the agent reports a problem.
-const BOOTSTRAP: Duration = Duration::from_secs(10);
+/// How long all members may run without a group before the agent reports a problem.
+const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Floating-point numbers represent integers up to this one exactly.
 const JSON_EXACT: u64 = 1 << 53;
-/// How long a leaving agent waits until another node has its last rumors. With the time for
-/// leaving, this stays below the promised 5 s.
-const LAST_RUMORS: Duration = Duration::from_millis(900);
-/// The interval at which it checks that.
-const CONFIRM: Duration = Duration::from_millis(20);
+/// How long a leaving agent waits until another node has its rumors. Together with the time to
+/// leave the group, this stays below the promised 5 s.
+const RUMOR_FLUSH_TIMEOUT: Duration = Duration::from_millis(900);
+const RUMOR_FLUSH_POLL: Duration = Duration::from_millis(20);
 /// The command for recovery without a quorum.
 const FORCE: &str = "roundelay force --dead";
 
-/// Runs the agent until its exit is requested.
-///
-/// `command` is the whole command line that the program understands: `SIGHUP` reads the settings again.
+/// Runs the agent until its exit is requested. `command` defines the command line, which SIGHUP
+/// parses again.
 pub async fn run(
     args: Agent,
     context: Context,
@@ -85,74 +85,76 @@ pub async fn run(
     command: Command,
 ) -> anyhow::Result<()> {
     let reload = Reload::new(command, level)?;
-    server::allow_connections();
+    server::raise_file_limit();
     let Some(plan) = Plan::make(&args, &context).await? else { return Ok(()) };
     let (guests, callers) = mpsc::channel(GUESTS);
-    let (node, events, rumors) = plan.start(&context, guests.clone()).await?;
+    let (node, events, rumors) = plan.start(&args, &context, guests.clone()).await?;
     let deliveries = node.deliveries();
 
+    let port = node.listen_addr().port();
     let clients = server::accept(node.listen_addr(), guests).await.map_err(|error| {
-        let listen = node.listen_addr();
-        Usage(format!("cannot listen on 127.0.0.1:{} for local commands: {error}", listen.port()))
+        Usage(format!("cannot listen on 127.0.0.1:{port} for local commands: {error}"))
     })?;
-    let state =
-        Arc::new(AgentState::new(&node, plan.options(), &context.shutdown).with_rumors(rumors));
+    let state = AgentState::with_rumors(&node, plan.options(&args), &context.shutdown, rumors);
+    let state = Arc::new(state);
     let serving = tokio::spawn({
         let state = Arc::clone(&state);
         async move { state.serve(callers).await }
     });
-    let (drain, output) = (Arc::clone(&state.health.drain), context.output.clone());
+    let (drain, output) = (Arc::clone(&state.calls.drain), context.output.clone());
     tokio::spawn(sigterm::drain(drain, args.drain, context.shutdown.clone(), output));
-    context.ready(&node, &plan.peers, &plan.shared.security).await;
-    tell_ready(&context.output, clients).await;
-    let watching = tokio::spawn(systemd::watch(Some(Arc::clone(&state.health))));
+    context.ready(&node, &plan.peers, &args.security).await;
+    context.output.note(format!("local commands connect to {clients}")).await;
+    context.output.note(format!("dashboard: http://{clients}/")).await;
+    systemd::notify(&[NotifyState::Ready, NotifyState::Status("not in a group yet")]);
+    let watchdog = tokio::spawn(systemd::watchdog(Some(Arc::clone(&state.health))));
 
     let monitor = Monitor::new(&node, &plan.peers, &context.output).with_group(FORCE);
-    let upstream = state.upstream.clone();
-    let mut member = Member {
+    let upstream = state.calls.upstream.clone();
+    let mut daemon = Daemon {
         context: &context,
         node,
         monitor,
         deliveries,
         state,
         is_listed: plan.is_listed,
-        fence_above: plan.fence_above,
-        ending: None,
+        fence_above: args.fence_above.unwrap_or(0),
+        exit: None,
         reload,
     };
     let ran = tokio::select! {
-        ran = member.run(events, context.shutdown.clone()) => ran,
+        ran = daemon.run(events, context.shutdown.clone()) => ran,
         () = follow(upstream, &context.output) => Ok(()),
     };
-    let ending = member.ending.take();
-    let winners = member.node.failure().and_then(|it| it.rejoin_addresses()).map(<[_]>::to_vec);
-    let returns = winners.is_some() || matches!(ending, Some(Ending::MissedBy(_)));
-    systemd::tell(&[if returns { NotifyState::Reloading } else { NotifyState::Stopping }]);
-    let ended = member.leave().await;
-    watching.abort();
-    // An error means that it has ended already.
+    let exit = daemon.exit.take();
+    let winning_branch =
+        daemon.node.failure().and_then(|it| it.rejoin_addresses()).map(<[_]>::to_vec);
+    let restarts = winning_branch.is_some() || matches!(exit, Some(Exit::Rejoin(_)));
+    systemd::notify(&[if restarts { NotifyState::Reloading } else { NotifyState::Stopping }]);
+    let ended = daemon.leave().await;
+    watchdog.abort();
     let _ = serving.await;
-    if let (Some(winners), Err(reason)) = (winners, &ended)
-        && context.shutdown.requested().now_or_never().is_none()
+    if let (Some(winning_branch), Err(reason)) = (winning_branch, &ended)
+        && !context.shutdown.is_requested()
     {
         context.output.error(format!("{reason}; restarting…")).await;
         context.output.flush().await;
-        return rejoin::restart(&winners);
+        return rejoin::restart(&winning_branch);
     }
     ended.and(ran)?;
-    match ending {
-        Some(Ending::MissedBy(group)) => {
-            if let Some(dir) = &plan.data_dir {
+    match exit {
+        Some(Exit::Rejoin(group)) => {
+            if let Some(dir) = &args.data_dir {
                 roundelay::forget_group(dir, &plan.name)?;
             }
             rejoin::restart(&[group.to_string()])
         }
-        Some(Ending::OldFences(reason)) => Err(reason.into()),
+        Some(Exit::FencesTooLow(reason)) => Err(reason.into()),
         None => Ok(()),
     }
 }
 
-/// Receives the ordered messages that an observer has from a member. A member has them from its own node.
+/// Copies the ordered messages from a member if this agent is an observer. Never returns.
 async fn follow(upstream: Option<Arc<Upstream>>, output: &Output) {
     match upstream {
         Some(upstream) => upstream.follow(output).await,
@@ -160,25 +162,18 @@ async fn follow(upstream: Option<Arc<Upstream>>, output: &Output) {
     }
 }
 
-/// Waits until another node has every rumor that was published here, unless there is no other node.
-async fn spread(node: &Node) {
+/// Waits until another node has all rumors that were published here, if there is another node.
+async fn flush_rumors(node: &Node) {
     while node.unconfirmed().await > 0 {
         if node.view().is_some_and(|view| view.len() == 1) && node.members().await.len() <= 1 {
             return;
         }
-        sleep(CONFIRM).await;
+        sleep(RUMOR_FLUSH_POLL).await;
     }
 }
 
-/// Prints the addresses for local commands and for a browser.
-async fn tell_ready(output: &Output, clients: SocketAddr) {
-    output.note(format!("local commands connect to {clients}")).await;
-    output.note(format!("dashboard: http://{clients}/")).await;
-    systemd::tell(&[NotifyState::Ready, NotifyState::Status("not in a group yet")]);
-}
-
-/// The agent while it runs.
-struct Member<'a> {
+/// The event loop state of a running agent.
+struct Daemon<'a> {
     context: &'a Context,
     node: Node,
     monitor: Monitor,
@@ -188,16 +183,16 @@ struct Member<'a> {
     is_listed: bool,
     /// The fencing tokens of the group must be above this one, or the agent exits.
     fence_above: u64,
-    ending: Option<Ending>,
+    exit: Option<Exit>,
     reload: Reload,
 }
 
 /// The reason why an agent exits by itself.
-enum Ending {
-    /// Its previous group still runs, with a member at this address.
-    MissedBy(Address),
+enum Exit {
+    /// The previous group of the agent still runs, with a member at this address.
+    Rejoin(Address),
     /// The group exists already, and its fencing tokens are too low.
-    OldFences(Usage),
+    FencesTooLow(Usage),
 }
 
 enum Step {
@@ -205,7 +200,7 @@ enum Step {
     Reload,
 }
 
-impl Program for Member<'_> {
+impl Program for Daemon<'_> {
     type Step = Step;
 
     fn monitor(&mut self) -> &mut Monitor {
@@ -213,19 +208,23 @@ impl Program for Member<'_> {
     }
 
     async fn is_done(&mut self) -> bool {
-        self.ending.is_some()
+        self.exit.is_some()
     }
 
     async fn next(&mut self) -> Option<Step> {
         tokio::select! {
             delivered = self.deliveries.next() => delivered.map(Step::Delivered),
-            () = self.reload.wanted() => Some(Step::Reload),
+            () = self.reload.requested() => Some(Step::Reload),
         }
     }
 
     async fn on_step(&mut self, step: Step) -> ControlFlow<()> {
         match step {
-            Step::Delivered(delivered) => self.on_delivered(delivered).await,
+            Step::Delivered(delivered) => {
+                if let Some(after) = self.state.note_delivered(delivered) {
+                    self.context.output.report(Report::Loss { after }).await;
+                }
+            }
             Step::Reload => match self.reload.run() {
                 Ok(text) => self.context.output.line(text).await,
                 Err(text) => self.context.output.error(text).await,
@@ -246,11 +245,8 @@ impl Program for Member<'_> {
             }
             Event::Quorum { regained } => {
                 self.state.group.note_quorum(regained);
-                systemd::describe(if regained {
-                    "in the group"
-                } else {
-                    "no majority of the group is reachable"
-                });
+                let lost = "no majority of the group is reachable";
+                systemd::set_status(if regained { "in the group" } else { lost });
                 self.monitor.show_event(event).await;
             }
             Event::Founding(bootstrap::Event::Refused(bootstrap::StartError::OtherList)) => {
@@ -258,7 +254,7 @@ impl Program for Member<'_> {
                             names in the same order on every machine, then restart the agents";
                 self.context.output.error(text).await;
             }
-            Event::MissedBy { name, address } => self.on_missed(&name, &address).await,
+            Event::MissedBy { name, address } => self.on_previous_group(&name, &address).await,
             event => self.monitor.show_event(event).await,
         }
     }
@@ -267,19 +263,19 @@ impl Program for Member<'_> {
     async fn on_patience(&mut self) {
         let status = self.node.status().await;
         let Some(bootstrap) = status.founding else { return };
-        // The list of peers lacks those that only the data directory knows.
+        // The monitor does not know the peers from the data directory.
         let is_any_up = status.peers.iter().any(|(_, state)| *state == PeerState::Up);
         let age = self.node.now().since(Time::ZERO);
         if !bootstrap.absent.is_empty() {
             self.monitor.show_waiting(&bootstrap.absent).await;
         } else if self.monitor.first_view.is_running() {
-            self.monitor.patience = Timer::after(BOOTSTRAP);
+            self.monitor.patience = Timer::after(BOOTSTRAP_TIMEOUT);
         } else if let Some(change) = status.change.filter(|change| !change.unheard.is_empty()) {
             // The previous group of this agent needs them.
             self.monitor.show_waiting(&change.unheard).await;
-        } else if is_any_up && age < BOOTSTRAP {
+        } else if is_any_up && age < BOOTSTRAP_TIMEOUT {
             // A returning agent can join once the group has removed its earlier instance.
-            self.monitor.patience = Timer::after(BOOTSTRAP);
+            self.monitor.patience = Timer::after(BOOTSTRAP_TIMEOUT);
         } else if self.is_listed {
             let text = "all members in the file are running, but this agent is not in a group with them; list \
                         the same names in the same order on every machine, then restart the agents";
@@ -288,23 +284,17 @@ impl Program for Member<'_> {
             let text = "other agents answer, but none of them is in a group yet; start one agent without --join \
                         to create the group";
             self.context.output.error(text).await;
-        } else if self.state.group.locked_out().next().is_none() {
+        } else if self.state.group.refusing_members().next().is_none() {
             let text = "waiting for a member of the group: none answers at the addresses that this agent knows";
             self.context.output.line(text).await;
         }
     }
 }
 
-impl Member<'_> {
-    async fn on_delivered(&mut self, delivered: Delivered) {
-        if let Some(after) = self.state.note_delivered(delivered) {
-            self.context.output.report(Report::Loss { after }).await;
-        }
-    }
-
-    /// This agent has forgotten its previous group and created another one. It gives the new group
-    /// up if that has no other member, no lock and no message yet.
-    async fn on_missed(&mut self, name: &str, address: &str) {
+impl Daemon<'_> {
+    /// The previous group has found this agent, which had forgotten it and created a new one. The
+    /// agent gives the new group up if that has had no other member, lock or message.
+    async fn on_previous_group(&mut self, name: &str, address: &str) {
         let first = first_view_above(self.fence_above);
         let is_new =
             self.monitor.view.as_ref().is_none_or(|view| view.number == first && view.len() == 1);
@@ -312,7 +302,7 @@ impl Member<'_> {
         if self.state.group.alone_until().is_some() && is_new && self.state.give_up() {
             let text = "is still in the previous group of this agent, which now rejoins it";
             self.context.output.line(format!("{name} {text}")).await;
-            self.ending = Some(Ending::MissedBy(address));
+            self.exit = Some(Exit::Rejoin(address));
         }
     }
 
@@ -322,8 +312,8 @@ impl Member<'_> {
         let shown = self.monitor.describe_change(view).unwrap_or_else(|| {
             format!("in the group; view {}: {}", view.number, member_names(view).join(" "))
         });
-        self.monitor.book.tidy(view);
-        systemd::describe(&shown);
+        self.monitor.book.retain_for(view);
+        systemd::set_status(&shown);
         let before = self.monitor.show_view(view, shown).await;
         if before.is_none() && self.fence_above > 0 {
             self.check_fences(installed).await;
@@ -335,7 +325,7 @@ impl Member<'_> {
         let (number, above) = (installed.view.number, self.fence_above);
         if number < first_view_above(above) {
             let text = "the group already exists and its fencing tokens are lower; omit the flag to join it";
-            self.ending = Some(Ending::OldFences(Usage(format!("--fence-above {above}: {text}"))));
+            self.exit = Some(Exit::FencesTooLow(Usage(format!("--fence-above {above}: {text}"))));
         } else if !installed.joins && number >= first_view_above(JSON_EXACT) {
             let text = "warning: the fencing tokens are above 2^53; programs that read JSON numbers as floating \
                         point round them";
@@ -350,16 +340,15 @@ impl Member<'_> {
         // A node that has given way has no locks left that a late client could rely on.
         let gave_way = node.failure().is_some_and(|it| it.rejoin_addresses().is_some());
         if !state.end_locks().await && !gave_way {
-            // Leaving now, or dropping the guards, would release locks that clients still rely on.
-            // The other members treat this exit as a crash, and free the locks when the lease has
-            // expired.
+            // Leaving or dropping the guards would release locks that clients still rely on. The
+            // others treat this exit as a crash, and free the locks after the lease.
             let text = "a local client did not release its lock, which becomes available when the lease expires";
             context.output.error(text).await;
             context.output.flush().await;
             std::process::exit(1);
         }
-        // If this takes longer, no other node is reachable.
-        let _ = timeout(LAST_RUMORS, spread(&node)).await;
+        // A timeout means that no other node is reachable.
+        let _ = timeout(RUMOR_FLUSH_TIMEOUT, flush_rumors(&node)).await;
         let ended = context.leave(&node).await;
         state.close();
         ended

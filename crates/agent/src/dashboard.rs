@@ -6,12 +6,10 @@ use std::process::{Command, Stdio};
 
 /// The content type and the text of the file at this path.
 pub fn file(path: &str) -> Option<(&'static str, &'static str)> {
-    let file = FILES.iter().find(|(name, ..)| *name == path)?;
-    Some((file.1, file.2))
+    FILES.iter().find(|(name, ..)| *name == path).map(|&(_, kind, text)| (kind, text))
 }
 
-/// The same for the playground. Only the source of the data differs, because its members are
-/// simulated.
+/// Like [`file()`], for the playground. It replaces the data source by a simulation.
 pub fn playground_file(path: &str) -> Option<(&'static str, &'static str)> {
     if path == "/source.js" { Some((SCRIPT, PLAY)) } else { file(path) }
 }
@@ -22,8 +20,7 @@ pub fn open(page: &str) -> Result<(), String> {
     let mut command = Command::new(program);
     command.arg(page).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     // Some of these programs run as long as the browser, so this does not wait for them.
-    let started = command.spawn();
-    started.map(drop).map_err(|error| {
+    command.spawn().map(drop).map_err(|error| {
         format!("cannot open a browser ({program}: {error}); open {page} yourself")
     })
 }
@@ -34,7 +31,7 @@ const SCRIPT: &str = "text/javascript; charset=utf-8";
 const IMAGE: &str = "image/svg+xml";
 const PLAY: &str = include_str!("dashboard/play.js");
 
-/// Path, kind, text.
+/// The path, content type and text of each file.
 const FILES: &[(&str, &str, &str)] = &[
     ("/", HTML, include_str!("dashboard/index.html")),
     ("/style.css", STYLE, include_str!("dashboard/style.css")),
@@ -59,11 +56,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_page_is_small_and_asks_nobody_else() {
+    fn page_is_small_and_self_contained() {
         let bytes: usize = FILES.iter().map(|(.., text)| text.len()).sum();
         assert!(bytes + PLAY.len() <= 200 << 10, "{bytes} bytes");
         for (name, _, text) in FILES.iter().chain([&("play.js", SCRIPT, PLAY)]) {
-            // The name of a language for drawings is not an address, though it looks like one.
+            // The SVG namespace looks like an address, but is never loaded.
             let text = text.replace("http://www.w3.org/2000/svg", "");
             for foreign in ["http://", "https://", "innerHTML", "eval(", " style=\""] {
                 assert!(!text.contains(foreign), "{name} has {foreign}");

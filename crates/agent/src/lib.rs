@@ -1,4 +1,4 @@
-//! The agent of Roundelay: the daemon that makes a machine part of a group and serves the programs there.
+//! The agent of Roundelay: a daemon that joins a group and serves the programs on its machine.
 
 pub mod api;
 pub mod args;

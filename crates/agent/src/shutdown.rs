@@ -1,5 +1,6 @@
 //! The request to exit: after a signal, Ctrl-C, `quit`, the end of the input, or a closed output.
 
+use futures_util::{Stream, StreamExt as _};
 use tokio::{
     signal::unix::{SignalKind, signal},
     sync::watch,
@@ -14,7 +15,7 @@ pub struct Shutdown {
 }
 
 impl Shutdown {
-    /// Creates one that is not requested yet.
+    /// Creates a handle whose exit is not requested yet.
     pub fn new() -> Self {
         Self::default()
     }
@@ -31,8 +32,14 @@ impl Shutdown {
 
     /// Waits for the request.
     pub async fn requested(&self) {
-        let wished = self.requested.subscribe().wait_for(|wished| *wished).await.is_ok();
-        assert!(wished, "this holds a sender itself");
+        let requested = self.requested.subscribe().wait_for(|it| *it).await.is_ok();
+        assert!(requested, "`self` holds a sender");
+    }
+
+    /// Ends a stream when the exit is requested.
+    pub(crate) fn end_stream<S: Stream>(&self, stream: S) -> impl Stream<Item = S::Item> + use<S> {
+        let this = self.clone();
+        stream.take_until(async move { this.requested().await })
     }
 
     /// Receives SIGTERM, which no longer requests the exit until the receiver is dropped.
@@ -43,11 +50,8 @@ impl Shutdown {
     /// Requests the exit on SIGINT and SIGTERM, and with a `terminal` also on SIGHUP. Without one,
     /// SIGHUP may be ignored on purpose, as by `nohup`.
     pub fn on_signals(&self, terminal: bool) -> std::io::Result<()> {
-        let mut kinds = vec![SignalKind::interrupt(), SignalKind::terminate()];
-        if terminal {
-            kinds.push(SignalKind::hangup());
-        }
-        for kind in kinds {
+        let hangup = terminal.then(SignalKind::hangup);
+        for kind in [SignalKind::interrupt(), SignalKind::terminate()].into_iter().chain(hangup) {
             let mut signals = signal(kind)?;
             let shutdown = self.clone();
             tokio::spawn(async move {
@@ -67,7 +71,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_wish_is_remembered() {
+    async fn request_is_remembered() {
         let shutdown = Shutdown::new();
         let clone = shutdown.clone();
         clone.request();

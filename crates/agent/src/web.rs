@@ -17,7 +17,7 @@ use tokio::{
 /// The size limit of the metrics of an agent, in bytes.
 const TEXT_BYTES_MAX: usize = 8 << 20;
 
-/// The part of an agent's metrics that identifies it. Everybody who reaches its port can read them.
+/// The part of an agent's metrics that identifies it. Reading it needs no credentials.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Introduction {
     pub name: String,
@@ -25,7 +25,7 @@ pub struct Introduction {
     /// The number of its view, or 0 outside a group.
     pub view: u64,
     /// The peers that it is connected to.
-    pub hears: Vec<String>,
+    pub connected: Vec<String>,
     /// The time of the answer by its clock.
     pub time: SystemTime,
     /// Whether it waits for commands to end before it leaves.
@@ -36,9 +36,9 @@ pub struct Introduction {
 pub async fn introduction(address: &str) -> io::Result<Introduction> {
     let answer = get(address, None, "/metrics").await?;
     let body = to_bytes(Body::new(answer.into_body()), TEXT_BYTES_MAX).await;
-    let text = String::from_utf8_lossy(&body.map_err(io::Error::other)?).into_owned();
-    parse(&text)
-        .ok_or_else(|| io::Error::other("the server at this address is not a roundelay agent"))
+    let reason = "the server at this address is not a roundelay agent";
+    parse(&String::from_utf8_lossy(&body.map_err(io::Error::other)?))
+        .ok_or(io::Error::other(reason))
 }
 
 /// Parses the metrics. Names and versions contain neither quotes nor backslashes.
@@ -57,37 +57,36 @@ fn parse(text: &str) -> Option<Introduction> {
         name: label(agent, "node")?,
         version: label(agent, "version")?,
         view,
-        hears: links.filter_map(|link| label(link, "peer")).collect(),
+        connected: links.filter_map(|link| label(link, "peer")).collect(),
         time,
         drains: samples("roundelay_draining 1").next().is_some(),
     })
 }
 
-/// Requests `path` from the agent at `address`. With credentials, the caller counts as a member of
-/// the group.
-pub async fn get(
+/// Requests `path` from the agent at `address`. With credentials, the caller counts as a member.
+pub(crate) async fn get(
     address: &str,
     credentials: Option<&Credentials>,
     path: &str,
 ) -> io::Result<Response<Incoming>> {
     let stream = TcpStream::connect(address).await?;
     match credentials {
-        Some(credentials) => speak(credentials.call(stream, b"http/1.1").await?, path).await,
-        None => speak(stream, path).await,
+        Some(credentials) => request(credentials.call(stream, b"http/1.1").await?, path).await,
+        None => request(stream, path).await,
     }
 }
 
-async fn speak(
+async fn request(
     stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
     path: &str,
 ) -> io::Result<Response<Incoming>> {
     let (mut calls, connection) =
         http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-    // It ends when the answer is dropped.
+    // The task ends when the response is dropped.
     tokio::spawn(connection);
     // The agent accepts only local host names.
     let request = Request::get(path).header(header::HOST, "localhost").body(Body::empty());
-    let request = request.expect("it is well formed");
+    let request = request.expect("the path is valid");
     calls.send_request(request).await.map_err(io::Error::other)
 }
 
@@ -96,14 +95,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_agent_is_found_in_its_metrics() {
+    fn introduction_is_parsed() {
         let text = "# HELP x y\nroundelay_agent_info{node=\"web1\",version=\"0.1.0\"} 1\n\
                     roundelay_view_number 3\nroundelay_time_seconds 12.5\nroundelay_link_up{peer=\"web2\"} 1\n\
                     roundelay_link_up{peer=\"web3\"} 0\n";
-        let said = parse(text).unwrap();
-        assert_eq!((said.name.as_str(), said.version.as_str(), said.view), ("web1", "0.1.0", 3));
-        assert_eq!(said.hears, ["web2"]);
-        assert_eq!(said.time, UNIX_EPOCH + Duration::from_millis(12_500));
+        let agent = parse(text).unwrap();
+        assert_eq!((agent.name.as_str(), agent.version.as_str(), agent.view), ("web1", "0.1.0", 3));
+        assert_eq!(agent.connected, ["web2"]);
+        assert_eq!(agent.time, UNIX_EPOCH + Duration::from_millis(12_500));
         assert_eq!(parse(&text.replace("12.5", "-1e300")), None);
         assert_eq!(parse("up 1\n"), None);
     }

@@ -1,7 +1,7 @@
-//! The place of a subscriber among the rumors.
+//! The position of a subscriber in the stream of rumors.
 //!
-//! Rumors have no common order, and a restarted agent receives them again in another one. So a cursor is the set of
-//! rumors that the subscriber has passed, which means the same at every agent.
+//! Rumors have no total order, and a restarted agent receives them again in a different order. So a
+//! cursor is the set of rumors that the subscriber has passed, which is valid at every agent.
 
 use super::v1;
 use bytes::Bytes;
@@ -64,11 +64,13 @@ impl Cursor {
         });
         let horizon = self.horizon.map(instance_bytes).unwrap_or_default();
         let mut bytes = vec![VERSION];
-        Encoded { streams: streams.collect(), horizon }.encode(&mut bytes).expect("a vector grows");
+        Encoded { streams: streams.collect(), horizon }
+            .encode(&mut bytes)
+            .expect("a vector has no limit");
         bytes.into()
     }
 
-    /// Takes a rumor out, so that the subscriber receives it again.
+    /// Removes a rumor from the cursor, so that the subscriber receives it again.
     pub fn rewind(&mut self, rumor: &RumorId) {
         if let Some(passed) = self.passed.get_mut(&rumor.instance) {
             passed.remove(rumor.sequences.clone());
@@ -76,7 +78,7 @@ impl Cursor {
     }
 }
 
-/// The sequence numbers of a rumor of this size. A large rumor takes one per chunk, and is known by the last.
+/// The sequence numbers of a rumor. It takes one per chunk, and the last one identifies it.
 pub(crate) fn sequences(last: u64, bytes: usize) -> Range<u64> {
     let chunks = bytes.div_ceil(Limits::default().fragment_bytes).max(1) as u64;
     let end = last.saturating_add(1);

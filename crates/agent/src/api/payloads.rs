@@ -1,9 +1,9 @@
-//! Copies of payloads that the agent stores. A decoded payload would keep the whole buffer of its call in memory.
+//! Copies payloads before they are stored. A decoded payload would keep its whole buffer alive.
 
 use bytes::{Bytes, BytesMut};
 use std::sync::{Mutex, PoisonError};
 
-/// Smaller payloads share a block, because an allocation of their own would add half of their size or more.
+/// Smaller payloads share a block, because a separate allocation would add at least 50 %.
 const SMALL_BYTES: usize = 128;
 const BLOCK_BYTES: usize = 4096;
 /// A payload of this size fills most of the buffer of its call, and needs no copy.

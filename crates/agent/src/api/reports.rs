@@ -1,4 +1,4 @@
-//! Answers of an agent as reports.
+//! Converts the answers of an agent to reports.
 
 use super::v1;
 use crate::output::{
@@ -18,27 +18,23 @@ impl From<v1::Reach> for Reach {
 
 impl From<v1::LockInfo> for LockLine {
     fn from(lock: v1::LockInfo) -> Self {
-        let v1::LockInfo {
-            lock,
-            at,
-            fence,
-            waiting,
-            wanted_by,
-            shared,
-            permits,
-            holders,
-            lease_ms,
-        } = lock;
-        let at = Some(at).filter(|at| !at.is_empty());
-        let permits = Some(permits).filter(|permits| *permits > 0);
-        let holder = |v1::LockHolder { member, fence, slot, held_ms }| HolderLine {
-            member,
-            fence,
-            slot,
-            held_ms,
-        };
-        let holders = holders.into_iter().map(holder).collect();
-        Self { lock, at, fence, waiting, wanted_by, shared, permits, holders, lease_ms }
+        Self {
+            lock: lock.lock,
+            at: Some(lock.at).filter(|at| !at.is_empty()),
+            fence: lock.fence,
+            waiting: lock.waiting,
+            wanted_by: lock.wanted_by,
+            shared: lock.shared,
+            permits: Some(lock.permits).filter(|permits| *permits > 0),
+            holders: lock.holders.into_iter().map(HolderLine::from).collect(),
+            lease_ms: lock.lease_ms,
+        }
+    }
+}
+
+impl From<v1::LockHolder> for HolderLine {
+    fn from(v1::LockHolder { member, fence, slot, held_ms }: v1::LockHolder) -> Self {
+        Self { member, fence, slot, held_ms }
     }
 }
 
@@ -68,25 +64,19 @@ impl From<v1::MissingMember> for MissingLine {
 
 impl From<v1::StatusResponse> for AgentStatus {
     fn from(status: v1::StatusResponse) -> Self {
-        let v1::StatusResponse { node, listen, version, quorum, waiting_for, position, .. } =
-            status;
-        let view = Some(status.view).filter(|view| *view > 0);
-        let through = Some(status.through).filter(|member| !member.is_empty());
-        let missing = status.missing.into_iter().map(MissingLine::from).collect();
-        let order_wait = status
-            .order_wait
-            .map(|wait| WaitLine { member: wait.member, waited_ms: Some(wait.waited_ms) });
+        let wait =
+            |it: v1::OrderWait| WaitLine { member: it.member, waited_ms: Some(it.waited_ms) };
         Self {
-            node,
-            listen,
-            version,
-            view,
-            quorum,
-            waiting_for,
-            missing,
-            position,
-            order_wait,
-            through,
+            node: status.node,
+            listen: status.listen,
+            version: status.version,
+            view: Some(status.view).filter(|view| *view > 0),
+            quorum: status.quorum,
+            waiting_for: status.waiting_for,
+            missing: status.missing.into_iter().map(MissingLine::from).collect(),
+            position: status.position,
+            order_wait: status.order_wait.map(wait),
+            through: Some(status.through).filter(|member| !member.is_empty()),
             draining: status.draining.map(DrainLine::from),
         }
     }
@@ -100,12 +90,8 @@ impl From<v1::Draining> for DrainLine {
 
 impl From<v1::JobInfo> for JobLine {
     fn from(v1::JobInfo { lock, last, success, running }: v1::JobInfo) -> Self {
-        Self {
-            lock,
-            running,
-            last: last.unwrap_or_default().into(),
-            success: success.map(RunLine::from),
-        }
+        let (last, success) = (last.unwrap_or_default().into(), success.map(RunLine::from));
+        Self { lock, running, last, success }
     }
 }
 
@@ -118,7 +104,7 @@ impl From<v1::Run> for RunLine {
 }
 
 impl v1::HoldersResponse {
-    /// Says who holds the lock, if anybody does: "held by web2 for 3 min; 1 other client waits".
+    /// Describes the holders, if there are any: "held by web2 for 3 min; 1 other client waits".
     pub fn describe(&self) -> Option<String> {
         let holder =
             |it: &v1::LockHolder| format!("by {} for {}", it.member, lasting(it.held_ms()));

@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn star_stands_for_any_text() {
+    fn star_matches_any_text() {
         for topic in ["log/web1", "log/", "log/a/b", "log/*"] {
             assert!(matches("log/*", topic), "{topic}");
         }

@@ -14,6 +14,9 @@ use std::{
     time::Duration,
 };
 
+/// Marks a `--join` target as a DNS name that lists several agents.
+pub(crate) const DNS_PREFIX: &str = "dns:";
+
 /// `roundelay agent`
 #[derive(Debug, Args)]
 #[command(after_help = "\
@@ -64,11 +67,11 @@ pub struct Agent {
 
     /// Address of this machine to listen on; the other agents must be able to reach it [default:
     /// 127.0.0.1:7464, or the address in FILE]
-    #[arg(long, value_name = "HOST[:PORT]", value_parser = place)]
+    #[arg(long, value_name = "HOST[:PORT]", value_parser = valid_address)]
     pub listen: Option<String>,
 
     /// Address that the other agents dial, if it is not the one to listen on (0.0.0.0, port forwarding)
-    #[arg(long, value_name = "HOST[:PORT]", value_parser = place)]
+    #[arg(long, value_name = "HOST[:PORT]", value_parser = valid_address)]
     pub advertise: Option<String>,
 
     /// How long an unreachable member keeps its locks; the agent that creates the group decides
@@ -82,7 +85,7 @@ pub struct Agent {
 
     /// Start the fencing tokens of a new group above N, because a resource remembers tokens of a group that no
     /// longer exists
-    #[arg(long, value_name = "N", requires = "data_dir", conflicts_with = "observer", value_parser = fence)]
+    #[arg(long, value_name = "N", requires = "data_dir", conflicts_with = "observer", value_parser = fence_above)]
     pub fence_above: Option<u64>,
 
     /// Remember the group across restarts in this directory; each agent needs its own
@@ -125,7 +128,7 @@ pub struct Whom {
 }
 
 /// Accepts an address, and keeps it as written.
-fn place(text: &str) -> Result<String, String> {
+fn valid_address(text: &str) -> Result<String, String> {
     Address::parse(text, DEFAULT_PORT).map(|_| text.to_owned())
 }
 
@@ -143,11 +146,10 @@ fn expected(text: &str) -> Result<usize, String> {
     count.ok_or_else(|| format!("{text:?} is not a number of agents from 1 to {MEMBERS_MAX}"))
 }
 
-fn fence(text: &str) -> Result<u64, String> {
-    let fence = text.parse().ok().filter(|fence| *fence <= Group::FENCES_ABOVE_MAX);
-    fence.ok_or_else(|| {
-        format!("{text:?} is not a fencing token from 0 to {}", Group::FENCES_ABOVE_MAX)
-    })
+fn fence_above(text: &str) -> Result<u64, String> {
+    let max = Group::FENCES_ABOVE_MAX;
+    let fence = text.parse().ok().filter(|fence| *fence <= max);
+    fence.ok_or_else(|| format!("{text:?} is not a fencing token from 0 to {max}"))
 }
 
 /// Parses a topic.

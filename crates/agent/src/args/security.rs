@@ -55,7 +55,7 @@ impl Keys {
 }
 
 impl Security {
-    /// Sets up a node.
+    /// Configures a node with these credentials.
     pub fn apply(&self, builder: Builder) -> Builder {
         let builder = builder.insecure(self.insecure);
         match self.keys.credentials() {

@@ -5,15 +5,16 @@ use crate::{
     files::{self, Wrong},
 };
 use std::{
+    collections::BTreeMap,
     env, io,
     path::{Path, PathBuf},
 };
 use toml::de::{DeTable, DeValue};
 
 /// The file in the working directory.
-const OWN: &str = "roundelay.toml";
+const LOCAL_FILE: &str = "roundelay.toml";
 /// The file for the whole machine.
-const SYSTEM: &str = "/etc/roundelay/roundelay.toml";
+const SYSTEM_FILE: &str = "/etc/roundelay/roundelay.toml";
 
 /// The settings of a file.
 #[derive(Clone, Debug, Default)]
@@ -29,16 +30,16 @@ pub(super) struct File {
 pub(super) struct Line {
     pub(super) key: String,
     pub(super) values: Vec<String>,
-    /// The place of the key: `file:line:column`.
+    /// The position of the key: `file:line:column`.
     pub(super) key_at: String,
-    /// The place of the value.
+    /// The position of the value.
     pub(super) value_at: String,
 }
 
 impl File {
-    /// Reads the file named here or by the environment, or else the one in its default place. Only
-    /// an agent uses the file in its working directory: other commands run anywhere, where a
-    /// planted file could affect them.
+    /// Reads the file that `named` or the environment names, or else the default one. Only an agent
+    /// uses the file in its working directory: other commands run anywhere, where a planted file
+    /// could affect them.
     pub(super) fn find(named: Option<PathBuf>, is_agent: bool) -> Result<Self, Usage> {
         let named = named.or_else(|| {
             env::var_os("ROUNDELAY_CONFIG").filter(|path| !path.is_empty()).map(PathBuf::from)
@@ -46,7 +47,7 @@ impl File {
         if let Some(path) = named {
             return Self::read(path);
         }
-        for path in [OWN, SYSTEM].iter().skip(usize::from(!is_agent)).map(Path::new) {
+        for path in [LOCAL_FILE, SYSTEM_FILE].iter().skip(usize::from(!is_agent)).map(Path::new) {
             match path.metadata() {
                 Ok(_) => return Self::read(path.into()),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -77,30 +78,22 @@ fn parse(text: &str, name: &str) -> Result<Vec<Line>, Wrong> {
         let at = error.span().map_or(0, |span| span.start);
         Wrong::at(text, at, error.message().replace('\n', "; "))
     })?;
-    let mut lines = Vec::new();
+    let mut lines = BTreeMap::new();
     for (key, value) in table.get_ref() {
         let place = |at: usize| {
             let Wrong { line, column, .. } = Wrong::at(text, at, "");
             format!("{name}:{line}:{column}")
         };
         let (key_at, value_at) = (key.span().start, value.span().start);
-        let values = values(value.get_ref()).ok_or_else(|| {
-            let reason = format!(
-                "the value of {key} must be a string, a whole number, true, false, or a list of strings",
-                key = key.get_ref()
-            );
-            Wrong::at(text, value_at, reason)
-        })?;
-        let line = Line {
-            key: key.get_ref().to_string(),
-            values,
-            key_at: place(key_at),
-            value_at: place(value_at),
+        let key = key.get_ref().to_string();
+        let Some(values) = values(value.get_ref()) else {
+            let kinds = "a string, a whole number, true, false, or a list of strings";
+            return Err(Wrong::at(text, value_at, format!("the value of {key} must be {kinds}")));
         };
-        lines.push((key_at, line));
+        let line = Line { key, values, key_at: place(key_at), value_at: place(value_at) };
+        lines.insert(key_at, line);
     }
-    lines.sort_by_key(|(at, _)| *at);
-    Ok(lines.into_iter().map(|(_, line)| line).collect())
+    Ok(lines.into_values().collect())
 }
 
 fn values(value: &DeValue<'_>) -> Option<Vec<String>> {
@@ -124,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settings_have_their_places() {
+    fn settings_have_positions() {
         let text = "# web1\nname = \"web1\"\n  join = [\"a\", 'b']\ninsecure = true\nexpect = 3\n";
         let lines = parse(text, "f").unwrap();
         let shown: Vec<String> = lines
@@ -139,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_setting_has_its_place_and_reason() {
+    fn errors_have_position_and_reason() {
         for (text, line, column, reason) in [
             ("name = ", 1, 8, ""),
             ("a = 1\na = 2\n", 2, 1, "duplicate"),

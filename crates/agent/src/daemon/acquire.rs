@@ -4,49 +4,41 @@ use super::{
     grants::slot,
     group::GroupState,
     jobs,
+    lock_call::{LockCall, NotGranted},
     lock_table::LockTable,
     observer::Upstream,
-    relayed_lock::{Acquired, RelayedLock},
+    relayed_lock::RelayedLock,
 };
 use crate::api::{
-    outcome::{refused, unknown},
-    v1::{self, lock_event::Kind},
+    outcome::{refused, unavailable, unknown},
+    v1,
 };
 use roundelay::{
-    Access, Guard, LockError, LockName, Node,
+    Guard, LockError, LockName, Node,
     jobs::{Running, Turn},
 };
 use std::{sync::Arc, time::Duration};
-use tokio::{
-    sync::mpsc,
-    time::{Instant, sleep, timeout},
-};
+use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
 
-/// The time for clients to end their commands when this agent leaves.
-pub(super) const FAREWELL: Duration = Duration::from_secs(2);
-/// The time within which the holder of a lock answers.
-const SILENCE: Duration = Duration::from_millis(800);
-/// How long an agent without a majority waits for one, for a client that does not want to wait.
-const HOPE: Duration = Duration::from_secs(2);
-/// The pause before the next attempt while nobody can tell whether the lock is free.
-const AGAIN: Duration = Duration::from_millis(250);
-
-/// An answer of a call. Boxed, since a channel has room for 32 of them from the start, and thousands may wait.
-pub(super) type Answer = Box<Result<v1::LockEvent, Status>>;
-
-/// Where the answers of a call go.
-pub(super) type Answers = mpsc::Sender<Answer>;
+/// How long clients have to stop their commands when their lock is lost or the agent leaves.
+pub(super) const STOP_GRACE: Duration = Duration::from_secs(2);
+/// A refusal within this time comes from the holder of the lock, and not from a timeout.
+const HOLDER_TIMEOUT: Duration = Duration::from_millis(800);
+/// How long a call that does not wait for the lock still waits for a quorum.
+const QUORUM_WAIT: Duration = Duration::from_secs(2);
+/// The pause between attempts while the state of a lock is unknown.
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// A lock that was granted to a client of this agent.
-pub(super) enum Lock {
-    /// By the node of this agent, with the run of its job if it has one.
+pub(super) enum Grant {
+    /// Granted by the node of this agent, with the run of the job if the call has one.
     Own(Guard, Option<Running>),
-    /// By a member, since this agent is an observer.
+    /// Granted by a member, because this agent is an observer.
     Relayed(Box<RelayedLock>),
 }
 
-impl Lock {
+impl Grant {
     pub(super) fn fence(&self) -> u64 {
         match self {
             Self::Own(guard, _) => guard.fence(),
@@ -69,7 +61,7 @@ impl Lock {
         }
     }
 
-    /// How long it is held if nothing renews it.
+    /// How long the lock stays valid without a renewal.
     pub(super) fn valid_for(&self) -> Duration {
         match self {
             Self::Own(guard, _) => guard.valid_for(),
@@ -77,7 +69,7 @@ impl Lock {
         }
     }
 
-    /// Waits until it is lost, and says why.
+    /// Waits until the lock is lost, and returns the reason.
     pub(super) async fn lost(&mut self) -> String {
         match self {
             Self::Own(guard, _) => guard.lost().await.to_string(),
@@ -120,93 +112,72 @@ pub(super) struct Acquirer {
 }
 
 impl Acquirer {
-    /// Acquires a lock for a client, which waits no longer than it wants to.
-    pub(super) async fn acquire(
-        &self,
-        request: &v1::LockRequest,
-        (lock, access): (&LockName, Access),
-        answers: &Answers,
-    ) -> Result<Acquired<Lock>, Status> {
-        let wait = request.wait_ms.map(Duration::from_millis);
-        if let Some(upstream) = &self.upstream {
-            if wait.is_some() {
-                tell_patience(answers, RelayedLock::PATIENCE);
+    /// Acquires the lock of a call within its time limit. Thousands of calls may wait, so the
+    /// futures of rare cases are boxed.
+    pub(super) async fn acquire(&self, call: &LockCall) -> Result<Grant, NotGranted> {
+        match (&self.upstream, &call.request.job) {
+            (Some(upstream), _) => {
+                Ok(Grant::Relayed(Box::new(Box::pin(RelayedLock::acquire(upstream, call)).await?)))
             }
-            // What an observer does takes more room, which no client of a member should need.
-            let relayed = Box::pin(RelayedLock::acquire(upstream, request)).await?;
-            return Ok(relayed.map(|lock| Lock::Relayed(Box::new(lock))));
+            (None, Some(job)) => Box::pin(self.begin_job(call, job)).await,
+            (None, None) => Ok(Grant::Own(self.lock(call).await?, None)),
         }
-        match &request.job {
-            Some(job) => Box::pin(self.begin_job(job, lock, wait, answers)).await,
-            None => Ok(Acquired::Held(Lock::Own(
-                self.guard((lock, access), wait, answers).await?,
-                None,
-            ))),
+    }
+
+    pub(super) fn lease_of(&self, grant: &Grant) -> Duration {
+        match grant {
+            Grant::Own(..) => self.lease(),
+            Grant::Relayed(lock) => Duration::from_millis(lock.granted.lease_ms),
         }
     }
 
     /// Removes the record of a job, unless its lock is held.
-    pub(super) async fn forget_job(&self, lock: &LockName) -> Result<(), Status> {
-        if jobs::record(lock, &self.node).await.is_none() {
-            return Err(refused(
-                Code::NotFound,
-                "there is no such job; `roundelay jobs` lists them",
-            ));
+    pub(super) async fn forget_job(&self, lock: String) -> Result<(), Status> {
+        let request = v1::LockRequest { lock, ..Default::default() };
+        let (call, _) = LockCall::new(request, &self.node, Arc::default())?;
+        if jobs::record(&call.lock, &self.node).await.is_none() {
+            let reason = "there is no such job; `roundelay jobs` lists them";
+            return Err(refused(Code::NotFound, reason));
         }
-        let guard = self.attempt(lock, Access::Exclusive, &mpsc::channel(1).0).await?;
-        guard.forget_job().await.map_err(unknown)
+        self.try_lock(&call).await?.forget_job().await.map_err(unknown)
     }
 
-    /// The success that makes this call unnecessary, if this member knows one. It needs no lock to confirm it.
-    pub(super) async fn known_success(
-        &self,
-        job: &v1::Job,
-        lock: &LockName,
-    ) -> Option<Box<v1::Run>> {
-        let call = jobs::call(job, &self.node).ok()?;
-        let success = jobs::record(lock, &self.node).await?.success?;
-        (!call.is_due_after(success.call.time_ms)).then(|| jobs::skipped(success, job).into())
+    /// Skips a job if this member knows of a recent success, which needs no lock to confirm it.
+    pub(super) async fn check_due(&self, call: &LockCall) -> Result<(), NotGranted> {
+        if let Some(job) = &call.request.job
+            && let Ok(job_call) = jobs::call(job, &self.node)
+            && let Some(success) =
+                jobs::record(&call.lock, &self.node).await.and_then(|it| it.success)
+            && !job_call.is_due_after(success.call.time_ms)
+        {
+            return Err(NotGranted::Skipped(jobs::skipped(success, job).into()));
+        }
+        Ok(())
     }
 
-    /// Acquires the lock of a job if that is due.
-    async fn begin_job(
-        &self,
-        job: &v1::Job,
-        lock: &LockName,
-        wait: Option<Duration>,
-        answers: &Answers,
-    ) -> Result<Acquired<Lock>, Status> {
-        let call = jobs::call(job, &self.node)?;
-        if let Some(success) = self.known_success(job, lock).await {
-            return Ok(Acquired::Skipped(success));
-        }
-        let guard = self.guard((lock, Access::Exclusive), wait, answers).await?;
-        match guard.begin_job(call).await.map_err(jobs::explain)? {
-            Turn::Due(job) => Ok(Acquired::Held(Lock::Own(guard, Some(job)))),
-            Turn::Skipped(success) => Ok(Acquired::Skipped(jobs::skipped(success, job).into())),
-            _ => Err(refused(Code::Unavailable, "the job cannot start now")),
+    async fn begin_job(&self, call: &LockCall, job: &v1::Job) -> Result<Grant, NotGranted> {
+        let job_call = jobs::call(job, &self.node)?;
+        self.check_due(call).await?;
+        let guard = self.lock(call).await?;
+        match guard.begin_job(job_call).await.map_err(jobs::explain)? {
+            Turn::Due(job) => Ok(Grant::Own(guard, Some(job))),
+            Turn::Skipped(success) => Err(NotGranted::Skipped(jobs::skipped(success, job).into())),
+            _ => Err(unavailable("the job cannot start now").into()),
         }
     }
 
-    /// Acquires a lock from the node.
-    async fn guard(
-        &self,
-        (lock, access): (&LockName, Access),
-        wait: Option<Duration>,
-        answers: &Answers,
-    ) -> Result<Guard, Status> {
-        let patient = async {
-            self.group.caution().await;
-            self.node.lock_as(lock.clone(), access).await
+    /// Requests the lock from the node.
+    async fn lock(&self, call: &LockCall) -> Result<Guard, Status> {
+        let request = async {
+            self.group.embargo_ended().await;
+            self.node.lock_as(call.lock.clone(), call.access).await
         };
-        let granted = match wait {
-            None => patient.await,
-            // What is rare takes no room in thousands who wait.
-            Some(Duration::ZERO) => return Box::pin(self.attempt(lock, access, answers)).await,
-            Some(wait) => match timeout(wait, patient).await {
+        let granted = match call.wait() {
+            None => request.await,
+            Some(Duration::ZERO) => return Box::pin(self.try_lock(call)).await,
+            Some(wait) => match timeout(wait, request).await {
                 Ok(granted) => granted,
-                Err(_) if self.group.is_cautious() => return Err(self.cannot_know()),
-                Err(_) if !Box::pin(self.is_taken(lock, access)).await => {
+                Err(_) if self.group.is_embargoed() || !Box::pin(self.is_taken(call)).await => {
                     return Err(self.cannot_know());
                 }
                 Err(_) => Err(LockError::NotAvailable),
@@ -214,68 +185,64 @@ impl Acquirer {
         };
         match granted {
             Ok(guard) => Ok(guard),
-            Err(error) => Err(Box::pin(self.explain(&error, lock)).await),
+            Err(error) => Err(Box::pin(self.explain(&error, &call.lock)).await),
         }
     }
 
-    /// Acquires the lock if nobody holds it. After a change of the group, or while a member does not respond, nobody can
-    /// tell that at once: then the agent tries again until somebody can, or is seen to hold it.
-    async fn attempt(
-        &self,
-        lock: &LockName,
-        access: Access,
-        answers: &Answers,
-    ) -> Result<Guard, Status> {
-        let lease = self.node.view().map_or(Duration::ZERO, |view| view.lease);
-        let (begun, patience) = (Instant::now(), 2 * lease + FAREWELL);
-        let mut told = false;
+    /// Acquires the lock if it is free. After a view change, or while a member does not respond,
+    /// that is unknown for a while. Then this tries again until it gets the lock or finds a holder.
+    async fn try_lock(&self, call: &LockCall) -> Result<Guard, Status> {
+        let lease = self.lease();
+        let (started, limit) = (Instant::now(), 2 * lease + STOP_GRACE);
+        let mut is_announced = false;
         loop {
-            if self.node.view().is_some() && self.group.is_cautious() {
-                tell_patience(answers, patience + lease);
-                self.group.caution().await;
+            if self.node.view().is_some() && self.group.is_embargoed() {
+                call.announce_delay(limit + lease);
+                self.group.embargo_ended().await;
             }
             let asked = Instant::now();
-            let error = match self.node.try_lock_as(lock.clone(), access).await {
-                // It came with the first view.
-                Ok(guard) if self.group.is_cautious() => {
+            let error = match self.node.try_lock_as(call.lock.clone(), call.access).await {
+                // The first view has brought both the lock and an embargo.
+                Ok(guard) if self.group.is_embargoed() => {
                     guard.release().await;
                     continue;
                 }
                 Ok(guard) => return Ok(guard),
                 Err(error) => error,
             };
-            // Mostly it is as simple as that: the holder has answered.
             if error != LockError::NotAvailable
-                || asked.elapsed() < SILENCE && self.group.is_at_rest().await
-                || self.is_taken(lock, access).await
+                || asked.elapsed() < HOLDER_TIMEOUT && self.group.is_stable().await
+                || self.is_taken(call).await
             {
-                return Err(self.explain(&error, lock).await);
+                return Err(self.explain(&error, &call.lock).await);
             }
-            let hope = if self.group.is_cut_off() { HOPE } else { patience };
-            if begun.elapsed() >= hope {
+            if started.elapsed() >= if self.group.is_cut_off() { QUORUM_WAIT } else { limit } {
                 return Err(self.cannot_know());
             }
-            if !std::mem::replace(&mut told, true) {
-                tell_patience(answers, patience);
+            if !std::mem::replace(&mut is_announced, true) {
+                call.announce_delay(limit);
             }
-            sleep(AGAIN).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 
-    /// Whether somebody holds a lock that was not available, rather than that nobody can tell.
-    async fn is_taken(&self, lock: &LockName, access: Access) -> bool {
-        match self.table.is_taken(lock, access).await {
+    /// The lease of the group. A node without a view holds no lock, or has just lost it.
+    fn lease(&self) -> Duration {
+        self.node.view().map_or(Duration::ZERO, |view| view.lease)
+    }
+
+    /// Whether a lock that was not available is known to be in use.
+    async fn is_taken(&self, call: &LockCall) -> bool {
+        match self.table.is_taken(&call.lock, call.access).await {
             Some(is_taken) => is_taken,
-            None => self.group.is_at_rest().await,
+            None => self.group.is_stable().await,
         }
     }
 
     /// The error for a client that does not get the lock.
     async fn explain(&self, error: &LockError, lock: &LockName) -> Status {
         let code = match error {
-            LockError::NotStarted => {
-                return refused(Code::Unavailable, "the agent is not in a group yet");
-            }
+            LockError::NotStarted => return unavailable("the agent is not in a group yet"),
             LockError::NotAvailable if self.group.is_cut_off() => return self.cannot_know(),
             LockError::NotAvailable => Code::DeadlineExceeded,
             LockError::OtherKind { .. } | LockError::OldMember { .. } | LockError::NoLock => {
@@ -299,23 +266,10 @@ impl Acquirer {
     }
 
     fn cannot_know(&self) -> Status {
-        let reason = if self.group.is_cut_off() {
+        unavailable(if self.group.is_cut_off() {
             "the agent cannot reach a majority of the group, so it cannot know whether the lock is free"
         } else {
             "the group has just changed, and the agent does not know yet whether the lock is free"
-        };
-        refused(Code::Unavailable, reason)
+        })
     }
-}
-
-/// Tells a client that does not want to wait for the lock how long the answer may take.
-fn tell_patience(answers: &Answers, within: Duration) {
-    let within_ms = u64::try_from(within.as_millis()).unwrap_or(u64::MAX);
-    // An error says that the client is gone.
-    let _ = answers.try_send(event(Kind::Waiting(v1::Waiting { within_ms })));
-}
-
-#[allow(clippy::unnecessary_box_returns, reason = "that is how answers wait")]
-pub(super) fn event(kind: Kind) -> Answer {
-    Box::new(Ok(v1::LockEvent { kind: Some(kind) }))
 }

@@ -1,4 +1,4 @@
-//! Limits the connections from other machines. Unauthenticated clients get nothing but answers to probes.
+//! Limits the connections from other machines. Unauthenticated clients can only make probes.
 
 use crate::log::TARGET;
 use std::{
@@ -11,69 +11,58 @@ use std::{
 };
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
-/// Unauthenticated clients that are served at once.
+/// The most unauthenticated clients that are served at once.
 const UNAUTHENTICATED_MAX: usize = 64;
 
 /// Decides which connections from other machines are served.
 #[derive(Debug)]
 pub(super) struct Admission {
-    /// Whether everybody is trusted who can reach the port.
+    /// Whether every client that reaches the port is trusted.
     pub(super) is_open: bool,
     remote: Arc<Semaphore>,
-    pub(super) unauthenticated: UnauthenticatedClients,
-    pub(super) turned_away: TurnedAway,
+    /// The unauthenticated clients that are being served, oldest first.
+    unauthenticated: Mutex<VecDeque<oneshot::Sender<()>>>,
+    pub(super) rejected: Rejected,
 }
 
 impl Admission {
     /// Permits this many connections from other machines at once.
     pub(super) fn new(is_open: bool, remote_max: usize) -> Self {
-        Self {
-            is_open,
-            remote: Arc::new(Semaphore::new(remote_max)),
-            unauthenticated: UnauthenticatedClients::default(),
-            turned_away: TurnedAway::default(),
-        }
+        let remote = Arc::new(Semaphore::new(remote_max));
+        Self { is_open, remote, unauthenticated: Mutex::default(), rejected: Rejected::default() }
     }
 
-    /// Admits one more connection from another machine, until the permit is dropped. None if there are too many.
+    /// Admits a connection from another machine until the permit is dropped. None at the limit.
     pub(super) fn admit(&self) -> Option<OwnedSemaphorePermit> {
         Arc::clone(&self.remote).try_acquire_owned().ok()
     }
-}
 
-/// The unauthenticated clients that are served. The oldest one makes room for the next: a probe sends its request at
-/// once, and idle connections do not block others.
-#[derive(Debug, Default)]
-pub(super) struct UnauthenticatedClients(Mutex<VecDeque<oneshot::Sender<()>>>);
-
-impl UnauthenticatedClients {
-    /// Adds a client, until it drops the receiver. The receiver is ready when the client has to make room.
-    pub(super) fn enter(&self) -> oneshot::Receiver<()> {
-        let (place, over) = oneshot::channel();
-        let mut places = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if places.len() >= UNAUTHENTICATED_MAX {
-            places.retain(|place| !place.is_closed());
+    /// Admits an unauthenticated client until it drops the receiver, which completes on eviction.
+    /// The oldest client is evicted first: a probe sends its request at once, so idle connections
+    /// cannot block it.
+    pub(super) fn admit_unauthenticated(&self) -> oneshot::Receiver<()> {
+        let (slot, evicted) = oneshot::channel();
+        let mut slots = self.unauthenticated.lock().unwrap_or_else(PoisonError::into_inner);
+        slots.retain(|slot| !slot.is_closed());
+        if slots.len() >= UNAUTHENTICATED_MAX {
+            slots.pop_front();
         }
-        if places.len() >= UNAUTHENTICATED_MAX {
-            places.pop_front();
-        }
-        places.push_back(place);
-        over
+        slots.push_back(slot);
+        evicted
     }
 }
 
 /// Connections that were refused after the node had handed them over.
 #[derive(Debug, Default)]
-pub(super) struct TurnedAway {
-    /// Without a trusted certificate.
+pub(super) struct Rejected {
+    /// The client had no trusted certificate.
     pub(super) refused: Count,
-    /// Without a handshake in time.
+    /// The client did not finish the handshake in time.
     pub(super) silent: Count,
-    /// Because there were too many.
+    /// There were too many connections.
     pub(super) crowded: Count,
 }
 
-/// A number of connections.
 #[derive(Debug, Default)]
 pub(super) struct Count(AtomicU64);
 
@@ -94,16 +83,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn oldest_client_makes_room() {
-        let clients = UnauthenticatedClients::default();
-        let mut all: Vec<_> = (0..UNAUTHENTICATED_MAX).map(|_| clients.enter()).collect();
+    fn oldest_client_is_evicted() {
+        let admission = Admission::new(false, 1);
+        let mut all: Vec<_> =
+            (0..UNAUTHENTICATED_MAX).map(|_| admission.admit_unauthenticated()).collect();
         drop(all.remove(1));
-        all.push(clients.enter());
-        let is_there = |over: &mut oneshot::Receiver<()>| {
-            over.try_recv() == Err(oneshot::error::TryRecvError::Empty)
+        all.push(admission.admit_unauthenticated());
+        let is_served = |evicted: &mut oneshot::Receiver<()>| {
+            evicted.try_recv() == Err(oneshot::error::TryRecvError::Empty)
         };
-        assert!(all.iter_mut().all(is_there), "there was room");
-        all.push(clients.enter());
-        assert!(!is_there(&mut all[0]) && all[1..].iter_mut().all(is_there));
+        assert!(all.iter_mut().all(is_served), "a closed connection frees its slot");
+        all.push(admission.admit_unauthenticated());
+        assert!(!is_served(&mut all[0]) && all[1..].iter_mut().all(is_served));
     }
 }

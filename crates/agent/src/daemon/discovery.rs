@@ -1,10 +1,10 @@
 //! The standard gRPC services for health checks and reflection.
 
 use super::health;
-use crate::api::{DESCRIPTORS, v1::agent_server::SERVICE_NAME};
+use crate::api::{DESCRIPTORS, Reply, v1::agent_server::SERVICE_NAME};
 use axum::Router;
-use futures_util::{Stream, stream};
-use std::{pin::Pin, sync::Arc, time::Duration};
+use futures_util::stream::{self, BoxStream};
+use std::{sync::Arc, time::Duration};
 use tokio::time::sleep;
 use tonic::{Request, Response, Status};
 use tonic_health::pb::{
@@ -14,28 +14,23 @@ use tonic_health::pb::{
 };
 use tonic_reflection::server::Builder;
 
-/// The interval at which the health is checked for watchers.
-const GLANCE: Duration = Duration::from_millis(500);
+/// How often the health is checked for a `Watch` call.
+const POLL: Duration = Duration::from_millis(500);
 
-/// The routes of these services.
 pub(super) fn routes(health: Arc<health::Health>) -> Router {
-    let known = || {
+    let builder = || {
         Builder::configure()
             .register_encoded_file_descriptor_set(DESCRIPTORS)
             .register_encoded_file_descriptor_set(pb::FILE_DESCRIPTOR_SET)
     };
-    let sound = "the descriptors were made by a compiler";
+    let valid = "the descriptors are generated";
+    let reflection = builder().build_v1().expect(valid);
+    // Some tools still use the older version of the protocol.
+    let old_reflection = builder().build_v1alpha().expect(valid);
     Router::new()
         .route_service("/grpc.health.v1.Health/{call}", HealthServer::new(Health(health)))
-        .route_service(
-            "/grpc.reflection.v1.ServerReflection/{call}",
-            known().build_v1().expect(sound),
-        )
-        // The older version of the protocol, which some tools still use.
-        .route_service(
-            "/grpc.reflection.v1alpha.ServerReflection/{call}",
-            known().build_v1alpha().expect(sound),
-        )
+        .route_service("/grpc.reflection.v1.ServerReflection/{call}", reflection)
+        .route_service("/grpc.reflection.v1alpha.ServerReflection/{call}", old_reflection)
 }
 
 /// Reports the same state as `/readyz`.
@@ -57,31 +52,25 @@ impl Health {
 
 #[tonic::async_trait]
 impl health_server::Health for Health {
-    type WatchStream = Pin<Box<dyn Stream<Item = Result<HealthCheckResponse, Status>> + Send>>;
+    type WatchStream = BoxStream<'static, Result<HealthCheckResponse, Status>>;
 
-    async fn check(
-        &self,
-        request: Request<HealthCheckRequest>,
-    ) -> Result<Response<HealthCheckResponse>, Status> {
+    async fn check(&self, request: Request<HealthCheckRequest>) -> Reply<HealthCheckResponse> {
         match self.status(&request.into_inner().service).await {
             ServingStatus::ServiceUnknown => Err(Status::not_found("unknown service")),
             status => Ok(Response::new(HealthCheckResponse { status: status.into() })),
         }
     }
 
-    async fn watch(
-        &self,
-        request: Request<HealthCheckRequest>,
-    ) -> Result<Response<Self::WatchStream>, Status> {
+    async fn watch(&self, request: Request<HealthCheckRequest>) -> Reply<Self::WatchStream> {
         let start = (self.clone(), request.into_inner().service, None);
-        let changes = stream::unfold(start, |(health, service, told)| async move {
+        let changes = stream::unfold(start, |(health, service, reported)| async move {
             loop {
                 let status = health.status(&service).await;
-                if Some(status) != told {
+                if Some(status) != reported {
                     let answer = HealthCheckResponse { status: status.into() };
                     return Some((Ok(answer), (health, service, Some(status))));
                 }
-                sleep(GLANCE).await;
+                sleep(POLL).await;
             }
         });
         Ok(Response::new(Box::pin(changes)))

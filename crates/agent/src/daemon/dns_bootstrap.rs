@@ -1,8 +1,8 @@
 //! Finds the other agents by DNS (`--join dns:NAME --expect N`).
 //!
-//! The agents that create a group need the same list of names (V8), and DNS has only addresses. So until enough agents
-//! are running, each of them tells its name at its port, and asks at all the addresses. This decides nothing: an agent
-//! that lies about its name can make the bootstrap fail, and no more.
+//! The agents that create a group need the same list of names (V8), but DNS has only addresses. So
+//! each agent serves its name on its port and asks all addresses, until enough agents run. An agent
+//! that lies about its name can only make the bootstrap fail.
 
 use super::{metrics, systemd};
 use crate::{
@@ -31,68 +31,68 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-/// The pause between two rounds of questions.
-const ROUND: Duration = Duration::from_millis(300);
-/// The time limit for an answer.
-const ANSWER: Duration = Duration::from_secs(2);
-/// How long a connection is served, and how many at once.
-const CALL: Duration = Duration::from_secs(5);
-const CALLS_MAX: usize = 64;
-/// Connections that the system keeps until they are accepted.
+const POLL: Duration = Duration::from_millis(300);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(5);
+const CONNECTIONS_MAX: usize = 64;
 const BACKLOG: u32 = 64;
 
 /// The agents that were found.
 #[derive(Debug, Default)]
 pub(super) struct Found {
     /// Whether a group exists, which this agent joins or returns to.
-    pub(super) is_group: bool,
+    pub(super) group_exists: bool,
     pub(super) others: Vec<Peer>,
-    /// The address at which this agent has reached itself.
-    pub(super) own: Option<Address>,
+    /// The address under which this agent has found itself.
+    pub(super) own_address: Option<Address>,
 }
 
 /// The agents to wait for.
 #[derive(Debug)]
 pub(super) struct DnsBootstrap {
     pub(super) names: Vec<Address>,
-    /// How many create the group.
+    /// The number of agents that create the group.
     pub(super) expected: usize,
-    /// Whether this agent remembers a group. Then it waits for nobody.
-    pub(super) returns: bool,
-    /// Whether it has to learn its own address.
-    pub(super) is_lost: bool,
+    /// Whether this agent remembers a group, and so does not wait for other agents.
+    pub(super) knows_group: bool,
+    /// Whether this agent has to learn its own address from DNS.
+    pub(super) needs_own_address: bool,
 }
 
 impl DnsBootstrap {
     /// Waits until the expected number of agents run, or one of them is in a group. None if the
     /// program should exit instead.
-    pub(super) async fn find(self, own: &Peer, context: &Context) -> anyhow::Result<Option<Found>> {
+    pub(super) async fn find(
+        &self,
+        own: &Peer,
+        context: &Context,
+    ) -> anyhow::Result<Option<Found>> {
         let address = own.address.to_string();
         let listener = listen(&address).await;
         let listener =
             listener.map_err(|error| Usage(format!("cannot listen on {address}: {error}")))?;
-        let answering = tokio::spawn(answer(listener, own.name.clone()));
-        systemd::tell(&[NotifyState::Ready]);
+        let serving = tokio::spawn(serve_probes(listener, own.name.clone()));
+        systemd::notify(&[NotifyState::Ready]);
         let found = tokio::select! {
             found = self.wait(own, context) => Some(found),
             () = context.shutdown.requested() => None,
-            () = systemd::watch(None) => None,
+            () = systemd::watchdog(None) => None,
         };
         // The node needs the port.
-        answering.abort();
-        let _ = answering.await;
+        serving.abort();
+        let _ = serving.await;
         Ok(found)
     }
 
     async fn wait(&self, own: &Peer, context: &Context) -> Found {
-        let mut said = String::new();
+        let mut shown = String::new();
         loop {
             let mut found = ask_all(own, &self.names).await;
-            found.is_group |= self.returns;
+            found.group_exists |= self.knows_group;
             let (count, expected) = (found.others.len() + 1, self.expected);
-            let text = if self.is_lost && found.own.is_none() {
+            let text = if self.needs_own_address && found.own_address.is_none() {
                 "waiting for DNS to list the address of this agent".to_owned()
-            } else if found.is_group || count == expected {
+            } else if found.group_exists || count == expected {
                 return found;
             } else if count < expected {
                 format!("waiting for more agents: {count} of {expected} are running")
@@ -101,20 +101,19 @@ impl DnsBootstrap {
                     "{count} agents are running, but --expect is {expected}; correct --expect, or stop the extra agents"
                 )
             };
-            if said != text {
-                systemd::describe(&text);
+            if shown != text {
+                systemd::set_status(&text);
                 context.output.line(&text).await;
-                said = text;
+                shown = text;
             }
-            sleep(ROUND).await;
+            sleep(POLL).await;
         }
     }
 }
 
-/// Listens where the node will listen. `[::]` also accepts IPv4, whatever the default of the system is.
+/// Listens where the node will listen. `[::]` also accepts IPv4, whatever the system's default is.
 async fn listen(address: &str) -> io::Result<TcpListener> {
-    let mut addresses = lookup_host(address).await?;
-    let address = addresses.next().ok_or(io::ErrorKind::NotFound)?;
+    let address = lookup_host(address).await?.next().ok_or(io::ErrorKind::NotFound)?;
     let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
     if address.is_ipv6() {
         set_ipv6_v6only(&socket, false)?;
@@ -127,23 +126,24 @@ async fn listen(address: &str) -> io::Result<TcpListener> {
 /// Asks the agents at all addresses of the names.
 async fn ask_all(own: &Peer, names: &[Address]) -> Found {
     let looked_up = join_all(names.iter().map(|name| lookup_host(name.to_string()))).await;
-    let mut places: Vec<SocketAddr> = looked_up.into_iter().flatten().flatten().collect();
-    places.sort_unstable();
-    places.dedup();
-    let asked = join_all(places.into_iter().map(|place| async move {
-        let said = timeout(ANSWER, web::introduction(&place.to_string())).await.ok()?.ok()?;
-        let address = Address { host: Host::Ip(place.ip()), port: place.port() };
-        Some((Name::new(&said.name).ok()?, address, said.view))
+    let mut addresses: Vec<SocketAddr> = looked_up.into_iter().flatten().flatten().collect();
+    addresses.sort_unstable();
+    addresses.dedup();
+    let asked = join_all(addresses.into_iter().map(|socket| async move {
+        let info =
+            timeout(ANSWER_TIMEOUT, web::introduction(&socket.to_string())).await.ok()?.ok()?;
+        let address = Address { host: Host::Ip(socket.ip()), port: socket.port() };
+        Some((Name::new(&info.name).ok()?, address, info.view))
     }))
     .await;
     let mut found = Found::default();
     let mut others: BTreeMap<Name, Address> = BTreeMap::new();
     for (name, address, view) in asked.into_iter().flatten() {
         if name == own.name {
-            found.own = Some(address);
+            found.own_address = Some(address);
             continue;
         }
-        found.is_group |= view > 0;
+        found.group_exists |= view > 0;
         others.entry(name).or_insert(address);
     }
     found.others = others.into_iter().map(|(name, address)| Peer { name, address }).collect();
@@ -151,24 +151,26 @@ async fn ask_all(own: &Peer, names: &[Address]) -> Found {
 }
 
 /// Serves the metrics and probes of an agent that is not in a group yet.
-async fn answer(listener: TcpListener, name: Name) {
+async fn serve_probes(listener: TcpListener, name: Name) {
     let introduction = metrics::introduction(&name);
     let pages = Router::new()
         .route("/livez", get(async || "alive\n"))
         .route("/readyz", get(async || (StatusCode::SERVICE_UNAVAILABLE, "not in a group yet\n")))
         .route("/metrics", get(async move || introduction));
-    let permits = Arc::new(Semaphore::new(CALLS_MAX));
+    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
         let Ok((stream, _)) = listener.accept().await else {
-            sleep(ROUND).await;
+            sleep(POLL).await;
             continue;
         };
         let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else { continue };
         let pages = TowerToHyperService::new(pages.clone());
         tokio::spawn(async move {
             let mut builder = http1::Builder::new();
-            builder.timer(TokioTimer::new()).header_read_timeout(CALL);
-            let _ = timeout(CALL, builder.serve_connection(TokioIo::new(stream), pages)).await;
+            builder.timer(TokioTimer::new()).header_read_timeout(CONNECTION_TIMEOUT);
+            let _ =
+                timeout(CONNECTION_TIMEOUT, builder.serve_connection(TokioIo::new(stream), pages))
+                    .await;
             drop(permit);
         });
     }

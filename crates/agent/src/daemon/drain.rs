@@ -12,8 +12,8 @@ use tokio::{
 /// The most locks that a report names.
 const NAMES_MAX: usize = 100;
 /// The interval between checks for a change to report.
-const LOOK: Duration = Duration::from_millis(200);
-/// A longer limit is as good as none.
+const POLL: Duration = Duration::from_millis(200);
+/// Caps the time limit, so that the deadline cannot overflow.
 const LIMIT_MAX: Duration = Duration::from_hours(365 * 24);
 
 /// Whether the agent drains, and until when.
@@ -36,36 +36,35 @@ impl Drain {
         }
     }
 
-    pub(super) fn is_on(&self) -> bool {
+    pub(super) fn is_active(&self) -> bool {
         self.deadline.borrow().is_some()
     }
 
     /// Waits until the agent drains.
     pub(super) async fn started(&self) {
-        // An error would say that the sender is gone, which this keeps.
         let _ = self.deadline.subscribe().wait_for(Option::is_some).await;
     }
 
-    /// Says what the agent waits for, if it drains.
+    /// The locks that the agent waits for, or None if it does not drain.
     pub(super) fn status(&self) -> Option<v1::Draining> {
         let left = (*self.deadline.borrow())?.saturating_duration_since(Instant::now());
         let locks = self.grants.names().iter().take(NAMES_MAX).map(ToString::to_string).collect();
         Some(v1::Draining { locks, left_ms: left.as_millis() as u64 })
     }
 
-    /// Reports what the agent waits for, after each change of the locks or the time limit, and when the time is over.
+    /// Yields the status when the held locks or the deadline change, and when the deadline passes.
     pub(super) fn changes(self: Arc<Self>) -> impl Stream<Item = v1::Draining> {
-        stream::unfold((self, None), |(drain, told)| async move {
+        stream::unfold((self, None), |(drain, reported)| async move {
             drain.started().await;
             loop {
                 let (status, deadline) = (drain.status()?, (*drain.deadline.borrow())?);
                 let now = Some((status.locks.clone(), deadline, status.left_ms == 0));
-                if now != told && !status.locks.is_empty() {
+                if now != reported && !status.locks.is_empty() {
                     return Some((status, (drain, now)));
                 }
                 match status.left_ms {
-                    0 => sleep(LOOK).await,
-                    _ => sleep_until(deadline.min(Instant::now() + LOOK)).await,
+                    0 => sleep(POLL).await,
+                    _ => sleep_until(deadline.min(Instant::now() + POLL)).await,
                 }
             }
         })

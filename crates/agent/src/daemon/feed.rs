@@ -1,7 +1,7 @@
-//! The dashboard updates of this member. They are made only while somebody watches.
+//! The dashboard updates of this member, which are produced only while a dashboard is open.
 //!
-//! A feed looks at the node ten times a second, and reports what is new since the last time. So it costs the same
-//! however much happens: of a flood of messages it shows a part.
+//! A feed polls the node ten times a second and reports what is new. It shows only a sample of a
+//! flood of messages, so its cost does not depend on the load.
 
 use super::{
     group::GroupState,
@@ -13,26 +13,22 @@ use crate::{
 };
 use futures_util::{FutureExt, Stream, stream};
 use roundelay::{Event, Events, Node, Rumors};
-use std::{
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 use tokio::{
-    sync::{OwnedSemaphorePermit, Semaphore},
+    sync::{OwnedSemaphorePermit, Semaphore, watch},
     time::{Instant, sleep},
 };
 
-/// Feeds that are open at once: those of pages, and of other members whose pages show this one.
+/// The most open feeds, for browsers and for other members together.
 const WATCHERS_MAX: usize = 64;
 
-/// The interval between two looks.
-const GLANCE: Duration = Duration::from_millis(100);
-/// A look may take one part in this many of the interval. If it takes longer, the interval grows.
-const SHARE: u32 = 20;
-/// Earlier messages that a new watcher receives.
+const POLL: Duration = Duration::from_millis(100);
+/// The pause after a slow poll is this many times as long as the poll.
+const PAUSE_FACTOR: u32 = 20;
+/// The number of earlier messages that a new watcher receives.
 const HISTORY: u64 = 200;
 /// The most messages, and the most rumors, in one update.
-const NEWS_MAX: usize = 100;
+const ITEMS_MAX: usize = 100;
 
 /// The parts of the agent that its updates describe.
 #[derive(Debug)]
@@ -41,17 +37,17 @@ pub(super) struct Source {
     log: Arc<MessageLog>,
     group: Arc<GroupState>,
     /// A story that the page shows beside the group. The demo has one.
-    story: Mutex<Option<Story>>,
+    pub(super) story: watch::Sender<Option<Story>>,
     watchers: Arc<Semaphore>,
 }
 
 impl Source {
     pub(super) fn new(node: Node, log: Arc<MessageLog>, group: Arc<GroupState>) -> Self {
         let watchers = Arc::new(Semaphore::new(WATCHERS_MAX));
-        Self { node, log, group, story: Mutex::default(), watchers }
+        Self { node, log, group, story: watch::Sender::default(), watchers }
     }
 
-    /// Lets one more dashboard watch, as long as it keeps the permit. None if there are too many.
+    /// Admits a watcher until it drops the permit. None if there are too many.
     pub(super) fn watch(&self) -> Option<OwnedSemaphorePermit> {
         Arc::clone(&self.watchers).try_acquire_owned().ok()
     }
@@ -59,15 +55,6 @@ impl Source {
     /// The number of open dashboard connections.
     pub(super) fn watching(&self) -> usize {
         WATCHERS_MAX - self.watchers.available_permits()
-    }
-
-    /// Shows this story on the page from now on.
-    pub(super) fn tell(&self, story: Story) {
-        *self.story.lock().expect("nothing panics while it holds this") = Some(story);
-    }
-
-    fn story(&self) -> Option<Story> {
-        self.story.lock().expect("nothing panics while it holds this").clone()
     }
 }
 
@@ -82,7 +69,7 @@ struct Feed {
 }
 
 /// The feed of this member, which begins with the last messages.
-pub(super) fn of(source: Arc<Source>) -> impl Stream<Item = String> + Send {
+pub(super) fn updates(source: Arc<Source>) -> impl Stream<Item = String> + Send {
     let (events, rumors) = (source.node.events(), source.node.subscribe_all());
     let next = source.log.cursor(source.log.last().saturating_sub(HISTORY) + 1);
     let feed = Feed { source, events, rumors, next, shown: None, pause: Duration::ZERO };
@@ -90,11 +77,10 @@ pub(super) fn of(source: Arc<Source>) -> impl Stream<Item = String> + Send {
         loop {
             sleep(feed.pause).await;
             let since = Instant::now();
-            let update = feed.look().await;
-            feed.pause = GLANCE.max(since.elapsed() * SHARE);
+            let update = feed.poll().await;
+            feed.pause = POLL.max(since.elapsed() * PAUSE_FACTOR);
             if let Some(update) = update {
-                let text = serde_json::to_string(&update).expect("it has only text keys");
-                return Some((text, feed));
+                return Some((serde_json::to_string(&update).expect("all keys are strings"), feed));
             }
         }
     })
@@ -102,7 +88,7 @@ pub(super) fn of(source: Arc<Source>) -> impl Stream<Item = String> + Send {
 
 impl Feed {
     /// The next update, if there is anything new.
-    async fn look(&mut self) -> Option<Update> {
+    async fn poll(&mut self) -> Option<Update> {
         let mut new = Update { node: self.source.node.name().to_string(), ..Update::default() };
         self.read_order(&mut new).await;
         self.read_rumors(&mut new).await;
@@ -118,13 +104,12 @@ impl Feed {
     }
 
     async fn read_order(&mut self, new: &mut Update) {
-        let source = Arc::clone(&self.source);
-        let Source { node, log, .. } = &*source;
-        if log.is_past(self.next) {
+        let Source { node, log, .. } = &*self.source;
+        if log.is_stale(self.next) {
             self.next = log.cursor(1);
         }
         let last = log.last();
-        let kept = if self.shown.is_none() { HISTORY } else { NEWS_MAX as u64 };
+        let kept = if self.shown.is_none() { HISTORY } else { ITEMS_MAX as u64 };
         self.next.position = (last + 1).saturating_sub(kept).max(self.next.position);
         while self.next.position <= last {
             let name = |delivery: &roundelay::Delivery| node.name_of(delivery.sender);
@@ -150,21 +135,21 @@ impl Feed {
     }
 
     async fn read_rumors(&mut self, new: &mut Update) {
-        let mut heard = Vec::new();
+        let mut rumors = Vec::new();
         while let Some(Some(next)) = self.rumors.next().now_or_never() {
             // An error means that some rumors were dropped, because there were too many.
-            heard.extend(next);
-            if heard.len() == NEWS_MAX {
+            rumors.extend(next);
+            if rumors.len() == ITEMS_MAX {
                 // The remaining rumors are dropped.
                 self.rumors = self.source.node.subscribe_all();
                 break;
             }
         }
-        if heard.is_empty() {
+        if rumors.is_empty() {
             return;
         }
-        let from = self.source.node.brought_by(&heard).await;
-        new.rumors.extend(heard.into_iter().zip(from).map(|(rumor, from)| Rumor {
+        let from = self.source.node.brought_by(&rumors).await;
+        new.rumors.extend(rumors.into_iter().zip(from).map(|(rumor, from)| Rumor {
             origin: rumor.origin,
             life: rumor.life.0.to_string(),
             sequence: rumor.sequence.to_string(),
@@ -182,7 +167,8 @@ impl Feed {
         if let Some((_, until)) = self.source.group.leases_end() {
             state.note_leases(until);
         }
-        (state.listen, state.story) = (node.listen_addr().to_string(), self.source.story());
+        state.listen = node.listen_addr().to_string();
+        state.story.clone_from(&self.source.story.borrow());
         state
     }
 }

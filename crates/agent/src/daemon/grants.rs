@@ -13,17 +13,15 @@ use tokio::{
 };
 use tonic::Status;
 
-/// All locks that clients hold, by the tickets of their grants.
+/// The locks that clients hold, indexed by the ticket that releases them.
 #[derive(Debug)]
 pub(super) struct Grants {
     held: watch::Sender<BTreeMap<u64, Held>>,
-    /// The first ticket, and the next one.
-    first: u64,
-    next: AtomicU64,
+    first_ticket: u64,
+    next_ticket: AtomicU64,
     pub(super) times: LockTimes,
 }
 
-/// A lock that a client holds.
 #[derive(Clone, Debug)]
 struct Held {
     lock: LockName,
@@ -37,7 +35,8 @@ struct Held {
 pub(super) struct Release {
     /// The result of the job, if the lock has one.
     pub(super) exit_code: Option<u32>,
-    /// Learns that the next client can have the lock, and whether the result is recorded.
+    /// Notified once the next client can have the lock. An error means that the result of the job
+    /// may not be recorded.
     pub(super) done: oneshot::Sender<Result<(), Status>>,
 }
 
@@ -51,33 +50,35 @@ pub(super) struct LockTimes {
 
 impl Grants {
     pub(super) fn new() -> Self {
-        // Tickets of an earlier instance of this agent must not release the locks of this one. So the tickets of each
-        // instance begin at its start time, in microseconds.
-        let began = UNIX_EPOCH.elapsed().unwrap_or_default().as_micros();
-        let first = u64::try_from(began).unwrap_or_default();
-        // From 0.1 ms to half an hour: a hand-over, and a backup.
+        // Tickets begin at the start time, so that those of an earlier instance release no lock.
+        let first_ticket = UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
+        // From 0.1 ms, a hand-over, to half an hour, a backup.
         let buckets = || Histogram::new(exponential_buckets(0.0001, 4.0, 13));
-        // From 10 µs, a turn of the node, to 40 s.
+        // From 10 µs, one iteration of the event loop, to 40 s.
         let releases = Histogram::new(exponential_buckets(0.00001, 4.0, 12));
         let times = LockTimes { waits: buckets(), holds: buckets(), releases };
-        Self { held: watch::Sender::default(), first, next: AtomicU64::new(first), times }
+        Self {
+            held: watch::Sender::default(),
+            first_ticket,
+            next_ticket: first_ticket.into(),
+            times,
+        }
     }
 
-    /// Adds a lock that a client holds `since`. Returns its ticket, and the requests to release it.
+    /// Registers a held lock. Returns its ticket, and a receiver for requests to release it.
     pub(super) fn add(
         &self,
         lock: LockName,
         fence: u64,
         since: Instant,
     ) -> (u64, mpsc::Receiver<Release>) {
-        let ticket = self.next.fetch_add(1, Ordering::Relaxed);
+        let ticket = self.next_ticket.fetch_add(1, Ordering::Relaxed);
         let (release, releases) = mpsc::channel(1);
         let held = Held { lock, fence, since, release };
         self.held.send_modify(|all| drop(all.insert(ticket, held)));
         (ticket, releases)
     }
 
-    /// Removes a lock that was released.
     pub(super) fn remove(&self, ticket: u64) {
         self.held.send_modify(|all| drop(all.remove(&ticket)));
     }
@@ -101,14 +102,12 @@ impl Grants {
 
     /// Waits until clients hold no locks.
     pub(super) async fn all_released(&self) {
-        let mut held = self.held.subscribe();
-        // An error would say that the sender is gone, which this keeps.
-        let _ = held.wait_for(BTreeMap::is_empty).await;
+        let _ = self.held.subscribe().wait_for(BTreeMap::is_empty).await;
     }
 
     /// How many locks clients have acquired so far.
     pub(super) fn count(&self) -> u64 {
-        self.next.load(Ordering::Relaxed) - self.first
+        self.next_ticket.load(Ordering::Relaxed) - self.first_ticket
     }
 
     /// For how many milliseconds clients have held their locks, by lock and fencing token.

@@ -1,149 +1,134 @@
-//! The dashboard updates of all members in one feed: a page shows the whole group, whichever member it is opened at.
+//! Merges the dashboard updates of all members, so that each of them can show the whole group.
 
-use super::feed::{self, Source};
 use crate::{args::security::Keys, web};
 use axum::body::Body;
 use futures_util::{Stream, StreamExt, stream};
 use roundelay::{Credentials, Name, Node, core::gossip::MemberState};
-use serde::Serialize;
-use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, io, time::Duration};
 use tokio::{
     sync::mpsc,
     task::{AbortHandle, JoinSet},
     time::{sleep, timeout},
 };
 
-/// Updates that can wait for the page. Further feeds pause, and report less.
-const QUEUE: usize = 16;
-/// The time limit for connecting to a member.
-const CONNECT: Duration = Duration::from_secs(3);
-/// The time after which a silent member is given up. Its feed sends a line at least every 15
-/// seconds.
-const SILENCE: Duration = Duration::from_secs(40);
-/// The pause before the next attempt.
-const AGAIN: Duration = Duration::from_secs(2);
-/// The size limit of an update, in bytes.
-const PIECE_BYTES_MAX: usize = 4 << 20;
+/// The most updates that wait for the browser. Beyond that the feeds pause, and report less.
+const QUEUE_MAX: usize = 16;
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// A working feed sends a line at least every 15 seconds.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(40);
+const RETRY_DELAY: Duration = Duration::from_secs(2);
+const UPDATE_BYTES_MAX: usize = 4 << 20;
 
-/// Reports that a member cannot be watched.
-#[derive(Debug, Serialize)]
-struct Unseen<'a> {
-    node: &'a str,
-    unseen: String,
-}
-
-/// The sources of the updates of all members.
-#[derive(Debug)]
+/// Finds the other members and connects to them.
+#[derive(Clone, Debug)]
 pub(super) struct GroupSource {
     pub(super) node: Node,
-    pub(super) own: Arc<Source>,
     /// The members that a file lists, with their addresses.
     pub(super) listed: Vec<(Name, String)>,
     /// The credentials for the other members.
     pub(super) keys: Keys,
 }
 
-/// The updates of all members, each as long as it can be reached. Everything ends with the stream.
-pub(super) fn all(source: Arc<GroupSource>) -> impl Stream<Item = String> + Send {
-    let (tell, told) = mpsc::channel(QUEUE);
-    let own = serde_json::json!({ "self": source.node.name().as_str() }).to_string();
-    let mut tasks = JoinSet::new();
-    let own_source = Arc::clone(&source.own);
-    tasks.spawn(others(source, tell.clone()));
-    tasks.spawn(async move {
-        let mut own = std::pin::pin!(feed::of(own_source));
-        while let Some(piece) = own.next().await {
-            if tell.send(piece).await.is_err() {
-                return;
-            }
-        }
-    });
-    let pieces = stream::unfold((told, tasks), |(mut told, tasks)| async {
-        let piece = told.recv().await?;
-        Some((piece, (told, tasks)))
-    });
+/// Merges `own` with the updates of all reachable members. Dropping the stream ends all tasks.
+pub(super) fn updates(
+    source: GroupSource,
+    own: impl Stream<Item = String> + Send + 'static,
+) -> impl Stream<Item = String> + Send {
+    let (sender, mut receiver) = mpsc::channel(QUEUE_MAX);
     // The first update names the member that serves the page.
-    stream::iter([own]).chain(pieces)
+    let first = serde_json::json!({ "self": source.node.name().as_str() }).to_string();
+    let mut tasks = JoinSet::new();
+    tasks.spawn(follow_others(source, sender.clone()));
+    tasks.spawn(async move {
+        let mut own = std::pin::pin!(own);
+        while let Some(update) = own.next().await
+            && sender.send(update).await.is_ok()
+        {}
+    });
+    stream::iter([first]).chain(stream::poll_fn(move |cx| {
+        let _owned_by_the_stream = &tasks;
+        receiver.poll_recv(cx)
+    }))
 }
 
 /// Follows all other members: those in the file and those that gossip has found.
-async fn others(source: Arc<GroupSource>, tell: mpsc::Sender<String>) {
+async fn follow_others(source: GroupSource, updates: mpsc::Sender<String>) {
     let mut followed: BTreeMap<Name, (String, AbortHandle)> = BTreeMap::new();
     let mut tasks = JoinSet::new();
     loop {
         let group = source.node.status().await.gossip.into_iter().flat_map(|gossip| gossip.group);
         let group = group.filter(|member| member.state != MemberState::Left);
         let group = group.map(|member| (member.name, member.address));
-        let places: BTreeMap<Name, String> = source.listed.iter().cloned().chain(group).collect();
-        followed.retain(|name, (_, task)| {
-            let is_there = places.contains_key(name);
-            if !is_there {
-                task.abort();
-            }
-            is_there
-        });
-        for (name, address) in places {
+        let addresses: BTreeMap<Name, String> =
+            source.listed.iter().cloned().chain(group).collect();
+        for (_, (_, task)) in followed.extract_if(.., |name, _| !addresses.contains_key(name)) {
+            task.abort();
+        }
+        for (name, address) in addresses {
             let known = followed.get(&name).is_some_and(|(known, _)| *known == address);
             if known || name == *source.node.name() {
                 continue;
             }
-            let credentials = source.keys.credentials();
-            let target = Target { name: name.to_string(), address: address.clone(), credentials };
-            let task = tasks.spawn(member(target, tell.clone()));
-            if let Some((_, elsewhere)) = followed.insert(name, (address, task)) {
-                elsewhere.abort();
+            let task =
+                forward(name.clone(), address.clone(), source.keys.credentials(), updates.clone());
+            let task = tasks.spawn(task);
+            if let Some((_, replaced)) = followed.insert(name, (address, task)) {
+                replaced.abort();
             }
         }
         while tasks.try_join_next().is_some() {}
-        sleep(AGAIN).await;
+        sleep(RETRY_DELAY).await;
     }
 }
 
-/// A member to follow.
-struct Target {
-    name: String,
+/// Forwards the updates of a member, and reconnects when its feed ends.
+async fn forward(
+    name: Name,
     address: String,
-    credentials: Option<Credentials>,
-}
-
-/// Forwards the updates of a member, and reconnects when the feed ends.
-async fn member(target: Target, tell: mpsc::Sender<String>) {
+    keys: Option<Credentials>,
+    updates: mpsc::Sender<String>,
+) {
     loop {
-        let reason = match follow(&target, &tell).await {
-            Ok(()) => "it closed the connection".to_owned(),
-            Err(error) => error.to_string(),
-        };
-        let unseen = Unseen { node: &target.name, unseen: reason };
-        let unseen = serde_json::to_string(&unseen).expect("it has only text keys");
-        if tell.send(unseen).await.is_err() {
+        let ended = read_feed(&address, keys.as_ref(), &updates).await;
+        let unseen = ended.err().map_or("it closed the connection".into(), |it| it.to_string());
+        let unseen = serde_json::json!({ "node": name.as_str(), "unseen": unseen });
+        if updates.send(unseen.to_string()).await.is_err() {
             return;
         }
-        sleep(AGAIN).await;
+        sleep(RETRY_DELAY).await;
     }
 }
 
-async fn follow(target: &Target, tell: &mpsc::Sender<String>) -> io::Result<()> {
-    let answer = timeout(CONNECT, ask(target)).await;
-    let mut body =
-        answer.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??.into_data_stream();
-    let mut piece = Vec::new();
+async fn read_feed(
+    address: &str,
+    credentials: Option<&Credentials>,
+    updates: &mpsc::Sender<String>,
+) -> io::Result<()> {
+    let answer = timeout(CONNECT_TIMEOUT, web::get(address, credentials, "/api/feed")).await;
+    let answer = answer.map_err(|_| io::ErrorKind::TimedOut)??;
+    if !answer.status().is_success() {
+        let text = format!("it does not allow other machines to watch it ({})", answer.status());
+        return Err(io::Error::other(text));
+    }
+    let mut body = Body::new(answer.into_body()).into_data_stream();
+    let mut line = Vec::new();
     while let Some(bytes) = next(&mut body).await? {
         for part in bytes.map_err(io::Error::other)?.split_inclusive(|byte| *byte == b'\n') {
-            piece.extend_from_slice(part);
-            if piece.len() > PIECE_BYTES_MAX {
+            line.extend_from_slice(part);
+            if line.len() > UPDATE_BYTES_MAX {
                 return Err(io::Error::other("its update is too large"));
             }
             if !part.ends_with(b"\n") {
                 continue;
             }
             // Each update is one line of JSON. All other lines only keep the connection alive.
-            let text = String::from_utf8_lossy(&piece);
+            let text = String::from_utf8_lossy(&line);
             if let Some(data) = text.trim_end().strip_prefix("data: ")
-                && tell.send(data.to_owned()).await.is_err()
+                && updates.send(data.to_owned()).await.is_err()
             {
                 return Ok(());
             }
-            piece.clear();
+            line.clear();
         }
     }
     Ok(())
@@ -151,19 +136,10 @@ async fn follow(target: &Target, tell: &mpsc::Sender<String>) -> io::Result<()> 
 
 /// The next part of a feed. A member whose machine has lost power never ends its connection.
 async fn next<T>(body: &mut (impl Stream<Item = T> + Unpin)) -> io::Result<Option<T>> {
-    timeout(SILENCE, body.next()).await.map_err(|_| {
-        let reason = format!("it has sent nothing for {} seconds", SILENCE.as_secs());
+    timeout(SILENCE_TIMEOUT, body.next()).await.map_err(|_| {
+        let reason = format!("it has sent nothing for {} seconds", SILENCE_TIMEOUT.as_secs());
         io::Error::new(io::ErrorKind::TimedOut, reason)
     })
-}
-
-async fn ask(target: &Target) -> io::Result<Body> {
-    let answer = web::get(&target.address, target.credentials.as_ref(), "/api/feed").await?;
-    if !answer.status().is_success() {
-        let text = format!("it does not allow other machines to watch it ({})", answer.status());
-        return Err(io::Error::other(text));
-    }
-    Ok(Body::new(answer.into_body()))
 }
 
 #[cfg(test)]
@@ -172,10 +148,10 @@ mod tests {
     use tokio::time::Instant;
 
     #[tokio::test(start_paused = true)]
-    async fn a_member_that_falls_silent_is_given_up() {
-        let begun = Instant::now();
+    async fn silent_member_times_out() {
+        let started = Instant::now();
         let error = next(&mut stream::pending::<()>()).await.unwrap_err();
         assert_eq!(error.to_string(), "it has sent nothing for 40 seconds");
-        assert_eq!(begun.elapsed(), SILENCE);
+        assert_eq!(started.elapsed(), SILENCE_TIMEOUT);
     }
 }

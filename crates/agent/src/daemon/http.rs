@@ -5,7 +5,7 @@ use super::{
     group_feed::{self, GroupSource},
     health::Health,
     messages::Messages,
-    metrics::{self, Metrics},
+    metrics::Metrics,
 };
 use crate::{dashboard, shutdown::Shutdown};
 use axum::{
@@ -23,13 +23,11 @@ use futures_util::{Stream, StreamExt};
 use roundelay::Topic;
 use serde::{Deserialize, Serialize};
 use std::{convert::Infallible, fmt::Display, net::IpAddr, sync::Arc};
-use tokio::sync::OwnedSemaphorePermit;
 
 /// The largest message that a page may send, in bytes.
-const SAID_BYTES_MAX: usize = 64 << 10;
+const TEXT_BYTES_MAX: usize = 64 << 10;
 
-/// The headers of every answer. Pages load nothing from other sites, and other sites cannot use
-/// them.
+/// The headers of every response. They isolate the pages from other sites.
 const HEADERS: [(HeaderName, &str); 6] = [
     (
         header::CONTENT_SECURITY_POLICY,
@@ -62,14 +60,14 @@ pub(super) struct FrontEnd {
     pub(super) health: Arc<Health>,
     pub(super) metrics: Metrics,
     pub(super) feed: Arc<Source>,
-    pub(super) group_feed: Arc<GroupSource>,
+    pub(super) group_feed: GroupSource,
     pub(super) messages: Arc<Messages>,
-    /// The agent has left its group.
+    /// Signals that the agent has left its group.
     pub(super) left: Shutdown,
 }
 
 /// All routes except the gRPC calls.
-pub(super) fn routes(front: Arc<FrontEnd>) -> Router {
+pub(super) fn routes(front: FrontEnd) -> Router {
     Router::new()
         .route("/livez", get(livez))
         .route("/readyz", get(readyz))
@@ -79,12 +77,12 @@ pub(super) fn routes(front: Arc<FrontEnd>) -> Router {
         .route("/api/send", post(send))
         .route("/api/publish", post(publish))
         .fallback(get(page))
-        .layer(DefaultBodyLimit::max(SAID_BYTES_MAX))
+        .layer(DefaultBodyLimit::max(TEXT_BYTES_MAX))
         .layer(middleware::from_fn(guard))
-        .with_state(front)
+        .with_state(Arc::new(front))
 }
 
-/// Applies the same rules to pages for this machine only.
+/// Applies the agent's access rules to pages that are served on loopback only.
 pub fn guarded(pages: Router) -> Router {
     pages.layer(middleware::from_fn(guard)).layer(Extension(Caller::Local))
 }
@@ -107,17 +105,16 @@ fn refusal(caller: Caller, request: &Request) -> Option<&'static str> {
     if matches!(path, "/livez" | "/readyz" | "/metrics") {
         return None;
     }
-    let least = if path == "/api/feed" { Caller::Trusted } else { Caller::Local };
-    if caller < least {
+    let required = if path == "/api/feed" { Caller::Trusted } else { Caller::Local };
+    if caller < required {
         return Some(
             "this page is only served to the machine of the agent; from another one, use an SSH tunnel",
         );
     }
     let headers = request.headers();
-    // Another site may resolve its own name to this machine (DNS rebinding). The browser sends that
-    // name.
+    // The host header reveals a site that resolves its name to this machine (DNS rebinding).
     let host = host(request);
-    if !host.as_ref().is_some_and(|host| is_own(host.host())) {
+    if !host.as_ref().is_some_and(|host| is_local_host(host.host())) {
         return Some("use localhost or 127.0.0.1 as the host in the address");
     }
     let text = |name| headers.get(name).map(|value| value.to_str().unwrap_or_default());
@@ -129,7 +126,6 @@ fn refusal(caller: Caller, request: &Request) -> Option<&'static str> {
     foreign.then_some("requests from the pages of other sites are not allowed")
 }
 
-/// The host name in the request.
 fn host(request: &Request) -> Option<Authority> {
     if request.version() == Version::HTTP_2 {
         return request.uri().authority().cloned();
@@ -137,24 +133,17 @@ fn host(request: &Request) -> Option<Authority> {
     request.headers().get(header::HOST)?.to_str().ok()?.parse().ok()
 }
 
-fn is_own(host: &str) -> bool {
+fn is_local_host(host: &str) -> bool {
     let ip = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
     ip.map_or(host.eq_ignore_ascii_case("localhost"), |ip| ip.is_loopback())
 }
 
-/// Answers whether the agent is alive.
 async fn livez(State(front): State<Arc<FrontEnd>>) -> Response {
-    match front.health.is_alive().await {
-        Ok(()) => "alive\n".into_response(),
-        Err(why) => unavailable(why),
-    }
+    front.health.is_alive().await.map_or_else(unavailable, |()| "alive\n".into_response())
 }
 
 async fn readyz(State(front): State<Arc<FrontEnd>>) -> Response {
-    match front.health.is_ready().await {
-        Ok(()) => "ready\n".into_response(),
-        Err(why) => unavailable(why),
-    }
+    front.health.is_ready().await.map_or_else(unavailable, |()| "ready\n".into_response())
 }
 
 fn unavailable(why: impl Display) -> Response {
@@ -163,7 +152,7 @@ fn unavailable(why: impl Display) -> Response {
 
 async fn metrics(State(front): State<Arc<FrontEnd>>) -> Response {
     const TEXT: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-    ([(header::CONTENT_TYPE, TEXT)], metrics::text(&front.metrics).await).into_response()
+    ([(header::CONTENT_TYPE, TEXT)], front.metrics.text().await).into_response()
 }
 
 /// A file of the dashboard.
@@ -176,12 +165,13 @@ async fn page(request: Request) -> Response {
 
 /// The updates of this member.
 async fn own(State(front): State<Arc<FrontEnd>>) -> Response {
-    watch(&front, feed::of(Arc::clone(&front.feed)))
+    watch(&front, feed::updates(Arc::clone(&front.feed)))
 }
 
 /// The updates of all members.
 async fn group(State(front): State<Arc<FrontEnd>>) -> Response {
-    watch(&front, group_feed::all(Arc::clone(&front.group_feed)))
+    let own = feed::updates(Arc::clone(&front.feed));
+    watch(&front, group_feed::updates(front.group_feed.clone(), own))
 }
 
 /// Sends a feed until the client disconnects or the agent exits.
@@ -189,10 +179,8 @@ fn watch(front: &FrontEnd, feed: impl Stream<Item = String> + Send + 'static) ->
     let Some(permit) = front.feed.watch() else {
         return unavailable("too many open dashboards; close one and reload this page");
     };
-    let left = front.left.clone();
-    let feed = feed.take_until(async move { left.requested().await });
-    let feed = feed.map(move |text| {
-        let _: &OwnedSemaphorePermit = &permit;
+    let feed = front.left.end_stream(feed).map(move |text| {
+        let _owned_by_the_stream = &permit;
         Ok::<_, Infallible>(Event::default().data(text))
     });
     Sse::new(feed).keep_alive(KeepAlive::default()).into_response()
@@ -200,28 +188,27 @@ fn watch(front: &FrontEnd, feed: impl Stream<Item = String> + Send + 'static) ->
 
 /// A text that a user sends from the dashboard.
 #[derive(Debug, Deserialize)]
-struct Said {
+struct SendRequest {
     text: String,
 }
 
-/// The position or sequence number. It is a text, because numbers in browsers are exact only up to
-/// 2^53.
+/// The position or sequence number, as a string: JavaScript numbers are exact only up to 2^53.
 #[derive(Debug, Serialize)]
-struct Placed {
+struct SendResponse {
     number: String,
 }
 
-async fn send(State(front): State<Arc<FrontEnd>>, Json(said): Json<Said>) -> Response {
-    placed(front.messages.send(said.text.into()).await)
+async fn send(State(front): State<Arc<FrontEnd>>, Json(request): Json<SendRequest>) -> Response {
+    sent(front.messages.send(request.text.into()).await)
 }
 
-async fn publish(State(front): State<Arc<FrontEnd>>, Json(said): Json<Said>) -> Response {
-    placed(front.messages.publish(Topic::default(), said.text.into()).await)
+async fn publish(State(front): State<Arc<FrontEnd>>, Json(request): Json<SendRequest>) -> Response {
+    sent(front.messages.publish(Topic::default(), request.text.into()).await)
 }
 
-fn placed(number: Result<u64, impl Display>) -> Response {
+fn sent(number: Result<u64, impl Display>) -> Response {
     match number {
-        Ok(number) => Json(Placed { number: number.to_string() }).into_response(),
+        Ok(number) => Json(SendResponse { number: number.to_string() }).into_response(),
         Err(error) => unavailable(error),
     }
 }
@@ -231,7 +218,7 @@ mod tests {
     use super::*;
     use axum::body::Body;
 
-    fn ask(caller: Caller, path: &str, headers: &[(&str, &str)]) -> bool {
+    fn is_allowed(caller: Caller, path: &str, headers: &[(&str, &str)]) -> bool {
         let mut request = Request::builder().uri(path);
         for (name, value) in headers {
             request = request.header(*name, *value);
@@ -240,21 +227,21 @@ mod tests {
     }
 
     #[test]
-    fn only_this_machine_sees_more_than_the_probes() {
+    fn remote_callers_get_only_probes() {
         let host = [("host", "localhost:7464")];
         for path in ["/livez", "/readyz", "/metrics"] {
-            assert!(ask(Caller::Unauthenticated, path, &[("host", "web1:7464")]), "{path}");
+            assert!(is_allowed(Caller::Unauthenticated, path, &[("host", "web1:7464")]), "{path}");
         }
         for path in ["/", "/api/group", "/api/send", "/api/feed"] {
-            assert!(!ask(Caller::Unauthenticated, path, &host), "{path}");
-            assert_eq!(ask(Caller::Trusted, path, &host), path == "/api/feed", "{path}");
-            assert!(ask(Caller::Local, path, &host), "{path}");
+            assert!(!is_allowed(Caller::Unauthenticated, path, &host), "{path}");
+            assert_eq!(is_allowed(Caller::Trusted, path, &host), path == "/api/feed", "{path}");
+            assert!(is_allowed(Caller::Local, path, &host), "{path}");
         }
     }
 
     #[test]
-    fn pages_of_other_sites_see_nothing() {
-        let local = |headers: &[(&str, &str)]| ask(Caller::Local, "/api/send", headers);
+    fn other_sites_are_refused() {
+        let local = |headers: &[(&str, &str)]| is_allowed(Caller::Local, "/api/send", headers);
         for host in ["127.0.0.1:7464", "[::1]:7464", "LOCALHOST"] {
             assert!(local(&[("host", host)]), "{host}");
             assert!(local(&[("host", host), ("origin", &format!("http://{host}"))]), "{host}");

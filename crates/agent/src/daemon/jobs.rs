@@ -1,7 +1,10 @@
 //! Jobs for clients and for Prometheus: their calls, their records and their errors.
 
 use crate::{
-    api::{outcome::refused, v1},
+    api::{
+        outcome::{invalid, refused},
+        v1,
+    },
     args::PERIODS,
 };
 use futures_util::future::join_all;
@@ -22,16 +25,10 @@ pub(super) fn complete(request: &mut v1::LockRequest, node: &Node) -> Result<(),
     let Some(job) = &mut request.job else { return Ok(()) };
     let period = Duration::from_millis(job.period_ms);
     if !PERIODS.contains(&period) {
-        return Err(refused(
-            Code::InvalidArgument,
-            "a period must be between 1 second and 366 days",
-        ));
+        return Err(invalid("a period must be between 1 second and 366 days"));
     }
     if request.shared || request.permits > 0 || request.wait_ms == Some(0) && !request.relayed {
-        return Err(refused(
-            Code::InvalidArgument,
-            "a job has to wait for its lock, and hold it exclusively",
-        ));
+        return Err(invalid("a job has to wait for its lock, and hold it exclusively"));
     }
     job.called_ms.get_or_insert(node.job_call(period).time_ms);
     if !request.relayed {
@@ -47,7 +44,7 @@ pub(super) fn call(job: &v1::Job, node: &Node) -> Result<Call, Status> {
     if let Some(old) = node.view().as_ref().and_then(Jobs::old_member) {
         return Err(explain(JobError::OldMember(old.name.clone())));
     }
-    let machine = Name::new(&job.machine).map_err(|error| refused(Code::InvalidArgument, error))?;
+    let machine = Name::new(&job.machine).map_err(invalid)?;
     Ok(Call { machine, time_ms: job.called_ms(), period_ms: job.period_ms })
 }
 
@@ -66,13 +63,12 @@ pub(super) fn explain(error: JobError) -> Status {
     refused(code, error)
 }
 
-/// The answer to a call that is skipped. It says when the job is due by the period of this call, which may be a new one.
+/// The answer to a skipped call. Its due time uses the period of that call, which may be new.
 pub(super) fn skipped(mut success: Run, job: &v1::Job) -> v1::Run {
     success.call.period_ms = job.period_ms;
     (&success).into()
 }
 
-/// Lists the jobs.
 pub(super) async fn list(node: &Node) -> v1::JobsResponse {
     let info = async |Record { lock, last, success, .. }| {
         let running = match last.as_ref().filter(|run| run.outcome.is_none()) {

@@ -1,50 +1,38 @@
 //! Holds locks for the clients of this agent.
 //!
-//! The agent tells a client again and again until when it holds the lock. The client ends what the lock protects by
-//! that time, even if this process has died, is suspended or is cut off. So the agent releases a lock before that time
-//! only if the client has said so, or is gone itself (H11).
+//! The agent sends a client a deadline for its lock, and keeps extending it. The client stops its
+//! work by that deadline, even if the agent has died, is suspended or is cut off. So the agent
+//! releases a lock before the deadline only if the client has asked for it or is gone (H11).
 
 use super::{
-    acquire::{Acquirer, Answers, FAREWELL, Lock, event},
+    acquire::{Acquirer, Grant, STOP_GRACE},
     drain::Drain,
     grants::{Grants, Release},
-    relayed_lock::Acquired,
+    lock_call::{LockCall, NotGranted},
 };
 use crate::{
     api::{
-        outcome::refused,
+        outcome::unavailable,
         v1::{self, lock_event::Kind},
     },
     boot,
     shutdown::Shutdown,
 };
-use futures_util::FutureExt as _;
-use roundelay::{Access, LockName};
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 use tokio::{
     sync::mpsc,
     time::{Instant, interval, sleep, timeout},
 };
-use tonic::{Code, Status};
+use tonic::Status;
 
-/// The number of renewals per lease.
-const RENEWALS: u32 = 8;
-/// How long a client has to confirm that it has ended its command.
-const LAST_WORDS: Duration = Duration::from_millis(300);
+const RENEWALS_PER_LEASE: u32 = 8;
+/// How long a client has to confirm that it has stopped its command.
+const CONFIRM_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// The reason that clients read when the agent leaves.
 const LEAVING: &str = "the agent is leaving its group";
+const DRAINING: &str = "the agent is draining, and grants no locks until it is restarted";
 
-/// Whether this process has ended a connection, and not its client.
-pub(super) type Cut = Arc<AtomicBool>;
-
-/// The calls of clients that want a lock or hold one.
+/// Serves the calls of clients that wait for a lock or hold one.
 #[derive(Debug)]
 pub(super) struct LockSessions {
     pub(super) acquirer: Acquirer,
@@ -53,206 +41,149 @@ pub(super) struct LockSessions {
     leaving: Shutdown,
 }
 
-/// A lock that a client holds.
-struct Session {
-    lock: Lock,
-    lease: Duration,
-    /// Until when the client has been told that it holds the lock, on the boot clock.
-    told: Duration,
-    /// Whether the client may go on though its call has ended.
-    cut: Cut,
-}
-
 impl LockSessions {
     pub(super) fn new(acquirer: Acquirer, grants: Arc<Grants>, drain: Arc<Drain>) -> Self {
         Self { acquirer, grants, drain, leaving: Shutdown::new() }
     }
 
-    /// Makes all clients end what they hold a lock for. Returns whether they have.
+    /// Tells all clients to stop their work. Returns whether all locks were released in time.
     pub(super) async fn end_all(&self) -> bool {
         self.leaving.request();
-        timeout(FAREWELL + LAST_WORDS, self.grants.all_released()).await.is_ok()
+        timeout(STOP_GRACE + CONFIRM_TIMEOUT, self.grants.all_released()).await.is_ok()
     }
 
-    /// Acquires a lock for a client, and holds it for as long as the client wants and the group permits. Thousands may
-    /// wait: what this borrows has its room once, and what only a holder needs comes when it is one.
-    pub(super) async fn serve(
-        &self,
-        request: &v1::LockRequest,
-        (lock, access): (&LockName, Access),
-        answers: &Answers,
-        cut: &Cut,
-    ) {
-        let waiting = event(Kind::Waiting(v1::Waiting::default()));
-        if request.wait_ms != Some(0) && answers.try_send(waiting).is_err() {
+    /// Acquires a lock, and holds it for as long as the client wants and the group permits.
+    /// Thousands of calls may wait, so the futures that waiting does not need are boxed.
+    pub(super) async fn serve(&self, call: &LockCall) {
+        if call.request.wait_ms != Some(0) && !call.try_send(Kind::Waiting(v1::Waiting::default()))
+        {
             return;
         }
-        let asked = Instant::now();
-        let acquired = async {
+        let started = Instant::now();
+        let acquire = async {
             tokio::select! {
                 biased;
                 // A command that holds a lock may need another one to finish.
-                () = self.drain.started(), if !request.nested => Box::pin(self.postpone(request, lock, asked)).await,
-                acquired = self.acquirer.acquire(request, (lock, access), answers) => acquired,
+                () = self.drain.started(), if !call.request.nested => {
+                    Err(Box::pin(self.postpone(call, started)).await)
+                }
+                acquired = self.acquirer.acquire(call) => acquired,
             }
         };
-        let granted = tokio::select! {
-            granted = acquired => granted,
-            () = answers.closed() => return,
-            () = self.leaving.requested() => Err(refused(Code::Unavailable, LEAVING)),
+        let acquired = tokio::select! {
+            acquired = acquire => acquired,
+            () = call.closed() => return,
+            () = self.leaving.requested() => Err(unavailable(LEAVING).into()),
         };
-        match granted {
-            // An error says that the client is gone.
-            Ok(Acquired::Skipped(success)) => {
-                drop(answers.try_send(event(Kind::Skipped(*success))));
-            }
-            Ok(Acquired::Held(granted)) => {
-                // It is unknown when a client of an observer ends.
-                let is_relayed = request.relayed;
-                let cut = if is_relayed { Arc::new(true.into()) } else { Arc::clone(cut) };
-                Box::pin(self.hold(lock, granted, answers, cut)).await;
-            }
-            Err(status) => refuse(answers, status).await,
+        match acquired {
+            Ok(grant) => Box::pin(self.hold(call, grant)).await,
+            Err(NotGranted::Skipped(success)) => _ = call.try_send(Kind::Skipped(*success)),
+            Err(NotGranted::Failed(error)) => Box::pin(call.send(Err(error))).await,
         }
     }
 
-    /// Keeps a request waiting while the agent drains. Its client asks again after the restart, unless its time is over
-    /// before, or another machine runs its job.
-    async fn postpone(
-        &self,
-        request: &v1::LockRequest,
-        lock: &LockName,
-        asked: Instant,
-    ) -> Result<Acquired<Lock>, Status> {
-        const DRAINS: &str = "the agent is draining, and grants no locks until it is restarted";
-        const LOOK: Duration = Duration::from_secs(1);
-        if request.relayed {
+    /// Keeps a call waiting while the agent drains. Its client asks again after the restart, unless
+    /// its time limit expires or another machine runs its job first.
+    async fn postpone(&self, call: &LockCall, started: Instant) -> NotGranted {
+        const POLL: Duration = Duration::from_secs(1);
+        if call.request.relayed {
             // An error without an outcome makes the observer ask another member.
-            return Err(Status::unavailable(DRAINS));
+            return Status::unavailable(DRAINING).into();
         }
-        let wait = request.wait_ms.map_or(Duration::MAX, Duration::from_millis);
         loop {
-            if let Some(job) = &request.job
-                && let Some(success) = self.acquirer.known_success(job, lock).await
-            {
-                return Ok(Acquired::Skipped(success));
+            if let Err(skipped) = self.acquirer.check_due(call).await {
+                return skipped;
             }
-            let left = wait
-                .checked_sub(asked.elapsed())
-                .ok_or_else(|| refused(Code::Unavailable, DRAINS))?;
-            sleep(left.min(LOOK)).await;
+            match call.wait().unwrap_or(Duration::MAX).checked_sub(started.elapsed()) {
+                Some(left) => sleep(left.min(POLL)).await,
+                None => return unavailable(DRAINING).into(),
+            }
         }
     }
 
-    /// Holds a lock that was granted for a client, and releases it.
-    async fn hold(&self, name: &LockName, lock: Lock, answers: &Answers, cut: Cut) {
-        let lease = match &lock {
-            // A node that holds a lock is in a view, or has just lost both.
-            Lock::Own(..) => self.acquirer.node.view().map_or(Duration::ZERO, |view| view.lease),
-            Lock::Relayed(lock) => Duration::from_millis(lock.granted.lease_ms),
-        };
-        let times = &self.grants.times;
-        times.waits.observe(lock.waited().as_secs_f64());
-        let mut session = Session { lock, lease, told: Duration::ZERO, cut };
+    /// Holds a granted lock, and releases it at the end.
+    async fn hold(&self, call: &LockCall, mut grant: Grant) {
+        let (times, lease) = (&self.grants.times, self.acquirer.lease_of(&grant));
+        times.waits.observe(grant.waited().as_secs_f64());
         let since = Instant::now();
-
-        // It may have come together with the wish to leave, and nobody waits for it any more.
-        if self.leaving.requested().now_or_never().is_some() {
-            return refuse(answers, refused(Code::Unavailable, LEAVING)).await;
+        // `end_all` does not wait for a lock that is granted after it has begun.
+        if self.leaving.is_requested() {
+            return call.send(Err(unavailable(LEAVING))).await;
         }
-        let (ticket, mut releases) = self.grants.add(name.clone(), session.lock.fence(), since);
-        let asked = self.keep(&mut session, ticket, answers, &mut releases).await;
+        let (ticket, mut releases) = self.grants.add(call.lock.clone(), grant.fence(), since);
+        let release = self.renew_until_done(call, &mut grant, lease, ticket, &mut releases).await;
         let released = Instant::now();
-        let recorded = session.lock.release(asked.as_ref().and_then(|asked| asked.exit_code)).await;
+        let recorded = grant.release(release.as_ref().and_then(|it| it.exit_code)).await;
         times.releases.observe(released.elapsed().as_secs_f64());
         times.holds.observe(since.elapsed().as_secs_f64());
         self.grants.remove(ticket);
-        // An error says that nobody waits for it any more.
-        asked.map(|asked| asked.done.send(recorded));
+        // An error means that the `Unlock` call has ended.
+        release.map(|release| release.done.send(recorded));
     }
 
-    /// Returns when the lock may be released, with the request to release it if there is one.
-    async fn keep(
+    /// Reports the grant and extends its deadline. Returns when the lock may be released, with the
+    /// client's request to release it if there is one.
+    async fn renew_until_done(
         &self,
-        session: &mut Session,
+        call: &LockCall,
+        grant: &mut Grant,
+        lease: Duration,
         ticket: u64,
-        answers: &Answers,
         releases: &mut mpsc::Receiver<Release>,
     ) -> Option<Release> {
-        let deadline_ns = session.renew();
-        let lease_ms = u64::try_from(session.lease.as_millis()).unwrap_or(u64::MAX);
-        let (fence, slot) = (session.lock.fence(), session.lock.slot());
-        let granted = v1::Granted { fence, ticket, deadline_ns, lease_ms, slot };
-        // An error says that the client is gone, which is noticed below.
-        for kind in session.lock.due().map(Kind::Due).into_iter().chain([Kind::Granted(granted)]) {
-            let _ = answers.try_send(event(kind));
+        let mut deadline = extended(Duration::ZERO, grant, lease);
+        let (fence, slot, lease_ms) = (grant.fence(), grant.slot(), lease.as_millis() as u64);
+        let granted = v1::Granted { fence, ticket, deadline_ns: nanos(deadline), lease_ms, slot };
+        // If the client is gone, the loop below notices it.
+        for kind in grant.due().map(Kind::Due).into_iter().chain([Kind::Granted(granted)]) {
+            call.try_send(kind);
         }
-        let mut beat = interval((session.lease / RENEWALS).max(Duration::from_millis(1)));
+        let mut renewals = interval((lease / RENEWALS_PER_LEASE).max(Duration::from_millis(1)));
         let reason = loop {
             tokio::select! {
-                () = answers.closed() => {
-                    session.part().await;
+                () = call.closed() => {
+                    client_stopped(call, deadline).await;
                     return None;
                 }
-                asked = releases.recv() => return asked,
-                why = session.lock.lost() => break why,
+                release = releases.recv() => return release,
+                reason = grant.lost() => break reason,
                 () = self.leaving.requested() => break LEAVING.to_owned(),
-                _ = beat.tick() => {
-                    let renewed = v1::Renewed { deadline_ns: session.renew() };
-                    // A client that does not read misses some: then it expects to have less time.
-                    let _ = answers.try_send(event(Kind::Renewed(renewed)));
+                _ = renewals.tick() => {
+                    deadline = extended(deadline, grant, lease);
+                    // A client that does not read misses renewals, and only stops earlier.
+                    call.try_send(Kind::Renewed(v1::Renewed { deadline_ns: nanos(deadline) }));
                 }
             }
         };
-        let until = session.told.min(boot::now() + FAREWELL);
-        let lost = v1::Lost { reason, deadline_ns: nanos(until) };
+        let lost = v1::Lost { reason, deadline_ns: nanos(deadline.min(boot::now() + STOP_GRACE)) };
+        let report_loss = async {
+            call.send(Ok(Kind::Lost(lost))).await;
+            call.closed().await;
+            client_stopped(call, deadline).await;
+        };
         tokio::select! {
             biased; // The client learns of the loss in any case.
-            () = async {
-                let _ = answers.send(event(Kind::Lost(lost))).await;
-                answers.closed().await;
-                session.part().await;
-            } => None,
-            asked = releases.recv() => asked,
-            () = reached(session.told) => None,
+            () = report_loss => None,
+            release = releases.recv() => release,
+            () = boot::sleep_until(deadline) => None,
         }
     }
 }
 
-impl Session {
-    /// Extends the time until when the client holds the lock, and returns it.
-    fn renew(&mut self) -> u64 {
-        // The clock first: the time between the two makes the deadline earlier.
-        let now = boot::now();
-        // Not longer than the lease, also in a group of one: it is how long a client waits for word
-        // of an agent that does not respond.
-        let left = self.lock.valid_for().min(self.lease);
-        if !left.is_zero() {
-            self.told = self.told.max(now + left);
-        }
-        nanos(self.told)
-    }
-
-    /// The call has ended. If this process has ended it, the client may go on until its deadline.
-    async fn part(&self) {
-        if self.cut.load(Ordering::Acquire) {
-            reached(self.told).await;
-        }
-    }
+/// The next deadline of a client, on the boot clock.
+fn extended(deadline: Duration, grant: &Grant, lease: Duration) -> Duration {
+    // The clock is read first, so that a delay between the two makes the deadline earlier.
+    let now = boot::now();
+    // Even in a group of one, a client must not wait longer than a lease for a silent agent.
+    let left = grant.valid_for().min(lease);
+    if left.is_zero() { deadline } else { deadline.max(now + left) }
 }
 
-/// Waits for a time on the boot clock, which timers do not go by.
-async fn reached(time: Duration) {
-    const LOOK: Duration = Duration::from_millis(250);
-    while let Some(left) = time.checked_sub(boot::now()).filter(|left| !left.is_zero()) {
-        sleep(left.min(LOOK)).await;
+/// Waits until the client of an ended call has certainly stopped its work.
+async fn client_stopped(call: &LockCall, deadline: Duration) {
+    if call.client_may_continue() {
+        boot::sleep_until(deadline).await;
     }
-}
-
-/// Ends a call with this error.
-async fn refuse(answers: &Answers, status: Status) {
-    // An error says that the client is gone.
-    let _ = answers.send(Box::new(Err(status))).await;
 }
 
 fn nanos(time: Duration) -> u64 {

@@ -23,15 +23,14 @@ use std::{
 use tokio::time::timeout;
 
 /// How long another member may take to answer.
-const ANSWER: Duration = Duration::from_secs(1);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The most locks that one member contributes to a page, so that the node is not kept busy.
 const PAGE_LOCKS: usize = 2000;
-/// The locks of one page, in bytes. gRPC libraries accept answers of 4 MiB by default, silent members included.
+/// The size limit of a page. With the other fields, it must fit into gRPC's default of 4 MiB.
 const PAGE_BYTES_MAX: usize = 3 << 20;
-/// What an answer needs for each lock beside its fields: a tag and a length.
+/// The encoding overhead of each lock: a tag and a length.
 const FIELD_BYTES: usize = 6;
 
-/// The locks of the group.
 #[derive(Debug)]
 pub(super) struct LockTable {
     pub(super) node: Node,
@@ -84,37 +83,39 @@ impl LockTable {
                 .collect(),
         };
         let locks = known.into_iter().map(info).collect();
-        let draining = self.drain.is_on().then(|| node.name().to_string()).into_iter().collect();
+        let draining =
+            self.drain.is_active().then(|| node.name().to_string()).into_iter().collect();
         selected(v1::LocksResponse { locks, silent: Vec::new(), more, draining }, request)
     }
 
-    /// The requested locks according to all members of the view, as far as they answer soon.
+    /// The requested locks according to all members of the view that answer in time.
     pub(super) async fn of_group(&self, request: &v1::LocksRequest) -> v1::LocksResponse {
         let (node, keys) = (&self.node, &self.keys);
         let me = node.name().to_string();
         let known = node.members().await.into_iter().filter(|member| member.in_group);
         let alive = known.filter(|member| member.state == MemberState::Alive);
-        let places: BTreeMap<String, String> =
+        let addresses: BTreeMap<String, String> =
             alive.map(|member| (member.name.to_string(), member.address)).collect();
         let view = node.view();
         let members = view.iter().flat_map(|view| view.members.iter());
         let others = members.map(|member| member.name.to_string()).filter(|name| *name != me);
         let asked = join_all(others.map(async |name| {
-            let whom = places.get(&name).map(|at| Whom { address: at.clone(), keys: keys.clone() });
-            (name, timeout(ANSWER, ask(whom, request)).await.ok().flatten())
+            let whom =
+                addresses.get(&name).map(|at| Whom { address: at.clone(), keys: keys.clone() });
+            (name, timeout(ANSWER_TIMEOUT, ask(whom, request)).await.ok().flatten())
         }));
         let (own, asked) = tokio::join!(self.own(request), asked);
-        let (mut told, mut silent) = (vec![(me, own)], Vec::new());
+        let (mut pages, mut silent) = (vec![(me, own)], Vec::new());
         for (name, answer) in asked {
             match answer {
-                Some(locks) => told.push((name, locks)),
+                Some(locks) => pages.push((name, locks)),
                 None => silent.push(name),
             }
         }
-        selected(v1::LocksResponse { silent, ..join_pages(told) }, request)
+        selected(v1::LocksResponse { silent, ..join_pages(pages) }, request)
     }
 
-    /// The clients of one lock.
+    /// The holders of one lock, and the number of waiting clients.
     pub(super) async fn holders(&self, lock: &LockName) -> Result<v1::HoldersResponse, LockError> {
         let Holders { holders, waiting, silent, .. } = self.node.holders(lock.clone()).await?;
         let holders = holders.into_iter().map(|holder| v1::LockHolder {
@@ -127,15 +128,15 @@ impl LockTable {
         Ok(v1::HoldersResponse { holders: holders.collect(), waiting, silent })
     }
 
-    /// Whether somebody holds this lock in a way that excludes `access`, or waits for it. None if a member cannot be
-    /// asked. A member that does not answer for long is suspended, and loses its locks.
+    /// Whether a client waits for this lock, or holds it in a way that excludes `access`. None if a
+    /// member is unreachable. One that times out is suspended, and loses its locks.
     pub(super) async fn is_taken(&self, lock: &LockName, access: Access) -> Option<bool> {
-        let begun = Instant::now();
+        let started = Instant::now();
         let request = v1::LocksRequest { lock: Some(lock.to_string()), ..Default::default() };
         let v1::LocksResponse { locks, silent, .. } = self.of_group(&request).await;
         let excludes = |info: v1::LockInfo| {
             let is_used = info.fence.is_some() || !info.holders.is_empty();
-            let is_alike = match access {
+            let is_compatible = match access {
                 Access::Exclusive => false,
                 Access::Shared => info.shared,
                 Access::Counted(permits) => {
@@ -143,10 +144,10 @@ impl LockTable {
                     info.permits == permits && info.holders.len() < permits as usize
                 }
             };
-            info.waiting > 0 || is_used && !is_alike
+            info.waiting > 0 || is_used && !is_compatible
         };
         let is_taken = locks.into_iter().any(excludes);
-        let is_known = is_taken || silent.is_empty() || begun.elapsed() >= ANSWER;
+        let is_known = is_taken || silent.is_empty() || started.elapsed() >= ANSWER_TIMEOUT;
         is_known.then_some(is_taken)
     }
 }
@@ -167,8 +168,7 @@ fn join_pages(pages: Vec<(String, v1::LocksResponse)>) -> v1::LocksResponse {
     let unfinished = pages.iter().filter(|(_, page)| page.more);
     let end = unfinished.filter_map(|(_, page)| Some(page.locks.last()?.lock.clone())).min();
     let draining = pages.iter().flat_map(|(_, page)| page.draining.clone()).collect();
-    let mut locks =
-        put_together(pages.into_iter().map(|(name, page)| (name, page.locks)).collect());
+    let mut locks = merge_locks(pages.into_iter().map(|(name, page)| (name, page.locks)).collect());
     locks.retain(|info| end.as_ref().is_none_or(|end| info.lock <= *end));
     v1::LocksResponse { locks, silent: Vec::new(), more: end.is_some(), draining }
 }
@@ -195,16 +195,16 @@ async fn ask(whom: Option<Whom>, request: &v1::LocksRequest) -> Option<v1::Locks
 }
 
 /// Combines the answers of all members. Each member knows its own clients best.
-fn put_together(told: Vec<(String, Vec<v1::LockInfo>)>) -> Vec<v1::LockInfo> {
-    let answered: Vec<String> = told.iter().map(|(name, _)| name.clone()).collect();
+fn merge_locks(pages: Vec<(String, Vec<v1::LockInfo>)>) -> Vec<v1::LockInfo> {
+    let answered: Vec<String> = pages.iter().map(|(name, _)| name.clone()).collect();
     let mut all: BTreeMap<String, v1::LockInfo> = BTreeMap::new();
     let mut waiting = BTreeSet::new();
-    for (name, locks) in told {
+    for (name, locks) in pages {
         for mut lock in locks {
             if lock.waiting > 0 {
                 waiting.insert((lock.lock.clone(), name.clone()));
             }
-            lock.holders.retain(|one| one.member == name || !answered.contains(&one.member));
+            lock.holders.retain(|it| it.member == name || !answered.contains(&it.member));
             let known = all
                 .entry(lock.lock.clone())
                 .or_insert_with(|| v1::LockInfo { lock: lock.lock, ..Default::default() });
@@ -213,7 +213,7 @@ fn put_together(told: Vec<(String, Vec<v1::LockInfo>)>) -> Vec<v1::LockInfo> {
             known.permits = known.permits.max(lock.permits);
             for holder in lock.holders {
                 let is_same =
-                    |one: &v1::LockHolder| (&one.member, one.slot) == (&holder.member, holder.slot);
+                    |it: &v1::LockHolder| (&it.member, it.slot) == (&holder.member, holder.slot);
                 // A member lists all of its own holders, even if several share the lock.
                 if holder.member == name || !known.holders.iter().any(is_same) {
                     known.holders.push(holder);
@@ -240,25 +240,21 @@ fn put_together(told: Vec<(String, Vec<v1::LockInfo>)>) -> Vec<v1::LockInfo> {
 mod tests {
     use super::*;
 
-    fn info(at: &str, fence: Option<u64>, waiting: u64) -> v1::LockInfo {
-        let holder = |fence| v1::LockHolder { member: at.into(), fence, slot: None, held_ms: None };
-        let holders = fence.map(holder).into_iter().collect();
-        v1::LockInfo {
-            lock: "x".into(),
-            at: at.into(),
-            fence,
-            waiting,
-            holders,
-            ..Default::default()
-        }
+    fn holder(member: &str, fence: u64) -> v1::LockHolder {
+        v1::LockHolder { member: member.into(), fence, slot: None, held_ms: None }
     }
 
-    fn said(name: &str, lock: v1::LockInfo) -> (String, Vec<v1::LockInfo>) {
+    fn info(at: &str, fence: Option<u64>, waiting: u64) -> v1::LockInfo {
+        let holders = fence.map(|fence| holder(at, fence)).into_iter().collect();
+        v1::LockInfo { lock: "x".into(), at: at.into(), fence, waiting, holders, ..<_>::default() }
+    }
+
+    fn answer_of(name: &str, lock: v1::LockInfo) -> (String, Vec<v1::LockInfo>) {
         (name.into(), vec![lock])
     }
 
     #[test]
-    fn pages_stay_below_the_default_limit_of_grpc() {
+    fn pages_fit_into_grpc_limit() {
         let lock = |number| v1::LockInfo {
             lock: format!("{number:0>250}"),
             ..info("web1", Some(1 << 60), 3)
@@ -283,48 +279,42 @@ mod tests {
     }
 
     #[test]
-    fn who_has_the_token_knows_best() {
+    fn token_holder_has_precedence() {
         let (stale, here, later) = (info("b", None, 2), info("c", Some(7), 0), info("a", None, 1));
         for turn in 0..3 {
-            let mut told =
-                vec![said("a", stale.clone()), said("c", here.clone()), said("b", later.clone())];
-            told.rotate_left(turn);
-            let all = put_together(told);
+            let mut pages = vec![
+                answer_of("a", stale.clone()),
+                answer_of("c", here.clone()),
+                answer_of("b", later.clone()),
+            ];
+            pages.rotate_left(turn);
+            let all = merge_locks(pages);
             assert_eq!(all, [v1::LockInfo { waiting: 3, ..here.clone() }]);
         }
     }
 
     #[test]
-    fn of_a_silent_member_is_said_what_others_know() {
+    fn silent_members_holders_are_kept() {
         let mut lock = info("a", Some(5), 0);
-        lock.holders.push(v1::LockHolder {
-            member: "b".into(),
-            fence: 6,
-            slot: None,
-            held_ms: None,
-        });
+        lock.holders.push(holder("b", 6));
         lock.shared = true;
-        let alone = put_together(vec![said("a", lock.clone())]);
+        let alone = merge_locks(vec![answer_of("a", lock.clone())]);
         assert_eq!(alone[0].holders.len(), 2);
-        // It has released the lock since.
-        let both = put_together(vec![said("a", lock.clone()), said("b", info("a", None, 0))]);
+        // Member b answers that it has released the lock.
+        let both =
+            merge_locks(vec![answer_of("a", lock.clone()), answer_of("b", info("a", None, 0))]);
         assert_eq!(both[0].holders.len(), 1);
         // The other holders have released the lock, too.
         lock.holders.remove(0);
-        let free = put_together(vec![said("a", lock), said("b", info("a", None, 0))]);
+        let free = merge_locks(vec![answer_of("a", lock), answer_of("b", info("a", None, 0))]);
         assert!(free[0].holders.is_empty() && !free[0].shared);
     }
 
     #[test]
-    fn all_readers_of_a_member_are_named() {
+    fn all_shared_holders_are_listed() {
         let mut lock = info("b", Some(5), 0);
-        lock.holders.push(v1::LockHolder {
-            member: "b".into(),
-            fence: 6,
-            slot: None,
-            held_ms: None,
-        });
-        let all = put_together(vec![said("a", info("b", None, 0)), said("b", lock)]);
+        lock.holders.push(holder("b", 6));
+        let all = merge_locks(vec![answer_of("a", info("b", None, 0)), answer_of("b", lock)]);
         assert_eq!(all[0].holders.len(), 2);
     }
 }

@@ -1,7 +1,12 @@
 //! The last ordered messages, which clients read at their own pace.
 
-use crate::api::{payloads::Payloads, v1};
-use roundelay::{Delivered, Delivery};
+use crate::api::{
+    outcome::refused,
+    payloads::Payloads,
+    v1::{self, delivery::Kind},
+};
+use futures_util::{Stream, stream};
+use roundelay::{Delivered, Delivery, Node};
 use std::{
     collections::VecDeque,
     sync::{
@@ -10,18 +15,19 @@ use std::{
     },
 };
 use tokio::sync::watch;
+use tonic::{Code, Status};
 
 /// The most entries, unless a connected client has not read the older ones.
 const ENTRIES_MAX: usize = 10_000;
-/// The memory of the log.
+/// The memory limit of the log.
 const BYTES_MAX: usize = (64 << 20) + ENTRIES_MAX * ENTRY_BYTES;
-/// The memory of an entry beside its payload, with spare capacity and the headers of allocations.
+/// The memory of an entry without its payload, including spare capacity and allocator overhead.
 const ENTRY_BYTES: usize = 192;
 
 /// The last ordered messages. Every position from the first entry on is in exactly one entry.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct MessageLog {
-    kept: Mutex<Kept>,
+    stored: Mutex<Stored>,
     end: watch::Sender<End>,
     relayed: Payloads,
 }
@@ -30,44 +36,26 @@ pub(super) struct MessageLog {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct End {
     /// How often a new group has replaced the old one, which restarts the positions.
-    orders: u64,
+    generation: u64,
     /// The last position.
     last: u64,
     /// The last position from before this agent joined. None until it has joined.
-    past: Option<u64>,
-    /// Whether the log is closed.
-    is_over: bool,
-}
-
-impl End {
-    /// The position of the next message.
-    fn next(&self) -> Option<Cursor> {
-        let past = self.past?;
-        Some(Cursor { order: self.orders, position: self.last.max(past) + 1 })
-    }
+    joined_at: Option<u64>,
+    is_closed: bool,
 }
 
 /// A position in the total order of one group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Cursor {
-    order: u64,
+    generation: u64,
     pub(super) position: u64,
 }
 
-/// The next position of a reader. The log keeps the messages from there on while it has memory, because a burst can
-/// be longer than [`ENTRIES_MAX`].
-#[derive(Debug)]
-pub(super) struct Bookmark(AtomicU64);
-
-impl Bookmark {
-    pub(super) fn set(&self, position: u64) {
-        self.0.store(position, Ordering::Relaxed);
-    }
-}
-
 #[derive(Debug, Default)]
-struct Kept {
-    bookmarks: Vec<Weak<Bookmark>>,
+struct Stored {
+    /// The next position of each connected reader. The log keeps the messages from there on while
+    /// it has memory, because a burst can be longer than [`ENTRIES_MAX`].
+    bookmarks: Vec<Weak<AtomicU64>>,
     entries: VecDeque<Entry>,
     bytes: usize,
     /// Messages that were ever added.
@@ -78,7 +66,7 @@ struct Kept {
 enum Entry {
     Message(Delivery),
     /// A message that an observer received from a member.
-    Heard(v1::Message),
+    Relayed(v1::Message),
     /// Messages that were delivered while this node was outside the group.
     Missed {
         from: u64,
@@ -92,38 +80,31 @@ enum Entry {
 }
 
 impl Entry {
-    fn first(&self) -> u64 {
-        match self {
-            Self::Message(delivery) => delivery.position,
-            Self::Heard(message) => message.position,
-            Self::Missed { from, .. } => *from,
-            Self::Lost { after, .. } => after + 1,
+    /// The first and the last position of the entry.
+    fn positions(&self) -> (u64, u64) {
+        match *self {
+            Self::Message(Delivery { position, .. })
+            | Self::Relayed(v1::Message { position, .. }) => (position, position),
+            Self::Missed { from, to } => (from, to),
+            Self::Lost { after, to } => (after + 1, to),
         }
     }
 
     fn last(&self) -> u64 {
-        match self {
-            Self::Message(delivery) => delivery.position,
-            Self::Heard(message) => message.position,
-            Self::Missed { to, .. } | Self::Lost { to, .. } => *to,
-        }
+        self.positions().1
     }
 
     fn bytes(&self) -> usize {
         ENTRY_BYTES
             + match self {
                 Self::Message(delivery) => delivery.payload.len(),
-                Self::Heard(message) => message.payload.len(),
+                Self::Relayed(message) => message.payload.len(),
                 Self::Missed { .. } | Self::Lost { .. } => 0,
             }
     }
 }
 
 impl MessageLog {
-    pub(super) fn new() -> Self {
-        Self { kept: Mutex::default(), end: watch::Sender::default(), relayed: Payloads::default() }
-    }
-
     /// The last position.
     pub(super) fn last(&self) -> u64 {
         self.end.borrow().last
@@ -132,13 +113,13 @@ impl MessageLog {
     /// The last position that was delivered here or before this agent joined.
     pub(super) fn reached(&self) -> u64 {
         let end = self.end.borrow();
-        end.last.max(end.past.unwrap_or_default())
+        end.last.max(end.joined_at.unwrap_or_default())
     }
 
     /// Registers a reader, until the result is dropped.
-    pub(super) fn bookmark(&self, position: u64) -> Arc<Bookmark> {
-        let bookmark = Arc::new(Bookmark(position.into()));
-        let bookmarks = &mut self.kept().bookmarks;
+    fn bookmark(&self, position: u64) -> Arc<AtomicU64> {
+        let bookmark = Arc::new(AtomicU64::new(position));
+        let bookmarks = &mut self.stored().bookmarks;
         bookmarks.retain(|bookmark| bookmark.strong_count() > 0);
         bookmarks.push(Arc::downgrade(&bookmark));
         bookmark
@@ -146,46 +127,47 @@ impl MessageLog {
 
     /// This position in the current order.
     pub(super) fn cursor(&self, position: u64) -> Cursor {
-        Cursor { order: self.end.borrow().orders, position }
+        Cursor { generation: self.end.borrow().generation, position }
     }
 
-    /// The position of the next message. None before this agent knows which messages are older than itself.
-    pub(super) fn next(&self) -> Option<Cursor> {
-        self.end.borrow().next()
+    /// The position of the next message, or None until this agent has joined.
+    fn next(&self) -> Option<Cursor> {
+        let end = self.end.borrow();
+        Some(Cursor { generation: end.generation, position: end.last.max(end.joined_at?) + 1 })
     }
 
     /// Waits until this agent has joined. Returns the first position after that.
-    pub(super) async fn begin(&self) -> Option<Cursor> {
+    async fn begin(&self) -> Option<Cursor> {
         let mut end = self.end.subscribe();
-        let there = end.wait_for(|end| end.is_over || end.past.is_some()).await;
-        let end = *there.expect("this keeps the sender");
-        Some(Cursor { order: end.orders, position: end.past? + 1 })
+        let ready = end.wait_for(|end| end.is_closed || end.joined_at.is_some()).await;
+        let end = *ready.expect("`self` holds the sender");
+        Some(Cursor { generation: end.generation, position: end.joined_at? + 1 })
     }
 
     /// Notes that this agent has joined after this position.
-    pub(super) fn note_past(&self, position: u64) {
+    pub(super) fn note_joined(&self, position: u64) {
         self.end.send_if_modified(|end| {
-            let is_new = end.past.is_none();
-            end.past.get_or_insert(position);
+            let is_new = end.joined_at.is_none();
+            end.joined_at.get_or_insert(position);
             is_new
         });
     }
 
     /// Whether this is a position in the order of a group that no longer exists.
-    pub(super) fn is_past(&self, cursor: Cursor) -> bool {
-        self.end.borrow().orders != cursor.order
+    pub(super) fn is_stale(&self, cursor: Cursor) -> bool {
+        self.end.borrow().generation != cursor.generation
     }
 
     /// Clears the log, because a new group has replaced the old one.
     pub(super) fn start_over(&self) {
-        let mut kept = self.kept();
-        (kept.entries, kept.bytes) = (VecDeque::new(), 0);
-        self.end.send_modify(|end| *end = End { orders: end.orders + 1, ..End::default() });
+        let mut stored = self.stored();
+        (stored.entries, stored.bytes) = (VecDeque::new(), 0);
+        self.end.send_modify(|end| *end = End { generation: end.generation + 1, ..End::default() });
     }
 
     /// How many messages were delivered here.
     pub(super) fn count(&self) -> u64 {
-        self.kept().count
+        self.stored().count
     }
 
     /// Adds the next delivery. Returns the position after which messages may be lost, if any are.
@@ -194,7 +176,7 @@ impl MessageLog {
             if installed.view.number == 1 && self.last() > 0 {
                 self.start_over();
             }
-            self.note_past(installed.position);
+            self.note_joined(installed.position);
         }
         let after = self.last();
         let (entry, loss) = match delivered {
@@ -212,18 +194,18 @@ impl MessageLog {
     }
 
     /// Adds a delivery that an observer received from a member.
-    pub(super) fn add_relayed(&self, kind: v1::delivery::Kind) -> Option<u64> {
-        use v1::delivery::Kind;
+    pub(super) fn add_relayed(&self, kind: Kind) -> Option<u64> {
         let (entry, loss) = match kind {
             Kind::Message(message) => {
                 let payload = self.relayed.detach(message.payload);
-                (Entry::Heard(v1::Message { payload, ..message }), None)
+                (Entry::Relayed(v1::Message { payload, ..message }), None)
             }
             Kind::Missed(v1::Missed { from, to }) => (Entry::Missed { from, to }, None),
             Kind::Loss(v1::Loss { after, to }) => (Entry::Lost { after, to }, Some(after)),
         };
+        let (first, last) = entry.positions();
         // Ignores positions that the log already has.
-        if entry.first() <= self.last() || entry.last() < entry.first() {
+        if first <= self.last() || last < first {
             return None;
         }
         self.push(entry);
@@ -232,25 +214,25 @@ impl MessageLog {
 
     fn push(&self, entry: Entry) {
         let last = entry.last();
-        let mut kept = self.kept();
-        kept.bytes += entry.bytes();
-        kept.count += u64::from(matches!(entry, Entry::Message(_) | Entry::Heard(_)));
-        kept.entries.push_back(entry);
-        let bookmarks = kept.bookmarks.iter().filter_map(Weak::upgrade);
-        let unread = bookmarks.map(|it| it.0.load(Ordering::Relaxed)).min().unwrap_or(u64::MAX);
-        while kept.bytes > BYTES_MAX
-            || kept.entries.len() > ENTRIES_MAX && kept.entries[0].last() < unread
+        let mut stored = self.stored();
+        stored.bytes += entry.bytes();
+        stored.count += u64::from(matches!(entry, Entry::Message(_) | Entry::Relayed(_)));
+        stored.entries.push_back(entry);
+        let bookmarks = stored.bookmarks.iter().filter_map(Weak::upgrade);
+        let unread = bookmarks.map(|it| it.load(Ordering::Relaxed)).min().unwrap_or(u64::MAX);
+        while stored.bytes > BYTES_MAX
+            || stored.entries.len() > ENTRIES_MAX && stored.entries[0].last() < unread
         {
-            let oldest = kept.entries.pop_front().expect("it has more than it may");
-            kept.bytes -= oldest.bytes();
+            let oldest = stored.entries.pop_front().expect("the log exceeds a limit");
+            stored.bytes -= oldest.bytes();
         }
-        drop(kept);
+        drop(stored);
         self.end.send_modify(|end| end.last = last);
     }
 
-    /// Whether the log is closed.
-    pub(super) fn end(&self) {
-        self.end.send_modify(|end| end.is_over = true);
+    /// Ends all readers.
+    pub(super) fn close(&self) {
+        self.end.send_modify(|end| end.is_closed = true);
     }
 
     /// Waits for the entry at this position or after it, and returns it with the next position.
@@ -259,48 +241,75 @@ impl MessageLog {
         &self,
         cursor: Cursor,
         name: impl Fn(&Delivery) -> String,
-    ) -> Option<(v1::delivery::Kind, Cursor)> {
-        let Cursor { order, position } = cursor;
-        let is_there = |end: &End| end.is_over || end.orders != order || end.last >= position;
-        if !is_there(&self.end.borrow()) {
-            drop(self.end.subscribe().wait_for(is_there).await.expect("this keeps the sender"));
+    ) -> Option<(Kind, Cursor)> {
+        let Cursor { generation, position } = cursor;
+        let is_ready =
+            |end: &End| end.is_closed || end.generation != generation || end.last >= position;
+        if !is_ready(&self.end.borrow()) {
+            drop(self.end.subscribe().wait_for(is_ready).await.expect("`self` holds the sender"));
         }
         let entry = {
-            let kept = self.kept();
+            let stored = self.stored();
             // `start_over` holds this lock, too.
             let end = *self.end.borrow();
-            if end.is_over || end.orders != order {
+            if end.is_closed || end.generation != generation {
                 return None;
             }
-            let at = kept.entries.partition_point(|entry| entry.last() < position);
-            kept.entries.get(at)?.clone()
+            let at = stored.entries.partition_point(|entry| entry.last() < position);
+            stored.entries.get(at)?.clone()
         };
-        if entry.first() > position {
-            let to = entry.first() - 1;
-            let missed = v1::delivery::Kind::Missed(v1::Missed { from: position, to });
-            return Some((missed, Cursor { order, position: to + 1 }));
+        let (first, last) = entry.positions();
+        if first > position {
+            let missed = Kind::Missed(v1::Missed { from: position, to: first - 1 });
+            return Some((missed, Cursor { generation, position: first }));
         }
-        let next = Cursor { order, position: entry.last() + 1 };
+        let next = Cursor { generation, position: last + 1 };
         let kind = match entry {
-            Entry::Message(delivery) => v1::delivery::Kind::Message(v1::Message {
+            Entry::Message(delivery) => Kind::Message(v1::Message {
                 position: delivery.position,
                 time: delivery.time,
                 sender: name(&delivery),
                 sequence: delivery.sequence,
                 payload: delivery.payload,
             }),
-            Entry::Heard(message) => v1::delivery::Kind::Message(message),
-            Entry::Missed { to, .. } => {
-                v1::delivery::Kind::Missed(v1::Missed { from: position, to })
-            }
-            Entry::Lost { after, to } => v1::delivery::Kind::Loss(v1::Loss { after, to }),
+            Entry::Relayed(message) => Kind::Message(message),
+            Entry::Missed { to, .. } => Kind::Missed(v1::Missed { from: position, to }),
+            Entry::Lost { after, to } => Kind::Loss(v1::Loss { after, to }),
         };
         Some((kind, next))
     }
 
-    fn kept(&self) -> MutexGuard<'_, Kept> {
+    /// Streams the entries from position `from`, or only new ones if that is 0. Also returns the
+    /// first position, or 0 if the agent has not joined yet.
+    pub(super) fn follow(
+        self: Arc<Self>,
+        from: u64,
+        node: Node,
+    ) -> (u64, impl Stream<Item = Result<v1::Delivery, Status>>) {
+        // The start is fixed now, so that the client receives all that it sends after this call.
+        let start = if from == 0 { self.next() } else { Some(self.cursor(from)) };
+        let first = start.map_or(0, |start| start.position);
+        let reader = (self.bookmark(first), self, node, start);
+        let entries = stream::unfold(Some(reader), |reader| async move {
+            let (bookmark, log, node, cursor) = reader?;
+            let cursor = match cursor {
+                Some(cursor) => cursor,
+                None => log.begin().await?,
+            };
+            let Some((kind, next)) = log.read(cursor, |it| node.name_of(it.sender)).await else {
+                let reason =
+                    "a new group has replaced the old one, and its positions start at 1 again";
+                return log.is_stale(cursor).then(|| (Err(refused(Code::Aborted, reason)), None));
+            };
+            bookmark.store(next.position, Ordering::Relaxed);
+            Some((Ok(v1::Delivery { kind: Some(kind) }), Some((bookmark, log, node, Some(next)))))
+        });
+        (first, entries)
+    }
+
+    fn stored(&self) -> MutexGuard<'_, Stored> {
         // No change can panic halfway, so the state behind a poisoned lock is valid.
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+        self.stored.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -322,19 +331,18 @@ mod tests {
 
     #[test]
     fn burst_is_kept_for_a_connected_reader() {
-        let log = MessageLog::new();
+        let log = MessageLog::default();
         let bookmark = log.bookmark(5);
         (1..20_000).for_each(|position| _ = log.add(message(position)));
-        assert_eq!(log.kept().entries[0].first(), 5);
+        assert_eq!(log.stored().entries[0].positions(), (5, 5));
         drop(bookmark);
         log.add(message(20_000));
-        assert_eq!(log.kept().entries.len(), ENTRIES_MAX);
+        assert_eq!(log.stored().entries.len(), ENTRIES_MAX);
     }
 
     #[tokio::test]
-    async fn everybody_reads_at_their_own_pace_and_hears_what_is_gone() {
-        use v1::delivery::Kind;
-        let log = MessageLog::new();
+    async fn readers_are_told_of_gaps() {
+        let log = MessageLog::default();
         let read = async |position| {
             let read = log.read(log.cursor(position), |_| "a".into()).await;
             read.map(|(kind, next)| (kind, next.position))
@@ -352,18 +360,18 @@ mod tests {
         assert_eq!(read(2).await, Some((Kind::Missed(v1::Missed { from: 2, to: 10 }), 11)));
 
         let next = log.last() + 1;
-        let (heard, ()) = tokio::join!(read(next), async {
+        let (waited, ()) = tokio::join!(read(next), async {
             tokio::task::yield_now().await;
             log.add(message(next));
         });
-        assert!(matches!(heard, Some((Kind::Message(_), _))));
-        log.end();
+        assert!(matches!(waited, Some((Kind::Message(_), _))));
+        log.close();
         assert_eq!(read(next + 1).await, None);
     }
 
     #[tokio::test]
-    async fn who_reads_the_order_of_a_group_that_is_no_more_is_told_nothing_of_the_next_one() {
-        let log = MessageLog::new();
+    async fn new_group_ends_old_readers() {
+        let log = MessageLog::default();
         log.add(message(1));
         let cursor = log.cursor(2);
         let (read, ()) = tokio::join!(log.read(cursor, |_| "a".into()), async {
@@ -372,9 +380,9 @@ mod tests {
             log.add(message(1));
             log.add(message(2));
         });
-        assert!(read.is_none() && log.is_past(cursor));
-        assert_eq!(log.next(), None, "nobody knows yet what is new");
-        log.note_past(1);
+        assert!(read.is_none() && log.is_stale(cursor));
+        assert_eq!(log.next(), None, "the agent has not joined yet");
+        log.note_joined(1);
         assert_eq!(log.begin().await, Some(log.cursor(2)));
         assert_eq!(log.next(), Some(log.cursor(3)));
     }

@@ -3,7 +3,7 @@
 use super::{group::GroupState, observer::Upstream};
 use crate::{
     api::{
-        outcome::{refused, unknown},
+        outcome::{invalid, refused, unavailable, unknown},
         payloads::Payloads,
         v1,
     },
@@ -27,19 +27,19 @@ use tokio::{
 };
 use tonic::{Code, Status};
 
-/// How long a publisher may wait for a free place in the delivery tracking.
-const TRACKED: Duration = Duration::from_secs(1);
+/// How long a publisher waits if delivery tracking is at its limit.
+const TRACKING_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often an agent that has just started checks whether it knows all members.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL: Duration = Duration::from_millis(20);
 
-/// The way of all messages that clients send.
+/// Passes the messages of clients to the node.
 #[derive(Debug)]
 pub(super) struct Messages {
     node: Node,
     group: Arc<GroupState>,
     upstream: Option<Arc<Upstream>>,
     shutdown: Shutdown,
-    /// Whether this agent returns to the group that it was in before it created its own.
+    /// Set when the agent gives up the group that it has created, to rejoin its previous one.
     is_given_up: watch::Sender<bool>,
     published: AtomicU64,
     sent: AtomicU64,
@@ -88,8 +88,7 @@ impl Messages {
         payload: Bytes,
     ) -> Result<impl Future<Output = Result<u64, PublishError>> + use<>, PublishError> {
         let receipt = self.node.enqueue_rumor(topic, self.rumor_payloads.detach(payload)).await?;
-        // Counted now, because the message is published even if the client does not wait for the
-        // answer.
+        // Counted now, because the rumor is published even if the client does not wait.
         self.published.fetch_add(1, Ordering::Relaxed);
         let this = Arc::clone(self);
         Ok(receipt.inspect_err(move |_| _ = this.published.fetch_sub(1, Ordering::Relaxed)))
@@ -105,30 +104,30 @@ impl Messages {
         self: &Arc<Self>,
         payload: Bytes,
     ) -> Result<impl Future<Output = Result<u64, SendError>> + use<>, SendError> {
-        let receipt = self
-            .count(self.node.multicast().enqueue(self.ordered_payloads.detach(payload)))
-            .await?;
+        let payload = self.ordered_payloads.detach(payload);
+        let receipt = self.send_counted(self.node.multicast().enqueue(payload)).await?;
         let this = Arc::clone(self);
         Ok(receipt.inspect_err(move |_| _ = this.sent.fetch_sub(1, Ordering::SeqCst)))
     }
 
     /// Sends an ordered message without waiting for its position.
     pub(super) async fn submit(&self, payload: Bytes) -> Result<(), SendError> {
-        self.count(self.node.multicast().submit(payload)).await
+        self.send_counted(self.node.multicast().submit(payload)).await
     }
 
-    /// Gives up the group that this agent has created alone, if `is_unused` and no message was sent in it.
+    /// Gives up the group that this agent has created, if `is_unused` and no message was sent.
     pub(super) fn give_up(&self, is_unused: impl FnOnce() -> bool) -> bool {
-        // In this order: a sender checks it after it was counted.
+        // The flag is set before the counter is read. A sender does the opposite, so one of the two
+        // sees the other.
         self.is_given_up.send_replace(true);
         let is_unused = is_unused() && self.sent.load(Ordering::SeqCst) == 0;
         self.is_given_up.send_replace(is_unused);
         is_unused
     }
 
-    /// Sends with `send`, and counts it. If this agent has created its group alone, it may have forgotten another one,
-    /// whose members call it soon. They would never receive what is sent before that.
-    async fn count<T>(
+    /// Runs `send` and counts it. An agent that has created its group alone first waits whether a
+    /// previous group finds it, because that group would never receive the message.
+    async fn send_counted<T>(
         &self,
         send: impl Future<Output = Result<T, SendError>>,
     ) -> Result<T, SendError> {
@@ -140,8 +139,7 @@ impl Messages {
                 () = self.shutdown.requested() => return Err(SendError::Leaving),
             }
         }
-        // Counted first, because the message is sent even if the client does not wait for the
-        // answer.
+        // Counted first, because the message is sent even if the client does not wait.
         self.sent.fetch_add(1, Ordering::SeqCst);
         let sent = if *self.is_given_up.borrow() { Err(SendError::Leaving) } else { send.await };
         self.sent.fetch_sub(u64::from(sent.is_err()), Ordering::SeqCst);
@@ -154,40 +152,19 @@ impl Messages {
         sequence: u64,
         audience: v1::Audience,
     ) -> Result<v1::Reach, Status> {
-        let stopped = || unknown(PublishError::Stopped);
         let v1::Audience { nodes, within_ms } = audience;
-        let until = within_ms.map(Duration::from_millis);
-        let until = until.and_then(|within| Instant::now().checked_add(within));
-        let knows_all = match until {
-            // An agent that has just started does not know all members yet.
-            _ if nodes > 0 => true,
-            None => {
-                self.wait_members_known().await;
-                true
-            }
-            Some(until) => timeout_at(until.into(), self.wait_members_known()).await.is_ok(),
-        };
-        let tracking = timeout(TRACKED, self.node.spread(sequence)).await;
-        let many = |_| {
-            refused(
-                Code::ResourceExhausted,
-                "the message is published, but too many callers wait for delivery reports",
-            )
-        };
-        let mut tracking = tracking.map_err(many)?.ok_or_else(stopped)?;
+        let until = within_ms.and_then(|ms| Instant::now().checked_add(Duration::from_millis(ms)));
+        // An agent that has just started does not know all members yet.
+        let knows_all = nodes > 0 || before(until, self.wait_members_known()).await.is_some();
+        let busy = "the message is published, but too many callers wait for delivery reports";
+        let tracking = timeout(TRACKING_TIMEOUT, self.node.spread(sequence)).await;
+        let tracking = tracking.map_err(|_| refused(Code::ResourceExhausted, busy))?;
+        let mut tracking = tracking.ok_or_else(|| unknown(PublishError::Stopped))?;
         let is_enough = |reach: &Reach| match nodes {
             0 => reach.lacking == 0 && knows_all,
             nodes => reach.heard as u64 >= nodes,
         };
-        let delivered = tracking.until(is_enough);
-        match until {
-            None => drop(delivered.await.map_err(unknown)?),
-            Some(until) => {
-                if let Ok(delivered) = timeout_at(until.into(), delivered).await {
-                    delivered.map_err(unknown)?;
-                }
-            }
-        }
+        before(until, tracking.until(is_enough)).await.transpose().map_err(unknown)?;
         let reach = tracking.reach();
         let (enough, heard, lacking) =
             (is_enough(&reach), reach.heard as u64, reach.lacking as u64);
@@ -197,8 +174,7 @@ impl Messages {
     /// Waits until this agent knows all members of its group, and all nodes that they know.
     async fn wait_members_known(&self) {
         if let Some(upstream) = &self.upstream {
-            drop(upstream.found().await);
-            return;
+            return upstream.connected().await;
         }
         self.group.joined().await;
         loop {
@@ -210,22 +186,27 @@ impl Messages {
             if known.is_empty() || members.all(|member| known.contains(&member.id)) {
                 return;
             }
-            sleep(LOOK).await;
+            sleep(POLL).await;
         }
+    }
+}
+
+/// Waits for `future` until the deadline, if there is one.
+async fn before<F: Future>(deadline: Option<Instant>, future: F) -> Option<F::Output> {
+    match deadline {
+        Some(deadline) => timeout_at(deadline.into(), future).await.ok(),
+        None => Some(future.await),
     }
 }
 
 /// The topic of a message that a client publishes.
 pub(super) fn to_topic(text: &str) -> Result<Topic, Status> {
-    if text.is_empty() {
-        return Ok(Topic::default());
-    }
-    topic(text).map_err(|reason| refused(Code::InvalidArgument, reason))
+    if text.is_empty() { Ok(Topic::default()) } else { topic(text).map_err(invalid) }
 }
 
 pub(super) fn publish_error(error: PublishError) -> Status {
     match error {
-        PublishError::TooLarge { .. } => refused(Code::InvalidArgument, error),
+        PublishError::TooLarge { .. } => invalid(error),
         PublishError::Full => refused(Code::ResourceExhausted, error),
         PublishError::NoGossip => refused(Code::FailedPrecondition, error),
         PublishError::Stopped => unknown(error),
@@ -235,9 +216,9 @@ pub(super) fn publish_error(error: PublishError) -> Status {
 pub(super) fn send_error(error: SendError) -> Status {
     match error {
         SendError::Unknown | SendError::Stopped => unknown(error),
-        SendError::TooLarge { .. } => refused(Code::InvalidArgument, error),
+        SendError::TooLarge { .. } => invalid(error),
         SendError::WindowFull => refused(Code::ResourceExhausted, error),
         SendError::NoOrder => refused(Code::FailedPrecondition, error),
-        SendError::Leaving => refused(Code::Unavailable, error),
+        SendError::Leaving => unavailable(error),
     }
 }

@@ -5,12 +5,12 @@
 use super::message_log::MessageLog;
 use crate::{
     api::{
-        OUTCOME,
-        outcome::{refused, unknown},
-        v1::{self, agent_client::AgentClient},
+        OUTCOME, Reply,
+        outcome::{unavailable, unknown},
+        v1,
     },
     args::{agent::Whom, security::Keys},
-    connection::{Agent, Connection},
+    connection::{Agent, Client},
     log::TARGET,
     output::{Output, Report},
 };
@@ -23,15 +23,14 @@ use tokio::{
     sync::watch,
     time::{sleep, timeout},
 };
-use tonic::{Code, Response, Status};
+use tonic::Status;
 
 /// The pause before another member is tried.
-const AGAIN: Duration = Duration::from_millis(500);
-/// The number of failed attempts after which the agent reports them.
-const FAILURES: u64 = 6;
-/// The interval at which the status of the member is checked, and the time limit for an answer.
-const ASK: Duration = Duration::from_secs(1);
-const ANSWER: Duration = Duration::from_secs(3);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+const REPORT_AFTER_FAILURES: u64 = 6;
+const STATUS_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a member may take for a call that it answers at once.
+pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The connection of an observer to a member.
 #[derive(Debug)]
@@ -48,7 +47,7 @@ pub(super) struct Upstream {
 pub(super) struct UpstreamMember {
     /// Its address and the credentials.
     pub(super) whom: Whom,
-    pub(super) calls: AgentClient<Connection>,
+    pub(super) calls: Client,
     /// Its last known status.
     pub(super) status: v1::StatusResponse,
 }
@@ -73,22 +72,18 @@ impl Upstream {
         Some(Whom { address: members.swap_remove(turn.checked_rem(members.len())?), ..whom })
     }
 
-    /// The calls of the current member.
-    pub(super) fn member(&self) -> Result<AgentClient<Connection>, Status> {
-        self.current().map(|member| member.calls).ok_or_else(|| {
-            let reason = "this agent is an observer and cannot reach any member of the group";
-            refused(Code::Unavailable, reason)
-        })
+    /// A client for the current member.
+    pub(super) fn member(&self) -> Result<Client, Status> {
+        let reason = "this agent is an observer and cannot reach any member of the group";
+        self.current().map(|member| member.calls).ok_or_else(|| unavailable(reason))
     }
 
-    /// Waits for a member.
-    pub(super) async fn found(&self) -> UpstreamMember {
-        let mut current = self.current.subscribe();
-        let found = current.wait_for(Option::is_some).await.expect("this keeps the sender");
-        found.clone().expect("waited for")
+    /// Waits until the observer is connected to a member.
+    pub(super) async fn connected(&self) {
+        let _ = self.current.subscribe().wait_for(Option::is_some).await;
     }
 
-    /// Receives the ordered messages from a member, and from another one when that is gone, as long as the agent runs.
+    /// Copies the ordered messages from a member, and switches to another one when it fails.
     pub(super) async fn follow(&self, output: &Output) {
         let (mut failures, mut group) = (0, GroupId { run: 0, epoch: 0 });
         // Observers start at different members.
@@ -100,7 +95,7 @@ impl Upstream {
                 turn = turn.wrapping_add(1);
                 let address = members[turn % members.len()].clone();
                 let whom = Whom { address, keys: self.keys.clone() };
-                let ended = Box::pin(self.hear(&whom, &mut group, output)).await;
+                let ended = Box::pin(self.follow_member(&whom, &mut group, output)).await;
                 if self.current.send_replace(None).is_some() {
                     failures = 0;
                 }
@@ -108,18 +103,22 @@ impl Upstream {
                     tracing::debug!(target: TARGET, %error, member = %whom.address, "cannot follow the ordered messages of this member");
                 }
             }
-            if failures == FAILURES {
+            if failures == REPORT_AFTER_FAILURES {
                 output.line("cannot reach any member of the group; locks and ordered messages wait for one").await;
             }
-            sleep(AGAIN).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 
-    /// Receives the ordered messages of one member, from the last known position on, until the
-    /// member fails.
-    async fn hear(&self, whom: &Whom, group: &mut GroupId, output: &Output) -> anyhow::Result<()> {
-        let Agent { mut calls, .. } = timeout(ANSWER, Agent::reach(whom)).await??;
-        let status = ask(&mut calls).await?;
+    /// Copies the ordered messages of one member from the last known position, until it fails.
+    async fn follow_member(
+        &self,
+        whom: &Whom,
+        group: &mut GroupId,
+        output: &Output,
+    ) -> anyhow::Result<()> {
+        let Agent { mut calls, .. } = timeout(ANSWER_TIMEOUT, Agent::reach(whom)).await??;
+        let status = usable_status(&mut calls).await?;
         // Members of an older version do not report their group.
         let now = GroupId { run: status.group, epoch: status.view / EPOCH_VIEWS };
         if now.run != 0 {
@@ -129,16 +128,16 @@ impl Upstream {
                 self.log.start_over();
             }
         }
-        self.log.note_past(status.position);
+        self.log.note_joined(status.position);
         let from = self.log.last() + 1;
         let order = calls.deliveries(v1::DeliveriesRequest { from });
-        let mut order = timeout(ANSWER, order).await??.into_inner();
+        let mut order = timeout(ANSWER_TIMEOUT, order).await??.into_inner();
         output.line(format!("observing the group through {}", status.node)).await;
-        let member = |calls: &AgentClient<Connection>, status| {
+        let member = |calls: &Client, status| {
             Some(UpstreamMember { whom: whom.clone(), calls: calls.clone(), status })
         };
         self.current.send_replace(member(&calls, status));
-        let mut pause = Box::pin(sleep(ASK));
+        let mut pause = Box::pin(sleep(STATUS_INTERVAL));
         loop {
             tokio::select! {
                 delivery = order.message() => {
@@ -148,9 +147,9 @@ impl Upstream {
                     }
                 }
                 () = &mut pause => {
-                    let status = ask(&mut calls).await?;
+                    let status = usable_status(&mut calls).await?;
                     self.current.send_replace(member(&calls, status));
-                    pause.set(sleep(ASK));
+                    pause.set(sleep(STATUS_INTERVAL));
                 }
             }
         }
@@ -164,16 +163,15 @@ impl Upstream {
     }
 }
 
-/// Waits for an answer that should come at once. A suspended member does not answer, although its
-/// connection stays open.
-pub(super) async fn soon<T>(answer: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
-    let silent =
-        |_| refused(Code::Unavailable, "the member that this observer uses does not respond");
-    timeout(ANSWER, answer).await.map_err(silent)?
+/// Like [`relayed`], for a call that a member answers at once. A suspended member does not answer,
+/// although its connection stays open.
+pub(super) async fn relayed_in_time<T>(call: impl Future<Output = Reply<T>>) -> Reply<T> {
+    let silent = |_| unavailable("the member that this observer uses does not respond");
+    relayed(timeout(ANSWER_TIMEOUT, call).await.map_err(silent)?)
 }
 
 /// Converts the answer of a member for a client of this agent.
-pub(super) fn relayed<T>(answer: Result<Response<T>, Status>) -> Result<Response<T>, Status> {
+pub(super) fn relayed<T>(answer: Reply<T>) -> Reply<T> {
     answer.map_err(relay_error)
 }
 
@@ -182,19 +180,16 @@ pub(super) fn relay_error(error: Status) -> Status {
     if error.metadata().contains_key(OUTCOME) {
         return error;
     }
-    unknown(format!(
-        "the member that this observer uses closed the connection: {}",
-        error.message()
-    ))
+    let reason = error.message();
+    unknown(format!("the member that this observer uses closed the connection: {reason}"))
 }
 
 /// Reads the status of a member. An error means that the observer should use another one.
-async fn ask(calls: &mut AgentClient<Connection>) -> anyhow::Result<v1::StatusResponse> {
-    let status = timeout(ANSWER, calls.status(v1::StatusRequest {})).await??.into_inner();
+async fn usable_status(calls: &mut Client) -> anyhow::Result<v1::StatusResponse> {
+    let status = timeout(ANSWER_TIMEOUT, calls.status(v1::StatusRequest {})).await??.into_inner();
     anyhow::ensure!(status.view > 0 && status.quorum, "it is not in the group");
     anyhow::ensure!(status.through.is_empty(), "it is an observer itself");
-    // An older member would release a lock when it loses the observer, and does not report its
-    // clock.
+    // An older member reports no clock, and would release a lock when it loses the observer.
     anyhow::ensure!(status.clock_ns > 0, "its version does not support observers");
     Ok(status)
 }
@@ -205,12 +200,12 @@ mod tests {
     use crate::api::{REFUSED, UNKNOWN};
 
     #[test]
-    fn nobody_knows_what_a_member_has_done_that_gives_no_answer() {
+    fn lost_member_makes_outcome_unknown() {
         let outcome = |error| {
             let error = relayed::<()>(Err(error)).unwrap_err();
             error.metadata().get(OUTCOME).unwrap().to_str().unwrap().to_owned()
         };
         assert_eq!(outcome(Status::unavailable("connection reset")), UNKNOWN);
-        assert_eq!(outcome(refused(Code::NotFound, "nobody of that name")), REFUSED);
+        assert_eq!(outcome(unavailable("no quorum")), REFUSED);
     }
 }

@@ -4,19 +4,19 @@
 use super::systemd;
 use crate::{config::Settings, log::Level};
 use clap::Command;
+use futures_util::future::OptionFuture;
 use sd_notify::NotifyState;
 use std::{
     env,
     ffi::OsString,
-    fmt,
     io::{self, IsTerminal as _},
 };
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// The setting of the log level.
 const LOG: &str = "log";
 
 /// The settings that the agent runs with.
+#[derive(Debug)]
 pub(super) struct Reload {
     /// None at a terminal, where SIGHUP means that the terminal was closed and ends the agent.
     signals: Option<Signal>,
@@ -25,12 +25,6 @@ pub(super) struct Reload {
     line: Vec<OsString>,
     settings: Settings,
     level: Level,
-}
-
-impl fmt::Debug for Reload {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Reload").field("settings", &self.settings).finish_non_exhaustive()
-    }
 }
 
 impl Reload {
@@ -43,12 +37,8 @@ impl Reload {
     }
 
     /// Waits for the request to reload.
-    pub(super) async fn wanted(&mut self) {
-        let heard = match &mut self.signals {
-            Some(signals) => signals.recv().await,
-            None => None,
-        };
-        if heard.is_none() {
+    pub(super) async fn requested(&mut self) {
+        if OptionFuture::from(self.signals.as_mut().map(Signal::recv)).await.flatten().is_none() {
             std::future::pending::<()>().await;
         }
     }
@@ -56,34 +46,34 @@ impl Reload {
     /// Reloads the settings and returns the result as text.
     pub(super) fn run(&mut self) -> Result<String, String> {
         if let Ok(now) = NotifyState::monotonic_usec_now() {
-            systemd::tell(&[NotifyState::Reloading, now]);
+            systemd::notify(&[NotifyState::Reloading, now]);
         }
         let done = self.apply();
-        systemd::tell(&[NotifyState::Ready]);
+        systemd::notify(&[NotifyState::Ready]);
         done
     }
 
     fn apply(&mut self) -> Result<String, String> {
-        let as_it_was = |error| {
+        let failed = |error| {
             format!("cannot reload the settings: {error}; the agent keeps its current ones")
         };
-        let now = Settings::find(&self.command, &self.line).map_err(as_it_was)?;
+        let now = Settings::find(&self.command, &self.line).map_err(failed)?;
         let (log, rest): (Vec<_>, Vec<_>) =
             self.settings.changes(&now).into_iter().partition(|(name, _)| name == LOG);
-        let mut said = Vec::new();
+        let mut results = Vec::new();
         if let Some((_, level)) = log.into_iter().next() {
-            self.level.set(level.as_deref()).map_err(as_it_was)?;
-            said.push(format!("log level is now {}", level.as_deref().unwrap_or("the default")));
+            self.level.set(level.as_deref()).map_err(failed)?;
+            results.push(format!("log level is now {}", level.as_deref().unwrap_or("the default")));
         }
         // The other settings keep their old values, so the next reload lists them again.
-        self.settings.take(LOG, &now);
+        self.settings.copy_from(LOG, &now);
         if !rest.is_empty() {
             let names: Vec<String> = rest.into_iter().map(|(name, _)| name).collect();
-            said.push(format!("restart the agent to apply {}", names.join(", ")));
+            results.push(format!("restart the agent to apply {}", names.join(", ")));
         }
-        if said.is_empty() {
-            said.push("no changes".into());
+        if results.is_empty() {
+            results.push("no changes".into());
         }
-        Ok(format!("settings reloaded: {}", said.join("; ")))
+        Ok(format!("settings reloaded: {}", results.join("; ")))
     }
 }

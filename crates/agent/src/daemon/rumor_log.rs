@@ -19,19 +19,19 @@ use tokio::{
     time::{MissedTickBehavior, interval},
 };
 
-/// The memory of the log, which has room for two of the largest rumors.
+/// The memory limit of the log. Two of the largest rumors fit into it.
 const BYTES_MAX: usize = 2 * RUMOR_BYTES_MAX + (1 << 20);
-/// The memory of an entry beside its payload and topic, with spare capacity and the headers of allocations.
+/// The memory of an entry without payload and topic, including allocator overhead.
 const ENTRY_BYTES: usize = 256;
-/// A topic with at most this many bytes in the log is quiet. When busy topics fill the log, the entries of quiet ones
-/// move to a reserve.
+/// A topic with at most this many bytes in the log is quiet. When busy topics fill the log, the
+/// entries of quiet ones move to a reserve.
 const QUIET_BYTES: usize = 2 << 20;
 const RESERVE_BYTES: usize = 8 << 20;
 const AGE_MAX: Duration = Duration::from_hours(24);
 /// The most instances that are remembered, unless all of them have entries.
 const STREAMS_MAX: usize = 200_000;
 /// How often the node is asked for rumors that it has given up, while there are subscribers.
-const SETTLE: Duration = Duration::from_secs(1);
+const SETTLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Keeps the rumors that the node delivers.
 #[derive(Debug)]
@@ -42,7 +42,7 @@ pub(super) struct RumorLog {
     inputs: Mutex<(Rumors, mpsc::Receiver<Updated>)>,
 }
 
-/// Learns that the log has everything that the node knows.
+/// Notified when the log has caught up with the node.
 type Updated = oneshot::Sender<()>;
 
 /// The content of the log. Entries are numbered from 0.
@@ -61,7 +61,7 @@ pub(super) struct Stored {
     /// Grows when rumors are gone that never had an entry.
     pub(super) losses: u64,
     /// Whether the node has stopped.
-    pub(super) is_over: bool,
+    pub(super) has_ended: bool,
     bytes: usize,
 }
 
@@ -101,7 +101,7 @@ impl RumorLog {
     /// Fills the log until the node stops.
     pub(super) async fn fill(&self) {
         let (rumors, requests) = &mut *self.inputs.lock().await;
-        let mut tick = interval(SETTLE);
+        let mut tick = interval(SETTLE_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
@@ -123,15 +123,15 @@ impl RumorLog {
                 }
             }
         }
-        self.stored.send_modify(|stored| stored.is_over = true);
+        self.stored.send_modify(|stored| stored.has_ended = true);
         requests.close();
         while requests.recv().await.is_some() {}
     }
 
-    /// Returns the log once it is up to date. It reports a change at least once a second.
+    /// Waits until the log is up to date. The receiver sees a change at least once a second.
     pub(super) async fn open(&self) -> watch::Receiver<Stored> {
         let (updated, done) = oneshot::channel();
-        // Errors mean that the node has stopped, which the log says, too.
+        // An error means that the node has stopped, which `has_ended` reports.
         let _ = self.updates.send(updated).await;
         let _ = done.await;
         self.stored.subscribe()
@@ -146,7 +146,7 @@ impl RumorLog {
         });
     }
 
-    /// Finds the rumors that will never arrive.
+    /// Marks the rumors that the node has given up as gone.
     async fn settle(&self, rumors: &mut Rumors) {
         let settled = self.node.settled_rumors().await;
         // The node has delivered these before it answered.
@@ -161,10 +161,7 @@ impl RumorLog {
 
 impl Stored {
     pub(super) fn get(&self, number: u64) -> Option<&Entry> {
-        self.starting_at(number)
-            .next()
-            .filter(|(found, _)| *found == number)
-            .map(|(_, entry)| entry)
+        self.starting_at(number).next().and_then(|(at, entry)| (at == number).then_some(entry))
     }
 
     /// The entries from this number on, with their numbers.

@@ -10,8 +10,8 @@ use crate::{
         ANSWER_BYTES_MAX, MESSAGE_BYTES_MAX, OUTCOME, outcome::refused,
         v1::agent_server::AgentServer,
     },
+    files::address::is_loopback,
     log::TARGET,
-    shutdown::Shutdown,
 };
 use axum::Router;
 use futures_util::future::{BoxFuture, FutureExt, TryFutureExt};
@@ -49,22 +49,18 @@ const CONNECTIONS_MAX: u32 = 16_384;
 const CALLS_MAX: u32 = 16_384;
 /// The largest header of a call, in bytes.
 const HEADER_BYTES_MAX: u32 = 8 << 10;
-/// The time limit for the TLS handshake.
-const HANDSHAKE: Duration = Duration::from_secs(5);
-/// The time limit for the header of a request.
-const HEADER: Duration = Duration::from_secs(10);
-/// How long the connection of an unauthenticated client may take, which is enough for a probe.
-const PROBE: Duration = Duration::from_secs(2);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The lifetime of an unauthenticated connection, which is enough for a probe.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The limit of connections from other machines. It leaves room for the programs of this machine.
 pub(super) const REMOTE_MAX: usize = CONNECTIONS_MAX as usize / 2;
 /// How long connections can finish when the agent exits.
-const CLOSE: Duration = Duration::from_millis(200);
-/// The pause after a failed accept.
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(200);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Raises the limit of open files to the maximum. The usual limit of 1024 exists for programs that
-/// use `select`.
-pub(super) fn allow_connections() {
+/// Raises the limit of open files. The usual 1024 only exist for programs that use `select`.
+pub(super) fn raise_file_limit() {
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
         tracing::debug!(target: TARGET, %error, "cannot raise the limit of open files");
@@ -79,7 +75,7 @@ pub async fn accept(listen: SocketAddr, guests: mpsc::Sender<Guest>) -> io::Resu
     let mut listening = Ok(address);
     if ip != Ipv4Addr::LOCALHOST && !ip.is_unspecified() {
         match TcpListener::bind(address).await {
-            Ok(listener) => hand_over(listener, guests.clone()),
+            Ok(listener) => forward_connections(listener, guests.clone()),
             Err(error) => listening = Err(error),
         }
     }
@@ -88,19 +84,17 @@ pub async fn accept(listen: SocketAddr, guests: mpsc::Sender<Guest>) -> io::Resu
         && listen.ip() != Ipv6Addr::UNSPECIFIED
         && let Ok(listener) = TcpListener::bind((Ipv6Addr::LOCALHOST, listen.port())).await
     {
-        hand_over(listener, guests);
+        forward_connections(listener, guests);
     }
     listening
 }
 
-fn hand_over(listener: TcpListener, guests: mpsc::Sender<Guest>) {
+fn forward_connections(listener: TcpListener, guests: mpsc::Sender<Guest>) {
     tokio::spawn(async move {
         loop {
             match listener.accept().await {
                 Ok((stream, _)) => {
-                    if guests.send(stream.into()).await.is_err() {
-                        break;
-                    }
+                    let Ok(()) = guests.send(stream.into()).await else { break };
                 }
                 Err(error) => {
                     tracing::debug!(target: TARGET, %error, "cannot accept a client");
@@ -114,77 +108,74 @@ fn hand_over(listener: TcpListener, guests: mpsc::Sender<Guest>) {
 /// The services behind a connection.
 #[derive(Clone, Debug)]
 pub(super) struct Server {
-    /// The calls of programs.
     pub(super) calls: Arc<Calls>,
-    /// The pages of browsers and probes.
+    /// The HTTP routes.
     pub(super) pages: Router,
-    /// The questions of tools that work with any gRPC server.
+    /// The gRPC services for health checks and reflection.
     pub(super) tools: Router,
     pub(super) admission: Arc<Admission>,
-    /// The agent has left its group.
-    pub(super) left: Shutdown,
 }
 
-/// Serves clients until the node has left; then lets them read their last answers.
-pub(super) async fn serve(mut guests: mpsc::Receiver<Guest>, server: Server) {
-    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX as usize));
-    let left = server.left.clone();
-    let accept = async {
-        loop {
-            let permit = Arc::clone(&permits).acquire_owned().await;
-            let Some(guest) = guests.recv().await else { break };
-            let server = server.clone();
-            tokio::spawn(async move {
-                connection(guest, server).await;
-                drop(permit);
-            });
+impl Server {
+    /// Serves clients until the node has left its group, then lets them read their last answers.
+    pub(super) async fn serve(self, mut guests: mpsc::Receiver<Guest>) {
+        let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX as usize));
+        let accept = async {
+            loop {
+                let permit = Arc::clone(&permits).acquire_owned().await;
+                let Some(guest) = guests.recv().await else { break };
+                let server = self.clone();
+                tokio::spawn(async move {
+                    connection(guest, server).await;
+                    drop(permit);
+                });
+            }
+            std::future::pending::<()>().await;
+        };
+        tokio::select! {
+            () = accept => {}
+            () = self.calls.left.requested() => {}
         }
-        std::future::pending::<()>().await;
-    };
-    tokio::select! {
-        () = accept => {}
-        () = left.requested() => {}
+        let _ = timeout(CLOSE_TIMEOUT, permits.acquire_many(CONNECTIONS_MAX)).await;
     }
-    let _ = timeout(CLOSE, permits.acquire_many(CONNECTIONS_MAX)).await;
 }
 
 async fn connection(guest: Guest, server: Server) {
-    let Server { calls, pages, tools, admission, left } = server;
+    let Server { calls, pages, tools, admission } = server;
+    let left = calls.left.clone();
     let caller = match guest.remote() {
-        Ok(remote) if remote.ip().to_canonical().is_loopback() => Caller::Local,
+        Ok(remote) if is_loopback(remote.ip()) => Caller::Local,
         Ok(_) if guest.is_trusted() => Caller::Member,
         Ok(_) if admission.is_open => Caller::Trusted,
         Ok(_) => Caller::Unauthenticated,
         Err(error) => return tracing::debug!(target: TARGET, %error, "a client disconnected early"),
     };
-    let turned_away = &admission.turned_away;
-    let is_remote = caller != Caller::Local;
-    let _remote = match is_remote.then(|| admission.admit()) {
-        Some(None) => return turned_away.crowded.add("too many connections from other machines"),
+    let rejected = &admission.rejected;
+    let _permit = match (caller != Caller::Local).then(|| admission.admit()) {
+        Some(None) => return rejected.crowded.add("too many connections from other machines"),
         permit => permit,
     };
-    let stream = match timeout(HANDSHAKE, guest.open()).await {
+    let stream = match timeout(HANDSHAKE_TIMEOUT, guest.open()).await {
         Ok(Ok(stream)) => stream,
         Ok(Err(error)) if error.kind() == io::ErrorKind::InvalidData => {
-            return turned_away.refused.add(error);
+            return rejected.refused.add(error);
         }
         Ok(Err(error)) => {
             return tracing::debug!(target: TARGET, %error, "a client disconnected early");
         }
-        Err(_) => return turned_away.silent.add("no handshake in time"),
+        Err(_) => return rejected.silent.add("no handshake in time"),
     };
-    let over = (caller == Caller::Unauthenticated).then(|| admission.unauthenticated.enter());
-    let service = Service { calls, cut: Arc::default() };
-    let cut = Arc::clone(&service.cut);
+    let evicted = (caller == Caller::Unauthenticated).then(|| admission.admit_unauthenticated());
+    let service = Service { calls, closed_by_agent: Arc::default() };
+    let closed_by_agent = Arc::clone(&service.closed_by_agent);
     let calls = AgentServer::new(service)
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(ANSWER_BYTES_MAX);
-    let mut connection = pin!(speak(stream, ConnectionRouter { calls, pages, tools, caller }));
-    if let Some(over) = over {
-        // This is enough for a probe.
+    let mut connection = pin!(serve_http(stream, ConnectionRouter { calls, pages, tools, caller }));
+    if let Some(evicted) = evicted {
         tokio::select! {
-            _ = timeout(PROBE, connection) => {}
-            _ = over => turned_away.crowded.add("newer connections need the slot"),
+            _ = timeout(PROBE_TIMEOUT, connection) => {}
+            _ = evicted => rejected.crowded.add("newer connections need the slot"),
         }
         return;
     }
@@ -196,23 +187,23 @@ async fn connection(guest: Guest, server: Server) {
         }
     };
     if let Err(error) = ended {
-        // This must happen before the calls notice, which they do when this function returns.
+        // The calls end when this function returns, and then read this flag.
         let by_client = error.source().is_some_and(<dyn Error>::is::<io::Error>);
-        cut.store(!by_client, Ordering::Release);
+        closed_by_agent.store(!by_client, Ordering::Release);
         tracing::debug!(target: TARGET, %error, "the connection of a client failed");
     }
 }
 
 /// Serves HTTP/1.1 or HTTP/2, as the client chooses. The builder is dropped here, to save memory
 /// with thousands of connections.
-fn speak<S: AsyncRead + AsyncWrite + Unpin + 'static>(
+fn serve_http<S: AsyncRead + AsyncWrite + Unpin + 'static>(
     stream: S,
     router: ConnectionRouter,
 ) -> Connection<'static, TokioIo<S>, TowerToHyperService<ConnectionRouter>, TokioExecutor> {
     let mut builder = Builder::new(TokioExecutor::new());
-    // No pings check the client. Its exit closes the connection, and remaining processes of its
+    // There are no pings: a client's exit closes the connection, and remaining processes of its
     // command may keep it open to hold the lock.
-    builder.http1().timer(TokioTimer::new()).header_read_timeout(HEADER);
+    builder.http1().timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT);
     builder
         .http2()
         .timer(TokioTimer::new())
@@ -225,8 +216,7 @@ fn speak<S: AsyncRead + AsyncWrite + Unpin + 'static>(
     builder.serve_connection(TokioIo::new(stream), TowerToHyperService::new(router)).into_owned()
 }
 
-/// Routes the requests of one connection. Programs use HTTP/2 and gRPC; browsers and probes use
-/// HTTP/1.1.
+/// Routes the requests of one connection to gRPC (over HTTP/2) or to the HTTP pages.
 #[derive(Clone, Debug)]
 struct ConnectionRouter {
     calls: AgentServer<Service>,
@@ -245,7 +235,7 @@ impl tower::Service<Request<Incoming>> for ConnectionRouter {
     }
 
     fn call(&mut self, mut request: Request<Incoming>) -> Self::Future {
-        // Unauthenticated clients can call the agent only from this machine.
+        // Calls from other machines need the credentials of the group.
         let calls = request.version() == Version::HTTP_2 && self.caller >= Caller::Member;
         let answer = if !calls {
             request.extensions_mut().insert(self.caller);
@@ -253,7 +243,7 @@ impl tower::Service<Request<Incoming>> for ConnectionRouter {
         } else if request.uri().path().starts_with("/grpc.") {
             self.tools.call(request)
         } else {
-            return self.calls.call(request).map_ok(settled).boxed();
+            return self.calls.call(request).map_ok(with_outcome).boxed();
         };
         answer.map_ok(|answer| answer.map(Body::new)).boxed()
     }
@@ -261,7 +251,7 @@ impl tower::Service<Request<Incoming>> for ConnectionRouter {
 
 /// Marks errors of the gRPC library as refused. Such requests were too large, invalid or unknown,
 /// and never reached the agent.
-fn settled(answer: Response<Body>) -> Response<Body> {
+fn with_outcome(answer: Response<Body>) -> Response<Body> {
     match Status::from_header_map(answer.headers()) {
         Some(error) if error.code() != Code::Ok && !error.metadata().contains_key(OUTCOME) => {
             refused(error.code(), error.message()).into_http()

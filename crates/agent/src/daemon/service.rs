@@ -1,62 +1,52 @@
-//! The calls of clients.
+//! The gRPC service. Each method passes its call to the responsible part of the agent.
 
 use super::{
-    acquire::Answer,
     drain::Drain,
-    examine::{self, Examiner},
+    examine::Examiner,
     grants::Grants,
     jobs,
-    lock_sessions::{Cut, LockSessions},
+    lock_call::{ClosedByAgent, LockCall, LockEvents, lock_name},
+    lock_sessions::LockSessions,
     lock_table::LockTable,
     message_log::MessageLog,
     messages::{Messages, publish_error, send_error, to_topic},
-    observer::{Upstream, relayed, soon},
+    observer::{Upstream, relayed, relayed_in_time},
     rumor_log::RumorLog,
     status::StatusSource,
     streaming, subscription,
 };
 use crate::{
     api::{
-        FROM,
-        cursor::instance_bytes,
-        outcome::{refused, unknown},
+        FROM, Reply,
+        outcome::{invalid, refused, unavailable, unknown},
         v1,
     },
-    args::agent::topic,
     program::answering,
     shutdown::Shutdown,
 };
-use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
-use roundelay::{Access, FailedLink, ForgetError, LockName, Name, Node};
-use std::{
-    pin::Pin,
-    sync::Arc,
-    task::{Context, Poll},
-    time::Duration,
-};
-use tokio::sync::mpsc;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream::BoxStream};
+use roundelay::{FailedLink, ForgetError, Name, Node};
+use std::{sync::Arc, time::Duration};
 use tonic::{Code, Request, Response, Status, Streaming};
-
-/// The limit of unread answers per call. Further renewals are dropped.
-const ANSWERS: usize = 8;
 
 /// The parts of the agent that calls use.
 #[derive(Debug)]
 pub(super) struct Calls {
     pub(super) node: Node,
-    pub(super) sessions: Arc<LockSessions>,
+    pub(super) sessions: LockSessions,
     pub(super) grants: Arc<Grants>,
     pub(super) drain: Arc<Drain>,
     pub(super) table: Arc<LockTable>,
     pub(super) messages: Arc<Messages>,
     pub(super) log: Arc<MessageLog>,
-    pub(super) rumors: Arc<RumorLog>,
+    pub(super) rumors: RumorLog,
     pub(super) status: StatusSource,
     pub(super) examiner: Examiner,
     /// The member that an observer passes calls on to.
     pub(super) upstream: Option<Arc<Upstream>>,
-    /// The wish to leave the group, and its fulfilment.
+    /// Requests that the agent leaves its group.
     pub(super) shutdown: Shutdown,
+    /// Signals that the agent has left its group.
     pub(super) left: Shutdown,
 }
 
@@ -64,80 +54,57 @@ pub(super) struct Calls {
 #[derive(Clone, Debug)]
 pub(super) struct Service {
     pub(super) calls: Arc<Calls>,
-    pub(super) cut: Cut,
+    pub(super) closed_by_agent: ClosedByAgent,
 }
 
-/// The answers of a stream.
-type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
+/// A response stream.
+type Items<T> = BoxStream<'static, Result<T, Status>>;
 
 #[tonic::async_trait]
 impl v1::agent_server::Agent for Service {
-    type DrainStream = Answers<v1::Draining>;
-    type LockStream = LockAnswers;
-    type SubscribeStream = Answers<v1::Rumor>;
-    type DeliveriesStream = Answers<v1::Delivery>;
-    type ListenStream = Answers<v1::ListenEvent>;
-    type PublishStreamStream = Answers<v1::PublishedBatch>;
-    type SendStreamStream = Answers<v1::SentBatch>;
+    type DrainStream = Items<v1::Draining>;
+    type LockStream = LockEvents;
+    type SubscribeStream = Items<v1::Rumor>;
+    type DeliveriesStream = Items<v1::Delivery>;
+    type ListenStream = Items<v1::ListenEvent>;
+    type PublishStreamStream = Items<v1::PublishedBatch>;
+    type SendStreamStream = Items<v1::SentBatch>;
 
-    async fn lock(
-        &self,
-        request: Request<v1::LockRequest>,
-    ) -> Result<Response<LockAnswers>, Status> {
-        let mut request = request.into_inner();
-        let lock = to_lock(&request.lock)?;
-        jobs::complete(&mut request, &self.calls.node)?;
-        let access = access(&request)?;
-        let (answers, stream) = mpsc::channel(ANSWERS);
-        let Self { calls, cut } = self.clone();
-        tokio::spawn(async move {
-            calls.sessions.serve(&request, (&lock, access), &answers, &cut).await;
-        });
-        Ok(Response::new(LockAnswers(stream)))
+    async fn lock(&self, request: Request<v1::LockRequest>) -> Reply<LockEvents> {
+        let Self { calls, closed_by_agent } = self.clone();
+        let (call, events) = LockCall::new(request.into_inner(), &calls.node, closed_by_agent)?;
+        tokio::spawn(async move { calls.sessions.serve(&call).await });
+        Ok(Response::new(events))
     }
 
-    async fn unlock(
-        &self,
-        request: Request<v1::UnlockRequest>,
-    ) -> Result<Response<v1::UnlockResponse>, Status> {
+    async fn unlock(&self, request: Request<v1::UnlockRequest>) -> Reply<v1::UnlockResponse> {
         let v1::UnlockRequest { ticket, exit_code } = request.into_inner();
         let released = self.calls.grants.release(ticket, exit_code).await;
         released.ok_or_else(|| refused(Code::NotFound, "the lock is no longer held"))??;
         Ok(Response::new(v1::UnlockResponse {}))
     }
 
-    async fn locks(
-        &self,
-        request: Request<v1::LocksRequest>,
-    ) -> Result<Response<v1::LocksResponse>, Status> {
+    async fn locks(&self, request: Request<v1::LocksRequest>) -> Reply<v1::LocksResponse> {
         if let Some(upstream) = &self.calls.upstream {
-            return relayed(soon(upstream.member()?.locks(request)).await);
+            return relayed_in_time(upstream.member()?.locks(request)).await;
         }
         let (request, table) = (request.get_ref(), &self.calls.table);
-        Ok(Response::new(if request.own {
-            table.own(request).await
-        } else {
-            table.of_group(request).await
-        }))
+        let locks =
+            if request.own { table.own(request).await } else { table.of_group(request).await };
+        Ok(Response::new(locks))
     }
 
-    async fn holders(
-        &self,
-        request: Request<v1::HoldersRequest>,
-    ) -> Result<Response<v1::HoldersResponse>, Status> {
+    async fn holders(&self, request: Request<v1::HoldersRequest>) -> Reply<v1::HoldersResponse> {
         if let Some(upstream) = &self.calls.upstream {
-            return relayed(soon(upstream.member()?.holders(request)).await);
+            return relayed_in_time(upstream.member()?.holders(request)).await;
         }
-        let holders = self.calls.table.holders(&to_lock(&request.get_ref().lock)?).await;
-        holders.map(Response::new).map_err(|error| refused(Code::Unavailable, error))
+        let holders = self.calls.table.holders(&lock_name(&request.get_ref().lock)?).await;
+        holders.map(Response::new).map_err(unavailable)
     }
 
-    async fn jobs(
-        &self,
-        request: Request<v1::JobsRequest>,
-    ) -> Result<Response<v1::JobsResponse>, Status> {
+    async fn jobs(&self, request: Request<v1::JobsRequest>) -> Reply<v1::JobsResponse> {
         if let Some(upstream) = &self.calls.upstream {
-            return relayed(soon(upstream.member()?.jobs(request)).await);
+            return relayed_in_time(upstream.member()?.jobs(request)).await;
         }
         Ok(Response::new(jobs::list(&self.calls.node).await))
     }
@@ -145,52 +112,36 @@ impl v1::agent_server::Agent for Service {
     async fn forget_job(
         &self,
         request: Request<v1::ForgetJobRequest>,
-    ) -> Result<Response<v1::ForgetJobResponse>, Status> {
+    ) -> Reply<v1::ForgetJobResponse> {
         if let Some(upstream) = &self.calls.upstream {
             return relayed(upstream.member()?.forget_job(request).await);
         }
-        self.calls.sessions.acquirer.forget_job(&to_lock(&request.get_ref().lock)?).await?;
+        self.calls.sessions.acquirer.forget_job(request.into_inner().lock).await?;
         Ok(Response::new(v1::ForgetJobResponse {}))
     }
 
-    async fn drain(
-        &self,
-        request: Request<v1::DrainRequest>,
-    ) -> Result<Response<Self::DrainStream>, Status> {
-        let (drain, left) = (Arc::clone(&self.calls.drain), self.calls.left.clone());
+    async fn drain(&self, request: Request<v1::DrainRequest>) -> Reply<Self::DrainStream> {
+        let Calls { drain, left, .. } = &*self.calls;
         drain.start(Duration::from_millis(request.get_ref().limit_ms));
-        let changes = drain.changes().take_until(async move { left.requested().await });
-        Ok(Response::new(Box::pin(changes.map(Ok))))
+        Ok(Response::new(left.end_stream(Arc::clone(drain).changes()).map(Ok).boxed()))
     }
 
-    async fn members(
-        &self,
-        request: Request<v1::MembersRequest>,
-    ) -> Result<Response<v1::MembersResponse>, Status> {
+    async fn members(&self, request: Request<v1::MembersRequest>) -> Reply<v1::MembersResponse> {
         if let Some(upstream) = &self.calls.upstream {
-            return relayed(soon(upstream.member()?.members(request)).await);
+            return relayed_in_time(upstream.member()?.members(request)).await;
         }
         Ok(Response::new(self.calls.status.members().await))
     }
 
-    async fn status(
-        &self,
-        _: Request<v1::StatusRequest>,
-    ) -> Result<Response<v1::StatusResponse>, Status> {
+    async fn status(&self, _: Request<v1::StatusRequest>) -> Reply<v1::StatusResponse> {
         Ok(Response::new(self.calls.status.agent().await))
     }
 
-    async fn examine(
-        &self,
-        _: Request<v1::ExamineRequest>,
-    ) -> Result<Response<v1::ExamineResponse>, Status> {
-        Ok(Response::new(examine::examine(&self.calls.examiner).await))
+    async fn examine(&self, _: Request<v1::ExamineRequest>) -> Reply<v1::ExamineResponse> {
+        Ok(Response::new(self.calls.examiner.examine().await))
     }
 
-    async fn publish(
-        &self,
-        request: Request<v1::PublishRequest>,
-    ) -> Result<Response<v1::PublishResponse>, Status> {
+    async fn publish(&self, request: Request<v1::PublishRequest>) -> Reply<v1::PublishResponse> {
         let v1::PublishRequest { topic, payload, audience } = request.into_inner();
         let messages = &self.calls.messages;
         let sequence = messages.publish(to_topic(&topic)?, payload).await.map_err(publish_error)?;
@@ -204,15 +155,12 @@ impl v1::agent_server::Agent for Service {
     async fn publish_stream(
         &self,
         request: Request<Streaming<v1::PublishBatch>>,
-    ) -> Result<Response<Self::PublishStreamStream>, Status> {
+    ) -> Reply<Self::PublishStreamStream> {
         let answers = streaming::publish(Arc::clone(&self.calls.messages), request.into_inner());
         Ok(Response::new(answers.map_ok(|sequences| v1::PublishedBatch { sequences }).boxed()))
     }
 
-    async fn listen(
-        &self,
-        request: Request<v1::ListenRequest>,
-    ) -> Result<Response<Self::ListenStream>, Status> {
+    async fn listen(&self, request: Request<v1::ListenRequest>) -> Reply<Self::ListenStream> {
         let events = subscription::listen(&self.calls.rumors, request.into_inner()).await?;
         Ok(Response::new(events.map(Ok).boxed()))
     }
@@ -220,42 +168,12 @@ impl v1::agent_server::Agent for Service {
     async fn subscribe(
         &self,
         request: Request<v1::SubscribeRequest>,
-    ) -> Result<Response<Self::SubscribeStream>, Status> {
-        let v1::SubscribeRequest { topic: text, fifo } = request.into_inner();
-        let topic = text.as_deref().map(topic).transpose();
-        let topic = topic.map_err(|reason| refused(Code::InvalidArgument, reason))?;
-        let rumors = match topic {
-            topic if fifo => self.calls.node.subscribe_fifo(topic),
-            Some(topic) => self.calls.node.subscribe(topic),
-            None => self.calls.node.subscribe_all(),
-        };
-        let heard = stream::unfold(rumors, |mut rumors| async {
-            let mut missed = 0;
-            loop {
-                match rumors.next().await? {
-                    Err(lagged) => missed += lagged.0,
-                    Ok(rumor) => {
-                        let rumor = v1::Rumor {
-                            origin: rumor.origin,
-                            sequence: rumor.sequence,
-                            hops: rumor.hops,
-                            payload: rumor.payload,
-                            missed,
-                            topic: rumor.topic.to_string(),
-                            instance: instance_bytes(rumor.life),
-                        };
-                        return Some((Ok(rumor), rumors));
-                    }
-                }
-            }
-        });
-        Ok(Response::new(Box::pin(heard)))
+    ) -> Reply<Self::SubscribeStream> {
+        let rumors = subscription::subscribe(&self.calls.node, request.into_inner())?;
+        Ok(Response::new(rumors.map(Ok).boxed()))
     }
 
-    async fn send(
-        &self,
-        request: Request<v1::SendRequest>,
-    ) -> Result<Response<v1::SendResponse>, Status> {
+    async fn send(&self, request: Request<v1::SendRequest>) -> Reply<v1::SendResponse> {
         if let Some(upstream) = &self.calls.upstream {
             return relayed(upstream.member()?.send(request).await);
         }
@@ -266,7 +184,7 @@ impl v1::agent_server::Agent for Service {
     async fn send_stream(
         &self,
         request: Request<Streaming<v1::SendBatch>>,
-    ) -> Result<Response<Self::SendStreamStream>, Status> {
+    ) -> Reply<Self::SendStreamStream> {
         let batches = request.into_inner();
         let answers = match &self.calls.upstream {
             Some(upstream) => streaming::relay(Arc::clone(upstream), batches).boxed(),
@@ -278,49 +196,18 @@ impl v1::agent_server::Agent for Service {
     async fn deliveries(
         &self,
         request: Request<v1::DeliveriesRequest>,
-    ) -> Result<Response<Self::DeliveriesStream>, Status> {
-        let calls = Arc::clone(&self.calls);
-        // If possible at once, so that the client receives everything sent after the answer to this
-        // call.
-        let from = match request.into_inner().from {
-            0 => calls.log.next(),
-            from => Some(calls.log.cursor(from)),
-        };
-        let first = from.map_or(0, |from| from.position);
-        let bookmark = calls.log.bookmark(first);
-        let order = stream::unfold(Some((calls, from, bookmark)), |state| async move {
-            let (calls, from, bookmark) = state?;
-            let cursor = match from {
-                Some(cursor) => cursor,
-                None => calls.log.begin().await?,
-            };
-            let name = |delivery: &roundelay::Delivery| calls.node.name_of(delivery.sender);
-            match calls.log.read(cursor, name).await {
-                Some((kind, next)) => {
-                    bookmark.set(next.position);
-                    let delivery = v1::Delivery { kind: Some(kind) };
-                    Some((Ok(delivery), Some((calls, Some(next), bookmark))))
-                }
-                None if calls.log.is_past(cursor) => {
-                    let reason =
-                        "a new group has replaced the old one, and its positions start at 1 again";
-                    Some((Err(refused(Code::Aborted, reason)), None))
-                }
-                None => None,
-            }
-        });
-        let mut response = Response::new(order.boxed());
+    ) -> Reply<Self::DeliveriesStream> {
+        let Calls { log, node, .. } = &*self.calls;
+        let (first, deliveries) = Arc::clone(log).follow(request.into_inner().from, node.clone());
+        let mut response = Response::new(deliveries.boxed());
         response.metadata_mut().insert(FROM, first.into());
         Ok(response)
     }
 
-    async fn force(
-        &self,
-        request: Request<v1::ForceRequest>,
-    ) -> Result<Response<v1::ForceResponse>, Status> {
+    async fn force(&self, request: Request<v1::ForceRequest>) -> Reply<v1::ForceResponse> {
         let v1::ForceRequest { dead, anyway } = request.into_inner();
-        let dead = dead.iter().map(|name| Name::new(name)).collect::<Result<Vec<_>, _>>();
-        let dead = dead.map_err(|error| refused(Code::InvalidArgument, error))?;
+        let dead: Result<Vec<_>, _> = dead.iter().map(|name| Name::new(name)).collect();
+        let dead = dead.map_err(invalid)?;
         if let Some(FailedLink { address, reason, .. }) =
             answering(&self.calls.node, &dead).filter(|_| !anyway)
         {
@@ -335,15 +222,11 @@ impl v1::agent_server::Agent for Service {
         Ok(Response::new(v1::ForceResponse { view: view.number }))
     }
 
-    async fn forget(
-        &self,
-        request: Request<v1::ForgetRequest>,
-    ) -> Result<Response<v1::ForgetResponse>, Status> {
+    async fn forget(&self, request: Request<v1::ForgetRequest>) -> Reply<v1::ForgetResponse> {
         if let Some(upstream) = &self.calls.upstream {
-            return relayed(soon(upstream.member()?.forget(request)).await);
+            return relayed_in_time(upstream.member()?.forget(request)).await;
         }
-        let member = Name::new(&request.into_inner().member);
-        let member = member.map_err(|error| refused(Code::InvalidArgument, error))?;
+        let member = Name::new(&request.into_inner().member).map_err(invalid)?;
         match self.calls.node.forget(member).await {
             Ok(()) => Ok(Response::new(v1::ForgetResponse {})),
             Err(error @ ForgetError::Unknown) => Err(refused(Code::NotFound, error)),
@@ -352,43 +235,9 @@ impl v1::agent_server::Agent for Service {
         }
     }
 
-    async fn leave(
-        &self,
-        _: Request<v1::LeaveRequest>,
-    ) -> Result<Response<v1::LeaveResponse>, Status> {
+    async fn leave(&self, _: Request<v1::LeaveRequest>) -> Reply<v1::LeaveResponse> {
         self.calls.shutdown.request();
         self.calls.left.requested().await;
         Ok(Response::new(v1::LeaveResponse {}))
-    }
-}
-
-/// The answers to a lock request. They are dropped when the client disconnects.
-#[derive(Debug)]
-pub(super) struct LockAnswers(mpsc::Receiver<Answer>);
-
-impl Stream for LockAnswers {
-    type Item = Result<v1::LockEvent, Status>;
-
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.0.poll_recv(cx).map(|answer| answer.map(|answer| *answer))
-    }
-}
-
-fn to_lock(text: &str) -> Result<LockName, Status> {
-    let reason = "a lock name must have 1 to 255 bytes and no control characters";
-    LockName::new(text).ok_or_else(|| refused(Code::InvalidArgument, reason))
-}
-
-/// The kind of access that a client requests.
-fn access(request: &v1::LockRequest) -> Result<Access, Status> {
-    match (request.shared, u16::try_from(request.permits)) {
-        (false, Ok(0)) => Ok(Access::Exclusive),
-        (true, Ok(0)) => Ok(Access::Shared),
-        // The node refuses too many permits.
-        (false, permits) => Ok(Access::Counted(permits.unwrap_or(u16::MAX))),
-        (true, _) => Err(refused(
-            Code::InvalidArgument,
-            "a lock cannot be shared and have permits at the same time",
-        )),
     }
 }

@@ -1,4 +1,4 @@
-//! Lets SIGTERM drain the agent, and reports the progress of a drain to the log and the service manager.
+//! Drains the agent on SIGTERM, and reports the progress to the log and the service manager.
 
 use super::{drain::Drain, systemd};
 use crate::{
@@ -10,10 +10,10 @@ use sd_notify::NotifyState;
 use std::{pin::pin, sync::Arc, time::Duration};
 use tokio::sync::watch;
 
-/// The time for leaving the group after a drain, with a reserve.
+/// The time to leave the group after a drain, with a margin.
 const LEAVE_MS: u64 = 10_000;
 
-/// Runs as long as the agent does. With a `limit`, SIGTERM starts a drain instead of stopping the commands.
+/// Never returns. With a `limit`, SIGTERM starts a drain instead of stopping the commands.
 pub(super) async fn drain(
     drain: Arc<Drain>,
     limit: Option<Duration>,
@@ -25,7 +25,7 @@ pub(super) async fn drain(
     loop {
         let status = tokio::select! {
             Some(_) = OptionFuture::from(signals.as_mut().map(watch::Receiver::changed)) => {
-                if let Some(limit) = limit.filter(|_| !drain.is_on()) {
+                if let Some(limit) = limit.filter(|_| !drain.is_active()) {
                     drain.start(limit);
                 }
                 drain.status().unwrap_or_default()
@@ -34,13 +34,13 @@ pub(super) async fn drain(
                 // A drain that was requested in another way survives SIGTERM, too.
                 signals.get_or_insert_with(|| shutdown.intercept_sigterm());
                 let line = DrainLine::from(status.clone());
-                systemd::describe(&line.to_string());
+                systemd::set_status(&line.to_string());
                 output.report(Report::Draining(line)).await;
                 status
             }
         };
-        // The variant of the library for this has only 32 bits, which are 71 minutes.
+        // `NotifyState::ExtendTimeoutUsec` has only 32 bits, which are 71 minutes.
         let extension = format!("EXTEND_TIMEOUT_USEC={}", (status.left_ms + LEAVE_MS) * 1000);
-        systemd::tell(&[NotifyState::Custom(&extension)]);
+        systemd::notify(&[NotifyState::Custom(&extension)]);
     }
 }

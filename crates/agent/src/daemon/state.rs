@@ -1,4 +1,4 @@
-//! The state of a running agent: builds all of its parts, and gives each one those that it uses.
+//! Builds all parts of a running agent, and gives each part the others that it uses.
 
 use super::{
     acquire::Acquirer,
@@ -18,181 +18,132 @@ use super::{
     messages::Messages,
     metrics::Metrics,
     observer::Upstream,
+    options::Options,
     rumor_log::RumorLog,
-    server::{self, REMOTE_MAX, Server},
+    server::{REMOTE_MAX, Server},
     service::Calls,
     status::StatusSource,
 };
-use crate::{args::security::Security, dashboard::update::Story, shutdown::Shutdown};
+use crate::{dashboard::update::Story, shutdown::Shutdown};
 use bytes::Bytes;
-use roundelay::{Delivered, Guest, Name, Node, Rumors, SendError, View};
-use std::{path::PathBuf, sync::Arc};
+use roundelay::{Delivered, Guest, Node, Rumors, SendError, View};
+use std::sync::Arc;
 use tokio::sync::mpsc;
-
-/// The settings of an [`AgentState`].
-#[derive(Debug, Default)]
-pub struct Options {
-    /// The members that a file lists, with their addresses.
-    pub listed: Vec<(Name, String)>,
-    pub security: Security,
-    pub data_dir: Option<PathBuf>,
-    /// Whether it creates a group alone, because it knows of none.
-    pub creates_alone: bool,
-    /// Whether it cannot know of an earlier instance, whose clients may still run commands.
-    pub is_forgetful: bool,
-    pub is_observer: bool,
-}
 
 /// A node that serves clients: an agent, a peer of `roundelay multicast`, or a node of the demo.
 #[derive(Debug)]
 pub struct AgentState {
-    node: Node,
-    options: Options,
     pub(super) group: Arc<GroupState>,
     pub(super) health: Arc<Health>,
-    pub(super) upstream: Option<Arc<Upstream>>,
-    grants: Arc<Grants>,
-    table: Arc<LockTable>,
-    sessions: Arc<LockSessions>,
-    log: Arc<MessageLog>,
-    rumors: Arc<RumorLog>,
-    messages: Arc<Messages>,
+    pub(super) calls: Arc<Calls>,
     feed: Arc<Source>,
-    /// The wish to leave the group, and its fulfilment.
-    shutdown: Shutdown,
-    left: Shutdown,
+    options: Options,
 }
 
 impl AgentState {
     /// Serves the clients of `node`. They can request `shutdown`.
     pub fn new(node: &Node, options: Options, shutdown: &Shutdown) -> Self {
-        let Options { creates_alone, is_forgetful, is_observer, .. } = options;
-        let keys = &options.security.keys;
-        let (node, shutdown) = (node.clone(), shutdown.clone());
-        let (grants, log) = (Arc::new(Grants::new()), Arc::new(MessageLog::new()));
-        let group = GroupState::new(node.clone(), creates_alone, is_forgetful, is_observer);
-        let group = Arc::new(group);
-        let upstream = || Upstream::new(node.clone(), Arc::clone(&log), keys.clone());
-        let upstream = is_observer.then(upstream).map(Arc::new);
-        let drain = Arc::new(Drain::new(Arc::clone(&grants), shutdown.clone()));
+        Self::with_rumors(node, options, shutdown, node.subscribe_all())
+    }
+
+    /// Takes a subscription from before the start of the node, so that clients miss no rumor.
+    pub(super) fn with_rumors(
+        node: &Node,
+        options: Options,
+        shutdown: &Shutdown,
+        rumors: Rumors,
+    ) -> Self {
+        let (keys, data_dir) = (options.security.keys.clone(), options.data_dir.clone());
+        let (grants, log) = (Arc::new(Grants::new()), Arc::<MessageLog>::default());
+        let group = Arc::new(GroupState::new(node.clone(), &options));
+        let upstream = || Arc::new(Upstream::new(node.clone(), log.clone(), keys.clone()));
+        let upstream = options.is_observer.then(upstream);
+        let drain = Arc::new(Drain::new(grants.clone(), shutdown.clone()));
         let health = Arc::new(Health {
-            drain: Arc::clone(&drain),
             node: node.clone(),
-            group: Arc::clone(&group),
+            group: group.clone(),
             upstream: upstream.clone(),
+            drain: drain.clone(),
             shutdown: shutdown.clone(),
         });
         let table = Arc::new(LockTable {
-            drain: Arc::clone(&drain),
             node: node.clone(),
-            group: Arc::clone(&group),
-            grants: Arc::clone(&grants),
+            group: group.clone(),
+            grants: grants.clone(),
+            drain: drain.clone(),
             keys: keys.clone(),
         });
         let acquirer = Acquirer {
             node: node.clone(),
-            group: Arc::clone(&group),
-            table: Arc::clone(&table),
+            group: group.clone(),
+            table: table.clone(),
             upstream: upstream.clone(),
         };
-        let sessions = Arc::new(LockSessions::new(acquirer, Arc::clone(&grants), drain));
+        let status = StatusSource {
+            node: node.clone(),
+            listed: options.listed.iter().map(|(name, _)| name.id()).collect(),
+            health: health.clone(),
+            upstream: upstream.clone(),
+            drain: drain.clone(),
+            log: log.clone(),
+        };
+        let feed = Arc::new(Source::new(node.clone(), log.clone(), group.clone()));
         let messages =
-            Messages::new(node.clone(), Arc::clone(&group), upstream.clone(), shutdown.clone());
-        let feed = Source::new(node.clone(), Arc::clone(&log), Arc::clone(&group));
-        let (messages, feed) = (Arc::new(messages), Arc::new(feed));
-        let rumors = Arc::new(RumorLog::new(node.clone(), node.subscribe_all()));
-        let left = Shutdown::new();
-        Self {
-            node,
-            options,
-            group,
-            health,
-            upstream,
+            Messages::new(node.clone(), group.clone(), upstream.clone(), shutdown.clone());
+        let calls = Calls {
+            node: node.clone(),
+            sessions: LockSessions::new(acquirer, grants.clone(), drain.clone()),
+            messages: Arc::new(messages),
+            rumors: RumorLog::new(node.clone(), rumors),
+            examiner: Examiner { node: node.clone(), group: group.clone(), data_dir, keys },
+            shutdown: shutdown.clone(),
+            left: Shutdown::new(),
             grants,
+            drain,
             table,
-            sessions,
             log,
-            rumors,
-            messages,
-            feed,
-            shutdown,
-            left,
-        }
-    }
-
-    /// Uses a subscription that began before the node started, so that clients get its first rumors, too.
-    pub(super) fn with_rumors(self, rumors: Rumors) -> Self {
-        Self { rumors: Arc::new(RumorLog::new(self.node.clone(), rumors)), ..self }
+            status,
+            upstream,
+        };
+        Self { group, health, calls: Arc::new(calls), feed, options }
     }
 
     /// Serves clients until [`AgentState::close`].
     pub async fn serve(&self, guests: mpsc::Receiver<Guest>) {
         let admission = Arc::new(Admission::new(self.options.security.insecure, REMOTE_MAX));
-        let front = self.front_end(Arc::clone(&admission));
-        let server = Server {
-            calls: Arc::new(self.calls()),
-            pages: http::routes(Arc::new(front)),
-            tools: discovery::routes(Arc::clone(&self.health)),
-            admission,
-            left: self.left.clone(),
-        };
-        let rumors = Arc::clone(&self.rumors);
-        let filling = tokio::spawn(async move { rumors.fill().await });
-        server::serve(guests, server).await;
+        let pages = http::routes(self.front_end(admission.clone()));
+        let (calls, tools) = (self.calls.clone(), discovery::routes(self.health.clone()));
+        let server = Server { calls: calls.clone(), pages, tools, admission };
+        let filling = tokio::spawn(async move { calls.rumors.fill().await });
+        server.serve(guests).await;
         filling.abort();
     }
 
-    /// What programs call.
-    fn calls(&self) -> Calls {
-        Calls {
-            node: self.node.clone(),
-            sessions: Arc::clone(&self.sessions),
-            grants: Arc::clone(&self.grants),
-            table: Arc::clone(&self.table),
-            drain: Arc::clone(&self.health.drain),
-            messages: Arc::clone(&self.messages),
-            log: Arc::clone(&self.log),
-            rumors: Arc::clone(&self.rumors),
-            status: StatusSource {
-                node: self.node.clone(),
-                listed: self.options.listed.iter().map(|(name, _)| name.id()).collect(),
-                health: Arc::clone(&self.health),
-                log: Arc::clone(&self.log),
-            },
-            examiner: Examiner {
-                node: self.node.clone(),
-                group: Arc::clone(&self.group),
-                data_dir: self.options.data_dir.clone(),
-                keys: self.options.security.keys.clone(),
-            },
-            upstream: self.upstream.clone(),
-            shutdown: self.shutdown.clone(),
-            left: self.left.clone(),
-        }
-    }
-
-    /// What browsers and probes get.
     fn front_end(&self, admission: Arc<Admission>) -> FrontEnd {
+        let Calls { node, grants, drain, log, messages, left, .. } = &*self.calls;
+        let metrics = Metrics {
+            node: node.clone(),
+            health: self.health.clone(),
+            grants: grants.clone(),
+            drain: drain.clone(),
+            log: log.clone(),
+            feed: self.feed.clone(),
+            admission,
+            data_dir: self.options.data_dir.clone(),
+        };
+        let group_feed = GroupSource {
+            node: node.clone(),
+            listed: self.options.listed.clone(),
+            keys: self.options.security.keys.clone(),
+        };
+        let (health, feed) = (self.health.clone(), self.feed.clone());
         FrontEnd {
-            health: Arc::clone(&self.health),
-            metrics: Metrics {
-                node: self.node.clone(),
-                health: Arc::clone(&self.health),
-                grants: Arc::clone(&self.grants),
-                log: Arc::clone(&self.log),
-                feed: Arc::clone(&self.feed),
-                admission,
-                data_dir: self.options.data_dir.clone(),
-            },
-            feed: Arc::clone(&self.feed),
-            group_feed: Arc::new(GroupSource {
-                node: self.node.clone(),
-                own: Arc::clone(&self.feed),
-                listed: self.options.listed.clone(),
-                keys: self.options.security.keys.clone(),
-            }),
-            messages: Arc::clone(&self.messages),
-            left: self.left.clone(),
+            health,
+            metrics,
+            feed,
+            group_feed,
+            messages: messages.clone(),
+            left: left.clone(),
         }
     }
 
@@ -201,40 +152,40 @@ impl AgentState {
         self.group.note_view(view);
     }
 
-    /// Stores a delivery for clients. Returns the position after which messages may be lost, if any
-    /// are.
+    /// Stores a delivery for clients. If messages may be lost, returns the position before them.
     pub fn note_delivered(&self, delivered: Delivered) -> Option<u64> {
-        self.log.add(delivered)
+        self.calls.log.add(delivered)
     }
 
-    /// Makes all clients end what they hold a lock for. Returns whether they have.
+    /// Tells all clients to stop their work. Returns whether all locks were released in time.
     pub async fn end_locks(&self) -> bool {
-        self.sessions.end_all().await
+        self.calls.sessions.end_all().await
     }
 
-    /// Ends all connections: the node has left its group.
+    /// Ends all connections, after the node has left its group.
     pub fn close(&self) {
-        self.log.end();
-        self.left.request();
+        self.calls.log.close();
+        self.calls.left.request();
     }
 
     /// Sends an ordered message as a client would, without waiting for its position.
     pub async fn submit(&self, payload: Bytes) -> Result<(), SendError> {
-        self.messages.submit(payload).await
+        self.calls.messages.submit(payload).await
     }
 
     /// How many rumors and ordered messages clients have sent.
     pub fn message_counts(&self) -> (u64, u64) {
-        self.messages.counts()
+        self.calls.messages.counts()
     }
 
     /// Shows this story on the dashboard from now on.
     pub fn tell(&self, story: Story) {
-        self.feed.tell(story);
+        self.feed.story.send_replace(Some(story));
     }
 
-    /// Gives up the group that this agent has created alone, if nobody has used it.
+    /// Gives up the group that this agent has created alone, if no client has used it.
     pub(super) fn give_up(&self) -> bool {
-        self.messages.give_up(|| self.grants.count() == 0 && self.log.last() == 0)
+        let Calls { messages, grants, log, .. } = &*self.calls;
+        messages.give_up(|| grants.count() == 0 && log.last() == 0)
     }
 }

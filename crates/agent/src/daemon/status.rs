@@ -1,12 +1,12 @@
 //! The state of this agent and of the nodes that it knows, for clients.
 
-use super::{health::Health, message_log::MessageLog};
+use super::{drain::Drain, health::Health, message_log::MessageLog, observer::Upstream};
 use crate::{api::v1, boot, dashboard::update};
 use roundelay::{MemberState, Node, NodeId, PeerState, Time, core::node};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-/// The delay of an ordered message after which the status names the member that causes it.
-const NOTABLE: Duration = Duration::from_millis(100);
+/// If an ordered message waits this long, the status names the member that delays it.
+const ORDER_WAIT_MIN: Duration = Duration::from_millis(100);
 
 /// Reads the state of the agent and of its group.
 #[derive(Debug)]
@@ -15,6 +15,8 @@ pub(super) struct StatusSource {
     /// The members that a file lists.
     pub(super) listed: Vec<NodeId>,
     pub(super) health: Arc<Health>,
+    pub(super) upstream: Option<Arc<Upstream>>,
+    pub(super) drain: Arc<Drain>,
     pub(super) log: Arc<MessageLog>,
 }
 
@@ -28,33 +30,32 @@ impl StatusSource {
         let listed = self.listed.iter().filter(|_| view.is_none());
         let mut known: BTreeMap<NodeId, PeerState> =
             listed.map(|id| (*id, PeerState::Down)).collect();
-        let hears_anybody = status.peers.iter().any(|(_, state)| *state == PeerState::Up);
+        let is_connected = status.peers.iter().any(|(_, state)| *state == PeerState::Up);
         known.extend(status.peers);
-        let in_view = view.iter().flat_map(|view| view.members.iter());
-        for member in in_view {
+        for member in view.iter().flat_map(|view| view.members.iter()) {
             known.entry(member.id).or_insert(PeerState::Down);
         }
         known.insert(node.name().id(), PeerState::Up);
-        let mut places = BTreeMap::new();
+        let mut addresses = BTreeMap::new();
         for member in node.members().await.into_iter().chain(node.former_members().await) {
             let id = member.name.id();
-            // This agent is connected to a few observers only, so the gossip knows their state. It learns
-            // nothing while this agent is cut off.
+            // This agent has links to few observers, so their state comes from gossip. That state
+            // is stale while the agent has no link at all.
             match member.state {
                 _ if member.in_group => {}
-                MemberState::Alive if hears_anybody => _ = known.insert(id, PeerState::Up),
+                MemberState::Alive if is_connected => _ = known.insert(id, PeerState::Up),
                 MemberState::Alive => _ = known.insert(id, PeerState::Suspect),
                 MemberState::Dead => _ = known.insert(id, PeerState::Down),
                 MemberState::Left => _ = known.entry(id).and_modify(|it| *it = PeerState::Left),
             }
-            places.insert(id, (member.address, !member.in_group));
+            addresses.insert(id, (member.address, !member.in_group));
         }
         let mut members: Vec<v1::Member> = known
             .into_iter()
             .map(|(id, state)| {
-                let (address, observer) = places.remove(&id).unwrap_or_default();
+                let (address, observer) = addresses.remove(&id).unwrap_or_default();
                 let member = view.as_ref().is_some_and(|view| view.position(id).is_some());
-                let (name, state) = (node.name_of(id), shown(state).into());
+                let (name, state) = (node.name_of(id), to_api(state).into());
                 v1::Member { name, member, state, address, observer }
             })
             .collect();
@@ -69,17 +70,12 @@ impl StatusSource {
         let status = node.status().await;
         let (view, quorum) = self.health.view(&status);
         let missing = missing(node, &status);
-        let own_stable = status.order.as_ref().map_or(0, |order| order.stable);
-        let own_group = status.founding.as_ref().and_then(|bootstrap| bootstrap.run);
+        let group = status.founding.as_ref().and_then(|bootstrap| bootstrap.run);
         let absent = status.founding.map(|bootstrap| bootstrap.absent);
         // A previous group may need all of its members.
-        let unheard = status.change.map(|change| change.unheard);
-        let absent = absent.filter(|absent| !absent.is_empty()).or(unheard).filter(|_| view == 0);
-        let member = self.health.upstream.as_ref().and_then(|upstream| upstream.current());
-        let missing = member.as_ref().map_or(missing, |it| it.status.missing.clone());
-        let own_wait = status.order.and_then(|order| order_wait(node, order.waiting_for?));
-        let order_wait = member.as_ref().map_or(own_wait, |it| it.status.order_wait.clone());
-        v1::StatusResponse {
+        let unreachable = status.change.map(|change| change.unheard);
+        let absent = absent.filter(|it| !it.is_empty()).or(unreachable).filter(|_| view == 0);
+        let own = v1::StatusResponse {
             node: node.name().to_string(),
             listen: node.listen_addr().to_string(),
             version: env!("CARGO_PKG_VERSION").into(),
@@ -87,30 +83,34 @@ impl StatusSource {
             quorum,
             waiting_for: absent.iter().flatten().map(|id| node.name_of(*id)).collect(),
             position: self.log.reached(),
-            group: member.as_ref().map_or(own_group.unwrap_or_default(), |it| it.status.group),
-            stable: member.as_ref().map_or(own_stable, |it| it.status.stable),
-            through: member.map(|member| member.status.node).unwrap_or_default(),
+            group: group.unwrap_or_default(),
+            stable: status.order.as_ref().map_or(0, |order| order.stable),
+            through: String::new(),
             clock_ns: u64::try_from(boot::now().as_nanos()).unwrap_or(u64::MAX),
             missing,
-            order_wait,
-            draining: self.health.drain.status(),
-        }
+            order_wait: status.order.and_then(|order| order_wait(node, order.waiting_for?)),
+            draining: self.drain.status(),
+        };
+        // An observer reports the state of the group as its member sees it.
+        let Some(member) = self.upstream.as_ref().and_then(|it| it.current()) else { return own };
+        let v1::StatusResponse { node, group, stable, missing, order_wait, .. } = member.status;
+        v1::StatusResponse { through: node, group, stable, missing, order_wait, ..own }
     }
 }
 
-/// The member that delays ordered messages, unless the delay is as short as for every message.
+/// The member that delays ordered messages, if the delay is unusually long.
 fn order_wait(node: &Node, (id, since): (NodeId, Time)) -> Option<v1::OrderWait> {
     let waited = node.now().since(since);
     let wait = v1::OrderWait { member: node.name_of(id), waited_ms: waited.as_millis() as u64 };
-    (waited >= NOTABLE).then_some(wait)
+    (waited >= ORDER_WAIT_MIN).then_some(wait)
 }
 
 /// The members that do not respond, sorted by name.
 fn missing(node: &Node, status: &node::Status) -> Vec<v1::MissingMember> {
     let view = node.view();
     let ids = update::missing(status, view.as_ref());
-    let heard: BTreeMap<NodeId, Time> = status.silent.iter().copied().collect();
-    let silent = |id| Some(node.now().since(*heard.get(&id)?).as_millis() as u64);
+    let last_heard: BTreeMap<NodeId, Time> = status.silent.iter().copied().collect();
+    let silent = |id| Some(node.now().since(*last_heard.get(&id)?).as_millis() as u64);
     let missing = ids.into_iter().map(|id| v1::MissingMember {
         name: node.name_of(id),
         member: view.as_ref().is_some_and(|view| view.position(id).is_some()),
@@ -121,7 +121,7 @@ fn missing(node: &Node, status: &node::Status) -> Vec<v1::MissingMember> {
     missing
 }
 
-fn shown(state: PeerState) -> v1::member::State {
+fn to_api(state: PeerState) -> v1::member::State {
     match state {
         PeerState::Up => v1::member::State::Up,
         PeerState::Suspect => v1::member::State::Suspect,

@@ -1,5 +1,5 @@
-//! The calls that send or publish many messages. One task hands them to the node in their order, and the call
-//! answers in batches.
+//! The streaming calls that send or publish many messages. A task per call passes them to the node
+//! in order, and the call answers in batches.
 
 use super::{
     messages::{Messages, publish_error, send_error, to_topic},
@@ -19,7 +19,7 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 use tonic::{Code, Status, Streaming};
 
-/// The most messages of a call that the node has and that are not answered yet.
+/// The most messages of a call that were passed to the node and are not answered yet.
 const WINDOW: usize = 4096;
 
 /// The pending answers of a call, in the order of its messages.
@@ -58,8 +58,8 @@ pub(super) fn send(
     })
 }
 
-/// Sends the messages of a call through a member. Each batch has a call of its own there, so the observer can change
-/// members between two batches.
+/// Sends the messages of a call through a member. Each batch is a separate call there, so that the
+/// observer can switch members between batches.
 pub(super) fn relay(
     upstream: Arc<Upstream>,
     mut batches: Streaming<v1::SendBatch>,
@@ -98,8 +98,8 @@ async fn relay_batch(
     Ok(())
 }
 
-/// Runs `intake` as long as the call lasts, and returns the results of its receipts in batches. An error follows all
-/// earlier answers.
+/// Runs `intake` as long as the call lasts, and returns the results of its receipts in batches. An
+/// error follows all earlier answers.
 fn answer<R, F>(
     intake: impl FnOnce(Receipts<R>) -> F,
 ) -> impl Stream<Item = Result<Vec<u64>, Status>>

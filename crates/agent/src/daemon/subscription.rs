@@ -1,10 +1,10 @@
-//! The `Listen` call: reads the rumor log for one subscriber, and moves its cursor.
+//! Streams rumors to subscribers. `Listen` reads the rumor log and moves a cursor through it.
 
 use super::rumor_log::{Entry, RumorLog, Stored, now_ms};
 use crate::{
     api::{
-        cursor::Cursor,
-        outcome::refused,
+        cursor::{Cursor, instance_bytes},
+        outcome::invalid,
         v1::{
             self,
             listen_request::{Start, Topics},
@@ -14,9 +14,9 @@ use crate::{
 };
 use futures_util::{Stream, StreamExt as _, stream};
 use rangemap::RangeSet;
-use roundelay::InstanceId;
+use roundelay::{InstanceId, Node};
 use std::{collections::BTreeMap, ops::Range};
-use tonic::{Code, Status};
+use tonic::Status;
 
 /// The size limit of an event with several rumors, in bytes.
 const EVENT_BYTES: usize = 1 << 20;
@@ -45,19 +45,42 @@ pub(super) async fn listen(
     let first = v1::ListenEvent { cursor: subscription.cursor.encode(), ..Default::default() };
     let events = stream::unfold((subscription, log), |(mut subscription, mut log)| async {
         loop {
-            let (event, end, is_over) = {
+            let (event, end, has_ended) = {
                 let stored = log.borrow_and_update();
-                (subscription.step(&stored, now_ms()), stored.end(), stored.is_over)
+                (subscription.step(&stored, now_ms()), stored.end(), stored.has_ended)
             };
             match event {
                 Some(event) => return Some((event, (subscription, log))),
                 None if subscription.next < end => tokio::task::yield_now().await,
-                None if is_over => return None,
+                None if has_ended => return None,
                 None => log.changed().await.ok()?,
             }
         }
     });
     Ok(stream::iter([first]).chain(events))
+}
+
+/// The rumors for the older `Subscribe` call, which reads from the node and cannot be resumed.
+pub(super) fn subscribe(
+    node: &Node,
+    request: v1::SubscribeRequest,
+) -> Result<impl Stream<Item = v1::Rumor> + use<>, Status> {
+    let rumors = match request.topic.as_deref().map(topic).transpose().map_err(invalid)? {
+        topic if request.fifo => node.subscribe_fifo(topic),
+        Some(topic) => node.subscribe(topic),
+        None => node.subscribe_all(),
+    };
+    Ok(stream::unfold(rumors, |mut rumors| async {
+        let mut missed = 0;
+        let roundelay::Rumor { origin, life, sequence, hops, topic, payload } = loop {
+            match rumors.next().await? {
+                Ok(rumor) => break rumor,
+                Err(lagged) => missed += lagged.0,
+            }
+        };
+        let (topic, instance) = (topic.to_string(), instance_bytes(life));
+        Some((v1::Rumor { origin, sequence, hops, payload, missed, topic, instance }, rumors))
+    }))
 }
 
 #[derive(Debug)]
@@ -95,13 +118,12 @@ impl Subscription {
     fn new(request: v1::ListenRequest, log: &Stored, now_ms: u64) -> Result<Self, Status> {
         let v1::ListenRequest { topics, start, fifo, batch } = request;
         if let Some(topics) = &topics {
-            topic(topics.text()).map_err(|reason| refused(Code::InvalidArgument, reason))?;
+            topic(topics.text()).map_err(invalid)?;
         }
         let (cursor, next) = match start {
             Some(Start::Cursor(bytes)) => {
                 let reason = "the cursor is invalid; pass the cursor of an event unchanged";
-                let cursor = Cursor::decode(&bytes);
-                (cursor.ok_or_else(|| refused(Code::InvalidArgument, reason))?, 0)
+                (Cursor::decode(&bytes).ok_or_else(|| invalid(reason))?, 0)
             }
             Some(Start::SinceMs(age)) => {
                 let since = now_ms.saturating_sub(age);

@@ -1,5 +1,5 @@
-//! The updates that a dashboard receives about members, real or simulated. Numbers that may exceed
-//! the precision of a browser are texts.
+//! The updates that a dashboard receives about real or simulated members. Numbers that may exceed
+//! the precision of JavaScript are strings.
 
 use crate::output::PeerState;
 use bytes::Bytes;
@@ -16,7 +16,7 @@ use std::{
 /// The limit of shown locks and waiting messages. Locks in use come first.
 const LOCKS_MAX: usize = 100;
 const QUEUE_MAX: usize = 50;
-/// The number of shown bytes of a text.
+/// Longer texts are truncated.
 const TEXT_BYTES_MAX: usize = 2000;
 
 /// What a member reports since its last update.
@@ -61,7 +61,7 @@ pub struct Story {
     pub of: usize,
     pub title: String,
     pub text: String,
-    /// The checks that have passed since.
+    /// The checks that have passed in this chapter.
     pub seen: Vec<String>,
     /// What the user has to do to continue, if anything.
     pub next: Option<String>,
@@ -102,7 +102,7 @@ struct Waiting {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 struct Gossip {
-    /// Whether rumors are pushed to this neighbor, so that the link is part of the tree.
+    /// Each neighbor, and whether its link is part of the broadcast tree.
     neighbors: Vec<(String, bool)>,
     retained: usize,
     missing: u64,
@@ -129,7 +129,6 @@ pub struct Rumor {
     /// The neighbor that sent it; none for the origin itself.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
-    /// The topic, if it has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topic: Option<String>,
     pub text: String,
@@ -189,8 +188,8 @@ impl State {
         }
     }
 
-    /// Adds the time at which the leases of lost members end.
-    pub fn note_leases(&mut self, until: SystemTime) {
+    /// Records when the leases of lost members end.
+    pub(crate) fn note_leases(&mut self, until: SystemTime) {
         let until = until.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
         for lock in self.locks.iter_mut().filter(|lock| lock.is_leased) {
             lock.lease_until = Some(until);
@@ -211,7 +210,7 @@ pub fn missing(status: &Status, view: Option<&View>) -> BTreeSet<NodeId> {
 
 /// Whether clients wait here for a lock that nobody holds. In a group with a majority, only the
 /// lease of a lost member can cause that.
-pub fn waits_for_lease(lock: &tokenring::LockStatus) -> bool {
+pub(crate) fn waits_for_lease(lock: &tokenring::LockStatus) -> bool {
     lock.token && lock.waiters > 0 && lock.fence.is_none() && lock.holders.is_empty()
 }
 
@@ -231,7 +230,7 @@ fn order(status: &multicast::Status, name: impl Fn(&NodeId) -> String) -> Order 
 
 fn locks(status: tokenring::Status, name: impl Fn(&NodeId) -> String) -> Vec<LockState> {
     let mut locks = status.locks;
-    // The sort is stable, so that the other entries stay in place.
+    // A stable sort, so that the same idle locks are shown each time.
     locks
         .sort_by_key(|lock| lock.fence.is_none() && lock.waiters == 0 && lock.wanted_by.is_empty());
     locks.truncate(LOCKS_MAX);
@@ -250,7 +249,7 @@ fn locks(status: tokenring::Status, name: impl Fn(&NodeId) -> String) -> Vec<Loc
 }
 
 impl Happened {
-    /// The unusual events of a lock.
+    /// Converts a lock event, if the dashboard shows it.
     pub fn to_lock(event: &tokenring::Event) -> Option<Self> {
         match event {
             tokenring::Event::Lost { lock, fence, .. } => {

@@ -161,7 +161,7 @@ async fn ask(member: &v1::Member, from: &str) -> io::Result<Seen> {
     if said.name != member.name {
         return Err(io::Error::other(format!("another agent answers there: {}", said.name)));
     }
-    let hears = said.hears.iter().any(|peer| peer == from);
+    let hears = said.connected.iter().any(|peer| peer == from);
     let apart = apart(said.time, clock, took);
     Ok(Seen {
         took,

@@ -37,7 +37,7 @@ fn read(subscription: &mut Subscription, log: &Stored, now_ms: u64) -> String {
 }
 
 #[test]
-fn cursor_continues_in_another_order() {
+fn cursor_survives_reordering() {
     let mut log = log_of(&[1]);
     let mut first = subscribe(&log, None, 0);
     log.add(rumor(3, "news"), 0);

@@ -1,0 +1,19 @@
+//! The settings from which the parts of an agent are built.
+
+use crate::args::security::Security;
+use roundelay::Name;
+use std::path::PathBuf;
+
+/// The settings of an [`AgentState`](super::AgentState).
+#[derive(Debug, Default)]
+pub struct Options {
+    /// The members that a file lists, with their addresses.
+    pub listed: Vec<(Name, String)>,
+    pub security: Security,
+    pub data_dir: Option<PathBuf>,
+    /// Whether the agent creates a group alone, because it knows of none.
+    pub creates_alone: bool,
+    /// Whether the agent cannot know of an earlier instance, whose clients may still hold locks.
+    pub is_stateless: bool,
+    pub is_observer: bool,
+}
