@@ -1,29 +1,28 @@
 //! `roundelay doctor`: finds problems and says how to solve them.
 
-use super::{Agent, soon};
+use super::calls::{self, response, with_agent};
 use crate::{
     api::v1,
     args::client::Ask,
     failure::without_codes,
     output::{Check, DrainLine, Finding, Output, Report, grouped},
-    shutdown::Shutdown,
     web,
 };
 use futures_util::future::join_all;
+use roundelay_agent::connection::Agent;
 use std::{
-    io,
     process::ExitCode,
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 use tokio::time::timeout;
 
 /// The time limit for the answer of another member.
-const VISIT: Duration = Duration::from_secs(3);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The time limit for the agent's test of its disk.
-const EXAMINE: Duration = Duration::from_secs(30);
+const EXAMINE_TIMEOUT: Duration = Duration::from_secs(30);
 /// With a larger difference between clocks, logs are hard to compare, and certificates may become
 /// invalid.
-const CLOCKS_MAX: Duration = Duration::from_secs(5);
+const CLOCK_SKEW_MAX: Duration = Duration::from_secs(5);
 /// A disk that needs longer to save a few bytes delays every view change.
 const SYNC_MAX: Duration = Duration::from_secs(1);
 /// With less free space, the data directory may soon be full.
@@ -33,61 +32,43 @@ const CERTIFICATE_SHARE: u32 = 10;
 
 /// Runs all checks and prints the results.
 pub(super) async fn run(ask: Ask) -> anyhow::Result<ExitCode> {
-    let shutdown = Shutdown::new();
-    let output = Output::start(ask.output.format, None, shutdown.clone());
-    let looked = tokio::select! {
-        looked = look(&ask, &output) => looked,
-        () = shutdown.requested() => Ok(true),
-    };
-    let ended = looked.map(|is_well| if is_well { ExitCode::SUCCESS } else { ExitCode::FAILURE });
-    crate::tell(ended, &output).await
+    with_agent(&ask, None, check_all).await
 }
 
-/// Runs all checks. Returns whether there is no problem.
-async fn look(ask: &Ask, output: &Output) -> anyhow::Result<bool> {
-    let agent = Agent::reach(&ask.whom).await?;
-    let explain = |agent: &Agent, status: &tonic::Status| agent.explain(status);
-    let mut calls = agent.calls.clone();
-    let status = soon(&agent, calls.status(v1::StatusRequest {})).await?;
-    let status = status.map_err(|error| explain(&agent, &error))?.into_inner();
-    let members = soon(&agent, calls.members(v1::MembersRequest {})).await?;
-    let members = members.map_err(|error| explain(&agent, &error))?.into_inner().members;
-    let examined = timeout(EXAMINE, calls.examine(v1::ExamineRequest {})).await;
-    let examined = examined
-        .map_err(|_| agent.silent())?
-        .map_err(|error| explain(&agent, &error))?
-        .into_inner();
+async fn check_all(agent: &Agent, output: &Output) -> anyhow::Result<ExitCode> {
+    let status = calls::status(agent).await?;
+    let members = calls::members(agent).await?.members;
+    let examined =
+        timeout(EXAMINE_TIMEOUT, agent.calls.clone().examine(v1::ExamineRequest {})).await;
+    let examined = response(agent, examined.map_err(|_| agent.silent())?)?;
 
     let failed = examined.failed_links;
     let dead_observers: Vec<Finding> = members.iter().filter_map(dead_observer).collect();
-    // Observers are not visited: there may be many of them, and no other node depends on them.
+    // Observers are not probed: there may be many, and no other node depends on them.
     let others = members.into_iter().filter(|it| it.name != status.node && !it.observer);
     // A member that has left is not missing.
     let others = others.filter(|other| other.member || other.state() != v1::member::State::Left);
-    let visits = join_all(others.map(|member| visit(member, &status.node))).await;
-    let seen: Vec<(&str, &Seen)> = visits
-        .iter()
-        .filter_map(|(member, seen)| Some((member.name.as_str(), seen.as_ref().ok()?)))
-        .collect();
+    let probes = join_all(others.map(async |it| (probe(&it, &status.node).await, it))).await;
+    let answers: Vec<&Probe> = probes.iter().filter_map(|(probe, _)| probe.as_ref().ok()).collect();
 
-    let mut findings = vec![group(&status, &failed, &seen)];
-    let places = failed.iter().filter(|link| link.peer.is_empty());
-    findings.extend(places.map(|link| {
+    let mut findings = vec![group(&status, &failed, &answers)];
+    let unnamed = failed.iter().filter(|link| link.peer.is_empty());
+    findings.extend(unnamed.map(|link| {
         let text =
             format!("{} cannot join a group through this address: {}", status.node, link.reason);
         finding(Check::Member, &link.address, Err(text))
     }));
-    findings.extend(visits.iter().map(|(member, seen)| reach(member, seen, &status, &failed)));
+    findings.extend(probes.iter().map(|(probe, member)| reach(member, probe, &status, &failed)));
     findings.extend(dead_observers);
-    findings.push(versions(&status, &seen));
-    findings.push(clocks(&seen));
+    findings.push(versions(&status, &answers));
+    findings.push(clocks(&answers));
     findings.push(certificate(examined.certificate.as_ref(), SystemTime::now()));
     findings.push(disk(examined.disk.as_ref()));
-    let is_well = findings.iter().all(|finding| finding.ok);
+    let is_healthy = findings.iter().all(|finding| finding.ok);
     for finding in findings {
         output.report(Report::Checked(finding)).await;
     }
-    Ok(is_well)
+    Ok(if is_healthy { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 fn finding(check: Check, of: &str, found: Result<String, String>) -> Finding {
@@ -98,16 +79,12 @@ fn finding(check: Check, of: &str, found: Result<String, String>) -> Finding {
     Finding { check, of: of.to_owned(), ok, text }
 }
 
-fn group(
-    status: &v1::StatusResponse,
-    failed: &[v1::FailedLink],
-    seen: &[(&str, &Seen)],
-) -> Finding {
+fn group(status: &v1::StatusResponse, failed: &[v1::FailedLink], answers: &[&Probe]) -> Finding {
     // Declaring a running member dead would divide the group.
-    let is_there = |name: &String| {
-        failed.iter().any(|link| link.peer == *name) || seen.iter().any(|(other, _)| other == name)
+    let is_running = |name: &String| {
+        failed.iter().any(|link| link.peer == *name) || answers.iter().any(|it| it.name == *name)
     };
-    let found = if status.view == 0 && status.waiting_for.iter().any(is_there) {
+    let found = if status.view == 0 && status.waiting_for.iter().any(is_running) {
         let names = status.waiting_for.join(", ");
         Err(format!("waiting for {names}; the lines below show why they are not connected"))
     } else if status.view == 0 && status.waiting_for.is_empty() {
@@ -129,53 +106,40 @@ fn group(
 }
 
 /// The answer of a member.
-#[derive(Debug)]
-struct Seen {
+#[derive(Debug, Default)]
+struct Probe {
+    name: String,
     took: Duration,
     version: String,
-    /// Whether it can hear the agent that was asked first.
-    hears: bool,
-    /// Whether it belongs to a group.
+    /// Whether it is connected to the agent that `doctor` uses.
+    reaches_agent: bool,
     in_group: bool,
     drains: bool,
     /// The minimum difference between its clock and the local one.
-    apart: Duration,
+    skew: Duration,
 }
 
 /// Asks a member for its status at the address that its peers use.
-async fn visit(member: v1::Member, from: &str) -> (v1::Member, Result<Seen, String>) {
+async fn probe(member: &v1::Member, from: &str) -> Result<Probe, String> {
     if member.address.is_empty() {
-        return (member, Err("its address is unknown".into()));
+        return Err("its address is unknown".into());
     }
-    let seen = match timeout(VISIT, ask(&member, from)).await {
-        Ok(seen) => seen.map_err(|error| error.to_string()),
-        Err(_) => Err(format!("no answer within {VISIT:?}")),
-    };
-    (member, seen)
-}
-
-async fn ask(member: &v1::Member, from: &str) -> io::Result<Seen> {
-    let (begun, clock) = (Instant::now(), SystemTime::now());
-    let said = web::introduction(&member.address).await?;
-    let took = begun.elapsed();
-    if said.name != member.name {
-        return Err(io::Error::other(format!("another agent answers there: {}", said.name)));
+    let (started, clock) = (Instant::now(), SystemTime::now());
+    let answer = timeout(PROBE_TIMEOUT, web::introduction(&member.address)).await;
+    let answer = answer.map_err(|_| format!("no answer within {PROBE_TIMEOUT:?}"))?;
+    let web::Introduction { name, version, view, connected, time, drains } =
+        answer.map_err(|error| error.to_string())?;
+    if name != member.name {
+        return Err(format!("another agent answers there: {name}"));
     }
-    let hears = said.connected.iter().any(|peer| peer == from);
-    let apart = apart(said.time, clock, took);
-    Ok(Seen {
-        took,
-        version: said.version,
-        hears,
-        in_group: said.view > 0,
-        drains: said.drains,
-        apart,
-    })
+    let (took, reaches_agent) = (started.elapsed(), connected.iter().any(|peer| peer == from));
+    let skew = skew(time, clock, took);
+    Ok(Probe { name, took, version, reaches_agent, in_group: view > 0, drains, skew })
 }
 
 /// The minimum difference between two clocks, given that the remote one was read at some time
 /// during the call.
-fn apart(read: SystemTime, asked: SystemTime, took: Duration) -> Duration {
+fn skew(read: SystemTime, asked: SystemTime, took: Duration) -> Duration {
     let ahead = read.duration_since(asked + took).unwrap_or_default();
     let behind = asked.duration_since(read).unwrap_or_default();
     ahead.max(behind)
@@ -183,7 +147,7 @@ fn apart(read: SystemTime, asked: SystemTime, took: Duration) -> Duration {
 
 fn reach(
     member: &v1::Member,
-    seen: &Result<Seen, String>,
+    probe: &Result<Probe, String>,
     status: &v1::StatusResponse,
     failed: &[v1::FailedLink],
 ) -> Finding {
@@ -191,9 +155,9 @@ fn reach(
     let from = &status.node;
     let failed = failed.iter().find(|link| link.peer == *name).map(|link| link.reason.as_str());
     let is_gone = status.view > 0 && !member.member && member.state() != v1::member::State::Up;
-    let found = match (seen, failed) {
+    let found = match (probe, failed) {
         _ if is_gone => {
-            let why = match (failed, seen) {
+            let why = match (failed, probe) {
                 (Some(reason), _) => reason,
                 (None, Err(reason)) => reason.as_str(),
                 (None, Ok(_)) => "it responds, but is not in the group",
@@ -208,26 +172,26 @@ fn reach(
         (Err(why), _) => Err(format!(
             "not reachable at {address}: {why}; check that it is running and that no firewall blocks the port"
         )),
-        (Ok(seen), _) if seen.drains => {
- Err("draining: it leaves when its commands have ended; restart no other member until it is back".into())
- }
+        (Ok(probe), _) if probe.drains => Err(
+            "draining: it leaves when its commands have ended; restart no other member until it is back".into(),
+        ),
         // An observer has no links to most members.
         (Ok(_), _) if !status.through.is_empty() => Ok(format!("reachable at {address}")),
-        (Ok(seen), _) if status.view == 0 && seen.in_group => {
+        (Ok(probe), _) if status.view == 0 && probe.in_group => {
             Err(format!("in a group without {from}; the log of {from} shows how it can join"))
         }
         (Ok(_), _) if member.state() != v1::member::State::Up => Err(format!(
             "responds at {address}, but has no connection to {from}; the logs of both may show why"
         )),
-        (Ok(seen), _) if !seen.hears => Err(format!(
+        (Ok(probe), _) if !probe.reaches_agent => Err(format!(
             "responds at {address}, but cannot reach {from}; make sure that it can connect to the --listen or \
              --advertise address of {from}"
         )),
         (Ok(_), _) if !member.member => {
             Err(format!("responds at {address}, but is not in the group"))
         }
-        (Ok(seen), _) => {
-            let ms = seen.took.as_secs_f64() * 1000.0;
+        (Ok(probe), _) => {
+            let ms = probe.took.as_secs_f64() * 1000.0;
             Ok(format!("reachable at {address} in {ms:.1} ms, and can reach {from}"))
         }
     };
@@ -245,46 +209,30 @@ fn dead_observer(member: &v1::Member) -> Option<Finding> {
     })
 }
 
-fn versions(status: &v1::StatusResponse, seen: &[(&str, &Seen)]) -> Finding {
-    let others: Vec<String> = seen
-        .iter()
-        .filter(|(_, seen)| seen.version != status.version)
-        .map(|(name, seen)| format!("{name} {}", seen.version))
-        .collect();
+fn versions(status: &v1::StatusResponse, answers: &[&Probe]) -> Finding {
     let (node, version) = (&status.node, &status.version);
-    finding(
-        Check::Versions,
-        "",
-        if others.is_empty() {
-            Ok(format!("all members run {version}"))
-        } else {
-            Err(format!("{node} runs {version}, {}; complete the upgrade", others.join(", ")))
-        },
-    )
+    let others = answers.iter().filter(|it| it.version != *version);
+    let others: Vec<String> = others.map(|it| format!("{} {}", it.name, it.version)).collect();
+    let found = if others.is_empty() {
+        Ok(format!("all members run {version}"))
+    } else {
+        Err(format!("{node} runs {version}, {}; complete the upgrade", others.join(", ")))
+    };
+    finding(Check::Versions, "", found)
 }
 
-fn clocks(seen: &[(&str, &Seen)]) -> Finding {
-    let widest = seen.iter().map(|(_, seen)| seen.apart + seen.took).max();
-    let wrong: Vec<String> = seen
-        .iter()
-        .filter(|(_, seen)| seen.apart > CLOCKS_MAX)
-        .map(|(name, seen)| format!("{name} by {} s", seen.apart.as_secs()))
-        .collect();
-    finding(
-        Check::Clocks,
-        "",
-        if wrong.is_empty() {
-            Ok(match widest {
-                Some(widest) => format!("at most {} ms apart", widest.as_millis() + 1),
-                None => "no other member to compare with".into(),
-            })
-        } else {
-            Err(format!(
-                "different from the clock of this machine: {}; synchronize all machines with NTP",
-                wrong.join(", ")
-            ))
-        },
-    )
+fn clocks(answers: &[&Probe]) -> Finding {
+    let wrong = answers.iter().filter(|it| it.skew > CLOCK_SKEW_MAX);
+    let wrong: Vec<_> = wrong.map(|it| format!("{} by {} s", it.name, it.skew.as_secs())).collect();
+    let found = match answers.iter().map(|it| it.skew + it.took).max() {
+        None => Ok("no other member to compare with".into()),
+        Some(max) if wrong.is_empty() => Ok(format!("at most {} ms apart", max.as_millis() + 1)),
+        Some(_) => Err(format!(
+            "different from the clock of this machine: {}; synchronize all machines with NTP",
+            wrong.join(", ")
+        )),
+    };
+    finding(Check::Clocks, "", found)
 }
 
 fn certificate(certificate: Option<&v1::Certificate>, now: SystemTime) -> Finding {
@@ -351,7 +299,7 @@ mod tests {
     fn uncertain_clock_difference_is_ignored() {
         let (asked, took) = (at(1000), Duration::from_secs(2));
         for (read, least) in [(995, 5), (1000, 0), (1002, 0), (1010, 8)] {
-            assert_eq!(apart(at(read), asked, took), Duration::from_secs(least), "{read}");
+            assert_eq!(skew(at(read), asked, took), Duration::from_secs(least), "{read}");
         }
     }
 
@@ -359,17 +307,14 @@ mod tests {
     fn unfinished_upgrade_is_named() {
         let status =
             v1::StatusResponse { node: "web1".into(), version: "0.2.0".into(), ..<_>::default() };
-        let other = |version: &str| Seen {
-            took: Duration::ZERO,
+        let other = |name: &str, version: &str| Probe {
+            name: name.into(),
             version: version.into(),
-            hears: true,
-            in_group: true,
-            drains: false,
-            apart: Duration::ZERO,
+            ..<_>::default()
         };
-        let (new, old) = (other("0.2.0"), other("0.1.0"));
-        assert!(versions(&status, &[("web2", &new)]).ok);
-        let Finding { ok, text, .. } = versions(&status, &[("web2", &new), ("web3", &old)]);
+        let (new, old) = (other("web2", "0.2.0"), other("web3", "0.1.0"));
+        assert!(versions(&status, &[&new]).ok);
+        let Finding { ok, text, .. } = versions(&status, &[&new, &old]);
         assert!(!ok);
         assert_eq!(text, "web1 runs 0.2.0, web3 0.1.0; complete the upgrade");
     }

@@ -7,7 +7,7 @@
 //! command and its descendants. Both hold the connection to the agent open until then, so the lock
 //! cannot be granted to anyone else before.
 
-use super::{guarded, voice::Voice};
+use super::{guarded, reporter::Reporter};
 use crate::{args::client::Lock, config, output::Output, program::own_program, shutdown::Shutdown};
 use anyhow::Context as _;
 use futures_util::{
@@ -46,7 +46,7 @@ use std::{
 use tokio::{
     io::Interest,
     net::UnixStream,
-    signal::unix::{Signal as Heard, SignalKind, signal},
+    signal::unix::{Signal as Listener, SignalKind, signal},
     time::timeout,
 };
 
@@ -57,9 +57,13 @@ const KEEPER: &CStr = c"lock-keeper";
 /// sends it after the first one, when it forwards signals.
 const READY: u8 = 0;
 /// A process that does not answer within this time has been stopped, for instance by Ctrl-Z.
-const STOPPED: Duration = Duration::from_secs(1);
-/// Added to the number of a signal that the command received, too.
-const TYPED: u8 = 0x80;
+const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
+/// This bit marks a signal that the command has received, too.
+const FROM_TERMINAL: u8 = 0x80;
+
+/// The forwarded signals that ask the command to exit, and those that do not.
+const STOP_SIGNALS: [Signal; 4] = [Signal::INT, Signal::QUIT, Signal::TERM, Signal::HUP];
+pub(super) const USER_SIGNALS: [Signal; 2] = [Signal::USR1, Signal::USR2];
 
 /// Whether this process is a keeper.
 pub(crate) fn is_keeper() -> bool {
@@ -68,45 +72,41 @@ pub(crate) fn is_keeper() -> bool {
 
 /// Starts the keeper and serves it until it exits.
 pub(super) async fn run(args: Lock) -> anyhow::Result<ExitCode> {
-    // A process that became this one by `exec` may have left children that have nothing to do with
-    // the lock.
-    let strangers = guarded::children();
-    guarded::adopt();
-    // Some supervisors ignore this signal. Without a handler, the exit status of a child would be
-    // lost.
+    // Children from before an `exec` have nothing to do with the lock.
+    let unrelated = guarded::descendant_ids();
+    guarded::adopt_orphans();
+    // Some supervisors ignore SIGCHLD. Without a handler, the keeper's exit status would be lost.
     let changes = signal(SignalKind::child())?;
     let signals = Signals::all()?;
     // A reader that is slow or absent must not delay anything.
     let output = Output::start(args.format, None, Shutdown::new());
     let line = config::command_line()?;
-    let (link, its) = Pipe::pair()?;
-    let keeper = start(its).context("cannot start a process")?;
+    let (link, keeper_end) = Pipe::pair()?;
+    let keeper = spawn_keeper(keeper_end).context("cannot start a process")?;
     // An error means that the keeper has exited, which is handled below.
-    let _ = introduce(&link, &line);
+    let _ = send_arguments(&link, &line);
     link.set_nonblocking(true)?;
     let link = UnixStream::from_std(link)?;
     let (connection, status) =
-        tokio::try_join!(attend(&link, signals, &output), end_of(keeper, changes))?;
-    let complain = |text: String| {
-        let line = Voice { format: args.format, is_watched: false }.error(&text);
+        tokio::try_join!(serve_keeper(&link, signals, &output), wait_for_exit(keeper, changes))?;
+    let print_error = |text: String| {
+        let line = Reporter { format: args.format, is_terminal: false }.format_error(&text);
         writeln!(output.log_writers()(), "{line}")
     };
-    // Whoever terminates a whole job terminates both processes, in any order.
+    // A signal to the whole job terminates both processes, in any order.
     let killer = status.terminating_signal().and_then(Signal::from_named_raw);
-    let is_ended =
-        [Signal::INT, Signal::QUIT, Signal::TERM, Signal::HUP].map(Some).contains(&killer);
+    let is_terminated = STOP_SIGNALS.map(Some).contains(&killer);
+    let name = &args.name;
     let code = if connection.is_some() {
-        // All processes are asked to exit first, which may take long.
+        // The kill starts before the message is printed, and may take long.
         let text = format!(
-            "the process that held the lock {} was killed, so the command was killed, too",
-            args.name
+            "the process that held the lock {name} was killed, so the command was killed, too"
         );
-        join(guarded::end_all(&strangers), async { complain(text) }).await.1?;
+        join(guarded::kill_descendants(&unrelated), async { print_error(text) }).await.1?;
         args.lost_exit_code
-    } else if killer.is_some() && !is_ended {
-        complain(format!(
-            "the process that waited for the lock {} was killed; the command was not run",
-            args.name
+    } else if killer.is_some() && !is_terminated {
+        print_error(format!(
+            "the process that waited for the lock {name} was killed; the command was not run"
         ))?;
         1
     } else {
@@ -114,15 +114,15 @@ pub(super) async fn run(args: Lock) -> anyhow::Result<ExitCode> {
     };
     output.hurry();
     output.flush().await;
-    if let Some(killer) = killer.filter(|_| connection.is_none() && is_ended) {
-        end_by(killer);
+    if let Some(killer) = killer.filter(|_| connection.is_none() && is_terminated) {
+        exit_by_signal(killer);
     }
     Ok(ExitCode::from(code))
 }
 
 /// Terminates this process by a signal. After Ctrl-C, a shell ends its script only if the program
 /// that it waits for was terminated in this way.
-pub(super) fn end_by(signal: Signal) -> ! {
+pub(super) fn exit_by_signal(signal: Signal) -> ! {
     // The kernel does not terminate the first process of a container by an unhandled signal.
     if process::id() != 1 {
         // Returns only if the signal is unknown.
@@ -133,7 +133,7 @@ pub(super) fn end_by(signal: Signal) -> ! {
 
 /// Starts the keeper. One end of the link also serves as its output, since the terminal may soon
 /// belong to another session.
-fn start(link: Pipe) -> io::Result<Pid> {
+fn spawn_keeper(link: Pipe) -> io::Result<Pid> {
     let link = OwnedFd::from(link);
     let keeper = Command::new(own_program()?)
         .arg0(OsStr::from_bytes(KEEPER.to_bytes()))
@@ -146,7 +146,7 @@ fn start(link: Pipe) -> io::Result<Pid> {
 }
 
 /// Sends the keeper its arguments and the streams of the command.
-fn introduce(mut link: &Pipe, line: &[OsString]) -> anyhow::Result<()> {
+fn send_arguments(mut link: &Pipe, line: &[OsString]) -> anyhow::Result<()> {
     let line = line.iter().map(|word| word.as_bytes()).collect::<Vec<_>>().join(&0);
     let length = u32::try_from(line.len())?.to_ne_bytes();
     let (stdin, stdout, stderr) = (io::stdin(), io::stdout(), io::stderr());
@@ -158,39 +158,39 @@ fn introduce(mut link: &Pipe, line: &[OsString]) -> anyhow::Result<()> {
 /// Prints the messages of the keeper, and forwards signals while the keeper holds the lock. Before
 /// that, signals act on this process as on any other program. If the keeper exits without releasing
 /// the lock, returns the connection to the agent that holds the lock.
-async fn attend(
+async fn serve_keeper(
     link: &UnixStream,
     mut signals: Signals,
     output: &Output,
 ) -> anyhow::Result<Option<OwnedFd>> {
-    let (mut connection, mut said) = (None, output.log_writers()());
+    let (mut connection, mut messages) = (None, output.log_writers()());
     let mut bytes = [0; 4096];
     loop {
-        let heard = tokio::select! {
+        let received = tokio::select! {
             biased;
             signal = signals.next() => {
                 if connection.is_none() {
-                    end_by(signal);
+                    exit_by_signal(signal);
                 }
                 // An error means that the keeper has just exited.
-                let typed = if is_typed(signal) { TYPED } else { 0 };
-                let _ = link.try_write(&[signal.as_raw().cast_unsigned() as u8 | typed]);
+                let from_terminal = if is_from_terminal(signal) { FROM_TERMINAL } else { 0 };
+                let _ = link.try_write(&[signal.as_raw().cast_unsigned() as u8 | from_terminal]);
                 continue;
             }
-            heard = link.async_io(Interest::READABLE, || receive(link, &mut bytes)) => heard,
+            received = link.async_io(Interest::READABLE, || receive(link, &mut bytes)) => received,
         };
-        // An exit without reading the last signals is an error here.
-        let (length, mut files) = heard.unwrap_or_default();
+        // The read fails if the keeper has exited without reading the last signals.
+        let (length, mut files) = received.unwrap_or_default();
         if length == 0 {
             return Ok(connection);
         }
         let mut text = bytes[..length].to_vec();
         text.retain(|byte| *byte != READY);
-        said.write_all(&text)?;
+        messages.write_all(&text)?;
         if let Some(file) = files.pop() {
             connection = Some(file);
             // Everything printed so far should appear before the output of the command.
-            let _ = timeout(STOPPED / 2, output.flush()).await;
+            let _ = timeout(REPLY_TIMEOUT / 2, output.flush()).await;
             let _ = link.try_write(&[READY]);
         } else if text.len() < length {
             connection = None;
@@ -199,17 +199,17 @@ async fn attend(
 }
 
 /// Whether the terminal sent this signal to the whole foreground group, and so also to the command.
-fn is_typed(signal: Signal) -> bool {
-    let in_front = || {
+fn is_from_terminal(signal: Signal) -> bool {
+    let in_foreground = || {
         let terminal = File::open("/dev/tty").ok()?;
         Some(tcgetpgrp(terminal).ok()? == getpgrp())
     };
-    [Signal::INT, Signal::QUIT].contains(&signal) && in_front().unwrap_or_default()
+    [Signal::INT, Signal::QUIT].contains(&signal) && in_foreground().unwrap_or_default()
 }
 
 /// Waits for a child to exit. A stopped child is resumed at once, because otherwise nobody would
 /// end the command in time.
-async fn end_of(child: Pid, mut changes: Heard) -> anyhow::Result<WaitStatus> {
+async fn wait_for_exit(child: Pid, mut changes: Listener) -> anyhow::Result<WaitStatus> {
     loop {
         match waitpid(Some(child), WaitOptions::NOHANG | WaitOptions::UNTRACED)? {
             Some((_, status)) if status.stopped() => kill_process(child, Signal::CONT)?,
@@ -226,14 +226,7 @@ impl Signals {
     /// The signals that are forwarded to the command. From now on, they have no other effect on
     /// this process.
     fn all() -> io::Result<Self> {
-        Self::of(&[
-            Signal::INT,
-            Signal::QUIT,
-            Signal::TERM,
-            Signal::HUP,
-            Signal::USR1,
-            Signal::USR2,
-        ])
+        Self::of(&[STOP_SIGNALS.as_slice(), &USER_SIGNALS].concat())
     }
 
     /// Ignored signals stay ignored.
@@ -241,10 +234,10 @@ impl Signals {
         let mut all = SelectAll::new();
         for one in wanted.iter().copied().filter(|one| !guarded::is_ignored(*one)) {
             let signals = signal(SignalKind::from_raw(one.as_raw()))?;
-            let heard = unfold(signals, move |mut signals| async move {
+            let received = unfold(signals, move |mut signals| async move {
                 signals.recv().await.map(|()| (one, signals))
             });
-            all.push(heard.boxed());
+            all.push(received.boxed());
         }
         Ok(Self(all))
     }
@@ -265,13 +258,13 @@ pub(super) struct Front {
     stop: Option<Signal>,
 }
 
-/// A message of the front.
+/// What the keeper learns from the front.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Word {
+pub(super) enum FrontEvent {
     /// The front forwards signals from now on.
     Ready,
-    /// The front received this signal. If `typed` is set, the command received it, too.
-    Signal { signal: Signal, typed: bool },
+    /// The front has received this signal. The terminal also sends its signals to the command.
+    Signal { signal: Signal, from_terminal: bool },
     /// The front was killed.
     Gone,
 }
@@ -281,8 +274,8 @@ pub(super) type Streams = [OwnedFd; 3];
 
 impl Front {
     /// Receives the arguments from the front.
-    pub(super) fn meet() -> anyhow::Result<(Self, Lock, Streams)> {
-        const ALONE: &str = "this command is internal to `roundelay lock`";
+    pub(super) fn connect() -> anyhow::Result<(Self, Lock, Streams)> {
+        const INTERNAL: &str = "this command is internal to `roundelay lock`";
         // Signals to a whole service or job are meant for the front and the command. They have no
         // effect on this process.
         Signals::all()?;
@@ -291,14 +284,13 @@ impl Front {
         rustix::thread::set_name(KEEPER)?;
         let mut link = Pipe::from(io::stdin().as_fd().try_clone_to_owned()?);
         let mut length = [0; 4];
-        let (_, streams) = receive(&link, &mut length).context(ALONE)?;
-        let streams = streams.try_into().ok().context(ALONE)?;
+        let (_, streams) = receive(&link, &mut length).context(INTERNAL)?;
+        let streams = streams.try_into().ok().context(INTERNAL)?;
         let mut line = vec![0; u32::from_ne_bytes(length) as usize];
         link.read_exact(&mut line)?;
         let words = line.split(|byte| *byte == 0).map(|word| OsString::from_vec(word.to_vec()));
-        let args = Lock::parse(&words.collect::<Vec<_>>()).context(ALONE)?;
-        // The output of this process uses the same link, which must not block while the front is
-        // stopped.
+        let args = Lock::parse(&words.collect::<Vec<_>>()).context(INTERNAL)?;
+        // The keeper's output shares the link, and must not block while the front is stopped.
         link.set_nonblocking(true)?;
         let link = UnixStream::from_std(link)?;
         Ok((Self { link, is_gone: false, stop: None }, args, streams))
@@ -306,14 +298,15 @@ impl Front {
 
     /// Tells the front that this connection holds the lock, and waits until the front forwards
     /// signals. Returns the answer, or `None` if the front is stopped.
-    pub(super) async fn prepare(&mut self, connection: impl AsFd) -> Option<Word> {
+    pub(super) async fn prepare(&mut self, connection: impl AsFd) -> Option<FrontEvent> {
         // An error means that the front has exited.
         let _ = send(&self.link, &[READY], &[connection.as_fd()]);
-        timeout(STOPPED, self.next()).await.ok()
+        timeout(REPLY_TIMEOUT, self.next()).await.ok()
     }
 
-    /// Returns the signal that asked the command to exit, if there was one. A service manager signals all processes at
-    /// once, so the command may have exited before the front has reported it. The front answers after that report.
+    /// Returns the signal that asked the command to exit, if any. A service manager signals all
+    /// processes at once, so the command may exit first. The front replies after it has reported
+    /// its signals.
     pub(super) async fn stop_signal(&mut self, connection: impl AsFd) -> Option<Signal> {
         if self.stop.is_none() {
             self.prepare(connection).await;
@@ -322,30 +315,30 @@ impl Front {
     }
 
     /// Tells the front that the lock was released and that no process remains.
-    pub(super) fn dismiss(&self) {
+    pub(super) fn confirm_release(&self) {
         // An error means that the front has exited.
         let _ = self.link.try_write(&[READY]);
     }
 
     /// The next message. After the front has exited, this never completes.
-    pub(super) async fn next(&mut self) -> Word {
+    pub(super) async fn next(&mut self) -> FrontEvent {
         if self.is_gone {
             return pending().await;
         }
         let mut byte = [0];
-        let heard = self.link.async_io(Interest::READABLE, || receive(&self.link, &mut byte));
-        let heard = heard.await.is_ok_and(|(length, _)| length > 0);
-        match Signal::from_named_raw((byte[0] & !TYPED).into()) {
-            Some(signal) if heard => {
-                if ![Signal::USR1, Signal::USR2].contains(&signal) {
+        let received = self.link.async_io(Interest::READABLE, || receive(&self.link, &mut byte));
+        let received = received.await.is_ok_and(|(length, _)| length > 0);
+        match Signal::from_named_raw((byte[0] & !FROM_TERMINAL).into()) {
+            Some(signal) if received => {
+                if !USER_SIGNALS.contains(&signal) {
                     self.stop.get_or_insert(signal);
                 }
-                Word::Signal { signal, typed: byte[0] & TYPED != 0 }
+                FrontEvent::Signal { signal, from_terminal: byte[0] & FROM_TERMINAL != 0 }
             }
-            None if heard => Word::Ready,
+            None if received => FrontEvent::Ready,
             _ => {
                 self.is_gone = true;
-                Word::Gone
+                FrontEvent::Gone
             }
         }
     }
@@ -354,18 +347,18 @@ impl Front {
 /// Sends bytes together with file descriptors.
 fn send(link: impl AsFd, bytes: &[u8], files: &[BorrowedFd<'_>]) -> io::Result<()> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(3))];
-    let mut more = SendAncillaryBuffer::new(&mut space);
-    more.push(SendAncillaryMessage::ScmRights(files));
-    sendmsg(link, &[IoSlice::new(bytes)], &mut more, SendFlags::empty())?;
+    let mut ancillary = SendAncillaryBuffer::new(&mut space);
+    ancillary.push(SendAncillaryMessage::ScmRights(files));
+    sendmsg(link, &[IoSlice::new(bytes)], &mut ancillary, SendFlags::empty())?;
     Ok(())
 }
 
 /// Receives bytes together with file descriptors. Returns the number of bytes.
 fn receive(link: impl AsFd, bytes: &mut [u8]) -> io::Result<(usize, Vec<OwnedFd>)> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(3))];
-    let mut more = RecvAncillaryBuffer::new(&mut space);
-    let came = recvmsg(link, &mut [IoSliceMut::new(bytes)], &mut more, RecvFlags::empty())?;
-    let files = more.drain().filter_map(|message| match message {
+    let mut ancillary = RecvAncillaryBuffer::new(&mut space);
+    let message = recvmsg(link, &mut [IoSliceMut::new(bytes)], &mut ancillary, RecvFlags::empty())?;
+    let files = ancillary.drain().filter_map(|message| match message {
         RecvAncillaryMessage::ScmRights(files) => Some(files),
         _ => None,
     });
@@ -373,5 +366,5 @@ fn receive(link: impl AsFd, bytes: &mut [u8]) -> io::Result<(usize, Vec<OwnedFd>
     for file in &files {
         fcntl_setfd(file, FdFlags::CLOEXEC)?;
     }
-    Ok((came.bytes, files))
+    Ok((message.bytes, files))
 }

@@ -18,10 +18,10 @@ use std::{
 use tokio::{process::Child, time::sleep};
 
 /// The interval between searches for remaining descendants.
-pub(super) const TIDY: Duration = Duration::from_millis(5);
+pub(super) const SCAN_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Makes this process the new parent of orphaned descendants, so that they can be found.
-pub(super) fn adopt() {
+pub(super) fn adopt_orphans() {
     #[cfg(target_os = "linux")]
     if let Err(error) = rustix::process::set_child_subreaper(Some(getpid())) {
         tracing::debug!(%error, "cannot adopt processes that outlive their parents");
@@ -72,16 +72,16 @@ fn signal_some(child: &Child, signal: Signal, wanted: impl Fn(&Process) -> bool)
 fn kill(pid: Pid, signal: Signal) {
     // Any other error means that the process has just exited.
     if kill_process(pid, signal) == Err(Errno::PERM) {
-        FOREIGN.store(true, Ordering::Relaxed);
+        HAS_FOREIGN_PROCESS.store(true, Ordering::Relaxed);
     }
 }
 
 /// Kills all descendants of this process except the given children and their descendants.
-pub(super) async fn end_all(but: &[Pid]) {
-    let mut pause = TIDY;
+pub(super) async fn kill_descendants(except: &[Pid]) {
+    let mut pause = SCAN_INTERVAL;
     loop {
-        let left = descendants(but);
-        if is_childless() || left.is_empty() && !but.is_empty() {
+        let left = descendants(except);
+        if is_childless() || left.is_empty() && !except.is_empty() {
             return;
         }
         for process in left {
@@ -94,13 +94,14 @@ pub(super) async fn end_all(but: &[Pid]) {
 }
 
 /// Whether a descendant cannot be stopped because it runs as another user.
-pub(super) fn is_foreign() -> bool {
-    FOREIGN.load(Ordering::Relaxed)
+pub(super) fn has_foreign_process() -> bool {
+    HAS_FOREIGN_PROCESS.load(Ordering::Relaxed)
 }
 
-static FOREIGN: AtomicBool = AtomicBool::new(false);
+static HAS_FOREIGN_PROCESS: AtomicBool = AtomicBool::new(false);
 
-/// Whether no descendants remain, if this process can [`adopt`] them. Reaps exited children.
+/// Reaps exited children, and returns whether none remain. After [`adopt_orphans`], this covers all
+/// descendants.
 pub(super) fn is_childless() -> bool {
     loop {
         match wait(WaitOptions::NOHANG) {
@@ -113,23 +114,22 @@ pub(super) fn is_childless() -> bool {
 
 /// Reaps exited orphans that this process adopted, which would otherwise remain as zombies. The
 /// exit status of the command itself stays available in its [`Child`].
-pub(super) fn bury(child: &Child) {
-    for adopted in listed(getpid()).into_iter().filter(|id| Some(*id) != pid(child)) {
+pub(super) fn reap_orphans(child: &Child) {
+    for adopted in children_of(getpid()).into_iter().filter(|id| Some(*id) != pid(child)) {
         // An error means that it was not a child of this process.
         let _ = waitpid(Some(adopted), WaitOptions::NOHANG);
     }
 }
 
-/// The children of this process, including those of an earlier program that became this one by
-/// `exec`.
-pub(super) fn children() -> Vec<Pid> {
+/// The descendants of this process, including those of a program that became this one by `exec`.
+pub(super) fn descendant_ids() -> Vec<Pid> {
     descendants(&[]).into_iter().map(|process| process.id).collect()
 }
 
 /// The process group of this process, or 0 if it is unknown or belongs to another namespace.
 pub(super) fn own_group() -> i32 {
     let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    living(&stat).map_or(0, |(_, group)| group)
+    parse_stat(&stat).map_or(0, |(_, group)| group)
 }
 
 /// A running process.
@@ -141,7 +141,7 @@ struct Process {
 
 /// All running descendants of this process except the given children and their descendants. Parents
 /// come first, so that they cannot continue after one of their children was ended.
-fn descendants(but: &[Pid]) -> Vec<Process> {
+fn descendants(except: &[Pid]) -> Vec<Process> {
     // If `/proc` belongs to another namespace, its numbers mean other processes.
     let own = fs::read_link("/proc/self").unwrap_or_default();
     if own != Path::new(&process::id().to_string()) {
@@ -149,14 +149,16 @@ fn descendants(but: &[Pid]) -> Vec<Process> {
     }
     // Reading the whole process table is slow on busy machines, so it is done only where the kernel
     // does not list children.
-    let mut all = (!Path::new("/proc/thread-self/children").exists()).then(everybody);
+    let mut all = (!Path::new("/proc/thread-self/children").exists()).then(all_processes);
     let mut children = |parent: Pid| match &mut all {
         Some(all) => all.remove(&parent.as_raw_pid()).unwrap_or_default(),
-        None => listed(parent).into_iter().filter_map(|id| Some(look_at(id)?.1)).collect(),
+        None => {
+            children_of(parent).into_iter().filter_map(|id| Some(read_process(id)?.1)).collect()
+        }
     };
     let (mut found, mut next, mut parent) = (Vec::<Process>::new(), 0, getpid());
     loop {
-        found.extend(children(parent).into_iter().filter(|process| !but.contains(&process.id)));
+        found.extend(children(parent).into_iter().filter(|process| !except.contains(&process.id)));
         let Some(process) = found.get(next) else { return found };
         parent = process.id;
         next += 1;
@@ -164,7 +166,7 @@ fn descendants(but: &[Pid]) -> Vec<Process> {
 }
 
 /// The children of a process, including zombies, as listed by each of its threads.
-fn listed(parent: Pid) -> Vec<Pid> {
+fn children_of(parent: Pid) -> Vec<Pid> {
     let threads = fs::read_dir(format!("/proc/{parent}/task")).into_iter().flatten().flatten();
     let lists = threads.map(|thread| fs::read_to_string(thread.path().join("children")));
     let lists: Vec<String> = lists.map_while(Result::ok).collect();
@@ -173,11 +175,11 @@ fn listed(parent: Pid) -> Vec<Pid> {
 }
 
 /// All running processes of this machine by parent.
-fn everybody() -> BTreeMap<i32, Vec<Process>> {
+fn all_processes() -> BTreeMap<i32, Vec<Process>> {
     let mut all: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for entry in fs::read_dir("/proc").into_iter().flatten().flatten() {
         let id = entry.file_name().to_str().and_then(|name| name.parse().ok());
-        if let Some((parent, process)) = id.and_then(Pid::from_raw).and_then(look_at) {
+        if let Some((parent, process)) = id.and_then(Pid::from_raw).and_then(read_process) {
             all.entry(parent).or_default().push(process);
         }
     }
@@ -185,15 +187,15 @@ fn everybody() -> BTreeMap<i32, Vec<Process>> {
 }
 
 /// A running process with its parent.
-fn look_at(id: Pid) -> Option<(i32, Process)> {
+fn read_process(id: Pid) -> Option<(i32, Process)> {
     let stat = fs::read_to_string(format!("/proc/{id}/stat")).ok()?;
-    let (parent, group) = living(&stat)?;
+    let (parent, group) = parse_stat(&stat)?;
     Some((parent, Process { id, group }))
 }
 
 /// Parses the parent and the group of a process that is not a zombie from `/proc/PID/stat`. The
 /// format is "pid (name) state parent group …", and the name may contain parentheses and spaces.
-fn living(stat: &str) -> Option<(i32, i32)> {
+fn parse_stat(stat: &str) -> Option<(i32, i32)> {
     let mut fields = stat.rsplit_once(") ")?.1.split(' ');
     let state = fields.next()?;
     let mut number = || fields.next()?.parse().ok();
@@ -207,19 +209,19 @@ mod tests {
 
     #[test]
     fn process_table_is_parsed() {
-        assert_eq!(living("12 (a) b) S 7 11 12 0"), Some((7, 11)));
-        assert_eq!(living("12 (a) Z 7 11 12 0"), None);
-        assert_eq!(living("nonsense"), None);
+        assert_eq!(parse_stat("12 (a) b) S 7 11 12 0"), Some((7, 11)));
+        assert_eq!(parse_stat("12 (a) Z 7 11 12 0"), None);
+        assert_eq!(parse_stat("nonsense"), None);
     }
 
-    /// With the kernel's lists of children, and without.
+    /// Checks both ways to find them: the kernel's lists of children, and the process table.
     #[cfg(target_os = "linux")]
     #[test]
     fn descendants_are_found() {
         let mut child = process::Command::new("sleep").arg("60").spawn().unwrap();
         let (id, own) = (Pid::from_child(&child), getpid());
-        let all = everybody().remove(&own.as_raw_pid()).unwrap_or_default();
-        let ways = [listed(own).contains(&id), all.iter().any(|process| process.id == id)];
+        let all = all_processes().remove(&own.as_raw_pid()).unwrap_or_default();
+        let ways = [children_of(own).contains(&id), all.iter().any(|process| process.id == id)];
         child.kill().unwrap();
         child.wait().unwrap();
         assert_eq!(ways, [true, true]);

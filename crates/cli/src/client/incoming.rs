@@ -1,7 +1,7 @@
 //! `roundelay subscribe`, `roundelay deliveries` and `roundelay members --exec`.
 //!
-//! A source reads batches from the agent, and connects again when the agent restarts. The consumer prints them or runs
-//! a handler, and saves the place of a named subscription.
+//! A source reads batches from the agent, and reconnects when the agent restarts. The consumer
+//! prints them or runs a handler, and saves the place of a named subscription.
 
 mod batch;
 mod consumer;
@@ -15,6 +15,7 @@ mod rumors;
 
 pub(crate) use batch::{delivered, reached};
 
+use super::calls::within;
 use crate::{
     args::{
         client::{Call, Deliveries, Members, Subscribe},
@@ -32,14 +33,14 @@ use place::Place;
 use std::{future::pending, io, pin::pin, process::ExitCode, time::Duration};
 use tokio::{
     signal::unix::{SignalKind, signal},
-    sync::mpsc,
+    sync::mpsc::{self, Sender},
     time::sleep,
 };
 
 /// How long a stopping command waits for its output, and ignores further signals.
 const GRACE: Duration = Duration::from_secs(1);
-/// A named subscription waits longer for its output and the disk, because it would repeat the messages.
-const LAST_BATCH: Duration = Duration::from_secs(5);
+/// The extra time for a named subscription to save its place, so that it repeats no messages.
+const LAST_BATCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// The most changes of the member list that wait for the handler. Later ones are combined.
 const CHANGES_MAX: usize = 1024;
 
@@ -65,14 +66,7 @@ pub(super) async fn members(Members { look, handle }: Members) -> anyhow::Result
     command.run(async |link, _, batches| members::read(link, batches).await).await
 }
 
-/// Reads batches from the agent, beginning at a saved position if there is one.
-trait Source: AsyncFnOnce(Link, Option<Position>, mpsc::Sender<Batch>) -> anyhow::Result<()> {}
-
-impl<F: AsyncFnOnce(Link, Option<Position>, mpsc::Sender<Batch>) -> anyhow::Result<()>> Source
-    for F
-{
-}
-
+/// Runs a source, which reads batches from the saved position on, together with the consumer.
 struct Command<'a> {
     call: &'a Call,
     receive: &'a Receive,
@@ -92,7 +86,10 @@ impl<'a> Command<'a> {
         Self { call, receive, subject, parallel: 1, shows_topic: false, ahead: 1, stop }
     }
 
-    async fn run(self, source: impl Source) -> anyhow::Result<ExitCode> {
+    async fn run(
+        self,
+        source: impl AsyncFnOnce(Link, Option<Position>, Sender<Batch>) -> anyhow::Result<()>,
+    ) -> anyhow::Result<ExitCode> {
         // A reader that wants no more lines, such as `head`, ends the command.
         let output = Output::start(self.call.ask.output.format, None, self.stop.clone());
         let mut work = Box::pin(self.work(source, &output));
@@ -103,7 +100,7 @@ impl<'a> Command<'a> {
                 self.stop.request();
                 tokio::select! {
                     ended = &mut work => ended.and(reason),
-                    ended = self.impatience(&output) => ended.and(reason),
+                    ended = self.stop_timeout(&output) => ended.and(reason),
                 }
             }
             ended = &mut work => ended,
@@ -112,7 +109,11 @@ impl<'a> Command<'a> {
         crate::tell(ended.map(|()| ExitCode::SUCCESS), &output).await
     }
 
-    async fn work(&self, source: impl Source, output: &Output) -> anyhow::Result<()> {
+    async fn work(
+        &self,
+        source: impl AsyncFnOnce(Link, Option<Position>, Sender<Batch>) -> anyhow::Result<()>,
+        output: &Output,
+    ) -> anyhow::Result<()> {
         let Self { receive, parallel, shows_topic, ref stop, .. } = *self;
         let handler = Handler::new(&receive.handle, output, stop)?;
         receive.save.as_deref().map(|dir| files::create_dir(dir, "--save")).transpose()?;
@@ -144,7 +145,7 @@ impl<'a> Command<'a> {
         let Receive { name, state_dir, .. } = self.receive;
         let mut link = Link::open(&self.call.ask.whom, name.is_some(), output).await?;
         let Some(name) = name else { return Ok((link, None)) };
-        let agent = link.persist(async |link| link.status().await).await?.node;
+        let agent = link.with_reconnect(async |link| link.status().await).await?.node;
         let place = Place::open(state_dir.as_deref(), &agent, name, &self.subject)?;
         if place.saved.is_none() {
             let path = place.path.display();
@@ -153,26 +154,27 @@ impl<'a> Command<'a> {
         Ok((link, Some(place)))
     }
 
-    /// Waits for the time limit or a signal. A command with nothing to finish simply dies of a signal.
+    /// Waits for the time limit or a signal. With nothing to finish, signals keep their default
+    /// action.
     async fn interruption(&self) -> anyhow::Result<()> {
         let Receive { name, save, handle, .. } = self.receive;
         let has_work = name.is_some() || save.is_some() || handle.exec.is_some();
         tokio::select! {
             signaled = next_signal(), if has_work => Ok(signaled?),
-            _ = super::within(self.call.timeout, pending::<()>()) => {
+            _ = within::<()>(self.call.timeout, pending()) => {
                 Err(TimedOut("the time given with --timeout is over".into()).into())
             }
         }
     }
 
     /// Returns when a stopping command should no longer wait for its current messages.
-    async fn impatience(&self, output: &Output) -> anyhow::Result<()> {
+    async fn stop_timeout(&self, output: &Output) -> anyhow::Result<()> {
         sleep(GRACE).await;
         if self.receive.handle.exec.is_some() {
             let notice = output.aside("waiting for the running handlers; Ctrl-C kills them");
             tokio::join!(biased; next_signal(), notice).0?;
         } else if self.receive.name.is_some() {
-            sleep(LAST_BATCH).await;
+            sleep(LAST_BATCH_TIMEOUT).await;
         }
         Ok(())
     }

@@ -4,11 +4,10 @@
 //! ends the command before that, even if the agent has died, is stopped or is cut off (H11).
 
 use super::{
-    Agent,
-    front::{Front, Streams, Word, end_by},
-    guarded::{self, TIDY, signal_all},
-    lock_request::{GRACE, Grant, LOCK, LOCKS, Refused, Request, Skipped},
-    voice::Voice,
+    front::{Front, FrontEvent, Streams, USER_SIGNALS, exit_by_signal},
+    guarded::{self, SCAN_INTERVAL, signal_all},
+    lock_request::{GRACE_DIVISOR, Grant, LOCK, LOCKS, Refused, Request, Skipped},
+    reporter::Reporter,
 };
 use crate::{
     api::v1::{self, lock_event::Kind},
@@ -19,6 +18,7 @@ use crate::{
     output::Report,
 };
 use futures_util::FutureExt as _;
+use roundelay_agent::connection::Agent;
 use rustix::{
     io::{Errno, FdFlags, fcntl_setfd},
     process::{Signal, setsid},
@@ -34,7 +34,7 @@ use std::{
 };
 use tokio::{
     process::{Child, Command},
-    signal::unix::{Signal as Ends, SignalKind, signal},
+    signal::unix::{Signal as Listener, SignalKind, signal},
     task::yield_now,
     time::{sleep, timeout},
 };
@@ -42,45 +42,41 @@ use tonic::{Status, Streaming};
 
 /// SIGKILL is sent this fraction of a lease before the deadline. The margin suffices even if all
 /// locks of an agent are lost at once.
-const MARGIN: u32 = 25;
-/// The interval between checks of the clock. Timers stand still while the machine sleeps.
-const LOOK: Duration = Duration::from_millis(250);
+const MARGIN_DIVISOR: u32 = 25;
 /// A repeated signal counts as a second request only after this time, because `timeout` sends its
 /// signal twice.
-const TWICE: Duration = Duration::from_secs(1);
+const REPEAT_DELAY: Duration = Duration::from_secs(1);
 /// Stands for no time limit.
 const FOREVER: Duration = Duration::from_hours(24 * 365);
 /// The time limit for the agent to confirm the release.
-const RELEASE: Duration = Duration::from_secs(2);
-/// The same for a job. All members confirm its record, so the group may have to remove a silent one first.
-const RECORD: Duration = Duration::from_secs(30);
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The time limit for recording a job, which may wait until the group removes a silent member.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Printed if the command cannot be stopped.
-const FOREIGN: &str = "the command runs as another user, so roundelay cannot stop it and waits for it to exit; run \
+const CANNOT_STOP: &str = "the command runs as another user, so roundelay cannot stop it and waits for it to exit; run \
                        roundelay as that user instead: `sudo roundelay lock …`";
 
 /// Waits for the lock and runs the command of the front.
 pub(crate) async fn keep() -> anyhow::Result<ExitCode> {
     log::set_format(None)?;
     log::start(None, None)?;
-    let (mut front, args, streams) = Front::meet()?;
-    let voice = Voice { format: args.format, is_watched: streams[2].is_terminal() };
-    match run_locked(&mut front, &args, streams, voice).await {
+    let (mut front, args, streams) = Front::connect()?;
+    let reporter = Reporter { format: args.format, is_terminal: streams[2].is_terminal() };
+    match run_locked(&mut front, &args, streams, reporter).await {
         Err(error) if error.is::<Refused>() => {
-            voice.complain(&format!("cannot acquire the lock {}: {error}", args.name));
+            reporter.error(&format!("cannot acquire the lock {}: {error}", args.name));
             Ok(ExitCode::from(args.conflict_exit_code))
         }
         Err(ref error) if let Some(Skipped(success)) = error.downcast_ref() => {
             if !args.quiet {
-                voice.tell(&Report::Skipped {
-                    lock: args.name.to_string(),
-                    success: success.clone().into(),
-                });
+                let (lock, success) = (args.name.to_string(), success.clone().into());
+                reporter.announce(&Report::Skipped { lock, success });
             }
             Ok(ExitCode::from(args.skipped_exit_code))
         }
-        Err(error) if voice.format == Format::Json => {
-            voice.complain(&in_words(&error));
+        Err(error) if reporter.format == Format::Json => {
+            reporter.error(&in_words(&error));
             Ok(exit_code(&error))
         }
         ended => ended,
@@ -92,18 +88,20 @@ async fn run_locked(
     front: &mut Front,
     args: &Lock,
     streams: Streams,
-    voice: Voice,
+    reporter: Reporter,
 ) -> anyhow::Result<ExitCode> {
-    let Some(mut held) = acquire(front, args, voice).await? else { return Ok(ExitCode::FAILURE) };
+    let Some(mut held) = acquire(front, args, reporter).await? else {
+        return Ok(ExitCode::FAILURE);
+    };
     let (lock, fence) = (args.name.to_string(), held.granted.fence);
-    guarded::adopt();
+    guarded::adopt_orphans();
     // The front may have been stopped since the lock was granted.
-    held.look().await;
+    held.check_deadline().await;
     let (mut ended, mut is_interrupted) = (None, false);
     if held.lost.is_none() {
         ended = Some(match start(&held, args, &streams) {
             Ok(mut child) => {
-                let status = held.guard(&mut child, front, voice).await?;
+                let status = held.supervise(&mut child, front, reporter).await?;
                 let killer = status.signal();
                 is_interrupted = held.lost.is_none() && killer == Some(Signal::INT.as_raw());
                 code(status)
@@ -112,7 +110,7 @@ async fn run_locked(
                 // The same exit codes as in a shell.
                 let code = if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 };
                 let (program, reason) = (args.command[0].display(), in_words(&error.into()));
-                voice.complain(&format!("cannot run {program}: {reason}"));
+                reporter.error(&format!("cannot run {program}: {reason}"));
                 code
             }
         });
@@ -123,7 +121,7 @@ async fn run_locked(
         && ended == Some(0)
         && let Some(signal) = front.stop_signal(&held.agent.socket).await
     {
-        voice.complain("the command was asked to stop, so this run does not count as a success");
+        reporter.error("the command was asked to stop, so this run does not count as a success");
         ended = Some(code(ExitStatus::from_raw(signal.as_raw())));
     }
     let result = ended.filter(|_| args.every.is_some() && held.lost.is_none());
@@ -138,42 +136,57 @@ async fn run_locked(
             };
             let again = if args.every.is_some() { "; it may run again elsewhere" } else { "" };
             let reason = reason.unwrap_or_default() + again;
-            if voice.format == Format::Human {
-                voice.complain(&format!("lost the lock {lock}, and the {outcome}: {reason}"));
+            if reporter.format == Format::Human {
+                reporter.error(&format!("lost the lock {lock}, and the {outcome}: {reason}"));
             }
             (args.lost_exit_code, Report::Lost { lock, fence, reason })
         }
     };
-    voice.report(&report);
+    reporter.report(&report);
     if is_interrupted {
-        end_by(Signal::INT);
+        exit_by_signal(Signal::INT);
     }
     Ok(ExitCode::from(code))
 }
 
 /// Acquires the lock unless the front exits. While the front is stopped, for instance by Ctrl-Z,
 /// the lock is released for others.
-async fn acquire(front: &mut Front, args: &Lock, voice: Voice) -> anyhow::Result<Option<HeldLock>> {
-    let request = Request::new(args, voice)?;
+async fn acquire(
+    front: &mut Front,
+    args: &Lock,
+    reporter: Reporter,
+) -> anyhow::Result<Option<HeldLock>> {
+    let request = Request::new(args, reporter)?;
     loop {
         let (agent, Grant { granted, due, events }) = tokio::select! {
             granted = request.until_granted() => granted?,
             _ = front.next() => return Ok(None),
         };
-        let mut held = HeldLock::new(agent, granted, events, args.close)?;
+        let mut held = HeldLock {
+            deadline: Duration::from_nanos(granted.deadline_ns),
+            grace: Duration::from_millis(granted.lease_ms) / GRACE_DIVISOR,
+            margin: Duration::from_millis(granted.lease_ms) / MARGIN_DIVISOR,
+            agent,
+            granted,
+            events,
+            is_open: true,
+            lost: None,
+            ends_with_command: args.close,
+            child_exits: signal(SignalKind::child())?,
+        };
         let (lock, fence) = (args.name.to_string(), held.granted.fence);
         let waited_ms = request.waited().as_secs_f64() * 1000.0;
-        voice.report(&Report::Acquired { lock: lock.clone(), fence, waited_ms });
+        reporter.report(&Report::Acquired { lock: lock.clone(), fence, waited_ms });
         if let Some(run) = due.and_then(|due| due.previous).filter(|run| run.exit_code.is_none()) {
-            voice.tell(&Report::Unfinished { lock: lock.clone(), run: run.into() });
+            reporter.announce(&Report::Unfinished { lock: lock.clone(), run: run.into() });
         }
         match front.prepare(&held.agent.socket).await {
-            Some(Word::Ready) => return Ok(Some(held)),
+            Some(FrontEvent::Ready) => return Ok(Some(held)),
             Some(_) => return Ok(None),
             None => drop(held.release(front, None).await),
         }
-        voice.report(&Report::Released { lock, fence });
-        if front.next().await != Word::Ready {
+        reporter.report(&Report::Released { lock, fence });
+        if front.next().await != FrontEvent::Ready {
             return Ok(None);
         }
     }
@@ -213,12 +226,12 @@ fn start(
 struct HeldLock {
     agent: Agent,
     granted: v1::Granted,
-    /// What the agent says about the lock.
     events: Streaming<v1::LockEvent>,
     /// Whether the agent may still send events.
-    open: bool,
+    is_open: bool,
     /// On the boot clock.
     deadline: Duration,
+    /// How long before the deadline the command gets SIGTERM, and SIGKILL.
     grace: Duration,
     margin: Duration,
     /// The reason if the lock was lost. It never changes back (H7).
@@ -227,45 +240,23 @@ struct HeldLock {
     /// run.
     ends_with_command: bool,
     /// Notified when a child exits, including adopted ones.
-    children: Ends,
+    child_exits: Listener,
 }
 
 impl HeldLock {
-    fn new(
-        agent: Agent,
-        granted: v1::Granted,
-        events: Streaming<v1::LockEvent>,
-        ends_with_command: bool,
-    ) -> anyhow::Result<Self> {
-        let lease = Duration::from_millis(granted.lease_ms);
-        let deadline = Duration::from_nanos(granted.deadline_ns);
-        let children = signal(SignalKind::child())?;
-        Ok(Self {
-            agent,
-            granted,
-            events,
-            open: true,
-            deadline,
-            grace: lease / GRACE,
-            margin: lease / MARGIN,
-            lost: None,
-            ends_with_command,
-            children,
-        })
-    }
-
-    /// Releases the lock. The next command on this machine finds it free. Returns the reason if the agent has not
-    /// confirmed that, and so may not have recorded the exit code of the job.
+    /// Releases the lock, so that the next command on this machine finds it free. Returns the
+    /// reason if the agent has not confirmed that, and so may not have recorded the job's exit
+    /// code.
     async fn release(&mut self, front: &Front, exit_code: Option<u8>) -> Option<String> {
-        // From now on, typed signals are meant for the front only.
-        front.dismiss();
+        // From now on, signals from the terminal are meant for the front only.
+        front.confirm_release();
         // If the agent does not confirm the release, closing the connection has the same effect.
         let request =
             v1::UnlockRequest { ticket: self.granted.ticket, exit_code: exit_code.map(u32::from) };
-        let limit = if exit_code.is_some() { RECORD } else { RELEASE };
+        let limit = if exit_code.is_some() { RECORD_TIMEOUT } else { RELEASE_TIMEOUT };
         let answer = timeout(limit, self.agent.calls.unlock(request)).await;
-        // The front and remaining processes of the command have copies of the socket, so dropping it
-        // would not close the connection.
+        // The front and the command's descendants share the socket, so dropping it would not close
+        // the connection.
         let _ = self.agent.socket.shutdown(Shutdown::Both);
         match answer {
             Ok(answer) => answer.err().map(|status| self.agent.explain(&status).to_string()),
@@ -275,11 +266,11 @@ impl HeldLock {
 
     /// Waits for the command to exit. If the lock is lost, ends the command with all of its
     /// descendants.
-    async fn guard(
+    async fn supervise(
         &mut self,
         child: &mut Child,
         front: &mut Front,
-        voice: Voice,
+        reporter: Reporter,
     ) -> anyhow::Result<ExitStatus> {
         // The command stays in the group of the front. If its parent were in the same session, a
         // stopped command would stay stopped after its terminal was closed. (`setsid` cannot fail
@@ -287,73 +278,75 @@ impl HeldLock {
         let group = guarded::own_group();
         let _ = setsid();
         let mut ended: Option<ExitStatus> = None;
-        // The time until which an exit is requested, and the time at which all processes were asked
-        // to exit.
-        let (mut wished, mut asked, mut explained) = (None::<Instant>, None::<Instant>, false);
+        // Until when an exit counts as requested by a signal, and when all processes got SIGTERM.
+        let (mut stop_until, mut term_sent, mut explained) =
+            (None::<Instant>, None::<Instant>, false);
         loop {
-            if guarded::is_foreign() && !std::mem::replace(&mut explained, true) {
-                voice.complain(FOREIGN);
+            if guarded::has_foreign_process() && !std::mem::replace(&mut explained, true) {
+                reporter.error(CANNOT_STOP);
             }
             if let Some(status) = ended
                 && (self.lost.is_none() && self.ends_with_command || guarded::is_childless())
             {
                 return Ok(status);
             }
-            let is_wished = || wished.is_some_and(|until| Instant::now() < until);
-            let left = self.look().await;
+            let is_stopping = || stop_until.is_some_and(|until| Instant::now() < until);
+            let left = self.check_deadline().await;
             if left <= self.margin {
                 // Listing the descendants takes a moment.
                 guarded::signal_one(child, Signal::KILL);
                 signal_all(child, Signal::KILL);
-            } else if asked.is_none() && (self.lost.is_some() || ended.is_some() && is_wished()) {
-                asked = Some(Instant::now());
+            } else if term_sent.is_none()
+                && (self.lost.is_some() || ended.is_some() && is_stopping())
+            {
+                term_sent = Some(Instant::now());
                 signal_all(child, Signal::TERM);
-                // A stopped process must continue to exit in order.
+                // A stopped process must continue to handle SIGTERM.
                 signal_all(child, Signal::CONT);
             }
             let pause = match &self.lost {
-                None => left.saturating_sub(self.grace).clamp(Duration::from_millis(1), LOOK),
-                Some(_) if guarded::is_foreign() => LOOK,
-                Some(_) => left.saturating_sub(self.margin).clamp(TIDY, LOOK),
+                None => left.saturating_sub(self.grace).clamp(Duration::from_millis(1), boot::POLL),
+                Some(_) if guarded::has_foreign_process() => boot::POLL,
+                Some(_) => left.saturating_sub(self.margin).clamp(SCAN_INTERVAL, boot::POLL),
             };
             tokio::select! {
                 biased;
                 status = child.wait(), if ended.is_none() => {
                     if ended.insert(status?).signal() == Some(Signal::INT.as_raw()) {
-                        wished = wished.max(wish(Signal::INT)); // However long it has cleaned up.
+                        stop_until = stop_until.max(stop_request_end(Signal::INT)); // Its cleanup may have been slow.
                     }
                 }
-                event = self.events.message(), if self.open => self.on_event(event),
-                word = front.next() => match word {
-                    Word::Signal { signal, typed } => {
-                        let wish = wish(signal);
-                        wished = wished.max(wish);
+                event = self.events.message(), if self.is_open => self.on_event(event),
+                event = front.next() => match event {
+                    FrontEvent::Signal { signal, from_terminal } => {
+                        let until = stop_request_end(signal);
+                        stop_until = stop_until.max(until);
                         if ended.is_none() || self.lost.is_some() {
-                            if !typed {
+                            if !from_terminal {
                                 forward(signal, child, group);
                             }
-                        } else if wish.is_some() && asked.is_some_and(|since| since.elapsed() >= TWICE) {
+                        } else if until.is_some() && term_sent.is_some_and(|since| since.elapsed() >= REPEAT_DELAY) {
                             signal_all(child, Signal::KILL);
                         }
                     }
-                    Word::Ready => {}
-                    Word::Gone => self.give_up(),
+                    FrontEvent::Ready => {}
+                    FrontEvent::Gone => self.on_front_killed(),
                 },
-                _ = self.children.recv() => guarded::bury(child),
+                _ = self.child_exits.recv() => guarded::reap_orphans(child),
                 () = sleep(pause) => {}
             }
         }
     }
 
     /// The front was killed, so the command must end at once.
-    fn give_up(&mut self) {
+    fn on_front_killed(&mut self) {
         self.deadline = Duration::ZERO;
         self.lost.get_or_insert("`roundelay lock` was killed".into());
     }
 
     /// Checks the clock and returns the remaining time. The lock counts as lost when only the grace
     /// period remains.
-    async fn look(&mut self) -> Duration {
+    async fn check_deadline(&mut self) -> Duration {
         if boot::now() + self.grace >= self.deadline && self.lost.is_none() {
             self.catch_up().await;
         }
@@ -369,7 +362,7 @@ impl HeldLock {
         const TURNS: u32 = 8;
         for _ in 0..TURNS {
             yield_now().await;
-            while self.open
+            while self.is_open
                 && let Some(event) = self.events.message().now_or_never()
             {
                 self.on_event(event);
@@ -390,28 +383,28 @@ impl HeldLock {
             }
             Ok(Some(Kind::Waiting(_) | Kind::Granted(_) | Kind::Due(_) | Kind::Skipped(_))) => {}
             Ok(None) | Err(_) => {
-                self.open = false;
+                self.is_open = false;
                 self.lost.get_or_insert("the agent has stopped".into());
             }
         }
     }
 }
 
-/// How long this signal counts as the reason if the command exits. Many programs continue after
-/// Ctrl-C, and a later exit has another reason.
-fn wish(signal: Signal) -> Option<Instant> {
-    let holds = match signal {
+/// Until when an exit of the command counts as caused by this signal, so that its descendants are
+/// stopped, too. Many programs continue after Ctrl-C, and exit later for another reason.
+fn stop_request_end(signal: Signal) -> Option<Instant> {
+    let duration = match signal {
         Signal::USR1 | Signal::USR2 => return None,
-        Signal::INT => TWICE,
+        Signal::INT => REPEAT_DELAY,
         _ => FOREVER,
     };
-    Some(Instant::now() + holds)
+    Some(Instant::now() + duration)
 }
 
 /// Forwards a signal. A signal that requests an exit goes to all descendants, because nothing
 /// should remain.
 fn forward(signal: Signal, child: &Child, group: i32) {
-    if [Signal::USR1, Signal::USR2].contains(&signal) {
+    if USER_SIGNALS.contains(&signal) {
         guarded::signal_one(child, signal);
     } else {
         guarded::signal_group(child, group, signal);

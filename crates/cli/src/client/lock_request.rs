@@ -1,6 +1,9 @@
 //! Requests the lock of `roundelay lock`, and explains waits and refusals.
 
-use super::{Agent, PATIENCE, patiently, soon, voice::Voice};
+use super::{
+    calls::{CHECK_DELAY, long_call, soon, status},
+    reporter::Reporter,
+};
 use crate::{
     api::{
         OUTCOME,
@@ -12,6 +15,7 @@ use crate::{
     log,
 };
 use roundelay::jobs::{JobError, longest_wait};
+use roundelay_agent::connection::Agent;
 use std::{
     env,
     io::{self, Write as _},
@@ -21,18 +25,17 @@ use tokio::time::sleep;
 use tonic::{Code, Status, Streaming};
 
 /// The command receives SIGTERM this fraction of a lease before SIGKILL.
-pub(super) const GRACE: u32 = 5;
-/// A waiting command survives an absence of the agent of this length, such as a restart.
-const AWAY: Duration = Duration::from_secs(30);
-/// The interval between attempts to reach the agent again.
-const AGAIN: Duration = Duration::from_millis(250);
+pub(super) const GRACE_DIVISOR: u32 = 5;
+/// A waiting command survives an absence of the agent of up to this length.
+const AGENT_RESTART_MAX: Duration = Duration::from_secs(30);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// The environment variable that tells the command which lock it runs under.
 pub(super) const LOCK: &str = "ROUNDELAY_LOCK";
-/// The same for nested commands: all their locks, one per line.
+/// The environment variable with the locks of all enclosing commands, one per line.
 pub(super) const LOCKS: &str = "ROUNDELAY_LOCKS";
-/// Printed if such a command requests the same lock again.
-const OWN: &str = "the command that started this one holds the same lock";
+/// Printed if a nested command requests the same lock again.
+const SELF_DEADLOCK: &str = "the command that started this one holds the same lock";
 
 /// The agent refuses the lock.
 #[derive(Debug, thiserror::Error)]
@@ -44,10 +47,10 @@ pub(super) struct Refused(String);
 #[error("the job is not due")]
 pub(super) struct Skipped(pub(super) v1::Run);
 
-/// The agent does not know who holds the lock, or has exited. Both may soon change.
+/// A temporary failure: the agent does not know who holds the lock, or has exited.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-struct Away(String);
+struct Unavailable(String);
 
 /// A lock that an agent has just granted.
 pub(super) struct Grant {
@@ -56,10 +59,10 @@ pub(super) struct Grant {
     pub(super) events: Streaming<v1::LockEvent>,
 }
 
-/// The request of one call of `roundelay lock`. It keeps its time when it is repeated.
+/// The request of one `roundelay lock`. Retries keep its start time.
 pub(super) struct Request<'a> {
     args: &'a Lock,
-    voice: Voice,
+    reporter: Reporter,
     /// The time of the call, on the boot clock and in milliseconds since 1970.
     called: Duration,
     called_ms: u64,
@@ -68,62 +71,62 @@ pub(super) struct Request<'a> {
 }
 
 impl<'a> Request<'a> {
-    pub(super) fn new(args: &'a Lock, voice: Voice) -> Result<Self, Usage> {
+    pub(super) fn new(args: &'a Lock, reporter: Reporter) -> Result<Self, Usage> {
         if args.every.is_some() && (args.try_only || args.timeout == Some(Duration::ZERO)) {
             let text = "--every cannot be used with --try or --timeout 0: a job waits, so that it can take over \
                         if the run before it fails";
             return Err(Usage(text.into()));
         }
-        let limits =
-            [args.try_only.then_some(Duration::ZERO), args.timeout, args.every.map(longest_wait)];
+        let try_limit = args.try_only.then_some(Duration::ZERO);
+        let limit =
+            [try_limit, args.timeout, args.every.map(longest_wait)].into_iter().flatten().min();
         let called_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
-        Ok(Self {
-            args,
-            voice,
-            called: boot::now(),
-            called_ms,
-            limit: limits.into_iter().flatten().min(),
-        })
+        Ok(Self { args, reporter, called: boot::now(), called_ms, limit })
     }
 
     pub(super) fn waited(&self) -> Duration {
         boot::now().saturating_sub(self.called)
     }
 
-    /// Requests the lock until the agent grants it. If the agent restarts meanwhile, the request is repeated.
+    /// Requests the lock until the agent grants it, also across a restart of the agent.
     pub(super) async fn until_granted(&self) -> anyhow::Result<(Agent, Grant)> {
-        let mut away: Option<Instant> = None;
+        let mut absent_since: Option<Instant> = None;
         loop {
             let asked = Instant::now();
             let requested = async {
                 let agent = local_agent(self.args).await?;
-                let tell = async |reason| self.explain_wait(&agent, reason).await;
-                let grant = patiently(&agent, self.once(&agent), tell).await??;
+                let on_delay = async |reason| self.explain_wait(&agent, reason).await;
+                let grant = long_call(&agent, self.attempt(&agent), on_delay).await??;
                 anyhow::Ok((agent, grant))
             };
             let error = match requested.await {
-                Err(error) if error.is::<Away>() || away.is_some() && error.is::<NoAgent>() => {
+                Err(error)
+                    if error.is::<Unavailable>()
+                        || absent_since.is_some() && error.is::<NoAgent>() =>
+                {
                     error
                 }
                 answered => return answered,
             };
-            // The agent was back and has accepted the request.
-            away = away.filter(|_| error.is::<NoAgent>() || asked.elapsed() < PATIENCE);
-            if self.wait_ms() == Some(0) || away.is_some_and(|since| since.elapsed() >= AWAY) {
-                return Err(
-                    NoAgent(self.failure(&format!("{error}; the command was not run"))).into()
-                );
+            // The agent has accepted the request in between, so this is a new absence.
+            absent_since =
+                absent_since.filter(|_| error.is::<NoAgent>() || asked.elapsed() < CHECK_DELAY);
+            if self.wait_ms() == Some(0)
+                || absent_since.is_some_and(|since| since.elapsed() >= AGENT_RESTART_MAX)
+            {
+                let reason = format!("{error}; the command was not run");
+                return Err(NoAgent(self.failure(&reason)).into());
             }
-            if away.is_none() {
-                away = Some(Instant::now());
-                self.tell_waiting(&format!(": {error}; trying again when it is back"));
+            if absent_since.is_none() {
+                absent_since = Some(Instant::now());
+                self.print_waiting(&format!(": {error}; trying again when it is back"));
             }
-            sleep(AGAIN).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 
-    /// Requests the lock, and waits until the agent grants it.
-    async fn once(&self, agent: &Agent) -> anyhow::Result<Grant> {
+    /// Makes one `Lock` call, and waits for the grant.
+    async fn attempt(&self, agent: &Agent) -> anyhow::Result<Grant> {
         let failed = |status| self.explain(agent, &status);
         let mut calls = agent.calls.clone();
         let mut events = calls.lock(self.message()).await.map_err(failed)?.into_inner();
@@ -138,8 +141,8 @@ impl<'a> Request<'a> {
                 }
                 Some(Kind::Due(job)) => due = Some(job),
                 Some(Kind::Skipped(success)) => return Err(Skipped(success).into()),
-                // The command has not run yet. The agent may acquire the lock again when it reaches the others.
-                Some(Kind::Lost(lost)) => return Err(Away(lost.reason).into()),
+                // The command has not started, so the request can be repeated.
+                Some(Kind::Lost(lost)) => return Err(Unavailable(lost.reason).into()),
                 Some(Kind::Waiting(_)) | None => {}
             }
             let Some(granted) = granted.take_if(|granted| leaves_time_for_work(granted)) else {
@@ -180,8 +183,8 @@ impl<'a> Request<'a> {
         self.limit.map(|limit| limit.saturating_sub(self.waited()).as_millis() as u64)
     }
 
-    /// Whether this runs under the lock that it requests. With `--shared` or permits, that can succeed.
-    fn is_own(&self) -> bool {
+    /// Whether an enclosing command holds this lock exclusively. Shared locks and permits can nest.
+    fn is_reentrant(&self) -> bool {
         let Lock { name, shared, permits, .. } = self.args;
         let lists_it = |variable| {
             env::var(variable).is_ok_and(|outer| outer.lines().any(|it| it == name.as_str()))
@@ -194,10 +197,10 @@ impl<'a> Request<'a> {
         match (status.metadata().get(OUTCOME), status.code()) {
             // Waiting would not help.
             (Some(_), Code::FailedPrecondition) => Usage(self.failure(reason)).into(),
-            // Perhaps nobody holds the lock, so the caller must not conclude that the work is done elsewhere.
-            (Some(_), Code::Unavailable) => Away(reason.into()).into(),
-            (Some(_), Code::DeadlineExceeded) if self.is_own() => {
-                Refused(format!("{OWN}; lock only once")).into()
+            // The lock may be free, so the caller must not assume that the work runs elsewhere.
+            (Some(_), Code::Unavailable) => Unavailable(reason.into()).into(),
+            (Some(_), Code::DeadlineExceeded) if self.is_reentrant() => {
+                Refused(format!("{SELF_DEADLOCK}; lock only once")).into()
             }
             (Some(_), _) => Refused(reason.into()).into(),
             (None, Code::Unimplemented) => agent.explain(status),
@@ -209,33 +212,29 @@ impl<'a> Request<'a> {
     async fn too_old(&self, agent: &Agent) -> anyhow::Error {
         let v1::StatusResponse { node, through, .. } = status(agent).await.unwrap_or_default();
         let name = if through.is_empty() { node } else { format!("{node} or {through}") };
-        Usage(
-            self.failure(&format!(
-                "{name} runs a version that cannot remember jobs; upgrade it first"
-            )),
-        )
-        .into()
+        let reason = format!("{name} runs a version that cannot remember jobs; upgrade it first");
+        Usage(self.failure(&reason)).into()
     }
 
     fn failure(&self, reason: &str) -> String {
         format!("cannot acquire the lock {}: {reason}", self.args.name)
     }
 
-    /// Says why the lock does not come, if a user watches or if something is wrong.
-    async fn explain_wait(&self, agent: &Agent, hindrance: Option<&str>) {
-        if let Some(reason) = hindrance {
-            self.tell_waiting(&format!(": {reason}"));
-        } else if self.is_own() {
-            self.tell_waiting(&format!(": {OWN}, so this may wait forever; lock only once"));
+    /// Explains the wait at a terminal, or if something is wrong.
+    async fn explain_wait(&self, agent: &Agent, delay_reason: Option<&str>) {
+        if let Some(reason) = delay_reason {
+            self.print_waiting(&format!(": {reason}"));
+        } else if self.is_reentrant() {
+            self.print_waiting(&format!(
+                ": {SELF_DEADLOCK}, so this may wait forever; lock only once"
+            ));
         } else if env::var_os(LOCK).is_none()
             && status(agent).await.is_ok_and(|it| it.draining.is_some())
         {
-            self.tell_waiting(": the agent is draining; trying again after its restart");
-        } else if self.voice.format == Format::Human && self.voice.is_watched {
-            let holders = self.holders(agent).await;
-            self.tell_waiting(
-                &holders.map_or_else(|| "…".into(), |holders| format!(": {holders}")),
-            );
+            self.print_waiting(": the agent is draining; trying again after its restart");
+        } else if self.reporter.format == Format::Human && self.reporter.is_terminal {
+            let holders = self.holders(agent).await.map(|holders| format!(": {holders}"));
+            self.print_waiting(holders.as_deref().unwrap_or("…"));
         }
     }
 
@@ -248,17 +247,17 @@ impl<'a> Request<'a> {
         holders.describe()
     }
 
-    fn tell_waiting(&self, details: &str) {
+    fn print_waiting(&self, details: &str) {
         let text = format!("waiting for the lock {}{details}", self.args.name);
-        match self.voice.format {
-            Format::Json => self.voice.complain(&text),
+        match self.reporter.format {
+            Format::Json => self.reporter.error(&text),
             Format::Human => drop(writeln!(io::stderr(), "{}", log::note(&text))),
         }
     }
 }
 
 fn stopped(agent: &Agent) -> anyhow::Error {
-    Away(format!("the agent at {} has stopped", agent.address)).into()
+    Unavailable(format!("the agent at {} has stopped", agent.address)).into()
 }
 
 /// Connects to the agent. It has to be on this machine, because deadlines refer to its clock.
@@ -269,7 +268,7 @@ async fn local_agent(args: &Lock) -> anyhow::Result<Agent> {
                     --agent";
         return Err(Usage(text.into()).into());
     }
-    if !has_clock_of_this_machine(&agent).await? {
+    if !shares_boot_clock(&agent).await? {
         let text = "the agent runs on another machine or has its own clock (a tunnel or a virtual machine?), but \
                     `roundelay lock` needs an agent on the machine where the command runs; start one here";
         return Err(Usage(text.into()).into());
@@ -277,22 +276,16 @@ async fn local_agent(args: &Lock) -> anyhow::Result<Agent> {
     Ok(agent)
 }
 
-/// Whether enough of the lease remains to start CMD. An agent that was just cut off grants locks
-/// until its lease expires, but cannot renew them.
+/// Whether enough of the lease remains to start the command. An agent that was just cut off grants
+/// locks until its lease expires, but cannot renew them.
 fn leaves_time_for_work(granted: &v1::Granted) -> bool {
     let left = Duration::from_nanos(granted.deadline_ns).saturating_sub(boot::now());
-    left > Duration::from_millis(granted.lease_ms) / GRACE
+    left > Duration::from_millis(granted.lease_ms) / GRACE_DIVISOR
 }
 
 /// Whether the deadlines of this agent refer to the boot clock of this machine.
-async fn has_clock_of_this_machine(agent: &Agent) -> anyhow::Result<bool> {
+async fn shares_boot_clock(agent: &Agent) -> anyhow::Result<bool> {
     let asked = boot::now();
     let read = Duration::from_nanos(status(agent).await?.clock_ns);
     Ok(read.is_zero() || (asked..=boot::now()).contains(&read))
-}
-
-async fn status(agent: &Agent) -> anyhow::Result<v1::StatusResponse> {
-    let mut calls = agent.calls.clone();
-    let status = soon(agent, calls.status(v1::StatusRequest {})).await?;
-    Ok(status.map_err(|status| agent.explain(&status))?.into_inner())
 }

@@ -1,7 +1,7 @@
 //! `roundelay publish` and `roundelay send`.
 
 use super::{
-    Agent, patiently,
+    calls::{ANSWER_TIMEOUT, long_call, with_agent},
     texts::{Lines, read_file},
 };
 use crate::{
@@ -10,36 +10,44 @@ use crate::{
     failure::{NoAgent, TimedOut, Usage},
     output::{Output, Reach, Report},
 };
+use anyhow::Context as _;
 use bytes::Bytes;
 use futures_util::{
     FutureExt as _, StreamExt as _, TryStreamExt as _,
     stream::{self, BoxStream},
 };
 use roundelay::{Limits, Topic};
-use std::pin::pin;
+use roundelay_agent::connection::Agent;
+use std::{pin::pin, process::ExitCode, time::Duration};
 use tokio::sync::{mpsc, watch};
 use tonic::{Code, Status};
 
-/// The most lines that are under way, beside one batch.
+/// The most unanswered lines, not counting the last batch.
 const WINDOW: u64 = 4096;
-/// The limits of a batch.
-const BATCH: usize = 1024;
+const BATCH_LINES: usize = 1024;
 const BATCH_BYTES: usize = 64 << 10;
 
 /// The sequence numbers or positions of the messages in a stream.
 type Answers = BoxStream<'static, Result<Vec<u64>, Status>>;
 
-pub(super) async fn publish(agent: &Agent, output: &Output, args: Publish) -> anyhow::Result<()> {
-    let Publish { topic, say, wait } = args;
+pub(super) async fn publish(Publish { topic, say, wait }: Publish) -> anyhow::Result<ExitCode> {
     let within_ms = say.call.timeout.map(|limit| limit.as_millis() as u64);
     let audience = wait.map(|nodes| v1::Audience { nodes, within_ms });
-    let sender = Sender { agent, output, topic: Some(topic), audience };
-    sender.run(say, Limits::default().rumor_bytes_max).await
+    // With `--wait`, the agent enforces the time limit, and then reports the coverage.
+    let margin = if wait.is_some() { ANSWER_TIMEOUT } else { Duration::ZERO };
+    with_agent(&say.call.ask, say.call.timeout.map(|it| it + margin), async |agent, output| {
+        let sender = Sender { agent, output, topic: Some(topic), audience };
+        sender.run(&say, Limits::default().rumor_bytes_max).await
+    })
+    .await
 }
 
-pub(super) async fn send(agent: &Agent, output: &Output, say: Say) -> anyhow::Result<()> {
-    let sender = Sender { agent, output, topic: None, audience: None };
-    sender.run(say, Limits::default().message_bytes_max).await
+pub(super) async fn send(say: Say) -> anyhow::Result<ExitCode> {
+    with_agent(&say.call.ask, say.call.timeout, async |agent, output| {
+        let sender = Sender { agent, output, topic: None, audience: None };
+        sender.run(&say, Limits::default().message_bytes_max).await
+    })
+    .await
 }
 
 struct Sender<'a> {
@@ -50,7 +58,7 @@ struct Sender<'a> {
     audience: Option<v1::Audience>,
 }
 
-/// The lines of a stream so far.
+/// Counts the lines of a stream.
 #[derive(Clone, Copy, Default)]
 struct Progress {
     sent: u64,
@@ -59,8 +67,8 @@ struct Progress {
 }
 
 impl Sender<'_> {
-    async fn run(&self, say: Say, bytes_max: usize) -> anyhow::Result<()> {
-        let ended = match (say.text, say.file) {
+    async fn run(&self, say: &Say, bytes_max: usize) -> anyhow::Result<()> {
+        let ended = match (say.text.clone(), say.file.clone()) {
             (Some(text), _) => self.send_one(text.into()).await,
             (None, Some(path)) => self.send_one(read_file(path, bytes_max).await?).await,
             (None, None) => self.send_lines(Lines::start(self.output).await).await,
@@ -91,9 +99,7 @@ impl Sender<'_> {
         let (batches, queue) = mpsc::channel(1);
         let Some(answers) = self.answer(self.open(queue)).await? else {
             while let Some(line) = lines.next().await? {
-                self.send_one(line)
-                    .await
-                    .map_err(|it| it.context(format!("line {}", lines.read)))?;
+                self.send_one(line).await.with_context(|| format!("line {}", lines.read))?;
             }
             return Ok(());
         };
@@ -109,7 +115,7 @@ impl Sender<'_> {
         }
     }
 
-    /// Opens a stream. None if each line needs a call: to wait for its audience, or because the agent is older.
+    /// Opens a stream. None if each line needs its own call, for `--wait` or for an older agent.
     async fn open(&self, mut queue: mpsc::Receiver<Vec<Bytes>>) -> Result<Option<Answers>, Status> {
         let mut calls = self.agent.calls.clone();
         let batches = stream::poll_fn(move |cx| queue.poll_recv(cx));
@@ -148,11 +154,8 @@ impl Sender<'_> {
                 answers.next().map(|it| it.unwrap_or_else(|| Err(Status::aborted("no answer"))));
             let numbers = self.answer(next).await.map_err(|error| {
                 let (first, last) = (now.answered + 1, progress.borrow().sent);
-                error.context(if first == last {
-                    format!("line {first}")
-                } else {
-                    format!("lines {first} to {last}")
-                })
+                let many = || format!("lines {first} to {last}");
+                error.context(if first == last { format!("line {first}") } else { many() })
             })?;
             progress.send_modify(|it| it.answered += numbers.len() as u64);
             let report = |number| match self.topic {
@@ -165,19 +168,19 @@ impl Sender<'_> {
 
     /// Waits for an answer that may take long, and explains the delay of an ordered message.
     async fn answer<T>(&self, call: impl Future<Output = Result<T, Status>>) -> anyhow::Result<T> {
-        let tell = async |reason: Option<&str>| {
+        let on_delay = async |reason: Option<&str>| {
             if let Some(reason) = reason.filter(|_| self.topic.is_none()) {
                 self.output.error(format!("the message is waiting: {reason}")).await;
             }
         };
-        let answer = patiently(self.agent, call, tell).await.map_err(|silent| {
+        let answer = long_call(self.agent, call, on_delay).await.map_err(|silent| {
             NoAgent(format!("{silent}; it may still deliver the message when it continues"))
         });
         answer?.map_err(|status| self.agent.explain(&status))
     }
 }
 
-/// Passes the lines to the call. A batch has the lines that are available, so none waits for later ones.
+/// Passes the lines to the call in batches. No line waits for later ones.
 async fn feed(
     lines: &mut Lines,
     batches: mpsc::Sender<Vec<Bytes>>,
@@ -186,7 +189,7 @@ async fn feed(
     let mut changes = progress.subscribe();
     while let Some(first) = lines.next().await? {
         let (mut bytes, mut batch, mut ended) = (first.len(), vec![first], Ok(()));
-        while batch.len() < BATCH && bytes < BATCH_BYTES && ended.is_ok() {
+        while batch.len() < BATCH_LINES && bytes < BATCH_BYTES && ended.is_ok() {
             match lines.next().now_or_never() {
                 Some(Ok(Some(line))) => {
                     bytes += line.len();

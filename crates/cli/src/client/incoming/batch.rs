@@ -14,7 +14,7 @@ use bytes::Bytes;
 use roundelay::NodeId;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
-/// The most messages in a batch. A stopping command finishes its batch, and each saved file waits for the disk.
+/// The most messages in a batch. Saving a file is slow, and a stopping command finishes its batch.
 pub(super) fn batch_max(receive: &Receive) -> u32 {
     if receive.save.is_some() { 1 } else { 1024 }
 }
@@ -30,7 +30,7 @@ pub(super) struct Batch {
 pub(super) enum Item {
     Rumor(v1::Rumor),
     Message(v1::Message),
-    /// A node has come or gone.
+    /// The state of a node has changed.
     Member(MemberLine),
     /// Some messages are missing.
     Notice(Box<Report>),
@@ -79,14 +79,10 @@ impl Item {
     /// Identifies a message on all machines. It contains no text that the sender has chosen.
     pub(super) fn id(&self) -> Option<String> {
         match self {
-            Self::Rumor(rumor) => Some(match RumorId::of(rumor) {
-                Some(id) => id.to_string(),
-                None => format!(
-                    "{:016x}-{:010}",
-                    NodeId::from_name(&rumor.origin).raw(),
-                    rumor.sequence
-                ),
-            }),
+            Self::Rumor(rumor) if let Some(id) = RumorId::of(rumor) => Some(id.to_string()),
+            Self::Rumor(v1::Rumor { origin, sequence, .. }) => {
+                Some(format!("{:016x}-{sequence:010}", NodeId::from_name(origin).raw()))
+            }
             Self::Message(message) => Some(format!("{:010}", message.position)),
             Self::Member(_) | Self::Notice(_) => None,
         }

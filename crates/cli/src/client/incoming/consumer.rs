@@ -1,4 +1,4 @@
-//! Prints, saves or handles the items of a source. The saved position never passes an item that is not finished.
+//! Prints, saves or handles the items of a source. The saved position covers only finished items.
 
 use super::{
     batch::{Batch, Item, Position},
@@ -33,7 +33,7 @@ impl Consumer<'_> {
         while let Some(Batch { mut items, position }) = self.next().await {
             let wanted = items.iter().take_while(|item| self.admit(item)).count();
             let rest = items.split_off(wanted);
-            // The slow part comes first, so that a crash hardly ever falls between the output and the commit.
+            // Staging is slow and comes first, so that a crash before the commit is unlikely.
             let staged = self.stage(position.as_ref(), rest.iter())?;
             self.write(items).await?;
             if !self.output.is_written().await {

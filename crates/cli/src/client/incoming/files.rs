@@ -9,7 +9,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// Content that is on the disk, but does not have its name yet.
+/// A durable temporary file that is not renamed to its final path yet.
 #[derive(Debug)]
 pub(super) struct Staged {
     temporary: PathBuf,
@@ -58,7 +58,7 @@ pub(super) fn save(dir: &Path, name: &str, content: &[u8]) -> anyhow::Result<Pat
     Ok(path)
 }
 
-/// A file without a name that has this content. Unlike a pipe, it stays complete if this process is killed.
+/// An unlinked file with this content. Unlike a pipe, it stays complete if this process is killed.
 pub(super) fn anonymous(content: &[u8]) -> io::Result<File> {
     let mut file = create_anonymous()?;
     file.write_all(content)?;

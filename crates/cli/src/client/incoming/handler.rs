@@ -29,8 +29,8 @@ use tokio::{
 /// The time between SIGTERM and SIGKILL.
 const GRACE: Duration = Duration::from_secs(2);
 /// The pause before the first retry. It doubles up to the maximum.
-const PAUSE: Duration = Duration::from_secs(1);
-const PAUSE_MAX: Duration = Duration::from_mins(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+const RETRY_DELAY_MAX: Duration = Duration::from_mins(1);
 
 pub(super) struct Handler<'a> {
     program: &'a Path,
@@ -55,19 +55,17 @@ impl<'a> Handler<'a> {
             } else {
                 "name one, such as ./deploy.sh, and pass each of its arguments with --arg"
             };
-            let program = program.display();
-            return Err(Usage(format!(
-                "--exec: \"{program}\" is not an executable file; {remedy}"
-            )));
+            let text = format!("--exec: \"{}\" is not an executable file", program.display());
+            return Err(Usage(format!("{text}; {remedy}")));
         }
         Ok(Some(Self { program, args, output, stop, failures: Cell::new(0) }))
     }
 
-    /// Runs the program until it succeeds or has no retry left. Returns false if the command stops before that.
+    /// Runs the program until it succeeds or has no retries left. Returns false if stopped earlier.
     pub(super) async fn handle(&self, item: &Item) -> anyhow::Result<bool> {
-        let (mut attempt, mut pause) = (1, PAUSE);
+        let (mut attempt, mut pause) = (1, RETRY_DELAY);
         loop {
-            let begun = Instant::now();
+            let started = Instant::now();
             let (status, timed_out) = self.run(item, attempt).await?;
             let (ok, is_stopping) = (status.success() && !timed_out, self.stop.is_requested());
             let retries = !ok && !is_stopping && attempt <= self.args.retries.into();
@@ -79,16 +77,15 @@ impl<'a> Handler<'a> {
                 code: status.code(),
                 signal: status.signal(),
                 timed_out,
-                took_ms: begun.elapsed().as_millis() as u64,
+                took_ms: started.elapsed().as_millis() as u64,
                 retry_ms: retries.then_some(pause.as_millis() as u64),
                 subject: subject(item),
             };
             self.output.report_aside(Report::Handled(handled)).await;
             if !ok && !retries && !is_stopping {
                 self.failures.update(|count| count + 1);
-                self.output
-                    .aside(format!("{}: skipped, because no --retries are left", subject(item)))
-                    .await;
+                let text = format!("{}: skipped, because no --retries are left", subject(item));
+                self.output.aside(text).await;
             }
             if !retries {
                 return Ok(ok || !is_stopping);
@@ -96,7 +93,7 @@ impl<'a> Handler<'a> {
             if timeout(pause, self.stop.requested()).await.is_ok() {
                 return Ok(false);
             }
-            (attempt, pause) = (attempt + 1, PAUSE_MAX.min(2 * pause));
+            (attempt, pause) = (attempt + 1, RETRY_DELAY_MAX.min(2 * pause));
         }
     }
 
@@ -117,7 +114,7 @@ impl<'a> Handler<'a> {
             let program = self.program.display();
             Usage(format!("cannot run {program}: {error}; check the file and its #! line"))
         })?;
-        let mut group = Group(child.id().and_then(|id| Pid::from_raw(id.cast_signed())));
+        let mut group = ProcessGroup(child.id().and_then(|id| Pid::from_raw(id.cast_signed())));
         tokio::select! {
             status = child.wait() => {
                 // Services that the program has started keep running.
@@ -130,9 +127,9 @@ impl<'a> Handler<'a> {
 }
 
 /// The process group of a running handler. Dropping it kills the processes.
-struct Group(Option<Pid>);
+struct ProcessGroup(Option<Pid>);
 
-impl Group {
+impl ProcessGroup {
     async fn end(self, child: &mut Child) -> io::Result<ExitStatus> {
         self.signal(Signal::TERM);
         tokio::select! {
@@ -148,7 +145,7 @@ impl Group {
     }
 }
 
-impl Drop for Group {
+impl Drop for ProcessGroup {
     fn drop(&mut self) {
         self.signal(Signal::KILL);
     }
@@ -172,8 +169,8 @@ fn variables(item: &Item) -> Vec<(&'static str, String)> {
         Item::Message(message) => vec![("ROUNDELAY_POSITION", message.position.to_string())],
         Item::Member(member) => vec![
             ("ROUNDELAY_MEMBER", member.name.clone()),
-            ("ROUNDELAY_MEMBER_STATE", word(member.state)),
-            ("ROUNDELAY_MEMBER_ROLE", word(member.role)),
+            ("ROUNDELAY_MEMBER_STATE", json_name(member.state)),
+            ("ROUNDELAY_MEMBER_ROLE", json_name(member.role)),
             ("ROUNDELAY_MEMBER_ADDRESS", member.address.clone().unwrap_or_default()),
         ],
         Item::Notice(_) => Vec::new(),
@@ -189,12 +186,12 @@ fn subject(item: &Item) -> String {
     match item {
         Item::Rumor(it) => format!("message {} of {} on {}", it.sequence, it.origin, it.topic),
         Item::Message(it) => format!("message {} from {}", it.position, it.sender),
-        Item::Member(it) => format!("{} {}", it.name, word(it.state)),
+        Item::Member(it) => format!("{} {}", it.name, json_name(it.state)),
         Item::Notice(_) => String::new(),
     }
 }
 
 /// The word that JSON output uses for a state or a role.
-fn word(value: impl Serialize) -> String {
+fn json_name(value: impl Serialize) -> String {
     to_json(&value).trim_matches('"').to_owned()
 }

@@ -1,52 +1,50 @@
 //! A connection to the agent that survives its restart.
 
-use crate::{api::v1, args::agent::Whom, client::soon, failure::NoAgent, output::Output};
+use crate::{api::v1, args::agent::Whom, client::calls::soon, failure::NoAgent, output::Output};
 use roundelay_agent::connection::{Agent, is_unreachable};
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 use tonic::{Code, Status};
 
 /// How long a command without a name waits for its agent to return.
-const RESTART: Duration = Duration::from_secs(30);
-/// The pause between two attempts.
-pub(super) const AGAIN: Duration = Duration::from_millis(200);
+const AGENT_RESTART_MAX: Duration = Duration::from_secs(30);
+pub(super) const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 pub(super) struct Link {
     pub(super) agent: Agent,
     whom: Whom,
     output: Output,
-    /// Whether the command waits for the agent indefinitely.
-    is_patient: bool,
+    waits_forever: bool,
     lost_at: Option<Instant>,
     /// Whether the next error ends the command.
     pub(super) is_final: bool,
 }
 
 impl Link {
-    /// Connects to the agent. A patient command may start before it, as services do when a machine boots.
+    /// Connects to the agent. With `waits_forever`, the command may start before the agent does.
     pub(super) async fn open(
         whom: &Whom,
-        is_patient: bool,
+        waits_forever: bool,
         output: &Output,
     ) -> anyhow::Result<Self> {
         let mut lost_at = None;
         let agent = loop {
             match Agent::reach(whom).await {
-                Err(error) if is_patient && error.is::<NoAgent>() => {
+                Err(error) if waits_forever && error.is::<NoAgent>() => {
                     if lost_at.replace(Instant::now()).is_none() {
                         output.aside(format!("waiting: {error}")).await;
                     }
-                    sleep(AGAIN).await;
+                    sleep(RETRY_DELAY).await;
                 }
                 reached => break reached?,
             }
         };
         let (whom, output) = (whom.clone(), output.clone());
-        Ok(Self { agent, whom, output, is_patient, lost_at, is_final: false })
+        Ok(Self { agent, whom, output, waits_forever, lost_at, is_final: false })
     }
 
     /// Runs `work`, and runs it again on a new connection whenever it loses the agent.
-    pub(super) async fn persist<T>(
+    pub(super) async fn with_reconnect<T>(
         &mut self,
         mut work: impl AsyncFnMut(&mut Self) -> anyhow::Result<T>,
     ) -> anyhow::Result<T> {
@@ -60,7 +58,7 @@ impl Link {
         }
     }
 
-    /// Notes that the agent works.
+    /// Reports the end of an outage, after a call has succeeded.
     pub(super) async fn confirm(&mut self) {
         if self.lost_at.take().is_some() {
             self.output.aside(format!("connected to the agent at {}", self.agent.address)).await;
@@ -73,21 +71,22 @@ impl Link {
         Ok(self.check(answer)?.into_inner())
     }
 
-    /// Explains the error of a call.
+    /// Converts the error of a call, and decides whether reconnecting makes sense.
     pub(super) fn check<T>(&mut self, answer: Result<T, Status>) -> anyhow::Result<T> {
         answer.map_err(|status| {
             // The pings have already waited for a machine that is unreachable.
-            self.is_final |=
-                status.code() == Code::Unimplemented || !self.is_patient && is_unreachable(&status);
+            self.is_final |= status.code() == Code::Unimplemented
+                || !self.waits_forever && is_unreachable(&status);
             self.agent.explain(&status)
         })
     }
 
     /// The next item of a stream that should not end.
-    pub(super) fn expect<T>(&mut self, next: Result<Option<T>, Status>) -> anyhow::Result<T> {
-        let next = self.check(next)?;
-        Ok(next
-            .ok_or_else(|| NoAgent(format!("the agent at {} has stopped", self.agent.address)))?)
+    pub(super) fn stream_item<T>(&mut self, next: Result<Option<T>, Status>) -> anyhow::Result<T> {
+        let Some(item) = self.check(next)? else {
+            anyhow::bail!(NoAgent(format!("the agent at {} has stopped", self.agent.address)));
+        };
+        Ok(item)
     }
 
     async fn reconnect(&mut self, cause: anyhow::Error) -> anyhow::Result<()> {
@@ -96,8 +95,8 @@ impl Link {
             self.output.aside(format!("lost the agent at {address}; waiting for it")).await;
         }
         let lost_at = *self.lost_at.get_or_insert_with(Instant::now);
-        while self.is_patient || lost_at.elapsed() < RESTART {
-            sleep(AGAIN).await;
+        while self.waits_forever || lost_at.elapsed() < AGENT_RESTART_MAX {
+            sleep(RETRY_DELAY).await;
             if let Ok(agent) = Agent::reach(&self.whom).await {
                 self.agent = agent;
                 return Ok(());

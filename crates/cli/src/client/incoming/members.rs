@@ -1,4 +1,4 @@
-//! Finds the nodes that come and go, by comparing member lists.
+//! Detects membership changes by comparing member lists.
 
 use super::{
     batch::{Batch, Item},
@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     api::{OUTCOME, v1},
-    client::{GLANCE, soon},
+    client::calls::{POLL, soon},
     output::{MemberLine, PeerState, Role},
 };
 use std::collections::BTreeMap;
@@ -18,22 +18,22 @@ type Known = BTreeMap<String, MemberLine>;
 
 pub(super) async fn read(mut link: Link, batches: mpsc::Sender<Batch>) -> anyhow::Result<()> {
     let mut known = Known::new();
-    link.persist(async |link| {
+    link.with_reconnect(async |link| {
         loop {
-            if let Some(members) = look(link).await? {
+            if let Some(members) = member_list(link).await? {
                 let items: Vec<_> = changes(&mut known, members).map(Item::Member).collect();
                 if !items.is_empty() {
                     batches.send(Batch { items, position: None }).await?;
                 }
             }
-            sleep(GLANCE).await;
+            sleep(POLL).await;
         }
     })
     .await
 }
 
-/// The member list. None while the agent is outside its group, and so knows little about the others.
-async fn look(link: &mut Link) -> anyhow::Result<Option<Vec<MemberLine>>> {
+/// The member list, or None while the agent is outside its group and knows little about others.
+async fn member_list(link: &mut Link) -> anyhow::Result<Option<Vec<MemberLine>>> {
     let mut calls = link.agent.calls.clone();
     let answer = soon(&link.agent, calls.members(v1::MembersRequest {})).await?;
     if let Err(error) = &answer

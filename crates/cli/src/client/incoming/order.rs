@@ -2,19 +2,19 @@
 
 use super::{
     batch::{Batch, Group, Item, Position, batch_max, delivered, reached},
-    link::{AGAIN, Link},
+    link::{Link, RETRY_DELAY},
 };
 use crate::{
     api::{
         FROM,
-        v1::{self, agent_client::AgentClient, delivery::Kind},
+        v1::{self, delivery::Kind},
     },
     args::client::Deliveries,
     failure::NoAgent,
 };
 use futures_util::FutureExt as _;
 use roundelay::core::view::EPOCH_VIEWS;
-use roundelay_agent::connection::Connection;
+use roundelay_agent::connection::Client;
 use std::pin::pin;
 use tokio::{sync::mpsc, time::sleep};
 use tonic::{Code, Status, Streaming};
@@ -36,11 +36,11 @@ pub(super) async fn read(
     link.is_final = args.once;
     let batch_max = batch_max(&args.receive) as usize;
     let mut reader = Reader { group, next, last: None, is_named, batch_max, batches };
-    link.persist(async |link| reader.read(link, args.once).await).await
+    link.with_reconnect(async |link| reader.read(link, args.once).await).await
 }
 
 struct Reader {
-    /// Both may be unknown until the agent is in a group.
+    /// The group and the next position may be unknown until the agent is in a group.
     group: Option<Group>,
     next: Option<u64>,
     /// The position at which `--once` ends.
@@ -55,7 +55,7 @@ impl Reader {
         if self.group.is_some() || self.is_named {
             // A position means nothing without its group.
             let status = link.check(joined(link.agent.calls.clone()).await)?;
-            self.enter(&status).await?;
+            self.note_group(&status).await?;
         }
         if once {
             self.last = Some(link.status().await?.position);
@@ -65,7 +65,7 @@ impl Reader {
         let (metadata, mut order, _) = link.check(answer)?.into_parts();
         let first = metadata.get(FROM).and_then(|first| first.to_str().ok()?.parse().ok());
         self.next = self.next.or(first.filter(|first| *first > 0));
-        // An agent of version 0.1 does not say where its stream begins, so the command ends with it.
+        // Version 0.1 does not report where its stream begins, so the command cannot resume.
         link.is_final |= first.is_none() && self.group.is_none();
         link.confirm().await;
         let mut joining = pin!(joined(link.agent.calls.clone()));
@@ -73,12 +73,12 @@ impl Reader {
             tokio::select! {
                 biased;
                 status = &mut joining, if self.group.is_none() && !link.is_final => {
-                    self.enter(&link.check(status)?).await?;
+                    self.note_group(&link.check(status)?).await?;
                 }
                 first = order.message() => {
                     let mut items = Vec::new();
-                    let ended = self.gather(first, &mut order, &mut items, link);
-                    self.pass(items).await?;
+                    let ended = self.read_batch(first, &mut order, &mut items, link);
+                    self.send_batch(items).await?;
                     ended?;
                 }
             }
@@ -86,8 +86,8 @@ impl Reader {
         Ok(())
     }
 
-    /// Learns the group of the agent. The positions of a new group start again, unless it was recovered from the old one.
-    async fn enter(&mut self, status: &v1::StatusResponse) -> anyhow::Result<()> {
+    /// Notes the agent's group. Positions restart in a new group, but not in a recovered one.
+    async fn note_group(&mut self, status: &v1::StatusResponse) -> anyhow::Result<()> {
         let now = Group { id: status.group, epoch: status.view / EPOCH_VIEWS };
         let mut items = Vec::new();
         if self.group.replace(now).is_some_and(|old| old.id != now.id && old.epoch >= now.epoch) {
@@ -97,11 +97,11 @@ impl Reader {
             self.next = Some(1);
         }
         self.next.get_or_insert(status.position + 1);
-        self.pass(items).await
+        self.send_batch(items).await
     }
 
     /// Collects the messages that have arrived.
-    fn gather(
+    fn read_batch(
         &mut self,
         first: Result<Option<v1::Delivery>, Status>,
         order: &mut Streaming<v1::Delivery>,
@@ -109,8 +109,8 @@ impl Reader {
         link: &mut Link,
     ) -> anyhow::Result<()> {
         let mut bytes = 0;
-        for next in [first].into_iter().chain(std::iter::from_fn(|| order.message().now_or_never()))
-        {
+        let ready = std::iter::from_fn(|| order.message().now_or_never());
+        for next in [first].into_iter().chain(ready) {
             if let Err(error) = &next
                 && error.code() == Code::Aborted
                 && self.is_named
@@ -119,7 +119,7 @@ impl Reader {
                 anyhow::bail!(NoAgent(error.message().into()));
             }
             // An event of a newer agent, which this version cannot interpret.
-            let Some(kind) = link.expect(next)?.kind else { continue };
+            let Some(kind) = link.stream_item(next)?.kind else { continue };
             self.next = Some(reached(&kind) + 1);
             let Kind::Message(message) = kind else {
                 items.push(Item::Notice(delivered(kind).into()));
@@ -134,7 +134,7 @@ impl Reader {
         Ok(())
     }
 
-    async fn pass(&self, items: Vec<Item>) -> anyhow::Result<()> {
+    async fn send_batch(&self, items: Vec<Item>) -> anyhow::Result<()> {
         let position =
             self.group.zip(self.next).map(|(group, next)| Position::Order { group, next });
         Ok(self.batches.send(Batch { items, position }).await?)
@@ -146,12 +146,12 @@ impl Reader {
 }
 
 /// Waits until the agent is in a group, and returns its status.
-async fn joined(mut calls: AgentClient<Connection>) -> Result<v1::StatusResponse, Status> {
+async fn joined(mut calls: Client) -> Result<v1::StatusResponse, Status> {
     loop {
         let status = calls.status(v1::StatusRequest {}).await?.into_inner();
         if status.view > 0 && status.group != 0 {
             return Ok(status);
         }
-        sleep(AGAIN).await;
+        sleep(RETRY_DELAY).await;
     }
 }

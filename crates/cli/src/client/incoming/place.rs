@@ -25,7 +25,7 @@ pub(super) struct Place {
 
 #[derive(Serialize, Deserialize)]
 struct Record {
-    /// The command and its topic. A cursor also passes the messages on other topics, so they would be lost.
+    /// The command and its topic. The cursor skips other topics, so it must not be used for them.
     subject: String,
     position: Position,
 }

@@ -41,7 +41,7 @@ pub(super) async fn read(
         fifo: args.fifo,
         batch: batch_max(&args.receive),
     };
-    link.persist(async |link| {
+    link.with_reconnect(async |link| {
         let answer = link.agent.calls.listen(request.clone()).await;
         if answer.as_ref().is_err_and(|error| error.code() == Code::Unimplemented) {
             return read_without_cursor(link, &request, args.receive.name.is_some(), &batches)
@@ -51,8 +51,9 @@ pub(super) async fn read(
         link.confirm().await;
         loop {
             let room = batches.reserve().await?;
-            let v1::ListenEvent { gaps, rumors, cursor } = link.expect(events.message().await)?;
-            let gaps = gaps.iter().map(|gap| gone(gap, args.fifo));
+            let v1::ListenEvent { gaps, rumors, cursor } =
+                link.stream_item(events.message().await)?;
+            let gaps = gaps.iter().map(|gap| gap_notice(gap, args.fifo));
             let items = gaps.chain(rumors.into_iter().map(Item::Rumor)).collect();
             room.send(Batch { items, position: Some(Position::Cursor(cursor.clone())) });
             request.start = Some(Start::Cursor(cursor));
@@ -61,7 +62,7 @@ pub(super) async fn read(
     .await
 }
 
-/// Reads from an agent of version 0.1. The command ends with it, because it would repeat messages after a restart.
+/// Reads from an agent of version 0.1. Reconnecting would repeat messages, so errors are final.
 async fn read_without_cursor(
     link: &mut Link,
     request: &v1::ListenRequest,
@@ -84,7 +85,7 @@ async fn read_without_cursor(
         link.agent.calls.subscribe(v1::SubscribeRequest { topic, fifo: request.fifo }).await;
     let mut rumors = link.check(answer)?.into_inner();
     loop {
-        let rumor = link.expect(rumors.message().await)?;
+        let rumor = link.stream_item(rumors.message().await)?;
         let mut items = Vec::new();
         if rumor.missed > 0 {
             let text = "messages are missing: they arrived too fast to print, or no node stores them any longer";
@@ -99,14 +100,11 @@ async fn read_without_cursor(
 
 fn topics(args: &Subscribe) -> Option<Topics> {
     let text = args.topic.as_ref()?.to_string();
-    Some(if text.contains('*') && !args.exact {
-        Topics::Pattern(text)
-    } else {
-        Topics::Topic(text)
-    })
+    let is_pattern = text.contains('*') && !args.exact;
+    Some(if is_pattern { Topics::Pattern(text) } else { Topics::Topic(text) })
 }
 
-fn gone(v1::Gap { origin, count }: &v1::Gap, is_fifo: bool) -> Item {
+fn gap_notice(v1::Gap { origin, count }: &v1::Gap, is_fifo: bool) -> Item {
     let what = match count {
         1 => "1 message is missing".to_owned(),
         _ => format!("up to {count} messages are missing"),

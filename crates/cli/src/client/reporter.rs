@@ -7,37 +7,35 @@ use crate::{
 };
 use std::io::{self, Write as _};
 
-/// Prints messages of this program. They go to stderr, because stdout belongs to CMD.
+/// Prints to stderr, because stdout belongs to the command. A closed stderr is ignored.
 #[derive(Clone, Copy)]
-pub(super) struct Voice {
+pub(super) struct Reporter {
     pub(super) format: Format,
-    /// Whether a user watches the output.
-    pub(super) is_watched: bool,
+    /// Whether stderr is a terminal.
+    pub(super) is_terminal: bool,
 }
 
-impl Voice {
-    /// Reports an event for programs. Users see the effects in the output of CMD.
+impl Reporter {
+    /// Prints an event only as JSON. People see its effect in the output of the command.
     pub(super) fn report(self, report: &Report) {
         if self.format == Format::Json {
-            // A closed stderr is ignored.
             let _ = writeln!(io::stderr(), "{}", to_json(report));
         }
     }
 
-    /// Reports an event for users, too.
-    pub(super) fn tell(self, report: &Report) {
+    /// Prints an event in either format.
+    pub(super) fn announce(self, report: &Report) {
         match self.format {
             Format::Json => self.report(report),
             Format::Human => drop(writeln!(io::stderr(), "{}", log::note(&describe(report)))),
         }
     }
 
-    pub(super) fn complain(self, text: &str) {
-        let _ = writeln!(io::stderr(), "{}", self.error(text));
+    pub(super) fn error(self, text: &str) {
+        let _ = writeln!(io::stderr(), "{}", self.format_error(text));
     }
 
-    /// Formats an error message.
-    pub(super) fn error(self, text: &str) -> String {
+    pub(super) fn format_error(self, text: &str) -> String {
         match self.format {
             Format::Json => to_json(&Report::Error { message: text.into() }),
             Format::Human => log::error(text),

@@ -1,0 +1,156 @@
+//! The commands that show or change the state of the group.
+
+use super::calls::{self, POLL, response, soon, with_agent};
+use crate::{
+    api::v1,
+    args::client::{Force, Forget, Jobs, Leave, Locks, Look},
+    output::{JobLine, LockLine, MemberLine, Report},
+    program::FORCED,
+};
+use anyhow::Context as _;
+use roundelay::LockName;
+use roundelay_agent::connection::Agent;
+use std::{collections::BTreeSet, process::ExitCode};
+use tokio::time::sleep;
+
+pub(super) async fn status(look: Look) -> anyhow::Result<ExitCode> {
+    show(&look, async |agent| Ok(Report::AgentStatus(calls::status(agent).await?.into()))).await
+}
+
+pub(super) async fn members(look: Look) -> anyhow::Result<ExitCode> {
+    show(&look, async |agent| {
+        let v1::MembersResponse { view, members } = calls::members(agent).await?;
+        Ok(Report::Members { view, members: members.into_iter().map(MemberLine::from).collect() })
+    })
+    .await
+}
+
+/// Shows one lock, or all of them, which it reads page by page.
+pub(super) async fn locks(Locks { name, look }: Locks) -> anyhow::Result<ExitCode> {
+    show(&look, async |agent| {
+        let (mut calls, lock) = (agent.calls.clone(), name.as_ref().map(LockName::to_string));
+        let (mut locks, mut silent) = (Vec::<LockLine>::new(), BTreeSet::new());
+        let draining = loop {
+            let after = Some(locks.last().map(|last| last.lock.clone()).unwrap_or_default());
+            let request = v1::LocksRequest { own: false, after, lock: lock.clone() };
+            let page = response(agent, soon(agent, calls.locks(request)).await?)?;
+            locks.extend(page.locks.into_iter().map(LockLine::from));
+            silent.extend(page.silent);
+            if !page.more {
+                break page.draining;
+            }
+        };
+        if let Some(lock) = lock {
+            locks.retain(|line| line.lock == lock);
+            if locks.is_empty() && silent.is_empty() {
+                // A lock that no member knows is free.
+                locks.push(v1::LockInfo { lock, ..Default::default() }.into());
+            }
+        }
+        Ok(Report::Locks { locks, silent: silent.into_iter().collect(), draining })
+    })
+    .await
+}
+
+pub(super) async fn jobs(Jobs { name, forget, look }: Jobs) -> anyhow::Result<ExitCode> {
+    let name = name.as_ref().map(LockName::as_str);
+    if let Some(name) = name.filter(|_| forget) {
+        return with_agent(&look.call.ask, look.call.timeout, async |agent, output| {
+            let request = v1::ForgetJobRequest { lock: name.into() };
+            let reply = agent.calls.clone().forget_job(request).await;
+            response(agent, reply).with_context(|| format!("cannot forget {name}"))?;
+            output.note(format!("{name} is forgotten; the next call runs it")).await;
+            Ok(())
+        })
+        .await;
+    }
+    show(&look, async |agent| {
+        let reply = soon(agent, agent.calls.clone().jobs(v1::JobsRequest {})).await?;
+        let mut jobs = response(agent, reply)?.jobs;
+        if let Some(name) = name {
+            jobs.retain(|job| job.lock == name);
+            let is_found = look.watch || !jobs.is_empty();
+            anyhow::ensure!(is_found, "there is no job {name}; `roundelay jobs` lists them");
+        }
+        Ok(Report::Jobs { jobs: jobs.into_iter().map(JobLine::from).collect() })
+    })
+    .await
+}
+
+pub(super) async fn leave(Leave { drain, call }: Leave) -> anyhow::Result<ExitCode> {
+    with_agent(&call.ask, call.timeout, async |agent, output| {
+        let mut calls = agent.calls.clone();
+        if let Some(limit) = drain {
+            let request = v1::DrainRequest { limit_ms: limit.as_millis() as u64 };
+            let mut changes = response(agent, calls.drain(request).await)?;
+            while let Some(status) = changes.message().await.map_err(|it| agent.explain(&it))? {
+                output.report(Report::Draining(status.into())).await;
+            }
+        } else {
+            response(agent, calls.leave(v1::LeaveRequest {}).await)?;
+        }
+        output.note("the agent has left its group and exited").await;
+        Ok(())
+    })
+    .await
+}
+
+pub(super) async fn force(Force { dead, anyway, call }: Force) -> anyhow::Result<ExitCode> {
+    with_agent(&call.ask, call.timeout, async |agent, output| {
+        let reply = agent.calls.clone().force(v1::ForceRequest { dead, anyway }).await;
+        let view = response(agent, reply)?.view;
+        output.note(format!("{FORCED}. The new group starts with view {view}")).await;
+        Ok(())
+    })
+    .await
+}
+
+pub(super) async fn forget(Forget { member, call }: Forget) -> anyhow::Result<ExitCode> {
+    with_agent(&call.ask, call.timeout, async |agent, output| {
+        let request = v1::ForgetRequest { member: member.clone() };
+        response(agent, agent.calls.clone().forget(request).await)?;
+        output.note(format!("{member} is removed from the member list")).await;
+        Ok(())
+    })
+    .await
+}
+
+/// Prints a report. With `--watch`, prints it again after each change.
+async fn show(
+    Look { watch, call }: &Look,
+    read: impl AsyncFn(&Agent) -> anyhow::Result<Report>,
+) -> anyhow::Result<ExitCode> {
+    with_agent(&call.ask, call.timeout, async |agent, output| {
+        if !watch {
+            output.report(read(agent).await?).await;
+            return Ok(());
+        }
+        let mut shown = None;
+        loop {
+            let report = without_times(read(agent).await?);
+            if shown.as_ref() != Some(&report) {
+                output.report(shown.insert(report).clone()).await;
+            }
+            sleep(POLL).await;
+        }
+    })
+    .await
+}
+
+/// Removes the times, which would count as changes.
+fn without_times(mut report: Report) -> Report {
+    match &mut report {
+        Report::Locks { locks, .. } => {
+            locks.iter_mut().filter_map(|lock| lock.lease_ms.as_mut()).for_each(|ms| *ms = 0);
+            let holders = locks.iter_mut().flat_map(|lock| &mut lock.holders);
+            holders.for_each(|holder| holder.held_ms = None);
+        }
+        Report::AgentStatus(status) => {
+            status.draining.iter_mut().for_each(|drain| drain.left_ms = None);
+            status.missing.iter_mut().for_each(|missing| missing.silent_ms = None);
+            status.order_wait.iter_mut().for_each(|wait| wait.waited_ms = None);
+        }
+        _ => {}
+    }
+    report
+}

@@ -1,0 +1,105 @@
+//! Calls to the agent, with their time limits and error messages.
+
+use crate::{
+    api::v1,
+    args::client::Ask,
+    failure::{NoAgent, TimedOut},
+    output::Output,
+    shutdown::Shutdown,
+};
+use roundelay_agent::{api::Reply, connection::Agent};
+use std::{
+    pin::pin,
+    process::{ExitCode, Termination},
+    time::Duration,
+};
+use tokio::time::{sleep, timeout};
+
+/// The time limit for a call that a working agent answers at once.
+pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+/// The interval between calls that watch for changes.
+pub(super) const POLL: Duration = Duration::from_millis(250);
+/// The first pause between checks of the agent during a long call. It doubles up to the maximum, so
+/// that thousands of waiting clients cause little load.
+pub(super) const CHECK_DELAY: Duration = Duration::from_secs(2);
+const CHECK_DELAY_MAX: Duration = Duration::from_mins(1);
+
+/// Connects to the agent and runs `work`, until the time limit expires or stdout is closed.
+pub(super) async fn with_agent<T: Termination>(
+    ask: &Ask,
+    limit: Option<Duration>,
+    work: impl AsyncFnOnce(&Agent, &Output) -> anyhow::Result<T>,
+) -> anyhow::Result<ExitCode> {
+    let closed = Shutdown::new();
+    let output = Output::start(ask.output.format, None, closed.clone());
+    let work = Box::pin(async { work(&Agent::reach(&ask.whom).await?, &output).await });
+    let ended = tokio::select! {
+        ended = within(limit, work) => ended.map(T::report),
+        () = closed.requested() => Ok(ExitCode::SUCCESS),
+    };
+    crate::tell(ended, &output).await
+}
+
+/// Fails if `work` exceeds the time limit, if there is one.
+pub(super) async fn within<T>(
+    limit: Option<Duration>,
+    work: impl Future<Output = anyhow::Result<T>>,
+) -> anyhow::Result<T> {
+    let Some(limit) = limit else { return work.await };
+    timeout(limit, work).await.map_err(|_| {
+        TimedOut(format!("no answer within {limit:?}; the request may still take effect"))
+    })?
+}
+
+/// Waits for a call that a working agent answers at once.
+pub(super) async fn soon<F: Future>(agent: &Agent, call: F) -> Result<F::Output, NoAgent> {
+    timeout(ANSWER_TIMEOUT, call).await.map_err(|_| agent.silent())
+}
+
+/// Returns the response of a call, or an error for the user.
+pub(super) fn response<T>(agent: &Agent, reply: Reply<T>) -> anyhow::Result<T> {
+    reply.map(tonic::Response::into_inner).map_err(|status| agent.explain(&status))
+}
+
+pub(super) async fn status(agent: &Agent) -> anyhow::Result<v1::StatusResponse> {
+    response(agent, soon(agent, agent.calls.clone().status(v1::StatusRequest {})).await?)
+}
+
+pub(super) async fn members(agent: &Agent) -> anyhow::Result<v1::MembersResponse> {
+    response(agent, soon(agent, agent.calls.clone().members(v1::MembersRequest {})).await?)
+}
+
+/// Waits for a call that may take long, and fails if the agent stops responding. After a while, it
+/// calls `on_delay` once, with the reason for the delay if the agent knows one.
+pub(super) async fn long_call<T>(
+    agent: &Agent,
+    call: impl Future<Output = T>,
+    on_delay: impl AsyncFnOnce(Option<&'static str>),
+) -> Result<T, NoAgent> {
+    let (mut call, mut on_delay, mut pause) = (pin!(call), Some(on_delay), CHECK_DELAY);
+    loop {
+        let check = async {
+            sleep(pause).await;
+            soon(agent, agent.calls.clone().status(v1::StatusRequest {})).await
+        };
+        let status = tokio::select! {
+            answer = &mut call => return Ok(answer),
+            status = check => status?,
+        };
+        if let Some(on_delay) = on_delay.take() {
+            // If the connection has failed, `call` reports that.
+            on_delay(status.ok().and_then(|status| delay_reason(status.get_ref()))).await;
+        }
+        pause = (2 * pause).min(CHECK_DELAY_MAX);
+    }
+}
+
+/// The reason why no locks are granted and no messages are ordered, if there is one.
+fn delay_reason(status: &v1::StatusResponse) -> Option<&'static str> {
+    if status.view == 0 {
+        return Some("the agent is not in a group yet; `roundelay doctor` shows why");
+    }
+    (!status.quorum).then_some(
+        "the agent cannot reach a majority of the group; `roundelay members` shows who is missing",
+    )
+}
