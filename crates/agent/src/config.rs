@@ -149,20 +149,22 @@ fn choose(
     typed: Vec<&Arg>,
     sources: [Vec<(&Arg, Entry)>; 2],
 ) -> Result<Settings, Usage> {
-    let mut before = typed;
+    // The settings of earlier sources, each with whether it is a switch that is off.
+    let mut before: Vec<(&Arg, bool)> = typed.into_iter().map(|arg| (arg, false)).collect();
     let mut chosen: Vec<Entry> = Vec::new();
     for source in sources {
         let mut here: Vec<(&Arg, Entry)> = Vec::new();
         for (arg, entry) in source {
-            // A switch that is off conflicts with no earlier setting.
-            let is_off = entry.is_switch && entry.values == ["false"];
-            if before.iter().any(|other| {
-                other.get_id() == arg.get_id() || (!is_off && conflict(command, arg, other))
-            }) {
+            // A switch that is off conflicts with nothing.
+            let excludes =
+                |other, is_off: bool| !is_off && !entry.is_off() && conflict(command, arg, other);
+            if before
+                .iter()
+                .any(|&(it, is_off)| it.get_id() == arg.get_id() || excludes(it, is_off))
+            {
                 continue;
             }
-            let other = here.iter().find(|(other, _)| !is_off && conflict(command, arg, other));
-            if let Some((_, other)) = other {
+            if let Some((_, other)) = here.iter().find(|(it, other)| excludes(it, other.is_off())) {
                 return Err(Usage(format!(
                     "{}: {} cannot be combined with {} ({})",
                     entry.origin, entry.name, other.name, other.origin
@@ -170,7 +172,7 @@ fn choose(
             }
             here.push((arg, entry));
         }
-        before.extend(here.iter().map(|(arg, _)| *arg));
+        before.extend(here.iter().map(|(arg, entry)| (*arg, entry.is_off())));
         chosen.extend(here.into_iter().map(|(_, entry)| entry));
     }
     Ok(Settings(chosen))
@@ -289,6 +291,10 @@ fn from_file<'a>(known: &[&'a Arg], file: &File) -> Result<Vec<(&'a Arg, Entry)>
 }
 
 impl Entry {
+    fn is_off(&self) -> bool {
+        self.is_switch && self.values == ["false"]
+    }
+
     /// Checks the values of a setting like those of its flag. Errors begin with `place`.
     fn new(arg: &Arg, values: Vec<String>, origin: &str, place: &str) -> Result<Self, Usage> {
         let locate = |why| format!("{place}: {why}");
@@ -352,6 +358,22 @@ mod tests {
         assert_eq!(value_of(&typed, "group-key").as_deref(), Some("k"));
         assert_eq!(value_of(&typed, "group"), None);
         assert!(is_typed(&typed, "insecure") && !is_typed(&typed, "in") && !is_typed(&typed, "ca"));
+    }
+
+    #[test]
+    fn disabled_switch_conflicts_with_nothing() {
+        let agent = Agent::augment_args(Command::new("agent"));
+        let entry = |flag: &str, value: &str| {
+            let arg = agent.get_arguments().find(|arg| arg.get_long() == Some(flag)).unwrap();
+            (arg, Entry::new(arg, vec![value.into()], "origin", "place").unwrap())
+        };
+        let (insecure, key) = (|value| entry("insecure", value), || entry("group-key", "k"));
+        let flags =
+            |sources| choose(&agent, Vec::new(), sources).unwrap().flags().collect::<Vec<_>>();
+        assert_eq!(flags([vec![insecure("false")], vec![key()]]), ["--group-key=k"]);
+        assert_eq!(flags([vec![], vec![insecure("false"), key()]]), ["--group-key=k"]);
+        assert_eq!(flags([vec![insecure("true")], vec![key()]]), ["--insecure"]);
+        assert!(flags([vec![insecure("false")], vec![insecure("true")]]).is_empty());
     }
 
     #[test]
