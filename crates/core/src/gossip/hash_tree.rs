@@ -89,12 +89,9 @@ impl HashTree {
     /// The parts whose hashes differ from those of a peer. With `is_complete`, the peer has listed all parts of some
     /// larger ones that are not empty. Returns None if the list is malformed.
     pub(super) fn differing(&self, theirs: &[(u32, u64)], is_complete: bool) -> Option<Vec<u32>> {
-        if theirs.is_empty() {
-            // An earlier version, which hashes differently: everything may differ.
-            return Some((ROOT << BITS..(ROOT + 1) << BITS).collect());
-        }
         let is_part = |part: u32| (1..=LEVELS).any(|level| part >> (level * BITS) == ROOT);
-        if theirs.len() > PARTS_MAX || !theirs.iter().all(|(part, _)| is_part(*part)) {
+        let has_valid_size = (1..=PARTS_MAX).contains(&theirs.len());
+        if !has_valid_size || !theirs.iter().all(|(part, _)| is_part(*part)) {
             return None;
         }
         let theirs: BTreeMap<u32, u64> = theirs.iter().copied().collect();
@@ -176,7 +173,6 @@ mod tests {
         assert_eq!(compare(&all, &nothing, 50).0.len(), 50);
         assert_eq!(compare(&nothing, &all, 50).0.len(), 50);
         assert_eq!(nothing.differing(&nothing.parts(), true), Some(vec![]));
-        assert_eq!(all.differing(&[], true).unwrap().len(), 128, "an earlier version");
     }
 
     #[test]
@@ -184,6 +180,7 @@ mod tests {
         for part in [0, 1, 127, 256, 1 << 13, 1 << 15, u32::MAX] {
             assert_eq!(tree(9).differing(&[(part, 1)], true), None, "{part}");
         }
+        assert_eq!(tree(9).differing(&[], true), None);
         assert_eq!(tree(9).differing(&vec![(128, 1); PARTS_MAX + 1], false), None);
     }
 }

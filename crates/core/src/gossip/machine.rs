@@ -264,8 +264,8 @@ impl Gossip {
     }
 
     fn on_message(&mut self, from: NodeId, message: Message, cx: &mut Cx<'_>) {
-        if let Message::Neighbor { hash, answer, by_parts } = message {
-            return self.on_neighbor(from, hash, answer, by_parts, cx);
+        if let Message::Neighbor { hash, answer, .. } = message {
+            return self.on_neighbor(from, hash, answer, cx);
         }
         if !self.note_heard(from, cx.now()) && !self.adopt(from, cx) {
             self.ignored.add();
@@ -288,13 +288,14 @@ impl Gossip {
             Message::Hash(hash) => self.on_hash(from, hash, false, cx),
             Message::Digest { have, answer } => self.on_digest(from, have, answer, cx),
             Message::Parts { what, parts, answer } => self.on_parts(from, what, &parts, answer, cx),
-            Message::Want { ranges, together } => self.on_want(from, &ranges, together, cx),
+            Message::Want { ranges, .. } => self.on_want(from, &ranges, cx),
             Message::Forgotten(ranges) => self.on_forgotten(from, &ranges, cx),
             Message::Members { level, members } => self.on_members(from, level, members, cx),
-            Message::Table { hash, rumors, whole, watch_me } => {
-                self.on_table(from, hash, whole, watch_me, cx);
+            Message::Table { hash, rumors, watch_me, .. } => {
+                let is_report = watch_me == Some(true);
+                self.on_table(from, hash, is_report, cx);
                 if let Some(hash) = rumors {
-                    self.on_hash(from, hash, watch_me == Some(true), cx);
+                    self.on_hash(from, hash, is_report, cx);
                 }
             }
             Message::Ping { member, asker } => self.on_ping(from, member, asker, cx),

@@ -19,17 +19,6 @@ pub(super) enum Link {
     Synced,
 }
 
-/// The protocol version of a neighbour, as its messages show it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Version {
-    /// Version 1, which does not understand chunks.
-    One,
-    /// Version 2, possibly without pings.
-    Two,
-    /// Version 2 with pings.
-    TwoWithPings,
-}
-
 /// A peer that has a link or has called this node its neighbour.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Neighbor {
@@ -42,9 +31,8 @@ pub(super) struct Neighbor {
     pub(super) has: BTreeMap<Origin, SequenceSet>,
     /// The streams whose record was sent to it since the link came up.
     pub(super) records_sent: BTreeSet<Origin>,
-    pub(super) version: Version,
-    /// Whether it understands hashes of parts of all rumors.
-    pub(super) by_parts: bool,
+    /// Whether it has sent the hash of a member table, which shows that it is in a joined network.
+    pub(super) has_joined: bool,
     /// When it last had the same rumors as this node.
     pub(super) agreed: Option<Time>,
     /// The open comparisons by parts, and whether the neighbour has received the content of this node's
@@ -62,8 +50,7 @@ impl Neighbor {
             is_eager: true,
             has: BTreeMap::new(),
             records_sent: BTreeSet::new(),
-            version: Version::Two,
-            by_parts: false,
+            has_joined: false,
             agreed: None,
             comparisons: BTreeMap::new(),
             pauses: BTreeMap::new(),

@@ -490,33 +490,23 @@ impl Store {
     }
 
     /// The answer to a request: the retained rumors, up to a limit, and the ranges that are known but no
-    /// longer retained. To a neighbour that does not understand chunks, these count as not retained.
-    pub(super) fn answer(
-        &self,
-        ranges: &[Range],
-        understands_chunks: bool,
-    ) -> (Vec<&Rumor>, Vec<Range>) {
+    /// longer retained.
+    pub(super) fn answer(&self, ranges: &[Range]) -> (Vec<&Rumor>, Vec<Range>) {
         let (mut rumors, mut bytes, mut forgotten) = (Vec::new(), 0, Vec::new());
         for range in ranges.iter().take(RANGES_MAX) {
             for found in self.recall(*range) {
                 if rumors.len() == WANT_RUMORS || bytes >= WANT_BYTES {
                     return (rumors, forgotten);
                 }
-                let (first, last) = match found {
-                    Ok(Rumor { sequence, content: Content::Piece { .. }, .. })
-                        if !understands_chunks =>
-                    {
-                        (*sequence, *sequence)
-                    }
+                match found {
                     Ok(rumor) => {
                         bytes += rumor.payload_bytes();
                         rumors.push(rumor);
-                        continue;
                     }
-                    Err(gone) => gone,
-                };
-                if forgotten.len() < RANGES_MAX {
-                    forgotten.push(Range { origin: range.origin, first, last });
+                    Err((first, last)) if forgotten.len() < RANGES_MAX => {
+                        forgotten.push(Range { origin: range.origin, first, last });
+                    }
+                    Err(_) => {}
                 }
             }
         }

@@ -9,7 +9,6 @@ mod large;
 mod network;
 mod pieces;
 mod steps;
-mod upgrade;
 mod wide;
 
 use super::{Config, PIECE_BYTES_MIN, Strategy};

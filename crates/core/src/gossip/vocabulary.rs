@@ -287,7 +287,7 @@ pub enum Message {
         hash: u64,
         /// Whether the receiver should send the same message back.
         answer: bool,
-        /// Whether the sender understands [`Message::Parts`] of rumors. Earlier versions do not.
+        /// Unused by this version. Always true, which version 0.1 requires to compare by parts.
         by_parts: bool,
     },
     /// A rumor that was pushed or requested.
@@ -317,7 +317,7 @@ pub enum Message {
     Want {
         /// The requested rumors.
         ranges: Vec<Range>,
-        /// Whether the sender understands [`Message::Rumors`].
+        /// Unused by this version. Always true, which version 0.1 requires to batch its answer.
         together: bool,
     },
     /// The sender no longer retains these rumors.
@@ -343,11 +343,10 @@ pub enum Message {
         hash: u64,
         /// The same as [`Message::Hash`], if rumors are compared as well.
         rumors: Option<u64>,
-        /// Whether the sender has protocol version 1: it expects the whole table if the hashes differ, and does not
-        /// understand chunks.
+        /// Unused by this version. Always false.
         whole: bool,
-        /// Whether the receiver should watch the sender, which then sends this message every second. None if the
-        /// sender's version knows neither this nor [`Message::Ping`].
+        /// Whether the receiver should watch the sender, which then sends this message every
+        /// second. Always set; None counts as false.
         watch_me: Option<bool>,
     },
     /// Asks whether a member is alive. Each receiver answers, and asks the member if that is another node.
@@ -369,7 +368,7 @@ pub enum Message {
         /// What is compared.
         what: Compared,
         /// The numbers of the parts, and their hashes. With `answer`, the sender has listed all parts of a larger one
-        /// that are not empty. Earlier versions send an empty list.
+        /// that are not empty.
         parts: Vec<(u32, u64)>,
         /// Whether the receiver should answer with its own hashes of these parts.
         answer: bool,

@@ -10,7 +10,7 @@ use crate::{
         Compared, Have, MEMBERS_MAX, Member, Message, Origin, Timer,
         hash_tree::{HashTree, ids},
         members::Members,
-        neighbors::{Link, Version},
+        neighbors::Link,
         prefix::LEVELS,
         sequences::SequenceSet,
     },
@@ -227,8 +227,7 @@ impl Gossip {
 
     /// Finds the differences from a neighbour that has other rumors.
     pub(super) fn compare_rumors(&mut self, with: NodeId, cx: &mut Cx<'_>) {
-        let by_parts = self.neighbors.get(with).is_some_and(|neighbor| neighbor.by_parts);
-        if !by_parts || self.store.origins() <= DIGEST_ENTRIES {
+        if self.store.origins() <= DIGEST_ENTRIES {
             let listed = self.store.listed();
             let haves = listed.map(|(origin, sequences)| sequences.to_have(origin));
             return Self::send_digest(&[with], haves, true, cx);
@@ -242,35 +241,18 @@ impl Gossip {
     // ---- Parts ----
 
     /// A neighbour has sent the hash of its member table.
-    pub(super) fn on_table(
-        &mut self,
-        from: NodeId,
-        hash: u64,
-        whole: bool,
-        watch_me: Option<bool>,
-        cx: &mut Cx<'_>,
-    ) {
+    pub(super) fn on_table(&mut self, from: NodeId, hash: u64, is_report: bool, cx: &mut Cx<'_>) {
         if let Some(neighbor) = self.neighbors.get_mut(from) {
-            neighbor.version = match (whole, watch_me) {
-                (true, _) => Version::One,
-                (false, None) => Version::Two,
-                (false, Some(_)) => Version::TwoWithPings,
-            };
+            neighbor.has_joined = true;
         }
         let Some(members) = &mut self.members else { return };
-        members.watch.expect_reports(from, watch_me == Some(true), cx.now());
+        members.watch.expect_reports(from, is_report, cx.now());
         if hash == members.table().hashes().total() {
             return self.on_introduced(from, cx);
         }
-        if self.pauses(from, Compared::Members, cx.now()) {
-            return;
+        if !self.pauses(from, Compared::Members, cx.now()) {
+            self.compare_parts(from, Compared::Members, cx);
         }
-        if whole {
-            let records = self.members.iter().flat_map(|members| members.table().records());
-            let sent = send_records(from, records.cloned(), cx);
-            return self.pause(from, Compared::Members, sent, cx.now());
-        }
-        self.compare_parts(from, Compared::Members, cx);
     }
 
     fn compare_parts(&mut self, with: NodeId, what: Compared, cx: &mut Cx<'_>) {

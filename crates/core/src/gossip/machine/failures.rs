@@ -2,7 +2,7 @@
 
 use super::{Cx, Gossip};
 use crate::{
-    gossip::{Event, Member, MemberState, Message, Timer, members::Next, neighbors::Version},
+    gossip::{Event, Member, MemberState, Message, Timer, members::Next},
     id::NodeId,
 };
 use alloc::vec::Vec;
@@ -30,7 +30,7 @@ impl Gossip {
     }
 
     fn answers_pings(&self, peer: NodeId) -> bool {
-        self.neighbors.get(peer).is_some_and(|it| it.version == Version::TwoWithPings)
+        self.neighbors.get(peer).is_some_and(|it| it.has_joined)
     }
 
     // ---- Reports ----

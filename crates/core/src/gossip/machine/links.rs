@@ -48,17 +48,10 @@ impl Gossip {
     }
 
     /// A peer calls this node its neighbour.
-    pub(super) fn on_neighbor(
-        &mut self,
-        from: NodeId,
-        hash: u64,
-        answer: bool,
-        by_parts: bool,
-        cx: &mut Cx<'_>,
-    ) {
+    pub(super) fn on_neighbor(&mut self, from: NodeId, hash: u64, answer: bool, cx: &mut Cx<'_>) {
         let Some(neighbor) = self.neighbor(from) else { return };
         let was_active = neighbor.is_active();
-        (neighbor.is_accepted, neighbor.by_parts) = (true, by_parts);
+        neighbor.is_accepted = true;
         if !neighbor.is_linked() {
             return; // It gets an answer when the link is up.
         }

@@ -4,7 +4,7 @@ use super::{Cx, Gossip};
 use crate::{
     gossip::{
         Content, Have, Message, Origin, RANGES_MAX, Range, Rumor, Strategy, Topic,
-        neighbors::Version, sequences::SequenceSet,
+        sequences::SequenceSet,
     },
     id::{Name, NodeId},
     mutation::Mutation,
@@ -88,24 +88,16 @@ impl Gossip {
     }
 
     /// Answers a request. The neighbour asks again for what does not fit into one answer.
-    pub(super) fn on_want(
-        &mut self,
-        from: NodeId,
-        ranges: &[Range],
-        together: bool,
-        cx: &mut Cx<'_>,
-    ) {
-        let neighbor = self.neighbors.get_mut(from);
-        let is_old = neighbor.as_ref().is_some_and(|neighbor| neighbor.version == Version::One);
-        let (mut rumors, forgotten) = self.store.answer(ranges, !is_old);
+    pub(super) fn on_want(&mut self, from: NodeId, ranges: &[Range], cx: &mut Cx<'_>) {
+        let (mut rumors, forgotten) = self.store.answer(ranges);
         if cx.has(Mutation::RecordsStayAtHome) {
             rumors.retain(|rumor| rumor.sequence > 0);
         }
-        if let Some(neighbor) = neighbor {
+        if let Some(neighbor) = self.neighbors.get_mut(from) {
             let records = rumors.iter().filter(|rumor| rumor.sequence == 0);
             neighbor.records_sent.extend(records.map(|record| record.origin));
         }
-        send_rumors(from, &rumors, together, cx);
+        send_rumors(from, &rumors, cx);
         if !forgotten.is_empty() {
             cx.send(from, Message::Forgotten(forgotten));
         }
@@ -164,14 +156,14 @@ fn placeholder(node: NodeId) -> Name {
     Name::new(&node.to_string()).expect("17 printable characters make a name")
 }
 
-/// Sends requested rumors. If the peer understands it, small rumors with consecutive numbers share a message.
-fn send_rumors(to: NodeId, rumors: &[&Rumor], together: bool, cx: &mut Cx<'_>) {
+/// Sends requested rumors. Small rumors with consecutive numbers share a message.
+fn send_rumors(to: NodeId, rumors: &[&Rumor], cx: &mut Cx<'_>) {
     let mut bytes = 0;
     let share_message = |one: &&Rumor, next: &&Rumor| {
         bytes += one.payload_bytes();
         let is_next = one.origin == next.origin && one.sequence + 1 == next.sequence;
         let are_small = is_next && shareable(one).is_some() && shareable(next).is_some();
-        let fits = together && are_small && bytes < TOGETHER_BYTES;
+        let fits = are_small && bytes < TOGETHER_BYTES;
         bytes = if fits { bytes } else { 0 };
         fits
     };

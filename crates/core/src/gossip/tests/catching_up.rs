@@ -2,7 +2,7 @@
 
 use super::{
     super::{Content, Gossip, Message, Range, Rumor, Timer, Topic, WANT_BYTES, WANT_RUMORS},
-    steps::{One, digest, have, heard, old_want, origin, peer, record, rumor, send, want},
+    steps::{One, digest, have, heard, origin, peer, record, rumor, send, want},
 };
 use crate::protocol::{Effect, EffectOf, Input};
 use alloc::{collections::VecDeque, vec, vec::Vec};
@@ -109,19 +109,13 @@ fn what_follows_each_other_goes_together() {
         one.message(1, Message::Rumor(rumor(9, sequence, 1)));
     }
     let ranges = vec![Range { origin: origin(9), first: 0, last: 9 }];
-    let alone = |sequence| send(2, Message::Rumor(rumor(9, sequence, 2)));
     let together = |first, count| {
         let said = vec![(2, Topic::default(), Bytes::from_static(b"hello")); count];
         send(2, Message::Rumors { origin: origin(9), first, said })
     };
     let named = send(2, Message::Rumor(record(9, 2)));
     one.input(Input::LinkUp(peer(2)));
-    assert_eq!(
-        one.message(2, want(ranges.clone())),
-        [named.clone(), together(1, 2), together(4, 3)]
-    );
-    let apart = [1, 2, 4, 5, 6].map(alone);
-    assert_eq!(one.message(2, old_want(ranges))[1..], apart);
+    assert_eq!(one.message(2, want(ranges)), [named, together(1, 2), together(4, 3)]);
     // Whoever gets them hears each.
     let mut other = One::tree(&[1]);
     other.message(1, Message::Rumor(record(9, 1)));

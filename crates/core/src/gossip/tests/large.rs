@@ -151,9 +151,10 @@ fn where_much_differs_the_rest_is_not_said_either() {
 #[test]
 fn who_asks_again_and_again_gets_the_table_once() {
     let what = Compared::Members;
-    let table = |whole| Message::Table { hash: 1, rumors: None, whole, watch_me: None };
-    let parts = |answer| Message::Parts { what, parts: vec![], answer };
-    let questions = [vec![parts(true)], vec![table(true)], vec![table(false), parts(false)]];
+    let table = Message::Table { hash: 1, rumors: None, whole: false, watch_me: Some(false) };
+    let has_nothing = Message::Parts { what, parts: vec![(128, 0)], answer: true };
+    let parts = (128..256).map(|part| (part, 1)).collect();
+    let questions = [vec![has_nothing], vec![table, Message::Parts { what, parts, answer: false }]];
     for question in questions {
         let mut one = Pair::new().nodes.into_iter().next().unwrap();
         let mut ask = || {

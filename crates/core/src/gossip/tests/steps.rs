@@ -74,11 +74,6 @@ pub(super) fn want(ranges: Vec<Range>) -> Message {
     Message::Want { ranges, together: true }
 }
 
-/// The same as older versions say it.
-pub(super) fn old_want(ranges: Vec<Range>) -> Message {
-    Message::Want { ranges, together: false }
-}
-
 fn range(n: usize, first: u64, last: u64) -> Range {
     Range { origin: origin(n), first, last }
 }
@@ -246,7 +241,7 @@ fn a_record_goes_ahead_of_the_first_rumor_that_needs_it() {
         assert!(sent[2..].contains(&own(2)) && !sent[2..].contains(&send(1, record(0, 1))));
         // A new life of it knows nothing, until it says what it knows, or gets what it asks for.
         one.message(1, Message::call(0, true));
-        let want = old_want(vec![range(0, 0, 0)]);
+        let want = want(vec![range(0, 0, 0)]);
         assert_eq!(one.message(1, want), [send(1, record(0, 1))]);
         let again = match strategy {
             Strategy::Tree | Strategy::Direct => one.publish(Bytes::from_static(b"hello")),
@@ -462,20 +457,22 @@ fn a_want_is_answered_in_bounded_batches() {
     for _ in 0..300 {
         one.publish(Bytes::from_static(b"hello"));
     }
-    let want = |first, last| old_want(vec![range(0, first, last)]);
-    let answer = one.message(1, want(0, 1000));
-    assert_eq!(answer.len(), 256);
-    assert_eq!(answer[0], send(1, Message::Rumor(record(0, 1))));
-    assert_eq!(answer[255], send(1, Message::Rumor(rumor(0, 255, 1))));
-    assert_eq!(one.message(1, want(256, 1000)).len(), 45);
+    let ask = |first, last| want(vec![range(0, first, last)]);
+    let batch = |first, count| {
+        let said = vec![(1, Topic::default(), Bytes::from_static(b"hello")); count];
+        send(1, Message::Rumors { origin: origin(0), first, said })
+    };
+    let answer = one.message(1, ask(0, 1000));
+    assert_eq!(answer, [send(1, Message::Rumor(record(0, 1))), batch(1, 255)]);
+    assert_eq!(one.message(1, ask(256, 1000)), [batch(256, 45)]);
     // Nothing is known of others, or beyond the end.
-    assert_eq!(one.message(1, want(500, 1000)), []);
-    assert_eq!(one.message(1, old_want(vec![range(5, 0, u64::MAX), range(0, 9, 2)])), []);
+    assert_eq!(one.message(1, ask(500, 1000)), []);
+    assert_eq!(one.message(1, want(vec![range(5, 0, u64::MAX), range(0, 9, 2)])), []);
     let mut one = One::tree(&[1]);
     for _ in 0..20 {
         one.publish(Bytes::from(vec![0; 60_000]));
     }
-    assert_eq!(one.message(1, want(1, 20)).len(), 9);
+    assert_eq!(one.message(1, ask(1, 20)).len(), 9);
 }
 
 #[test]
@@ -503,8 +500,7 @@ fn what_everybody_forgot_is_known_without_being_heard() {
     let mut asked = Vec::new();
     for after in [50, 0] {
         let effects = one.timer(Timer::Want, after);
-        let want = want(vec![range(9, 1, 2)]);
-        let n = if effects.contains(&send(1, want)) { 1 } else { 2 };
+        let n = if effects.contains(&send(1, want(vec![range(9, 1, 2)]))) { 1 } else { 2 };
         asked.push(n);
         let effects = one.message(n, Message::Forgotten(vec![range(9, 1, 2)]));
         assert_eq!(effects, [set(Timer::Want, 0)]);
@@ -513,7 +509,7 @@ fn what_everybody_forgot_is_known_without_being_heard() {
     assert_ne!(asked[0], asked[1]);
     assert_eq!(one.timer(Timer::Want, 0), []);
     assert_eq!(one.gossip.status().missing, 0);
-    let want = old_want(vec![range(9, 0, 2)]);
+    let want = want(vec![range(9, 0, 2)]);
     assert_eq!(
         one.message(1, want),
         [send(1, Message::Rumor(record(9, 2))), send(1, Message::Forgotten(vec![range(9, 1, 2)]))]
@@ -526,7 +522,7 @@ fn what_is_older_than_it_may_be_is_not_kept() {
     let mut one = One::new(Config { retention_age, ..config(Strategy::Tree) }, &[1, 2]);
     one.message(1, Message::Rumor(record(9, 1)));
     one.message(1, Message::Rumor(rumor(9, 1, 1)));
-    let asked = old_want(vec![range(9, 1, 1)]);
+    let asked = want(vec![range(9, 1, 1)]);
     one.now += Duration::from_secs(9);
     one.message(1, Message::Rumor(rumor(9, 2, 1)));
     assert_eq!(one.message(2, asked.clone()), [send(2, Message::Rumor(rumor(9, 1, 2)))]);
