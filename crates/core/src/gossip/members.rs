@@ -279,9 +279,9 @@ impl Members {
     ///
     /// Only the contact completes it: all others may have come through this node. A contact that has left may
     /// never have been in the network. If its own record was lost, it would be forgotten.
-    pub(super) fn on_introduced(&mut self, from: NodeId, is_contact: bool, now: Time) -> bool {
+    pub(super) fn on_introduced(&mut self, from: NodeId, now: Time) -> bool {
         let is_alive = self.get(from).is_some_and(|member| member.state == MemberState::Alive);
-        let is_complete = is_alive && self.contact.id().is_some() && is_contact;
+        let is_complete = is_alive && self.contact.id() == Some(from);
         if is_complete {
             self.contact.complete(from, now);
         }

@@ -12,7 +12,4 @@ super::mutations! {
     a_rumor_dropped_early_is_found: DropsUnconfirmed breaks "kept_rumors" within 2000 seeds,
     a_rumor_out_of_turn_is_found: TellsOutOfTurn breaks "rumors_in_order" within 400 seeds,
     an_answer_without_a_rumor_is_found: AnswersUnheard breaks "true_reach" within 400 seeds,
-    a_question_asked_once_is_found: AsksOnce never_reaches "has not been told" within 400 seeds,
-    a_forgotten_contact_is_found: ContactForgotten never_reaches "has the members" within 400 seeds,
-    a_block_left_out_is_found: OwnBlockForgotten never_reaches "the last rumor took" within 400 seeds,
 }

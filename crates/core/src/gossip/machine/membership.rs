@@ -9,7 +9,6 @@ use crate::{
         store::Retained,
     },
     id::{Name, NodeId},
-    mutation::Mutation,
 };
 use alloc::{string::String, sync::Arc, vec::Vec};
 use core::time::Duration;
@@ -36,8 +35,7 @@ impl Gossip {
     /// A neighbour has sent its member table, or has the same one. If it is the contact, this node has joined.
     pub(super) fn on_introduced(&mut self, from: NodeId, cx: &mut Cx<'_>) {
         let Some(members) = &mut self.members else { return };
-        let is_contact = members.contact.id() == Some(from) || cx.has(Mutation::ContactForgotten);
-        if members.on_introduced(from, is_contact, cx.now()) {
+        if members.on_introduced(from, cx.now()) {
             self.relink_soon(cx);
         }
     }
@@ -258,8 +256,7 @@ impl Gossip {
         let Some(members) = &mut self.members else { return };
         let all = members.delegates(level, &self.neighbors);
         members.pacing.note_forwarded(cx.now());
-        let blocks = if cx.has(Mutation::OwnBlockForgotten) { 1 } else { usize::from(LEVELS) };
-        for delegates in all.iter().take(blocks) {
+        for delegates in &*all {
             let message = Message::Delegated { level: delegates.level, rumor: rumor.forwarded() };
             send_shared(&delegates.to, message, cx);
             if delegates.level < LEVELS {

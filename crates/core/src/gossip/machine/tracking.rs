@@ -36,9 +36,7 @@ impl Gossip {
         let Some((round, next)) = self.delivery.begin_round(sequence, living, cx.now()) else {
             return;
         };
-        if round == 1 || !cx.has(Mutation::AsksOnce) {
-            self.ask(Inquiry { origin: self.own, sequence, round, hops: 1 }, 0, None, cx);
-        }
+        self.ask(Inquiry { origin: self.own, sequence, round, hops: 1 }, 0, None, cx);
         self.arm_delivery(next, cx);
     }
 

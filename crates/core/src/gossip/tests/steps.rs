@@ -357,6 +357,17 @@ fn who_knows_its_contact_alone_looks_for_another_one() {
     assert!(one.timer(Timer::AntiEntropy, 100).contains(&Effect::Emit(Event::ContactWanted)));
 }
 
+/// The other neighbour may have joined through this node.
+#[test]
+fn only_the_contact_completes_joining() {
+    let mut one = One::joined();
+    one.input(Input::Command(Command::Join { name: name(1), address: "p1:7464".to_string() }));
+    one.input(Input::LinkUp(peer(2)));
+    let members = vec![Member::alive(name(2), InstanceId(1), "p2:7464".to_string())];
+    one.message(2, Message::Members { level: crate::gossip::prefix::LEVELS, members });
+    assert!(!one.timer(Timer::Relink, 50).contains(&Effect::Emit(Event::LinkUnwanted(peer(1)))));
+}
+
 /// Its only neighbour has left, and the word of that was lost.
 #[test]
 fn who_reaches_nobody_looks_for_another_contact_once() {
