@@ -1,10 +1,10 @@
-//! Gossip: rumors that reach every connected node, which delivers each of them once.
+//! Gossip: every connected node receives every rumor, and delivers it once.
 //!
-//! Nodes gossip with fixed neighbours, or join a network that chooses its own links. There are several strategies to
-//! forward rumors, and one way to repair losses. `docs/protocols/gossip.md` has the rules and their reasons.
+//! Nodes gossip with fixed neighbours, or join a network that chooses its own links. There are
+//! several strategies to forward rumors, and one way to repair losses. `docs/protocols/gossip.md`
+//! has the rules and their reasons.
 //!
-//! `machine` passes each input to the parts concerned, sends messages and sets timers. The parts below it have
-//! their own state and no effects:
+//! `machine` routes the inputs, sends messages and sets timers. The other parts only keep state:
 //!
 //! | part | what it knows |
 //! | --- | --- |
@@ -13,11 +13,10 @@
 //! | `missing` | the missing rumors, and the open requests for them |
 //! | `members` | the member table of a joined network, and the links and delegates that follow from it |
 //! | `pruning`, `mongering` | which links leave the tree; which rumors are still pushed |
-//! | `fifo`, `chunks`, `delivery` | rumors that wait for earlier ones; large rumors; followed rumors |
+//! | `fifo`, `delivery` | rumors that wait for earlier ones; which nodes have received a rumor |
 //!
 //! `prefix`, `hash_tree` and `sequences` contain the algorithms that they share.
 
-mod chunks;
 mod delivery;
 mod fifo;
 mod hash_tree;

@@ -12,20 +12,20 @@ use alloc::{
 };
 use core::time::Duration;
 
-/// The most rumors of other origins with an open question.
+/// Maximum number of open questions from other origins.
 const QUESTIONS_MAX: usize = 1024;
 
-/// The most receivers that one message names.
+/// Maximum number of receivers in one message.
 pub(super) const NAMED_MAX: usize = 4096;
 
-/// The most receivers that are counted: all members, and as many that have left since.
+/// Maximum number of receivers that are counted: all members, and as many that have left since.
 const RECEIVERS_MAX: usize = 2 * MEMBERS_MAX;
 
-/// The most nodes that are reported as missing by name.
+/// Maximum number of missing nodes that an event lists.
 const MISSING_MAX: usize = 32;
 
-/// How long an answer waits for others, to travel together. It does not wait if none are expected.
-const GATHER: Duration = Duration::from_millis(20);
+/// How long an answer waits for outstanding ones, so that they can share a message.
+pub(super) const GATHER: Duration = Duration::from_millis(20);
 
 /// The time until the origin asks again, because a message may be lost or the members may have changed.
 /// It doubles with each round, up to [`ASK_AGAIN_MAX`]: late receivers report without being asked.
@@ -44,44 +44,31 @@ pub(super) type Key = (Origin, u64);
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct DeliveryTracker {
     followed: BTreeMap<u64, Followed>,
-    questions: BTreeMap<Key, Question>,
-    /// When the timer fires.
-    timer: Option<Time>,
+    pub(super) questions: BTreeMap<Key, Question>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Followed {
     /// The nodes that have received the rumor, this one included.
     received: BTreeSet<NodeId>,
-    /// The nodes that were alive in the last round and have not.
+    /// The nodes that were alive in the last round and have not received it.
     missing: BTreeSet<NodeId>,
     round: u32,
     ask_at: Time,
 }
 
+/// A question that this node has received and passed on.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Question {
-    from: NodeId,
-    inquiry: Inquiry,
-    asked: Time,
+pub(super) struct Question {
+    pub(super) from: NodeId,
+    pub(super) inquiry: Inquiry,
+    pub(super) asked: Time,
     /// The nodes that were asked and have not answered.
-    awaited: BTreeSet<NodeId>,
+    pub(super) awaited: BTreeSet<NodeId>,
     /// The receivers that were not reported yet.
-    unreported: Vec<NodeId>,
-    /// When to report them in any case.
-    answer_at: Option<Time>,
-}
-
-/// What to answer to a question now.
-pub(super) enum Answer {
-    Nothing,
-    /// There is an answer, which waits for others until this time.
-    Later(Time),
-    Send {
-        to: NodeId,
-        inquiry: Inquiry,
-        nodes: Vec<NodeId>,
-    },
+    pub(super) unreported: Vec<NodeId>,
+    /// When the unreported receivers are reported at the latest.
+    pub(super) answer_at: Option<Time>,
 }
 
 impl DeliveryTracker {
@@ -119,7 +106,7 @@ impl DeliveryTracker {
         Some((followed.round, followed.ask_at))
     }
 
-    /// These nodes have received an own rumor. Returns whether any of them is new.
+    /// Adds receivers of an own rumor. Returns whether any of them is new.
     pub(super) fn add_receivers(&mut self, sequence: u64, nodes: Vec<NodeId>) -> bool {
         let Some(followed) = self.followed.get_mut(&sequence) else { return false };
         let before = followed.received.len();
@@ -147,7 +134,7 @@ impl DeliveryTracker {
         Some(Event::HeardBy { sequence, heard, lacking, missing })
     }
 
-    /// Whether this node has been asked the same before. Then the node that has asked first gets the answer.
+    /// Whether this question has arrived before. Only the first node that asks gets the receivers.
     pub(super) fn is_repeated(&self, Inquiry { origin, sequence, round, .. }: Inquiry) -> bool {
         let known = self.questions.get(&(origin, sequence));
         known.is_some_and(|known| known.inquiry.round >= round)
@@ -157,22 +144,7 @@ impl DeliveryTracker {
         self.questions.len() < QUESTIONS_MAX || self.questions.contains_key(&key)
     }
 
-    /// Adds a question that was passed on to the `awaited` nodes. `receiver` is this node, if it has
-    /// received the rumor.
-    pub(super) fn add_question(
-        &mut self,
-        from: NodeId,
-        inquiry: Inquiry,
-        awaited: BTreeSet<NodeId>,
-        receiver: Option<NodeId>,
-        now: Time,
-    ) {
-        let unreported = receiver.into_iter().collect();
-        let question = Question { from, inquiry, asked: now, awaited, unreported, answer_at: None };
-        self.questions.insert((inquiry.origin, inquiry.sequence), question);
-    }
-
-    /// A node that was asked names receivers. Returns whether this belongs to an open question.
+    /// Adds the receivers that a node has listed. Returns whether they answer an open question.
     pub(super) fn on_answer(
         &mut self,
         from: NodeId,
@@ -192,48 +164,13 @@ impl DeliveryTracker {
         true
     }
 
-    /// This node has just received a rumor. Returns whether somebody has asked about it.
-    pub(super) fn on_receipt(&mut self, key: Key, own: NodeId) -> bool {
-        let Some(question) = self.questions.get_mut(&key) else { return false };
-        question.unreported.push(own);
-        true
-    }
-
-    /// The node that gets the answer to a question.
-    pub(super) fn asker(&self, key: Key) -> Option<NodeId> {
-        self.questions.get(&key).map(|question| question.from)
-    }
-
-    /// The answer to a question: when all nodes that were asked have answered, after a while, or when
-    /// there are many receivers.
-    pub(super) fn answer(&mut self, key: Key, can_reach_asker: bool, now: Time) -> Answer {
-        let Some(question) = self.questions.get_mut(&key) else { return Answer::Nothing };
-        if !can_reach_asker {
-            // The question itself is kept, so that it cannot circulate.
-            question.unreported.clear();
-            question.answer_at = None;
-        }
-        if question.unreported.is_empty() {
-            return Answer::Nothing;
-        }
-        let answer_at = *question.answer_at.get_or_insert(now + GATHER);
-        let waits = !question.awaited.is_empty() && question.unreported.len() < NAMED_MAX;
-        if waits && now < answer_at {
-            return Answer::Later(answer_at);
-        }
-        question.answer_at = None;
-        let nodes = core::mem::take(&mut question.unreported);
-        Answer::Send { to: question.from, inquiry: question.inquiry, nodes }
-    }
-
     /// Forgets questions that are no longer repeated.
     pub(super) fn expire(&mut self, now: Time) {
         self.questions.retain(|_, question| now.since(question.asked) < QUESTION_AGE);
     }
 
-    /// The timer has fired: returns the own rumors to ask about, and the questions to answer.
-    pub(super) fn take_due(&mut self, now: Time) -> (Vec<u64>, Vec<Key>) {
-        self.timer = None;
+    /// The own rumors to ask about now, and the questions to answer now.
+    pub(super) fn due(&self, now: Time) -> (Vec<u64>, Vec<Key>) {
         let followed = self.followed.iter().filter(|(_, followed)| followed.ask_at <= now);
         let is_due = |question: &Question| question.answer_at.is_some_and(|at| at <= now);
         let questions = self.questions.iter().filter(|(_, question)| is_due(question));
@@ -243,19 +180,10 @@ impl DeliveryTracker {
         )
     }
 
-    /// When there is something to do next.
+    /// When the next round or answer is due.
     pub(super) fn next_due(&self) -> Option<Time> {
         let asks = self.followed.values().map(|followed| followed.ask_at);
         let answers = self.questions.values().filter_map(|question| question.answer_at);
         asks.chain(answers).min()
-    }
-
-    /// Whether the timer has to be set to this time.
-    pub(super) fn schedule(&mut self, at: Time) -> bool {
-        let is_earlier = self.timer.is_none_or(|timer| at < timer);
-        if is_earlier {
-            self.timer = Some(at);
-        }
-        is_earlier
     }
 }

@@ -33,7 +33,7 @@ struct Queue {
     rumors: BTreeMap<u64, (Time, Heard)>,
     /// All rumors before this number are delivered or skipped.
     next: u64,
-    /// When `next` last moved on.
+    /// When `next` last advanced.
     since: Time,
 }
 
@@ -54,7 +54,8 @@ impl FifoBuffer {
         }
         // Rumors that were held back for their record have waited for the gap as well.
         let arrived = store.get(origin, sequence).map_or(now, |retained| retained.arrived);
-        let queue = self.waiting.entry(origin).or_insert_with(|| Queue::new(next, arrived));
+        let new = || Queue { rumors: BTreeMap::new(), next, since: arrived };
+        let queue = self.waiting.entry(origin).or_insert_with(new);
         queue.rumors.insert(sequence, (arrived, heard.clone()));
         if self.bytes >= bytes_max {
             // The buffer is full, so this stream continues without its gaps.
@@ -90,10 +91,6 @@ impl FifoBuffer {
 }
 
 impl Queue {
-    fn new(next: u64, since: Time) -> Self {
-        Self { rumors: BTreeMap::new(), next, since }
-    }
-
     /// Moves `next` to the first missing rumor, or past it after the timeout. Then it stops at the next gap whose
     /// rumors have waited less.
     fn advance(&mut self, origin: Origin, store: &Store, timeout: Duration, now: Time) {

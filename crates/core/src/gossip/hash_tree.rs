@@ -1,9 +1,8 @@
 //! Hashes of what a node knows, so that two nodes find their differences without exchanging the rest.
 //!
-//! Everything that a node knows belongs to the id of some node. The ids are divided into equal parts, and each part
-//! is divided once more (a Merkle tree, as in Dynamo, `DeCandia` et al. 2007, section
-//! 4.7). The hash of a part is the sum of the hashes of its content, so a change is one subtraction
-//! and one addition per level.
+//! Each record or stream belongs to a node id. The ids are divided into equal parts, and each part
+//! once more (a Merkle tree, as in Dynamo, `DeCandia` et al. 2007, section 4.7). The hash of a part
+//! is the sum of the hashes of its content, so a change is one subtraction and addition per level.
 
 use crate::id::NodeId;
 use alloc::{
@@ -20,7 +19,7 @@ const LEVELS: u32 = 2;
 const ROOT: u32 = 1;
 /// With at most this many smaller parts to compare, a node sends their content immediately.
 const FEW: usize = 64;
-/// The most parts in one message: all of the smallest ones.
+/// Maximum number of parts in one message: all of the smallest ones.
 const PARTS_MAX: usize = 1 << (LEVELS * BITS);
 
 /// The hash of each part that is not empty. The number of a part consists of the number of the part around it,
@@ -56,8 +55,8 @@ impl HashTree {
         self.divide(&[ROOT])
     }
 
-    /// The hashes of the parts of these parts. Empty ones are left out, except for one where all are empty: it shows
-    /// which part was divided.
+    /// The hashes of the non-empty children of these parts. For an empty part, the first child is
+    /// listed, so that the peer sees which part was divided.
     fn divide(&self, parts: &[u32]) -> Vec<(u32, u64)> {
         let mut divided = Vec::new();
         for part in parts {

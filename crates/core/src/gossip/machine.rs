@@ -12,8 +12,7 @@ mod tracking;
 
 use super::{
     Command, Config, Content, Event, Member, MemberState, Message, Neighbors, Origin,
-    PIECE_BYTES_MIN, Roster, Rumor, Status, Strategy, Timer, WANT_RUMORS,
-    chunks::ChunkedPublish,
+    PIECE_BYTES_MIN, Roster, Rumor, Status, Strategy, Ticket, Timer, Topic, WANT_RUMORS,
     delivery::DeliveryTracker,
     fifo::FifoBuffer,
     members::Members,
@@ -31,6 +30,7 @@ use crate::{
     time::Time,
 };
 use alloc::{collections::BTreeMap, sync::Arc, vec::Vec};
+use bytes::Bytes;
 use core::time::Duration;
 
 type Cx<'a> = Context<'a, Gossip>;
@@ -61,6 +61,7 @@ pub struct Gossip {
     compare_at: Option<Time>,
     flush_at: Option<Time>,
     want_at: Option<Time>,
+    delivery_at: Option<Time>,
     is_round_set: bool,
     received: Tally,
     duplicates: Tally,
@@ -68,8 +69,18 @@ pub struct Gossip {
     pub(super) ignored: Tally,
 }
 
+/// An own rumor that is too large for one message. Its chunks are forwarded, repaired and retained
+/// like rumors. Receivers reassemble them (`store/incomplete.rs`).
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct ChunkedPublish {
+    ticket: Ticket,
+    topic: Topic,
+    payload: Bytes,
+    chunks_sent: u32,
+}
+
 impl Gossip {
-    /// A node that has not started.
+    /// Creates a node that has not started.
     pub fn new(config: Config) -> Self {
         assert!(config.piece_bytes >= PIECE_BYTES_MIN, "chunks are too small");
         let own = Origin { node: config.name.id(), life: config.life };
@@ -97,6 +108,7 @@ impl Gossip {
             compare_at: None,
             flush_at: None,
             want_at: None,
+            delivery_at: None,
             is_round_set: false,
             received: Tally::default(),
             duplicates: Tally::default(),
@@ -106,7 +118,7 @@ impl Gossip {
         }
     }
 
-    /// A node that has not started and knows its whole network, with the latency in it. For simulations.
+    /// Creates a simulated node that knows all members and the latency between them from the start.
     pub fn within(config: Config, roster: &Roster, latency: Duration) -> Self {
         let mut gossip = Self::new(config);
         gossip.members = gossip.members.map(|members| members.with_roster(roster, latency));
@@ -129,19 +141,19 @@ impl Gossip {
     /// The living members of the joined network, this node included, in the order of their ids. There may be
     /// very many. Empty with fixed neighbours.
     pub fn members(&self) -> impl Iterator<Item = &Member> {
-        self.members.iter().flat_map(|members| members.table().living())
+        self.members.iter().flat_map(|members| members.table.living())
     }
 
     /// The members that have died or left, as far as they are remembered.
     pub fn former_members(&self) -> impl Iterator<Item = &Member> {
-        let records = self.members.iter().flat_map(|members| members.table().records());
-        records.filter(|member| member.state != MemberState::Alive)
+        let records = self.members.iter().flat_map(|members| members.table.records.values());
+        records.filter(|member| !member.is_alive())
     }
 
     /// For each origin, the number up to which all rumors were delivered or given up.
     pub fn settled(&self) -> impl Iterator<Item = (Origin, u64)> {
         // The chunks of an own rumor are known before the rumor is delivered.
-        let chunks = self.chunked.as_ref().map_or(0, |chunked| u64::from(chunked.sent));
+        let chunks = self.chunked.as_ref().map_or(0, |chunked| u64::from(chunked.chunks_sent));
         let settled = self.store.settled().map(move |(origin, last)| {
             (origin, if origin == self.own { last - chunks } else { last })
         });
@@ -160,8 +172,8 @@ impl Gossip {
             || self.member(id).is_some_and(|it| it.in_group && it.state != MemberState::Left)
     }
 
-    /// Whether this member is gone as far as this node knows: it has left or was reported dead, or it should
-    /// have a link to this node, as all members of the group do, and has none.
+    /// Whether this member has left or was reported dead. Between members of the group, which all
+    /// have links to each other, a missing link counts as well.
     pub fn is_gone(&self, id: NodeId) -> bool {
         let in_group = |id| self.member(id).is_some_and(|member| member.in_group);
         match self.member(id).map(|member| member.state) {
@@ -186,13 +198,13 @@ impl Gossip {
         self.store.get(origin, sequence)?.from
     }
 
-    /// The current state, for people and metrics.
+    /// The current state, for status output and metrics.
     pub fn status(&self) -> Status {
         let active = self.neighbors.active();
         Status {
             neighbors: active.map(|(peer, neighbor)| (peer, neighbor.is_eager)).collect(),
-            retained: self.store.retained(),
-            retained_bytes: self.store.retained_bytes(),
+            retained: self.store.retained,
+            retained_bytes: self.store.retained_bytes,
             origins: self.store.origins(),
             members: self.members.as_ref().map_or(0, |members| members.live().len()),
             group: self.members.iter().flat_map(Members::group).cloned().collect(),
@@ -257,7 +269,7 @@ impl Gossip {
         let interval = self.config.anti_entropy.as_nanos() as u64;
         let after = Duration::from_nanos(cx.random_below(interval.max(1)));
         self.compare_after(after, cx);
-        self.begin_watch(cx);
+        self.start_reporting(cx);
         if self.members.as_ref().is_some_and(|members| members.live().len() > 1) {
             self.relink_soon(cx);
         }
@@ -306,6 +318,14 @@ impl Gossip {
     }
 }
 
+/// Sets a timer to `at`, unless it fires earlier anyway. `due` tracks when it fires.
+fn arm(timer: Timer, due: &mut Option<Time>, at: Time, cx: &mut Cx<'_>) {
+    if due.is_none_or(|due| at < due) {
+        *due = Some(at);
+        cx.set_timer(timer, at.since(cx.now()));
+    }
+}
+
 /// Sends a message to some peers. For several peers, it is encoded once.
 fn send(to: &[NodeId], message: Message, cx: &mut Cx<'_>) {
     match to {
@@ -315,7 +335,7 @@ fn send(to: &[NodeId], message: Message, cx: &mut Cx<'_>) {
     }
 }
 
-/// The same without copying the list of peers.
+/// Sends a message to one or more peers without copying their list.
 fn send_shared(to: &Arc<[NodeId]>, message: Message, cx: &mut Cx<'_>) {
     match **to {
         [peer] => cx.send(peer, message),

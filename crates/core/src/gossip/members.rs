@@ -1,7 +1,7 @@
-//! The members of a joined network, and what one node derives from them: its links, the way of each rumor,
-//! and which members it watches.
+//! The member table of a joined network, and what a node derives from it: its links, the route of
+//! each rumor, and the members that it watches.
 //!
-//! Nothing is agreed on. With equal member tables, all nodes come to matching results, and a wrong table
+//! Nodes do not agree on the table. Equal tables give matching results, and a wrong table only
 //! costs a repair.
 
 mod contact;
@@ -14,7 +14,7 @@ mod table;
 mod watch;
 
 use super::{
-    MEMBERS_MAX, Member, MemberState, Message, Origin,
+    MEMBERS_MAX, Member, MemberState, Message,
     neighbors::NeighborTable,
     prefix::{self, LEVELS},
 };
@@ -32,50 +32,50 @@ use identity::Identity;
 use links::{Change, Links};
 use pacing::Pacing;
 pub use table::Roster;
-use table::SharedTable;
-pub(super) use table::Table;
+use table::Table;
 pub(super) use watch::Next;
 use watch::Watch;
 
-/// The most former members that are remembered, unless there are more living ones. If a forgotten one is still
-/// alive in another node's table, it returns for some seconds.
+/// Number of former members to remember; it rises to the number of live members. A forgotten member
+/// that is still alive in another node's table reappears for some seconds.
 const DEPARTED_MAX: usize = 1024;
 
-/// The fan-out follows the latency measured with this number of heartbeats, and again after each
-/// [`NEXT_WIDTH`] further ones, because links change with it.
-const FIRST_WIDTH: u32 = 4;
-const NEXT_WIDTH: u32 = 1024;
+/// Latency samples to collect before the fan-out is first chosen, and between later changes. Every
+/// change rebuilds links.
+const FIRST_SAMPLES: u32 = 4;
+const NEXT_SAMPLES: u32 = 1024;
 
 /// The largest step between two incarnations of a member. Members raise it by one, and could not refute a
 /// record with the maximum.
 const INCARNATION_STEP_MAX: u64 = 1 << 32;
 
-/// The instance of earlier members that were not heard yet. It is lower than any other.
+/// Placeholder instance of a known member that was not heard yet. Orders before every real one.
 const UNKNOWN_INSTANCE: InstanceId = InstanceId(0);
 
 /// How long a former member is dialled, to find out whether it is back.
 const PROBE: Duration = Duration::from_secs(2);
 /// The number of former members of the group that are always dialled.
 const GROUP_PROBES: usize = 8;
-/// The most former members of the group in the status.
+/// Maximum number of former members of the group in the status.
 const STATUS_MAX: usize = 64;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Members {
     me: NodeId,
-    /// All records, including the one of this node.
-    table: SharedTable,
+    /// All records, including the one of this node. Simulated nodes share a table until they change
+    /// it; a real node never copies it.
+    pub(super) table: Arc<Table>,
     /// Whether the table never changes. See [`Roster`].
     pub(super) is_fixed: bool,
     /// Former members. Those of the group have their own list, so that others do not displace them.
     departed: Departed,
     departed_of_group: Departed,
-    /// The fan-out of [`prefix::width`], and the number of latencies reported so far.
+    /// The fan-out. See [`prefix::width`].
     width: usize,
-    latencies: u32,
+    latency_samples: u32,
     probed_until: Time,
     pub(super) contact: Contact,
-    pub(super) identity: Identity,
+    identity: Identity,
     pub(super) links: Links,
     pub(super) delegation: Delegation,
     pub(super) pacing: Pacing,
@@ -100,12 +100,12 @@ impl Members {
         table.insert(own);
         Self {
             me,
-            table: SharedTable::new(table),
+            table: Arc::new(table),
             is_fixed: false,
             departed: Departed::default(),
             departed_of_group: Departed::default(),
-            width: prefix::WIDTH.0,
-            latencies: 0,
+            width: prefix::WIDTH_MIN,
+            latency_samples: 0,
             probed_until: Time::ZERO,
             contact: Contact::default(),
             identity: Identity::default(),
@@ -116,41 +116,31 @@ impl Members {
         }
     }
 
-    /// The same for a node that knows its whole network, and the latency in it.
+    /// Replaces the table with the one of a simulated network, and adapts the fan-out to it.
     pub(super) fn with_roster(self, roster: &Roster, latency: Duration) -> Self {
         let table = roster.table.clone();
-        assert!(table.live().contains(&self.me), "a node is a member of its own network");
+        assert!(table.live.contains(&self.me), "a node is a member of its own network");
         let width = prefix::width(latency, self.width);
         Self { table, is_fixed: roster.is_fixed, width, ..self }
     }
 
     // ---- Records ----
 
-    pub(super) fn table(&self) -> &Table {
-        &self.table
-    }
-
     /// The ids of the living members.
     pub(super) fn live(&self) -> &BTreeSet<NodeId> {
-        self.table.live()
+        &self.table.live
     }
 
     pub(super) fn get(&self, id: NodeId) -> Option<&Member> {
-        self.table.get(id)
+        self.table.records.get(&id)
     }
 
     pub(super) fn own(&self) -> &Member {
-        self.table.get(self.me).expect("the own record is never forgotten")
+        self.get(self.me).expect("the own record is never forgotten")
     }
 
     pub(super) fn has_left(&self, id: NodeId) -> bool {
         self.get(id).is_some_and(|member| member.state == MemberState::Left)
-    }
-
-    /// Whether this instance is running.
-    pub(super) fn is_running(&self, Origin { node, life }: Origin) -> bool {
-        let member = self.get(node);
-        member.is_some_and(|member| member.life == life && member.state == MemberState::Alive)
     }
 
     /// The living members that have announced themselves.
@@ -161,12 +151,12 @@ impl Members {
 
     /// The living members of the group.
     pub(super) fn group(&self) -> impl Iterator<Item = &Member> {
-        self.table.group().iter().filter_map(|id| self.get(*id))
+        self.table.group.iter().filter_map(|id| self.get(*id))
     }
 
     /// The other members of the group, and the former ones.
     pub(super) fn others_of_group(&self) -> impl Iterator<Item = &Member> {
-        let others = self.table.group().iter().copied().filter(|id| *id != self.me);
+        let others = self.table.group.iter().copied().filter(|id| *id != self.me);
         others.chain(self.departed_of_group.latest_first()).filter_map(|id| self.get(id))
     }
 
@@ -177,11 +167,11 @@ impl Members {
 
     /// The hash of the member table, with the hash of all rumors if those are compared as well.
     pub(super) fn report(&self, rumors: Option<u64>, watch_me: bool) -> Message {
-        let hash = self.table.hashes().total();
+        let hash = self.table.hashes.total();
         Message::Table { hash, rumors, whole: false, watch_me: Some(watch_me) }
     }
 
-    /// Whether nobody can have this record.
+    /// Whether the incarnation of this record is too far ahead to be real.
     pub(super) fn is_impossible(&self, member: &Member) -> bool {
         let known = self.get(member.id()).map_or(0, |known| known.incarnation);
         member.incarnation > known.saturating_add(INCARNATION_STEP_MAX)
@@ -189,8 +179,7 @@ impl Members {
 
     /// Whether the network is full without this new member.
     pub(super) fn has_no_room_for(&self, member: &Member) -> bool {
-        let is_alive = member.state == MemberState::Alive;
-        is_alive && self.live().len() >= MEMBERS_MAX && !self.live().contains(&member.id())
+        member.is_alive() && self.live().len() >= MEMBERS_MAX && !self.live().contains(&member.id())
     }
 
     /// Adds a record if it wins against the known one. Returns what was known before.
@@ -205,23 +194,23 @@ impl Members {
         }
         let was_alive = self.live().contains(&id);
         let former = Former { record: before.cloned(), was_alive };
-        let is_gone = member.state != MemberState::Alive;
+        let is_gone = !member.is_alive();
         let was_gone = !was_alive && before.is_some_and(|known| known.in_group == member.in_group);
         self.delegation.reset();
-        self.table.insert(member.clone());
+        Arc::make_mut(&mut self.table).insert(member.clone());
         if !(is_gone && was_gone) {
             self.departed.remove(id);
             self.departed_of_group.remove(id);
         }
         if is_gone && !was_gone {
-            let most = DEPARTED_MAX.max(self.live().len());
+            let limit = DEPARTED_MAX.max(self.live().len());
             let in_group = member.in_group;
             if in_group { &mut self.departed_of_group } else { &mut self.departed }.add(id);
             for departed in [&mut self.departed, &mut self.departed_of_group] {
                 // The limit may have shrunk with the number of living members.
-                while let Some(oldest) = departed.forget_beyond(most) {
-                    self.table.forget(oldest);
-                    self.links.forget(oldest);
+                while let Some(oldest) = departed.pop_beyond(limit) {
+                    Arc::make_mut(&mut self.table).records.remove(&oldest);
+                    self.links.accused.remove(&oldest);
                 }
             }
         }
@@ -233,31 +222,31 @@ impl Members {
     /// Another node claims something about this one. Returns whether that is wrong and has to be refuted.
     pub(super) fn dispute(&mut self, claim: &Member) -> bool {
         let own = self.own();
-        let is_wrong = own.state == MemberState::Alive && claim.rank() > own.rank();
+        let is_wrong = own.is_alive() && claim.rank() > own.rank();
         if is_wrong {
             self.identity.note(claim);
         }
         is_wrong
     }
 
-    /// The record that refutes the wrong claims, if there are any. Returns an address instead if an older
-    /// process at this address has the name of this node, which then is no member any more.
+    /// Returns the record that refutes the wrong claims, if there are any. If an older process uses
+    /// the name of this node, leaves the network and returns the address of that process.
     pub(super) fn refute(&mut self) -> Option<Result<Member, String>> {
-        let claim = self.identity.take_claim()?;
+        let claim = self.identity.claim.take()?;
         let own = self.own().clone();
         if self.identity.yields_to(&claim, &own) {
             self.leave();
             return Some(Err(claim.address));
         }
         let own = Member { incarnation: claim.incarnation.saturating_add(1), ..own };
-        self.table.amend(own.clone());
+        Arc::make_mut(&mut self.table).amend(own.clone());
         Some(Ok(own))
     }
 
-    /// This node is no member any more.
+    /// Marks the own record as left.
     pub(super) fn leave(&mut self) {
         let own = Member { state: MemberState::Left, ..self.own().clone() };
-        self.table.amend(own);
+        Arc::make_mut(&mut self.table).amend(own);
     }
 
     // ---- Joining ----
@@ -268,19 +257,20 @@ impl Members {
         if let Some(known) = self.get(id).filter(|known| known.life == UNKNOWN_INSTANCE) {
             // It was known by an earlier address.
             let moved = Member { address: address.clone(), ..known.clone() };
-            self.table.amend(moved);
-            self.links.forget_wanted(id);
+            Arc::make_mut(&mut self.table).amend(moved);
+            self.links.wanted.remove(&id); // The next change requests the link again.
         }
-        self.contact.set(name, address);
-        self.links.wants(id)
+        self.contact.current = Some((name, address));
+        self.links.wanted.contains(&id)
     }
 
     /// A neighbour has sent its member table, or has the same one. Returns whether this completes joining.
     ///
-    /// Only the contact completes it: all others may have come through this node. A contact that has left may
-    /// never have been in the network. If its own record was lost, it would be forgotten.
-    pub(super) fn on_introduced(&mut self, from: NodeId, now: Time) -> bool {
-        let is_alive = self.get(from).is_some_and(|member| member.state == MemberState::Alive);
+    /// Only the contact completes it, because other neighbours may have joined through this node.
+    /// The contact must be alive in the table: one that has left may never have been in the
+    /// network, and one whose record was lost would be forgotten.
+    pub(super) fn complete_join(&mut self, from: NodeId, now: Time) -> bool {
+        let is_alive = self.get(from).is_some_and(Member::is_alive);
         let is_complete = is_alive && self.contact.id() == Some(from);
         if is_complete {
             self.contact.complete(from, now);
@@ -288,18 +278,17 @@ impl Members {
         is_complete
     }
 
-    /// Whether this node gives up because the network is full without `other`: it has only just joined, and
-    /// later. Otherwise the member tables would never be equal, and neighbours would exchange them forever.
+    /// Whether this node leaves a full network to make room for `other`, which started earlier.
+    /// Only a node that has just joined does so. Otherwise the tables would differ forever.
     pub(super) fn gives_way_to(&self, other: &Member, now: Time) -> bool {
-        let own = self.own();
-        let is_member = own.state == MemberState::Alive;
-        self.contact.is_recent(now) && is_member && own.life > other.life
+        self.contact.is_recent(now) && self.own().is_alive() && self.own().life > other.life
     }
 
     /// Whether this node needs another contact because this member is gone: it was the only one, or the former
     /// contact.
-    pub(super) fn is_stranded_without(&self, id: NodeId, is_alive: bool, now: Time) -> bool {
-        let is_alone = self.live().len() == 1 || !is_alive && self.contact.was(id, now);
+    pub(super) fn needs_contact_without(&self, id: NodeId, is_alive: bool, now: Time) -> bool {
+        let is_alone = self.live().len() == 1
+            || !is_alive && self.contact.recently_joined_through(now) == Some(id);
         is_alone && self.contact.id().is_none()
     }
 
@@ -307,11 +296,13 @@ impl Members {
 
     /// Reports the median latency. Returns whether the fan-out and with it the links have changed.
     pub(super) fn on_latency(&mut self, latency: Duration) -> bool {
-        self.latencies = self.latencies.wrapping_add(1);
-        if self.latencies != FIRST_WIDTH && !self.latencies.is_multiple_of(NEXT_WIDTH) {
+        self.latency_samples = self.latency_samples.wrapping_add(1);
+        if self.latency_samples != FIRST_SAMPLES
+            && !self.latency_samples.is_multiple_of(NEXT_SAMPLES)
+        {
             return false;
         }
-        self.watch.set_latency(latency);
+        self.watch.latency = latency;
         let width = prefix::width(latency, self.width);
         let has_changed = core::mem::replace(&mut self.width, width) != width;
         if has_changed {
@@ -325,7 +316,7 @@ impl Members {
         let is_usable = |id| !self.links.is_replaced(id);
         let mut links = prefix::links(self.live(), self.me, is_usable, self.width);
         if self.own().in_group {
-            links.extend(self.table.group().iter().filter(|id| **id != self.me));
+            links.extend(self.table.group.iter().filter(|id| **id != self.me));
         }
         let ideal = if self.links.are_all_up() {
             BTreeSet::new()
@@ -342,7 +333,7 @@ impl Members {
             let is_dead = self.get(*id).is_some_and(|member| member.state == MemberState::Dead);
             is_dead && is_linked(*id)
         };
-        links.extend(self.links.wanted().filter(is_kept));
+        links.extend(self.links.wanted.iter().copied().filter(is_kept));
         links.extend(self.links.probes.iter().filter(|id| self.get(**id).is_some()));
         links.extend(self.contact.id());
         links
@@ -350,16 +341,15 @@ impl Members {
 
     /// Adapts the links to the member table.
     pub(super) fn change_links(&mut self, is_linked: impl Fn(NodeId) -> bool, now: Time) -> Change {
-        self.links.begin_change();
         let links = self.needed_links(&is_linked);
         self.delegation.reset();
         self.links.change(links, is_linked, now)
     }
 
-    /// The name and address of a member. The contact was reached more recently than any table says.
+    /// The name and address of a member. For the contact, the table may be out of date.
     pub(super) fn address(&self, id: NodeId) -> Option<(Name, String)> {
         let known = self.get(id).map(|member| (member.name.clone(), member.address.clone()));
-        self.contact.get().filter(|(name, _)| name.id() == id).cloned().or(known)
+        self.contact.current.clone().filter(|(name, _)| name.id() == id).or(known)
     }
 
     /// Chooses the former members to dial. Returns whether the links have to change.
@@ -396,11 +386,6 @@ impl Members {
         self.contact.id().is_some_and(is_lost)
     }
 
-    /// The unreachable members that are dead, and those about which the neighbours have to be asked.
-    pub(super) fn overdue(&mut self, now: Time) -> (Vec<NodeId>, Vec<NodeId>) {
-        self.links.overdue(self.table.live(), now)
-    }
-
     /// Whether this node has tried all living members and can reach none of them.
     pub(super) fn is_cut_off(&self, now: Time) -> bool {
         !self.is_fixed && self.links.is_cut_off(self.live(), now)
@@ -413,7 +398,7 @@ impl Members {
         neighbors.active_ids().filter(|id| self.live().contains(id)).collect()
     }
 
-    /// The members that get something of this level, to forward it.
+    /// The members to which a message of this level is forwarded.
     pub(super) fn delegates(&mut self, level: u8, neighbors: &NeighborTable) -> Arc<[Delegates]> {
         if level >= LEVELS {
             return Arc::default();
@@ -435,24 +420,9 @@ impl Members {
     pub(super) fn helpers(&self, member: NodeId, neighbors: &NeighborTable) -> Vec<NodeId> {
         let its_links = prefix::links(self.live(), member, |_| true, self.width);
         let others = neighbors.active_ids().filter(|id| *id != member);
-        let (common, others): (Vec<NodeId>, Vec<NodeId>) =
-            others.partition(|id| its_links.contains(id));
-        common.into_iter().chain(others).collect()
-    }
-
-    /// The member before this one on the ring of ids, of those with a link.
-    pub(super) fn previous(&self, neighbors: &NeighborTable) -> Option<NodeId> {
-        let linked = self.linked(neighbors);
-        let before = linked.partition_point(|id| *id < self.me);
-        linked[..before].last().or(linked.last()).copied()
-    }
-
-    /// Suspects the member after this one, which the silent member may have watched.
-    pub(super) fn suspect_next(&mut self, silent: NodeId, neighbors: &NeighborTable, now: Time) {
-        let linked = self.linked(neighbors);
-        if let Some(next) = linked.iter().find(|next| **next > silent).or(linked.first()) {
-            self.watch.suspect(*next, now);
-        }
+        let mut helpers: Vec<NodeId> = others.collect();
+        helpers.sort_by_key(|id| !its_links.contains(id));
+        helpers
     }
 }
 
@@ -514,7 +484,7 @@ mod tests {
     #[test]
     fn number_of_former_members_is_bounded() {
         let mut members = Members::new(own(), &[]);
-        let size = |members: &Members| (members.table.records().count(), members.live().len());
+        let size = |members: &Members| (members.table.records.len(), members.live().len());
         for number in 0..3 * DEPARTED_MAX {
             members.merge(&member(number, 0, MemberState::Alive));
             members.merge(&member(number, 0, MemberState::Dead));

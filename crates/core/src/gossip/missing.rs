@@ -11,7 +11,7 @@ use alloc::{
 use core::time::Duration;
 use requests::Requests;
 
-/// The most ranges that are tracked. The next comparison finds the rest again.
+/// Maximum number of ranges that are tracked. The next comparison finds the rest again.
 const RANGES_MAX: usize = 4096;
 
 /// After this many unanswered requests, the node no longer believes the announcement.
@@ -19,16 +19,16 @@ const ATTEMPTS_MAX: u32 = 8;
 
 /// How long an announced rumor may still arrive by itself, until there are measurements.
 const PUSH_DELAY: Duration = Duration::from_millis(50);
-/// The bounds of that time. Scheduling noise would trigger repairs below the lower one.
+/// The bounds of the push delay. Scheduling noise would trigger repairs below the lower one.
 const PUSH_DELAY_MIN: Duration = Duration::from_millis(20);
 const PUSH_DELAY_MAX: Duration = Duration::from_secs(1);
 
 /// How long an answer may take, until there are measurements.
 const ANSWER_DELAY: Duration = Duration::from_millis(200);
-/// The same for distant nodes. Answers to repeated requests are not measured, so a value that is too small would
-/// never be corrected.
+/// The initial answer delay between distant nodes. Answers to repeated requests are not measured,
+/// so a value that is too small would never be corrected.
 const ANSWER_DELAY_DISTANT: Duration = Duration::from_secs(1);
-/// The bounds of that time. The upper one also limits its growth with each repeated request.
+/// The bounds of the answer delay. The upper one also limits the back-off of repeated requests.
 const ANSWER_DELAY_MIN: Duration = Duration::from_millis(50);
 const ANSWER_DELAY_MAX: Duration = Duration::from_secs(2);
 
@@ -44,7 +44,7 @@ pub(super) struct MissingRanges {
 }
 
 /// A missing range. Its first number is the key in the map.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct MissingRange {
     last: u64,
     announced: Time,
@@ -73,16 +73,20 @@ pub(super) struct Arrival {
     pub(super) asked: Vec<NodeId>,
     /// The request that this sender has answered, if it is still open.
     pub(super) request: Option<u64>,
-    /// If the tree should have delivered it: since when, and which link joined the tree since.
     pub(super) overdue: Option<Overdue>,
 }
 
-/// Since when a rumor is overdue, and the neighbour whose link joined the tree for it.
-pub(super) type Overdue = (Time, Option<NodeId>);
+/// A rumor that the tree should have delivered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Overdue {
+    pub(super) since: Time,
+    /// The neighbour whose link joined the tree because of it.
+    pub(super) grafted: Option<NodeId>,
+}
 
-/// What follows from the requests that were due.
+/// The result of [`MissingRanges::request_due`], apart from the requests.
 #[derive(Debug, Default)]
-pub(super) struct Consequences {
+pub(super) struct Outcome {
     /// The links that should join the tree: it has failed to deliver what these neighbours have.
     pub(super) grafts: BTreeSet<NodeId>,
     /// The ranges that no known source retains.
@@ -131,33 +135,16 @@ impl MissingRanges {
         now: Time,
     ) {
         let due = if is_expected { now + self.push_timeout() } else { now };
+        let new = MissingRange { announced: now, due, is_expected, ..MissingRange::default() };
         let mut next = first;
-        let mut gaps = Vec::new();
         for (start, end) in self.overlapping(origin, first, last) {
             if start > next {
-                gaps.push((next, start - 1));
+                self.insert(origin, next, MissingRange { last: start - 1, ..new.clone() });
             }
             next = end + 1;
         }
         if next <= last {
-            gaps.push((next, last));
-        }
-        for (first, last) in gaps {
-            if self.ranges.len() < RANGES_MAX {
-                let range = MissingRange {
-                    last,
-                    announced: now,
-                    due,
-                    is_expected,
-                    is_blocked: false,
-                    attempts: 0,
-                    request: None,
-                    asked: Vec::new(),
-                    grafted: None,
-                    forgotten_by: Vec::new(),
-                };
-                self.ranges.insert((origin, first), range);
-            }
+            self.insert(origin, next, MissingRange { last, ..new });
         }
     }
 
@@ -167,9 +154,10 @@ impl MissingRanges {
             return Arrival::default();
         };
         let request = range.request.filter(|(asked, _)| *asked == from);
+        let overdue = Overdue { since: range.announced, grafted: range.grafted };
         Arrival {
             request: request.map(|(_, number)| number),
-            overdue: range.is_expected.then_some((range.announced, range.grafted)),
+            overdue: range.is_expected.then_some(overdue),
             asked: range.asked,
         }
     }
@@ -188,10 +176,10 @@ impl MissingRanges {
         for (start, end) in self.overlapping(origin, first, last) {
             let range = self.ranges.remove(&(origin, start)).expect("it was just found");
             if start < first {
-                self.keep_rest(origin, start, MissingRange { last: first - 1, ..range.clone() });
+                self.insert(origin, start, MissingRange { last: first - 1, ..range.clone() });
             }
             if end > last {
-                self.keep_rest(origin, last + 1, range.clone());
+                self.insert(origin, last + 1, range.clone());
             }
             let (start, end) = (start.max(first), end.min(last));
             self.settle(&range, length(start, end));
@@ -200,9 +188,9 @@ impl MissingRanges {
         taken
     }
 
-    /// Keeps what is left of a range, unless there are too many: a peer that sends every other rumor would otherwise
+    /// Adds a range, unless there are too many: a peer that sends every other rumor could otherwise
     /// split a range without limit.
-    fn keep_rest(&mut self, origin: Origin, first: u64, range: MissingRange) {
+    fn insert(&mut self, origin: Origin, first: u64, range: MissingRange) {
         if self.ranges.len() < RANGES_MAX {
             self.ranges.insert((origin, first), range);
         } else {
@@ -210,7 +198,7 @@ impl MissingRanges {
         }
     }
 
-    /// The request for this range, if there is one, no longer expects this many rumors.
+    /// Subtracts this many rumors from the open request for a range, if there is one.
     fn settle(&mut self, range: &MissingRange, rumors: u64) {
         if let Some((peer, request)) = range.request
             && let Some(requests) = self.requests.get_mut(&peer)
@@ -230,9 +218,9 @@ impl MissingRanges {
         neighbors: &mut NeighborTable,
         now: Time,
         mut random_below: impl FnMut(u64) -> u64,
-    ) -> Consequences {
+    ) -> Outcome {
         self.expire(now);
-        let mut consequences = Consequences::default();
+        let mut outcome = Outcome::default();
         let soon = now + self.push_timeout() / 4;
         let is_due = |range: &MissingRange| range.request.is_none() && range.due <= soon;
         let due = self.ranges.iter().filter(|(_, range)| is_due(range)).map(|(key, _)| *key);
@@ -241,32 +229,37 @@ impl MissingRanges {
             let Some(last) = self.ranges.get(&(origin, first)).map(|range| range.last) else {
                 continue;
             };
-            let all = Range { origin, first, last };
-            let end = self.request(all, neighbors, now, &mut random_below, &mut consequences);
+            let range = Range { origin, first, last };
+            let end = self.request(range, neighbors, now, &mut random_below, &mut outcome);
             if end < last {
                 due.insert((origin, end + 1));
             }
         }
-        consequences
+        outcome
     }
 
-    /// Requests the beginning of a missing range from a random neighbour that has it. Returns the last number for
-    /// which this is settled.
+    /// Requests the beginning of a missing range from a random neighbour that has it. Returns the
+    /// last number that was requested, postponed or given up.
     fn request(
         &mut self,
         Range { origin, first, last }: Range,
         neighbors: &mut NeighborTable,
         now: Time,
         random_below: impl FnOnce(u64) -> u64,
-        consequences: &mut Consequences,
+        outcome: &mut Outcome,
     ) -> u64 {
         let (_, mut range) = self.take(origin, first, last).pop().expect("it was just found");
         if range.attempts >= ATTEMPTS_MAX {
             // Nobody answers: the announcement was wrong, or came from an earlier instance.
-            neighbors.forget_stream(&range.asked, origin);
+            for peer in range.asked {
+                if let Some(neighbor) = neighbors.get_mut(peer) {
+                    neighbor.has.remove(&origin);
+                }
+            }
             return last;
         }
-        let (mut sources, is_busy, nobody_up_to) = self.sources(origin, first, &range, neighbors);
+        let (mut sources, is_busy, unavailable_up_to) =
+            self.sources(origin, first, &range, neighbors);
         if sources.is_empty() && is_busy {
             (range.due, range.is_blocked) = (now + self.answer_timeout(), true);
             self.put_back(origin, first, range);
@@ -274,9 +267,9 @@ impl MissingRanges {
         }
         if sources.is_empty() {
             // If a neighbour announces it again, the node will learn of it again.
-            let end = nobody_up_to.min(last);
+            let end = unavailable_up_to.min(last);
             if !range.forgotten_by.is_empty() {
-                consequences.lost.push(Range { origin, first, last: end });
+                outcome.lost.push(Range { origin, first, last: end });
             }
             if end < last {
                 self.put_back(origin, end + 1, range);
@@ -292,16 +285,17 @@ impl MissingRanges {
             self.put_back(origin, end + 1, range.clone());
         }
         if range.is_expected {
-            consequences.grafts.insert(peer);
-            range.grafted = neighbors.is_lazy(peer).then_some(peer).or(range.grafted);
+            outcome.grafts.insert(peer);
+            if neighbors.get(peer).is_some_and(|neighbor| !neighbor.is_eager) {
+                range.grafted = Some(peer);
+            }
         }
-        range.last = end;
-        self.request_from(peer, origin, first, range, now);
+        self.request_from(peer, (origin, first), MissingRange { last: end, ..range }, now);
         end
     }
 
-    /// The neighbours that can be asked for `first`, each with the last number to request. Also returns whether
-    /// others have it but are busy, and the last number that this result covers if there is no source.
+    /// Returns the neighbours that can be asked for `first`, each with the last number to request;
+    /// whether others have it but are busy; and up to which number the remaining ones have nothing.
     fn sources(
         &self,
         origin: Origin,
@@ -309,12 +303,12 @@ impl MissingRanges {
         range: &MissingRange,
         neighbors: &NeighborTable,
     ) -> (Vec<(NodeId, u64)>, bool, u64) {
-        let (mut sources, mut is_busy, mut nobody_up_to) = (Vec::new(), false, u64::MAX);
+        let (mut sources, mut is_busy, mut unavailable_up_to) = (Vec::new(), false, u64::MAX);
         for (peer, neighbor) in neighbors.active() {
             let Some(has) = neighbor.has.get(&origin) else { continue };
             let (has_first, end) = has.span(first);
             if !has_first || range.forgotten_by.contains(&peer) {
-                nobody_up_to = nobody_up_to.min(end);
+                unavailable_up_to = unavailable_up_to.min(end);
                 continue;
             }
             match self.requests.get(&peer).map_or(WANT_RUMORS as u64, Requests::capacity) {
@@ -322,18 +316,17 @@ impl MissingRanges {
                 capacity => sources.push((peer, end.min(first.saturating_add(capacity - 1)))),
             }
         }
-        (sources, is_busy, nobody_up_to)
+        (sources, is_busy, unavailable_up_to)
     }
 
     fn request_from(
         &mut self,
         peer: NodeId,
-        origin: Origin,
-        first: u64,
+        (origin, first): (Origin, u64),
         mut range: MissingRange,
         now: Time,
     ) {
-        let requests = self.requests.entry(peer).or_insert_with(|| Requests::new(now));
+        let requests = self.requests.entry(peer).or_default();
         let requested = Range { origin, first, last: range.last };
         let number = requests.add(requested, range.attempts == 0, now);
         if !range.asked.contains(&peer) {
@@ -379,8 +372,8 @@ impl MissingRanges {
         }
     }
 
-    /// After the end of an answer, makes due what the neighbour has left out and what has waited for a free
-    /// neighbour. Returns whether anything can be requested.
+    /// If an answer has ended, makes the ranges due that it left out, and those that waited for a
+    /// free neighbour. Returns whether anything can be requested.
     pub(super) fn resume(&mut self, peer: NodeId, now: Time) -> bool {
         let Some(requests) = self.requests.get_mut(&peer) else { return false };
         requests.progress = now;
@@ -428,7 +421,7 @@ impl MissingRanges {
                 requests.settle(number, length(*first, range.last));
             }
         }
-        self.requests.retain(|_, requests| requests.is_of_use(now));
+        self.requests.retain(|_, requests| requests.is_in_use(now));
     }
 
     /// The origins of ranges whose requests were not answered.

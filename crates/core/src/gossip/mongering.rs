@@ -3,10 +3,10 @@
 use super::{Origin, Rumor, WANT_BYTES, WANT_RUMORS, store::Store, vocabulary::fraction};
 use alloc::collections::VecDeque;
 
-/// The most hot rumors. Beyond that, the oldest are left to repair.
+/// Maximum number of hot rumors. Beyond that, the oldest are left to repair.
 const HOT_MAX: usize = 4096;
 
-/// A rumor cools off after this many pushes per k, because answers may be lost.
+/// A rumor cools off after k times this many pushes at the latest, because feedback may be lost.
 const PUSHES_PER_K: u32 = 16;
 
 /// The hot rumors. Whether one is still hot is noted in the store.
@@ -29,9 +29,8 @@ impl HotRumors {
     pub(super) fn add(&mut self, origin: Origin, sequence: u64, store: &mut Store) {
         if self.0.len() >= HOT_MAX
             && let Some(oldest) = self.0.pop_front()
-            && let Some(retained) = store.get_mut(oldest.origin, oldest.sequence)
         {
-            retained.is_hot = false;
+            store.cool_off(oldest.origin, oldest.sequence);
         }
         if let Some(retained) = store.get_mut(origin, sequence) {
             retained.is_hot = true;
@@ -46,7 +45,7 @@ impl HotRumors {
         store: &mut Store,
         mut push: impl FnMut(&Rumor, &Store),
     ) {
-        let (k, whole) = fraction(k);
+        let (numerator, denominator) = fraction(k);
         let (mut rumors, mut bytes) = (0, 0);
         for _ in 0..self.0.len() {
             if rumors == WANT_RUMORS || bytes >= WANT_BYTES {
@@ -59,10 +58,10 @@ impl HotRumors {
             rumors += 1;
             bytes += rumor.payload_bytes();
             hot.pushes += 1;
-            if hot.pushes < k.saturating_mul(PUSHES_PER_K) / whole {
+            if hot.pushes < numerator.saturating_mul(PUSHES_PER_K) / denominator {
                 self.0.push_back(hot);
-            } else if let Some(retained) = store.get_mut(hot.origin, hot.sequence) {
-                retained.is_hot = false;
+            } else {
+                store.cool_off(hot.origin, hot.sequence);
             }
         }
     }

@@ -4,12 +4,13 @@ use super::{Compared, Neighbors, Origin, sequences::SequenceSet};
 use crate::{id::NodeId, time::Time};
 use alloc::collections::{BTreeMap, BTreeSet};
 
-/// The most neighbours of a node.
+/// Maximum number of neighbours of a node.
 const NEIGHBORS_MAX: usize = 1024;
 
 /// The state of the link to a neighbour.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Link {
+    #[default]
     Down,
     /// Nothing has arrived since the link came up: the peer may not know of this node.
     Silent,
@@ -19,8 +20,8 @@ pub(super) enum Link {
     Synced,
 }
 
-/// A peer that has a link or has called this node its neighbour.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+/// A peer that has a link or has greeted this node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Neighbor {
     /// Whether both sides gossip with each other: the peer is listed here, or has listed this node.
     pub(super) is_accepted: bool,
@@ -43,20 +44,6 @@ pub(super) struct Neighbor {
 }
 
 impl Neighbor {
-    fn new(is_accepted: bool) -> Self {
-        Self {
-            is_accepted,
-            link: Link::Down,
-            is_eager: true,
-            has: BTreeMap::new(),
-            records_sent: BTreeSet::new(),
-            has_joined: false,
-            agreed: None,
-            comparisons: BTreeMap::new(),
-            pauses: BTreeMap::new(),
-        }
-    }
-
     /// Whether rumors are exchanged with it.
     pub(super) fn is_active(&self) -> bool {
         self.is_accepted && self.is_linked()
@@ -66,7 +53,7 @@ impl Neighbor {
         self.link > Link::Down
     }
 
-    /// The link has reached this state, if it is up at all.
+    /// Advances the link to this state, if it is up.
     pub(super) fn advance(&mut self, link: Link) {
         if self.is_linked() {
             self.link = self.link.max(link);
@@ -88,14 +75,14 @@ impl Neighbor {
         !self.records_sent.contains(&origin) && !self.has_rumor(origin, 0)
     }
 
-    /// This node asks it to compare by parts.
+    /// Notes that this node has asked the neighbour to compare by parts.
     pub(super) fn begin_comparison(&mut self, what: Compared) {
         self.comparisons.insert(what, false);
     }
 
-    /// The neighbour has listed its parts, as a question or as an answer. Returns whether it should get
-    /// the content of those that differ. If both have asked at the same time, it has listed them before
-    /// it got the content.
+    /// The neighbour has listed its parts, as a question or as an answer. Returns whether it needs
+    /// the content of those that differ. If both sides ask at the same time, the content is sent
+    /// for the question, and not again for the answer.
     pub(super) fn needs_content(&mut self, what: Compared, is_question: bool) -> bool {
         if is_question {
             self.comparisons.entry(what).and_modify(|has_content| *has_content = true);
@@ -144,9 +131,9 @@ impl NeighborTable {
         self.get(peer).is_some_and(Neighbor::is_active)
     }
 
-    /// Whether this neighbour gets announcements instead of rumors.
-    pub(super) fn is_lazy(&self, peer: NodeId) -> bool {
-        self.get(peer).is_some_and(|neighbor| !neighbor.is_eager)
+    /// Whether there is no active neighbour.
+    pub(super) fn is_alone(&self) -> bool {
+        self.active().next().is_none()
     }
 
     /// The entry of a peer, which is added if necessary. None if there are too many neighbours.
@@ -158,14 +145,15 @@ impl NeighborTable {
         if self.0.len() >= NEIGHBORS_MAX && !self.0.contains_key(&peer) {
             // A peer that is not listed here and has no link makes room for others.
             let mut unlinked = self.0.iter().filter(|(_, neighbor)| !neighbor.is_linked());
-            let away = *unlinked.find(|(peer, _)| !is_listed(peer))?.0;
-            self.0.remove(&away);
+            let evicted = *unlinked.find(|(peer, _)| !is_listed(peer))?.0;
+            self.0.remove(&evicted);
         }
         let is_accepted = !matches!(chosen, Neighbors::Listed(_)) || is_listed(&peer);
-        Some(self.0.entry(peer).or_insert_with(|| Neighbor::new(is_accepted)))
+        let new = || Neighbor { is_accepted, is_eager: true, ..Neighbor::default() };
+        Some(self.0.entry(peer).or_insert_with(new))
     }
 
-    /// This neighbour has these rumors. Streams beyond `streams_max` are not remembered.
+    /// Updates what a neighbour has of a stream. Streams beyond `streams_max` are not remembered.
     pub(super) fn note_has(
         &mut self,
         peer: NodeId,
@@ -177,15 +165,6 @@ impl NeighborTable {
             && (neighbor.has.len() < streams_max || neighbor.has.contains_key(&origin))
         {
             add(neighbor.has.entry(origin).or_default());
-        }
-    }
-
-    /// Forgets that these neighbours have anything of a stream.
-    pub(super) fn forget_stream(&mut self, peers: &[NodeId], origin: Origin) {
-        for peer in peers {
-            if let Some(neighbor) = self.0.get_mut(peer) {
-                neighbor.has.remove(&origin);
-            }
         }
     }
 

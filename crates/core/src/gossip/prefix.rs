@@ -19,9 +19,10 @@ use core::{
 /// The number of digits of an id. A node that receives a rumor at this level serves no other member.
 pub(super) const LEVELS: u8 = 32;
 
-/// The smallest and the largest fan-out. In a block with at most this many members, a node serves each member itself.
-/// A larger fan-out takes more links per node, and fewer of them in a row.
-pub(super) const WIDTH: (usize, usize) = (8, 32);
+/// The bounds of the fan-out: in a block with at most this many members, a node serves each one
+/// itself. A larger fan-out needs more links per node, and shortens the paths.
+pub(super) const WIDTH_MIN: usize = 8;
+pub(super) const WIDTH_MAX: usize = 32;
 
 /// About how long a node takes to send a message over one more link.
 const SEND_TIME: Duration = Duration::from_micros(30);
@@ -31,10 +32,10 @@ const SEND_TIME: Duration = Duration::from_micros(30);
 pub(super) fn width(latency: Duration, before: usize) -> usize {
     let served = (latency.as_nanos() / SEND_TIME.as_nanos()) as usize;
     let mut width = before;
-    while width < WIDTH.1 && served >= 2 * width {
+    while width < WIDTH_MAX && served >= 2 * width {
         width *= 2;
     }
-    while width > WIDTH.0 && served < width / 2 {
+    while width > WIDTH_MIN && served < width / 2 {
         width /= 2;
     }
     width
@@ -60,7 +61,7 @@ pub(super) fn delegates(
             let others = linked.iter().copied().filter(|id| *id != me && own.contains(id));
             let mut others: Vec<NodeId> = others.collect();
             // After the fan-out has grown, some links are still missing, and the fingers are still there.
-            let is_narrow = is_small(members, &own, WIDTH.0);
+            let is_narrow = is_small(members, &own, WIDTH_MIN);
             if is_narrow || others.len() + 1 == members.range(own.clone()).count() {
                 let missed = members.range(own).find(|id| lost(**id));
                 if let Some(relay) = missed.and_then(|id| stand_in(&others, *id, level)) {
@@ -141,17 +142,17 @@ pub(super) fn links(
         let (first, last) = nearest_to(members, me, depth).into_inner();
         let places = elsewhere(first, level, depth).zip(elsewhere(last, level, depth));
         // The limit matters only while most of the table is missing.
-        let nearest = |(first, last)| members.range(first..=last).take(WIDTH.1);
+        let nearest = |(first, last)| members.range(first..=last).take(WIDTH_MAX);
         links.extend(places.flat_map(nearest));
     }
     links.remove(&me);
     links
 }
 
-/// Others choose their fingers in a block by this many digits. The block shares `level` digits with `place`. In large
-/// first-level blocks it is one more if latency is high: then others have a finger in each part.
+/// The number of digits by which others choose their fingers in the block that shares `level` digits
+/// with `place`. With high latency, a large first-level block gets a finger in each of its parts.
 fn depth(members: &BTreeSet<NodeId>, place: NodeId, level: u8, width: usize) -> u8 {
-    let is_first = level == 1 && width == WIDTH.1;
+    let is_first = level == 1 && width == WIDTH_MAX;
     level + u8::from(is_first && !is_small(members, &block(place, level), width))
 }
 
@@ -168,8 +169,8 @@ fn finger(
     let mut above = members.range(place..=last).peekable();
     let mut below = members.range(first..place).rev().peekable();
     loop {
-        let off = |id: Option<&&NodeId>| id.map(|id| id.raw().abs_diff(place.raw()));
-        let next = match (off(above.peek()), off(below.peek())) {
+        let distance = |id: Option<&&NodeId>| id.map(|id| id.raw().abs_diff(place.raw()));
+        let next = match (distance(above.peek()), distance(below.peek())) {
             (Some(up), Some(down)) if down < up => below.next(),
             (Some(_), _) => above.next(),
             (None, _) => below.next(),
@@ -254,11 +255,11 @@ mod tests {
         for count in 1..=200 {
             let members = members(count, count);
             let origin = *members.iter().nth(count as usize / 2).unwrap();
-            let mixed = |id: NodeId| if id.raw().is_multiple_of(2) { WIDTH.0 } else { WIDTH.1 };
+            let mixed = |id: NodeId| if id.raw().is_multiple_of(2) { WIDTH_MIN } else { WIDTH_MAX };
             let broadcasts = [
-                broadcast(&members, origin, |_| WIDTH.0),
+                broadcast(&members, origin, |_| WIDTH_MIN),
                 broadcast(&members, origin, mixed),
-                broadcast(&members, origin, |_| WIDTH.1),
+                broadcast(&members, origin, |_| WIDTH_MAX),
             ];
             for ((copies, longest), most) in broadcasts.iter().zip([5, 5, 3]) {
                 assert!(!copies.contains_key(&origin), "{count}");
@@ -273,7 +274,7 @@ mod tests {
     fn large_fan_out_shortens_paths() {
         let members = members(1000, 1);
         for origin in members.iter().step_by(100) {
-            for (width, most) in [(WIDTH.0, 6), (WIDTH.1, 3)] {
+            for (width, most) in [(WIDTH_MIN, 6), (WIDTH_MAX, 3)] {
                 let (copies, longest) = broadcast(&members, *origin, |_| width);
                 assert_eq!((copies.len(), copies.values().sum()), (999, 999), "{width}");
                 assert!(longest <= most, "{width}: {longest}");
@@ -301,7 +302,7 @@ mod tests {
     fn links_are_mutual_and_few() {
         for (count, most) in [(1, 0), (2, 1), (9, 8), (50, 16), (1000, 28)] {
             let members = members(count, 7);
-            let links = |id: &NodeId| (*id, links(&members, *id, |_| true, WIDTH.0));
+            let links = |id: &NodeId| (*id, links(&members, *id, |_| true, WIDTH_MIN));
             let of: BTreeMap<NodeId, BTreeSet<NodeId>> = members.iter().map(links).collect();
             for (id, links) in &of {
                 assert!(links.iter().all(|other| of[other].contains(id)));
@@ -316,12 +317,13 @@ mod tests {
         let members = members(100, 1);
         let me = *members.first().unwrap();
         let all: Vec<NodeId> = members.iter().copied().collect();
-        let (level, fingers) = delegates(&members, me, 0, &all, |_| false, WIDTH.0).swap_remove(0);
+        let (level, fingers) =
+            delegates(&members, me, 0, &all, |_| false, WIDTH_MIN).swap_remove(0);
         assert_eq!((level, fingers.len()), (1, 3));
         for gone in fingers {
             let other = stand_in(&all, gone, level).unwrap();
             assert!(other != gone && block(gone, level).contains(&other));
-            let links = links(&members, me, |id| id != gone, WIDTH.0);
+            let links = links(&members, me, |id| id != gone, WIDTH_MIN);
             assert!(links.contains(&other));
         }
     }

@@ -3,7 +3,7 @@
 use super::{Have, Origin};
 use alloc::vec::Vec;
 
-/// The most ranges that a set keeps beyond its prefix.
+/// Maximum number of ranges that a set keeps beyond its prefix.
 pub(super) const RANGES_MAX: usize = 1024;
 
 /// All numbers below `up_to`, and the ranges in `beyond`. These are sorted and include their ends, with a gap before
@@ -15,6 +15,11 @@ pub(super) struct SequenceSet {
 }
 
 impl SequenceSet {
+    /// The set of all numbers below this one.
+    pub(super) fn below(up_to: u64) -> Self {
+        Self { up_to, beyond: Vec::new() }
+    }
+
     /// The set that a peer has described, unless the description is malformed.
     pub(super) fn from_have(have: Have) -> Option<Self> {
         let Have { up_to, beyond, .. } = have;
@@ -113,7 +118,7 @@ impl SequenceSet {
         }
     }
 
-    /// The ranges of `other` that this set lacks.
+    /// The ranges of `other` that are missing from this set.
     pub(super) fn missing(&self, other: &Self) -> Vec<(u64, u64)> {
         let mut missing = Vec::new();
         if self.beyond.is_empty() && other.end() <= self.up_to {
@@ -153,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn it_behaves_like_a_set() {
+    fn behaves_like_a_btree_set() {
         for seed in 0..200 {
             let (mut one, mut one_set) = (SequenceSet::default(), BTreeSet::new());
             let (mut other, mut other_set) = (SequenceSet::default(), BTreeSet::new());

@@ -16,14 +16,13 @@ use alloc::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     vec::Vec,
 };
-use bytes::Bytes;
 use core::{ops::RangeInclusive, time::Duration};
 use incomplete::{IncompleteRumors, span};
 
 /// The memory that a retained rumor counts for beside its payload, so that empty rumors are limited too.
 pub(super) const RUMOR_COST: usize = 64;
 
-/// The further memory that a retained rumor takes in the structures of the store.
+/// The additional memory that a retained rumor takes in the structures of the store.
 const INDEX_BYTES: usize = 320;
 /// [`INDEX_BYTES`] counts beyond this number of rumors, so that a small limit still leaves room for repair.
 const INDEXED_FREE: usize = 4096;
@@ -32,7 +31,7 @@ const INDEXED_FREE: usize = 4096;
 const AHEAD_BYTES: usize = 8 << 20;
 
 /// When a stream needs room, one in this many retired streams is forgotten.
-const FORGOTTEN: usize = 64;
+const FORGET_ONE_IN: usize = 64;
 
 /// All streams. With fixed neighbours, what is known of a stream is never forgotten: otherwise a late
 /// copy of a rumor would be delivered again. In a joined network, where instances come and go forever,
@@ -63,8 +62,8 @@ pub(super) struct Store {
     unnamed: BTreeMap<Origin, Time>,
     held_bytes: usize,
     incomplete: IncompleteRumors,
-    retained: usize,
-    bytes: usize,
+    pub(super) retained: usize,
+    pub(super) retained_bytes: usize,
     /// The hashes of all streams that are compared, except for the changes since the last call of
     /// [`Self::hashes`].
     hashes: HashTree,
@@ -87,10 +86,16 @@ struct Stream {
 }
 
 impl Stream {
+    /// Marks the hash as out of date.
     fn change(&mut self, origin: Origin, changed: &mut Vec<Origin>) {
         if !core::mem::replace(&mut self.has_changed, true) {
             changed.push(origin);
         }
+    }
+
+    fn give_up(&mut self, first: u64, last: u64) {
+        let before = self.given_up.unwrap_or((first, last));
+        self.given_up = Some((before.0.min(first), before.1.max(last)));
     }
 
     /// Whether neighbours compare this stream.
@@ -143,7 +148,7 @@ impl Store {
             held_bytes: 0,
             incomplete: IncompleteRumors::new(config.piece_bytes),
             retained: 0,
-            bytes: 0,
+            retained_bytes: 0,
             hashes: HashTree::default(),
             changed: Vec::new(),
         }
@@ -168,20 +173,18 @@ impl Store {
 
     /// Whether rumors of this stream can be remembered.
     pub(super) fn has_room_for(&self, origin: Origin) -> bool {
-        self.has_room() || self.streams.contains_key(&origin)
+        let has_room = self.streams.len() < self.streams_max || !self.retired.is_empty();
+        has_room || self.streams.contains_key(&origin)
     }
 
-    fn has_room(&self) -> bool {
-        self.streams.len() < self.streams_max || !self.retired.is_empty()
-    }
-
-    /// Forgets some retired streams if there is no room for another one. It forgets several, because it
-    /// has to search all droppable rumors.
-    fn make_room(&mut self) {
-        if self.streams.len() < self.streams_max || self.retired.is_empty() {
+    /// Forgets retired streams if a new one does not fit. It forgets several, because it has to
+    /// search all droppable rumors.
+    fn make_room_for(&mut self, origin: Origin) {
+        let is_full = self.streams.len() >= self.streams_max;
+        if !is_full || self.retired.is_empty() || self.streams.contains_key(&origin) {
             return;
         }
-        let several = self.retired.len().div_ceil(FORGOTTEN);
+        let several = self.retired.len().div_ceil(FORGET_ONE_IN);
         let forgotten: BTreeSet<Origin> = self.retired.drain(..several).collect();
         for origin in &forgotten {
             let stream = self.streams.remove(origin).expect("retired streams are known");
@@ -189,7 +192,7 @@ impl Store {
             let is_held = self.unnamed.remove(origin).is_some();
             for (_, retained) in stream.retained.range(1..) {
                 self.retained -= 1;
-                self.bytes -= cost(&retained.rumor);
+                self.retained_bytes -= cost(&retained.rumor);
                 self.held_bytes -= if is_held { cost(&retained.rumor) } else { 0 };
             }
         }
@@ -238,7 +241,8 @@ impl Store {
     /// Whether there is room for this unknown rumor. If not, it stays unknown and is repaired later.
     pub(super) fn admits(&self, rumor: &Rumor) -> bool {
         let stream = self.streams.get(&rumor.origin);
-        if !stream.map_or(self.has_room(), |stream| stream.known.has_room_for(rumor.sequence)) {
+        let has_room = |stream: &Stream| stream.known.has_room_for(rumor.sequence);
+        if !stream.map_or_else(|| self.has_room_for(rumor.origin), has_room) {
             return false;
         }
         let is_held = rumor.sequence > 0 && stream.is_none_or(|stream| stream.name.is_none());
@@ -252,9 +256,7 @@ impl Store {
     pub(super) fn insert(&mut self, retained: Retained) -> bool {
         let Rumor { origin, sequence, .. } = retained.rumor;
         let bytes = cost(&retained.rumor);
-        if !self.streams.contains_key(&origin) {
-            self.make_room();
-        }
+        self.make_room_for(origin);
         let stream = self.streams.entry(origin).or_default();
         let is_first = stream.known.end() == 0;
         let added = stream.known.insert(sequence, sequence);
@@ -264,7 +266,7 @@ impl Store {
             Content::Record { name } => stream.name = Some(name.clone()),
             Content::User { .. } | Content::Piece { .. } => {
                 self.retained += 1;
-                self.bytes += bytes;
+                self.retained_bytes += bytes;
                 if origin == self.own {
                     self.unconfirmed.insert(sequence);
                     self.unconfirmed_bytes += bytes;
@@ -321,19 +323,21 @@ impl Store {
 
     /// Drops rumors that are too old or exceed the size limit, oldest first.
     pub(super) fn expire(&mut self, now: Time) {
-        if self.memory(self.retained, self.bytes) <= self.bytes_max && now < self.expires_at {
+        if self.memory(self.retained, self.retained_bytes) <= self.bytes_max
+            && now < self.expires_at
+        {
             return;
         }
         self.expires_at = Time::ZERO;
         while let Some((origin, sequence)) = self.droppable.front().copied() {
-            let fits = self.memory(self.retained, self.bytes) <= self.bytes_max;
+            let fits = self.memory(self.retained, self.retained_bytes) <= self.bytes_max;
             let stream = self.streams.get_mut(&origin).expect("its stream is known");
             let retained = stream.retained.get(&sequence).expect("droppable rumors are retained");
             if fits && now.since(retained.arrived) < self.age_max {
                 self.expires_at = retained.arrived + self.age_max;
                 break;
             }
-            self.bytes -= cost(&retained.rumor);
+            self.retained_bytes -= cost(&retained.rumor);
             self.retained -= 1;
             stream.retained.remove(&sequence);
             self.droppable.pop_front();
@@ -352,67 +356,53 @@ impl Store {
         if !self.has_room_for(origin) {
             return;
         }
-        if !self.streams.contains_key(&origin) {
-            self.make_room();
-        }
+        self.make_room_for(origin);
         let stream = self.streams.entry(origin).or_default();
         stream.change(origin, &mut self.changed);
         stream.known.insert(first, last);
-        self.note_given_up(origin, first, last);
-    }
-
-    fn note_given_up(&mut self, origin: Origin, first: u64, last: u64) {
-        let Some(stream) = self.streams.get_mut(&origin) else { return };
-        let before = stream.given_up.unwrap_or((first, last));
-        stream.given_up = Some((before.0.min(first), before.1.max(last)));
+        stream.give_up(first, last);
     }
 
     /// The complete rumor to which this chunk belongs, once all chunks are here. Returned once.
     pub(super) fn assemble(&mut self, chunk: &Rumor) -> Option<Rumor> {
         let (origin, (first, last)) = (chunk.origin, span(chunk)?);
-        let stream = self.streams.get(&origin)?;
+        let stream = self.streams.get_mut(&origin)?;
         let (is_known, end) = stream.known.span(first);
         if !is_known || end < last {
             return None;
         }
         let held = self.incomplete.remove(origin, first)?;
         let chunks = stream.retained.range(first..=last).map(|(_, retained)| &retained.rumor);
-        let content = incomplete::join(&chunks.collect::<Vec<_>>());
+        let joined = incomplete::join(&chunks.collect::<Vec<_>>());
         self.droppable.extend(held.into_iter().map(|sequence| (origin, sequence)));
-        if content.is_none() {
+        let Some((topic, payload)) = joined else {
             // Some chunks were given up, or dropped before the last ones arrived.
-            self.note_given_up(origin, first, last);
-        }
-        if let Some(Content::User { payload, .. }) = &content {
-            self.share_chunks(origin, first..=last, payload.clone());
-        }
-        Some(Rumor { sequence: last, content: content?, ..chunk.clone() })
-    }
-
-    /// Lets the chunks of a rumor refer to its whole payload, so that the memory holds it once.
-    fn share_chunks(&mut self, origin: Origin, chunks: RangeInclusive<u64>, mut whole: Bytes) {
-        let Some(stream) = self.streams.get_mut(&origin) else { return };
-        for (_, retained) in stream.retained.range_mut(chunks) {
+            stream.give_up(first, last);
+            return None;
+        };
+        // The chunks become slices of the whole payload, so that it is in memory only once.
+        let mut rest = payload.clone();
+        for (_, retained) in stream.retained.range_mut(first..=last) {
             if let Content::Piece { payload, .. } = &mut retained.rumor.content {
-                *payload = whole.split_to(payload.len());
+                *payload = rest.split_to(payload.len());
             }
         }
+        Some(Rumor { sequence: last, content: Content::User { topic, payload }, ..*chunk })
     }
 
     /// Stops holding the chunks of rumors for which no chunk has arrived for this long.
     pub(super) fn give_up_chunks(&mut self, timeout: Duration, now: Time) {
-        for stalled in self.incomplete.take_stalled(timeout, self.age_max, now) {
-            let held = stalled.held.into_iter().map(|sequence| (stalled.origin, sequence));
-            self.droppable.extend(held);
-            if let Some((first, last)) = stalled.lost {
-                self.note_given_up(stalled.origin, first, last);
+        self.incomplete.release_stalled(timeout, self.age_max, now, |origin, held, lost| {
+            self.droppable.extend(held.into_iter().map(|sequence| (origin, sequence)));
+            if let Some(((first, last), stream)) = lost.zip(self.streams.get_mut(&origin)) {
+                stream.give_up(first, last);
             }
-        }
+        });
     }
 
     // ---- Own rumors ----
 
-    /// A neighbour has these own rumors.
+    /// Notes that a neighbour has these own rumors.
     pub(super) fn confirm(&mut self, sequences: &SequenceSet) {
         let rest = self.unconfirmed.split_off(&sequences.up_to());
         let mut confirmed = core::mem::replace(&mut self.unconfirmed, rest);
@@ -425,14 +415,14 @@ impl Store {
         }
     }
 
-    /// A neighbour has this own rumor.
+    /// Notes that a neighbour has this own rumor.
     pub(super) fn confirm_one(&mut self, sequence: u64) {
         if self.unconfirmed.remove(&sequence) {
             self.make_droppable(sequence);
         }
     }
 
-    /// A neighbour has everything that this node has.
+    /// Notes that a neighbour has all own rumors.
     pub(super) fn confirm_all(&mut self) {
         for sequence in core::mem::take(&mut self.unconfirmed) {
             self.make_droppable(sequence);
@@ -479,6 +469,13 @@ impl Store {
         self.streams.get(&origin)?.retained.get(&sequence).map(|retained| &**retained)
     }
 
+    /// Stops rumor mongering from pushing a rumor.
+    pub(super) fn cool_off(&mut self, origin: Origin, sequence: u64) {
+        if let Some(retained) = self.get_mut(origin, sequence) {
+            retained.is_hot = false;
+        }
+    }
+
     pub(super) fn get_mut(&mut self, origin: Origin, sequence: u64) -> Option<&mut Retained> {
         self.streams.get_mut(&origin)?.retained.get_mut(&sequence).map(|retained| &mut **retained)
     }
@@ -489,58 +486,31 @@ impl Store {
         streams.flat_map(|stream| stream.retained.range(1..).map(|(_, retained)| &**retained))
     }
 
-    /// The answer to a request: the retained rumors, up to a limit, and the ranges that are known but no
-    /// longer retained.
+    /// The answer to a request: the retained rumors, up to a limit, and the ranges that are known
+    /// but no longer retained.
     pub(super) fn answer(&self, ranges: &[Range]) -> (Vec<&Rumor>, Vec<Range>) {
         let (mut rumors, mut bytes, mut forgotten) = (Vec::new(), 0, Vec::new());
-        for range in ranges.iter().take(RANGES_MAX) {
-            for found in self.recall(*range) {
-                if rumors.len() == WANT_RUMORS || bytes >= WANT_BYTES {
-                    return (rumors, forgotten);
+        for &Range { origin, first: mut next, last } in ranges.iter().take(RANGES_MAX) {
+            let Some(stream) = self.streams.get(&origin) else { continue };
+            let end = last.saturating_add(1).min(stream.known.end());
+            let mut retained = stream.retained.range(next.min(end)..end).peekable();
+            while next < end && rumors.len() < WANT_RUMORS && bytes < WANT_BYTES {
+                if let Some((_, found)) = retained.next_if(|(sequence, _)| **sequence == next) {
+                    bytes += found.rumor.payload_bytes();
+                    rumors.push(&found.rumor);
+                    next += 1;
+                    continue;
                 }
-                match found {
-                    Ok(rumor) => {
-                        bytes += rumor.payload_bytes();
-                        rumors.push(rumor);
-                    }
-                    Err((first, last)) if forgotten.len() < RANGES_MAX => {
-                        forgotten.push(Range { origin: range.origin, first, last });
-                    }
-                    Err(_) => {}
+                let gap_end = retained.peek().map_or(end, |(sequence, _)| **sequence);
+                let (is_known, last) = stream.known.span(next);
+                let last = last.min(gap_end - 1);
+                if is_known && forgotten.len() < RANGES_MAX {
+                    forgotten.push(Range { origin, first: next, last });
                 }
+                next = last + 1;
             }
         }
         (rumors, forgotten)
-    }
-
-    /// The content of a range in order: retained rumors, and known ranges that are not retained (`Err`).
-    fn recall(&self, range: Range) -> Vec<Result<&Rumor, (u64, u64)>> {
-        let mut found = Vec::new();
-        let Some(stream) = self.streams.get(&range.origin) else { return found };
-        let last = range.last.min(stream.known.end().saturating_sub(1));
-        let mut next = range.first;
-        let gone = |found: &mut Vec<_>, first: u64, end: u64| {
-            let mut n = first;
-            while n < end {
-                let (is_known, last) = stream.known.span(n);
-                if is_known {
-                    found.push(Err((n, last.min(end - 1))));
-                }
-                n = last.min(end - 1) + 1;
-            }
-        };
-        if range.first > last {
-            return found;
-        }
-        for (sequence, retained) in stream.retained.range(range.first..=last).take(WANT_RUMORS) {
-            gone(&mut found, next, *sequence);
-            found.push(Ok(&retained.rumor));
-            next = sequence + 1;
-        }
-        if found.iter().filter(|found| found.is_ok()).count() < WANT_RUMORS {
-            gone(&mut found, next, last + 1);
-        }
-        found
     }
 
     /// The numbers of one stream that this node has.
@@ -590,21 +560,17 @@ impl Store {
         listed.map(|(origin, stream)| (*origin, &stream.known))
     }
 
-    /// What this node has of a stream, in a message.
+    /// The digest entry of a stream.
     pub(super) fn have(&self, origin: Origin) -> Option<Have> {
         self.known(origin).map(|known| known.to_have(origin))
     }
 
-    /// The ranges of `sequences` that this node lacks.
+    /// The ranges of `sequences` that are missing here.
     pub(super) fn missing(&self, origin: Origin, sequences: &SequenceSet) -> Vec<(u64, u64)> {
-        match self.streams.get(&origin) {
-            Some(stream) => stream.known.missing(sequences),
-            None => SequenceSet::default().missing(sequences),
-        }
+        self.known(origin).unwrap_or(&SequenceSet::default()).missing(sequences)
     }
 
-    /// The hash of everything that this node has. Two nodes have the same hash if they have the same.
-    /// A collision ends with the next rumor.
+    /// The hash of all compared streams. A collision hides a difference only until the next rumor.
     pub(super) fn hash(&mut self) -> u64 {
         self.hashes().total()
     }
@@ -622,14 +588,6 @@ impl Store {
         &self.hashes
     }
 
-    pub(super) fn retained(&self) -> usize {
-        self.retained
-    }
-
-    pub(super) fn retained_bytes(&self) -> usize {
-        self.bytes
-    }
-
     pub(super) fn origins(&self) -> usize {
         self.streams.len()
     }
@@ -642,11 +600,10 @@ fn hash(Origin { node, life }: Origin, known: &SequenceSet) -> u64 {
 }
 
 fn cost(rumor: &Rumor) -> usize {
-    RUMOR_COST
-        + match &rumor.content {
-            Content::Record { .. } => 0,
-            Content::User { topic, payload } | Content::Piece { topic, payload, .. } => {
-                payload.len() + if topic.is_default() { 0 } else { topic.as_str().len() }
-            }
+    match &rumor.content {
+        Content::Record { .. } => RUMOR_COST,
+        Content::User { topic, payload } | Content::Piece { topic, payload, .. } => {
+            RUMOR_COST + payload.len() + if topic.is_default() { 0 } else { topic.as_str().len() }
         }
+    }
 }

@@ -29,7 +29,7 @@ impl Topic {
         self.0.is_none()
     }
 
-    /// The topic as text.
+    /// The name of the topic. The topic of rumors without one is called `default`.
     pub fn as_str(&self) -> &str {
         self.0.as_deref().unwrap_or(DEFAULT_TOPIC)
     }
@@ -68,7 +68,7 @@ mod tests {
     use alloc::string::ToString;
 
     #[test]
-    fn topics_are_checked() {
+    fn invalid_topics_are_rejected() {
         for text in ["", "a\nb", "\u{9b}", &"x".repeat(TOPIC_BYTES_MAX + 1)] {
             assert_eq!(Topic::new(text), None, "{text:?}");
         }

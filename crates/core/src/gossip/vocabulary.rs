@@ -9,19 +9,19 @@ use core::time::Duration;
 /// The smallest valid [`Config::piece_bytes`].
 pub const PIECE_BYTES_MIN: usize = 1000;
 
-/// The most own rumors whose delivery is tracked at a time.
+/// Maximum number of own rumors whose delivery is tracked at a time.
 pub const FOLLOWED_MAX: usize = 1024;
 
-/// The most members of a network. A node that joins a full network leaves it again ([`Event::NetworkFull`]).
+/// Maximum number of live members. A node that would exceed it gives up ([`Event::NetworkFull`]).
 pub const MEMBERS_MAX: usize = 100_000;
 
-/// The most rumors in the answer to one [`Message::Want`].
+/// Maximum number of rumors in the answer to one [`Message::Want`].
 pub(super) const WANT_RUMORS: usize = 256;
 
 /// An answer to a [`Message::Want`] ends with the rumor that brings it to this size, in bytes.
 pub(super) const WANT_BYTES: usize = 512 * 1024;
 
-/// The most ranges in a [`Message::Want`] or [`Message::Forgotten`].
+/// Maximum number of ranges in a [`Message::Want`] or [`Message::Forgotten`].
 pub(super) const RANGES_MAX: usize = 256;
 
 /// Settings of the gossip protocol.
@@ -42,14 +42,14 @@ pub struct Config {
     pub piece_bytes: usize,
     /// How long rumors are retained for repair.
     pub retention_age: Duration,
-    /// The most bytes of rumors that are retained. Own rumors that no neighbour has confirmed are never dropped;
-    /// instead, the publisher has to wait.
+    /// Maximum size of all retained rumors, in bytes. Own rumors that no neighbour has confirmed
+    /// are never dropped; instead, the publisher has to wait.
     pub retention_bytes: usize,
     /// The time between two rounds of [`Strategy::Rumor`].
     pub round: Duration,
     /// The time between two comparisons with neighbours.
     pub anti_entropy: Duration,
-    /// The most origins (instances of nodes) that are remembered.
+    /// Maximum number of origins (instances of nodes) that are remembered.
     pub origins_max: usize,
 }
 
@@ -92,7 +92,7 @@ pub enum Strategy {
     Direct,
 }
 
-/// This bit of a `k` says that the others count thousandths.
+/// If this bit of a `k` is set, the other bits count thousandths.
 const THOUSANDTHS: u32 = 1 << 31;
 const WHOLE: u32 = 1000;
 
@@ -113,7 +113,7 @@ impl Strategy {
     }
 }
 
-/// The fraction `(a, b)` that equals a `k`.
+/// Decodes a `k` into numerator and denominator.
 pub(super) fn fraction(k: u32) -> (u32, u32) {
     match k & THOUSANDTHS {
         0 => (k.max(1), 1),
@@ -131,7 +131,7 @@ pub struct Origin {
     pub life: InstanceId,
 }
 
-/// A rumor on its way.
+/// A rumor as nodes send it to each other.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Rumor {
@@ -260,6 +260,10 @@ impl Member {
     pub(super) fn id(&self) -> NodeId {
         self.name.id()
     }
+
+    pub(super) fn is_alive(&self) -> bool {
+        self.state == MemberState::Alive
+    }
 }
 
 /// A question about the delivery of one rumor.
@@ -281,7 +285,7 @@ pub struct Inquiry {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Message {
-    /// Calls the receiver a neighbour. Sent when a link comes up.
+    /// Greets the receiver as a neighbour. Sent when a link comes up.
     Neighbor {
         /// The hash of everything that the sender has.
         hash: u64,
@@ -380,7 +384,7 @@ pub enum Message {
         /// As in [`Message::Delegated`].
         level: u8,
     },
-    /// Names nodes that have received a rumor. Empty if another node gets the answer.
+    /// Lists nodes that have received a rumor. Empty if the sender reports them to another node.
     Hearers {
         /// The question, unchanged.
         inquiry: Inquiry,
@@ -400,8 +404,8 @@ pub enum Message {
 }
 
 impl Message {
-    /// Calls the receiver a neighbour, in the way of this version.
-    pub(super) fn call(hash: u64, answer: bool) -> Self {
+    /// Creates a [`Self::Neighbor`] message.
+    pub(super) fn greeting(hash: u64, answer: bool) -> Self {
         Self::Neighbor { hash, answer, by_parts: true }
     }
 }
@@ -525,7 +529,7 @@ pub enum Event {
         /// The sequence number of the rumor.
         sequence: u64,
     },
-    /// The rumor was refused and not sent to anybody.
+    /// The rumor was refused and not sent to any node.
     Refused {
         /// The publication.
         ticket: Ticket,
@@ -546,7 +550,7 @@ pub enum Event {
     },
     /// This peer is a neighbour now.
     NeighborUp(NodeId),
-    /// A member of the network came or went.
+    /// A member has joined the network, left it or died.
     Member(Member),
     /// An older process uses the name of this node. This node is no member any more: it should stop, and needs a name
     /// of its own.
@@ -580,7 +584,7 @@ pub enum Refusal {
     Full,
 }
 
-/// The state of the gossip protocol, for people and metrics.
+/// The state of the gossip protocol, for status output and metrics.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Status {
     /// The neighbours with a link, and whether rumors are pushed to them. The others get announcements.

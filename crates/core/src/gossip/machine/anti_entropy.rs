@@ -24,21 +24,22 @@ use core::{ops::RangeInclusive, time::Duration};
 /// The interval of comparisons while own rumors need confirmation.
 pub(super) const CONFIRMATION_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The most entries (streams and ranges) in a digest.
+/// Maximum number of entries (streams and ranges) in a digest.
 const DIGEST_ENTRIES: usize = 1024;
-/// The most records of members in a message.
+/// Maximum number of member records in a message.
 pub(super) const RECORDS_MAX: usize = 512;
 
 /// After a large answer, a neighbour is not compared for this long per entry. A few bytes are enough to request
 /// everything, and the answer may still be on its way.
 const PAUSE: Duration = Duration::from_micros(50);
-/// The same in a full network, whatever the size of the answer. Where two networks have met that have too many members
-/// together, their tables are never equal.
+/// The pause in a full network. If two networks with too many members in total have met, their
+/// tables never become equal.
 const PAUSE_IF_FULL: Duration = Duration::from_mins(1);
 
-/// While nothing happens, rumors are compared less often by this factor: without a watcher, which compares every
-/// second, and with one.
-const CALM: (u32, u32) = (4, 16);
+/// An idle node compares rumors less often by this factor.
+const IDLE_FACTOR: u32 = 4;
+/// The idle factor of a node with a watcher: the two compare every second anyway.
+const IDLE_FACTOR_WATCHED: u32 = 16;
 
 impl Gossip {
     /// Compares with the next neighbour, and drops what has expired.
@@ -56,8 +57,8 @@ impl Gossip {
         for (peer, neighbor) in self.neighbors.active() {
             if neighbor.link > Link::Silent { heard.push(peer) } else { silent.push(peer) }
         }
-        // The call or its answer was lost, or the peer does not gossip.
-        send(&silent, Message::call(self.store.hash(), true), cx);
+        // The greeting or its answer was lost, or the peer does not gossip.
+        send(&silent, Message::greeting(self.store.hash(), true), cx);
         let needs_confirmation = self.needs_confirmation() && !heard.is_empty();
         let postpones = !needs_confirmation && self.postpones_comparison(now);
         let is_alert = self.members.as_ref().is_some_and(|members| members.pacing.is_alert(now));
@@ -65,7 +66,7 @@ impl Gossip {
             && heard.len() > 1
             && (needs_confirmation || !is_alert)
         {
-            heard.retain(|peer| members.watch.watcher() != Some(*peer)); // It compares every second.
+            heard.retain(|peer| members.watch.watcher != Some(*peer)); // It compares every second.
         }
         if !postpones || is_alert {
             // The neighbours take turns, so that each is compared in bounded time (as the probes of SWIM, Das, Gupta
@@ -76,7 +77,7 @@ impl Gossip {
             self.compare(postpones, needs_confirmation, cx);
         }
         let mut interval = self.config.anti_entropy;
-        if let Some(sooner) = self.tend_members(late, cx) {
+        if let Some(sooner) = self.check_members(late, cx) {
             interval = interval.min(sooner);
         }
         if needs_confirmation {
@@ -87,7 +88,8 @@ impl Gossip {
 
     fn postpones_comparison(&mut self, now: Time) -> bool {
         let Some(members) = &mut self.members else { return false };
-        let factor = if members.watch.watcher().is_some() { CALM.1 } else { CALM.0 };
+        let is_watched = members.watch.watcher.is_some();
+        let factor = if is_watched { IDLE_FACTOR_WATCHED } else { IDLE_FACTOR };
         members.pacing.postpones(self.config.anti_entropy.saturating_mul(factor), now)
     }
 
@@ -98,7 +100,7 @@ impl Gossip {
         let message = match &self.members {
             Some(members) => {
                 // A report to the watcher is not answered if the hashes are equal, so it confirms nothing.
-                let is_report = members.watch.watcher() == Some(peer) && !needs_confirmation;
+                let is_report = members.watch.watcher == Some(peer) && !needs_confirmation;
                 members.report((!without_rumors).then_some(rumors), is_report)
             }
             None => Message::Hash(rumors),
@@ -111,21 +113,21 @@ impl Gossip {
         cx.set_timer(Timer::AntiEntropy, after);
     }
 
-    /// Asks all neighbours what they have. They answer a call even if they have the same.
+    /// Asks all neighbours what they have. They answer a greeting even if the hashes are equal.
     pub(super) fn on_confirm(&mut self, cx: &mut Cx<'_>) {
         let peers: Vec<NodeId> = self.neighbors.active_ids().collect();
-        send(&peers, Message::call(self.store.hash(), true), cx);
+        send(&peers, Message::greeting(self.store.hash(), true), cx);
     }
 
-    /// A neighbour has sent the hash of everything that it has, possibly in its report.
+    /// A neighbour has sent the hash of everything that it has. `is_report`: this node watches it.
     pub(super) fn on_hash(&mut self, from: NodeId, hash: u64, is_report: bool, cx: &mut Cx<'_>) {
         if hash != self.store.hash() {
             return self.compare_rumors(from, cx);
         }
         self.store.confirm_all();
         let Some(neighbor) = self.neighbors.get_mut(from) else { return };
-        // The neighbour has nothing that is missing here. That was a wrong conclusion from a later rumor, or it has
-        // restarted since.
+        // The neighbour cannot have the rumors that are missing here, so stop asking it. Either
+        // this node concluded that wrongly from a later rumor, or the neighbour has restarted.
         for origin in self.missing.unanswered() {
             neighbor.has.remove(&origin);
         }
@@ -163,7 +165,7 @@ impl Gossip {
             };
             self.learn_record(origin, cx);
             for (first, last) in self.store.missing(origin, &sequences) {
-                // Whoever pushes a rumor sends the record first, so a missing record is not on its way.
+                // Records are sent ahead of pushed rumors, so a missing one is not in flight.
                 if first == 0 {
                     self.missing.add(origin, (0, 0), false, now);
                 }
@@ -211,31 +213,24 @@ impl Gossip {
 
     /// Describes the streams of these nodes.
     fn send_streams(&self, to: NodeId, nodes: RangeInclusive<NodeId>, cx: &mut Cx<'_>) {
-        let listed = self.store.listed_among(nodes);
-        let haves = listed.map(|(origin, sequences)| sequences.to_have(origin));
-        Self::send_digest(&[to], haves, false, cx);
+        Self::send_digest(&[to], self.store.listed_among(nodes).map(to_have), false, cx);
     }
 
-    /// Describes what this node has and the neighbour lacks, as far as is known.
+    /// Describes what this node has and the neighbour is not known to have.
     fn send_difference(&self, to: NodeId, cx: &mut Cx<'_>) {
         let Some(neighbor) = self.neighbors.get(to) else { return };
         let listed = self.store.listed();
         let news = listed.filter(|(origin, sequences)| !neighbor.has_all(*origin, sequences));
-        let haves = news.map(|(origin, sequences)| sequences.to_have(origin));
-        Self::send_digest(&[to], haves, false, cx);
+        Self::send_digest(&[to], news.map(to_have), false, cx);
     }
 
     /// Finds the differences from a neighbour that has other rumors.
     pub(super) fn compare_rumors(&mut self, with: NodeId, cx: &mut Cx<'_>) {
         if self.store.origins() <= DIGEST_ENTRIES {
-            let listed = self.store.listed();
-            let haves = listed.map(|(origin, sequences)| sequences.to_have(origin));
-            return Self::send_digest(&[with], haves, true, cx);
+            return Self::send_digest(&[with], self.store.listed().map(to_have), true, cx);
         }
-        self.send_streams(with, with..=with, cx); // It may wait for a confirmation.
-        if !self.pauses(with, Compared::Rumors, cx.now()) {
-            self.compare_parts(with, Compared::Rumors, cx);
-        }
+        self.send_streams(with, with..=with, cx); // It may be waiting for a confirmation.
+        self.compare_parts(with, Compared::Rumors, cx);
     }
 
     // ---- Parts ----
@@ -247,16 +242,17 @@ impl Gossip {
         }
         let Some(members) = &mut self.members else { return };
         members.watch.expect_reports(from, is_report, cx.now());
-        if hash == members.table().hashes().total() {
-            return self.on_introduced(from, cx);
-        }
-        if !self.pauses(from, Compared::Members, cx.now()) {
+        if hash == members.table.hashes.total() {
+            self.on_table_complete(from, cx);
+        } else {
             self.compare_parts(from, Compared::Members, cx);
         }
     }
 
     fn compare_parts(&mut self, with: NodeId, what: Compared, cx: &mut Cx<'_>) {
-        if let Some(parts) = self.hashes(what).map(HashTree::parts) {
+        if !self.is_paused(with, what, cx.now())
+            && let Some(parts) = self.hashes(what).map(HashTree::parts)
+        {
             self.ask_for_parts(with, what, parts, cx);
         }
     }
@@ -276,13 +272,13 @@ impl Gossip {
 
     fn hashes(&mut self, what: Compared) -> Option<&HashTree> {
         match what {
-            Compared::Members => self.members.as_ref().map(|members| members.table().hashes()),
+            Compared::Members => self.members.as_ref().map(|members| &members.table.hashes),
             Compared::Rumors => Some(self.store.hashes()),
         }
     }
 
     /// A neighbour has sent the hashes of parts. It gets the content of those that differ, or the hashes of smaller
-    /// parts if there is much in them.
+    /// parts if the content is large.
     pub(super) fn on_parts(
         &mut self,
         from: NodeId,
@@ -291,7 +287,7 @@ impl Gossip {
         answer: bool,
         cx: &mut Cx<'_>,
     ) {
-        if answer && self.pauses(from, what, cx.now()) {
+        if answer && self.is_paused(from, what, cx.now()) {
             return;
         }
         let Some(hashes) = self.hashes(what) else { return };
@@ -312,7 +308,7 @@ impl Gossip {
             // After the content, so that the neighbour's answer contains only what is new to this node.
             cx.send(from, Message::Parts { what, parts, answer: false });
         } else if what == Compared::Members {
-            self.on_introduced(from, cx);
+            self.on_table_complete(from, cx);
         }
     }
 
@@ -321,29 +317,27 @@ impl Gossip {
         let sent = match (what, &self.members) {
             (Compared::Members, Some(members)) => {
                 // This includes former members, which the neighbour may list as alive.
-                let records = parts.iter().flat_map(|part| members.table().among(ids(*part)));
-                send_records(to, records.cloned(), cx)
+                let records = parts.iter().flat_map(|part| members.table.records.range(ids(*part)));
+                send_records(to, records.map(|(_, member)| member.clone()), cx)
             }
             (Compared::Members, None) => 0,
             (Compared::Rumors, _) => {
                 let listed = parts.iter().flat_map(|part| self.store.listed_among(ids(*part)));
-                let haves: Vec<Have> =
-                    listed.map(|(origin, known)| known.to_have(origin)).collect();
-                let sent = haves.len();
-                Self::send_digest(&[to], haves.into_iter(), false, cx);
+                let mut sent = 0;
+                Self::send_digest(&[to], listed.map(to_have).inspect(|_| sent += 1), false, cx);
                 sent
             }
         };
         self.pause(to, what, sent, cx.now());
     }
 
-    /// Whether this neighbour is not compared now, after a large answer. The next comparison finds the rest.
-    fn pauses(&self, peer: NodeId, what: Compared, now: Time) -> bool {
+    /// Whether comparisons with this neighbour are paused after a large answer.
+    fn is_paused(&self, peer: NodeId, what: Compared, now: Time) -> bool {
         let until = self.neighbors.get(peer).and_then(|neighbor| neighbor.pauses.get(&what));
         until.is_some_and(|until| now < *until)
     }
 
-    /// This neighbour was sent an answer with this many entries.
+    /// Pauses comparisons with a neighbour that was sent this many entries.
     fn pause(&mut self, peer: NodeId, what: Compared, entries: usize, now: Time) {
         let is_full = |members: &Members| members.live().len() >= MEMBERS_MAX;
         let is_full = what == Compared::Members && self.members.as_ref().is_some_and(is_full);
@@ -353,6 +347,10 @@ impl Gossip {
             *until = (now + pause).max(*until);
         }
     }
+}
+
+fn to_have((origin, sequences): (Origin, &SequenceSet)) -> Have {
+    sequences.to_have(origin)
 }
 
 /// Sends records to complete a member table. Returns their number.

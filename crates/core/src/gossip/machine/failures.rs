@@ -1,4 +1,4 @@
-//! Members that fall silent or cannot be reached: others are asked about them, and dead ones are reported.
+//! Failure detection: pings silent and unreachable members, and reports dead ones.
 
 use super::{Cx, Gossip};
 use crate::{
@@ -15,12 +15,12 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 const ALERT_INTERVAL: Duration = Duration::from_millis(200);
 
 impl Gossip {
-    /// Whether this node learns of it when this peer falls silent, without heartbeats between the two. That holds in a
-    /// joined network, except between members of the group, which watch each other.
+    /// Whether gossip detects a failure of this peer, so that the two need no heartbeats. That holds
+    /// in a joined network, unless one of the two is in the group, which has its own detector.
     pub fn hears_of_silence(&self, peer: NodeId) -> bool {
         let Some(members) = &self.members else { return false };
         let in_group = |id| members.get(id).is_none_or(|member| member.in_group);
-        !in_group(self.own.node) && !in_group(peer) && self.answers_pings(peer)
+        !in_group(self.own.node) && !in_group(peer) && self.has_joined(peer)
     }
 
     /// Whether this peer has missed a ping, or counts as dead.
@@ -29,7 +29,7 @@ impl Gossip {
         members.watch.is_unresponsive(peer) || self.is_gone(peer)
     }
 
-    fn answers_pings(&self, peer: NodeId) -> bool {
+    fn has_joined(&self, peer: NodeId) -> bool {
         self.neighbors.get(peer).is_some_and(|it| it.has_joined)
     }
 
@@ -39,12 +39,12 @@ impl Gossip {
         REPORT_INTERVAL.min(self.config.anti_entropy / 2)
     }
 
-    pub(super) fn begin_watch(&mut self, cx: &mut Cx<'_>) {
+    pub(super) fn start_reporting(&mut self, cx: &mut Cx<'_>) {
         let interval = self.report_interval();
         if let Some(members) = self.members.as_mut().filter(|members| !members.is_fixed) {
             // The phase follows from the id, so that nodes that start together report at different times.
             let phase = self.own.node.raw() % (interval.as_nanos() as u64).max(1);
-            members.watch.report_at(cx.now() + Duration::from_nanos(phase));
+            members.watch.report_at = cx.now() + Duration::from_nanos(phase);
             self.arm_watch(cx);
         }
     }
@@ -72,23 +72,20 @@ impl Gossip {
         self.choose_watcher(cx);
         let (now, interval, rumors) = (cx.now(), self.report_interval(), self.store.hash());
         let Some(members) = &mut self.members else { return };
-        let skips_rumors = members.pacing.skips_report(members.watch.compared(), now);
-        members.watch.report_at(now + interval);
-        if !skips_rumors {
-            members.watch.note_compared(now);
-        }
-        if let Some(watcher) = members.watch.watcher() {
-            cx.send(watcher, members.report((!skips_rumors).then_some(rumors), true));
+        let rumors = members.pacing.reports_rumors(now).then_some(rumors);
+        members.watch.report_at = now + interval;
+        if let Some(watcher) = members.watch.watcher {
+            cx.send(watcher, members.report(rumors, true));
         }
     }
 
     /// The watcher is the previous member on the ring that has a link. If it changes, both are told.
     pub(super) fn choose_watcher(&mut self, cx: &mut Cx<'_>) {
-        let Some(members) = self.members.as_mut().filter(|members| !members.is_fixed) else {
-            return;
-        };
-        let watcher = members.previous(&self.neighbors);
-        let former = members.watch.set_watcher(watcher);
+        let Some(members) = self.members.as_mut().filter(|it| !it.is_fixed) else { return };
+        let linked = members.linked(&self.neighbors);
+        let before = linked.partition_point(|id| *id < self.own.node);
+        let watcher = linked[..before].last().or(linked.last()).copied();
+        let former = core::mem::replace(&mut members.watch.watcher, watcher);
         if former != watcher {
             for peer in [former, watcher].into_iter().flatten() {
                 cx.send(peer, members.report(None, watcher == Some(peer)));
@@ -101,11 +98,11 @@ impl Gossip {
     /// Begins another round for the suspects that have not answered, and reports those that are dead.
     fn ping_suspects(&mut self, cx: &mut Cx<'_>) {
         let (now, interval) = (cx.now(), self.report_interval());
-        let due = self.members.as_ref().map(|members| members.watch.due_suspects(now));
-        let due = due.unwrap_or_default();
+        let Some(members) = &self.members else { return };
+        let due = members.watch.due_suspects(now);
         let mut dead = Vec::new();
         for id in &due {
-            let can_answer = self.neighbors.is_active(*id) && self.answers_pings(*id);
+            let can_answer = self.neighbors.is_active(*id) && self.has_joined(*id);
             let Some(members) = &mut self.members else { return };
             // Others may have reported it dead in the meantime.
             let is_live = members.live().contains(id);
@@ -119,7 +116,9 @@ impl Gossip {
                 }
                 Some(next) => {
                     members.watch.forget(*id);
-                    dead.extend((matches!(next, Next::Dead) && is_live).then_some(*id));
+                    if matches!(next, Next::Dead) && is_live {
+                        dead.push(*id);
+                    }
                 }
                 None => {}
             }
@@ -134,10 +133,12 @@ impl Gossip {
         }
     }
 
-    /// The next member on the ring was watched by this one, so nobody may have noticed if it is silent, too.
+    /// Suspects the member after a silent one on the ring: it has lost its watcher.
     fn suspect_next(&mut self, silent: NodeId, cx: &Cx<'_>) {
-        if let Some(members) = &mut self.members {
-            members.suspect_next(silent, &self.neighbors, cx.now());
+        let Some(members) = &mut self.members else { return };
+        let linked = members.linked(&self.neighbors);
+        if let Some(next) = linked.iter().find(|next| **next > silent).or(linked.first()) {
+            members.watch.suspect(*next, cx.now());
         }
     }
 
@@ -176,16 +177,14 @@ impl Gossip {
     /// A member has died. If several die together, this node checks all its links.
     pub(super) fn on_death(&mut self, cx: &mut Cx<'_>) {
         let now = cx.now();
-        let Some(members) = self.members.as_mut().filter(|members| !members.is_fixed) else {
-            return;
-        };
+        let Some(members) = self.members.as_mut().filter(|it| !it.is_fixed) else { return };
         if !members.watch.on_death(members.live().len(), now) {
             return;
         }
         for id in members.linked(&self.neighbors) {
             members.watch.suspect(id, now);
         }
-        if !members.watch.is_timer_due(now) {
+        if members.watch.timer > now {
             self.arm_watch(cx); // Otherwise it fires now, and measures how late it is.
         }
     }
@@ -201,9 +200,10 @@ impl Gossip {
         }
     }
 
-    /// Reports members that are dead, refutes wrong claims about this node, and looks for lost members. Returns when to do
-    /// this again, if that is soon. `late` is how much too late this happens: members are not blamed for that time.
-    pub(super) fn tend_members(&mut self, late: Duration, cx: &mut Cx<'_>) -> Option<Duration> {
+    /// Reports dead members, refutes wrong claims about this node, and looks for lost members.
+    /// Deadlines are extended by `late`, the delay of this call. Returns the time until the next
+    /// check, if it is needed soon.
+    pub(super) fn check_members(&mut self, late: Duration, cx: &mut Cx<'_>) -> Option<Duration> {
         let now = cx.now();
         let members = self.members.as_mut()?;
         if members.has_lost_contact(&self.neighbors, now) {
@@ -220,11 +220,11 @@ impl Gossip {
         }
         members.links.expire(late, now);
         // A node that reaches nobody is cut off itself, and reports nobody.
-        let is_alone = self.neighbors.active().next().is_none();
+        let is_alone = self.neighbors.is_alone();
         if !is_alone && !members.is_fixed {
-            let (dead, doubted) = members.overdue(now);
+            let (dead, unreachable) = members.links.overdue(&members.table.live, now);
             news.extend(self.declare_dead(&dead, cx));
-            self.ask_about(&doubted, cx);
+            self.ask_about(&unreachable, cx);
         }
         if !news.is_empty() {
             self.spread_records(0, &news, cx);
@@ -240,11 +240,11 @@ impl Gossip {
     }
 
     /// Asks all neighbours whether they can reach these members. This is rare, and few of them may have a link.
-    fn ask_about(&mut self, doubted: &[NodeId], cx: &mut Cx<'_>) {
+    fn ask_about(&mut self, unreachable: &[NodeId], cx: &mut Cx<'_>) {
         let Some(members) = &mut self.members else { return };
         let until = cx.now() + members.watch.ping_timeout();
-        members.links.await_answers(doubted, until);
-        for id in doubted {
+        members.links.await_answers(unreachable, until);
+        for id in unreachable {
             self.ping(*id, usize::MAX, cx);
         }
     }
@@ -272,7 +272,7 @@ impl Gossip {
         }
     }
 
-    /// Neighbours compare more often for a while, because something has changed.
+    /// Compares with neighbours more often for a while, because members or links have changed.
     pub(super) fn alert(&mut self, cx: &mut Cx<'_>) {
         let Some(members) = &mut self.members else { return };
         if members.pacing.alert(cx.now()) {

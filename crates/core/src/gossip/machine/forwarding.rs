@@ -1,6 +1,6 @@
 //! How rumors are forwarded: along a tree, to random neighbours, or by their origin alone.
 
-use super::{Cx, Gossip, send};
+use super::{Cx, Gossip, arm, send};
 use crate::{
     gossip::{
         Message, Origin, Rumor, Strategy, Timer,
@@ -95,26 +95,18 @@ impl Gossip {
         if first == Some(from) || sequence == 0 {
             return;
         }
-        if !self.pruning.contains(origin, sequence, cx.now()) {
-            return;
-        }
         // If the link of the first copy has left the tree, this one is needed.
         let is_eager = |peer| self.neighbors.get(peer).is_some_and(|neighbor| neighbor.is_eager);
-        if first.is_none_or(is_eager) {
+        if self.pruning.contains(origin, sequence, cx.now()) && first.is_none_or(is_eager) {
             self.prune(from, cx);
         }
     }
 
-    /// An overdue rumor has arrived by the tree after all. The timeout was too short, so it grows, and the link that
-    /// has joined the tree would create a cycle.
-    pub(super) fn on_late_push(
-        &mut self,
-        (since, grafted): Overdue,
-        from: NodeId,
-        cx: &mut Cx<'_>,
-    ) {
-        self.missing.measure_push(cx.now().since(since));
-        if let Some(grafted) = grafted.filter(|grafted| *grafted != from) {
+    /// An overdue rumor has arrived over the tree after all. The timeout was too short, so it
+    /// grows. The link that was grafted for the rumor would form a cycle, so it is pruned.
+    pub(super) fn on_late_push(&mut self, overdue: Overdue, from: NodeId, cx: &mut Cx<'_>) {
+        self.missing.measure_push(cx.now().since(overdue.since));
+        if let Some(grafted) = overdue.grafted.filter(|grafted| *grafted != from) {
             self.prune(grafted, cx);
         }
     }
@@ -156,15 +148,14 @@ impl Gossip {
     }
 
     pub(super) fn arm_round(&mut self, cx: &mut Cx<'_>) {
-        let has_neighbor = || self.neighbors.active().next().is_some();
-        if !self.hot.is_empty() && !self.is_round_set && has_neighbor() {
+        if !self.hot.is_empty() && !self.is_round_set && !self.neighbors.is_alone() {
             self.is_round_set = true;
             cx.set_timer(Timer::Round, self.config.round);
         }
     }
 
-    /// The neighbour knew a rumor that this node has pushed, which then loses interest with probability 1/k (Demers
-    /// et al. 1987, section 1.4, "feedback" and "coin").
+    /// The neighbour already knew a pushed rumor. This node stops pushing it with probability 1/k
+    /// (Demers et al. 1987, section 1.4, "feedback" and "coin").
     pub(super) fn on_known(
         &mut self,
         from: NodeId,
@@ -173,16 +164,13 @@ impl Gossip {
         cx: &mut Cx<'_>,
     ) {
         if !self.store.knows(origin, sequence) {
-            self.ignored.add();
-            return;
+            return self.ignored.add();
         }
         self.note_has(from, origin, sequence);
         let Strategy::Rumor { k } = self.config.strategy else { return };
-        let (k, whole) = fraction(k);
-        if cx.random_below(u64::from(k)) < u64::from(whole)
-            && let Some(retained) = self.store.get_mut(origin, sequence)
-        {
-            retained.is_hot = false;
+        let (numerator, denominator) = fraction(k);
+        if cx.random_below(numerator.into()) < denominator.into() {
+            self.store.cool_off(origin, sequence);
         }
     }
 
@@ -191,11 +179,7 @@ impl Gossip {
     pub(super) fn announce(&mut self, origin: Origin, is_repaired: bool, cx: &mut Cx<'_>) {
         *self.news.entry(origin).or_default() |= is_repaired;
         let after = if is_repaired { Duration::ZERO } else { ANNOUNCE_AFTER };
-        let at = cx.now() + after;
-        if self.flush_at.is_none_or(|flush_at| at < flush_at) {
-            self.flush_at = Some(at);
-            cx.set_timer(Timer::Flush, after);
-        }
+        arm(Timer::Flush, &mut self.flush_at, cx.now() + after, cx);
     }
 
     /// Sends the announcements to the neighbours that may lack the rumors.
@@ -205,11 +189,11 @@ impl Gossip {
         // Neighbours that get the same announcements share one message.
         let mut digests: BTreeMap<Vec<Origin>, Vec<NodeId>> = BTreeMap::new();
         for (peer, neighbor) in self.neighbors.active() {
-            let lacks = |origin| {
+            let is_behind = |origin| {
                 self.store.known(origin).is_some_and(|known| !neighbor.has_all(origin, known))
             };
             let needed = news.iter().filter(|(origin, is_repaired)| {
-                (**is_repaired || !neighbor.is_eager) && lacks(**origin)
+                (**is_repaired || !neighbor.is_eager) && is_behind(**origin)
             });
             digests.entry(needed.map(|(origin, _)| *origin).collect()).or_default().push(peer);
         }
@@ -229,16 +213,14 @@ fn send_record(
     store: &Store,
     cx: &mut Cx<'_>,
 ) {
-    let needs_it = |peer| neighbors.get(peer).is_some_and(|it| it.needs_record(origin));
-    let to: Vec<NodeId> = to.iter().copied().filter(|peer| needs_it(*peer)).collect();
+    let needs_it = |peer: &NodeId| neighbors.get(*peer).is_some_and(|it| it.needs_record(origin));
+    let to: Vec<NodeId> = to.iter().copied().filter(needs_it).collect();
     if to.is_empty() || cx.has(Mutation::RecordsStayAtHome) {
         return;
     }
-    let Some(record) = store.get(origin, 0).map(|retained| retained.rumor.forwarded()) else {
-        return;
-    };
+    let Some(record) = store.get(origin, 0) else { return };
     for peer in &to {
         neighbors.get_mut(*peer).expect("it was just found").records_sent.insert(origin);
     }
-    send(&to, Message::Rumor(record), cx);
+    send(&to, Message::Rumor(record.rumor.forwarded()), cx);
 }

@@ -21,14 +21,13 @@ impl Gossip {
         let Some(neighbor) = self.neighbor(peer) else { return };
         neighbor.link = neighbor.link.max(Link::Silent);
         if neighbor.is_accepted && is_direct && is_new {
-            // This node has nothing to compare. If the peer has something, it calls.
+            // This node has nothing to compare. If the peer has something, it sends a greeting.
             neighbor.link = Link::Heard;
             cx.emit(Event::NeighborUp(peer));
         } else if neighbor.is_accepted {
-            self.activate(peer, cx);
-            self.call(peer, true, cx);
+            self.start_gossip(peer, cx);
         }
-        self.greet(peer, cx);
+        self.on_member_linked(peer, cx);
     }
 
     pub(super) fn on_link_down(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
@@ -47,7 +46,7 @@ impl Gossip {
         self.on_member_unlinked(peer, cx);
     }
 
-    /// A peer calls this node its neighbour.
+    /// A peer greets this node as its neighbour.
     pub(super) fn on_neighbor(&mut self, from: NodeId, hash: u64, answer: bool, cx: &mut Cx<'_>) {
         let Some(neighbor) = self.neighbor(from) else { return };
         let was_active = neighbor.is_active();
@@ -65,7 +64,7 @@ impl Gossip {
         }
         self.note_heard(from, cx.now());
         if answer {
-            self.call(from, false, cx);
+            cx.send(from, Message::greeting(self.store.hash(), false));
         }
         if hash == self.store.hash() {
             self.store.confirm_all();
@@ -74,29 +73,28 @@ impl Gossip {
         }
     }
 
-    /// Calls a peer a neighbour.
-    fn call(&mut self, peer: NodeId, answer: bool, cx: &mut Cx<'_>) {
-        cx.send(peer, Message::call(self.store.hash(), answer));
+    /// Activates a peer and greets it.
+    fn start_gossip(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
+        self.activate(peer, cx);
+        cx.send(peer, Message::greeting(self.store.hash(), true));
     }
 
-    /// Something has arrived from a peer. Returns whether it is a neighbour.
+    /// Notes that a message has arrived from a peer. Returns whether it is a neighbour.
     pub(super) fn note_heard(&mut self, from: NodeId, now: Time) -> bool {
         let Some(neighbor) = self.neighbors.get_mut(from) else { return false };
         neighbor.advance(Link::Heard);
-        let is_accepted = neighbor.is_accepted;
         if let Some(members) = &mut self.members {
             members.watch.hear(from, now);
         }
-        is_accepted
+        neighbor.is_accepted
     }
 
-    /// A peer gossips with this node, but its call was lost. Returns false if there are too many neighbours.
+    /// Accepts a peer whose greeting was lost. Returns false if there are too many neighbours.
     pub(super) fn adopt(&mut self, from: NodeId, cx: &mut Cx<'_>) -> bool {
         let Some(neighbor) = self.neighbor(from) else { return false };
         neighbor.is_accepted = true;
         if neighbor.is_linked() {
-            self.activate(from, cx);
-            self.call(from, true, cx);
+            self.start_gossip(from, cx);
         }
         self.note_heard(from, cx.now())
     }
@@ -109,8 +107,7 @@ impl Gossip {
             && !core::mem::replace(&mut neighbor.is_accepted, true)
             && neighbor.is_linked()
         {
-            self.activate(peer, cx);
-            self.call(peer, true, cx);
+            self.start_gossip(peer, cx);
         }
     }
 
@@ -120,9 +117,7 @@ impl Gossip {
             neighbor.reset();
         }
         cx.emit(Event::NeighborUp(peer));
-        if matches!(self.config.strategy, Strategy::Rumor { .. }) {
-            self.arm_round(cx);
-        }
+        self.arm_round(cx);
     }
 
     /// The entry of a peer, unless there are too many.
@@ -137,7 +132,7 @@ impl Gossip {
         neighbor
     }
 
-    /// A neighbour has this rumor.
+    /// Notes that a neighbour has this rumor.
     pub(super) fn note_has(&mut self, from: NodeId, origin: Origin, sequence: u64) {
         let add = |has: &mut SequenceSet| _ = has.insert(sequence, sequence);
         self.neighbors.note_has(from, origin, self.config.origins_max, add);
@@ -146,7 +141,7 @@ impl Gossip {
         }
     }
 
-    /// A neighbour has all of these rumors.
+    /// Notes that a neighbour has all of these rumors.
     pub(super) fn note_has_all(&mut self, from: NodeId, origin: Origin, sequences: &SequenceSet) {
         let add = |has: &mut SequenceSet| has.merge(sequences);
         self.neighbors.note_has(from, origin, self.config.origins_max, add);

@@ -1,4 +1,4 @@
-//! Joining a network, and the news of its members.
+//! Joined networks: joining, changes of the member table, and prefix delegation.
 
 use super::{Cx, Gossip, anti_entropy::RECORDS_MAX, send_shared};
 use crate::{
@@ -29,13 +29,13 @@ impl Gossip {
         if members.join(name.clone(), address.clone()) {
             cx.emit(Event::LinkWanted { name, address });
         }
-        self.on_relink(cx); // The driver may have a link already, by which it has asked.
+        self.on_relink(cx); // The link over which the driver asked for the name may still be up.
     }
 
     /// A neighbour has sent its member table, or has the same one. If it is the contact, this node has joined.
-    pub(super) fn on_introduced(&mut self, from: NodeId, cx: &mut Cx<'_>) {
+    pub(super) fn on_table_complete(&mut self, from: NodeId, cx: &mut Cx<'_>) {
         let Some(members) = &mut self.members else { return };
-        if members.on_introduced(from, cx.now()) {
+        if members.complete_join(from, cx.now()) {
             self.relink_soon(cx);
         }
     }
@@ -53,7 +53,7 @@ impl Gossip {
         let Some(gone) = self.member(peer).filter(|_| self.is_gone(peer)).cloned() else { return };
         let left = Member { state: MemberState::Left, ..gone };
         self.learn(&left, cx);
-        // Even if it is no news here: comparisons cover living members only, so others may have missed it.
+        // Spread it even if it was known here: comparisons cover only live members.
         self.spread_records(0, &[left], cx);
     }
 
@@ -80,11 +80,11 @@ impl Gossip {
             self.alert(cx);
         }
         if level == LEVELS {
-            self.on_introduced(from, cx);
+            self.on_table_complete(from, cx);
         }
     }
 
-    /// Adds a record to the member table. Returns whether it was news.
+    /// Adds a record to the member table. Returns whether the table has changed.
     pub(super) fn learn(&mut self, member: &Member, cx: &mut Cx<'_>) -> bool {
         let (id, now) = (member.id(), cx.now());
         let Some(members) = &mut self.members else { return false };
@@ -110,29 +110,28 @@ impl Gossip {
         true
     }
 
-    /// Does what follows from a new record.
+    /// Reacts to a record that has changed the member table.
     fn on_news(&mut self, member: &Member, former: Former, cx: &mut Cx<'_>) {
         let (id, now) = (member.id(), cx.now());
         let Some(members) = &mut self.members else { return };
         let Former { record: before, was_alive } = former;
-        let (is_alive, is_dead) =
-            (member.state == MemberState::Alive, member.state == MemberState::Dead);
+        let (is_alive, is_dead) = (member.is_alive(), member.state == MemberState::Dead);
         if is_alive {
             members.links.on_announced(id, now);
         }
         let has_moved = before.as_ref().is_some_and(|before| before.address != member.address);
-        if has_moved && members.links.wants(id) {
+        if has_moved && members.links.wanted.contains(&id) {
             let (name, address) = (member.name.clone(), member.address.clone());
             cx.emit(Event::LinkWanted { name, address });
         }
         if is_alive != was_alive {
             cx.emit(Event::Member(member.clone()));
         }
-        if was_alive && members.is_stranded_without(id, is_alive, now) {
+        if was_alive && members.needs_contact_without(id, is_alive, now) {
             cx.emit(Event::ContactWanted);
         }
         if is_dead && self.neighbors.is_active(id) {
-            // It is alive, and can refute this.
+            // It still has a link, so let it refute the record.
             let members = alloc::vec![member.clone()];
             cx.send(id, Message::Members { level: LEVELS, members });
         }
@@ -144,8 +143,8 @@ impl Gossip {
         if is_alive && self.store.known(origin).is_some() {
             self.learn_record(origin, cx);
         }
-        if let Some(life) = before.map(|before| before.life).filter(|life| *life != member.life) {
-            self.store.note_instance(Origin { node: id, life }, false);
+        if let Some(before) = before.filter(|before| before.life != member.life) {
+            self.store.note_instance(Origin { node: id, life: before.life }, false);
         }
         self.store.note_instance(origin, is_alive);
         self.relink_soon(cx);
@@ -161,9 +160,10 @@ impl Gossip {
         }
     }
 
-    /// The store has a new stream. If its instance has ended, it is kept less long.
+    /// Marks a new stream as ended if its instance is not running, so that it can be retired.
     pub(super) fn note_stream(&mut self, origin: Origin) {
-        if self.members.as_ref().is_some_and(|members| !members.is_running(origin)) {
+        let is_running = |member: &Member| member.life == origin.life && member.is_alive();
+        if self.members.is_some() && !self.member(origin.node).is_some_and(is_running) {
             self.store.note_instance(origin, false);
         }
     }
@@ -171,11 +171,12 @@ impl Gossip {
     /// Adds the record to a member's stream from the member table. This happens when the stream has rumors, since
     /// most members publish none.
     pub(super) fn learn_record(&mut self, origin: Origin, cx: &mut Cx<'_>) {
-        let Some(members) = self.members.as_ref().filter(|_| !self.store.knows(origin, 0)) else {
+        if self.members.is_none() || self.store.knows(origin, 0) {
+            return;
+        }
+        let Some(member) = self.member(origin.node).filter(|it| it.life == origin.life) else {
             return;
         };
-        let known = members.get(origin.node).filter(|member| member.life == origin.life);
-        let Some(member) = known else { return };
         let content = Content::Record { name: member.name.clone() };
         let record = Rumor { origin, sequence: 0, hops: 1, content };
         if self.store.admits(&record) {
@@ -188,16 +189,16 @@ impl Gossip {
     // ---- Links ----
 
     /// A link is up: both ends compare their member tables.
-    pub(super) fn greet(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
+    pub(super) fn on_member_linked(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
         let Some(members) = &mut self.members else { return };
-        members.contact.on_link_up();
+        members.contact.is_searching = false;
         members.links.on_up(peer);
         if !members.live().contains(&peer) {
             // One of the two is new to the other.
             let members = alloc::vec![members.own().clone()];
             cx.send(peer, Message::Members { level: 0, members });
         }
-        cx.send(peer, members.report(None, members.watch.watcher() == Some(peer)));
+        cx.send(peer, members.report(None, members.watch.watcher == Some(peer)));
         self.relink_soon(cx);
     }
 
@@ -245,7 +246,7 @@ impl Gossip {
 
     // ---- Prefix delegation ----
 
-    /// The members that get something of this level, to forward it. Empty with fixed neighbours.
+    /// The members to which a message of this level is forwarded. Empty with fixed neighbours.
     pub(super) fn delegates(&mut self, level: u8) -> Arc<[Delegates]> {
         let members = self.members.as_mut();
         members.map_or_else(Arc::default, |members| members.delegates(level, &self.neighbors))
@@ -255,7 +256,7 @@ impl Gossip {
     pub(super) fn delegate(&mut self, rumor: &Rumor, level: u8, cx: &mut Cx<'_>) {
         let Some(members) = &mut self.members else { return };
         let all = members.delegates(level, &self.neighbors);
-        members.pacing.note_forwarded(cx.now());
+        members.pacing.forwarded = Some(cx.now());
         for delegates in &*all {
             let message = Message::Delegated { level: delegates.level, rumor: rumor.forwarded() };
             send_shared(&delegates.to, message, cx);

@@ -1,11 +1,8 @@
-//! Own rumors.
+//! Publishes the rumors of this node, large ones in chunks.
 
-use super::{Cx, Gossip, anti_entropy::CONFIRMATION_INTERVAL};
+use super::{ChunkedPublish, Cx, Gossip, anti_entropy::CONFIRMATION_INTERVAL};
 use crate::{
-    gossip::{
-        Content, Event, Refusal, Rumor, Ticket, Topic, chunks::ChunkedPublish, prefix::LEVELS,
-        store::Retained,
-    },
+    gossip::{Content, Event, Refusal, Rumor, Ticket, Topic, prefix::LEVELS, store::Retained},
     mutation::Mutation,
     time::Time,
 };
@@ -19,20 +16,16 @@ impl Gossip {
         payload: Bytes,
         cx: &mut Cx<'_>,
     ) {
-        let refusal = if payload.len() > self.config.rumor_bytes_max {
-            Some(Refusal::TooLarge)
-        } else if !self.is_started || !self.accepts_rumors() {
-            Some(Refusal::Full)
-        } else {
-            None
-        };
-        if let Some(reason) = refusal {
-            return cx.emit(Event::Refused { ticket, reason });
+        if payload.len() > self.config.rumor_bytes_max {
+            return cx.emit(Event::Refused { ticket, reason: Refusal::TooLarge });
+        }
+        if !self.is_started || !self.accepts_rumors() {
+            return cx.emit(Event::Refused { ticket, reason: Refusal::Full });
         }
         self.begin_stream(cx.now());
         if payload.len() > self.config.piece_bytes {
-            self.chunked = Some(ChunkedPublish { ticket, topic, payload, sent: 0 });
-            return; // `send_chunks` follows after each input.
+            self.chunked = Some(ChunkedPublish { ticket, topic, payload, chunks_sent: 0 });
+            return; // `send_chunks` runs after each input.
         }
         let needed_confirmation = self.needs_confirmation();
         let sequence = self.store.own_end();
@@ -48,29 +41,28 @@ impl Gossip {
         self.after_publishing(needed_confirmation, cx);
     }
 
-    /// Sends as many chunks of a large rumor as the neighbours can take. The rest follows when they have confirmed
-    /// some.
+    /// Sends chunks of a large rumor until too many are unconfirmed.
     pub(super) fn send_chunks(&mut self, cx: &mut Cx<'_>) {
         if self.chunked.is_none() {
             return;
         }
         let needed_confirmation = self.needs_confirmation();
-        let is_alone = self.neighbors.active().next().is_none();
+        let is_alone = self.neighbors.is_alone();
         let chunk_bytes = self.config.piece_bytes;
-        while let Some(mut chunked) = self.chunked.take_if(|_| self.store.accepts_chunk(is_alone)) {
-            let chunk = chunked.next(self.own, self.store.own_end(), chunk_bytes);
-            let (ticket, sequence) = (chunked.ticket, chunk.sequence);
-            let is_complete = chunked.is_complete(chunk_bytes);
-            if is_complete {
-                cx.emit(Event::Published { ticket, sequence });
-            }
+        while let Some(chunked) = self.chunked.take_if(|_| self.store.accepts_chunk(is_alone)) {
+            let ChunkedPublish { ticket, topic, payload, chunks_sent: index } = chunked;
+            let count = payload.len().div_ceil(chunk_bytes) as u32;
+            let start = index as usize * chunk_bytes;
+            let slice = payload.slice(start..payload.len().min(start + chunk_bytes));
+            let content = Content::Piece { index, count, topic: topic.clone(), payload: slice };
+            let (sequence, chunks_sent) = (self.store.own_end(), index + 1);
+            let chunk = Rumor { origin: self.own, sequence, hops: 0, content };
             self.store.insert(Retained::own(chunk.clone(), 0, cx.now()));
-            if is_complete {
-                let ChunkedPublish { topic, payload, .. } = chunked;
-                let content = Content::User { topic, payload };
-                self.deliver(&Rumor { content, ..chunk.clone() }, cx);
+            if chunks_sent == count {
+                cx.emit(Event::Published { ticket, sequence });
+                self.deliver(&Rumor { content: Content::User { topic, payload }, ..chunk }, cx);
             } else {
-                self.chunked = Some(chunked);
+                self.chunked = Some(ChunkedPublish { ticket, topic, payload, chunks_sent });
             }
             self.forward(&chunk, 0, cx);
         }

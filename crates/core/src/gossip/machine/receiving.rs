@@ -3,8 +3,8 @@
 use super::{Cx, Gossip};
 use crate::{
     gossip::{
-        Content, Event, Heard, Origin, Rumor, Strategy, chunks::chunks, fifo::FifoBuffer,
-        prefix::LEVELS, store::Retained,
+        Content, Event, Heard, Origin, Rumor, Strategy, fifo::FifoBuffer, prefix::LEVELS,
+        store::Retained,
     },
     id::NodeId,
     mutation::Mutation,
@@ -30,14 +30,12 @@ impl Gossip {
         let now = cx.now();
         let arrival = self.missing.arrive(origin, sequence, from);
         let is_repaired = level == LEVELS && arrival.asked.contains(&from);
+        let (asked, overdue) = (arrival.asked, arrival.overdue.filter(|_| is_repaired));
         let retained = Retained {
-            rumor: rumor.clone(),
-            arrived: now,
             from: Some(from),
-            asked: arrival.asked,
-            overdue: arrival.overdue.filter(|_| is_repaired),
-            is_hot: false,
-            level,
+            asked,
+            overdue,
+            ..Retained::own(rumor.clone(), level, now)
         };
         if self.store.insert(retained) {
             self.note_stream(origin);
@@ -59,7 +57,7 @@ impl Gossip {
         self.store.expire(now);
     }
 
-    /// Whether a correct node can have sent this.
+    /// Whether a correct node can have sent this rumor.
     fn is_valid(&self, rumor: &Rumor) -> bool {
         let is_valid = match &rumor.content {
             Content::Record { name } => rumor.sequence == 0 && name.id() == rumor.origin.node,
@@ -67,18 +65,17 @@ impl Gossip {
                 rumor.sequence > 0 && payload.len() <= self.config.rumor_bytes_max
             }
             Content::Piece { index, count, payload, .. } => {
-                let most = chunks(self.config.rumor_bytes_max, self.config.piece_bytes);
+                let count_max = self.config.rumor_bytes_max.div_ceil(self.config.piece_bytes);
                 rumor.sequence > u64::from(*index)
                     && index < count
-                    && (2..=most).contains(&(*count as usize))
+                    && (2..=count_max).contains(&(*count as usize))
                     && (1..=self.config.piece_bytes).contains(&payload.len())
             }
         };
         is_valid && self.is_valid_number(rumor.origin, rumor.sequence)
     }
 
-    /// Whether a stream can have a rumor with this number. Nobody has later ones of this node than it has
-    /// itself.
+    /// Whether a rumor with this number can exist. No peer can know unpublished own rumors.
     pub(super) fn is_valid_number(&self, origin: Origin, sequence: u64) -> bool {
         sequence < u64::MAX && (origin != self.own || sequence < self.store.own_end())
     }
@@ -133,8 +130,7 @@ impl Gossip {
     /// Delivers the rumors that no longer have to wait for earlier ones.
     pub(super) fn deliver_in_order(&mut self, cx: &mut Cx<'_>) {
         if let Some(fifo) = &mut self.fifo {
-            let now = cx.now();
-            fifo.deliver(&self.store, &self.config, now, |missed, heard| {
+            fifo.deliver(&self.store, &self.config, cx.now(), |missed, heard| {
                 cx.emit(Event::InOrder { missed, heard });
             });
         }

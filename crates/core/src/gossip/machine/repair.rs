@@ -1,9 +1,9 @@
 //! Repair: a node requests the rumors that it has missed, and neighbours answer from their store.
 
-use super::{Cx, Gossip};
+use super::{Cx, Gossip, arm};
 use crate::{
     gossip::{
-        Content, Have, Message, Origin, RANGES_MAX, Range, Rumor, Strategy, Topic,
+        Content, Have, Message, Origin, RANGES_MAX, Range, Rumor, Strategy, Timer, Topic,
         sequences::SequenceSet,
     },
     id::{Name, NodeId},
@@ -18,7 +18,7 @@ use bytes::Bytes;
 const RECORD_COMPARISONS: u32 = 5;
 
 /// A message with several rumors ends with the one that brings it to this size, in bytes.
-const TOGETHER_BYTES: usize = 16 * 1024;
+const BATCH_BYTES: usize = 16 * 1024;
 
 /// If an origin's rumor shows that more than this many are missing, the two nodes were disconnected.
 const LOST_MAX: u64 = 2;
@@ -28,14 +28,14 @@ impl Gossip {
     pub(super) fn on_want_timer(&mut self, cx: &mut Cx<'_>) {
         self.want_at = None;
         let (now, random_below) = (cx.now(), |bound| cx.random_below(bound));
-        let consequences = self.missing.request_due(&mut self.neighbors, now, random_below);
-        for range in consequences.lost {
+        let outcome = self.missing.request_due(&mut self.neighbors, now, random_below);
+        for range in outcome.lost {
             self.store.give_up(range);
             self.note_stream(range.origin);
         }
         if self.has_tree() {
-            for peer in consequences.grafts {
-                // The tree gets the link by which the rumor is known to arrive (Plumtree, algorithm 2).
+            for peer in outcome.grafts {
+                // The link to a neighbour that has the rumor joins the tree (Plumtree, algorithm 2).
                 self.set_eager(peer, true);
                 cx.send(peer, Message::Graft);
             }
@@ -48,13 +48,10 @@ impl Gossip {
         self.arm_want(cx);
     }
 
-    /// Sets [`Timer::Want`](crate::gossip::Timer::Want) for the next request.
+    /// Sets the timer for the next request.
     pub(super) fn arm_want(&mut self, cx: &mut Cx<'_>) {
-        if let Some(due) = self.missing.next_due()
-            && self.want_at.is_none_or(|at| due < at)
-        {
-            self.want_at = Some(due);
-            cx.set_timer(crate::gossip::Timer::Want, due.since(cx.now()));
+        if let Some(due) = self.missing.next_due() {
+            arm(Timer::Want, &mut self.want_at, due, cx);
         }
     }
 
@@ -103,7 +100,7 @@ impl Gossip {
         }
     }
 
-    /// Requests what a pushed rumor shows to be missing before it.
+    /// Requests the missing rumors that precede a pushed one.
     pub(super) fn find_gaps(
         &mut self,
         from: NodeId,
@@ -117,8 +114,7 @@ impl Gossip {
                 if self.store.known(origin).is_none_or(|known| known.up_to() >= sequence) {
                     return;
                 }
-                let have = Have { origin, up_to: sequence, beyond: Vec::new() };
-                let Some(before) = SequenceSet::from_have(have) else { return };
+                let before = SequenceSet::below(sequence);
                 for range in self.store.missing(origin, &before) {
                     self.missing.add(origin, range, true, cx.now());
                 }
@@ -145,15 +141,11 @@ impl Gossip {
         let timeout = self.config.anti_entropy.saturating_mul(RECORD_COMPARISONS);
         self.store.give_up_chunks(timeout, now);
         for origin in self.store.unnamed_for(timeout, now) {
-            self.store.name_without_record(origin, placeholder(origin.node));
+            let placeholder = Name::new(&origin.node.to_string()).expect("an id is a valid name");
+            self.store.name_without_record(origin, placeholder);
             self.deliver_held(origin, cx);
         }
     }
-}
-
-/// The name of a node whose record is lost: `#` and its id in 16 hex digits.
-fn placeholder(node: NodeId) -> Name {
-    Name::new(&node.to_string()).expect("17 printable characters make a name")
 }
 
 /// Sends requested rumors. Small rumors with consecutive numbers share a message.
@@ -162,28 +154,28 @@ fn send_rumors(to: NodeId, rumors: &[&Rumor], cx: &mut Cx<'_>) {
     let share_message = |one: &&Rumor, next: &&Rumor| {
         bytes += one.payload_bytes();
         let is_next = one.origin == next.origin && one.sequence + 1 == next.sequence;
-        let are_small = is_next && shareable(one).is_some() && shareable(next).is_some();
-        let fits = are_small && bytes < TOGETHER_BYTES;
+        let are_small = is_next && batch_entry(one).is_some() && batch_entry(next).is_some();
+        let fits = are_small && bytes < BATCH_BYTES;
         bytes = if fits { bytes } else { 0 };
         fits
     };
-    for some in rumors.chunk_by(share_message) {
-        let message = match some {
+    for batch in rumors.chunk_by(share_message) {
+        let message = match batch {
             [first, _, ..] => Message::Rumors {
                 origin: first.origin,
                 first: first.sequence,
-                said: some.iter().filter_map(|rumor| shareable(rumor)).collect(),
+                said: batch.iter().filter_map(|rumor| batch_entry(rumor)).collect(),
             },
-            _ => Message::Rumor(some[0].forwarded()),
+            _ => Message::Rumor(batch[0].forwarded()),
         };
         cx.send(to, message);
     }
 }
 
 /// The entry of a small rumor in [`Message::Rumors`].
-fn shareable(rumor: &Rumor) -> Option<(u32, Topic, Bytes)> {
+fn batch_entry(rumor: &Rumor) -> Option<(u32, Topic, Bytes)> {
     match &rumor.content {
-        Content::User { topic, payload } if payload.len() < TOGETHER_BYTES => {
+        Content::User { topic, payload } if payload.len() < BATCH_BYTES => {
             Some((rumor.hops.saturating_add(1), topic.clone(), payload.clone()))
         }
         _ => None,

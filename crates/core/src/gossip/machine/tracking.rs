@@ -1,16 +1,15 @@
 //! Delivery tracking: asks which nodes have received a rumor, and answers such questions.
 
-use super::{Cx, Gossip, send_shared};
+use super::{Cx, Gossip, arm, send_shared};
 use crate::{
     gossip::{
         Inquiry, Message, Origin, Strategy, Timer,
-        delivery::{Answer, Key, NAMED_MAX},
+        delivery::{GATHER, Key, NAMED_MAX, Question},
         members::Delegates,
         prefix::LEVELS,
     },
     id::NodeId,
     mutation::Mutation,
-    time::Time,
 };
 use alloc::{collections::BTreeSet, sync::Arc, vec::Vec};
 
@@ -37,15 +36,14 @@ impl Gossip {
             return;
         };
         self.ask(Inquiry { origin: self.own, sequence, round, hops: 1 }, 0, None, cx);
-        self.arm_delivery(next, cx);
+        arm(Timer::Audience, &mut self.delivery_at, next, cx);
     }
 
     /// Reports to the application how many nodes have received an own rumor.
     fn report_coverage(&mut self, sequence: u64, cx: &mut Cx<'_>) {
-        let (members, neighbors) = (&self.members, &self.neighbors);
-        let coverage = self.delivery.coverage(sequence, |id| match members {
+        let coverage = self.delivery.coverage(sequence, |id| match &self.members {
             Some(members) => members.live().contains(id),
-            None => neighbors.is_active(*id),
+            None => self.neighbors.is_active(*id),
         });
         if let Some(event) = coverage {
             cx.emit(event);
@@ -95,12 +93,14 @@ impl Gossip {
         let awaited = self.ask(Inquiry { hops, ..inquiry }, level, Some(from), cx);
         let has_received =
             self.store.was_delivered(origin, sequence) || cx.has(Mutation::AnswersUnheard);
-        let receiver = has_received.then_some(self.own.node);
-        self.delivery.add_question(from, inquiry, awaited, receiver, cx.now());
+        let unreported = Vec::from_iter(has_received.then_some(self.own.node));
+        let question =
+            Question { from, inquiry, asked: cx.now(), awaited, unreported, answer_at: None };
+        self.delivery.questions.insert((origin, sequence), question);
         self.answer((origin, sequence), cx);
     }
 
-    /// A node that was asked names receivers.
+    /// A node that was asked lists receivers of a rumor.
     pub(super) fn on_receivers(
         &mut self,
         from: NodeId,
@@ -120,44 +120,48 @@ impl Gossip {
 
     /// The application has received a rumor. Another node may have asked for that already.
     pub(super) fn note_receipt(&mut self, origin: Origin, sequence: u64, cx: &mut Cx<'_>) {
-        if self.delivery.on_receipt((origin, sequence), self.own.node) {
+        if let Some(question) = self.delivery.questions.get_mut(&(origin, sequence)) {
+            question.unreported.push(self.own.node);
             self.answer((origin, sequence), cx);
         }
     }
 
+    /// Reports new receivers to the node that has asked. Waits for further ones until all asked
+    /// nodes have answered, a message is full, or [`GATHER`] has passed.
     fn answer(&mut self, key: Key, cx: &mut Cx<'_>) {
-        let asker = self.delivery.asker(key);
-        let can_reach_asker = asker.is_some_and(|asker| self.neighbors.is_active(asker));
-        match self.delivery.answer(key, can_reach_asker, cx.now()) {
-            Answer::Nothing => {}
-            Answer::Later(at) => self.arm_delivery(at, cx),
-            Answer::Send { to, inquiry, nodes } => {
-                for nodes in nodes.chunks(NAMED_MAX) {
-                    cx.send(to, Message::Hearers { inquiry, nodes: nodes.to_vec() });
-                }
-            }
+        let Some(question) = self.delivery.questions.get_mut(&key) else { return };
+        if !self.neighbors.is_active(question.from) {
+            // The question itself is kept, so that it cannot circulate.
+            question.unreported.clear();
+            question.answer_at = None;
+        }
+        if question.unreported.is_empty() {
+            return;
+        }
+        let answer_at = *question.answer_at.get_or_insert(cx.now() + GATHER);
+        let waits = !question.awaited.is_empty() && question.unreported.len() < NAMED_MAX;
+        if waits && cx.now() < answer_at {
+            return arm(Timer::Audience, &mut self.delivery_at, answer_at, cx);
+        }
+        question.answer_at = None;
+        for nodes in core::mem::take(&mut question.unreported).chunks(NAMED_MAX) {
+            let (inquiry, nodes) = (question.inquiry, nodes.to_vec());
+            cx.send(question.from, Message::Hearers { inquiry, nodes });
         }
     }
 
-    // ---- Timer ----
-
     pub(super) fn on_delivery_timer(&mut self, cx: &mut Cx<'_>) {
-        let (followed, questions) = self.delivery.take_due(cx.now());
+        self.delivery_at = None;
+        let (followed, questions) = self.delivery.due(cx.now());
         for sequence in followed {
             self.ask_receivers(sequence, cx);
-            self.report_coverage(sequence, cx); // Members may have come or gone.
+            self.report_coverage(sequence, cx); // Members may have joined or left.
         }
         for key in questions {
             self.answer(key, cx);
         }
         if let Some(next) = self.delivery.next_due() {
-            self.arm_delivery(next, cx);
-        }
-    }
-
-    fn arm_delivery(&mut self, at: Time, cx: &mut Cx<'_>) {
-        if self.delivery.schedule(at) {
-            cx.set_timer(Timer::Audience, at.since(cx.now()));
+            arm(Timer::Audience, &mut self.delivery_at, next, cx);
         }
     }
 }

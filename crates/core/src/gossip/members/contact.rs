@@ -12,55 +12,43 @@ const PROBATION: Duration = Duration::from_secs(30);
 
 /// The contact, and whether this node needs another one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(in crate::gossip) struct Contact {
+pub(crate) struct Contact {
     /// The name and address of the contact, until it has sent its member table.
-    current: Option<(Name, String)>,
+    pub(super) current: Option<(Name, String)>,
     /// The former contact. If it is gone before this time, it may never have been in the network.
     former: Option<(NodeId, Time)>,
-    /// Whether this node has asked for another contact and reached nobody since.
-    is_searching: bool,
+    /// Whether this node has asked for another contact, and no link has come up since.
+    pub(crate) is_searching: bool,
 }
 
 impl Contact {
-    pub(super) fn get(&self) -> Option<&(Name, String)> {
-        self.current.as_ref()
-    }
-
-    pub(in crate::gossip) fn id(&self) -> Option<NodeId> {
+    pub(crate) fn id(&self) -> Option<NodeId> {
         self.current.as_ref().map(|(name, _)| name.id())
     }
 
-    pub(super) fn set(&mut self, name: Name, address: String) {
-        self.current = Some((name, address));
-    }
-
     /// This node has joined the network of the contact.
-    pub(super) fn complete(&mut self, introducer: NodeId, now: Time) {
+    pub(super) fn complete(&mut self, contact: NodeId, now: Time) {
         self.current = None;
-        self.former = Some((introducer, now + PROBATION));
+        self.former = Some((contact, now + PROBATION));
     }
 
     /// Whether this node has only just joined, or is still joining.
     pub(super) fn is_recent(&self, now: Time) -> bool {
-        self.current.is_some() || self.former.is_some_and(|(_, until)| now < until)
+        self.current.is_some() || self.recently_joined_through(now).is_some()
     }
 
-    /// Whether this node has only just joined through this one.
-    pub(super) fn was(&self, id: NodeId, now: Time) -> bool {
-        self.former.is_some_and(|(former, until)| former == id && now < until)
+    /// The former contact, if this node has only just joined.
+    pub(super) fn recently_joined_through(&self, now: Time) -> Option<NodeId> {
+        self.former.filter(|(_, until)| now < *until).map(|(contact, _)| contact)
     }
 
     /// The contact is unreachable or has left, so this node asks for another one.
-    pub(in crate::gossip) fn give_up(&mut self) {
+    pub(crate) fn give_up(&mut self) {
         (self.current, self.is_searching) = (None, true);
     }
 
     /// This node reaches nobody. Returns whether it should ask for a contact: it does so once.
-    pub(in crate::gossip) fn search(&mut self) -> bool {
+    pub(crate) fn search(&mut self) -> bool {
         self.current.is_none() && !core::mem::replace(&mut self.is_searching, true)
-    }
-
-    pub(in crate::gossip) fn on_link_up(&mut self) {
-        self.is_searching = false;
     }
 }

@@ -12,43 +12,43 @@ use alloc::{
 };
 use core::time::Duration;
 
-/// How long a delegated rumor is sent to another member if the first one is lost, and how many are remembered for
-/// that. The rest is left to repair.
+/// How long and how many delegations are remembered, to redirect them if the delegate is lost.
+/// Older ones are left to repair.
 const DELEGATED_AGE: Duration = Duration::from_secs(3);
 const DELEGATED_MAX: usize = 256;
 
 /// Members that get a rumor, and its level for them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(in crate::gossip) struct Delegates {
-    pub(in crate::gossip) level: u8,
-    pub(in crate::gossip) to: Arc<[NodeId]>,
+pub(crate) struct Delegates {
+    pub(crate) level: u8,
+    pub(crate) to: Arc<[NodeId]>,
 }
 
 /// A rumor that was delegated to a member.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(in crate::gossip) struct Delegated {
+pub(crate) struct Delegated {
     at: Time,
-    pub(in crate::gossip) origin: Origin,
-    pub(in crate::gossip) sequence: u64,
-    pub(in crate::gossip) level: u8,
-    pub(in crate::gossip) to: NodeId,
+    pub(crate) origin: Origin,
+    pub(crate) sequence: u64,
+    pub(crate) level: u8,
+    pub(crate) to: NodeId,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(in crate::gossip) struct Delegation {
+pub(crate) struct Delegation {
     /// The delegates of each level, until the members or the links change.
     pub(super) delegates: BTreeMap<u8, Arc<[Delegates]>>,
     recent: VecDeque<Delegated>,
 }
 
 impl Delegation {
-    /// The members or the links have changed.
-    pub(in crate::gossip) fn reset(&mut self) {
+    /// Clears the cached delegates after a change of members or links.
+    pub(crate) fn reset(&mut self) {
         self.delegates.clear();
     }
 
-    /// These members forward a rumor from now on.
-    pub(in crate::gossip) fn note(&mut self, rumor: &Rumor, delegates: &Delegates, now: Time) {
+    /// Remembers that a rumor was delegated to these members.
+    pub(crate) fn note(&mut self, rumor: &Rumor, delegates: &Delegates, now: Time) {
         let (origin, sequence, level) = (rumor.origin, rumor.sequence, delegates.level);
         let delegated = |to: &NodeId| Delegated { at: now, origin, sequence, level, to: *to };
         self.recent.extend(delegates.to.iter().map(delegated));
@@ -58,7 +58,7 @@ impl Delegation {
 
     /// Finds other members for the rumors that `lost` may not have forwarded. `linked` are the members with a link.
     /// Rumors that are not retained are left to repair.
-    pub(in crate::gossip) fn redirect(
+    pub(crate) fn redirect(
         &mut self,
         lost: NodeId,
         linked: &[NodeId],
@@ -68,9 +68,9 @@ impl Delegation {
         self.recent.retain(|delegated| now.since(delegated.at) < DELEGATED_AGE);
         let mut redirected = Vec::new();
         for delegated in self.recent.iter_mut().filter(|delegated| delegated.to == lost) {
-            let other = prefix::stand_in(linked, lost, delegated.level);
-            let is_retained = || is_retained(delegated.origin, delegated.sequence);
-            if let Some(other) = other.filter(|_| is_retained()) {
+            if let Some(other) = prefix::stand_in(linked, lost, delegated.level)
+                && is_retained(delegated.origin, delegated.sequence)
+            {
                 delegated.to = other;
                 redirected.push(delegated.clone());
             }

@@ -17,10 +17,9 @@ impl Departed {
         self.positions.insert(id, position);
     }
 
-    /// Removes the earliest one if there are more than `most`.
-    pub(super) fn forget_beyond(&mut self, most: usize) -> Option<NodeId> {
-        let (_, oldest) = self.order.first_key_value().filter(|_| self.order.len() > most)?;
-        let oldest = *oldest;
+    /// Removes and returns the earliest member if there are more than `limit`.
+    pub(super) fn pop_beyond(&mut self, limit: usize) -> Option<NodeId> {
+        let oldest = *self.order.values().next().filter(|_| self.order.len() > limit)?;
         self.remove(oldest);
         Some(oldest)
     }

@@ -8,9 +8,9 @@ const ANSWERS: u32 = 4;
 
 /// What others claim about this node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(in crate::gossip) struct Identity {
+pub(crate) struct Identity {
     /// The highest wrong record that was not refuted yet.
-    claim: Option<Member>,
+    pub(super) claim: Option<Member>,
     /// Another instance that claims the name, and how often it has answered a refutation.
     rival: Option<(InstanceId, u32)>,
 }
@@ -23,11 +23,7 @@ impl Identity {
         }
     }
 
-    pub(super) fn take_claim(&mut self) -> Option<Member> {
-        self.claim.take()
-    }
-
-    /// Whether the record comes from an older process of the same name that goes on answering. Only the process
+    /// Whether the record comes from an older process of the same name that keeps answering. Only the process
     /// itself raises its incarnation.
     pub(super) fn yields_to(&mut self, claim: &Member, own: &Member) -> bool {
         if claim.life == own.life || claim.incarnation <= own.incarnation {

@@ -7,37 +7,37 @@ use alloc::{
 };
 use core::time::Duration;
 
-/// How long changes of the member table are collected before the links follow. The time doubles while
-/// changes continue, up to the second value: while hundreds of nodes join, most links would be needed
-/// only for a moment.
-const SETTLE: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(640));
-/// After this long without changes, it starts again with the first value.
+/// How long changes of the member table are collected before the links follow. The delay doubles
+/// while changes continue: while hundreds of nodes join, most links would be needed only briefly.
+const SETTLE: Duration = Duration::from_millis(20);
+const DOUBLINGS_MAX: u32 = 5;
+/// After this long without changes, the delay is [`SETTLE`] again.
 const SETTLED: Duration = Duration::from_secs(2);
 /// How long the next part of a member table may take.
 const NEXT_PART: Duration = Duration::from_secs(2);
 /// How long a lost link may be down before the neighbours are asked about the member.
 const DOWN: Duration = Duration::from_secs(2);
-/// The same for a link that has never been up: many may be dialled at the same time.
+/// The timeout of a link that has never been up: many may be dialled at the same time.
 const FIRST_DIAL: Duration = Duration::from_secs(5);
-/// The same for a member that others can reach, or that has refuted its death.
+/// The timeout of a link to a member that others can reach, or that has refuted its death.
 const UNREACHABLE: Duration = Duration::from_mins(1);
 
 /// The wanted links, and the state of those that are down.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(in crate::gossip) struct Links {
-    wanted: BTreeSet<NodeId>,
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Links {
+    pub(crate) wanted: BTreeSet<NodeId>,
     down: BTreeMap<NodeId, DownLink>,
     /// The members that this node has reported dead, until it reaches them.
-    accused: BTreeSet<NodeId>,
+    pub(super) accused: BTreeSet<NodeId>,
     /// The former members that are dialled, to find out whether they are back.
     pub(super) probes: Vec<NodeId>,
     /// Whether the timer for the next change is set.
     is_scheduled: bool,
     /// The neighbour that is sending its member table. The links wait for the rest of it.
     sender: Option<NodeId>,
-    /// When the links last changed, and how long the next change waits.
-    changed: Time,
-    settle: Duration,
+    changed_at: Time,
+    /// How often the delay before the next change has doubled.
+    doublings: u32,
 }
 
 /// A wanted link that is down.
@@ -54,55 +54,27 @@ struct DownLink {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Answer {
     NotAsked,
-    /// Nothing yet, or there is no need to ask.
+    /// No neighbour has reached it. It is dead at the deadline.
     Awaited,
-    /// They can reach it.
+    /// A neighbour can reach it.
     Reachable,
 }
 
 /// The difference between the former links and the new ones.
-pub(in crate::gossip) struct Change {
-    pub(in crate::gossip) removed: Vec<NodeId>,
-    pub(in crate::gossip) added: Vec<NodeId>,
+pub(crate) struct Change {
+    pub(crate) removed: Vec<NodeId>,
+    pub(crate) added: Vec<NodeId>,
     /// Whether others have to take the place of unreachable members, which needs another change.
-    pub(in crate::gossip) needs_replacements: bool,
-}
-
-impl Default for Links {
-    fn default() -> Self {
-        Self {
-            wanted: BTreeSet::new(),
-            down: BTreeMap::new(),
-            accused: BTreeSet::new(),
-            probes: Vec::new(),
-            is_scheduled: false,
-            sender: None,
-            changed: Time::ZERO,
-            settle: SETTLE.0,
-        }
-    }
+    pub(crate) needs_replacements: bool,
 }
 
 impl Links {
-    pub(in crate::gossip) fn wants(&self, id: NodeId) -> bool {
-        self.wanted.contains(&id)
-    }
-
-    pub(super) fn wanted(&self) -> impl Iterator<Item = NodeId> {
-        self.wanted.iter().copied()
-    }
-
-    /// Lets the next change ask for this link again.
-    pub(super) fn forget_wanted(&mut self, id: NodeId) {
-        self.wanted.remove(&id);
-    }
-
     pub(super) fn are_all_up(&self) -> bool {
         self.down.is_empty()
     }
 
     /// Whether another member takes the place of this one, which this node cannot reach.
-    pub(in crate::gossip) fn is_replaced(&self, id: NodeId) -> bool {
+    pub(crate) fn is_replaced(&self, id: NodeId) -> bool {
         self.down.get(&id).is_some_and(|link| link.is_replaced)
     }
 
@@ -114,19 +86,15 @@ impl Links {
     // ---- Changes ----
 
     /// Returns how long the next change of the links waits, if the timer has to be set.
-    pub(in crate::gossip) fn schedule(&mut self, now: Time) -> Option<Duration> {
-        let is_calm = now.since(self.changed) >= SETTLED;
-        let delay = if is_calm { SETTLE.0 } else { self.settle };
+    pub(crate) fn schedule(&mut self, now: Time) -> Option<Duration> {
+        let is_calm = now.since(self.changed_at) >= SETTLED;
+        let delay = if is_calm { SETTLE } else { SETTLE * (1 << self.doublings) };
         (!core::mem::replace(&mut self.is_scheduled, true)).then_some(delay)
     }
 
     /// A part of a neighbour's member table has arrived. The table comes in the order of the ids, so most
     /// links would be wrong before the last part. Returns the new delay, if a change is scheduled.
-    pub(in crate::gossip) fn await_table(
-        &mut self,
-        from: NodeId,
-        has_more: bool,
-    ) -> Option<Duration> {
+    pub(crate) fn await_table(&mut self, from: NodeId, has_more: bool) -> Option<Duration> {
         if !self.is_scheduled {
             return None;
         }
@@ -134,25 +102,21 @@ impl Links {
             self.sender = Some(from);
             return Some(NEXT_PART); // The sender may fail before the next part.
         }
-        self.sender.take_if(|sender| *sender == from).map(|_| SETTLE.0)
+        self.sender.take_if(|sender| *sender == from).map(|_| SETTLE)
     }
 
-    /// The scheduled change is due.
-    pub(super) fn begin_change(&mut self) {
-        (self.is_scheduled, self.sender) = (false, None);
-    }
-
-    /// Wants these links from now on.
+    /// Performs the scheduled change: these links are wanted from now on.
     pub(super) fn change(
         &mut self,
         links: BTreeSet<NodeId>,
         is_linked: impl Fn(NodeId) -> bool,
         now: Time,
     ) -> Change {
+        (self.is_scheduled, self.sender) = (false, None);
         if links != self.wanted {
-            let is_calm = now.since(self.changed) >= SETTLED;
-            self.settle = if is_calm { SETTLE.0 } else { (2 * self.settle).min(SETTLE.1) };
-            self.changed = now;
+            let is_calm = now.since(self.changed_at) >= SETTLED;
+            self.doublings = if is_calm { 0 } else { (self.doublings + 1).min(DOUBLINGS_MAX) };
+            self.changed_at = now;
         }
         let removed: Vec<NodeId> = self.wanted.difference(&links).copied().collect();
         let added: Vec<NodeId> = links.difference(&self.wanted).copied().collect();
@@ -181,14 +145,14 @@ impl Links {
 
     // ---- Links that go up and down ----
 
-    pub(in crate::gossip) fn on_up(&mut self, peer: NodeId) {
+    pub(crate) fn on_up(&mut self, peer: NodeId) {
         self.down.remove(&peer);
         self.accused.remove(&peer);
     }
 
     /// Returns whether the link is wanted.
-    pub(in crate::gossip) fn on_down(&mut self, peer: NodeId, now: Time) -> bool {
-        let is_wanted = self.wants(peer);
+    pub(crate) fn on_down(&mut self, peer: NodeId, now: Time) -> bool {
+        let is_wanted = self.wanted.contains(&peer);
         if is_wanted {
             let link = DownLink { until: now + DOWN, is_replaced: true, answer: Answer::NotAsked };
             self.down.insert(peer, link);
@@ -197,17 +161,17 @@ impl Links {
     }
 
     /// A member whose link is down has announced itself, so it gets more time.
-    pub(in crate::gossip) fn on_announced(&mut self, id: NodeId, now: Time) {
+    pub(crate) fn on_announced(&mut self, id: NodeId, now: Time) {
         let until = now + self.dial_timeout(id);
         if let Some(link) = self.down.get_mut(&id) {
             (link.until, link.answer) = (until, Answer::NotAsked);
         }
     }
 
-    /// The machine of a living member has refused a connection. If the member had a link, its process has
-    /// ended, and it counts as dead immediately. A member that has refuted this before is believed:
-    /// something on the way may refuse connections in its place. Returns whether it counts as dead.
-    pub(in crate::gossip) fn on_refused(&mut self, peer: NodeId) -> bool {
+    /// The machine of a live member has refused a connection. If the member had a link, its process
+    /// has ended. This does not apply if it has refuted its death before: a firewall may refuse
+    /// connections in its place. Returns whether the member counts as dead.
+    pub(crate) fn on_refused(&mut self, peer: NodeId) -> bool {
         let is_accused = self.accused.contains(&peer);
         let link = self.down.get_mut(&peer).filter(|link| link.is_replaced && !is_accused);
         let Some(link) = link else { return false };
@@ -217,32 +181,31 @@ impl Links {
 
     // ---- Members that are unreachable ----
 
-    /// Allows for the time by which this node was too late itself, and forgets links that are no longer
-    /// wanted.
-    pub(in crate::gossip) fn expire(&mut self, late: Duration, now: Time) {
+    /// Extends all deadlines by this node's own delay, and forgets links that are no longer wanted.
+    pub(crate) fn expire(&mut self, late: Duration, now: Time) {
         self.down.values_mut().for_each(|link| link.until = link.until + late);
-        let wanted = &self.wanted;
-        self.down.retain(|id, link| link.until > now || wanted.contains(id));
+        self.down.retain(|id, link| link.until > now || self.wanted.contains(id));
     }
 
     /// The members whose links have been down for too long: first those that no neighbour can reach, which
     /// are dead, then those about which the neighbours have to be asked.
-    pub(in crate::gossip) fn overdue(
+    pub(crate) fn overdue(
         &mut self,
         live: &BTreeSet<NodeId>,
         now: Time,
     ) -> (Vec<NodeId>, Vec<NodeId>) {
-        let due = self.down.iter().filter(|(id, link)| link.until <= now && live.contains(id));
-        let is_unreachable = |(_, link): &(&NodeId, &DownLink)| link.answer == Answer::Awaited;
-        let (dead, doubted): (Vec<_>, Vec<_>) = due.partition(is_unreachable);
-        let ids = |links: Vec<(&NodeId, &DownLink)>| links.into_iter().map(|(id, _)| *id).collect();
-        let (dead, doubted): (Vec<NodeId>, Vec<NodeId>) = (ids(dead), ids(doubted));
+        let (mut dead, mut to_ask) = (Vec::new(), Vec::new());
+        for (id, link) in &self.down {
+            if link.until <= now && live.contains(id) {
+                if link.answer == Answer::Awaited { dead.push(*id) } else { to_ask.push(*id) }
+            }
+        }
         self.accused.extend(&dead);
-        (dead, doubted)
+        (dead, to_ask)
     }
 
     /// The neighbours are asked about these members, and may answer until this time.
-    pub(in crate::gossip) fn await_answers(&mut self, ids: &[NodeId], until: Time) {
+    pub(crate) fn await_answers(&mut self, ids: &[NodeId], until: Time) {
         for id in ids {
             if let Some(link) = self.down.get_mut(id) {
                 (link.until, link.answer) = (until, Answer::Awaited);
@@ -251,7 +214,7 @@ impl Links {
     }
 
     /// How long the next answer may take.
-    pub(in crate::gossip) fn next_answer(&self, now: Time) -> Option<Duration> {
+    pub(crate) fn next_answer(&self, now: Time) -> Option<Duration> {
         let awaited = self.down.values().filter(|link| link.answer == Answer::Awaited);
         let open = awaited.filter(|link| link.until > now);
         open.map(|link| link.until.since(now)).min()
@@ -259,7 +222,7 @@ impl Links {
 
     /// A neighbour can reach this member. Returns whether it was asked: then another member takes the place
     /// of the unreachable one.
-    pub(in crate::gossip) fn on_reachable(&mut self, id: NodeId, now: Time) -> bool {
+    pub(crate) fn on_reachable(&mut self, id: NodeId, now: Time) -> bool {
         let is_awaited = |link: &&mut DownLink| link.answer == Answer::Awaited && link.until > now;
         let Some(link) = self.down.get_mut(&id).filter(is_awaited) else { return false };
         let until = now + UNREACHABLE;
@@ -277,9 +240,5 @@ impl Links {
         let mut living = self.down.iter().filter(|(id, _)| live.contains(id)).peekable();
         let is_over = |link: &DownLink| link.until <= now || link.answer == Answer::Reachable;
         living.peek().is_some() && living.all(|(_, link)| is_over(link))
-    }
-
-    pub(super) fn forget(&mut self, id: NodeId) {
-        self.accused.remove(&id);
     }
 }

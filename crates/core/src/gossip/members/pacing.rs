@@ -1,58 +1,53 @@
-//! How often neighbours compare what they know: more often after changes, and less often while rumors
-//! arrive all the time, or never.
+//! How often neighbours compare: more often after changes, and less often while the network is
+//! very busy or idle.
 
 use crate::time::Time;
 use core::time::Duration;
 
 /// Most rumors reach all nodes in less time.
 const TRAVERSAL: Duration = Duration::from_millis(300);
-/// How long a comparison of rumors waits for a pause between them: after a change, and otherwise.
-const PAUSE: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(10));
+/// How long a busy node postpones comparisons at most.
+const POSTPONE: Duration = Duration::from_secs(10);
+/// How long a busy node postpones comparisons after a change, when rumors may be missing.
+const POSTPONE_ALERT: Duration = Duration::from_millis(500);
 /// How long neighbours compare more often after news of members or the loss of a link.
 const ALERT: Duration = Duration::from_secs(3);
 
-/// When something has changed, and when this node has compared its rumors.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(in crate::gossip) struct Pacing {
+pub(crate) struct Pacing {
     alert_until: Time,
     /// When this node last forwarded a rumor.
-    forwarded: Option<Time>,
+    pub(crate) forwarded: Option<Time>,
     /// When it last compared rumors with a neighbour, apart from the watcher.
     compared: Time,
+    /// When a report to the watcher last included the hash of all rumors.
+    reported: Time,
 }
 
 impl Pacing {
     /// Whether neighbours compare more often now.
-    pub(in crate::gossip) fn is_alert(&self, now: Time) -> bool {
+    pub(crate) fn is_alert(&self, now: Time) -> bool {
         now < self.alert_until
     }
 
-    /// Something has changed. Returns whether everything was calm before.
-    pub(in crate::gossip) fn alert(&mut self, now: Time) -> bool {
+    /// Starts or extends a period of frequent comparisons. Returns true if it has just started.
+    pub(crate) fn alert(&mut self, now: Time) -> bool {
         let was_calm = !self.is_alert(now);
         self.alert_until = now + ALERT;
         was_calm
     }
 
-    pub(in crate::gossip) fn note_forwarded(&mut self, now: Time) {
-        self.forwarded = Some(now);
-    }
-
     /// Whether the comparison of rumors that is due has to wait.
     ///
-    /// While rumors are on their way, any two nodes differ although nothing is missing. A comparison
-    /// therefore waits for a pause, but not for long after a change, because rumors may be missing then.
-    /// When nothing happens, `calm` is the time between two comparisons.
-    pub(in crate::gossip) fn postpones(&mut self, calm: Duration, now: Time) -> bool {
-        let quiet = self.forwarded.map_or(Duration::MAX, |at| now.since(at));
-        let interval = if self.is_alert(now) {
-            if quiet < TRAVERSAL { PAUSE.0 } else { Duration::ZERO }
-        } else if quiet < TRAVERSAL {
-            PAUSE.1
-        } else if quiet < PAUSE.1 {
-            Duration::ZERO
-        } else {
-            calm
+    /// While rumors are in flight, any two nodes differ although nothing is missing, so a
+    /// comparison waits for a pause. An idle node compares once per `idle_interval`.
+    pub(crate) fn postpones(&mut self, idle_interval: Duration, now: Time) -> bool {
+        let quiet = self.quiet_for(now);
+        let interval = match (quiet < TRAVERSAL, self.is_alert(now)) {
+            (true, true) => POSTPONE_ALERT,
+            (true, false) => POSTPONE,
+            (false, false) if quiet >= POSTPONE => idle_interval,
+            (false, _) => Duration::ZERO,
         };
         let waits = now.since(self.compared) < interval;
         if !waits {
@@ -61,10 +56,17 @@ impl Pacing {
         waits
     }
 
-    /// Whether the report to the watcher leaves the rumors out: some are on their way, and the last
-    /// comparison is recent.
-    pub(in crate::gossip) fn skips_report(&self, reported: Time, now: Time) -> bool {
-        let is_busy = self.forwarded.is_some_and(|at| now.since(at) < TRAVERSAL);
-        is_busy && now.since(reported) < PAUSE.1
+    /// Whether this report to the watcher includes the hash of all rumors. While rumors are in
+    /// flight, few reports do.
+    pub(crate) fn reports_rumors(&mut self, now: Time) -> bool {
+        let is_due = self.quiet_for(now) >= TRAVERSAL || now.since(self.reported) >= POSTPONE;
+        if is_due {
+            self.reported = now;
+        }
+        is_due
+    }
+
+    fn quiet_for(&self, now: Time) -> Duration {
+        self.forwarded.map_or(Duration::MAX, |at| now.since(at))
     }
 }

@@ -8,11 +8,11 @@ use crate::{id::NodeId, time::Time};
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;
 
-/// How much too late a report may be before the member is pinged.
+/// How late a report may be before the member is pinged.
 const LATE: Duration = Duration::from_millis(250);
-/// The number of failed rounds after which a member is dead, and the same if it has returned from the dead
-/// before.
-const ROUNDS: (u32, u32) = (4, 8);
+/// The number of failed rounds after which a member is dead. It doubles for a member that was
+/// wrongly reported dead or has restarted.
+const ROUNDS: u32 = 4;
 /// The shortest time for an answer to a ping, and the number of one-way latencies it may take.
 const PING_TIMEOUT: Duration = Duration::from_millis(200);
 const PING_LATENCIES: u32 = 6;
@@ -24,28 +24,27 @@ const LATENCY_MAX: Duration = Duration::from_millis(250);
 const TICK: Duration = Duration::from_millis(1);
 /// The number of neighbours that are asked to ping a member as well.
 const HELPERS: usize = 3;
-/// More failures are expected if more than one in this many members, and at least two, die within this time.
-/// Then a node checks all its links, once in this time.
-const WAVE: (usize, Duration) = (64, Duration::from_secs(2));
+/// If one in this many members, and at least two, die within [`WAVE`], more failures are likely. A
+/// node then checks all its links, once per [`WAVE`].
+const WAVE_SHARE: usize = 64;
+const WAVE: Duration = Duration::from_secs(2);
 
 /// The members that this node watches, and the one that watches it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(in crate::gossip) struct Watch {
+pub(crate) struct Watch {
     /// When this node reports next.
-    report_at: Time,
-    watcher: Option<NodeId>,
+    pub(crate) report_at: Time,
+    pub(crate) watcher: Option<NodeId>,
     /// The members that report to this node, and when each was last heard.
     watched: BTreeMap<NodeId, Time>,
-    /// When the last report included the hash of all rumors.
-    compared: Time,
     /// The members that are being pinged.
     suspects: BTreeMap<NodeId, Suspect>,
-    latency: Duration,
+    pub(super) latency: Duration,
     /// The number of deaths since a point in time, and when all links were last checked.
     deaths: (Time, usize),
     checked_all: Option<Time>,
-    /// When the timer is due, and how late it has fired lately.
-    timer: Time,
+    /// When the timer is due, and how late it has fired recently.
+    pub(crate) timer: Time,
     lag: Duration,
 }
 
@@ -67,7 +66,7 @@ struct Suspect {
 }
 
 /// What to do about a suspect whose round has ended.
-pub(in crate::gossip) enum Next {
+pub(crate) enum Next {
     /// Ping it, with the help of this many neighbours.
     Ping { helpers: usize, is_repeated: bool },
     /// It has not answered in time.
@@ -75,7 +74,6 @@ pub(in crate::gossip) enum Next {
 }
 
 impl Suspect {
-    /// Begins another round.
     fn begin_round(&mut self, shortest: Duration, longest: Duration, now: Time) {
         let others_heard = core::mem::take(&mut self.others_heard);
         self.has_failed = !self.timeout.is_zero();
@@ -89,42 +87,13 @@ impl Suspect {
 }
 
 impl Watch {
-    pub(in crate::gossip) fn set_latency(&mut self, latency: Duration) {
-        self.latency = latency;
-    }
-
     /// How long an answer to a ping may take. Each end may be as late as this node was.
-    pub(in crate::gossip) fn ping_timeout(&self) -> Duration {
+    pub(crate) fn ping_timeout(&self) -> Duration {
         PING_TIMEOUT.max(PING_LATENCIES * self.latency.min(LATENCY_MAX)) + 2 * self.lag
     }
 
-    // ---- Reports ----
-
-    pub(in crate::gossip) fn watcher(&self) -> Option<NodeId> {
-        self.watcher
-    }
-
-    /// Replaces the watcher. Returns the former one.
-    pub(in crate::gossip) fn set_watcher(&mut self, watcher: Option<NodeId>) -> Option<NodeId> {
-        core::mem::replace(&mut self.watcher, watcher)
-    }
-
-    /// Schedules the first or the next report.
-    pub(in crate::gossip) fn report_at(&mut self, time: Time) {
-        self.report_at = time;
-    }
-
-    /// When the last report included the hash of all rumors.
-    pub(in crate::gossip) fn compared(&self) -> Time {
-        self.compared
-    }
-
-    pub(in crate::gossip) fn note_compared(&mut self, now: Time) {
-        self.compared = now;
-    }
-
-    /// Begins or stops to expect reports from a member.
-    pub(in crate::gossip) fn expect_reports(&mut self, from: NodeId, expected: bool, now: Time) {
+    /// Starts or stops expecting reports from a member.
+    pub(crate) fn expect_reports(&mut self, from: NodeId, expected: bool, now: Time) {
         if expected {
             self.watched.insert(from, now);
         } else {
@@ -132,16 +101,14 @@ impl Watch {
         }
     }
 
-    /// Stops to watch a member: its link is down, or it is dead.
-    pub(in crate::gossip) fn forget(&mut self, id: NodeId) {
+    /// Stops watching a member: its link is down, or it is dead.
+    pub(crate) fn forget(&mut self, id: NodeId) {
         self.watched.remove(&id);
         self.suspects.remove(&id);
     }
 
-    // ---- Suspects ----
-
-    /// This member was heard, or another one has heard it.
-    pub(in crate::gossip) fn hear(&mut self, id: NodeId, now: Time) {
+    /// Notes a sign of life from a member, received directly or through a helper.
+    pub(crate) fn hear(&mut self, id: NodeId, now: Time) {
         if let Some(heard) = self.watched.get_mut(&id) {
             *heard = now;
         }
@@ -151,31 +118,29 @@ impl Watch {
         }
     }
 
-    /// Begins to ping this member.
-    pub(in crate::gossip) fn suspect(&mut self, id: NodeId, now: Time) {
+    /// Starts pinging this member.
+    pub(crate) fn suspect(&mut self, id: NodeId, now: Time) {
         self.suspects.entry(id).or_insert(Suspect { until: now, ..Suspect::default() });
     }
 
     /// Whether this member has missed a ping.
-    pub(in crate::gossip) fn is_unresponsive(&self, id: NodeId) -> bool {
+    pub(crate) fn is_unresponsive(&self, id: NodeId) -> bool {
         self.suspects.get(&id).is_some_and(|suspect| suspect.has_failed)
     }
 
     /// The timer has fired. Suspects all members whose reports are late, and returns whether this node has
     /// to report.
-    pub(in crate::gossip) fn on_timer(&mut self, interval: Duration, now: Time) -> bool {
-        self.excuse(now.since(self.timer), now);
-        let is_late = |heard: &Time| *heard + interval + LATE <= now;
-        let late = self.watched.iter().filter(|(_, heard)| is_late(heard)).map(|(id, _)| *id);
-        for id in late.collect::<Vec<_>>() {
-            self.suspect(id, now);
+    pub(crate) fn on_timer(&mut self, interval: Duration, now: Time) -> bool {
+        self.allow_for_lag(now.since(self.timer), now);
+        for (id, _) in self.watched.iter().filter(|(_, heard)| **heard + interval + LATE <= now) {
+            self.suspects.entry(*id).or_insert(Suspect { until: now, ..Suspect::default() });
         }
         self.report_at <= now
     }
 
     /// A node that is too busy for its own timer also hears others too late. It does not blame them for that,
     /// and waits longer for a while (Lifeguard, Dadgar, Phillips and Currey 2018, section IV.A).
-    fn excuse(&mut self, late: Duration, now: Time) {
+    fn allow_for_lag(&mut self, late: Duration, now: Time) {
         let former = if self.report_at <= now { self.lag / 2 } else { self.lag };
         self.lag = late.min(LAG_MAX).max(former);
         for heard in self.watched.values_mut() {
@@ -187,14 +152,14 @@ impl Watch {
     }
 
     /// The suspects whose round has ended.
-    pub(in crate::gossip) fn due_suspects(&self, now: Time) -> Vec<NodeId> {
+    pub(crate) fn due_suspects(&self, now: Time) -> Vec<NodeId> {
         let due = self.suspects.iter().filter(|(_, suspect)| suspect.until <= now);
         due.map(|(id, _)| *id).collect()
     }
 
-    /// Begins another round for one of the `due` suspects, unless it is dead. A member that `has_returned` from
-    /// the dead gets more rounds.
-    pub(in crate::gossip) fn next_round(
+    /// Begins another round for a suspect, unless it is dead. `due` is the number of suspects whose
+    /// round has ended. `has_returned` says whether the member was reported dead before.
+    pub(crate) fn next_round(
         &mut self,
         id: NodeId,
         due: usize,
@@ -205,7 +170,7 @@ impl Watch {
         let shortest = self.ping_timeout();
         let suspect = self.suspects.get_mut(&id)?;
         suspect.begin_round(shortest, longest, now);
-        if suspect.rounds >= if has_returned { ROUNDS.1 } else { ROUNDS.0 } {
+        if suspect.rounds >= if has_returned { 2 * ROUNDS } else { ROUNDS } {
             return Some(Next::Dead);
         }
         let helpers = match suspect.rounds {
@@ -217,28 +182,21 @@ impl Watch {
     }
 
     /// One of this many members has died. Returns whether this node should check all its links.
-    pub(in crate::gossip) fn on_death(&mut self, members: usize, now: Time) -> bool {
-        if now.since(self.deaths.0) >= WAVE.1 {
+    pub(crate) fn on_death(&mut self, members: usize, now: Time) -> bool {
+        if now.since(self.deaths.0) >= WAVE {
             self.deaths = (now, 0);
         }
         self.deaths.1 += 1;
-        let was_checked = self.checked_all.is_some_and(|time| now.since(time) < WAVE.1);
-        if self.deaths.1 < 2.max(members / WAVE.0) || was_checked {
+        let was_checked = self.checked_all.is_some_and(|time| now.since(time) < WAVE);
+        if self.deaths.1 < 2.max(members / WAVE_SHARE) || was_checked {
             return false;
         }
         self.checked_all = Some(now);
         true
     }
 
-    // ---- Timer ----
-
-    /// Whether the timer is due, so that it need not be set again.
-    pub(in crate::gossip) fn is_timer_due(&self, now: Time) -> bool {
-        self.timer <= now
-    }
-
     /// Returns how long the timer waits for the next report, late report or end of a round.
-    pub(in crate::gossip) fn schedule(&mut self, interval: Duration, now: Time) -> Duration {
+    pub(crate) fn schedule(&mut self, interval: Duration, now: Time) -> Duration {
         let watched = self.watched.iter().filter(|(id, _)| !self.suspects.contains_key(id));
         let reports = watched.map(|(_, heard)| *heard + interval + LATE);
         let rounds = self.suspects.values().map(|suspect| suspect.until);

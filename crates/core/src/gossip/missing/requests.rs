@@ -10,22 +10,22 @@ use core::time::Duration;
 
 /// How long the answers to all open requests may take. New rumors have to wait behind them.
 const AHEAD: Duration = Duration::from_millis(250);
-/// The most full requests at a time: with the largest answers, 20 MiB.
+/// Maximum number of full requests at a time: with the largest answers, 20 MiB.
 const REQUESTS_MAX: u64 = 40;
 /// At most this many requests are open per answered one: a single burst does not show the speed of the
 /// link.
 const GROWTH: u64 = 8;
 /// How long the pace is remembered after the last answer.
-const REST: Duration = Duration::from_secs(1);
+const IDLE: Duration = Duration::from_secs(1);
 
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Requests {
     /// The requests that are not answered completely, by number.
     open: BTreeMap<u64, Request>,
     next: u64,
     /// Whether a request has ended since the last [`Self::take_ended`].
     has_ended: bool,
-    /// When the neighbour was last asked after a break, or sent the last answer.
+    /// When the last answer arrived, or the idle neighbour was asked.
     pub(super) progress: Time,
     /// When it was asked, until its answer begins. None after a lost answer: nobody knows which of the
     /// repeated requests is answered (Karn's rule).
@@ -49,22 +49,8 @@ struct Request {
 }
 
 impl Requests {
-    pub(super) fn new(now: Time) -> Self {
-        Self {
-            open: BTreeMap::new(),
-            next: 0,
-            has_ended: false,
-            progress: now,
-            unanswered_since: None,
-            is_answering: false,
-            rumors: 0,
-            bytes: 0,
-            took: Duration::ZERO,
-        }
-    }
-
-    pub(super) fn is_of_use(&self, now: Time) -> bool {
-        !self.open.is_empty() || now.since(self.progress) < REST
+    pub(super) fn is_in_use(&self, now: Time) -> bool {
+        !self.open.is_empty() || now.since(self.progress) < IDLE
     }
 
     pub(super) fn is_open(&self, number: u64) -> bool {
@@ -108,11 +94,11 @@ impl Requests {
             self.unanswered_since = is_first_time.then_some(now);
             (self.progress, self.is_answering) = (now, false);
         }
-        let (rumors, most) = (length(range.first, range.last), self.request_size());
+        let (rumors, size_max) = (length(range.first, range.last), self.request_size());
         if let Some(mut last) = self.open.last_entry() {
             let request = last.get_mut();
             let is_sent = request.ranges.is_empty();
-            if !is_sent && request.outstanding + rumors <= most {
+            if !is_sent && request.outstanding + rumors <= size_max {
                 request.ranges.push(range);
                 request.outstanding += rumors;
                 return *last.key();
@@ -131,7 +117,7 @@ impl Requests {
         ranges.filter(|ranges| !ranges.is_empty()).map(core::mem::take)
     }
 
-    /// This request no longer expects this many rumors.
+    /// Subtracts this many rumors from those that a request expects.
     pub(super) fn settle(&mut self, number: u64, rumors: u64) {
         let Some(request) = self.open.get_mut(&number) else { return };
         request.outstanding -= rumors;
@@ -153,8 +139,7 @@ impl Requests {
             // Later rumors count more.
             (self.rumors, self.bytes, self.took) = (self.rumors / 2, self.bytes / 2, self.took / 2);
         }
-        let number = number.or_else(|| self.open.keys().next().copied());
-        let Some(number) = number else { return };
+        let Some(number) = number.or_else(|| self.open.keys().next().copied()) else { return };
         let Some(request) = self.open.get_mut(&number) else { return };
         request.bytes += bytes;
         if request.bytes >= WANT_BYTES {

@@ -2,16 +2,17 @@
 
 use super::{Origin, RUMOR_COST};
 use crate::{
-    gossip::{Content, Rumor},
+    gossip::{Content, Rumor, Topic},
     time::Time,
 };
 use alloc::{
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
 };
+use bytes::Bytes;
 use core::time::Duration;
 
-/// The most incomplete rumors that are remembered. Chunks of others are refused until there is room.
+/// Maximum number of incomplete rumors. Chunks of others are refused until there is room.
 const INCOMPLETE_MAX: usize = 1024;
 
 /// The incomplete rumors, by origin and the number of their first chunk.
@@ -32,14 +33,6 @@ struct Incomplete {
     held: Vec<u64>,
     /// When the latest chunk arrived.
     latest: Time,
-}
-
-/// An incomplete rumor whose chunks are no longer held.
-pub(super) struct Stalled {
-    pub(super) origin: Origin,
-    pub(super) held: Vec<u64>,
-    /// The numbers of its chunks, if it can no longer be completed.
-    pub(super) lost: Option<(u64, u64)>,
 }
 
 impl IncompleteRumors {
@@ -97,26 +90,23 @@ impl IncompleteRumors {
         self.rumors.retain(|(origin, _), _| !streams.contains(origin));
     }
 
-    /// Releases the chunks of rumors that have made no progress for this long. After `age_max`, all of them are
-    /// dropped, and the rumor is lost.
-    pub(super) fn take_stalled(
+    /// Calls `release` with the held chunks of each rumor that has made no progress for `timeout`.
+    /// After `age_max` the rumor is lost, and `release` also gets the range of its chunks.
+    pub(super) fn release_stalled(
         &mut self,
         timeout: Duration,
         age_max: Duration,
         now: Time,
-    ) -> Vec<Stalled> {
-        let mut stalled = Vec::new();
+        mut release: impl FnMut(Origin, Vec<u64>, Option<(u64, u64)>),
+    ) {
         self.rumors.retain(|(origin, first), rumor| {
             let waited = now.since(rumor.latest);
-            if waited < timeout {
-                return true;
+            let lost = (waited >= age_max.max(timeout)).then_some((*first, rumor.last));
+            if waited >= timeout {
+                release(*origin, core::mem::take(&mut rumor.held), lost);
             }
-            let is_lost = waited >= age_max.max(timeout);
-            let (held, lost) = (core::mem::take(&mut rumor.held), (*first, rumor.last));
-            stalled.push(Stalled { origin: *origin, held, lost: is_lost.then_some(lost) });
-            !is_lost
+            lost.is_none()
         });
-        stalled
     }
 }
 
@@ -127,8 +117,8 @@ pub(super) fn span(chunk: &Rumor) -> Option<(u64, u64)> {
     Some((first, first.checked_add(u64::from(count))? - 1))
 }
 
-/// The content of a rumor, if these are all of its chunks.
-pub(super) fn join(chunks: &[&Rumor]) -> Option<Content> {
+/// The topic and payload of a rumor, if these are all of its chunks.
+pub(super) fn join(chunks: &[&Rumor]) -> Option<(Topic, Bytes)> {
     let bytes = chunks.iter().map(|chunk| chunk.payload_bytes()).sum();
     let (mut joined, mut common_topic) = (Vec::with_capacity(bytes), None);
     for (at, chunk) in chunks.iter().enumerate() {
@@ -141,5 +131,5 @@ pub(super) fn join(chunks: &[&Rumor]) -> Option<Content> {
         joined.extend_from_slice(payload);
         common_topic = Some(topic);
     }
-    Some(Content::User { topic: common_topic?.clone(), payload: joined.into() })
+    Some((common_topic?.clone(), joined.into()))
 }
