@@ -1,194 +1,247 @@
-//! Exact effects of single steps, and whole networks under seeded faults.
+//! Tests of the gossip protocol, and their shared helpers.
+//!
+//! `fixed` and `joined` run whole networks under seeded faults. The other modules check the exact
+//! effects of single steps of one [`TestNode`]. Tests refer to nodes by number.
 
-mod audience;
-mod catching_up;
+mod catch_up;
+mod chunks;
+mod comparison;
 mod fifo;
-mod full;
+mod fixed;
+mod forwarding;
 mod joined;
-mod large;
-mod network;
-mod pieces;
-mod steps;
-mod wide;
+mod membership;
+mod repair;
+mod retention;
+mod scheduler;
+mod tracking;
 
-use super::{Config, PIECE_BYTES_MIN, Strategy};
-use crate::protocol::Rng;
-use alloc::vec::Vec;
-use network::{Faults, Network, config, graph};
+use super::{prefix::LEVELS, *};
+use crate::{
+    id::{InstanceId, Name, NodeId},
+    protocol::{Context, Effect, EffectOf, Input, InputOf, Protocol, Rng, To},
+    time::Time,
+};
+use alloc::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    format,
+    string::ToString,
+    vec,
+    vec::Vec,
+};
+use bytes::Bytes;
+use core::time::Duration;
 use rand_core::{Rng as _, SeedableRng};
 
-const STRATEGIES: [Strategy; 3] =
-    [Strategy::Tree, Strategy::Rumor { k: 1 }, Strategy::Rumor { k: 3 }];
+type Effects = Vec<EffectOf<Gossip>>;
 
-fn random_network(seed: u64, config: Config) -> Network {
-    let mut rng = Rng::seed_from_u64(seed);
-    let nodes = 5 + (rng.next_u64() % 8) as usize;
-    let edges = graph(seed % 4, nodes, &mut rng);
-    Network::new(seed, config, nodes, &edges)
+const HELLO: Bytes = Bytes::from_static(b"hello");
+
+/// A started node whose inputs, including timers, come from the test.
+struct TestNode {
+    gossip: Gossip,
+    rng: Rng,
+    now: Time,
 }
 
-/// Publishes all over the network while links are cut and nodes restart, then heals everything.
-fn trouble(network: &mut Network, restarts: bool) {
-    network.faults = Faults {
-        loss: network.below(31),
-        duplication: network.below(31),
-        disorder: network.below(2) == 0,
-    };
-    let edges = network.edges();
-    for _ in 0..40 {
-        let node = network.below(network.nodes() as u64) as usize;
-        match network.below(10) {
-            0..6 => (0..=network.below(4)).for_each(|_| network.publish(node)),
-            6 => (0..=network.below(40)).for_each(|_| network.publish(node)),
-            7 | 8 => {
-                let edge = edges[network.below(edges.len() as u64) as usize];
-                let up = network.below(2) == 0;
-                network.set_link(edge, up);
-            }
-            _ if restarts => network.restart(node),
-            _ => {}
+impl TestNode {
+    /// A node with links to these neighbours, which have only its record.
+    fn new(config: Config, neighbors: &[usize]) -> Self {
+        let (gossip, rng) = (Gossip::new(config), Rng::seed_from_u64(1));
+        let mut node = Self { gossip, rng, now: Time::ZERO };
+        let effects = node.input(Input::Start(None));
+        assert!(matches!(effects[0], Effect::SetTimer { timer: Timer::AntiEntropy, .. }));
+        for &n in neighbors {
+            node.link_up(n);
+            node.receive(n, Message::greeting(0, false));
+            assert_eq!(node.receive(n, digest(0, 1)), []);
         }
-        let pause = network.below(200);
-        network.run(pause);
+        node
     }
-    network.faults = Faults::default();
-    for edge in edges {
-        network.set_link(edge, true);
+
+    /// A node that has received the record of node 9 from neighbour 1.
+    fn with_record(config: Config, neighbors: &[usize]) -> Self {
+        let mut node = Self::new(config, neighbors);
+        node.receive(1, record(9, 1));
+        node
+    }
+
+    fn input(&mut self, input: InputOf<Gossip>) -> Effects {
+        let mut effects = Vec::new();
+        self.gossip.handle(input, &mut Context::new(self.now, &mut self.rng, &mut effects));
+        effects
+    }
+
+    fn receive(&mut self, from: usize, message: Message) -> Effects {
+        self.input(Input::Message { from: peer(from), message })
+    }
+
+    /// Receives a member table in as many messages as a real node sends.
+    fn receive_table(&mut self, from: usize, members: impl Iterator<Item = Member>) -> Effects {
+        let members: Vec<Member> = members.collect();
+        members.chunks(512).flat_map(|part| self.receive(from, records(part))).collect()
+    }
+
+    fn command(&mut self, command: Command) -> Effects {
+        self.input(Input::Command(command))
+    }
+
+    fn publish(&mut self, payload: Bytes) -> Effects {
+        self.command(publish(payload))
+    }
+
+    fn link_up(&mut self, n: usize) -> Effects {
+        self.input(Input::LinkUp(peer(n)))
+    }
+
+    fn link_down(&mut self, n: usize) -> Effects {
+        self.input(Input::LinkDown(peer(n)))
+    }
+
+    fn wait(&mut self, millis: u64) {
+        self.now = self.now + Duration::from_millis(millis);
+    }
+
+    fn timer(&mut self, timer: Timer, after_millis: u64) -> Effects {
+        self.wait(after_millis);
+        self.input(Input::Timer(timer))
+    }
+
+    fn status(&self) -> Status {
+        self.gossip.status()
+    }
+
+    fn hash(&mut self) -> u64 {
+        self.gossip.store.hash()
     }
 }
 
-#[test]
-fn every_rumor_reaches_everybody_once_whatever_happens() {
-    let mut overtaken = 0;
-    for seed in 0..60 {
-        let strategy = STRATEGIES[(seed % 3) as usize];
-        let piece_bytes = if seed % 2 == 0 { PIECE_BYTES_MIN } else { 1 << 16 };
-        let mut network = random_network(seed, Config { piece_bytes, ..config(strategy) });
-        trouble(&mut network, seed % 5 > 0);
-        network.run(40_000);
-        network.assert_complete();
-        network.assert_in_order();
-        overtaken += network.overtaken;
-        network.assert_quiet();
-    }
-    assert!(overtaken > 0, "order was never in question");
-}
+// ---- Settings and nodes ----
 
-#[test]
-fn what_nobody_retains_is_given_up() {
-    let mut forgotten = 0;
-    for seed in 0..30 {
-        let strategy = STRATEGIES[(seed % 3) as usize];
-        let config = Config { retention_bytes: 4096, ..config(strategy) };
-        let mut network = random_network(seed, config);
-        trouble(&mut network, seed % 2 == 0);
-        network.run(40_000);
-        network.assert_quiet();
-        forgotten += network.sent_before("forgotten");
-    }
-    assert!(forgotten > 0, "the test never got there");
-}
-
-#[test]
-fn a_full_table_of_origins_refuses_more_and_asks_for_none() {
-    for seed in 0..20 {
-        let config = Config { origins_max: 6, ..config(STRATEGIES[(seed % 3) as usize]) };
-        let mut network = random_network(seed, config);
-        trouble(&mut network, true);
-        network.run(400_000);
-        network.sent.clear();
-        network.run(100_000);
-        let calm = |kind: &&str| ["hash", "digest"].contains(kind);
-        assert!(network.sent.keys().all(calm), "seed {seed}: {:?}", network.sent);
+/// The settings of node 0, for which every linked peer is a neighbour.
+fn tree() -> Config {
+    Config {
+        name: name(0),
+        life: InstanceId(1),
+        neighbors: Neighbors::AllLinks,
+        strategy: Strategy::Tree,
+        rumor_bytes_max: 1 << 16,
+        piece_bytes: 1 << 16,
+        retention_age: Duration::from_hours(1),
+        retention_bytes: 1 << 24,
+        round: Duration::from_millis(20),
+        anti_entropy: Duration::from_secs(2),
+        origins_max: 256,
     }
 }
 
-#[test]
-fn without_faults_rumors_take_the_only_way() {
-    for seed in 0..12 {
-        // A line or a star, either strategy.
-        let mut rng = Rng::seed_from_u64(seed);
-        let edges = graph(seed % 2, 7, &mut rng);
-        let strategy = STRATEGIES[(seed / 2 % 3) as usize];
-        let mut network = Network::new(seed, config(strategy), 7, &edges);
-        network.exact_hops = true;
-        network.run(5_000);
-        network.sent.clear();
-        for _ in 0..150 {
-            let (node, pause) = (network.below(7) as usize, network.below(20));
-            network.publish(node);
-            network.run(pause);
-        }
-        network.run(20_000);
-        network.assert_complete();
-        assert_eq!(network.deliveries, 150 * 6);
-        if strategy == Strategy::Tree {
-            assert_eq!(network.sent["rumor"], 150 * 6);
-            assert!(!network.sent.contains_key("prune") && !network.sent.contains_key("want"));
-        }
-        network.assert_quiet();
-    }
+/// The settings of a node in a joined network.
+fn joined(name: Name) -> Config {
+    let neighbors = Neighbors::Joined { address: name.to_string(), in_group: false, known: vec![] };
+    Config { name, neighbors, ..tree() }
 }
 
-#[test]
-fn a_warm_tree_brings_every_rumor_once() {
-    for seed in 0..12 {
-        let mut rng = Rng::seed_from_u64(seed);
-        let edges = graph(2, 12, &mut rng);
-        let mut network = Network::new(seed, config(Strategy::Tree), 12, &edges);
-        network.run(3_000);
-        // One sender, or all of them; warmed up one by one, or all at once.
-        let senders = if seed % 2 == 0 { 12 } else { 1 };
-        let slow = seed % 4 < 2;
-        let busy = if seed % 3 == 0 { 5 } else { 40 };
-        let say = |network: &mut Network, rumors, pause| {
-            for _ in 0..rumors {
-                let (node, pause) = (network.below(senders) as usize, network.below(pause));
-                network.publish(node);
-                network.run(pause);
-            }
-        };
-        if slow {
-            say(&mut network, 30, 200);
-        } else {
-            say(&mut network, 600, busy);
-        }
-        network.run(1_000);
-        network.sent.clear();
-        network.deliveries = 0;
-        say(&mut network, 300, busy);
-        network.run(5_000);
-        network.assert_complete();
-        assert_eq!(network.deliveries, 300 * 11);
-        let copies = network.sent["rumor"];
-        assert!(copies * 100 <= network.deliveries * 101, "seed {seed}: {:?}", network.sent);
-        network.assert_quiet();
-    }
+fn name(n: usize) -> Name {
+    Name::new(&format!("p{n}")).unwrap()
 }
 
-#[test]
-fn given_directly_every_rumor_takes_one_link() {
-    for seed in 0..12 {
-        let edges: Vec<_> = (0..8).flat_map(|b| (0..b).map(move |a| (a, b))).collect();
-        let mut network = Network::new(seed, config(Strategy::Direct), 8, &edges);
-        if seed % 2 == 0 {
-            // Each has said something, and each has the record of each.
-            (0..8).for_each(|node| network.publish(node));
-            network.run(1_000);
-            network.sent.clear();
-            for _ in 0..100 {
-                let (node, pause) = (network.below(8) as usize, network.below(40));
-                network.publish(node);
-                network.run(pause);
-            }
-            assert!(!network.sent.contains_key("want"), "{:?}", network.sent);
-            network.run(1_000);
-            assert_eq!(network.sent["rumor"], 100 * 7);
-        } else {
-            trouble(&mut network, true);
-        }
-        network.run(40_000);
-        network.assert_complete();
-        network.assert_quiet();
-    }
+fn peer(n: usize) -> NodeId {
+    name(n).id()
+}
+
+fn origin(n: usize) -> Origin {
+    Origin { node: peer(n), life: InstanceId(1) }
+}
+
+fn member(n: usize) -> Member {
+    Member::alive(name(n), InstanceId(1), name(n).to_string())
+}
+
+// ---- Commands and messages ----
+
+fn publish(payload: Bytes) -> Command {
+    Command::Publish { ticket: 7, topic: Topic::default(), payload }
+}
+
+fn join(name: Name) -> Command {
+    Command::Join { address: name.to_string(), name }
+}
+
+fn rumor_with(origin: Origin, sequence: u64, hops: u32, content: Content) -> Message {
+    Message::Rumor(Rumor { origin, sequence, hops, content })
+}
+
+fn user(payload: Bytes) -> Content {
+    Content::User { topic: Topic::default(), payload }
+}
+
+fn rumor(n: usize, sequence: u64, hops: u32) -> Message {
+    rumor_with(origin(n), sequence, hops, user(HELLO))
+}
+
+fn record(n: usize, hops: u32) -> Message {
+    rumor_with(origin(n), 0, hops, Content::Record { name: name(n) })
+}
+
+fn digest(n: usize, up_to: u64) -> Message {
+    digest_with_gaps(n, up_to, &[])
+}
+
+fn digest_with_gaps(n: usize, up_to: u64, beyond: &[(u64, u64)]) -> Message {
+    let have = vec![Have { origin: origin(n), up_to, beyond: beyond.to_vec() }];
+    Message::Digest { have, answer: false }
+}
+
+fn want(n: usize, first: u64, last: u64) -> Message {
+    Message::Want { ranges: vec![Range { origin: origin(n), first, last }], together: true }
+}
+
+fn forgotten(n: usize, first: u64, last: u64) -> Message {
+    Message::Forgotten(vec![Range { origin: origin(n), first, last }])
+}
+
+/// A part of a member table.
+fn records(members: &[Member]) -> Message {
+    Message::Members { level: LEVELS, members: members.to_vec() }
+}
+
+fn record_count(message: &Message) -> usize {
+    if let Message::Members { members, .. } = message { members.len() } else { 0 }
+}
+
+// ---- Effects ----
+
+fn heard(n: usize, sequence: u64, hops: u32) -> EffectOf<Gossip> {
+    let (origin, name, topic) = (origin(n), name(n), Topic::default());
+    Effect::Emit(Event::Heard(Heard { origin, name, sequence, hops, topic, payload: HELLO }))
+}
+
+fn send(to: usize, message: Message) -> EffectOf<Gossip> {
+    Effect::Send { to: To::One(peer(to)), message }
+}
+
+fn send_many(to: [usize; 2], message: Message) -> EffectOf<Gossip> {
+    let mut to = to.map(peer);
+    to.sort();
+    Effect::Send { to: To::Many(to.into()), message }
+}
+
+fn set(timer: Timer, millis: u64) -> EffectOf<Gossip> {
+    Effect::SetTimer { timer, after: Duration::from_millis(millis) }
+}
+
+/// The rumors that are delivered to the application.
+fn deliveries(effects: &Effects) -> impl Iterator<Item = &Heard> {
+    effects.iter().filter_map(|effect| match effect {
+        Effect::Emit(Event::Heard(heard)) => Some(heard),
+        _ => None,
+    })
+}
+
+/// The messages that are sent to this peer.
+fn sent_to(n: usize, effects: Effects) -> impl Iterator<Item = Message> {
+    effects.into_iter().filter_map(move |effect| match effect {
+        Effect::Send { to, message } if to.peers().contains(&peer(n)) => Some(message),
+        _ => None,
+    })
 }

@@ -1,128 +1,102 @@
-//! Rumors in the order in which their origin has said them.
+//! Delivery of each origin's rumors in the order of publication.
 
-use super::{
-    super::{Command, Config, Event, Gossip, Message, Range, Strategy, Timer},
-    network::config,
-    steps::{One, digest, have, heard, origin, record, rumor, send, want},
-};
-use crate::{
-    id::InstanceId,
-    protocol::{Effect, EffectOf, Input},
-};
-use alloc::{vec, vec::Vec};
-use bytes::Bytes;
+use super::*;
 
-/// What one rumor takes here while it waits.
-const WAITING: usize = 64 + 5;
-
-/// A node that knows nobody's rumors, and is to tell them in their order.
-fn one(retention_bytes: usize) -> One {
-    let mut one = One::new(Config { retention_bytes, ..config(Strategy::Tree) }, &[1]);
-    one.message(1, Message::Rumor(record(9, 1)));
-    in_order(&mut one, true);
-    one
+fn fifo_node(config: Config) -> TestNode {
+    let mut node = TestNode::with_record(config, &[1]);
+    assert_eq!(node.command(Command::InOrder(true)), []);
+    node
 }
 
-fn in_order(one: &mut One, wanted: bool) {
-    assert_eq!(one.input(Input::Command(Command::InOrder(wanted))), []);
-}
-
-/// What is told in its order: how many were left out before, and which one.
-fn told(effects: &[EffectOf<Gossip>]) -> Vec<(u64, u64)> {
-    let told = effects.iter().filter_map(|effect| match effect {
-        Effect::Emit(Event::InOrder { missed, heard }) => Some((*missed, heard.sequence)),
+/// The ordered deliveries: how many rumors were skipped before each, and its number.
+fn ordered(effects: Effects) -> Vec<(u64, u64)> {
+    let ordered = effects.into_iter().filter_map(|effect| match effect {
+        Effect::Emit(Event::InOrder { missed, heard }) => Some((missed, heard.sequence)),
         _ => None,
     });
-    told.collect()
+    ordered.collect()
 }
 
-fn hears(one: &mut One, sequence: u64) -> Vec<(u64, u64)> {
-    let effects = one.message(1, Message::Rumor(rumor(9, sequence, 1)));
-    assert!(effects.contains(&heard(9, sequence, 1)), "others hear it as it comes");
-    told(&effects)
-}
-
-#[test]
-fn a_rumor_waits_for_those_before_it() {
-    let mut one = one(1 << 24);
-    assert_eq!(hears(&mut one, 1), [(0, 1)]);
-    assert_eq!(hears(&mut one, 3), []);
-    assert_eq!(hears(&mut one, 5), []);
-    assert_eq!(hears(&mut one, 2), [(0, 2), (0, 3)]);
-    assert_eq!(hears(&mut one, 4), [(0, 4), (0, 5)]);
-    assert_eq!(told(&one.publish(Bytes::from_static(b"hello"))), [(0, 1)]);
+fn receive(node: &mut TestNode, sequence: u64) -> Vec<(u64, u64)> {
+    let effects = node.receive(1, rumor(9, sequence, 1));
+    assert!(effects.contains(&heard(9, sequence, 1)), "unordered delivery never waits");
+    ordered(effects)
 }
 
 #[test]
-fn what_nobody_has_any_more_is_left_out_and_that_is_said() {
-    let mut one = one(1 << 24);
-    assert_eq!(hears(&mut one, 4), []);
-    one.message(1, digest(vec![have(9, 5)], false));
-    let missing = Range { origin: origin(9), first: 1, last: 3 };
-    assert!(one.timer(Timer::Want, 50).contains(&send(1, want(vec![missing]))));
-    one.message(1, Message::Forgotten(vec![missing]));
-    assert_eq!(told(&one.timer(Timer::Want, 0)), [(3, 4)]);
-    assert_eq!(hears(&mut one, 5), [(0, 5)]);
+fn rumor_waits_for_earlier_ones() {
+    let mut node = fifo_node(tree());
+    assert_eq!(receive(&mut node, 1), [(0, 1)]);
+    assert_eq!(receive(&mut node, 3), []);
+    assert_eq!(receive(&mut node, 5), []);
+    assert_eq!(receive(&mut node, 2), [(0, 2), (0, 3)]);
+    assert_eq!(receive(&mut node, 4), [(0, 4), (0, 5)]);
+    assert_eq!(ordered(node.publish(HELLO)), [(0, 1)]);
 }
 
 #[test]
-fn a_gap_is_waited_for_as_long_as_somebody_may_fill_it() {
-    let mut one = one(1 << 24);
-    assert_eq!(hears(&mut one, 2), []);
-    assert_eq!(hears(&mut one, 4), []);
-    assert_eq!(told(&one.timer(Timer::AntiEntropy, 6_000)), []);
-    // That is progress, but 3 is missing, too; and 6 has not waited long for 5.
-    assert_eq!(hears(&mut one, 1), [(0, 1), (0, 2)]);
-    assert_eq!(told(&one.timer(Timer::AntiEntropy, 9_000)), []);
-    assert_eq!(hears(&mut one, 6), []);
-    assert_eq!(told(&one.timer(Timer::AntiEntropy, 1_000)), [(1, 4)]);
-    // Too late.
-    assert_eq!(hears(&mut one, 3), []);
-    assert_eq!(hears(&mut one, 5), [(0, 5), (0, 6)]);
+fn forgotten_rumors_are_reported() {
+    let mut node = fifo_node(tree());
+    assert_eq!(receive(&mut node, 4), []);
+    node.receive(1, digest(9, 5));
+    assert!(node.timer(Timer::Want, 50).contains(&send(1, want(9, 1, 3))));
+    node.receive(1, forgotten(9, 1, 3));
+    assert_eq!(ordered(node.timer(Timer::Want, 0)), [(3, 4)]);
+    assert_eq!(receive(&mut node, 5), [(0, 5)]);
 }
 
 #[test]
-fn what_was_held_for_a_name_has_waited_for_the_gap_too() {
-    let mut one = one(1 << 24);
-    let of_a_stranger = rumor(7, 2, 1);
-    assert_eq!(told(&one.message(1, Message::Rumor(of_a_stranger))), []);
-    // After five comparisons nobody knows the name, nor what was said before.
-    assert_eq!(told(&one.timer(Timer::AntiEntropy, 9_000)), []);
-    assert_eq!(told(&one.timer(Timer::AntiEntropy, 1_000)), [(1, 2)]);
+fn gap_is_skipped_after_timeout() {
+    let mut node = fifo_node(tree());
+    assert_eq!(receive(&mut node, 2), []);
+    assert_eq!(receive(&mut node, 4), []);
+    assert_eq!(ordered(node.timer(Timer::AntiEntropy, 6_000)), []);
+    // Progress restarts the timeout. When it ends, 3 is skipped, but 6 has not waited long for 5.
+    assert_eq!(receive(&mut node, 1), [(0, 1), (0, 2)]);
+    assert_eq!(ordered(node.timer(Timer::AntiEntropy, 9_000)), []);
+    assert_eq!(receive(&mut node, 6), []);
+    assert_eq!(ordered(node.timer(Timer::AntiEntropy, 1_000)), [(1, 4)]);
+    assert_eq!(receive(&mut node, 3), [], "it comes too late");
+    assert_eq!(receive(&mut node, 5), [(0, 5), (0, 6)]);
 }
 
 #[test]
-fn what_waits_is_bounded() {
-    let mut one = one(3 * WAITING);
-    assert_eq!(hears(&mut one, 2), []);
-    assert_eq!(hears(&mut one, 3), []);
-    assert_eq!(hears(&mut one, 5), []);
-    assert_eq!(hears(&mut one, 6), [(1, 2), (0, 3), (1, 5), (0, 6)]);
-    assert_eq!(hears(&mut one, 7), [(0, 7)]);
+fn waiting_for_record_counts_for_gap() {
+    let mut node = fifo_node(tree());
+    assert_eq!(ordered(node.receive(1, rumor(7, 2, 1))), []);
+    assert_eq!(ordered(node.timer(Timer::AntiEntropy, 9_000)), []);
+    assert_eq!(ordered(node.timer(Timer::AntiEntropy, 1_000)), [(1, 2)]);
 }
 
 #[test]
-fn a_new_life_does_not_wait_for_the_one_before() {
-    let mut one = one(1 << 24);
-    assert_eq!(hears(&mut one, 2), []);
-    let mut again = [record(9, 1), rumor(9, 1, 1)];
-    for rumor in &mut again {
-        rumor.origin.life = InstanceId(2);
-    }
-    let effects = again.map(|rumor| one.message(1, Message::Rumor(rumor)));
-    assert_eq!(told(&effects.concat()), [(0, 1)]);
-    assert_eq!(hears(&mut one, 1), [(0, 1), (0, 2)]);
+fn full_buffer_skips_gaps() {
+    let retention_bytes = 3 * (store::RUMOR_COST + HELLO.len());
+    let mut node = fifo_node(Config { retention_bytes, ..tree() });
+    assert_eq!(receive(&mut node, 2), []);
+    assert_eq!(receive(&mut node, 3), []);
+    assert_eq!(receive(&mut node, 5), []);
+    assert_eq!(receive(&mut node, 6), [(1, 2), (0, 3), (1, 5), (0, 6)]);
+    assert_eq!(receive(&mut node, 7), [(0, 7)]);
 }
 
 #[test]
-fn the_order_begins_where_it_is_asked_for() {
-    let mut one = one(1 << 24);
-    in_order(&mut one, false);
-    assert_eq!(hears(&mut one, 1), []);
-    assert_eq!(hears(&mut one, 3), []);
-    in_order(&mut one, true);
-    // Number 3 was heard before.
-    assert_eq!(hears(&mut one, 4), []);
-    in_order(&mut one, true);
-    assert_eq!(hears(&mut one, 2), [(0, 2), (1, 4)]);
+fn instances_are_ordered_separately() {
+    let mut node = fifo_node(tree());
+    assert_eq!(receive(&mut node, 2), []);
+    let restarted = Origin { life: InstanceId(2), ..origin(9) };
+    node.receive(1, rumor_with(restarted, 0, 1, Content::Record { name: name(9) }));
+    assert_eq!(ordered(node.receive(1, rumor_with(restarted, 1, 1, user(HELLO)))), [(0, 1)]);
+    assert_eq!(receive(&mut node, 1), [(0, 1), (0, 2)]);
+}
+
+#[test]
+fn order_begins_when_enabled() {
+    let mut node = fifo_node(tree());
+    assert_eq!(node.command(Command::InOrder(false)), []);
+    assert_eq!(receive(&mut node, 1), []);
+    assert_eq!(receive(&mut node, 3), []);
+    assert_eq!(node.command(Command::InOrder(true)), []);
+    assert_eq!(receive(&mut node, 4), []);
+    assert_eq!(node.command(Command::InOrder(true)), []);
+    assert_eq!(receive(&mut node, 2), [(0, 2), (1, 4)], "3 arrived before the order began");
 }
