@@ -1,13 +1,14 @@
 //! Gossip among many nodes: how fast rumors spread and what that costs, also when messages are
 //! lost, half of the nodes die, or the network splits.
 //!
-//! The nodes are either the product's own state machine (`production`) or published strategies for
+//! The nodes are either the real gossip protocol (`production`) or published strategies for
 //! comparison. All of them use the same simulated network.
 //!
 //! The simulation is idealized. All links are up, and all nodes know each other, before the clock
 //! starts. Nodes need no time to compute. With more than 2,000 nodes (20,000 if they die silently),
 //! members never declare others dead, and only fail to reach them.
 
+mod classic;
 mod flood;
 mod hyparview;
 mod mongering;
@@ -58,8 +59,8 @@ pub struct Options {
     pub silence: Duration,
     /// The number of nodes that join together through the same node, right before the first rumor.
     pub join: u32,
-    /// The number of nodes per million that leave or die in each second with rumors. As many others
-    /// join.
+    /// The number of nodes per million that leave or die per second while rumors are published.
+    /// As many others join.
     pub churn: u32,
     /// The length of a partition into halves. It begins right before the first rumor.
     pub partition: Duration,
@@ -103,9 +104,9 @@ impl Default for Options {
 /// A strategy that spreads rumors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Strategy {
-    /// The product: prefix delegation with repair.
+    /// The real protocol: prefix delegation with repair.
     Tree,
-    /// The product: rumor mongering with repair.
+    /// The real protocol: rumor mongering with repair.
     Rumor {
         /// A node stops with probability 1/k when a peer already knows the rumor.
         k: u32,
@@ -160,14 +161,14 @@ pub enum Progress {
 /// returns false.
 pub fn run(options: &Options, watch: &mut dyn FnMut(Progress) -> bool) -> Option<Report> {
     assert!((2..=NODES_MAX).contains(&options.nodes), "a network has 2 to {NODES_MAX} nodes");
-    assert!(options.senders > 0 && options.rumors > 0, "somebody says something");
+    assert!(options.senders > 0 && options.rumors > 0, "a run needs a sender and a rumor");
     match options.strategy {
-        Strategy::Tree | Strategy::Rumor { .. } => Network::<Gossip>::new(options).run(watch),
-        Strategy::Flood => Network::<flood::Flood>::new(options).run(watch),
-        Strategy::PushPull => Network::<push_pull::PushPull>::new(options).run(watch),
+        Strategy::Tree | Strategy::Rumor { .. } => Network::<Gossip>::run(options, watch),
+        Strategy::Flood => Network::<flood::Flood>::run(options, watch),
+        Strategy::PushPull => Network::<push_pull::PushPull>::run(options, watch),
         Strategy::Coin { .. } | Strategy::Counter { .. } => {
-            Network::<mongering::Mongering>::new(options).run(watch)
+            Network::<mongering::Mongering>::run(options, watch)
         }
-        Strategy::HyParView => Network::<plumtree::Plumtree>::new(options).run(watch),
+        Strategy::HyParView => Network::<plumtree::Plumtree>::run(options, watch),
     }
 }

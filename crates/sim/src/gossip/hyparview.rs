@@ -74,11 +74,15 @@ impl Views {
             Message::Join => self.on_join(from, cx),
             Message::ForwardJoin { new, ttl } => self.on_forward_join(from, new, ttl, cx),
             Message::Neighbor { urgent } => self.on_neighbor(from, urgent, cx),
-            Message::Accepted => self.on_accepted(from, cx),
-            Message::Refused => self.on_refused(from),
+            Message::Accepted => {
+                self.asked.take_if(|asked| *asked == from);
+                self.add_active(from, cx);
+            }
+            // The next shuffle asks another node. Asking now would never end if all views are full.
+            Message::Refused => _ = self.asked.take_if(|asked| *asked == from),
             Message::Disconnect => self.on_disconnect(from, cx),
             Message::Shuffle { origin, nodes, ttl } => {
-                self.on_shuffle(from, (origin, nodes, ttl), cx);
+                self.on_shuffle(from, origin, nodes, ttl, cx)
             }
             Message::Shuffled(nodes) => self.on_shuffled(nodes, cx),
         }
@@ -125,17 +129,6 @@ impl Views {
         }
     }
 
-    fn on_accepted(&mut self, from: NodeId, cx: &mut Context<'_, impl Broadcast>) {
-        self.asked.take_if(|asked| *asked == from);
-        self.add_active(from, cx);
-    }
-
-    /// Keeps the node as a candidate. The next shuffle asks another one: asking at once would never
-    /// end when all views are full.
-    fn on_refused(&mut self, from: NodeId) {
-        self.asked.take_if(|asked| *asked == from);
-    }
-
     fn on_disconnect(&mut self, from: NodeId, cx: &mut Context<'_, impl Broadcast>) {
         if self.remove_active(from, cx) {
             self.add_passive(from, cx);
@@ -153,11 +146,11 @@ impl Views {
     }
 
     /// Asks a passive node to become active, if there is room.
-    fn promote(&mut self, but: Option<NodeId>, cx: &mut Context<'_, impl Broadcast>) {
+    fn promote(&mut self, except: Option<NodeId>, cx: &mut Context<'_, impl Broadcast>) {
         if self.active.len() >= ACTIVE || self.asked.is_some() {
             return;
         }
-        self.asked = pick(&self.passive, |peer| Some(peer) != but, cx);
+        self.asked = pick(&self.passive, |peer| Some(peer) != except, cx);
         if let Some(peer) = self.asked {
             cx.send(peer, Message::Neighbor { urgent: self.active.is_empty() });
         }
@@ -177,7 +170,9 @@ impl Views {
     fn on_shuffle(
         &mut self,
         from: NodeId,
-        (origin, nodes, ttl): (NodeId, Vec<NodeId>, u8),
+        origin: NodeId,
+        nodes: Vec<NodeId>,
+        ttl: u8,
         cx: &mut Context<'_, impl Broadcast>,
     ) {
         let next = pick(&self.active, |peer| peer != from && peer != origin, cx);

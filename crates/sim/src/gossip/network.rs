@@ -5,32 +5,34 @@ mod turnover;
 
 use super::{
     Links, Options, Progress, Report,
-    peer::{Notice, Peer, Population, Request, TABLES_MAX, name},
+    peer::{Notice, Peer, Population, TABLES_MAX, name},
     queue::Queue,
-    report::Tally,
+    report::{MS, Tally},
 };
 use crate::Dice;
 use core::time::Duration;
 use roundelay_core::{
-    gossip::MemberState,
+    Name,
+    gossip::{Command, MemberState},
     id::{NodeId, mix64},
     protocol::{Context, Effect, EffectOf, Input, InputOf, Rng},
     time::Time,
 };
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+};
 use tables::Tables;
-use turnover::Turnover;
 
-const MS: u64 = 1_000_000;
-/// The period of all starts, one after the other and before any connection. Until all nodes are
-/// connected, messages take no time. So the effects of one node end before the next one starts,
-/// which keeps the queue short.
+/// The time in which all nodes start, one after the other. Until the first rumor, messages take no
+/// time, so the effects of one start end before the next one. This keeps the queue short.
 const STARTING: u64 = 20 * MS;
 /// The time between the last start and the first rumor.
 const LINKING: u64 = 200 * MS;
-/// The time before a lost link is dialled again, and between two dials of a node that does not
-/// answer.
-const REDIAL: (u64, u64) = (50 * MS, 500 * MS);
+/// The time before a lost link is dialled again.
+const RECONNECT: u64 = 50 * MS;
+/// The time between two dials of a node that does not answer.
+const REDIAL: u64 = 500 * MS;
 /// The delay of a resent message, in addition to a round trip.
 const RESEND: u64 = 20 * MS;
 /// A run continues for this long after all nodes know everything, because remaining messages count,
@@ -45,8 +47,8 @@ enum Due<P: Peer> {
     Dial { from: u32, to: u32 },
     Broken { node: u32, peer: u32 },
     Publish { rumor: u32 },
-    Join { node: u32, by: usize },
-    Meet { node: u32, by: usize },
+    Join { node: u32, contact: usize },
+    ContactNamed { node: u32, contact: usize },
     Leave { node: u32, graceful: bool },
 }
 
@@ -74,7 +76,10 @@ pub(super) struct Network<'a, P: Peer> {
     ids: Arc<[NodeId]>,
     numbers: HashMap<NodeId, u32>,
     hosts: Vec<Host<P>>,
-    turnover: Turnover<P>,
+    /// The late nodes that have not started.
+    waiting: BTreeMap<u32, P>,
+    /// The nodes that run from before the first rumor until the end, with their names.
+    contacts: Vec<(u32, Name)>,
     tables: Tables,
     queue: Queue<Due<P>>,
     now: u64,
@@ -86,72 +91,61 @@ pub(super) struct Network<'a, P: Peer> {
     /// The end of the pause of suspended nodes.
     resumed: u64,
     /// For each path, the arrival of the last resent message, which later ones must not overtake.
-    late: HashMap<(u32, u32), u64>,
+    resent: HashMap<(u32, u32), u64>,
     dice: Dice,
     rng: Rng,
     effects: Vec<EffectOf<P>>,
     tally: Tally,
-    events: u64,
-    hash: u64,
 }
 
 impl<'a, P: Peer> Network<'a, P> {
-    pub(super) fn new(options: &'a Options) -> Self {
+    /// Runs a simulation. Returns `None` if `watch` stops it.
+    pub(super) fn run(
+        options: &'a Options,
+        watch: &mut dyn FnMut(Progress) -> bool,
+    ) -> Option<Report> {
         let mut dice = Dice::new(options.seed);
-        let total_nodes = options.total_nodes();
-        let mut ids: Vec<NodeId> = (0..total_nodes).map(|number| name(number).id()).collect();
+        let mut ids: Vec<NodeId> = (0..options.total_nodes()).map(|node| name(node).id()).collect();
         ids.sort_unstable();
-        let ids: Arc<[NodeId]> = ids.into();
-        let numbers = (0..).zip(ids.iter()).map(|(number, id)| (*id, number)).collect();
+        let (late, rng) = (turnover::draw_late(options, &dice), dice.rng());
+        let population = Population { options, ids: ids.into(), late, dice: dice.split() };
+        let Population { ids, late, .. } = &population;
         let begin = STARTING + LINKING + nanos(P::SETTLING);
-        let hosts = (0..total_nodes)
-            .map(|_| Host { peer: None, timers: Vec::new(), links: Vec::new() })
-            .collect();
-        let turnover = Turnover::new(options, &dice);
-        Self {
-            tables: Tables::new(&ids, |node| !turnover.late.contains(&node)),
-            turnover,
+        let host = |_| Host { peer: None, timers: Vec::new(), links: Vec::new() };
+        let mut network = Self {
             options,
-            ids,
-            numbers,
-            hosts,
+            ids: ids.clone(),
+            numbers: ids.iter().copied().zip(0..).collect(),
+            hosts: ids.iter().map(host).collect(),
+            waiting: BTreeMap::new(),
+            contacts: Vec::new(),
+            tables: Tables::new(ids, late),
             queue: Queue::new(),
             now: 0,
             begin,
             is_linking: true,
             healed: begin + nanos(options.partition),
             resumed: begin + nanos(options.standstill),
-            late: HashMap::new(),
-            rng: dice.rng(),
+            resent: HashMap::new(),
             dice,
+            rng,
             effects: Vec::new(),
             tally: Tally::new(options),
-            events: 0,
-            hash: 0,
-        }
-    }
-
-    /// Lets the nodes connect, and then publishes the rumors.
-    pub(super) fn run(mut self, watch: &mut dyn FnMut(Progress) -> bool) -> Option<Report> {
-        let population = Population {
-            options: self.options,
-            ids: self.ids.clone(),
-            late: self.turnover.late.clone(),
-            dice: self.dice.split(),
         };
-        let shared = P::share(&population);
-        for node in 0..self.options.total_nodes() {
-            let peer = P::new(node, &shared, &population);
-            if population.late.contains(&node) {
-                self.turnover.keep(node, peer);
+        for (node, peer) in (0..).zip(P::create(&population)) {
+            if late.contains(&node) {
+                network.waiting.insert(node, peer);
                 continue;
             }
-            self.hosts[node as usize].peer = Some(peer);
-            self.input(node, Input::Start(None));
-            let next = u64::from(node + 1) * STARTING / u64::from(self.options.total_nodes());
-            self.run_until(next, watch)?;
+            network.hosts[node as usize].peer = Some(peer);
+            network.input(node, Input::Start(None));
+            network.run_until(u64::from(node + 1) * STARTING / ids.len() as u64, watch)?;
         }
-        self.run_until(self.begin, watch)?;
+        network.run_until(begin, watch)?;
+        network.spread_rumors(watch)
+    }
+
+    fn spread_rumors(mut self, watch: &mut dyn FnMut(Progress) -> bool) -> Option<Report> {
         self.is_linking = false;
         self.inject_faults();
         self.plan_turnover();
@@ -160,36 +154,31 @@ impl<'a, P: Peer> Network<'a, P> {
         while self.now < end && !self.is_complete() {
             self.run_until(end.min(self.now + 10 * MS), watch)?;
         }
-        // Messages that are still on their way are counted, too.
         self.run_until(self.now + AFTERMATH, watch)?;
         let time = Duration::from_nanos(self.now - self.begin);
         let settled = self.options.has_turnover().then(|| self.tables.settled());
-        Some(Report { settled, ..self.tally.report(self.events, time, self.hash) })
+        Some(Report { settled, time, ..self.tally.finish() })
     }
 
     /// Whether all nodes know all rumors and all members.
     fn is_complete(&self) -> bool {
-        self.tally.is_complete() && (!self.options.has_turnover() || self.tables.are_right())
+        let are_tables_right = !self.options.has_turnover() || self.tables.settled().is_some();
+        self.tally.is_complete() && are_tables_right
     }
 
     /// Injects deaths and partitions right before the first rumor.
     fn inject_faults(&mut self) {
         let share = u64::from(self.options.nodes) * u64::from(self.options.kill) / 1_000_000;
-        let there: Vec<u32> =
-            (0..self.options.total_nodes()).filter(|node| self.is_alive(*node)).collect();
-        let count = (share as u32).min(there.len() as u32 - 1);
-        let dead = draw(&mut self.dice, there, count);
-        for node in &dead {
-            self.hosts[*node as usize].peer = None;
-            self.tally.exempt(*node);
-        }
+        let running: Vec<u32> = self.running().collect();
+        let count = (share as u32).min(running.len() as u32 - 1);
+        let dead = draw(&mut self.dice, running, count);
         self.tables.leave(&dead, &self.ids, self.now);
         for node in dead {
+            self.tally.exempt(node);
             self.end(node, self.options.silence);
         }
         for node in 0..self.options.total_nodes() {
-            let links = self.hosts[node as usize].links.clone();
-            for link in links {
+            for link in &self.hosts[node as usize].links {
                 if self.is_cut(node, link.peer) {
                     let after = self.latency(node, link.peer);
                     self.queue.push(self.now + after, Due::Broken { node, peer: link.peer });
@@ -209,17 +198,14 @@ impl<'a, P: Peer> Network<'a, P> {
 
     /// Plans the rumors and their publishers. Returns the time of the last one.
     fn plan_rumors(&mut self) -> u64 {
-        let stays = |node: &u32| {
-            self.is_alive(*node) && !self.tally.is_exempt(*node) && !self.is_paused(*node)
-        };
-        let living: Vec<u32> = (0..self.options.total_nodes()).filter(stays).collect();
-        let any = |dice: &mut Dice| living[dice.below(living.len() as u64) as usize];
+        let can_publish = |node: &u32| !self.tally.is_exempt(*node) && !self.is_paused(*node);
+        let candidates: Vec<u32> = self.running().filter(can_publish).collect();
         let count = self.options.senders.min(self.options.rumors);
-        let senders: Vec<u32> = (0..count).map(|_| any(&mut self.dice)).collect();
+        let senders: Vec<u32> = (0..count).map(|_| self.dice.pick(&candidates)).collect();
         let mut at = self.now;
         for rumor in 0..self.options.rumors {
             at = self.now + u64::from(rumor) * nanos(self.options.every);
-            self.tally.plan(rumor, senders[(rumor % count) as usize], at);
+            self.tally.plan(senders[(rumor % count) as usize], at);
             self.queue.push(at, Due::Publish { rumor });
         }
         at
@@ -229,8 +215,8 @@ impl<'a, P: Peer> Network<'a, P> {
     fn run_until(&mut self, end: u64, watch: &mut dyn FnMut(Progress) -> bool) -> Option<()> {
         while let Some((at, due)) = self.queue.pop(end) {
             self.now = at;
-            self.events += 1;
-            if self.events.is_multiple_of(WATCH_INTERVAL) && !watch(self.progress()) {
+            self.tally.report.events += 1;
+            if self.tally.report.events.is_multiple_of(WATCH_INTERVAL) && !watch(self.progress()) {
                 return None;
             }
             match due {
@@ -239,7 +225,7 @@ impl<'a, P: Peer> Network<'a, P> {
                 | Due::Timer { node, .. }
                     if self.is_paused(node) =>
                 {
-                    self.hold(at, due);
+                    self.postpone(at, due);
                 }
                 Due::Arrival { from, to, message } => {
                     let from = self.ids[from as usize];
@@ -258,8 +244,8 @@ impl<'a, P: Peer> Network<'a, P> {
                     let node = self.tally.sender(rumor);
                     self.input(node, Input::Command(P::publish(rumor, self.options)));
                 }
-                Due::Join { node, by } => self.join(node, by),
-                Due::Meet { node, by } => self.meet(node, by),
+                Due::Join { node, contact } => self.join(node, contact),
+                Due::ContactNamed { node, contact } => self.on_contact_named(node, contact),
                 Due::Leave { node, graceful } => self.leave(node, graceful),
             }
         }
@@ -268,7 +254,7 @@ impl<'a, P: Peer> Network<'a, P> {
     }
 
     /// Delays an event of a suspended node until it resumes.
-    fn hold(&mut self, at: u64, due: Due<P>) {
+    fn postpone(&mut self, at: u64, due: Due<P>) {
         if let Due::Timer { node, timer } = due {
             let timers = &mut self.hosts[node as usize].timers;
             let Some(set) = timers.iter_mut().find(|set| **set == (timer, at)) else { return };
@@ -279,7 +265,8 @@ impl<'a, P: Peer> Network<'a, P> {
 
     fn progress(&self) -> Progress {
         if !self.is_linking {
-            return self.tally.progress();
+            let Report { deliveries, expected, .. } = self.tally.report;
+            return Progress::Spreading { deliveries, expected };
         }
         // The nodes connect in the order of their starts, and need as long for that.
         let (all, since) =
@@ -289,7 +276,7 @@ impl<'a, P: Peer> Network<'a, P> {
 
     fn input(&mut self, node: u32, input: InputOf<P>) {
         let Some(peer) = &mut self.hosts[node as usize].peer else { return };
-        self.hash = mix64(self.hash ^ self.now ^ u64::from(node) << 40);
+        self.tally.report.hash = mix64(self.tally.report.hash ^ self.now ^ u64::from(node) << 40);
         let mut effects = std::mem::take(&mut self.effects);
         let cx = Context::new(Time::from_nanos(self.now), &mut self.rng, &mut effects);
         #[expect(clippy::disallowed_methods, reason = "simulated nodes can leave out a rule")]
@@ -304,8 +291,7 @@ impl<'a, P: Peer> Network<'a, P> {
         match effect {
             Effect::Send { to, message } => {
                 for peer in to.peers() {
-                    let to = self.numbers[peer];
-                    self.send(node, to, message.clone());
+                    self.send(node, self.numbers[peer], message.clone());
                 }
             }
             Effect::SetTimer { timer, after } => {
@@ -318,19 +304,18 @@ impl<'a, P: Peer> Network<'a, P> {
             Effect::CancelTimer(timer) => {
                 self.hosts[node as usize].timers.retain(|(set, _)| *set != timer);
             }
-            Effect::Emit(event) => match P::notice(event) {
-                Notice::Heard { rumor, hops } => self.tally.hear(node, rumor, hops, self.now),
+            Effect::Emit(event) => match event.into() {
+                Notice::Heard(copy) => self.tally.count_delivery(node, copy, self.now),
                 Notice::LinkWanted(peer) => self.want(node, self.numbers[&peer], true),
                 Notice::LinkUnwanted(peer) => self.want(node, self.numbers[&peer], false),
-                Notice::Member { peer, state } => {
-                    let is_alive = state == MemberState::Alive;
-                    self.tables.note(node, peer, is_alive, self.now);
-                    let is_mistaken =
-                        state == MemberState::Dead && self.is_alive(self.numbers[&peer]);
-                    self.tally.mistaken += u64::from(is_mistaken);
+                Notice::Member(peer, state) => {
+                    self.tables.note(node, peer, state == MemberState::Alive, self.now);
+                    if state == MemberState::Dead && self.is_alive(self.numbers[&peer]) {
+                        self.tally.report.mistaken += 1;
+                    }
                 }
                 Notice::ContactWanted => self.retry_contact(node),
-                Notice::Nothing => {}
+                Notice::Other => {}
             },
             Effect::Save(_) | Effect::Append(_) | Effect::Trim(_) => {
                 unreachable!("rumors are not kept on disk")
@@ -345,9 +330,9 @@ impl<'a, P: Peer> Network<'a, P> {
         if self.is_linking {
             return self.queue.push(self.now, Due::Arrival { from, to, message });
         }
-        self.tally.count(from, P::weight(&message, self.options));
+        self.tally.count_message(from, P::weight(&message, self.options));
         let latency = self.latency(from, to);
-        if self.is_deaf(from, to) {
+        if self.is_black_hole(from, to) {
             return;
         }
         if !self.is_alive(to) || self.is_cut(from, to) {
@@ -365,10 +350,10 @@ impl<'a, P: Peer> Network<'a, P> {
                 return;
             }
             (at, wait) = (at + wait, 2 * wait);
-            self.late.insert((from, to), at);
+            self.resent.insert((from, to), at);
         }
-        if let Some(late) = self.late.get(&(from, to)) {
-            at = at.max(*late);
+        if let Some(resent) = self.resent.get(&(from, to)) {
+            at = at.max(*resent);
         }
         self.queue.push(at, Due::Arrival { from, to, message });
     }
@@ -390,7 +375,7 @@ impl<'a, P: Peer> Network<'a, P> {
             self.queue.push(self.now + after, Due::Dial { from: node, to: peer });
         } else if !wanted && !self.link(peer, node).is_some_and(|link| link.wanted) {
             if !P::LINKED {
-                // They have said goodbye to each other, so no link has failed.
+                // Both ends close the link on purpose, so neither sees a failure.
                 self.hosts[node as usize].links.retain(|link| link.peer != peer);
                 return self.hosts[peer as usize].links.retain(|link| link.peer != node);
             }
@@ -419,11 +404,11 @@ impl<'a, P: Peer> Network<'a, P> {
         } else if !P::LINKED {
             self.on_broken(from, to);
         } else if !self.is_linking {
-            self.queue.push(self.now + REDIAL.1, Due::Dial { from, to });
+            self.queue.push(self.now + REDIAL, Due::Dial { from, to });
             // Only nodes with their own member list can use this information.
             let is_refused = !self.is_alive(to) && self.options.silence.is_zero();
             if link.was_up && is_refused && self.options.total_nodes() <= TABLES_MAX {
-                self.request(from, Request::Absent(self.ids[to as usize]));
+                self.request(from, Command::Absent(self.ids[to as usize]));
             }
         }
         // A node that has not started yet will dial itself.
@@ -438,7 +423,7 @@ impl<'a, P: Peer> Network<'a, P> {
             if !link.wanted || !P::LINKED {
                 links.swap_remove(index);
             } else {
-                let after = REDIAL.0 + 2 * self.latency(node, peer);
+                let after = RECONNECT + 2 * self.latency(node, peer);
                 self.queue.push(self.now + after, Due::Dial { from: node, to: peer });
             }
         } else if P::LINKED {
@@ -449,6 +434,10 @@ impl<'a, P: Peer> Network<'a, P> {
 
     fn link(&self, node: u32, peer: u32) -> Option<&Link> {
         self.hosts[node as usize].links.iter().find(|link| link.peer == peer)
+    }
+
+    fn running(&self) -> impl Iterator<Item = u32> {
+        (0..self.hosts.len() as u32).filter(|node| self.is_alive(*node))
     }
 
     fn is_alive(&self, node: u32) -> bool {
@@ -468,9 +457,9 @@ impl<'a, P: Peer> Network<'a, P> {
     }
 
     /// Whether a path delivers nothing.
-    fn is_deaf(&self, from: u32, to: u32) -> bool {
-        let way = u64::from(from) << 32 | u64::from(to);
-        mix64(self.options.seed.rotate_left(29) ^ way) % 1_000_000 < self.options.deaf.into()
+    fn is_black_hole(&self, from: u32, to: u32) -> bool {
+        let path = u64::from(from) << 32 | u64::from(to);
+        mix64(self.options.seed.rotate_left(29) ^ path) % 1_000_000 < self.options.deaf.into()
     }
 
     /// Returns the latency of a link in nanoseconds. It is the same in both directions, and never

@@ -3,7 +3,13 @@
 use super::Options;
 use crate::Dice;
 use core::time::Duration;
-use roundelay_core::{Name, gossip::MemberState, id::NodeId, protocol::Protocol};
+use roundelay_core::{
+    Name,
+    gossip::{Command, MemberState},
+    id::NodeId,
+    protocol::Protocol,
+};
+
 use std::{collections::BTreeSet, sync::Arc};
 
 /// Up to this number, every node has its own member list, and detects dead members.
@@ -11,91 +17,74 @@ pub(super) const TABLES_MAX: u32 = 2000;
 
 /// A state machine that spreads rumors. They are numbered from 0, and their content does not
 /// matter.
-pub(super) trait Peer: Protocol + Sized {
+pub(super) trait Peer: Protocol<Event: Into<Notice>> + Sized {
     /// Whether nodes send only over links that they have requested. The network then dials until
-    /// each link is up. Otherwise, every message finds its way, and failed ones are reported.
+    /// each link is up. Otherwise, any node can send to any other, and failed ones are reported.
     const LINKED: bool = false;
 
     /// The time that links need to settle before the first rumor.
     const SETTLING: Duration = Duration::ZERO;
 
-    /// The data that all nodes of a run share.
-    type Shared;
-
-    /// Creates the shared data.
-    fn share(population: &Population<'_>) -> Self::Shared;
-
-    /// Creates a node that has not started. A late node knows no others.
-    fn new(node: u32, shared: &Self::Shared, population: &Population<'_>) -> Self;
+    /// Creates all nodes, in the order of their numbers. A late node knows no others.
+    fn create(population: &Population<'_>) -> impl Iterator<Item = Self>;
 
     /// Returns the command that publishes a rumor.
     fn publish(rumor: u32, options: &Options) -> Self::Command;
 
-    /// Returns the command for a membership request, if the strategy supports it.
-    fn request(_: Request) -> Option<Self::Command> {
+    /// Translates a command about membership, if the strategy supports it.
+    fn membership(_: Command) -> Option<Self::Command> {
         None
     }
-
-    /// Translates an event.
-    fn notice(event: Self::Event) -> Notice;
 
     /// Returns the size of a message.
     fn weight(message: &Self::Message, options: &Options) -> Weight;
 }
 
 /// All nodes of a run.
-#[derive(Debug)]
 pub(super) struct Population<'a> {
-    /// The options of the run.
     pub(super) options: &'a Options,
     /// The ids in ascending order. A node's number is its index here.
     pub(super) ids: Arc<[NodeId]>,
     /// The nodes that are absent at first.
-    pub(super) late: Arc<BTreeSet<u32>>,
+    pub(super) late: BTreeSet<u32>,
     /// The random stream for the time before the clock starts.
     pub(super) dice: Dice,
 }
 
-/// A request to a node about its membership.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Request {
-    /// Join through this node.
-    Join(Name),
-    /// Leave.
-    Leave,
-    /// Note that this node has ended, because its machine refuses connections.
-    Absent(NodeId),
-}
-
-/// The meaning of an event.
+/// The events that the network reacts to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Notice {
-    /// The node received a rumor.
-    Heard {
-        /// The number of the rumor.
-        rumor: u32,
-        /// The number of links that it has crossed.
-        hops: u32,
-    },
-    /// The node needs a link to this one.
+    Heard(RumorCopy),
     LinkWanted(NodeId),
-    /// The node no longer needs this link.
     LinkUnwanted(NodeId),
-    /// The node changed its member list.
-    Member {
-        /// The member.
-        peer: NodeId,
-        /// The new state of the member.
-        state: MemberState,
-    },
+    /// The node has changed the state of a member in its table.
+    Member(NodeId, MemberState),
     /// The node needs another contact to join through.
     ContactWanted,
-    /// The event does not matter here.
-    Nothing,
+    Other,
+}
+
+/// One copy of a rumor.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct RumorCopy {
+    pub(super) rumor: u32,
+    /// The number of links that it has crossed.
+    pub(super) hops: u32,
+}
+
+impl RumorCopy {
+    /// Returns the copy as it arrives over the next link.
+    pub(super) fn forwarded(self) -> Self {
+        Self { hops: self.hops + 1, ..self }
+    }
+
+    /// Returns the size of a rumor with its number and its hops.
+    pub(super) fn weight(options: &Options) -> Weight {
+        Weight { copies: 1, bytes: 8 + options.payload }
+    }
 }
 
 /// The size of a message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Weight {
     /// The number of rumors in it. A control message has none.
     pub(super) copies: u32,

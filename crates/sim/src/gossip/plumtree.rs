@@ -4,9 +4,9 @@
 
 use super::{
     Options,
-    flood::{Copy, Known},
+    classic::{Known, random_phase},
     hyparview::{self, Broadcast, SHUFFLE, Views},
-    peer::{Notice, Peer, Population, Weight},
+    peer::{Notice, Peer, Population, RumorCopy, Weight},
 };
 use core::time::Duration;
 use roundelay_core::{
@@ -19,7 +19,7 @@ use roundelay_core::{
 const FIRST_WAIT: Duration = Duration::from_millis(80);
 const NEXT_WAIT: Duration = Duration::from_millis(40);
 
-/// A node that runs both protocols.
+/// A node that runs Plumtree and `HyParView`.
 pub(super) struct Plumtree {
     contact: Option<NodeId>,
     views: Views,
@@ -28,11 +28,10 @@ pub(super) struct Plumtree {
     missing: Vec<(u32, NodeId)>,
 }
 
-/// A message between two nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Message {
     Membership(hyparview::Message),
-    Gossip(Copy),
+    Gossip(RumorCopy),
     IHave(u32),
     Graft(u32),
     Prune,
@@ -65,8 +64,8 @@ impl Protocol for Plumtree {
                 if let Some(contact) = self.contact {
                     cx.send(contact, hyparview::Message::Join);
                 }
-                let phase = cx.random_below(SHUFFLE.as_nanos() as u64);
-                cx.set_timer(Timer::Shuffle, Duration::from_nanos(phase));
+                let phase = random_phase(SHUFFLE, cx);
+                cx.set_timer(Timer::Shuffle, phase);
             }
             Input::Message { from, message } => self.on_message(from, message, cx),
             Input::Timer(Timer::Shuffle) => {
@@ -74,7 +73,7 @@ impl Protocol for Plumtree {
                 self.views.shuffle(cx);
             }
             Input::Timer(Timer::Missing(rumor)) => self.on_missing(rumor, cx),
-            Input::Command(rumor) => self.on_gossip(None, Copy { rumor, hops: 0 }, cx),
+            Input::Command(rumor) => self.on_gossip(None, RumorCopy { rumor, hops: 0 }, cx),
             Input::LinkDown(peer) => self.views.on_failed(peer, cx),
             Input::LinkUp(_) | Input::Appended(_) => {}
         }
@@ -88,9 +87,9 @@ impl Plumtree {
             Message::Gossip(copy) => self.on_gossip(Some(from), copy, cx),
             Message::IHave(rumor) => self.on_i_have(from, rumor, cx),
             Message::Graft(rumor) => {
-                self.push_to(from);
+                self.make_eager(from);
                 if let Some(copy) = self.known.get(rumor) {
-                    cx.send(from, Message::Gossip(copy.further()));
+                    cx.send(from, Message::Gossip(copy.forwarded()));
                 }
             }
             Message::Prune => self.views.eager.retain(|peer| *peer != from),
@@ -98,25 +97,25 @@ impl Plumtree {
     }
 
     /// Algorithm 1: forwards the first copy. A later copy removes its link from the tree.
-    fn on_gossip(&mut self, from: Option<NodeId>, copy: Copy, cx: &mut Context<'_, Self>) {
-        if !self.known.add(copy) {
+    fn on_gossip(&mut self, from: Option<NodeId>, copy: RumorCopy, cx: &mut Context<'_, Self>) {
+        if !self.known.deliver(copy, cx) {
             if let Some(from) = from {
                 self.views.eager.retain(|peer| *peer != from);
                 cx.send(from, Message::Prune);
             }
             return;
         }
-        cx.emit(Notice::Heard { rumor: copy.rumor, hops: copy.hops });
         if let Some(from) = from {
-            self.push_to(from);
+            self.make_eager(from);
         }
         self.missing.retain(|(rumor, _)| *rumor != copy.rumor);
         cx.cancel_timer(Timer::Missing(copy.rumor));
         for peer in self.views.active.iter().filter(|peer| Some(**peer) != from) {
-            let is_eager = self.views.eager.contains(peer);
-            let message =
-                if is_eager { Message::Gossip(copy.further()) } else { Message::IHave(copy.rumor) };
-            cx.send(*peer, message);
+            if self.views.eager.contains(peer) {
+                cx.send(*peer, Message::Gossip(copy.forwarded()));
+            } else {
+                cx.send(*peer, Message::IHave(copy.rumor));
+            }
         }
     }
 
@@ -136,11 +135,11 @@ impl Plumtree {
         let first = self.missing.iter().position(|(missing, _)| *missing == rumor);
         let Some((_, peer)) = first.map(|first| self.missing.remove(first)) else { return };
         cx.set_timer(Timer::Missing(rumor), NEXT_WAIT);
-        self.push_to(peer);
+        self.make_eager(peer);
         cx.send(peer, Message::Graft(rumor));
     }
 
-    fn push_to(&mut self, peer: NodeId) {
+    fn make_eager(&mut self, peer: NodeId) {
         if self.views.active.contains(&peer) && !self.views.eager.contains(&peer) {
             self.views.eager.push(peer);
         }
@@ -150,33 +149,21 @@ impl Plumtree {
 impl Peer for Plumtree {
     const SETTLING: Duration = Duration::from_secs(10);
 
-    type Shared = ();
-
-    fn share(_: &Population<'_>) {}
-
-    /// Creates a node that joins through any earlier one.
-    fn new(node: u32, (): &(), population: &Population<'_>) -> Self {
-        let mut dice = population.dice.named(node.into());
-        let contact = (node > 0).then(|| population.ids[dice.index(node as usize)]);
-        Self {
-            contact,
-            views: Views::new(population.ids[node as usize]),
-            known: Known::default(),
-            missing: Vec::new(),
-        }
+    /// Each node joins through a random earlier one.
+    fn create(Population { ids, dice, .. }: &Population<'_>) -> impl Iterator<Item = Self> {
+        ids.iter().enumerate().map(|(node, me)| {
+            let contact = (node > 0).then(|| ids[dice.named(node as u64).index(node)]);
+            Self { contact, views: Views::new(*me), known: Known::default(), missing: Vec::new() }
+        })
     }
 
     fn publish(rumor: u32, _: &Options) -> u32 {
         rumor
     }
 
-    fn notice(event: Notice) -> Notice {
-        event
-    }
-
     fn weight(message: &Message, options: &Options) -> Weight {
         let bytes = match message {
-            Message::Gossip(_) => return Copy::weight(options),
+            Message::Gossip(_) => return RumorCopy::weight(options),
             Message::Membership(message) => message.bytes(),
             Message::Prune => 1,
             Message::IHave(_) | Message::Graft(_) => 5,

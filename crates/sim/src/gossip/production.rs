@@ -1,8 +1,8 @@
-//! The product: its gossip state machine, as it runs in a real node that has joined a network.
+//! The real gossip protocol, as it runs in a node that has joined a network.
 
 use super::{
     Options, Strategy,
-    peer::{Notice, Peer, Population, Request, TABLES_MAX, Weight, name},
+    peer::{Notice, Peer, Population, RumorCopy, TABLES_MAX, Weight, name},
 };
 use core::time::Duration;
 use roundelay_core::{
@@ -15,65 +15,30 @@ use roundelay_core::{
 
 /// No node restarts.
 const INSTANCE: InstanceId = InstanceId(1);
-/// The limit if nodes die silently. Their lists take gigabytes.
+/// Replaces [`TABLES_MAX`] if nodes die silently. So many member tables take gigabytes.
 const SILENT_TABLES_MAX: u32 = 20_000;
 /// A rumor begins with its number.
-pub(super) const NUMBER_BYTES: u32 = 4;
-
-/// The names of all nodes in the order of their ids, and their shared member list.
-pub(super) struct Common {
-    names: Vec<Name>,
-    roster: Roster,
-}
+const NUMBER_BYTES: u32 = 4;
 
 impl Peer for Gossip {
     const LINKED: bool = true;
 
-    type Shared = Common;
-
-    fn share(population: &Population<'_>) -> Common {
+    fn create(population: &Population<'_>) -> impl Iterator<Item = Self> {
         let mut names: Vec<Name> = (0..population.options.total_nodes()).map(name).collect();
         names.sort_by_cached_key(Name::id);
-        let there = (0..).zip(&names).filter(|(node, _)| !population.late.contains(node));
+        let present = (0..).zip(&names).filter(|(node, _)| !population.late.contains(node));
         // With a shared list, no node would notice a silent death.
-        let Options { kill, silence, .. } = population.options;
+        let Options { kill, silence, latency, strategy, .. } = population.options;
         let dies_silently = *kill > 0 && !silence.is_zero();
         let own_max = if dies_silently { SILENT_TABLES_MAX } else { TABLES_MAX };
         let is_fixed = names.len() > own_max as usize;
-        let roster = Roster::new(there.map(|(_, name)| member(name)), is_fixed);
-        Common { names, roster }
-    }
-
-    /// Creates a node with the library's settings.
-    fn new(node: u32, common: &Common, population: &Population<'_>) -> Self {
-        let strategy = match population.options.strategy {
-            Strategy::Rumor { k } => gossip::Strategy::Rumor { k },
-            _ => gossip::Strategy::Tree,
-        };
-        let config = Config {
-            name: common.names[node as usize].clone(),
-            life: INSTANCE,
-            neighbors: Neighbors::Joined {
-                address: String::new(),
-                in_group: false,
-                known: Vec::new(),
-            },
-            strategy,
-            rumor_bytes_max: 64 << 20,
-            piece_bytes: 60 << 10,
-            retention_age: Duration::from_mins(10),
-            retention_bytes: 64 << 20,
-            round: Duration::from_millis(50),
-            anti_entropy: Duration::from_secs(2),
-            origins_max: 2 * MEMBERS_MAX,
-        };
-        let latency = &population.options.latency;
+        let roster = Roster::new(present.map(|(_, name)| member(name)), is_fixed);
         let latency = (*latency.start() + *latency.end()) / 2;
-        if population.late.contains(&node) {
-            let alone = Roster::new([member(&config.name)], false);
-            return Self::within(config, &alone, latency);
-        }
-        Self::within(config, &common.roster, latency)
+        (0..).zip(names).map(move |(node, name)| {
+            let alone =
+                population.late.contains(&node).then(|| Roster::new([member(&name)], false));
+            Self::within(config(name, *strategy), alone.as_ref().unwrap_or(&roster), latency)
+        })
     }
 
     fn publish(rumor: u32, options: &Options) -> Command {
@@ -82,32 +47,8 @@ impl Peer for Gossip {
         Command::Publish { ticket: 0, topic: Topic::default(), payload: payload.into() }
     }
 
-    fn request(request: Request) -> Option<Command> {
-        Some(match request {
-            Request::Join(name) => Command::Join { name, address: String::new() },
-            Request::Leave => Command::Leave,
-            Request::Absent(peer) => Command::Absent(peer),
-        })
-    }
-
-    fn notice(event: Event) -> Notice {
-        match event {
-            Event::Heard(Heard { hops, payload, .. }) => {
-                let (number, _) = payload.split_first_chunk().expect("it begins with its number");
-                Notice::Heard { rumor: u32::from_be_bytes(*number), hops }
-            }
-            Event::LinkWanted { name, .. } => Notice::LinkWanted(name.id()),
-            Event::LinkUnwanted(peer) => Notice::LinkUnwanted(peer),
-            Event::Member(Member { name, state, .. }) => Notice::Member { peer: name.id(), state },
-            Event::ContactWanted => Notice::ContactWanted,
-            Event::Published { .. }
-            | Event::InOrder { .. }
-            | Event::Refused { .. }
-            | Event::HeardBy { .. }
-            | Event::NeighborUp(_)
-            | Event::NameTaken { .. }
-            | Event::NetworkFull => Notice::Nothing,
-        }
+    fn membership(command: Command) -> Option<Command> {
+        Some(command)
     }
 
     fn weight(message: &Message, _: &Options) -> Weight {
@@ -137,15 +78,45 @@ impl Peer for Gossip {
     }
 }
 
-fn member(name: &Name) -> Member {
-    Member {
-        name: name.clone(),
-        life: INSTANCE,
-        address: String::new(),
-        incarnation: 0,
-        in_group: false,
-        state: MemberState::Alive,
+impl From<Event> for Notice {
+    fn from(event: Event) -> Self {
+        match event {
+            Event::Heard(Heard { hops, payload, .. }) => {
+                let (number, _) = payload.split_first_chunk().expect("it begins with its number");
+                Self::Heard(RumorCopy { rumor: u32::from_be_bytes(*number), hops })
+            }
+            Event::LinkWanted { name, .. } => Self::LinkWanted(name.id()),
+            Event::LinkUnwanted(peer) => Self::LinkUnwanted(peer),
+            Event::Member(Member { name, state, .. }) => Self::Member(name.id(), state),
+            Event::ContactWanted => Self::ContactWanted,
+            _ => Self::Other,
+        }
     }
+}
+
+/// Returns the library's settings.
+fn config(name: Name, strategy: Strategy) -> Config {
+    Config {
+        name,
+        life: INSTANCE,
+        neighbors: Neighbors::Joined { address: String::new(), in_group: false, known: Vec::new() },
+        strategy: match strategy {
+            Strategy::Rumor { k } => gossip::Strategy::Rumor { k },
+            _ => gossip::Strategy::Tree,
+        },
+        rumor_bytes_max: 64 << 20,
+        piece_bytes: 60 << 10,
+        retention_age: Duration::from_mins(10),
+        retention_bytes: 64 << 20,
+        round: Duration::from_millis(50),
+        anti_entropy: Duration::from_secs(2),
+        origins_max: 2 * MEMBERS_MAX,
+    }
+}
+
+fn member(name: &Name) -> Member {
+    let (name, address, state) = (name.clone(), String::new(), MemberState::Alive);
+    Member { name, life: INSTANCE, address, incarnation: 0, state, in_group: false }
 }
 
 /// The size of a node id with an instance id.

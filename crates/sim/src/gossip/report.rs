@@ -1,14 +1,17 @@
 //! The result of a run.
 
-use super::{Options, Progress, peer::Weight};
+use super::{
+    Options,
+    peer::{RumorCopy, Weight},
+};
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-const MS: u64 = 1_000_000;
+pub(super) const MS: u64 = 1_000_000;
 
 /// The result of a run. It covers nodes that run until the end, from the first rumor or from
 /// joining with it. A publisher's own rumor is not a delivery.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Report {
     /// The number of nodes that ran until the end.
     pub living: u32,
@@ -91,131 +94,92 @@ fn ratio(part: u64, whole: u64) -> f64 {
 
 /// Counts what happens during a run.
 pub(super) struct Tally {
-    rumors: Vec<Said>,
+    /// The counters so far. [`Self::finish`] completes the report.
+    pub(super) report: Report,
+    rumors: Vec<Published>,
     /// The nodes that are absent for a part of the run.
-    aside: Vec<bool>,
-    living: u32,
-    deliveries: u64,
-    passing: u64,
-    delays: BTreeMap<u32, u64>,
-    hops: BTreeMap<u32, u64>,
-    copies: u64,
-    control: u64,
-    bytes: u64,
-    /// How often a node declared a running node dead.
-    pub(super) mistaken: u64,
-    sent: Vec<u32>,
+    exempt: Vec<bool>,
 }
 
 /// A published rumor, and the nodes that have it.
-struct Said {
+struct Published {
     sender: u32,
     at: u64,
+    /// One bit per node.
     heard: Vec<u64>,
     missing: u32,
-    last: u64,
+    last_delivery: u64,
 }
 
 impl Tally {
     pub(super) fn new(options: &Options) -> Self {
         let nodes = options.total_nodes() as usize;
-        Self {
-            rumors: Vec::new(),
-            aside: vec![false; nodes],
-            living: options.total_nodes(),
-            deliveries: 0,
-            passing: 0,
-            delays: BTreeMap::new(),
-            hops: BTreeMap::new(),
-            copies: 0,
-            control: 0,
-            bytes: 0,
-            mistaken: 0,
-            sent: vec![0; nodes],
-        }
+        let report = Report { living: nodes as u32, sent: vec![0; nodes], ..Report::default() };
+        Self { report, rumors: Vec::new(), exempt: vec![false; nodes] }
     }
 
     /// Excludes a node that is absent for a part of the run.
     pub(super) fn exempt(&mut self, node: u32) {
-        self.aside[node as usize] = true;
-        self.living -= 1;
+        self.exempt[node as usize] = true;
+        self.report.living -= 1;
     }
 
     pub(super) fn is_exempt(&self, node: u32) -> bool {
-        self.aside[node as usize]
+        self.exempt[node as usize]
     }
 
-    pub(super) fn plan(&mut self, rumor: u32, sender: u32, at: u64) {
-        assert_eq!(rumor as usize, self.rumors.len(), "rumors are numbered in their order");
-        let heard = vec![0; self.aside.len().div_ceil(64)];
-        self.rumors.push(Said { sender, at, heard, missing: self.living, last: at });
+    /// Adds the next rumor.
+    pub(super) fn plan(&mut self, sender: u32, at: u64) {
+        let (heard, missing) = (vec![0; self.exempt.len().div_ceil(64)], self.report.living);
+        self.rumors.push(Published { sender, at, heard, missing, last_delivery: at });
+        self.report.expected += u64::from(missing - 1);
     }
 
     pub(super) fn sender(&self, rumor: u32) -> u32 {
         self.rumors[rumor as usize].sender
     }
 
-    /// Counts a delivery.
-    pub(super) fn hear(&mut self, node: u32, rumor: u32, hops: u32, now: u64) {
-        let said = &mut self.rumors[rumor as usize];
-        let (word, bit) = (&mut said.heard[node as usize / 64], 1 << (node % 64));
-        assert!(*word & bit == 0, "node {node} tells of rumor {rumor} twice");
+    pub(super) fn count_delivery(
+        &mut self,
+        node: u32,
+        RumorCopy { rumor, hops }: RumorCopy,
+        now: u64,
+    ) {
+        let published = &mut self.rumors[rumor as usize];
+        let (word, bit) = (&mut published.heard[node as usize / 64], 1 << (node % 64));
+        assert!(*word & bit == 0, "node {node} delivers rumor {rumor} twice");
         *word |= bit;
-        if self.aside[node as usize] {
-            self.passing += 1;
+        if self.exempt[node as usize] {
+            self.report.passing += 1;
             return;
         }
-        said.missing -= 1;
-        said.last = now;
-        if node != said.sender {
-            self.deliveries += 1;
-            *self.delays.entry(((now - said.at) / MS) as u32).or_default() += 1;
-            *self.hops.entry(hops).or_default() += 1;
+        published.missing -= 1;
+        published.last_delivery = now;
+        if node != published.sender {
+            self.report.deliveries += 1;
+            *self.report.delays.entry(((now - published.at) / MS) as u32).or_default() += 1;
+            *self.report.hops.entry(hops).or_default() += 1;
         }
     }
 
-    pub(super) fn count(&mut self, from: u32, weight: Weight) {
-        self.copies += u64::from(weight.copies);
-        self.control += u64::from(weight.copies == 0);
-        self.bytes += u64::from(weight.bytes);
-        self.sent[from as usize] += 1;
+    pub(super) fn count_message(&mut self, from: u32, weight: Weight) {
+        self.report.copies += u64::from(weight.copies);
+        self.report.control += u64::from(weight.copies == 0);
+        self.report.bytes += u64::from(weight.bytes);
+        self.report.sent[from as usize] += 1;
     }
 
     pub(super) fn is_complete(&self) -> bool {
-        self.rumors.iter().all(|said| said.missing == 0)
+        self.rumors.iter().all(|rumor| rumor.missing == 0)
     }
 
-    fn expected(&self) -> u64 {
-        self.rumors.len() as u64 * u64::from(self.living - 1)
-    }
-
-    pub(super) fn progress(&self) -> Progress {
-        Progress::Spreading { deliveries: self.deliveries, expected: self.expected() }
-    }
-
-    pub(super) fn report(self, events: u64, time: Duration, hash: u64) -> Report {
-        let completed =
-            |said: &Said| (said.missing == 0).then(|| Duration::from_nanos(said.last - said.at));
-        let sent = self.sent.iter().zip(&self.aside).filter(|(_, aside)| !**aside);
+    pub(super) fn finish(self) -> Report {
+        let completed = self.rumors.iter().map(|rumor| {
+            (rumor.missing == 0).then(|| Duration::from_nanos(rumor.last_delivery - rumor.at))
+        });
+        let sent = self.report.sent.iter().zip(&self.exempt).filter(|(_, exempt)| !**exempt);
         let mut sent: Vec<u32> = sent.map(|(sent, _)| *sent).collect();
         sent.sort_unstable();
-        Report {
-            living: self.living,
-            expected: self.expected(),
-            deliveries: self.deliveries,
-            passing: self.passing,
-            settled: None,
-            completed: self.rumors.iter().map(completed).collect(),
-            delays: self.delays,
-            hops: self.hops,
-            copies: self.copies,
-            control: self.control,
-            bytes: self.bytes,
-            mistaken: self.mistaken,
-            sent,
-            events,
-            time,
-            hash,
-        }
+        Report { completed: completed.collect(), sent, ..self.report }
     }
 }
