@@ -1,8 +1,8 @@
 //! Delivery tracking: which nodes have received a rumor.
 //!
-//! The origin asks the nodes to which it sends its rumors. They pass the question on in the same way, and
-//! the combined answers return on the reverse path (propagation of information with feedback; Segall
-//! 1983, *Distributed Network Protocols*). Only rumors that a publisher follows cause messages.
+//! The origin sends a question along the route of its rumors, and the combined answers return on
+//! the reverse path (propagation of information with feedback; Segall 1983, *Distributed Network
+//! Protocols*). Only rumors that a publisher follows cause messages.
 
 use super::{Event, FOLLOWED_MAX, Inquiry, MEMBERS_MAX, Origin};
 use crate::{id::NodeId, time::Time};
@@ -27,8 +27,8 @@ const MISSING_MAX: usize = 32;
 /// How long an answer waits for outstanding ones, so that they can share a message.
 pub(super) const GATHER: Duration = Duration::from_millis(20);
 
-/// The time until the origin asks again, because a message may be lost or the members may have changed.
-/// It doubles with each round, up to [`ASK_AGAIN_MAX`]: late receivers report without being asked.
+/// The time until the origin asks again, because messages get lost and members change. It doubles
+/// with each round, up to [`ASK_AGAIN_MAX`]: late receivers report without being asked.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
 
 /// The longest time between two rounds. It is below [`QUESTION_AGE`], so a question is always open.
@@ -72,8 +72,8 @@ pub(super) struct Question {
 }
 
 impl DeliveryTracker {
-    /// Follows an own rumor, which this node has received. Returns whether that is new, or None if too
-    /// many are followed.
+    /// Follows an own rumor, which this node has received. Returns whether that is new, or None if
+    /// too many are followed.
     pub(super) fn follow(&mut self, sequence: u64, own: NodeId, now: Time) -> Option<bool> {
         if self.followed.contains_key(&sequence) {
             return Some(false);
@@ -90,16 +90,16 @@ impl DeliveryTracker {
         self.followed.remove(&sequence);
     }
 
-    /// Begins another round of questions, for the nodes that are alive now. Returns its number, and the
-    /// time of the next one.
+    /// Begins another round of questions, for the nodes that are alive now. Returns its number, and
+    /// the time of the next one.
     pub(super) fn begin_round(
         &mut self,
         sequence: u64,
-        living: BTreeSet<NodeId>,
+        live: BTreeSet<NodeId>,
         now: Time,
     ) -> Option<(u32, Time)> {
         let followed = self.followed.get_mut(&sequence)?;
-        followed.missing = living;
+        followed.missing = live;
         followed.missing.retain(|id| !followed.received.contains(id));
         followed.ask_at = now + (ASK_AGAIN * (1 << followed.round.min(8))).min(ASK_AGAIN_MAX);
         followed.round = followed.round.saturating_add(1);
@@ -125,8 +125,8 @@ impl DeliveryTracker {
     ) -> Option<Event> {
         let followed = self.followed.get_mut(&sequence)?;
         if followed.missing.len() <= MISSING_MAX {
-            // The publisher does not have to wait for nodes that are gone. With more missing nodes, it has
-            // to wait anyway.
+            // The publisher does not have to wait for nodes that are gone. With more missing nodes,
+            // it has to wait anyway.
             followed.missing.retain(is_alive);
         }
         let (heard, lacking) = (followed.received.len(), followed.missing.len());

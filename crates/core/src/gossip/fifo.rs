@@ -1,8 +1,8 @@
-//! Delivery of each origin's rumors in the order of publication: FIFO broadcast on top of a reliable one (Hadzilacos
-//! and Toueg 1994, section 4.1).
+//! Delivery of each origin's rumors in the order of publication: FIFO broadcast on top of a
+//! reliable one (Hadzilacos and Toueg 1994, section 4.1).
 //!
-//! A rumor waits until all earlier ones were delivered or given up. This affects neither forwarding nor subscribers
-//! that want no order.
+//! A rumor waits until all earlier ones were delivered or given up. This affects neither forwarding
+//! nor subscribers that want no order.
 
 use super::{
     Config, Heard, Origin,
@@ -12,8 +12,8 @@ use crate::time::Time;
 use alloc::collections::BTreeMap;
 use core::time::Duration;
 
-/// A gap is skipped if nothing has filled it for this many comparisons with neighbours. By then, most likely nobody
-/// retains the rumors.
+/// A gap is skipped if nothing has filled it for this many comparisons with neighbours. By then,
+/// most likely no node retains the rumors.
 const COMPARISONS: u32 = 5;
 
 /// The rumors that wait for earlier ones.
@@ -64,7 +64,7 @@ impl FifoBuffer {
         self.bytes += cost(heard);
     }
 
-    /// Delivers the rumors that need not wait any more, each with the count of numbers skipped before it.
+    /// Delivers the rumors that are ready, each with the count of numbers skipped before it.
     pub(super) fn deliver(
         &mut self,
         store: &Store,
@@ -73,26 +73,25 @@ impl FifoBuffer {
         mut deliver: impl FnMut(u64, Heard),
     ) {
         let timeout = config.anti_entropy.saturating_mul(COMPARISONS);
-        let Self { delivered, waiting, bytes } = self;
-        waiting.retain(|origin, queue| {
+        self.waiting.retain(|origin, queue| {
             queue.advance(*origin, store, timeout, now);
             while let Some(first) = queue.rumors.first_entry().filter(|e| *e.key() < queue.next) {
                 let (_, heard) = first.remove();
-                *bytes -= cost(&heard);
-                let before = delivered.insert(*origin, heard.sequence).unwrap_or(0);
+                self.bytes -= cost(&heard);
+                let before = self.delivered.insert(*origin, heard.sequence).unwrap_or(0);
                 deliver(missed(before, &heard, config.piece_bytes), heard);
             }
             !queue.rumors.is_empty()
         });
-        if delivered.len() > config.origins_max {
-            delivered.retain(|origin, _| store.known(*origin).is_some());
+        if self.delivered.len() > config.origins_max {
+            self.delivered.retain(|origin, _| store.known(*origin).is_some());
         }
     }
 }
 
 impl Queue {
-    /// Moves `next` to the first missing rumor, or past it after the timeout. Then it stops at the next gap whose
-    /// rumors have waited less.
+    /// Moves `next` to the first missing rumor, or past it after the timeout. Then it stops at the
+    /// next gap whose rumors have waited less.
     fn advance(&mut self, origin: Origin, store: &Store, timeout: Duration, now: Time) {
         let next = store.first_missing(origin, self.next);
         if next > self.next {

@@ -1,4 +1,4 @@
-//! Hashes of what a node knows, so that two nodes find their differences without exchanging the rest.
+//! A tree of hashes, with which two nodes find their differences without exchanging the rest.
 //!
 //! Each record or stream belongs to a node id. The ids are divided into equal parts, and each part
 //! once more (a Merkle tree, as in Dynamo, `DeCandia` et al. 2007, section 4.7). The hash of a part
@@ -22,8 +22,8 @@ const FEW: usize = 64;
 /// Maximum number of parts in one message: all of the smallest ones.
 const PARTS_MAX: usize = 1 << (LEVELS * BITS);
 
-/// The hash of each part that is not empty. The number of a part consists of the number of the part around it,
-/// followed by its own [`BITS`].
+/// The hash of each part that is not empty. The number of a part consists of the number of the part
+/// around it, followed by its own [`BITS`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct HashTree(BTreeMap<u32, u64>);
 
@@ -70,8 +70,8 @@ impl HashTree {
         divided
     }
 
-    /// The smaller parts to compare next, after a peer has listed `listed` parts and some differ. None if these
-    /// contain little, or if the peer has nothing in most of them and needs everything.
+    /// The smaller parts to compare next, after a peer has listed `listed` parts. None if the
+    /// differing parts are small, or if most of them are empty at the peer, which needs everything.
     pub(super) fn refine(&self, differing: &[u32], listed: usize) -> Option<Vec<(u32, u64)>> {
         let is_divisible = |part: &u32| part.ilog2() < LEVELS * BITS;
         let is_possible = differing.len() <= 2 * listed && differing.iter().all(is_divisible);
@@ -85,8 +85,8 @@ impl HashTree {
         parts.iter().map(|part| (*part, self.hash(*part))).collect()
     }
 
-    /// The parts whose hashes differ from those of a peer. With `is_complete`, the peer has listed all parts of some
-    /// larger ones that are not empty. Returns None if the list is malformed.
+    /// The parts whose hashes differ from those of a peer. With `is_complete`, the peer has listed
+    /// all parts of some larger ones that are not empty. Returns None if the list is malformed.
     pub(super) fn differing(&self, theirs: &[(u32, u64)], is_complete: bool) -> Option<Vec<u32>> {
         let is_part = |part: u32| (1..=LEVELS).any(|level| part >> (level * BITS) == ROOT);
         let has_valid_size = (1..=PARTS_MAX).contains(&theirs.len());
@@ -129,8 +129,8 @@ mod tests {
         tree
     }
 
-    /// Lets two nodes compare. Returns which ids are in the parts that they exchange in the end, and the size of the
-    /// hashes that they have sent.
+    /// Lets two nodes compare. Returns which ids are in the parts that they exchange in the end,
+    /// and the size of the hashes that they have sent.
     fn compare(one: &HashTree, other: &HashTree, ids_of: usize) -> (Vec<usize>, usize) {
         let (mut sent, mut bytes) = (one.parts(), 0);
         let (mut sender, mut receiver) = (one, other);

@@ -55,7 +55,7 @@ pub struct Gossip {
     pruning: PruningSample,
     /// The streams to announce, and whether some of their new rumors were repaired.
     news: BTreeMap<Origin, bool>,
-    /// The neighbour with which this node compared last.
+    /// The neighbour of the last comparison.
     compared: Option<NodeId>,
     /// When the timers are due.
     compare_at: Option<Time>,
@@ -138,10 +138,10 @@ impl Gossip {
         self.members.iter().flat_map(Members::others_of_group)
     }
 
-    /// The living members of the joined network, this node included, in the order of their ids. There may be
-    /// very many. Empty with fixed neighbours.
+    /// The live members of the joined network, this node included, in the order of their ids.
+    /// There may be very many. Empty with fixed neighbours.
     pub fn members(&self) -> impl Iterator<Item = &Member> {
-        self.members.iter().flat_map(|members| members.table.living())
+        self.members.iter().flat_map(|members| members.table.live_records())
     }
 
     /// The members that have died or left, as far as they are remembered.
@@ -165,8 +165,8 @@ impl Gossip {
         self.members.as_ref()?.get(id)
     }
 
-    /// Whether this peer is expected to return when it is down. In a joined network, members come and go, so
-    /// this holds for members of the group only.
+    /// Whether this peer is expected to return when it is down. In a joined network, members come
+    /// and go, so this holds for members of the group only.
     pub fn misses(&self, id: NodeId) -> bool {
         self.members.is_none()
             || self.member(id).is_some_and(|it| it.in_group && it.state != MemberState::Left)
@@ -280,8 +280,7 @@ impl Gossip {
             return self.on_neighbor(from, hash, answer, cx);
         }
         if !self.note_heard(from, cx.now()) && !self.adopt(from, cx) {
-            self.ignored.add();
-            return;
+            return self.ignored.add();
         }
         match message {
             Message::Neighbor { .. } => unreachable!("handled above"),

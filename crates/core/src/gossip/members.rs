@@ -33,7 +33,6 @@ use links::{Change, Links};
 use pacing::Pacing;
 pub use table::Roster;
 use table::Table;
-pub(super) use watch::Next;
 use watch::Watch;
 
 /// Number of former members to remember; it rises to the number of live members. A forgotten member
@@ -45,8 +44,8 @@ const DEPARTED_MAX: usize = 1024;
 const FIRST_SAMPLES: u32 = 4;
 const NEXT_SAMPLES: u32 = 1024;
 
-/// The largest step between two incarnations of a member. Members raise it by one, and could not refute a
-/// record with the maximum.
+/// The largest step between two incarnations of a member. Members raise it by one, and could not
+/// refute a record with the maximum.
 const INCARNATION_STEP_MAX: u64 = 1 << 32;
 
 /// Placeholder instance of a known member that was not heard yet. Orders before every real one.
@@ -126,7 +125,7 @@ impl Members {
 
     // ---- Records ----
 
-    /// The ids of the living members.
+    /// The ids of the live members.
     pub(super) fn live(&self) -> &BTreeSet<NodeId> {
         &self.table.live
     }
@@ -143,13 +142,13 @@ impl Members {
         self.get(id).is_some_and(|member| member.state == MemberState::Left)
     }
 
-    /// The living members that have announced themselves.
+    /// The live members that have announced themselves.
     pub(super) fn announced(&self) -> impl Iterator<Item = NodeId> {
-        let announced = self.table.living().filter(|member| member.life != UNKNOWN_INSTANCE);
+        let announced = self.table.live_records().filter(|member| member.life != UNKNOWN_INSTANCE);
         announced.map(Member::id)
     }
 
-    /// The living members of the group.
+    /// The live members of the group.
     pub(super) fn group(&self) -> impl Iterator<Item = &Member> {
         self.table.group.iter().filter_map(|id| self.get(*id))
     }
@@ -207,7 +206,7 @@ impl Members {
             let in_group = member.in_group;
             if in_group { &mut self.departed_of_group } else { &mut self.departed }.add(id);
             for departed in [&mut self.departed, &mut self.departed_of_group] {
-                // The limit may have shrunk with the number of living members.
+                // The limit may have shrunk with the number of live members.
                 while let Some(oldest) = departed.pop_beyond(limit) {
                     Arc::make_mut(&mut self.table).records.remove(&oldest);
                     self.links.accused.remove(&oldest);
@@ -219,7 +218,7 @@ impl Members {
 
     // ---- This node ----
 
-    /// Another node claims something about this one. Returns whether that is wrong and has to be refuted.
+    /// Checks a record of this node that a peer has sent. Returns whether it has to be refuted.
     pub(super) fn dispute(&mut self, claim: &Member) -> bool {
         let own = self.own();
         let is_wrong = own.is_alive() && claim.rank() > own.rank();
@@ -264,7 +263,7 @@ impl Members {
         self.links.wanted.contains(&id)
     }
 
-    /// A neighbour has sent its member table, or has the same one. Returns whether this completes joining.
+    /// Notes that a neighbour's member table is complete. Returns whether this completes joining.
     ///
     /// Only the contact completes it, because other neighbours may have joined through this node.
     /// The contact must be alive in the table: one that has left may never have been in the
@@ -284,8 +283,8 @@ impl Members {
         self.contact.is_recent(now) && self.own().is_alive() && self.own().life > other.life
     }
 
-    /// Whether this node needs another contact because this member is gone: it was the only one, or the former
-    /// contact.
+    /// Whether this node needs another contact because this member is gone: it was the only one, or
+    /// the former contact.
     pub(super) fn needs_contact_without(&self, id: NodeId, is_alive: bool, now: Time) -> bool {
         let is_alone = self.live().len() == 1
             || !is_alive && self.contact.recently_joined_through(now) == Some(id);
@@ -323,8 +322,8 @@ impl Members {
         } else {
             prefix::links(self.live(), self.me, |_| true, self.width)
         };
-        // An unreachable member stays wanted until it is dead. A link to a dead member stays as well: the
-        // member will refute its death.
+        // An unreachable member stays wanted until it is dead. A link to a dead member stays as
+        // well: the member will refute its death.
         let is_kept = |id: &NodeId| {
             if self.live().contains(id) {
                 let is_needed = !self.links.is_reachable_by_others(*id) || ideal.contains(id);
@@ -354,9 +353,9 @@ impl Members {
 
     /// Chooses the former members to dial. Returns whether the links have to change.
     ///
-    /// After a partition, somebody has to dial a dead member, so the dead are dialled in turn. The last former
-    /// members of the group are always dialled: one that returns without its data directory may have created
-    /// another group, and has to learn of this one immediately.
+    /// After a partition, somebody has to dial a dead member, so the dead are dialled in turn. The
+    /// last former members of the group are always dialled: one that returns without its data
+    /// directory may have created another group, and has to learn of this one immediately.
     pub(super) fn choose_probes(
         &mut self,
         now: Time,
@@ -386,19 +385,19 @@ impl Members {
         self.contact.id().is_some_and(is_lost)
     }
 
-    /// Whether this node has tried all living members and can reach none of them.
+    /// Whether this node has tried all live members and can reach none of them.
     pub(super) fn is_cut_off(&self, now: Time) -> bool {
         !self.is_fixed && self.links.is_cut_off(self.live(), now)
     }
 
     // ---- Neighbours ----
 
-    /// The living members with a link, in the order of their ids.
+    /// The live members with a link, in the order of their ids.
     pub(super) fn linked(&self, neighbors: &NeighborTable) -> Vec<NodeId> {
         neighbors.active_ids().filter(|id| self.live().contains(id)).collect()
     }
 
-    /// The members to which a message of this level is forwarded.
+    /// The members that get a message of this level from this node.
     pub(super) fn delegates(&mut self, level: u8, neighbors: &NeighborTable) -> Arc<[Delegates]> {
         if level >= LEVELS {
             return Arc::default();
@@ -415,8 +414,8 @@ impl Members {
         delegates
     }
 
-    /// The neighbours that can ping a member in place of this node. Those that should have links to both come
-    /// first.
+    /// The neighbours that can ping a member in place of this node. Those that should have links to
+    /// both come first.
     pub(super) fn helpers(&self, member: NodeId, neighbors: &NeighborTable) -> Vec<NodeId> {
         let its_links = prefix::links(self.live(), member, |_| true, self.width);
         let others = neighbors.active_ids().filter(|id| *id != member);

@@ -125,8 +125,8 @@ impl MissingRanges {
         self.push_delay.sample(delay);
     }
 
-    /// Adds `first..=last`. If it is expected to arrive by itself, it is requested only after [`Self::push_timeout`].
-    /// Parts that are listed already stay unchanged.
+    /// Adds `first..=last`. If it is expected to arrive by itself, it is requested only after
+    /// [`Self::push_timeout`]. Parts that are listed already stay unchanged.
     pub(super) fn add(
         &mut self,
         origin: Origin,
@@ -212,7 +212,7 @@ impl MissingRanges {
         self.ranges.insert((origin, first), MissingRange { request: None, ..range });
     }
 
-    /// Chooses a neighbour for each range that is due, or nearly due. [`Self::take_requests`] returns the requests.
+    /// Prepares requests for the ranges that are due, or nearly due. See [`Self::take_requests`].
     pub(super) fn request_due(
         &mut self,
         neighbors: &mut NeighborTable,

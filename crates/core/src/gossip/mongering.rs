@@ -1,4 +1,4 @@
-//! Rumor mongering: the rumors that a node keeps pushing to random neighbours (Demers et al. 1987, section 1.4).
+//! The rumors that a node keeps pushing to random neighbours (Demers et al. 1987, section 1.4).
 
 use super::{Origin, Rumor, WANT_BYTES, WANT_RUMORS, store::Store, vocabulary::fraction};
 use alloc::collections::VecDeque;

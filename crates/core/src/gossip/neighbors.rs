@@ -15,8 +15,8 @@ pub(super) enum Link {
     /// Nothing has arrived since the link came up: the peer may not know of this node.
     Silent,
     Heard,
-    /// A digest has arrived since the link came up. Rumors announced from now on may be on their way,
-    /// while those in the first digest are not.
+    /// A digest has arrived since the link came up. Rumors announced from now on may be on their
+    /// way, while those in the first digest are not.
     Synced,
 }
 
@@ -36,8 +36,8 @@ pub(super) struct Neighbor {
     pub(super) has_joined: bool,
     /// When it last had the same rumors as this node.
     pub(super) agreed: Option<Time>,
-    /// The open comparisons by parts, and whether the neighbour has received the content of this node's
-    /// differing parts since this node asked.
+    /// The open comparisons by parts, and whether the neighbour has received the content of this
+    /// node's differing parts since this node asked.
     comparisons: BTreeMap<Compared, bool>,
     /// Until when this node does not compare with it, after a large answer.
     pub(super) pauses: BTreeMap<Compared, Time>,
@@ -117,7 +117,7 @@ impl NeighborTable {
         self.0.remove(&peer);
     }
 
-    /// The neighbours with which rumors are exchanged.
+    /// The accepted neighbours that have a link.
     pub(super) fn active(&self) -> impl Iterator<Item = (NodeId, &Neighbor)> {
         let active = self.0.iter().filter(|(_, neighbor)| neighbor.is_active());
         active.map(|(peer, neighbor)| (*peer, neighbor))

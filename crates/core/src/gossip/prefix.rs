@@ -1,10 +1,11 @@
 //! Prefix delegation: a broadcast tree for each origin that follows from the ids of the members.
 //!
-//! An id is read as digits of two bits. A node that receives a rumor at *level l* serves all members that share its
-//! first l digits. They form four blocks, one per value of the next digit. The node gives the rumor to one member of
-//! each other block, which serves that block, and continues with its own block. The blocks do not overlap, so with
-//! equal member tables, each member gets one copy. Where latency is high, the first two digits count as one, which
-//! saves one link on the way.
+//! An id is read as digits of two bits. A node that receives a rumor at *level l* serves all
+//! members that share its first l digits. They form four blocks, one per value of the next digit.
+//! The node gives the rumor to one member of each other block, which serves that block, and
+//! continues with its own block. The blocks do not overlap, so with equal member tables, each
+//! member gets one copy. Where latency is high, the first two digits count as one, which saves one
+//! link on the way.
 
 use crate::id::NodeId;
 use alloc::{collections::BTreeSet, vec::Vec};
@@ -16,7 +17,7 @@ use core::{
     time::Duration,
 };
 
-/// The number of digits of an id. A node that receives a rumor at this level serves no other member.
+/// The number of digits of an id. A rumor of this level is not forwarded.
 pub(super) const LEVELS: u8 = 32;
 
 /// The bounds of the fan-out: in a block with at most this many members, a node serves each one
@@ -27,8 +28,8 @@ pub(super) const WIDTH_MAX: usize = 32;
 /// About how long a node takes to send a message over one more link.
 const SEND_TIME: Duration = Duration::from_micros(30);
 
-/// The fan-out for this latency: a node serves as many members as it can send to before the first of them could help
-/// (latency L over gap g of `LogP`, Culler et al. 1993). It changes from its former value by factors of two.
+/// The fan-out for this latency: as many members as a node can send to before the first could help
+/// (latency L over gap g of `LogP`, Culler et al. 1993). It changes by factors of two.
 pub(super) fn width(latency: Duration, before: usize) -> usize {
     let served = (latency.as_nanos() / SEND_TIME.as_nanos()) as usize;
     let mut width = before;
@@ -41,11 +42,11 @@ pub(super) fn width(latency: Duration, before: usize) -> usize {
     width
 }
 
-/// The members that get a rumor of this level from a node, each with its own level, the largest blocks first.
+/// The members that get a rumor of this level from `me`, with their levels, largest blocks first.
 ///
-/// Only the `linked` members, which are sorted, can be given anything. If a member of the node's smallest block is
-/// `lost` to this node only, another member of that block relays the rumor. A block is served in parts only if the
-/// node has a link into each part.
+/// Only the `linked` members, which are sorted, can be given anything. If a member of the node's
+/// smallest block is `lost` to this node only, another member of that block relays the rumor. A
+/// block is served in parts only if the node has a link into each part.
 pub(super) fn delegates(
     members: &BTreeSet<NodeId>,
     me: NodeId,
@@ -60,7 +61,7 @@ pub(super) fn delegates(
         if is_small(members, &own, width) {
             let others = linked.iter().copied().filter(|id| *id != me && own.contains(id));
             let mut others: Vec<NodeId> = others.collect();
-            // After the fan-out has grown, some links are still missing, and the fingers are still there.
+            // Just after the fan-out has grown, links are missing, so the fingers still serve.
             let is_narrow = is_small(members, &own, WIDTH_MIN);
             if is_narrow || others.len() + 1 == members.range(own.clone()).count() {
                 let missed = members.range(own).find(|id| lost(**id));
@@ -87,8 +88,8 @@ pub(super) fn delegates(
     found
 }
 
-/// The `linked` member for each part of a block, if the block is served in parts. The block shares this many digits
-/// with `place`. Empty parts need nobody.
+/// The `linked` member for each part of a block, if the block is served in parts. The block shares
+/// this many digits with `place`. Empty parts are left out.
 fn fingers_in_parts(
     members: &BTreeSet<NodeId>,
     place: NodeId,
@@ -105,8 +106,8 @@ fn fingers_in_parts(
     places.map(|place| stand_in(linked, place, depth)).collect()
 }
 
-/// The `linked` member that serves a block in place of `gone`: the nearest other one. The ids in the block share this
-/// many digits with `gone`.
+/// The `linked` member that serves a block in place of `gone`: the nearest other one. The ids in
+/// the block share this many digits with `gone`.
 pub(super) fn stand_in(linked: &[NodeId], gone: NodeId, level: u8) -> Option<NodeId> {
     let block = block(gone, level);
     let at = linked.partition_point(|id| *id < gone);
@@ -115,9 +116,9 @@ pub(super) fn stand_in(linked: &[NodeId], gone: NodeId, level: u8) -> Option<Nod
     ends.copied().min_by_key(|id| id.raw().abs_diff(gone.raw()))
 }
 
-/// The members that `me` needs links to: its fingers, the members whose finger it is, the members of its smallest
-/// block, and its neighbours on the ring of ids. The ring keeps the network connected if the fingers fail. Only
-/// `usable` members become fingers. With equal member tables, both ends want the same links.
+/// The members that `me` needs links to: its `usable` fingers, the members whose finger it is, the
+/// members of its smallest block, and its neighbours on the ring of ids. The ring keeps the network
+/// connected if the fingers fail. With equal member tables, both ends want the same links.
 pub(super) fn links(
     members: &BTreeSet<NodeId>,
     me: NodeId,
@@ -149,16 +150,16 @@ pub(super) fn links(
     links
 }
 
-/// The number of digits by which others choose their fingers in the block that shares `level` digits
-/// with `place`. With high latency, a large first-level block gets a finger in each of its parts.
+/// The length of the prefix per finger in the block that shares `level` digits with `place`. With
+/// high latency, a large first-level block gets a finger in each of its parts.
 fn depth(members: &BTreeSet<NodeId>, place: NodeId, level: u8, width: usize) -> u8 {
     let is_first = level == 1 && width == WIDTH_MAX;
     level + u8::from(is_first && !is_small(members, &block(place, level), width))
 }
 
-/// The usable member nearest to `place` in the block that shares this many digits with it. `place` is where the node
-/// itself would be in that block. This makes most fingers mutual, and a member that comes or goes changes few of
-/// them.
+/// The usable member nearest to `place` in the block that shares this many digits with it. `place`
+/// is where the node itself would be in that block. This makes most fingers mutual, and a member
+/// that comes or goes changes few of them.
 fn finger(
     members: &BTreeSet<NodeId>,
     place: NodeId,
@@ -181,8 +182,8 @@ fn finger(
     }
 }
 
-/// All places in the block of `level` digits that have `me` as their nearest member. They show which nodes have it as
-/// a finger.
+/// All places in the block of `level` digits that have `me` as their nearest member. They show
+/// which nodes have it as a finger.
 fn nearest_to(members: &BTreeSet<NodeId>, me: NodeId, level: u8) -> RangeInclusive<NodeId> {
     let (first, last) = block(me, level).into_inner();
     let below = members.range(first..me).next_back();
@@ -203,13 +204,13 @@ fn is_small(members: &BTreeSet<NodeId>, block: &RangeInclusive<NodeId>, width: u
     members.range(block.clone()).nth(width).is_none()
 }
 
-/// The places that correspond to `id` in the blocks of `depth` digits that share exactly `level` digits with it.
+/// The result of [`parts`], without the places that share more than `level` digits with `id`.
 fn elsewhere(id: NodeId, level: u8, depth: u8) -> impl Iterator<Item = NodeId> {
     let own = block(id, level + 1);
     parts(id, level, depth).filter(move |place| !own.contains(place))
 }
 
-/// The places that correspond to `id` in all blocks of `depth` digits that share `level` digits with it.
+/// All variants of `id` that have any digits from position `level` up to `depth`.
 fn parts(id: NodeId, level: u8, depth: u8) -> impl Iterator<Item = NodeId> {
     let shift = 64 - 2 * u32::from(depth);
     let count = 1_u64 << (2 * (depth - level));

@@ -9,9 +9,9 @@ const TRAVERSAL: Duration = Duration::from_millis(100);
 
 /// Selects about one of the rumors that are in flight at the same time.
 ///
-/// The copies of one rumor prune all links but a tree: the links by which the rumor arrived first. The copies of two
-/// rumors may split the network, and a busy network would never settle. All nodes select the same rumor: the one
-/// whose hash ends in enough zeros.
+/// The copies of one rumor prune all links but a tree: the links by which the rumor arrived first.
+/// The copies of two rumors may split the network, and a busy network would never settle. All nodes
+/// select the same rumor: the one whose hash ends in enough zeros.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct PruningSample {
     /// The number of the current interval of [`TRAVERSAL`].

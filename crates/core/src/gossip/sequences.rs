@@ -6,8 +6,8 @@ use alloc::vec::Vec;
 /// Maximum number of ranges that a set keeps beyond its prefix.
 pub(super) const RANGES_MAX: usize = 1024;
 
-/// All numbers below `up_to`, and the ranges in `beyond`. These are sorted and include their ends, with a gap before
-/// each of them. All numbers are below `u64::MAX`.
+/// All numbers below `up_to`, and the ranges in `beyond`. These are sorted and include their ends,
+/// with a gap before each of them. All numbers are below `u64::MAX`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct SequenceSet {
     up_to: u64,
@@ -23,17 +23,14 @@ impl SequenceSet {
     /// The set that a peer has described, unless the description is malformed.
     pub(super) fn from_have(have: Have) -> Option<Self> {
         let Have { up_to, beyond, .. } = have;
-        let mut before = up_to;
-        for (index, (first, last)) in beyond.iter().enumerate() {
-            // `up_to` is not in the set, so the first range may not begin there.
-            let has_gap = if index == 0 { *first > before } else { *first > before + 1 };
-            if !has_gap || last < first || *last == u64::MAX {
+        let mut end = up_to;
+        for &(first, last) in &beyond {
+            if first <= end || last < first || last == u64::MAX {
                 return None;
             }
-            before = *last;
+            end = last + 1;
         }
-        let is_empty = up_to == 0 && beyond.is_empty();
-        let is_valid = !is_empty && up_to < u64::MAX && beyond.len() <= RANGES_MAX;
+        let is_valid = end > 0 && up_to < u64::MAX && beyond.len() <= RANGES_MAX;
         is_valid.then_some(Self { up_to, beyond })
     }
 

@@ -3,7 +3,7 @@
 mod incomplete;
 
 use super::{
-    Config, Content, Have, Neighbors, Origin, RANGES_MAX, Range, Rumor, WANT_BYTES, WANT_RUMORS,
+    Config, Content, Neighbors, Origin, RANGES_MAX, Range, Rumor, WANT_BYTES, WANT_RUMORS,
     hash_tree::HashTree, missing::Overdue, sequences::SequenceSet,
 };
 use crate::{
@@ -19,12 +19,12 @@ use alloc::{
 use core::{ops::RangeInclusive, time::Duration};
 use incomplete::{IncompleteRumors, span};
 
-/// The memory that a retained rumor counts for beside its payload, so that empty rumors are limited too.
+/// The overhead that each retained rumor counts for, so that empty rumors are limited too.
 pub(super) const RUMOR_COST: usize = 64;
 
 /// The additional memory that a retained rumor takes in the structures of the store.
 const INDEX_BYTES: usize = 320;
-/// [`INDEX_BYTES`] counts beyond this number of rumors, so that a small limit still leaves room for repair.
+/// So many rumors are exempt from [`INDEX_BYTES`], so that a small limit leaves room for repair.
 const INDEXED_FREE: usize = 4096;
 
 /// How much of a large rumor is sent before a neighbour confirms some of it.
@@ -33,9 +33,9 @@ const AHEAD_BYTES: usize = 8 << 20;
 /// When a stream needs room, one in this many retired streams is forgotten.
 const FORGET_ONE_IN: usize = 64;
 
-/// All streams. With fixed neighbours, what is known of a stream is never forgotten: otherwise a late
-/// copy of a rumor would be delivered again. In a joined network, where instances come and go forever,
-/// streams that ended long ago make room.
+/// All streams. With fixed neighbours, what is known of a stream is never forgotten: otherwise a
+/// late copy of a rumor would be delivered again. In a joined network, where instances come and go
+/// forever, streams that ended long ago make room.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Store {
     own: Origin,
@@ -160,8 +160,8 @@ impl Store {
         self.streams.get(&origin).is_some_and(|stream| stream.known.contains(sequence))
     }
 
-    /// Whether the application has received this rumor. The answer can be a wrong no for rumors that
-    /// were dropped long ago.
+    /// Whether the application has received this rumor. The answer can be a wrong no for rumors
+    /// that were dropped long ago.
     pub(super) fn was_delivered(&self, origin: Origin, sequence: u64) -> bool {
         let Some(stream) = self.streams.get(&origin) else { return false };
         let retained = stream.retained.get(&sequence).map(|retained| &retained.rumor.content);
@@ -238,7 +238,7 @@ impl Store {
 
     // ---- Rumors ----
 
-    /// Whether there is room for this unknown rumor. If not, it stays unknown and is repaired later.
+    /// Whether there is room for this unknown rumor. If not, it is repaired later.
     pub(super) fn admits(&self, rumor: &Rumor) -> bool {
         let stream = self.streams.get(&rumor.origin);
         let has_room = |stream: &Stream| stream.known.has_room_for(rumor.sequence);
@@ -351,7 +351,7 @@ impl Store {
         if is_counted { bytes + (rumors - INDEXED_FREE) * INDEX_BYTES } else { bytes }
     }
 
-    /// Counts rumors as known that nobody retains, if there is room.
+    /// Marks rumors that no neighbour retains as known, if there is room.
     pub(super) fn give_up(&mut self, Range { origin, first, last }: Range) {
         if !self.has_room_for(origin) {
             return;
@@ -363,7 +363,7 @@ impl Store {
         stream.give_up(first, last);
     }
 
-    /// The complete rumor to which this chunk belongs, once all chunks are here. Returned once.
+    /// Reassembles the rumor of this chunk if all its chunks are here. Returns each rumor once.
     pub(super) fn assemble(&mut self, chunk: &Rumor) -> Option<Rumor> {
         let (origin, (first, last)) = (chunk.origin, span(chunk)?);
         let stream = self.streams.get_mut(&origin)?;
@@ -390,7 +390,7 @@ impl Store {
         Some(Rumor { sequence: last, content: Content::User { topic, payload }, ..*chunk })
     }
 
-    /// Stops holding the chunks of rumors for which no chunk has arrived for this long.
+    /// Makes the chunks of stalled rumors droppable.
     pub(super) fn give_up_chunks(&mut self, timeout: Duration, now: Time) {
         self.incomplete.release_stalled(timeout, self.age_max, now, |origin, held, lost| {
             self.droppable.extend(held.into_iter().map(|sequence| (origin, sequence)));
@@ -444,8 +444,8 @@ impl Store {
         self.unconfirmed.is_empty() || self.unconfirmed_bytes < self.bytes_max / 2
     }
 
-    /// Whether the next chunk of an own rumor can be sent. More unconfirmed chunks would only queue up on
-    /// the links. A node without neighbours completes the rumor: no confirmation can come.
+    /// Whether the next chunk of an own rumor can be sent. More unconfirmed chunks would only queue
+    /// up on the links. A node without neighbours completes the rumor: no confirmation can come.
     pub(super) fn accepts_chunk(&self, is_alone: bool) -> bool {
         is_alone || self.accepts_own() && self.unconfirmed_bytes < AHEAD_BYTES
     }
@@ -558,11 +558,6 @@ impl Store {
         let streams = self.streams.range(first..=last);
         let listed = streams.filter(|(_, stream)| stream.is_listed(self.lists_records));
         listed.map(|(origin, stream)| (*origin, &stream.known))
-    }
-
-    /// The digest entry of a stream.
-    pub(super) fn have(&self, origin: Origin) -> Option<Have> {
-        self.known(origin).map(|known| known.to_have(origin))
     }
 
     /// The ranges of `sequences` that are missing here.

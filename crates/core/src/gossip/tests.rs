@@ -37,18 +37,22 @@ type Effects = Vec<EffectOf<Gossip>>;
 
 const HELLO: Bytes = Bytes::from_static(b"hello");
 
-/// A started node whose inputs, including timers, come from the test.
+/// A started node whose inputs come from the test. Its timers fire only when the test says so.
 struct TestNode {
     gossip: Gossip,
     rng: Rng,
     now: Time,
+    timers: BTreeMap<Timer, Time>,
+    /// The links that the node has asked its driver for.
+    wanted: BTreeSet<NodeId>,
 }
 
 impl TestNode {
     /// A node with links to these neighbours, which have only its record.
     fn new(config: Config, neighbors: &[usize]) -> Self {
         let (gossip, rng) = (Gossip::new(config), Rng::seed_from_u64(1));
-        let mut node = Self { gossip, rng, now: Time::ZERO };
+        let (timers, wanted) = Default::default();
+        let mut node = Self { gossip, rng, now: Time::ZERO, timers, wanted };
         let effects = node.input(Input::Start(None));
         assert!(matches!(effects[0], Effect::SetTimer { timer: Timer::AntiEntropy, .. }));
         for &n in neighbors {
@@ -69,6 +73,16 @@ impl TestNode {
     fn input(&mut self, input: InputOf<Gossip>) -> Effects {
         let mut effects = Vec::new();
         self.gossip.handle(input, &mut Context::new(self.now, &mut self.rng, &mut effects));
+        for effect in &effects {
+            match effect {
+                Effect::SetTimer { timer, after } => {
+                    _ = self.timers.insert(*timer, self.now + *after)
+                }
+                Effect::Emit(Event::LinkWanted { name, .. }) => _ = self.wanted.insert(name.id()),
+                Effect::Emit(Event::LinkUnwanted(peer)) => _ = self.wanted.remove(peer),
+                _ => {}
+            }
+        }
         effects
     }
 
@@ -105,6 +119,18 @@ impl TestNode {
     fn timer(&mut self, timer: Timer, after_millis: u64) -> Effects {
         self.wait(after_millis);
         self.input(Input::Timer(timer))
+    }
+
+    /// Lets time pass, and fires this timer whenever it is due. Returns the effects of each firing.
+    fn run(&mut self, timer: Timer, span: Duration) -> Vec<Effects> {
+        let (end, mut steps) = (self.now + span, Vec::new());
+        while let Some(&due) = self.timers.get(&timer).filter(|due| **due <= end) {
+            self.timers.remove(&timer);
+            self.now = self.now.max(due);
+            steps.push(self.input(Input::Timer(timer)));
+        }
+        self.now = end;
+        steps
     }
 
     fn status(&self) -> Status {

@@ -9,8 +9,8 @@ pub const TOPIC_BYTES_MAX: usize = 255;
 /// The topic of rumors without one.
 const DEFAULT_TOPIC: &str = "default";
 
-/// The topic of a rumor: 1 to [`TOPIC_BYTES_MAX`] bytes without control characters. It travels with the rumor. All
-/// nodes forward all topics and keep no list of them, so there can be any number.
+/// The topic of a rumor: 1 to [`TOPIC_BYTES_MAX`] bytes without control characters. It travels with
+/// the rumor. All nodes forward all topics and keep no list of them, so there can be any number.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(try_from = "String", into = "String"))]

@@ -61,14 +61,14 @@ pub enum Neighbors {
     Listed(BTreeSet<NodeId>),
     /// Every peer with a link.
     AllLinks,
-    /// Members of a network that this node joins with [`Command::Join`]. The node chooses its links itself. Without
-    /// the command, it is the first member.
+    /// Members of a network that this node joins with [`Command::Join`]. The node chooses its links
+    /// itself. Without the command, it is the first member.
     Joined {
         /// The address of this node for others, as `host:port`.
         address: String,
         /// See [`Member::in_group`].
         in_group: bool,
-        /// Names and addresses of earlier members. They count as members until the opposite is known.
+        /// Names and addresses of earlier members. They count as alive until proven otherwise.
         known: Vec<(Name, String)>,
     },
 }
@@ -77,18 +77,18 @@ pub enum Neighbors {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Strategy {
-    /// Broadcast along a spanning tree. Duplicates remove links from it (Plumtree; Leitão, Pereira, Rodrigues 2007).
-    /// In a joined network, each origin has its own tree, which follows from the ids of the members (prefix
-    /// delegation).
+    /// Broadcast along a spanning tree. Duplicates remove links from it (Plumtree; Leitão, Pereira,
+    /// Rodrigues 2007). In a joined network, each origin has its own tree, which follows from the
+    /// ids of the members (prefix delegation).
     Tree,
-    /// Rumor mongering (Demers et al. 1987, section 1.4): each round, a node pushes its hot rumors to a random
-    /// neighbour. If the neighbour knew a rumor, the node drops it with probability 1/k.
+    /// Rumor mongering (Demers et al. 1987, section 1.4): each round, a node pushes its hot rumors
+    /// to a random neighbour, and drops each one that was known there with probability 1/k.
     Rumor {
         /// The k of the rule; at least 1. [`Strategy::rumor`] also takes fractions.
         k: u32,
     },
-    /// The origin sends each rumor to all of its neighbours, and nobody forwards it. For a few distant nodes that all
-    /// have links to each other.
+    /// The origin sends each rumor to all of its neighbours, and nobody forwards it. For a few
+    /// distant nodes that all have links to each other.
     Direct,
 }
 
@@ -175,8 +175,8 @@ pub enum Content {
         /// Its payload.
         payload: Bytes,
     },
-    /// A chunk of an application message that is too large for one rumor. Each chunk has its own sequence number. The
-    /// last one has the number of the whole message.
+    /// A chunk of an application message that is too large for one rumor. Each chunk has its own
+    /// sequence number. The last one has the number of the whole message.
     Piece {
         /// The position of the chunk, from 0.
         index: u32,
@@ -197,7 +197,7 @@ pub struct Have {
     pub origin: Origin,
     /// The node has all sequence numbers below this one.
     pub up_to: u64,
-    /// The ranges that it has beyond, first and last number included. They are sorted, with gaps between them.
+    /// The further ranges that it has, as first and last number. They are sorted and do not touch.
     pub beyond: Vec<(u64, u64)>,
 }
 
@@ -227,12 +227,12 @@ pub struct Member {
     pub incarnation: u64,
     /// Its state.
     pub state: MemberState,
-    /// Whether it is, or wants to be, in the group for lock and total order. All members of the group have links to
-    /// each other.
+    /// Whether it is, or wants to be, in the group for lock and total order. All members of the
+    /// group have links to each other.
     pub in_group: bool,
 }
 
-/// The state of a member. Of two records with the same incarnation, the one with the later state here wins.
+/// The state of a member. Between records of the same incarnation, the later variant wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum MemberState {
@@ -251,8 +251,8 @@ impl Member {
         Self { name, life, address, incarnation: 0, state, in_group: false }
     }
 
-    /// Of two records of a member, the one with the higher rank wins. The order is total, so all nodes end with the
-    /// same record, whichever arrives first.
+    /// Of two records of a member, the one with the higher rank wins. The order is total, so all
+    /// nodes end with the same record, whichever arrives first.
     pub(super) fn rank(&self) -> (u64, MemberState, InstanceId) {
         (self.incarnation, self.state, self.life)
     }
@@ -276,8 +276,8 @@ pub struct Inquiry {
     pub sequence: u64,
     /// How often the origin has asked.
     pub round: u32,
-    /// The number of links that the question has crossed on arrival. The answer repeats it, and only a node one link
-    /// closer to the origin accepts the answer, so answers cannot circulate.
+    /// The number of links that the question has crossed on arrival. The answer repeats it, and
+    /// only a node one link closer to the origin accepts the answer, so answers cannot circulate.
     pub hops: u32,
 }
 
@@ -313,8 +313,8 @@ pub enum Message {
     Digest {
         /// One entry per stream.
         have: Vec<Have>,
-        /// Whether the sender has listed everything, and the receiver should list what it has beyond that. Set in the
-        /// last message if there are several.
+        /// Whether the sender has listed everything, and the receiver should list what it has
+        /// beyond that. Set in the last message if there are several.
         answer: bool,
     },
     /// Requests rumors.
@@ -326,8 +326,8 @@ pub enum Message {
     },
     /// The sender no longer retains these rumors.
     Forgotten(Vec<Range>),
-    /// Prefix delegation: a rumor that the receiver forwards to all members whose ids share this many digits with its
-    /// own.
+    /// Prefix delegation: a rumor that the receiver forwards to all members whose ids share this
+    /// many digits with its own.
     Delegated {
         /// The number of digits.
         level: u8,
@@ -341,7 +341,7 @@ pub enum Message {
         /// The records.
         members: Vec<Member>,
     },
-    /// The hash of the sender's member table. If the receiver's differs, it sends [`Message::Parts`].
+    /// The hash of the sender's member table. A difference is answered with [`Message::Parts`].
     Table {
         /// The hash of the table.
         hash: u64,
@@ -353,7 +353,7 @@ pub enum Message {
         /// second. Always set; None counts as false.
         watch_me: Option<bool>,
     },
-    /// Asks whether a member is alive. Each receiver answers, and asks the member if that is another node.
+    /// Asks whether a member is alive. A receiver answers for itself, and asks the member.
     Ping {
         /// The member in question.
         member: NodeId,
@@ -367,17 +367,17 @@ pub enum Message {
         /// The node that wants to know.
         asker: NodeId,
     },
-    /// Hashes of parts of what the sender knows. The receiver sends the content of those that differ.
+    /// Hashes of parts of the sender's data. The receiver sends the content of those that differ.
     Parts {
         /// What is compared.
         what: Compared,
-        /// The numbers of the parts, and their hashes. With `answer`, the sender has listed all parts of a larger one
-        /// that are not empty.
+        /// The numbers of the parts, and their hashes. With `answer`, the sender has listed all
+        /// parts of a larger one that are not empty.
         parts: Vec<(u32, u64)>,
         /// Whether the receiver should answer with its own hashes of these parts.
         answer: bool,
     },
-    /// Asks which nodes have received a rumor. The receiver passes the question on in the same way as the rumor.
+    /// Asks which nodes have received a rumor. The receiver forwards the question like the rumor.
     WhoHeard {
         /// The rumor in question.
         inquiry: Inquiry,
@@ -391,8 +391,8 @@ pub enum Message {
         /// The nodes.
         nodes: Vec<NodeId>,
     },
-    /// Requested rumors of the application with consecutive numbers. For small rumors, this saves most of the
-    /// overhead.
+    /// Requested rumors of the application with consecutive numbers. For small rumors, this saves
+    /// most of the overhead.
     Rumors {
         /// Their origin.
         origin: Origin,
@@ -456,8 +456,8 @@ pub enum Command {
         /// The payload.
         payload: Bytes,
     },
-    /// Report how many nodes have received an own rumor ([`Event::HeardBy`]), now and after each change, until
-    /// [`Command::Unfollow`]. For at most [`FOLLOWED_MAX`] rumors at a time.
+    /// Report how many nodes have received an own rumor ([`Event::HeardBy`]), now and after each
+    /// change, until [`Command::Unfollow`]. For at most [`FOLLOWED_MAX`] rumors at a time.
     Follow {
         /// The sequence number of the rumor.
         sequence: u64,
@@ -486,7 +486,7 @@ pub enum Command {
     Leave,
     /// Tell the network that this dead member does not return.
     Forget(NodeId),
-    /// Exchange rumors with this peer, too, as if it had been in [`Neighbors::Listed`] from the start.
+    /// Exchange rumors with this peer too, as if it were in [`Neighbors::Listed`].
     AddNeighbor(NodeId),
 }
 
@@ -496,10 +496,10 @@ pub enum Command {
 pub struct Heard {
     /// The instance that published it.
     pub origin: Origin,
-    /// The name of its node. If the record with the name is lost, this is `#` and the id of the node in 16 hex
-    /// digits.
+    /// The name of its node. If the record with the name is lost, this is `#` and the id of the
+    /// node in 16 hex digits.
     pub name: Name,
-    /// The number of the rumor in the stream of its origin, from 1. A large rumor takes one number per chunk.
+    /// The number of the rumor in its origin's stream, from 1. A large rumor takes one per chunk.
     pub sequence: u64,
     /// The number of links that it has crossed; 0 at the origin.
     pub hops: u32,
@@ -517,7 +517,7 @@ pub enum Event {
     Heard(Heard),
     /// The same rumor again, after all earlier ones of its origin. See [`Command::InOrder`].
     InOrder {
-        /// How many sequence numbers before this one were skipped because they did not arrive in time.
+        /// How many earlier sequence numbers were skipped because they did not arrive in time.
         missed: u64,
         /// The rumor.
         heard: Heard,
@@ -542,8 +542,8 @@ pub enum Event {
         sequence: u64,
         /// How many nodes are known to have received it, this one included.
         heard: usize,
-        /// How many living nodes are not known to have received it. In a joined network this covers all members,
-        /// otherwise the neighbours.
+        /// How many live nodes are not known to have received it. In a joined network this covers
+        /// all members, otherwise the neighbours.
         lacking: usize,
         /// Up to 32 of these nodes.
         missing: Vec<NodeId>,
@@ -552,16 +552,16 @@ pub enum Event {
     NeighborUp(NodeId),
     /// A member has joined the network, left it or died.
     Member(Member),
-    /// An older process uses the name of this node. This node is no member any more: it should stop, and needs a name
-    /// of its own.
+    /// An older process uses the name of this node. This node is no member any more: it should
+    /// stop, and needs a name of its own.
     NameTaken {
         /// The address of the other process.
         address: String,
     },
-    /// The joined network has [`MEMBERS_MAX`] members already. This node is not one of them and should stop.
+    /// The network has [`MEMBERS_MAX`] members without this node, which should stop.
     NetworkFull,
-    /// For the driver: ask again which nodes are at the addresses for joining. The contact, or every known member, is
-    /// gone or unreachable.
+    /// For the driver: ask again which nodes are at the addresses for joining. The contact, or
+    /// every known member, is gone or unreachable.
     ContactWanted,
     /// For the driver: keep a link to this peer from now on.
     LinkWanted {
@@ -580,14 +580,14 @@ pub enum Event {
 pub enum Refusal {
     /// It is larger than [`Config::rumor_bytes_max`].
     TooLarge,
-    /// Too many own rumors are unconfirmed. See [`Gossip::accepts_rumors`](super::Gossip::accepts_rumors).
+    /// Too many own rumors are unconfirmed. See [`super::Gossip::accepts_rumors`].
     Full,
 }
 
 /// The state of the gossip protocol, for status output and metrics.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Status {
-    /// The neighbours with a link, and whether rumors are pushed to them. The others get announcements.
+    /// The linked neighbours, and whether each gets rumors (true) or only announcements.
     pub neighbors: Vec<(NodeId, bool)>,
     /// The number of rumors that are retained for repair.
     pub retained: usize,
@@ -597,14 +597,14 @@ pub struct Status {
     pub origins: usize,
     /// The number of members that are alive, this node included; 0 with fixed neighbours.
     pub members: usize,
-    /// The living members of the group.
+    /// The live members of the group.
     pub group: Vec<Member>,
     /// The last members of the group that died or left, latest first.
     pub gone: Vec<Member>,
     /// The number of rumors that a neighbour has and this node has not received yet.
     pub missing: u64,
-    /// The number of different rumors received. Here and below, each chunk of a large rumor and each record of an
-    /// origin counts as a rumor.
+    /// The number of different rumors received. Here and below, each chunk of a large rumor and
+    /// each record of an origin counts as a rumor.
     pub received: u64,
     /// The number of received rumors that were known already.
     pub duplicates: u64,

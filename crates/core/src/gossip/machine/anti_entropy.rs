@@ -1,8 +1,8 @@
-//! Anti-entropy: neighbours compare what they know, and exchange the differences (Demers et al. 1987, sections 1.3
-//! and 1.5).
+//! Anti-entropy: neighbours compare what they know, and exchange the differences (Demers et al.
+//! 1987, sections 1.3 and 1.5).
 //!
-//! They first compare one hash. If it differs, they exchange all that they have, or, if that is much, first the hashes
-//! of parts. The messages then grow with the difference, and not with the network.
+//! They first compare one hash. If it differs, they exchange digests, or in a large network the
+//! hashes of parts. The messages then grow with the difference, and not with the network.
 
 use super::{Cx, Gossip, send};
 use crate::{
@@ -29,8 +29,8 @@ const DIGEST_ENTRIES: usize = 1024;
 /// Maximum number of member records in a message.
 pub(super) const RECORDS_MAX: usize = 512;
 
-/// After a large answer, a neighbour is not compared for this long per entry. A few bytes are enough to request
-/// everything, and the answer may still be on its way.
+/// After a large answer, a neighbour is not compared for this long per entry. A few bytes are
+/// enough to request everything, and the answer may still be on its way.
 const PAUSE: Duration = Duration::from_micros(50);
 /// The pause in a full network. If two networks with too many members in total have met, their
 /// tables never become equal.
@@ -69,9 +69,9 @@ impl Gossip {
             heard.retain(|peer| members.watch.watcher != Some(*peer)); // It compares every second.
         }
         if !postpones || is_alert {
-            // The neighbours take turns, so that each is compared in bounded time (as the probes of SWIM, Das, Gupta
-            // and Motivala 2002, section 4.3). A random choice could leave out the only link between two parts of
-            // the network for long.
+            // The neighbours take turns, so that each is compared in bounded time (as the probes of
+            // SWIM, Das, Gupta and Motivala 2002, section 4.3). A random choice could leave out the
+            // only link between two parts of the network for long.
             let next = heard.iter().find(|peer| Some(**peer) > self.compared);
             self.compared = next.or(heard.first()).copied();
             self.compare(postpones, needs_confirmation, cx);
@@ -99,7 +99,7 @@ impl Gossip {
         let rumors = self.store.hash();
         let message = match &self.members {
             Some(members) => {
-                // A report to the watcher is not answered if the hashes are equal, so it confirms nothing.
+                // The watcher does not answer an equal report, so a report confirms nothing.
                 let is_report = members.watch.watcher == Some(peer) && !needs_confirmation;
                 members.report((!without_rumors).then_some(rumors), is_report)
             }
@@ -277,8 +277,8 @@ impl Gossip {
         }
     }
 
-    /// A neighbour has sent the hashes of parts. It gets the content of those that differ, or the hashes of smaller
-    /// parts if the content is large.
+    /// A neighbour has sent the hashes of parts. It gets the content of those that differ, or the
+    /// hashes of smaller parts if the content is large.
     pub(super) fn on_parts(
         &mut self,
         from: NodeId,
@@ -305,7 +305,7 @@ impl Gossip {
             self.send_content(from, what, &differing, cx);
         }
         if answer {
-            // After the content, so that the neighbour's answer contains only what is new to this node.
+            // Sent after the content, so that the neighbour does not send that content back.
             cx.send(from, Message::Parts { what, parts, answer: false });
         } else if what == Compared::Members {
             self.on_table_complete(from, cx);
@@ -318,7 +318,12 @@ impl Gossip {
             (Compared::Members, Some(members)) => {
                 // This includes former members, which the neighbour may list as alive.
                 let records = parts.iter().flat_map(|part| members.table.records.range(ids(*part)));
-                send_records(to, records.map(|(_, member)| member.clone()), cx)
+                let records: Vec<&Member> = records.map(|(_, member)| member).collect();
+                for part in records.chunks(RECORDS_MAX) {
+                    let members = part.iter().copied().cloned().collect();
+                    cx.send(to, Message::Members { level: LEVELS, members });
+                }
+                records.len()
             }
             (Compared::Members, None) => 0,
             (Compared::Rumors, _) => {
@@ -351,17 +356,4 @@ impl Gossip {
 
 fn to_have((origin, sequences): (Origin, &SequenceSet)) -> Have {
     sequences.to_have(origin)
-}
-
-/// Sends records to complete a member table. Returns their number.
-fn send_records(to: NodeId, mut records: impl Iterator<Item = Member>, cx: &mut Cx<'_>) -> usize {
-    let mut sent = 0;
-    loop {
-        let members: Vec<Member> = records.by_ref().take(RECORDS_MAX).collect();
-        if members.is_empty() {
-            return sent;
-        }
-        sent += members.len();
-        cx.send(to, Message::Members { level: LEVELS, members });
-    }
 }

@@ -2,7 +2,7 @@
 
 use super::{Cx, Gossip};
 use crate::{
-    gossip::{Event, Member, MemberState, Message, Timer, members::Next},
+    gossip::{Event, Member, MemberState, Message, Timer},
     id::NodeId,
 };
 use alloc::vec::Vec;
@@ -15,8 +15,8 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 const ALERT_INTERVAL: Duration = Duration::from_millis(200);
 
 impl Gossip {
-    /// Whether gossip detects a failure of this peer, so that the two need no heartbeats. That holds
-    /// in a joined network, unless one of the two is in the group, which has its own detector.
+    /// Whether gossip detects a failure of this peer, so that the two need no heartbeats. That
+    /// holds in a joined network, unless one of them is in the group.
     pub fn hears_of_silence(&self, peer: NodeId) -> bool {
         let Some(members) = &self.members else { return false };
         let in_group = |id| members.get(id).is_none_or(|member| member.in_group);
@@ -42,7 +42,7 @@ impl Gossip {
     pub(super) fn start_reporting(&mut self, cx: &mut Cx<'_>) {
         let interval = self.report_interval();
         if let Some(members) = self.members.as_mut().filter(|members| !members.is_fixed) {
-            // The phase follows from the id, so that nodes that start together report at different times.
+            // The phase depends on the id, so that nodes do not all report at the same time.
             let phase = self.own.node.raw() % (interval.as_nanos() as u64).max(1);
             members.watch.report_at = cx.now() + Duration::from_nanos(phase);
             self.arm_watch(cx);
@@ -66,8 +66,8 @@ impl Gossip {
         self.arm_watch(cx);
     }
 
-    /// Reports to the watcher, with the hashes of what this node knows. Neighbours on the ring thus compare every second,
-    /// and any difference in the network is a difference between two of them.
+    /// Reports to the watcher, with the hashes of what this node knows. Neighbours on the ring thus
+    /// compare every second, and any difference in the network is a difference between two of them.
     fn report(&mut self, cx: &mut Cx<'_>) {
         self.choose_watcher(cx);
         let (now, interval, rumors) = (cx.now(), self.report_interval(), self.store.hash());
@@ -79,7 +79,7 @@ impl Gossip {
         }
     }
 
-    /// The watcher is the previous member on the ring that has a link. If it changes, both are told.
+    /// Makes the previous linked member on the ring the watcher. Informs the old and the new one.
     pub(super) fn choose_watcher(&mut self, cx: &mut Cx<'_>) {
         let Some(members) = self.members.as_mut().filter(|it| !it.is_fixed) else { return };
         let linked = members.linked(&self.neighbors);
@@ -95,7 +95,7 @@ impl Gossip {
 
     // ---- Pings ----
 
-    /// Begins another round for the suspects that have not answered, and reports those that are dead.
+    /// Pings the suspects that have not answered again, and reports those that are dead.
     fn ping_suspects(&mut self, cx: &mut Cx<'_>) {
         let (now, interval) = (cx.now(), self.report_interval());
         let Some(members) = &self.members else { return };
@@ -108,19 +108,17 @@ impl Gossip {
             let is_live = members.live().contains(id);
             let has_returned = members.get(*id).is_some_and(|member| member.incarnation > 0);
             match members.watch.next_round(*id, due.len(), has_returned, interval, now) {
-                Some(Next::Ping { helpers, is_repeated }) if can_answer && is_live => {
-                    self.ping(*id, helpers, cx);
-                    if is_repeated {
+                Some(round) if can_answer && is_live => {
+                    self.ping(*id, round.helpers, cx);
+                    if round.is_repeated {
                         self.suspect_next(*id, cx);
                     }
                 }
-                Some(next) => {
+                None if is_live => {
                     members.watch.forget(*id);
-                    if matches!(next, Next::Dead) && is_live {
-                        dead.push(*id);
-                    }
+                    dead.push(*id);
                 }
-                None => {}
+                _ => members.watch.forget(*id),
             }
         }
         if !dead.is_empty() {
@@ -219,7 +217,7 @@ impl Gossip {
             None => {}
         }
         members.links.expire(late, now);
-        // A node that reaches nobody is cut off itself, and reports nobody.
+        // A node without neighbours is probably cut off itself, so it reports no deaths.
         let is_alone = self.neighbors.is_alone();
         if !is_alone && !members.is_fixed {
             let (dead, unreachable) = members.links.overdue(&members.table.live, now);
@@ -239,7 +237,7 @@ impl Gossip {
         alert.into_iter().chain(members.links.next_answer(now)).min()
     }
 
-    /// Asks all neighbours whether they can reach these members. This is rare, and few of them may have a link.
+    /// Asks all neighbours to ping these members: this is rare, and few may have a link to them.
     fn ask_about(&mut self, unreachable: &[NodeId], cx: &mut Cx<'_>) {
         let Some(members) = &mut self.members else { return };
         let until = cx.now() + members.watch.ping_timeout();
@@ -260,8 +258,8 @@ impl Gossip {
         dead
     }
 
-    /// Asks for another contact if this node reaches nobody: all others may have left, and nobody else may know of this
-    /// node. Also dials former members.
+    /// Dials former members. Asks for another contact if no member can be reached: all may have
+    /// left, and new members do not know this node.
     fn look_for_members(&mut self, is_alone: bool, cx: &mut Cx<'_>) {
         let Some(members) = &mut self.members else { return };
         if is_alone && members.is_cut_off(cx.now()) && members.contact.search() {

@@ -15,8 +15,8 @@ use crate::{
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;
 
-/// How long new rumors are collected before they are announced on lazy links. This delays only repairs. By then, most
-/// rumors have arrived from both ends of a link and need no announcement.
+/// How long new rumors are collected before they are announced on lazy links. This delays only
+/// repairs. By then, most rumors have arrived from both ends of a link and need no announcement.
 const ANNOUNCE_AFTER: Duration = Duration::from_millis(20);
 
 impl Gossip {
@@ -48,7 +48,7 @@ impl Gossip {
         let (origin, sequence) = (rumor.origin, rumor.sequence);
         let retained = self.store.get_mut(origin, sequence);
         if let Some(retained) = retained.filter(|retained| level < retained.level) {
-            // The first copy came from a repair or a wrong table. Now more members depend on this node.
+            // The first copy came by repair or a wrong table, and covered fewer members.
             retained.level = level;
             return self.forward(rumor, level, cx);
         }
@@ -81,8 +81,8 @@ impl Gossip {
         }
     }
 
-    /// A second copy means that the tree has a cycle, and the link that it came by leaves the tree (Plumtree,
-    /// algorithm 1). With several senders, nodes could cut a cycle in more than one place, hence the conditions.
+    /// A second copy shows a cycle, so its link leaves the tree (Plumtree, algorithm 1). The
+    /// conditions keep nodes from cutting one cycle in several places when there are many senders.
     fn on_second_push(&mut self, from: NodeId, origin: Origin, sequence: u64, cx: &mut Cx<'_>) {
         let Some(retained) = self.store.get_mut(origin, sequence) else { return };
         if let Some(overdue) = retained.overdue.take() {
@@ -118,7 +118,7 @@ impl Gossip {
         }
     }
 
-    /// Sends a rumor to all eager neighbours that may lack it.
+    /// Sends a rumor to all eager neighbours that may not have it.
     fn push(&mut self, rumor: &Rumor, cx: &mut Cx<'_>) {
         let needs_it = |neighbor: &Neighbor| {
             neighbor.is_eager && !neighbor.has_rumor(rumor.origin, rumor.sequence)
@@ -174,15 +174,15 @@ impl Gossip {
         }
     }
 
-    /// Announces new rumors of a stream after a moment. Repaired rumors are announced to all neighbours: many of them
-    /// lack the rumor as well, and most are requesting it elsewhere, so a push would create duplicates.
+    /// Schedules an announcement. Repaired rumors are announced to all neighbours, not pushed: most
+    /// that miss them are requesting them elsewhere, so a push would create duplicates.
     pub(super) fn announce(&mut self, origin: Origin, is_repaired: bool, cx: &mut Cx<'_>) {
         *self.news.entry(origin).or_default() |= is_repaired;
         let after = if is_repaired { Duration::ZERO } else { ANNOUNCE_AFTER };
         arm(Timer::Flush, &mut self.flush_at, cx.now() + after, cx);
     }
 
-    /// Sends the announcements to the neighbours that may lack the rumors.
+    /// Sends the announcements to the neighbours that may not have the rumors.
     pub(super) fn on_flush(&mut self, cx: &mut Cx<'_>) {
         self.flush_at = None;
         let news = core::mem::take(&mut self.news);
@@ -198,14 +198,16 @@ impl Gossip {
             digests.entry(needed.map(|(origin, _)| *origin).collect()).or_default().push(peer);
         }
         for (origins, peers) in digests {
-            let haves = origins.into_iter().filter_map(|origin| self.store.have(origin));
+            let haves = origins
+                .into_iter()
+                .filter_map(|origin| Some(self.store.known(origin)?.to_have(origin)));
             Self::send_digest(&peers, haves, false, cx);
         }
     }
 }
 
-/// Sends the record of a stream to the peers that may lack it, ahead of a rumor. They cannot deliver the rumor
-/// without the record, and the origin may be gone when they ask for it.
+/// Sends the record of a stream to the peers that may not have it, ahead of a rumor. They cannot
+/// deliver the rumor without the record, and the origin may be gone when they ask for it.
 fn send_record(
     to: &[NodeId],
     origin: Origin,

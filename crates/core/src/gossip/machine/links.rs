@@ -99,7 +99,7 @@ impl Gossip {
         self.note_heard(from, cx.now())
     }
 
-    /// Adds a neighbor to the listed ones. Without a link, the exchange begins when the link comes up.
+    /// Adds a listed neighbour. Without a link, the exchange begins when the link comes up.
     pub(super) fn on_add_neighbor(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
         let Neighbors::Listed(listed) = &mut self.config.neighbors else { return };
         if listed.insert(peer)

@@ -32,7 +32,7 @@ impl Gossip {
         self.on_relink(cx); // The link over which the driver asked for the name may still be up.
     }
 
-    /// A neighbour has sent its member table, or has the same one. If it is the contact, this node has joined.
+    /// A neighbour has sent its member table, or has the same one. This may complete joining.
     pub(super) fn on_table_complete(&mut self, from: NodeId, cx: &mut Cx<'_>) {
         let Some(members) = &mut self.members else { return };
         if members.complete_join(from, cx.now()) {
@@ -47,8 +47,8 @@ impl Gossip {
         self.spread_records(0, &[own], cx);
     }
 
-    /// An operator knows that this former member does not return. It counts as departed everywhere, until it
-    /// announces itself again.
+    /// An operator knows that this former member does not return. It counts as departed everywhere,
+    /// until it announces itself again.
     pub(super) fn on_forget(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
         let Some(gone) = self.member(peer).filter(|_| self.is_gone(peer)).cloned() else { return };
         let left = Member { state: MemberState::Left, ..gone };
@@ -59,7 +59,7 @@ impl Gossip {
 
     // ---- Records ----
 
-    /// Records have arrived: news to forward, or with level [`LEVELS`] a part of the neighbour's member table.
+    /// Merges records and forwards the new ones. Level [`LEVELS`] marks a part of a member table.
     pub(super) fn on_members(
         &mut self,
         from: NodeId,
@@ -106,12 +106,12 @@ impl Gossip {
             return false;
         }
         let Some(former) = members.merge(member) else { return false };
-        self.on_news(member, former, cx);
+        self.on_member_changed(member, former, cx);
         true
     }
 
     /// Reacts to a record that has changed the member table.
-    fn on_news(&mut self, member: &Member, former: Former, cx: &mut Cx<'_>) {
+    fn on_member_changed(&mut self, member: &Member, former: Former, cx: &mut Cx<'_>) {
         let (id, now) = (member.id(), cx.now());
         let Some(members) = &mut self.members else { return };
         let Former { record: before, was_alive } = former;
@@ -168,8 +168,8 @@ impl Gossip {
         }
     }
 
-    /// Adds the record to a member's stream from the member table. This happens when the stream has rumors, since
-    /// most members publish none.
+    /// Adds the record to a member's stream from the member table. This happens when the stream has
+    /// rumors, since most members publish none.
     pub(super) fn learn_record(&mut self, origin: Origin, cx: &mut Cx<'_>) {
         if self.members.is_none() || self.store.knows(origin, 0) {
             return;
@@ -246,7 +246,7 @@ impl Gossip {
 
     // ---- Prefix delegation ----
 
-    /// The members to which a message of this level is forwarded. Empty with fixed neighbours.
+    /// The members that get a message of this level from this node. Empty with fixed neighbours.
     pub(super) fn delegates(&mut self, level: u8) -> Arc<[Delegates]> {
         let members = self.members.as_mut();
         members.map_or_else(Arc::default, |members| members.delegates(level, &self.neighbors))
@@ -266,7 +266,7 @@ impl Gossip {
         }
     }
 
-    /// Sends the latest rumors that were delegated to `lost` to other members. It may not have forwarded them.
+    /// Sends recent rumors that `lost` may not have forwarded to other members of its block.
     fn redirect(&mut self, lost: NodeId, cx: &mut Cx<'_>) {
         let Some(members) = &mut self.members else { return };
         let linked = members.linked(&self.neighbors);

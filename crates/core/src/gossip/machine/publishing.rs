@@ -81,8 +81,8 @@ impl Gossip {
         self.store.needs_confirmation(self.chunked.is_some())
     }
 
-    /// Adds the record of this node to its own stream. In a joined network, this happens with the first rumor,
-    /// because the member table has the name.
+    /// Adds the record of this node to its own stream. In a joined network, this happens with the
+    /// first rumor, because the member table has the name.
     pub(super) fn begin_stream(&mut self, now: Time) {
         if !self.store.knows(self.own, 0) {
             let content = Content::Record { name: self.config.name.clone() };

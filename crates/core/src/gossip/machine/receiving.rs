@@ -11,12 +11,11 @@ use crate::{
 };
 
 impl Gossip {
-    /// A rumor has arrived, pushed or requested. With a level below [`LEVELS`], this node has to forward it.
+    /// Handles a pushed or requested rumor. A level below [`LEVELS`] delegates it to this node.
     pub(super) fn on_rumor(&mut self, from: NodeId, rumor: Rumor, level: u8, cx: &mut Cx<'_>) {
         let Rumor { origin, sequence, .. } = rumor;
         if !self.is_valid(&rumor) || !self.store.has_room_for(origin) {
-            self.ignored.add();
-            return;
+            return self.ignored.add();
         }
         self.learn_record(origin, cx);
         self.note_has(from, origin, sequence);
@@ -80,7 +79,7 @@ impl Gossip {
         sequence < u64::MAX && (origin != self.own || sequence < self.store.own_end())
     }
 
-    /// Delivers a rumor whose stream has a name. A record delivers all rumors that were held back for it.
+    /// Delivers a rumor whose stream has a name. A record releases the rumors that wait for it.
     pub(super) fn deliver_if_named(&mut self, rumor: &Rumor, cx: &mut Cx<'_>) {
         match rumor.content {
             Content::Record { .. } => self.deliver_held(rumor.origin, cx),

@@ -13,14 +13,14 @@ use crate::{
 use alloc::{string::ToString, vec::Vec};
 use bytes::Bytes;
 
-/// For how many comparisons with neighbours a node waits for a record, or for the next chunk of a rumor. Records
-/// travel ahead of the rumors, so this happens only if several messages are lost.
+/// For how many comparisons with neighbours a node waits for a record, or for the next chunk of a
+/// rumor. Records travel ahead of the rumors, so this happens only if several messages are lost.
 const RECORD_COMPARISONS: u32 = 5;
 
 /// A message with several rumors ends with the one that brings it to this size, in bytes.
 const BATCH_BYTES: usize = 16 * 1024;
 
-/// If an origin's rumor shows that more than this many are missing, the two nodes were disconnected.
+/// If more rumors than this are missing before a direct one, the two nodes were disconnected.
 const LOST_MAX: u64 = 2;
 
 impl Gossip {
@@ -35,7 +35,7 @@ impl Gossip {
         }
         if self.has_tree() {
             for peer in outcome.grafts {
-                // The link to a neighbour that has the rumor joins the tree (Plumtree, algorithm 2).
+                // The link to the source joins the tree (Plumtree, algorithm 2).
                 self.set_eager(peer, true);
                 cx.send(peer, Message::Graft);
             }
@@ -55,7 +55,7 @@ impl Gossip {
         }
     }
 
-    /// A neighbour has sent a rumor that was requested. The number of the request is known while it is open.
+    /// A requested rumor has arrived. `request` is the number of the request, if it is still open.
     pub(super) fn on_answer(
         &mut self,
         from: NodeId,
@@ -135,8 +135,8 @@ impl Gossip {
         }
     }
 
-    /// Stops waiting for records and chunks that do not arrive. Rumors without a record are delivered under a
-    /// placeholder name: most likely, the origin is gone and nobody has its record.
+    /// Stops waiting for lost records and chunks. Rumors without a record are delivered under a
+    /// placeholder name: most likely, the origin is gone and no node has its record.
     pub(super) fn give_up_waiting(&mut self, now: Time, cx: &mut Cx<'_>) {
         let timeout = self.config.anti_entropy.saturating_mul(RECORD_COMPARISONS);
         self.store.give_up_chunks(timeout, now);

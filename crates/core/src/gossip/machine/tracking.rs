@@ -28,11 +28,11 @@ impl Gossip {
 
     /// Asks which nodes have received an own rumor.
     fn ask_receivers(&mut self, sequence: u64, cx: &mut Cx<'_>) {
-        let living: BTreeSet<NodeId> = match &self.members {
+        let live: BTreeSet<NodeId> = match &self.members {
             Some(members) => members.announced().collect(),
             None => self.neighbors.active_ids().collect(),
         };
-        let Some((round, next)) = self.delivery.begin_round(sequence, living, cx.now()) else {
+        let Some((round, next)) = self.delivery.begin_round(sequence, live, cx.now()) else {
             return;
         };
         self.ask(Inquiry { origin: self.own, sequence, round, hops: 1 }, 0, None, cx);

@@ -47,7 +47,7 @@ impl Contact {
         (self.current, self.is_searching) = (None, true);
     }
 
-    /// This node reaches nobody. Returns whether it should ask for a contact: it does so once.
+    /// Returns whether an isolated node should ask for a contact. It does so only once.
     pub(crate) fn search(&mut self) -> bool {
         self.current.is_none() && !core::mem::replace(&mut self.is_searching, true)
     }

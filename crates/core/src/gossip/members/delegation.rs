@@ -56,8 +56,8 @@ impl Delegation {
         self.recent.drain(..excess);
     }
 
-    /// Finds other members for the rumors that `lost` may not have forwarded. `linked` are the members with a link.
-    /// Rumors that are not retained are left to repair.
+    /// Finds other members for the rumors that `lost` may not have forwarded. `linked` are the
+    /// members with a link. Rumors that are not retained are left to repair.
     pub(crate) fn redirect(
         &mut self,
         lost: NodeId,

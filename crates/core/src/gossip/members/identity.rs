@@ -2,8 +2,8 @@
 
 use crate::{gossip::Member, id::InstanceId};
 
-/// How often another process of the same name has to answer a refutation before the later one of the two gives up.
-/// Old news about an earlier instance can look like one answer, but not like several in a row.
+/// How often a process of the same name has to answer a refutation before the later one gives up. A
+/// stale record of an earlier instance can look like one answer, but not like several.
 const ANSWERS: u32 = 4;
 
 /// What others claim about this node.
@@ -23,8 +23,8 @@ impl Identity {
         }
     }
 
-    /// Whether the record comes from an older process of the same name that keeps answering. Only the process
-    /// itself raises its incarnation.
+    /// Whether the record comes from an older process of the same name that keeps answering. Only
+    /// the process itself raises its incarnation.
     pub(super) fn yields_to(&mut self, claim: &Member, own: &Member) -> bool {
         if claim.life == own.life || claim.incarnation <= own.incarnation {
             return false;

@@ -92,8 +92,8 @@ impl Links {
         (!core::mem::replace(&mut self.is_scheduled, true)).then_some(delay)
     }
 
-    /// A part of a neighbour's member table has arrived. The table comes in the order of the ids, so most
-    /// links would be wrong before the last part. Returns the new delay, if a change is scheduled.
+    /// Delays a scheduled change while a member table arrives, and returns the new delay. The table
+    /// comes in the order of the ids, so most links would be wrong before its last part.
     pub(crate) fn await_table(&mut self, from: NodeId, has_more: bool) -> Option<Duration> {
         if !self.is_scheduled {
             return None;
@@ -187,8 +187,8 @@ impl Links {
         self.down.retain(|id, link| link.until > now || self.wanted.contains(id));
     }
 
-    /// The members whose links have been down for too long: first those that no neighbour can reach, which
-    /// are dead, then those about which the neighbours have to be asked.
+    /// The members whose links have been down for too long: first those that no neighbour can
+    /// reach, which are dead, then those about which the neighbours have to be asked.
     pub(crate) fn overdue(
         &mut self,
         live: &BTreeSet<NodeId>,
@@ -220,8 +220,8 @@ impl Links {
         open.map(|link| link.until.since(now)).min()
     }
 
-    /// A neighbour can reach this member. Returns whether it was asked: then another member takes the place
-    /// of the unreachable one.
+    /// A neighbour can reach this member. Returns whether it was asked: then another member takes
+    /// the place of the unreachable one.
     pub(crate) fn on_reachable(&mut self, id: NodeId, now: Time) -> bool {
         let is_awaited = |link: &&mut DownLink| link.answer == Answer::Awaited && link.until > now;
         let Some(link) = self.down.get_mut(&id).filter(is_awaited) else { return false };
@@ -235,10 +235,10 @@ impl Links {
         self.down.get(&id).is_some_and(|link| link.until <= now)
     }
 
-    /// Whether some living members are wanted, and none of them can be reached any more.
+    /// Whether some live members are wanted, and none of them can be reached any more.
     pub(super) fn is_cut_off(&self, live: &BTreeSet<NodeId>, now: Time) -> bool {
-        let mut living = self.down.iter().filter(|(id, _)| live.contains(id)).peekable();
+        let mut live_links = self.down.iter().filter(|(id, _)| live.contains(id)).peekable();
         let is_over = |link: &DownLink| link.until <= now || link.answer == Answer::Reachable;
-        living.peek().is_some() && living.all(|(_, link)| is_over(link))
+        live_links.peek().is_some() && live_links.all(|(_, link)| is_over(link))
     }
 }

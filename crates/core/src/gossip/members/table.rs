@@ -1,5 +1,5 @@
-//! The member table, with derived data that is updated record by record: no change requires a search through all
-//! members. There may be a hundred thousand.
+//! The member table, with derived data that is updated record by record: no change requires a
+//! search through all members. There may be a hundred thousand.
 
 use crate::{
     gossip::{Member, hash_tree::HashTree},
@@ -23,7 +23,7 @@ pub(crate) struct Table {
 
 impl Table {
     /// The records of the live members, in the order of the ids.
-    pub(crate) fn living(&self) -> impl Iterator<Item = &Member> {
+    pub(crate) fn live_records(&self) -> impl Iterator<Item = &Member> {
         self.records.iter().filter(|(id, _)| self.live.contains(id)).map(|(_, member)| member)
     }
 
@@ -33,7 +33,8 @@ impl Table {
         self.put(member, is_live);
     }
 
-    /// Replaces a record without changing whether the member counts as living. A node that is leaving is still here.
+    /// Replaces a record without changing whether the member counts as live, as a leaving node
+    /// does.
     pub(super) fn amend(&mut self, member: Member) {
         let is_live = self.live.contains(&member.id());
         self.put(member, is_live);
@@ -53,13 +54,13 @@ impl Table {
     }
 }
 
-/// Covers the fields that distinguish two records of a living member.
+/// Covers the fields that distinguish two records of a live member.
 fn hash(Member { name, life, incarnation, .. }: &Member) -> u64 {
     hash_words([name.id().raw(), life.0 as u64 ^ (life.0 >> 64) as u64, *incarnation])
 }
 
-/// The members of a simulated network that know each other from the start. With a table per node, the memory for `n`
-/// nodes would grow with the square of `n`.
+/// The members of a simulated network that know each other from the start. With a table per node,
+/// the memory for `n` nodes would grow with the square of `n`.
 #[derive(Clone, Debug)]
 pub struct Roster {
     pub(super) table: Arc<Table>,
@@ -67,8 +68,8 @@ pub struct Roster {
 }
 
 impl Roster {
-    /// The network of these members. If it is fixed, the table never changes, and dead members only count as
-    /// unreachable.
+    /// The network of these members. If it is fixed, the table never changes, and dead members only
+    /// count as unreachable.
     pub fn new(members: impl IntoIterator<Item = Member>, is_fixed: bool) -> Self {
         let mut table = Table::default();
         members.into_iter().for_each(|member| table.insert(member));

@@ -1,8 +1,8 @@
 //! Failure detection for members that fall silent while their connections stay open.
 //!
-//! Each member reports every second to the previous one on the ring of ids, its *watcher*, so the cost per
-//! member does not depend on the size of the network. A member whose reports stop is pinged, also by others
-//! (SWIM, Das, Gupta and Motivala 2002, section 4.1), and is dead if it answers nobody.
+//! Each member reports every second to the previous one on the ring of ids, its *watcher*, so the
+//! cost per member is constant. A member whose reports stop is pinged, also through others (SWIM,
+//! Das, Gupta and Motivala 2002, section 4.1), and is dead if no ping is answered.
 
 use crate::{id::NodeId, time::Time};
 use alloc::{collections::BTreeMap, vec::Vec};
@@ -20,7 +20,7 @@ const PING_LATENCIES: u32 = 6;
 const LAG_MAX: Duration = Duration::from_millis(500);
 /// The highest latency that is taken into account.
 const LATENCY_MAX: Duration = Duration::from_millis(250);
-/// The shortest time for which the timer is set.
+/// The shortest delay of the timer.
 const TICK: Duration = Duration::from_millis(1);
 /// The number of neighbours that are asked to ping a member as well.
 const HELPERS: usize = 3;
@@ -51,7 +51,7 @@ pub(crate) struct Watch {
 /// A member that is being pinged.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Suspect {
-    /// The number of rounds without an answer in which other nodes were heard.
+    /// The number of unanswered rounds. A round counts only if other nodes were heard.
     rounds: u32,
     /// When the current round ends.
     until: Time,
@@ -61,16 +61,15 @@ struct Suspect {
     has_failed: bool,
     /// Whether this node has heard others in this round. Otherwise it may be cut off itself.
     others_heard: bool,
-    /// Whether a round has passed in which nobody was heard. From then on, all neighbours are asked.
+    /// Whether all neighbours are asked, because no node was heard for a whole round.
     asks_all: bool,
 }
 
-/// What to do about a suspect whose round has ended.
-pub(crate) enum Next {
-    /// Ping it, with the help of this many neighbours.
-    Ping { helpers: usize, is_repeated: bool },
-    /// It has not answered in time.
-    Dead,
+/// A round of pings for one suspect.
+pub(crate) struct Round {
+    /// The number of neighbours that are asked to ping the suspect as well.
+    pub(crate) helpers: usize,
+    pub(crate) is_repeated: bool,
 }
 
 impl Suspect {
@@ -79,7 +78,7 @@ impl Suspect {
         self.has_failed = !self.timeout.is_zero();
         self.rounds += u32::from(others_heard && self.has_failed);
         self.asks_all |= self.has_failed && !others_heard;
-        // A node that hears nobody can ask less often.
+        // A node that is probably cut off backs off.
         let longer = if others_heard { Duration::ZERO } else { 2 * self.timeout };
         self.timeout = longer.min(longest).max(shortest);
         self.until = now + self.timeout;
@@ -128,8 +127,8 @@ impl Watch {
         self.suspects.get(&id).is_some_and(|suspect| suspect.has_failed)
     }
 
-    /// The timer has fired. Suspects all members whose reports are late, and returns whether this node has
-    /// to report.
+    /// The timer has fired. Suspects all members whose reports are late, and returns whether this
+    /// node has to report.
     pub(crate) fn on_timer(&mut self, interval: Duration, now: Time) -> bool {
         self.allow_for_lag(now.since(self.timer), now);
         for (id, _) in self.watched.iter().filter(|(_, heard)| **heard + interval + LATE <= now) {
@@ -138,8 +137,8 @@ impl Watch {
         self.report_at <= now
     }
 
-    /// A node that is too busy for its own timer also hears others too late. It does not blame them for that,
-    /// and waits longer for a while (Lifeguard, Dadgar, Phillips and Currey 2018, section IV.A).
+    /// A node whose timer is late also receives late. It extends its deadlines, and waits longer
+    /// for a while (Lifeguard, Dadgar, Phillips and Currey 2018, section IV.A).
     fn allow_for_lag(&mut self, late: Duration, now: Time) {
         let former = if self.report_at <= now { self.lag / 2 } else { self.lag };
         self.lag = late.min(LAG_MAX).max(former);
@@ -157,8 +156,8 @@ impl Watch {
         due.map(|(id, _)| *id).collect()
     }
 
-    /// Begins another round for a suspect, unless it is dead. `due` is the number of suspects whose
-    /// round has ended. `has_returned` says whether the member was reported dead before.
+    /// Begins another round for a suspect. Returns None if it is dead. `due` counts the suspects
+    /// whose round has ended. `has_returned` says whether the member was reported dead before.
     pub(crate) fn next_round(
         &mut self,
         id: NodeId,
@@ -166,19 +165,19 @@ impl Watch {
         has_returned: bool,
         longest: Duration,
         now: Time,
-    ) -> Option<Next> {
+    ) -> Option<Round> {
         let shortest = self.ping_timeout();
-        let suspect = self.suspects.get_mut(&id)?;
+        let suspect = self.suspects.get_mut(&id).expect("only suspects have rounds");
         suspect.begin_round(shortest, longest, now);
         if suspect.rounds >= if has_returned { 2 * ROUNDS } else { ROUNDS } {
-            return Some(Next::Dead);
+            return None;
         }
         let helpers = match suspect.rounds {
             _ if suspect.asks_all => usize::MAX,
             0 if due > HELPERS => 0, // A node that pings many hears others anyway.
             _ => HELPERS,
         };
-        Some(Next::Ping { helpers, is_repeated: suspect.rounds > 0 })
+        Some(Round { helpers, is_repeated: suspect.rounds > 0 })
     }
 
     /// One of this many members has died. Returns whether this node should check all its links.

@@ -1,7 +1,7 @@
 //! The open requests to one neighbour, and how much more it can be asked for.
 //!
-//! The answer to a request has a limited size. To catch up quickly, a node sends several requests
-//! without waiting for the answers: as many as the neighbour answers in [`AHEAD`], at its latest pace.
+//! The answer to a request has a limited size. To catch up quickly, a node pipelines as many
+//! requests as the neighbour answers in [`AHEAD`] at its latest pace.
 
 use super::{Range, WANT_RUMORS, length};
 use crate::{gossip::WANT_BYTES, time::Time};
@@ -12,8 +12,8 @@ use core::time::Duration;
 const AHEAD: Duration = Duration::from_millis(250);
 /// Maximum number of full requests at a time: with the largest answers, 20 MiB.
 const REQUESTS_MAX: u64 = 40;
-/// At most this many requests are open per answered one: a single burst does not show the speed of the
-/// link.
+/// At most this many requests are open per answered one: a single burst does not show the speed of
+/// the link.
 const GROWTH: u64 = 8;
 /// How long the pace is remembered after the last answer.
 const IDLE: Duration = Duration::from_secs(1);
@@ -27,8 +27,8 @@ pub(super) struct Requests {
     has_ended: bool,
     /// When the last answer arrived, or the idle neighbour was asked.
     pub(super) progress: Time,
-    /// When it was asked, until its answer begins. None after a lost answer: nobody knows which of the
-    /// repeated requests is answered (Karn's rule).
+    /// When the neighbour was asked, until its answer begins. None after a lost answer, because
+    /// answers to repeated requests are ambiguous (Karn's rule).
     pub(super) unanswered_since: Option<Time>,
     /// Whether answers are arriving.
     is_answering: bool,
@@ -126,8 +126,8 @@ impl Requests {
         }
     }
 
-    /// A requested rumor has arrived. Answers arrive in order, so if the request is not known, it is the
-    /// oldest one.
+    /// A requested rumor has arrived. Answers arrive in order, so if the request is not known, it
+    /// is the oldest one.
     pub(super) fn receive(&mut self, number: Option<u64>, bytes: usize, now: Time) {
         if core::mem::replace(&mut self.is_answering, true) {
             self.took += now.since(self.progress);

@@ -28,8 +28,8 @@ struct Incomplete {
     last: u64,
     /// The memory that all chunks together count for.
     bytes: usize,
-    /// The chunks that are held, whatever the retention limits say. Empty after a timeout: the rumor can then be
-    /// completed only while its chunks are retained.
+    /// The chunks that are held, whatever the retention limits say. Empty after a timeout: the
+    /// rumor can then be completed only while its chunks are retained.
     held: Vec<u64>,
     /// When the latest chunk arrived.
     latest: Time,
@@ -40,8 +40,8 @@ impl IncompleteRumors {
         Self { rumors: BTreeMap::new(), chunk_bytes }
     }
 
-    /// Whether there is room for all chunks of this chunk's rumor. There always is for one rumor, and for those that
-    /// have begun.
+    /// Whether there is room for all chunks of this chunk's rumor. There always is for one rumor,
+    /// and for those that have begun.
     pub(super) fn has_room_for(&self, chunk: &Rumor, bytes_max: usize) -> bool {
         let Some((first, _)) = span(chunk) else { return true };
         let known = self.rumors.get(&(chunk.origin, first));

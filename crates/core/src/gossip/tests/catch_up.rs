@@ -2,13 +2,12 @@
 
 use super::*;
 
-/// A node that catches up from one neighbour.
+/// The requests of a node that catches up from one neighbour.
+#[derive(Default)]
 struct CatchUp {
-    node: TestNode,
-    want_at: Option<Time>,
     /// The sequence numbers of each unanswered request.
     requests: VecDeque<Vec<u64>>,
-    /// The number of steps in which the node has sent requests.
+    /// The number of steps that have sent requests.
     rounds: u32,
     /// The largest number of rumors that were requested and had not arrived.
     outstanding_max: usize,
@@ -17,10 +16,9 @@ struct CatchUp {
 impl CatchUp {
     /// Catches up on `missed` rumors of this size. The neighbour sends one per `interval`.
     fn run(missed: u64, bytes: usize, interval: Duration) -> Self {
-        let (node, requests) = (TestNode::with_record(tree(), &[1]), VecDeque::new());
-        let mut run = Self { node, want_at: None, requests, rounds: 0, outstanding_max: 0 };
-        run.input(Input::Message { from: peer(1), message: digest(9, missed + 1) });
-        run.wait(Duration::from_millis(50));
+        let (mut node, mut run) = (TestNode::with_record(tree(), &[1]), Self::default());
+        node.receive(1, digest(9, missed + 1));
+        run.wait(&mut node, Duration::from_millis(50));
         let content = user(vec![0; bytes].into());
         let answer_len = WANT_RUMORS.min(WANT_BYTES.div_ceil(bytes));
         while let Some(request) = run.requests.pop_front() {
@@ -28,38 +26,24 @@ impl CatchUp {
             for (at, sequence) in request.iter().enumerate().take(answer_len) {
                 let later: usize = run.requests.iter().map(Vec::len).sum();
                 run.outstanding_max = run.outstanding_max.max(request.len() - at + later);
-                run.wait(interval);
-                let message = rumor_with(origin(9), *sequence, 1, content.clone());
-                run.input(Input::Message { from: peer(1), message });
+                run.wait(&mut node, interval);
+                node.receive(1, rumor_with(origin(9), *sequence, 1, content.clone()));
             }
-            run.wait(Duration::ZERO);
+            run.wait(&mut node, Duration::ZERO);
         }
-        let status = run.node.status();
+        let status = node.status();
         assert_eq!((status.missing, status.repaired, status.duplicates), (0, missed, 0));
         run
     }
 
-    fn input(&mut self, input: InputOf<Gossip>) {
-        let before = self.requests.len();
-        for effect in self.node.input(input) {
-            match effect {
-                Effect::Send { message: Message::Want { ranges, .. }, .. } => {
-                    let sequences = ranges.iter().flat_map(|range| range.first..=range.last);
-                    self.requests.push_back(sequences.collect());
-                }
-                Effect::SetTimer { timer: Timer::Want, after } => {
-                    self.want_at = Some(self.node.now + after);
-                }
-                _ => {}
+    fn wait(&mut self, node: &mut TestNode, span: Duration) {
+        for effects in node.run(Timer::Want, span) {
+            let before = self.requests.len();
+            for message in sent_to(1, effects) {
+                let Message::Want { ranges, .. } = message else { continue };
+                self.requests.push_back(ranges.iter().flat_map(|it| it.first..=it.last).collect());
             }
-        }
-        self.rounds += u32::from(self.requests.len() > before);
-    }
-
-    fn wait(&mut self, time: Duration) {
-        self.node.now = self.node.now + time;
-        while self.want_at.take_if(|at| *at <= self.node.now).is_some() {
-            self.input(Input::Timer(Timer::Want));
+            self.rounds += u32::from(self.requests.len() > before);
         }
     }
 }

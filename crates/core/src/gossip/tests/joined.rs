@@ -98,7 +98,7 @@ fn dead_contact_is_given_up() {
     assert_eq!(network.hosts[2].contact_requests, 1);
 }
 
-/// Node 1 leaves before it has joined. Node 2 must not take node 3, its own joiner, for the network.
+/// Node 1 leaves before it has joined. Node 2 must not take its own joiner for the network.
 #[test]
 fn departed_contact_is_given_up() {
     let mut network = Network::joining(1, 4, tree());

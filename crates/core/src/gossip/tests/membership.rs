@@ -14,43 +14,12 @@ fn wants_contact_after_refusal(node: &mut TestNode) -> bool {
     node.timer(Timer::AntiEntropy, 100).contains(&Effect::Emit(Event::ContactWanted))
 }
 
-/// A joining node with a link to its contact, and the links that it wants.
-struct Joiner {
-    node: TestNode,
-    wanted: BTreeSet<NodeId>,
-    relink_at: Option<Time>,
-}
-
-impl Joiner {
-    fn new(own: &Member, contact: &Member) -> Self {
-        let node = TestNode::new(joined(own.name.clone()), &[]);
-        let mut joiner = Self { node, wanted: BTreeSet::new(), relink_at: None };
-        joiner.input(Input::Command(join(contact.name.clone())));
-        joiner.input(Input::LinkUp(contact.id()));
-        joiner
-    }
-
-    fn input(&mut self, input: InputOf<Gossip>) {
-        for effect in self.node.input(input) {
-            match effect {
-                Effect::Emit(Event::LinkWanted { name, .. }) => _ = self.wanted.insert(name.id()),
-                Effect::Emit(Event::LinkUnwanted(peer)) => _ = self.wanted.remove(&peer),
-                Effect::SetTimer { timer: Timer::Relink, after } => {
-                    self.relink_at = Some(self.node.now + after);
-                }
-                _ => {}
-            }
-        }
-    }
-
-    fn run(&mut self, millis: u64) {
-        let end = self.node.now + Duration::from_millis(millis);
-        while let Some(due) = self.relink_at.take_if(|due| *due <= end) {
-            self.node.now = due;
-            self.input(Input::Timer(Timer::Relink));
-        }
-        self.node.now = end;
-    }
+/// A joining node with a link to its contact.
+fn joiner(own: &Member, contact: &Member) -> TestNode {
+    let mut node = TestNode::new(joined(own.name.clone()), &[]);
+    node.command(join(contact.name.clone()));
+    node.input(Input::LinkUp(contact.id()));
+    node
 }
 
 /// The table arrives in the order of the ids. Until it is complete, the node with the largest id
@@ -61,39 +30,39 @@ fn links_wait_for_the_whole_table() {
     members.sort_by_key(Member::id);
     let (own, contact) = (members.pop().unwrap(), members[0].id());
     for received in [members.len() / 3, members.len()] {
-        let mut joiner = Joiner::new(&own, &members[0]);
+        let mut node = joiner(&own, &members[0]);
         for part in members[..received].chunks(512) {
-            joiner.run(100);
-            assert!(joiner.wanted.len() < 2, "{} links", joiner.wanted.len());
-            joiner.input(Input::Message { from: contact, message: records(part) });
+            node.run(Timer::Relink, Duration::from_millis(100));
+            assert!(node.wanted.len() < 2, "{} links", node.wanted.len());
+            node.input(Input::Message { from: contact, message: records(part) });
         }
         if received < members.len() {
-            joiner.input(Input::LinkDown(contact));
+            node.input(Input::LinkDown(contact));
         }
-        joiner.run(3_000);
-        assert!((15..150).contains(&joiner.wanted.len()), "{} links", joiner.wanted.len());
+        node.run(Timer::Relink, Duration::from_secs(3));
+        assert!((15..150).contains(&node.wanted.len()), "{} links", node.wanted.len());
     }
 }
 
 /// Without the contact, the node would know no other member.
 #[test]
 fn contact_stays_if_its_record_is_lost() {
-    let mut joiner = Joiner::new(&member(1), &member(0));
+    let mut node = joiner(&member(1), &member(0));
     for n in [1, 0] {
-        joiner.input(Input::Message { from: peer(0), message: records(&[member(n)]) });
-        joiner.run(3_000);
-        assert_eq!(joiner.wanted, BTreeSet::from([peer(0)]));
+        node.receive(0, records(&[member(n)]));
+        node.run(Timer::Relink, Duration::from_secs(3));
+        assert_eq!(node.wanted, BTreeSet::from([peer(0)]));
     }
 }
 
 /// The other neighbour may have joined through this node.
 #[test]
 fn only_the_contact_completes_joining() {
-    let mut node = latecomer();
-    node.command(join(name(1)));
+    let mut node = joiner(&member(0), &member(1));
     node.link_up(2);
     node.receive(2, records(&[member(2)]));
-    assert!(!node.timer(Timer::Relink, 50).contains(&Effect::Emit(Event::LinkUnwanted(peer(1)))));
+    node.timer(Timer::Relink, 50);
+    assert!(node.wanted.contains(&peer(1)));
 }
 
 /// The contact sends its own record, and ends before it has sent its table.
