@@ -4,9 +4,7 @@
 //! The nodes are either the real gossip protocol (`production`) or published strategies for
 //! comparison. All of them use the same simulated network.
 //!
-//! The simulation is idealized. All links are up, and all nodes know each other, before the clock
-//! starts. Nodes need no time to compute. With more than 2,000 nodes (20,000 if they die silently),
-//! members never declare others dead, and only fail to reach them.
+//! `docs/gossip-strategies.md` has results, and lists what the simulation leaves out.
 
 mod classic;
 mod flood;

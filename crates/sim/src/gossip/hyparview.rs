@@ -82,7 +82,7 @@ impl Views {
             Message::Refused => _ = self.asked.take_if(|asked| *asked == from),
             Message::Disconnect => self.on_disconnect(from, cx),
             Message::Shuffle { origin, nodes, ttl } => {
-                self.on_shuffle(from, origin, nodes, ttl, cx)
+                self.on_shuffle(from, origin, nodes, ttl, cx);
             }
             Message::Shuffled(nodes) => self.on_shuffled(nodes, cx),
         }

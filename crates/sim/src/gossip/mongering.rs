@@ -42,12 +42,6 @@ impl Mongering {
         is_new
     }
 
-    fn on_push(&mut self, from: NodeId, copy: RumorCopy, cx: &mut Context<'_, Self>) {
-        if !self.learn(copy, cx) {
-            cx.send(from, Message::Known(copy.rumor));
-        }
-    }
-
     fn on_known(&mut self, rumor: u32, cx: &mut Context<'_, Self>) {
         let Some(index) = self.hot.iter().position(|(copy, _)| copy.rumor == rumor) else { return };
         self.hot[index].1 += 1;
@@ -71,7 +65,11 @@ impl Protocol for Mongering {
     fn handle(&mut self, input: InputOf<Self>, cx: &mut Context<'_, Self>) {
         match input {
             Input::Command(rumor) => _ = self.learn(RumorCopy { rumor, hops: 0 }, cx),
-            Input::Message { from, message: Message::Push(copy) } => self.on_push(from, copy, cx),
+            Input::Message { from, message: Message::Push(copy) } => {
+                if !self.learn(copy, cx) {
+                    cx.send(from, Message::Known(copy.rumor));
+                }
+            }
             Input::Message { message: Message::Known(rumor), .. } => self.on_known(rumor, cx),
             Input::Timer(()) if !self.hot.is_empty() => {
                 cx.set_timer((), ROUND);

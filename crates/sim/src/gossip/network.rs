@@ -363,14 +363,9 @@ impl<'a, P: Peer> Network<'a, P> {
     }
 
     fn want(&mut self, node: u32, peer: u32, wanted: bool) {
-        let links = &mut self.hosts[node as usize].links;
-        let known = links.iter_mut().find(|link| link.peer == peer);
-        let is_up = known.as_ref().is_some_and(|link| link.up);
-        match known {
-            Some(link) => link.wanted = wanted,
-            None => links.push(Link { peer, wanted, up: false, was_up: false }),
-        }
-        if wanted && !is_up {
+        let link = self.link_entry(node, peer);
+        link.wanted = wanted;
+        if wanted && !link.up {
             let after = if self.is_linking { 0 } else { 2 * self.latency(node, peer) };
             self.queue.push(self.now + after, Due::Dial { from: node, to: peer });
         } else if !wanted && !self.link(peer, node).is_some_and(|link| link.wanted) {
@@ -393,11 +388,8 @@ impl<'a, P: Peer> Network<'a, P> {
         let answers = self.is_alive(to) && !self.is_cut(from, to) && !self.is_paused(to);
         if answers && !self.is_paused(from) {
             for (node, peer) in [(from, to), (to, from)] {
-                let links = &mut self.hosts[node as usize].links;
-                match links.iter_mut().find(|link| link.peer == peer) {
-                    Some(link) => (link.up, link.was_up) = (true, true),
-                    None => links.push(Link { peer, wanted: false, up: true, was_up: true }),
-                }
+                let link = self.link_entry(node, peer);
+                (link.up, link.was_up) = (true, true);
             }
             self.input(from, Input::LinkUp(self.ids[to as usize]));
             self.input(to, Input::LinkUp(self.ids[from as usize]));
@@ -434,6 +426,15 @@ impl<'a, P: Peer> Network<'a, P> {
 
     fn link(&self, node: u32, peer: u32) -> Option<&Link> {
         self.hosts[node as usize].links.iter().find(|link| link.peer == peer)
+    }
+
+    /// Returns one end of a link, which is added if necessary.
+    fn link_entry(&mut self, node: u32, peer: u32) -> &mut Link {
+        let links = &mut self.hosts[node as usize].links;
+        match links.iter().position(|link| link.peer == peer) {
+            Some(index) => &mut links[index],
+            None => links.push_mut(Link { peer, wanted: false, up: false, was_up: false }),
+        }
     }
 
     fn running(&self) -> impl Iterator<Item = u32> {

@@ -1,6 +1,6 @@
 //! Anti-entropy, push and pull: in each round, every node compares with another one, and both send
-//! what the other is missing (Demers et al., *Epidemic Algorithms for Replicated Database Maintenance*,
-//! PODC 1987, section 1.3, `ResolveDifference[push-pull]`).
+//! what the other is missing (Demers et al., *Epidemic Algorithms for Replicated Database
+//! Maintenance*, PODC 1987, section 1.3, `ResolveDifference[push-pull]`).
 
 use super::{
     Options,

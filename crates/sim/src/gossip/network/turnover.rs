@@ -57,7 +57,7 @@ impl Options {
     }
 }
 
-/// Draws the nodes that are absent at first. A separate stream leaves the rest of the run unchanged.
+/// Draws the nodes that are absent at first, without affecting the other random choices.
 pub(super) fn draw_late(options: &Options, dice: &Dice) -> BTreeSet<u32> {
     let count = options.join + options.departures();
     draw(&mut dice.named(0), (0..options.total_nodes()).collect(), count).into_iter().collect()
