@@ -76,7 +76,7 @@ impl TestNode {
         for effect in &effects {
             match effect {
                 Effect::SetTimer { timer, after } => {
-                    _ = self.timers.insert(*timer, self.now + *after)
+                    _ = self.timers.insert(*timer, self.now + *after);
                 }
                 Effect::Emit(Event::LinkWanted { name, .. }) => _ = self.wanted.insert(name.id()),
                 Effect::Emit(Event::LinkUnwanted(peer)) => _ = self.wanted.remove(peer),

@@ -66,7 +66,8 @@ impl Protocol for Mongering {
         match input {
             Input::Command(rumor) => _ = self.learn(RumorCopy { rumor, hops: 0 }, cx),
             Input::Message { from, message: Message::Push(copy) } => {
-                if !self.learn(copy, cx) {
+                let is_new = self.learn(copy, cx);
+                if !is_new {
                     cx.send(from, Message::Known(copy.rumor));
                 }
             }
