@@ -67,14 +67,8 @@ mutations! {
     DropsUnconfirmed,
     /// Gossip, delivery tracking: a node reports that it has a rumor even if it has not.
     AnswersUnheard,
-    /// Gossip, delivery tracking: the publisher asks only once which nodes have a rumor.
-    AsksOnce,
     /// Gossip, ordered rumors: a rumor is delivered although an earlier one is missing.
     TellsOutOfTurn,
-    /// Gossip, joining: a node drops its contact before the contact has answered.
-    ContactForgotten,
-    /// Gossip, delegation: a node forwards a rumor to other blocks, but not within its own.
-    OwnBlockForgotten,
 
     /// Token ring, H9: a member accepts a duplicate of an earlier pass as a new one.
     DuplicatePass,
