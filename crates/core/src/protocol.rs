@@ -16,10 +16,9 @@
 
 use crate::{
     id::NodeId,
-    multicast::LogEntry,
     mutation::Mutation,
     time::Time,
-    view::{Record, Saved},
+    view::{Record, Saved, order::LogEntry},
 };
 use alloc::{boxed::Box, sync::Arc, vec::Vec};
 use core::{fmt::Debug, hash::Hash, time::Duration};

@@ -31,7 +31,6 @@ mod lease;
 mod links;
 mod lock;
 mod machine;
-mod name;
 mod passing;
 mod permits;
 mod placement;
@@ -43,14 +42,14 @@ mod state;
 mod tests;
 mod types;
 
+pub use crate::view::lock_name::{BadLockName, LOCK_NAME_BYTES_MAX};
 #[cfg(test)]
 pub(crate) use fences::first_fence;
 pub use fences::{first_view_above, grant_number};
 pub use homes::home;
-pub use name::{BadLockName, LOCK_NAME_BYTES_MAX, LockName};
 pub use state::TokenRing;
 pub use types::{
-    Access, Body, Command, Config, Event, Holder, Kind, Known, LockStatus, Loss, Message, Mode,
-    PERMITS_MAX, Permits, Placed, Placement, Received, Refusal, Report, Sent, Status, Taken,
+    Access, Body, Command, Config, Event, Holder, Kind, Known, LockName, LockStatus, Loss, Message,
+    Mode, PERMITS_MAX, Permits, Placed, Placement, Received, Refusal, Report, Sent, Status, Taken,
     Ticket, Timer, Token, Wait,
 };

@@ -5,6 +5,8 @@
 //! one (see [`crate::change`]). Every message of the lock and the total order carries the number of
 //! its view, and every member has the incarnation with which it was admitted.
 
+pub(crate) mod lock;
+pub(crate) mod lock_name;
 mod members;
 pub(crate) mod order;
 
@@ -13,11 +15,12 @@ pub use members::{EPOCH_VIEWS, MEMBERS_MAX, Member, VIEWS_MAX, View, is_successo
 use crate::{
     id::{InstanceId, Name},
     rules,
-    tokenring::{LockName, Mode, Placed, Placement},
 };
 use alloc::vec::Vec;
 use bytes::Bytes;
 use core::time::Duration;
+use lock::{Mode, Placed, Placement};
+use lock_name::LockName;
 use order::{Cut, LogEntry, Report};
 
 /// The largest number of instances of a node in its record. If a node restarts more often without
@@ -150,7 +153,7 @@ impl Record {
 }
 
 /// Returns the earlier instances, as many as a record can name, followed by the own one.
-pub(crate) fn lives_of(earlier: &[InstanceId], own: InstanceId) -> Vec<InstanceId> {
+pub(crate) fn instances_of(earlier: &[InstanceId], own: InstanceId) -> Vec<InstanceId> {
     let instances = earlier.iter().copied().chain([own]);
     instances.skip((earlier.len() + 1).saturating_sub(INSTANCES_MAX)).collect()
 }

@@ -8,7 +8,7 @@ use crate::{
     id::{InstanceId, Name, NodeId, hash64},
     mutation::Mutation,
     protocol::{Input, InputOf, Protocol},
-    view::{MEMBERS_MAX, Record, Value, View, lives_of},
+    view::{MEMBERS_MAX, Record, Value, View, instances_of},
 };
 use alloc::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -178,7 +178,7 @@ impl Bootstrap {
         // A node that starts a group alone needs nobody's yes, and saves the view immediately.
         let is_alone = self.config.open && self.others.is_empty();
         if !is_alone && !core::mem::replace(&mut self.has_saved_yes, true) {
-            let instances = lives_of(&self.earlier, self.config.life);
+            let instances = instances_of(&self.earlier, self.config.life);
             cx.save(Record::of_lives(run, &self.config.name, instances));
         }
     }
@@ -203,7 +203,7 @@ impl Bootstrap {
         // The record is saved before any peer learns of the view (V8). Without a data directory, it
         // stays in memory.
         let installed = Value::first(view.clone(), usize::from(leader));
-        cx.save(Record::of(run, lives_of(&self.earlier, self.config.life), installed));
+        cx.save(Record::of(run, instances_of(&self.earlier, self.config.life), installed));
         let active = Active::new(run, view, leader, false);
         if self.listed_leader(&active) == self.me {
             cx.send_many(&self.peers(), active.announce(0));

@@ -13,7 +13,7 @@ use crate::{
     protocol::Context,
     tally::Tally,
     time::Time,
-    view::{Record, Value, lives_of},
+    view::{Record, Value, instances_of},
 };
 use alloc::{boxed::Box, collections::BTreeSet, sync::Arc, vec::Vec};
 use core::{mem::replace, time::Duration};
@@ -184,7 +184,7 @@ impl ViewChange {
 impl Local {
     /// This instance and the earlier ones that the group may know.
     pub(super) fn instances(&self) -> Vec<InstanceId> {
-        lives_of(&self.earlier, self.config.life)
+        instances_of(&self.earlier, self.config.life)
     }
 
     /// The position of this instance in the view of a value.

@@ -7,9 +7,8 @@
 use super::{
     links::ACK_EVERY,
     lock::Lock,
-    name::LockName,
     state::{Cx, TokenRing},
-    types::{Body, Received, Timer},
+    types::{Body, LockName, Received, Timer},
 };
 use core::time::Duration;
 

@@ -2,9 +2,8 @@
 
 use super::{
     lock::{Lock, Request, Try, Waiter},
-    name::LockName,
     state::{Cx, Leaving, TokenRing},
-    types::{Access, Event, Refusal, Ticket, Wait},
+    types::{Access, Event, LockName, Refusal, Ticket, Wait},
 };
 use crate::time::Time;
 

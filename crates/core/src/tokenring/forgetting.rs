@@ -6,9 +6,8 @@
 //! members only cache where they passed the token and which members wanted it.
 
 use super::{
-    name::LockName,
     state::{Cx, TokenRing},
-    types::Timer,
+    types::{LockName, Timer},
 };
 use crate::time::Time;
 use core::time::Duration;

@@ -3,9 +3,8 @@
 use super::{
     fences::SEQUENCE_BITS,
     lock::{Grant, Lock, Waiter},
-    name::LockName,
     state::{Cx, Ring, TokenRing},
-    types::{Access, Event, Refusal, Timer, Token},
+    types::{Access, Event, LockName, Refusal, Timer, Token},
 };
 use crate::{mutation::Mutation, time::Time, view::VIEWS_MAX};
 

@@ -1,9 +1,8 @@
 //! Guards represent the clients that hold a lock. An invalid guard stays invalid (H7).
 
 use super::{
-    name::LockName,
     state::{Cx, TokenRing},
-    types::{Loss, Ticket},
+    types::{LockName, Loss, Ticket},
 };
 use crate::time::Time;
 use alloc::vec::Vec;

@@ -1,6 +1,6 @@
 //! Homes: the members that create tokens, and know which locks exist (H2).
 
-use super::name::LockName;
+use super::types::LockName;
 use crate::{
     id::{hash64, mix64},
     rules,

@@ -1,6 +1,6 @@
 //! The queue of locks that are checked periodically, and forgotten if they are unused.
 
-use super::{lock::Lock, name::LockName};
+use super::{lock::Lock, types::LockName};
 use alloc::collections::VecDeque;
 
 /// The queue does not shrink below this capacity.

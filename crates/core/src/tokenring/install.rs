@@ -6,10 +6,11 @@ use super::{
     lease::Lease,
     links::Link,
     lock::{Grant, Lock},
-    name::LockName,
     placement::position_in_next,
     state::{Cx, Leaving, Ring, TokenRing},
-    types::{Event, Known, Loss, Mode, Placement, Refusal, Report, Sent, Taken, Timer, Token},
+    types::{
+        Event, Known, LockName, Loss, Mode, Placement, Refusal, Report, Sent, Taken, Timer, Token,
+    },
 };
 use crate::{
     mutation::Mutation,

@@ -1,9 +1,6 @@
 //! Numbers the passes on a link, so that each token is accepted exactly once (H1, H9).
 
-use super::{
-    name::LockName,
-    types::{Received, Token},
-};
+use super::types::{LockName, Received, Token};
 use crate::time::Time;
 use alloc::{
     collections::{BTreeSet, VecDeque},

@@ -1,9 +1,6 @@
 //! The state of one lock at one member.
 
-use super::{
-    name::LockName,
-    types::{Access, Event, Kind, Loss, Refusal, Ticket, Token},
-};
+use super::types::{Access, Event, Kind, LockName, Loss, Refusal, Ticket, Token};
 use crate::{
     protocol::{Context, Protocol},
     time::Time,

@@ -4,9 +4,8 @@ use super::{
     fences::SEQUENCE_BITS,
     links::Receipt,
     lock::Request,
-    name::LockName,
     state::{Cx, Ring, TokenRing},
-    types::{Body, Event, Token},
+    types::{Body, Event, LockName, Token},
 };
 use crate::mutation::Mutation;
 use core::time::Duration;

@@ -8,9 +8,8 @@
 
 use super::{
     lock::{Grant, Lock, Recall, Recalled},
-    name::LockName,
     state::{Cx, Ring, TokenRing},
-    types::{Access, Body, Kind, PERMITS_MAX, Permits, Refusal, Taken, Timer, Token},
+    types::{Access, Body, Kind, LockName, PERMITS_MAX, Permits, Refusal, Taken, Timer, Token},
 };
 use crate::view::Member;
 use alloc::vec::Vec;

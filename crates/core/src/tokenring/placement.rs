@@ -2,8 +2,7 @@
 
 use super::{
     homes::Homes,
-    name::LockName,
-    types::{Kind, Known, Mode, Permits, Placed, Placement, Received, Report, Taken},
+    types::{Kind, Known, LockName, Mode, Permits, Placed, Placement, Received, Report, Taken},
 };
 use crate::view::View;
 use alloc::{
@@ -54,13 +53,6 @@ impl Placement {
             Placed { fresh: placed.fresh || listed & lost != 0, kind, taken, ..placed }
         });
         Self { tokens: tokens.collect(), lost: lost != 0, unknown_fresh }
-    }
-}
-
-impl Placed {
-    /// Places a token that nobody has used at this position.
-    pub fn new(lock: LockName, at: u16) -> Self {
-        Self { lock, at, hops: 0, fresh: false, kind: Kind::Unused, taken: Vec::new() }
     }
 }
 

@@ -2,9 +2,8 @@
 
 use super::{
     lock::Lock,
-    name::LockName,
     state::{Cx, Ring, TokenRing},
-    types::{Event, Refusal, Taken, Timer},
+    types::{Event, LockName, Refusal, Taken, Timer},
 };
 use crate::id::NodeId;
 use core::time::Duration;

@@ -3,9 +3,8 @@
 //! Each member on the way records a request. A try is sent once, and no member records it.
 
 use super::{
-    name::LockName,
     state::{Cx, TokenRing},
-    types::{Body, Refusal, Token},
+    types::{Body, LockName, Refusal, Token},
 };
 use crate::mutation::Mutation;
 

@@ -6,8 +6,9 @@ use super::{
     lease::Lease,
     links::Link,
     lock::{Grant, Lock},
-    name::LockName,
-    types::{Body, Config, Holder, LockStatus, Message, Mode, Report, Status, Taken, Token},
+    types::{
+        Body, Config, Holder, LockName, LockStatus, Message, Mode, Report, Status, Taken, Token,
+    },
 };
 use crate::{id::NodeId, protocol::Context, tally::Tally, time::Time, view::View};
 use alloc::{

@@ -1,6 +1,5 @@
 //! The settings, messages, commands, events and reports of the lock.
 
-use super::name::LockName;
 use crate::{
     id::{Name, NodeId},
     time::Time,
@@ -9,19 +8,13 @@ use crate::{
 use alloc::vec::Vec;
 use core::time::Duration;
 
+pub use crate::view::{
+    lock::{Kind, Mode, Placed, Placement, Taken},
+    lock_name::LockName,
+};
+
 /// The most permits that a counted lock can have.
 pub const PERMITS_MAX: u16 = 1000;
-
-/// How the token of the default lock moves.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub enum Mode {
-    /// The token stays where it was last used, and goes directly to the next member that wants it.
-    #[default]
-    Rest,
-    /// The token circles the ring all the time, as in textbooks.
-    Circulate,
-}
 
 /// How a client wants to hold a lock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -33,19 +26,6 @@ pub enum Access {
     /// The client shares the lock with other readers.
     Shared,
     /// The client takes one of this many permits (1 to [`PERMITS_MAX`]).
-    Counted(u16),
-}
-
-/// How a lock is used. The first grant sets the kind, which stays until the lock has no holder.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub enum Kind {
-    /// Nobody has used the lock yet.
-    Unused,
-    /// Clients have the lock exclusively, or share it.
-    #[default]
-    Plain,
-    /// The lock has this many permits.
     Counted(u16),
 }
 
@@ -94,18 +74,6 @@ pub struct Token {
     /// The permits that are in use, and perhaps some that have ended: one entry for each member. The member that has
     /// the token is not listed.
     pub taken: Vec<Taken>,
-}
-
-/// The permits of one member's clients. They stay valid while the token is elsewhere.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub struct Taken {
-    /// The position of the member.
-    pub at: u16,
-    /// The fence of the newest permit. An answer to a recall names it (H8).
-    pub fence: u64,
-    /// Which permits, counted from 0. All readers have permit 0.
-    pub slots: Vec<u16>,
 }
 
 /// A message between members of one view.
@@ -260,39 +228,6 @@ pub struct Sent {
     pub number: u64,
     /// The token, as it was sent.
     pub token: Known,
-}
-
-/// Where the tokens are at the beginning of a view.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub struct Placement {
-    /// All known tokens, in the order of their locks' names.
-    pub tokens: Vec<Placed>,
-    /// Whether an instance of the view before is lost, so that fresh tokens wait for the embargo (§4, rule 4).
-    pub lost: bool,
-    /// Whether locks that appear in no report may be in use (H2).
-    ///
-    /// If all members know [rules](crate::rules) 2, this means that a home was lost in this change.
-    /// Otherwise it means that some instance was lost in this change or an earlier one.
-    pub unknown_fresh: bool,
-}
-
-/// The place of a token at the beginning of a view.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub struct Placed {
-    /// The name of the lock.
-    pub lock: LockName,
-    /// The position of the member that has it, in the new view.
-    pub at: u16,
-    /// How many hops it has made, if it circulates.
-    pub hops: u64,
-    /// Whether the token waits for the embargo: it replaces a lost one, or a lost instance may have a permit.
-    pub fresh: bool,
-    /// How the lock is used.
-    pub kind: Kind,
-    /// The permits of the surviving members, by their positions in the new view.
-    pub taken: Vec<Taken>,
 }
 
 /// The passes that have arrived over one link.

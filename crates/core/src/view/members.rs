@@ -1,9 +1,7 @@
 //! A view and its members.
 
-use crate::{
-    id::{InstanceId, Name, NodeId},
-    tokenring::Mode,
-};
+use super::lock::Mode;
+use crate::id::{InstanceId, Name, NodeId};
 use alloc::sync::Arc;
 use core::time::Duration;
 
