@@ -1,8 +1,9 @@
 //! Keeps a send from blocking its own reader.
 //!
-//! The core stops delivering while too many bytes are unread, and then every sender of the group waits. A task that
-//! both reads and sends would wait for itself. Its send therefore takes an *advance*: the core learns that the backlog
-//! was read, although it stays in memory. Later reads pay the advance back before the core learns of them.
+//! The core stops delivering while too many bytes are unread, and then every sender of the group
+//! waits. A task that both reads and sends would wait for itself. Its send therefore *overdraws*:
+//! it reports the backlog to the core as read, although the backlog stays in memory. Later reads
+//! repay the overdraft, and are not reported again.
 
 use crate::sync::lock;
 use std::{
@@ -12,8 +13,8 @@ use std::{
 };
 use tokio::{sync::Notify, task};
 
-/// The limit of the advance, as a multiple of the limit of unread bytes.
-const ADVANCE_FACTOR: usize = 16;
+/// The limit of the overdraft, as a multiple of the limit of unread bytes.
+const OVERDRAFT_FACTOR: usize = 16;
 
 /// Counts the bytes that were delivered and not read.
 #[derive(Debug)]
@@ -27,14 +28,14 @@ pub(crate) struct Backlog {
 struct State {
     /// The unread bytes that count against the limit.
     counted: usize,
-    /// The other unread bytes.
-    advance: usize,
-    /// Bytes of an advance that the core has not learned of.
+    /// The unread bytes that count as read.
+    overdraft: usize,
+    /// The part of the overdraft that has not been reported to the core yet.
     unreported: usize,
     reader: Option<Caller>,
 }
 
-/// A task of Tokio, or the thread for all other futures, such as that of `main`.
+/// Identifies a Tokio task, or the thread for other futures, such as that of `main`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Caller {
     Task(task::Id),
@@ -72,8 +73,8 @@ impl Backlog {
     /// Removes bytes that were read or dropped. Returns how many bytes to report to the core.
     pub(crate) fn remove(&self, bytes: usize) -> usize {
         let mut state = lock(&self.state);
-        let repaid = bytes.min(state.advance);
-        state.advance -= repaid;
+        let repaid = bytes.min(state.overdraft);
+        state.overdraft -= repaid;
         state.counted = state.counted.saturating_sub(bytes - repaid);
         bytes - repaid + mem::take(&mut state.unreported)
     }
@@ -91,14 +92,14 @@ impl Backlog {
         }
     }
 
-    /// Takes an advance on all unread bytes. Returns false if the advance has reached its limit.
-    pub(crate) fn advance(&self) -> bool {
+    /// Moves all unread bytes to the overdraft. Returns false if that has reached its limit.
+    pub(crate) fn overdraw(&self) -> bool {
         let mut state = lock(&self.state);
-        if state.advance > self.bytes_max.saturating_mul(ADVANCE_FACTOR) {
+        if state.overdraft > self.bytes_max.saturating_mul(OVERDRAFT_FACTOR) {
             return false;
         }
         let bytes = mem::take(&mut state.counted);
-        state.advance += bytes;
+        state.overdraft += bytes;
         state.unreported += bytes;
         true
     }
@@ -112,7 +113,7 @@ mod tests {
     fn each_byte_is_reported_once() {
         let backlog = Backlog::new(100);
         backlog.add(150);
-        assert!(backlog.is_full() && backlog.advance() && !backlog.is_full());
+        assert!(backlog.is_full() && backlog.overdraw() && !backlog.is_full());
         assert_eq!(backlog.remove(0), 150);
         backlog.add(40);
         assert_eq!(backlog.remove(100), 0);

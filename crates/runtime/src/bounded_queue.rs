@@ -19,9 +19,9 @@ use tokio::sync::Notify;
 /// Wakes the driver, which then checks all of its sources.
 pub(crate) type DriverWaker = Arc<AtomicWaker>;
 
-/// The queue accepts no more items.
+/// The driver has stopped, and accepts no more items.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Closed;
+pub(crate) struct Stopped;
 
 /// The sending half, for the application.
 pub(crate) struct Sender<T> {
@@ -37,8 +37,8 @@ pub(crate) struct Receiver<T> {
 
 struct Shared<T> {
     state: Mutex<State<T>>,
-    /// Whether the queue has items, to be read without the mutex.
-    waiting: AtomicBool,
+    /// Lets the driver skip the mutex while the queue is empty.
+    has_items: AtomicBool,
     /// Notifies senders that the queue has room again.
     room: Notify,
     driver: DriverWaker,
@@ -49,24 +49,24 @@ struct Shared<T> {
 struct State<T> {
     items: VecDeque<T>,
     bytes: usize,
-    /// Whether a sender waits for room.
-    awaited: bool,
+    has_blocked_sender: bool,
     closed: bool,
 }
 
-/// Creates a queue for at most `items_max` items with at most `bytes_max` bytes. A single item always fits. Half of
-/// this applies to items that the driver has not taken.
+/// Creates a queue for `items_max` items of `bytes_max` bytes in total. Half of that is for the
+/// batch that the driver has already taken. A single item always fits.
 pub(crate) fn bounded_queue<T>(
     items_max: usize,
     bytes_max: usize,
-    driver: DriverWaker,
+    driver: &DriverWaker,
 ) -> (Sender<T>, Receiver<T>) {
-    let state = State { items: VecDeque::new(), bytes: 0, awaited: false, closed: false };
+    let state =
+        State { items: VecDeque::new(), bytes: 0, has_blocked_sender: false, closed: false };
     let shared = Arc::new(Shared {
         state: Mutex::new(state),
-        waiting: AtomicBool::new(false),
+        has_items: AtomicBool::new(false),
         room: Notify::new(),
-        driver,
+        driver: Arc::clone(driver),
         items_max: items_max / 2,
         bytes_max: bytes_max / 2,
     });
@@ -75,7 +75,7 @@ pub(crate) fn bounded_queue<T>(
 
 impl<T> Sender<T> {
     /// Adds an item that counts as `bytes`, once there is room for it.
-    pub(crate) async fn push(&self, item: T, bytes: usize) -> Result<(), Closed> {
+    pub(crate) async fn push(&self, item: T, bytes: usize) -> Result<(), Stopped> {
         let Some(mut item) = self.try_push(item, bytes)? else { return Ok(()) };
         loop {
             let mut room = pin!(self.shared.room.notified());
@@ -90,15 +90,15 @@ impl<T> Sender<T> {
     }
 
     /// Adds an item, or returns it if there is no room.
-    fn try_push(&self, item: T, bytes: usize) -> Result<Option<T>, Closed> {
+    fn try_push(&self, item: T, bytes: usize) -> Result<Option<T>, Stopped> {
         let mut state = lock(&self.shared.state);
         if state.closed {
-            return Err(Closed);
+            return Err(Stopped);
         }
         let full = state.items.len() >= self.shared.items_max
             || state.bytes + bytes > self.shared.bytes_max;
         if full && !state.items.is_empty() {
-            state.awaited = true;
+            state.has_blocked_sender = true;
             return Ok(Some(item));
         }
         let first = state.items.is_empty();
@@ -106,7 +106,7 @@ impl<T> Sender<T> {
         state.items.push_back(item);
         drop(state);
         if first {
-            self.shared.waiting.store(true, Ordering::Release);
+            self.shared.has_items.store(true, Ordering::Release);
             self.shared.driver.wake();
         }
         Ok(None)
@@ -116,14 +116,14 @@ impl<T> Sender<T> {
 impl<T> Receiver<T> {
     /// Returns the next item, if there is one. The queue wakes the driver when it gets items later.
     pub(crate) fn next(&mut self) -> Option<T> {
-        if self.taken.is_empty() && self.shared.waiting.load(Ordering::Acquire) {
-            self.shared.waiting.store(false, Ordering::Release);
+        if self.taken.is_empty() && self.shared.has_items.load(Ordering::Acquire) {
+            self.shared.has_items.store(false, Ordering::Release);
             let mut state = lock(&self.shared.state);
             mem::swap(&mut self.taken, &mut state.items);
             state.bytes = 0;
-            let awaited = mem::take(&mut state.awaited);
+            let has_blocked_sender = mem::take(&mut state.has_blocked_sender);
             drop(state);
-            if awaited {
+            if has_blocked_sender {
                 self.shared.room.notify_waiters();
             }
         }
@@ -149,21 +149,9 @@ impl<T> Drop for Receiver<T> {
     }
 }
 
-impl<T> Clone for Sender<T> {
-    fn clone(&self) -> Self {
-        Self { shared: Arc::clone(&self.shared) }
-    }
-}
-
 impl<T> fmt::Debug for Sender<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Sender").finish_non_exhaustive()
-    }
-}
-
-impl<T> fmt::Debug for Receiver<T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Receiver").finish_non_exhaustive()
     }
 }
 
@@ -172,27 +160,21 @@ mod tests {
     use super::*;
     use futures_util::FutureExt as _;
 
-    fn queue<T>(items_max: usize, bytes_max: usize) -> (Sender<T>, Receiver<T>) {
-        bounded_queue(items_max, bytes_max, DriverWaker::default())
-    }
-
     #[test]
     fn full_queue_delays_the_sender() {
-        let (sender, mut receiver) = queue(4, 100);
+        let (sender, mut receiver) = bounded_queue(4, 100, &DriverWaker::default());
         assert_eq!(sender.push('a', 1).now_or_never(), Some(Ok(())));
         assert_eq!(sender.push('b', 1).now_or_never(), Some(Ok(())));
         let mut waiting = Box::pin(sender.push('c', 1));
         assert_eq!(waiting.as_mut().now_or_never(), None);
         assert_eq!(receiver.next(), Some('a'));
         assert_eq!(waiting.as_mut().now_or_never(), Some(Ok(())));
-        assert_eq!(receiver.next(), Some('b'));
-        assert_eq!(receiver.next(), Some('c'));
-        assert_eq!(receiver.next(), None);
+        assert_eq!([(); 3].map(|()| receiver.next()), [Some('b'), Some('c'), None]);
     }
 
     #[test]
     fn one_item_always_fits() {
-        let (sender, mut receiver) = queue(18, 20);
+        let (sender, mut receiver) = bounded_queue(18, 20, &DriverWaker::default());
         assert_eq!(sender.push('a', 99).now_or_never(), Some(Ok(())));
         assert_eq!(sender.push('b', 1).now_or_never(), None);
         assert_eq!(receiver.next(), Some('a'));
@@ -202,12 +184,12 @@ mod tests {
 
     #[test]
     fn closed_queue_releases_waiting_senders() {
-        let (sender, mut receiver) = queue(2, 100);
+        let (sender, mut receiver) = bounded_queue(2, 100, &DriverWaker::default());
         assert_eq!(sender.push('a', 1).now_or_never(), Some(Ok(())));
         let mut waiting = Box::pin(sender.push('b', 1));
         assert_eq!(waiting.as_mut().now_or_never(), None);
         receiver.close();
-        assert_eq!(waiting.as_mut().now_or_never(), Some(Err(Closed)));
+        assert_eq!(waiting.as_mut().now_or_never(), Some(Err(Stopped)));
         assert!(!receiver.is_empty());
         assert_eq!(receiver.next(), Some('a'));
         assert_eq!(receiver.next(), None);

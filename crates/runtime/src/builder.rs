@@ -13,17 +13,18 @@ use crate::{
     limits::Limits,
     mailbox::Mailbox,
     node::Node,
-    plan::{Neighbors, Subscribed},
+    plan::{Neighbors, Options},
     rumor::{UNREAD_RUMOR_BYTES_MAX, UNREAD_RUMORS_MAX},
-    security::Credentials,
     transport::Guest,
 };
 use roundelay_core::gossip::Strategy;
-use std::{path::PathBuf, sync::Arc, time::Duration};
+#[cfg(any(feature = "disk", feature = "recording"))]
+use std::path::PathBuf;
+use std::{sync::Arc, time::Duration};
 use tokio::sync::mpsc;
 
-/// The default port: "RING" on the keypad of a telephone.
-const DEFAULT_PORT: u16 = 7464;
+/// The port spells "RING" on the keypad of a telephone.
+const DEFAULT_LISTEN: &str = "127.0.0.1:7464";
 
 /// Configures and starts a node.
 ///
@@ -48,44 +49,17 @@ const DEFAULT_PORT: u16 = 7464;
 #[must_use = "the node runs once it is started"]
 pub struct Builder {
     name: String,
-    listen: String,
-    advertise: Option<String>,
     peers: Vec<(String, String)>,
     group: Option<Group>,
     gossip: Option<Gossip>,
-    insecure: bool,
-    credentials: Option<Credentials>,
-    limits: Limits,
-    data_dir: Option<PathBuf>,
-    durable: bool,
-    snapshots: bool,
-    evict_slow: Option<Duration>,
-    record: Option<PathBuf>,
-    subscribed: Subscribed,
-    guests: Option<mpsc::Sender<Guest>>,
+    options: Options,
 }
 
 impl Node {
     /// Begins to configure a node. Its name has to be unique among all nodes that it can reach.
     pub fn builder(name: impl Into<String>) -> Builder {
-        Builder {
-            name: name.into(),
-            listen: format!("127.0.0.1:{DEFAULT_PORT}"),
-            advertise: None,
-            peers: Vec::new(),
-            group: None,
-            gossip: None,
-            insecure: false,
-            credentials: None,
-            limits: Limits::default(),
-            data_dir: None,
-            durable: false,
-            snapshots: false,
-            evict_slow: None,
-            record: None,
-            subscribed: Subscribed::default(),
-            guests: None,
-        }
+        let options = Options { listen: DEFAULT_LISTEN.into(), ..Options::default() };
+        Builder { name: name.into(), peers: Vec::new(), group: None, gossip: None, options }
     }
 }
 
@@ -94,14 +68,14 @@ impl Builder {
     ///
     /// Other machines can only connect to a network address, which needs [credentials](Self::credentials).
     pub fn listen(mut self, address: impl Into<String>) -> Self {
-        self.listen = address.into();
+        self.options.listen = address.into();
         self
     }
 
     /// Sets the address that others dial, `host:port`. Needed behind a forwarded port, and if the node listens on all
     /// addresses. Default: the listen address.
     pub fn advertise(mut self, address: impl Into<String>) -> Self {
-        self.advertise = Some(address.into());
+        self.options.advertise = Some(address.into());
         self
     }
 
@@ -127,21 +101,21 @@ impl Builder {
 
     /// Allows the node to listen on a network address without credentials. Anybody who can connect is then trusted.
     pub fn insecure(mut self, insecure: bool) -> Self {
-        self.insecure = insecure;
+        self.options.insecure = insecure;
         self
     }
 
     /// Sets the credentials for mutual authentication. All traffic is then encrypted with TLS 1.3. Nodes can only
     /// connect to each other if both have credentials that the other one trusts, or if neither has any.
     #[cfg(feature = "tls")]
-    pub fn credentials(mut self, credentials: Credentials) -> Self {
-        self.credentials = Some(credentials);
+    pub fn credentials(mut self, credentials: crate::Credentials) -> Self {
+        self.options.credentials = Some(credentials);
         self
     }
 
     /// Replaces the default limits.
     pub fn limits(mut self, limits: Limits) -> Self {
-        self.limits = limits;
+        self.options.limits = limits;
         self
     }
 
@@ -153,7 +127,7 @@ impl Builder {
     /// too. If writing fails, or the directory disappears, the node stops, and [`Node::failure`] returns the reason.
     #[cfg(feature = "disk")]
     pub fn data_dir(mut self, dir: impl Into<PathBuf>) -> Self {
-        self.data_dir = Some(dir.into());
+        self.options.data_dir = Some(dir.into());
         self
     }
 
@@ -164,14 +138,14 @@ impl Builder {
     /// positions. Each batch of messages waits for one disk write at its sender, and for another one at its receivers.
     #[cfg(feature = "disk")]
     pub fn durable(mut self, durable: bool) -> Self {
-        self.durable = durable;
+        self.options.durable = durable;
         self
     }
 
     /// Lets members catch up from a snapshot, for applications that derive a state from the total order. Set this on
     /// all members.
     ///
-    /// When a member lacks messages that no member retains, another application provides its state
+    /// When a member has missed messages that nobody retains, another application provides its state
     /// ([`Delivered::Snapshot`](crate::Delivered::Snapshot)), and the late one restores it
     /// ([`Delivered::Restored`](crate::Delivered::Restored)). The example `replicated_map` shows this.
     ///
@@ -179,7 +153,7 @@ impl Builder {
     /// [`Builder::durable`], a restarted member only gets the retained messages again, so the application has to save
     /// its own state and position.
     pub fn snapshots(mut self, snapshots: bool) -> Self {
-        self.snapshots = snapshots;
+        self.options.snapshots = snapshots;
         self
     }
 
@@ -191,7 +165,7 @@ impl Builder {
     /// earliest, and twice as long after each repetition. Slow progress with a large message is no reason for removal.
     /// The minimum is twice [`Limits::heartbeat`].
     pub fn evict_slow(mut self, after: Duration) -> Self {
-        self.evict_slow = Some(after);
+        self.options.evict_slow = Some(after);
         self
     }
 
@@ -201,21 +175,21 @@ impl Builder {
     /// ends with [`Event::RecordingEnded`](crate::Event::RecordingEnded), and the node continues.
     #[cfg(feature = "recording")]
     pub fn record(mut self, path: impl Into<PathBuf>) -> Self {
-        self.record = Some(path.into());
+        self.options.record = Some(path.into());
         self
     }
 
     /// Subscribes to all events from the start on. [`Node::events`] may miss the first ones.
     pub fn events(&mut self) -> Events {
         let mailbox = Arc::new(Mailbox::new(UNREAD_EVENTS_MAX, usize::MAX));
-        self.subscribed.events.push(Arc::clone(&mailbox));
+        self.options.event_mailboxes.push(Arc::clone(&mailbox));
         Events { mailbox }
     }
 
     /// Subscribes to all rumors from the start on. [`Node::subscribe_all`] may miss the first ones.
     pub fn subscribe_all(&mut self) -> Rumors {
         let mailbox = Arc::new(Mailbox::new(UNREAD_RUMORS_MAX, UNREAD_RUMOR_BYTES_MAX));
-        self.subscribed.rumors.push(Arc::clone(&mailbox));
+        self.options.rumor_mailboxes.push(Arc::clone(&mailbox));
         Rumors { mailbox }
     }
 
@@ -225,7 +199,7 @@ impl Builder {
     /// Clients without TLS are not authenticated ([`Guest::is_trusted`]). A connection that is not received within five
     /// seconds is closed.
     pub fn guests(mut self, guests: mpsc::Sender<Guest>) -> Self {
-        self.guests = Some(guests);
+        self.options.guests = Some(guests);
         self
     }
 
@@ -257,8 +231,9 @@ impl Builder {
     /// # Errors
     ///
     /// The configuration is not valid.
-    pub fn engine(self) -> Result<Engine, StartError> {
-        Engine::new(&Self { data_dir: None, durable: false, ..self }.check()?)
+    pub fn engine(mut self) -> Result<Engine, StartError> {
+        (self.options.data_dir, self.options.durable) = (None, false);
+        Engine::new(&self.check()?)
     }
 }
 

@@ -1,5 +1,5 @@
-//! The clock of a node. On Linux it continues while the machine sleeps, as a lease does (rule §4). On other
-//! systems it may stop meanwhile.
+//! The clock of a node. On Linux it keeps running while the machine is suspended, as leases require
+//! (§4). On other systems it may stop.
 
 use roundelay_core::Time;
 use std::time::{Duration, Instant};
@@ -12,29 +12,30 @@ pub(crate) struct Clock {
 
 impl Clock {
     pub(crate) fn new() -> Self {
-        Self { zero: reading() }
+        Self { zero: system_clock() }
     }
 
     pub(crate) fn now(self) -> Time {
-        let nanos = reading().saturating_sub(self.zero).as_nanos();
+        let nanos = system_clock().saturating_sub(self.zero).as_nanos();
         Time::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
     }
 }
 
 #[cfg(target_os = "linux")]
-fn reading() -> Duration {
+fn system_clock() -> Duration {
     use rustix::time::{ClockId, clock_gettime};
-    Duration::try_from(clock_gettime(ClockId::Boottime)).expect("no clock is before its own start")
+    Duration::try_from(clock_gettime(ClockId::Boottime))
+        .expect("the time since boot is not negative")
 }
 
 #[cfg(not(target_os = "linux"))]
-fn reading() -> Duration {
+fn system_clock() -> Duration {
     static START: std::sync::LazyLock<Instant> = std::sync::LazyLock::new(Instant::now);
     START.elapsed()
 }
 
-/// Converts times of a [`Clock`] for the timers of the runtime. Their clock stops while the machine sleeps, so
-/// the conversion is corrected when they differ.
+/// Converts times of a [`Clock`] to instants for Tokio's timers. Their clock stops while the
+/// machine is suspended, so the conversion corrects for the drift.
 #[derive(Debug)]
 pub(crate) struct Dial {
     clock: Clock,
@@ -42,8 +43,8 @@ pub(crate) struct Dial {
     epoch: Instant,
 }
 
-/// The largest difference that is not corrected.
-const BEHIND_MAX: Duration = Duration::from_millis(1);
+/// The largest drift that is not corrected.
+const DRIFT_MAX: Duration = Duration::from_millis(1);
 
 impl Dial {
     pub(crate) fn new(clock: Clock) -> Self {
@@ -54,9 +55,9 @@ impl Dial {
     /// Returns when the clock will show `time`, unless the machine sleeps meanwhile.
     pub(crate) fn instant(&mut self, time: Time) -> Instant {
         let now = Instant::now();
-        let behind = self.clock.now().since(Time::ZERO).saturating_sub(now - self.epoch);
-        if behind > BEHIND_MAX {
-            self.epoch -= behind;
+        let drift = self.clock.now().since(Time::ZERO).saturating_sub(now - self.epoch);
+        if drift > DRIFT_MAX {
+            self.epoch -= drift;
         }
         self.epoch + time.since(Time::ZERO)
     }
@@ -80,13 +81,13 @@ mod tests {
     #[test]
     fn timers_catch_up_after_sleep() {
         let clock = Clock::new();
-        let mut dial = Dial::new(clock);
-        let at = dial.instant(Time::ZERO);
-        assert_eq!(dial.instant(Time::ZERO), at, "the same instant for the same time");
+        let mut converter = Dial::new(clock);
+        let at = converter.instant(Time::ZERO);
+        assert_eq!(converter.instant(Time::ZERO), at, "the same instant for the same time");
         std::thread::sleep(Duration::from_millis(60));
         // Simulates that the machine slept for most of this time.
-        dial.epoch += Duration::from_millis(50);
-        let soon = dial.instant(clock.now() + Duration::from_millis(5));
+        converter.epoch += Duration::from_millis(50);
+        let soon = converter.instant(clock.now() + Duration::from_millis(5));
         assert!(soon <= Instant::now() + Duration::from_millis(6));
     }
 }

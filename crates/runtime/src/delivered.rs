@@ -2,14 +2,16 @@
 
 use crate::{
     backlog::Backlog, bounded_queue::DriverWaker, error::SnapshotError, event::Installed,
-    limits::Limits, mailbox::Mailbox,
+    limits::Limits, sync::lock,
 };
 use bytes::Bytes;
+use futures_util::task::AtomicWaker;
 use roundelay_core::multicast::{Delivery, SNAPSHOT_BYTES_MAX};
 use std::{
     collections::VecDeque,
+    mem,
     sync::{
-        Arc,
+        Arc, Mutex,
         atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
     },
     task::{Context, Poll},
@@ -41,7 +43,7 @@ pub enum Delivered {
         /// The state that was passed to [`SnapshotRequest::answer`].
         state: Bytes,
     },
-    /// Another member needs the present state of this application. Only with
+    /// Another member needs the current state of this application. Only with
     /// [`Builder::snapshots`](crate::Builder::snapshots).
     Snapshot(SnapshotRequest),
 }
@@ -56,7 +58,8 @@ impl Delivered {
     }
 }
 
-/// A request for the state of this application. Another member lacks messages that no member retains.
+/// A request for the state of this application. Another member has missed messages that are no
+/// longer retained.
 ///
 /// Drop the request if the application itself has missed messages and not restored a state since. Another member is
 /// asked then, and also if there is no answer within 10 seconds. If no application answers, the other member gets
@@ -90,59 +93,50 @@ impl SnapshotRequest {
         if state.len() > SNAPSHOT_BYTES_MAX {
             return Err(SnapshotError::TooLarge { bytes: state.len() });
         }
-        // An error says that the state is no longer needed.
+        // The send fails if the state is no longer needed.
         let _ = self.reply.send(state);
         Ok(())
     }
 }
 
-/// What the driver knows about the reader, and the deliveries of its present batch.
-#[derive(Debug)]
-pub(crate) struct Reading {
-    /// Whether the application has a reader.
-    pub(crate) is_active: bool,
-    /// A position, and the answer with the application's state there.
-    pub(crate) snapshot: Option<(u64, oneshot::Receiver<Bytes>)>,
-    /// The items of this batch, with their sizes.
-    pub(crate) delivered: VecDeque<(Delivered, usize)>,
-    /// The size of deliveries that count as read, because there is no reader.
-    pub(crate) unclaimed: usize,
-}
-
-impl Reading {
-    /// An application with snapshots needs all deliveries, so they wait for its first reader.
-    pub(crate) fn new(snapshots: bool) -> Self {
-        Self { is_active: snapshots, snapshot: None, delivered: VecDeque::new(), unclaimed: 0 }
-    }
-}
+/// Delivered items with their sizes. The size is 0 if the core already counts an item as read.
+pub(crate) type Items = VecDeque<(Delivered, usize)>;
 
 /// Delivered items that the application has not read.
 #[derive(Debug)]
 pub(crate) struct Unread {
-    mailbox: Mailbox<Delivered>,
+    queue: Mutex<Queue>,
+    reader: AtomicWaker,
     pub(crate) backlog: Backlog,
     readers: AtomicUsize,
     /// Bytes that were read, and not yet reported to the core.
     read: AtomicUsize,
-    /// The driver is woken when this number of bytes was read, and when everything was.
-    report: usize,
+    /// The reader wakes the driver after this many bytes, and when it has read everything.
+    report_after: usize,
     /// The position after the last message that was read.
     next: AtomicU64,
     last_view: AtomicU64,
-    /// Whether the driver has to look at this.
+    /// Whether the driver has to call [`Unread::take_read`].
     changed: AtomicBool,
     driver: DriverWaker,
+}
+
+/// Needs no limit, because the core limits the unread bytes.
+#[derive(Debug, Default)]
+struct Queue {
+    items: Items,
+    closed: bool,
 }
 
 impl Unread {
     pub(crate) fn new(limits: &Limits, driver: DriverWaker) -> Self {
         Self {
-            // The core limits the unread bytes.
-            mailbox: Mailbox::new(usize::MAX, usize::MAX),
+            queue: Mutex::default(),
+            reader: AtomicWaker::new(),
             backlog: Backlog::new(limits.unread_bytes_max),
             readers: AtomicUsize::new(0),
             read: AtomicUsize::new(0),
-            report: (limits.unread_bytes_max / 4).min(256 * 1024),
+            report_after: (limits.unread_bytes_max / 4).min(256 * 1024),
             next: AtomicU64::new(1),
             last_view: AtomicU64::new(0),
             changed: AtomicBool::new(false),
@@ -150,19 +144,22 @@ impl Unread {
         }
     }
 
-    /// Adds items with their sizes. The size is 0 if the core counts an item as read already.
-    pub(crate) fn append(&self, delivered: &mut VecDeque<(Delivered, usize)>) {
-        self.backlog.add(delivered.iter().map(|(_, bytes)| bytes).sum());
-        self.mailbox.append(delivered);
+    /// Moves a batch of items into the queue, and wakes the reader.
+    pub(crate) fn append(&self, items: &mut Items) {
+        self.backlog.add(items.iter().map(|(_, bytes)| bytes).sum());
+        let mut queue = lock(&self.queue);
+        if queue.items.is_empty() {
+            mem::swap(&mut queue.items, items);
+        } else {
+            queue.items.append(items);
+        }
+        drop(queue);
+        self.reader.wake();
     }
 
-    pub(crate) fn wake(&self) {
-        self.mailbox.wake();
-    }
-
-    /// Returns whether a reader has left items here.
+    /// Returns whether there is a reader, and items that it has not taken yet.
     pub(crate) fn is_untaken(&self) -> bool {
-        self.has_reader() && !self.mailbox.is_empty()
+        self.has_reader() && !lock(&self.queue).items.is_empty()
     }
 
     pub(crate) fn has_reader(&self) -> bool {
@@ -176,8 +173,11 @@ impl Unread {
     }
 
     /// Removes a reader, which puts back the items that it has not read.
-    pub(crate) fn remove_reader(&self, taken: &mut VecDeque<(Delivered, usize)>) {
-        self.mailbox.put_back(taken);
+    pub(crate) fn remove_reader(&self, taken: &mut Items) {
+        let mut queue = lock(&self.queue);
+        taken.append(&mut queue.items);
+        mem::swap(&mut queue.items, taken);
+        drop(queue);
         // Without a reader, deliveries count as read. Otherwise senders would have to wait.
         self.readers.fetch_sub(1, Ordering::AcqRel);
         self.wake_driver();
@@ -191,8 +191,10 @@ impl Unread {
         self.last_view.load(Ordering::Acquire)
     }
 
+    /// Drops all items. Returns how many bytes to report to the core as read.
     pub(crate) fn clear(&self) -> usize {
-        self.backlog.remove(self.mailbox.clear())
+        let bytes = lock(&self.queue).items.drain(..).map(|(_, bytes)| bytes).sum();
+        self.backlog.remove(bytes)
     }
 
     /// Returns how many bytes were read since the last call, if the driver has something to do.
@@ -202,18 +204,23 @@ impl Unread {
         changed.then(|| self.backlog.remove(self.read.swap(0, Ordering::AcqRel)))
     }
 
+    /// Ends the stream after the remaining items.
     pub(crate) fn close(&self) {
-        self.mailbox.close();
+        lock(&self.queue).closed = true;
+        self.reader.wake();
     }
 
-    /// Takes all items. Returns `None` after the end of the stream.
-    pub(crate) fn poll_all(
-        &self,
-        taken: &mut VecDeque<(Delivered, usize)>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<()>> {
+    /// Moves all items into the empty `taken`, which stays empty after the end of the stream.
+    pub(crate) fn poll_all(&self, taken: &mut Items, cx: &mut Context<'_>) -> Poll<()> {
         self.backlog.note_reader();
-        self.mailbox.poll_all(taken, cx)
+        let mut queue = lock(&self.queue);
+        if queue.items.is_empty() && !queue.closed {
+            // Registered under the mutex, so that no item can arrive unnoticed.
+            self.reader.register(cx.waker());
+            return Poll::Pending;
+        }
+        mem::swap(&mut queue.items, taken);
+        Poll::Ready(())
     }
 
     /// Notes that the application has read an item. `last` says whether it has read all that it took.
@@ -233,7 +240,7 @@ impl Unread {
             Delivered::Snapshot(_) => {}
         }
         let read = self.read.fetch_add(bytes, Ordering::AcqRel) + bytes;
-        if read > 0 && (read >= self.report || last) {
+        if read > 0 && (read >= self.report_after || last) {
             self.wake_driver();
         }
     }

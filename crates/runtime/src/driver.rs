@@ -13,7 +13,6 @@ mod lines;
 mod links;
 mod members;
 mod pauses;
-mod queries;
 mod reading;
 #[cfg_attr(not(feature = "recording"), path = "disabled/recording.rs")]
 mod recording;
@@ -25,13 +24,12 @@ mod stopping;
 mod timers;
 
 use crate::{
-    clock::{Clock, Dial},
-    delivered::Reading,
+    clock::Clock,
     event::{Event, Installed},
     ready_flag::ReadyFlag,
-    request::{Incoming, Publish, Request, Send},
+    request::{Incoming, Publish, Request, Submit},
     shared::Shared,
-    storage::StorageError,
+    storage::{StorageError, jobs::JobFile},
     transport::{LinkEvent, inbound::FromPeer},
     wire,
 };
@@ -39,11 +37,12 @@ use bytes::Bytes;
 use lines::Lines;
 use links::{Before, Links};
 use pauses::Pauses;
+use reading::Reading;
 use recording::Recording;
 use replies::Replies;
 use roundelay_core::{
-    Effect, Input, NodeId, Rng, Time, gossip, multicast,
-    node::{self, Command, Message, Node, Timer},
+    EffectOf, Input, NodeId, Rng, Time, gossip, jobs, multicast,
+    node::{Command, Node, Timer},
 };
 use saving::Saving;
 use std::{
@@ -58,16 +57,15 @@ use tokio::{
     task::JoinHandle,
 };
 
+/// The number of inputs after which a batch ends, even if more are waiting.
 const BATCH: usize = 256;
 
 /// Something that wakes the driver.
-#[derive(Debug)]
 enum Wakeup {
-    /// A request of a handle, or `None` once the last handle is gone.
-    Request(Option<Request>),
+    Request(Request),
     Link(LinkEvent),
     Peer(FromPeer),
-    Send(Send),
+    Submit(Submit),
     Publish(Publish),
     /// The application has read this number of bytes, or the number of readers has changed.
     Read(usize),
@@ -81,20 +79,18 @@ enum Wakeup {
 /// The number of sources in [`Driver::poll_source`].
 const SOURCES: usize = 8;
 
-/// The phase of a driver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     Running,
-    /// The node was asked to leave at this time, and completes earlier requests of the application.
+    /// The node completes earlier requests of the application. It was asked to leave at this time.
     Emptying(Time),
-    /// The node was asked to leave at this time, and hands over its tokens.
+    /// The node hands over its tokens. It was asked to leave at this time.
     Leaving(Time),
     /// The node handles no more inputs.
     Over,
 }
 
-/// What ends with the driver, in this order.
-#[derive(Debug)]
+/// The handles that close the sockets of a node, in the order of their use.
 struct Ending {
     /// Dropped to stop accepting connections.
     listen: watch::Sender<()>,
@@ -105,30 +101,29 @@ struct Ending {
     all_closed: mpsc::Receiver<()>,
 }
 
-/// A node, and all that it is connected to.
-#[derive(Debug)]
+/// The core of a node, with its clock, links, disk and queues.
 struct Driver {
     node: Node,
     rng: Rng,
     clock: Clock,
-    dial: Dial,
     pauses: Pauses,
     now: Time,
-    effects: Vec<Effect<Message, Timer, node::Event>>,
+    effects: Vec<EffectOf<Node>>,
     timers: Timers<Timer>,
     links: Links,
     link_events: (ReadyFlag, mpsc::Receiver<LinkEvent>),
     incoming: Incoming,
     replies: Replies,
-    queries: queries::Queries,
+    job_file: Option<JobFile>,
     shared: Arc<Shared>,
     phase: Phase,
     /// The current view, while this node is a member of it.
     installed: Option<Arc<Installed>>,
-    /// The end of the lease that the guards know.
+    /// The end of the lease, as it was last published to the guards.
     lease: Time,
+    /// The number of inputs in this batch.
     inputs: usize,
-    /// The source that is polled first. It changes, so that all sources get their turn.
+    /// The source that is polled first. It rotates, so that no source starves.
     turn: usize,
     alarm: Alarm,
     reading: Reading,
@@ -144,7 +139,7 @@ struct Driver {
 }
 
 /// The kinds of subscribers that have unread items and were not woken yet.
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct Told {
     events: bool,
     rumors: bool,
@@ -152,14 +147,17 @@ struct Told {
 
 impl Driver {
     async fn run(mut self, ending: Ending) {
-        let found = self.saving.take_found();
+        let found = self.saving.found.take();
         if let Some(saved) = &found {
             self.learn_saved(saved);
         }
         self.input(Input::Start(found.map(Box::new)));
-        self.restore_jobs();
+        let records = self.job_file.as_ref().map(JobFile::load).unwrap_or_default();
+        if !records.is_empty() {
+            self.command(Command::Jobs(jobs::Command::Restore(records)));
+        }
         self.note_group();
-        let is_single = Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread;
+        let is_single_threaded = Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread;
         while self.phase != Phase::Over {
             self.fire_due();
             match poll_fn(|cx| Poll::Ready(self.poll_wakeup(cx))).await {
@@ -169,23 +167,23 @@ impl Driver {
                     self.count_as_read();
                     if self.inputs >= BATCH {
                         self.end_batch();
-                        // Lets the links send now.
+                        // Lets the tasks of the links run.
                         tokio::task::yield_now().await;
                     }
                 }
                 Poll::Pending if self.hand_over() => {
                     run_ready_tasks().await;
-                    if is_single && self.shared.unread.is_untaken() {
+                    if is_single_threaded && self.shared.unread.is_untaken() {
                         // The reader is the main task of the runtime, which runs after all other tasks.
                         tokio::task::yield_now().await;
                     }
                 }
                 // No input is waiting, so the batch ends here.
                 Poll::Pending => {
-                    let fires = self.timers.has_boundary();
+                    let has_timers = self.timers.has_boundary();
                     self.end_batch();
                     // Timers may have made room for messages that could not be accepted before.
-                    if !fires && self.phase != Phase::Over {
+                    if !has_timers && self.phase != Phase::Over {
                         self.arm();
                         self.sleep().await;
                     }
@@ -197,7 +195,8 @@ impl Driver {
         Box::pin(self.close(ending)).await;
     }
 
-    /// Waits for one of the sources that the last round has found pending.
+    /// Sleeps until the alarm fires, or a source wakes this task. All sources must have been
+    /// polled.
     async fn sleep(&mut self) {
         let mut woken = false;
         poll_fn(|_| match self.alarm.poll() {
@@ -223,32 +222,36 @@ impl Driver {
 
     fn poll_source(&mut self, source: usize, cx: &mut task::Context<'_>) -> Option<Wakeup> {
         let polled = match source {
-            0 => self.incoming.poll_request().map(|request| Some(Wakeup::Request(request))),
+            0 => self.incoming.poll_request().map(Wakeup::Request),
             1 => {
                 let (is_ready, events) = &mut self.link_events;
-                is_ready.poll(|cx| events.poll_recv(cx)).map(|event| event.map(Wakeup::Link))
+                let Poll::Ready(event) = is_ready.poll(|cx| events.poll_recv(cx)) else {
+                    return None;
+                };
+                return event.map(Wakeup::Link);
             }
-            2 => self.links.poll_inbound().map(|said| Some(Wakeup::Peer(said))),
-            3 if self.accepts_sends() => return self.incoming.sends.next().map(Wakeup::Send),
+            2 => self.links.poll_inbound().map(Wakeup::Peer),
+            3 if self.accepts_sends() => return self.incoming.sends.next().map(Wakeup::Submit),
             4 if self.node.accepts_rumors() => {
                 return self.incoming.publications.next().map(Wakeup::Publish);
             }
             5 => return self.shared.unread.take_read().map(Wakeup::Read),
-            6 => self.saving.poll_appended(cx).map(|appended| Some(Wakeup::Appended(appended))),
-            7 => self.poll_snapshot(cx).map(|(at, state)| Some(Wakeup::Snapshot(at, state))),
+            6 => self.saving.poll_appended(cx).map(Wakeup::Appended),
+            7 => self.poll_snapshot(cx).map(|(at, state)| Wakeup::Snapshot(at, state)),
             _ => return None,
         };
         match polled {
-            Poll::Ready(wakeup) => wakeup,
+            Poll::Ready(wakeup) => Some(wakeup),
             Poll::Pending => None,
         }
     }
 
-    /// Returns whether messages of the application can be taken: they wait for the group, and for the window.
+    /// Returns whether to take messages from the application. They wait in their queue until this
+    /// node is a member, and its window has room.
     fn accepts_sends(&self) -> bool {
         match self.phase {
             Phase::Running | Phase::Emptying(_) => self.is_member() && self.node.accepts_sends(),
-            // They are taken, and refused.
+            // The messages are taken in order to refuse them.
             Phase::Leaving(_) | Phase::Over => true,
         }
     }
@@ -262,24 +265,18 @@ impl Driver {
             self.tell_in_order(true);
         }
         match wakeup {
-            Wakeup::Request(Some(request)) => self.on_requests(request),
-            Wakeup::Request(None) => self.on_stop(),
+            Wakeup::Request(request) => self.on_requests(request),
             Wakeup::Link(event) => self.on_link(event),
             Wakeup::Peer(from_peer) => self.on_peer(from_peer),
-            Wakeup::Send(send) => self.on_sends(send),
-            Wakeup::Publish(Publish { topic, payload, reply }) => {
-                let ticket = self.shared.ticket();
-                self.replies.await_publication(ticket, reply);
-                let publish = gossip::Command::Publish { ticket, topic, payload };
-                self.command(Command::Gossip(publish));
-            }
+            Wakeup::Submit(submit) => self.on_sends(submit),
+            Wakeup::Publish(publish) => self.on_publish(publish),
             Wakeup::Read(bytes) => self.on_read(bytes),
             Wakeup::Appended(Ok(number)) => self.input(Input::Appended(number)),
             Wakeup::Appended(Err(error)) => self.stop_unsaved(error),
             Wakeup::Snapshot(position, state) => {
                 self.command(Command::Order(multicast::Command::Snapshot { position, state }));
             }
-            // The loop fires all timers that are due.
+            // The loop has_timers all timers that are due.
             Wakeup::Timer => {}
         }
     }
@@ -317,9 +314,10 @@ impl Driver {
                 }
             }
             LinkEvent::Found { name, address, link } => {
-                self.links.offer(name.id(), link);
+                // Gossip may choose the node while it handles this command, and then uses the link.
+                self.links.offered = link.map(|link| (name.id(), link));
                 self.command(Command::Gossip(gossip::Command::Join { name, address }));
-                self.links.withdraw();
+                self.links.offered = None;
             }
             LinkEvent::Missed { name, address } => {
                 self.tell(&Event::MissedBy { name: name.to_string(), address });
@@ -338,7 +336,7 @@ impl Driver {
         }
     }
 
-    /// Ends a batch: fires the timers that wait for this, and hands over what the batch has produced.
+    /// Fires the timers that wait for the end of the batch, then flushes all output.
     fn end_batch(&mut self) {
         for timer in self.timers.take_boundary() {
             self.input(Input::Timer(timer));
@@ -350,8 +348,8 @@ impl Driver {
         self.hand_over();
     }
 
-    /// Wakes the tasks of the application that have something to read. Returns whether there were any: they may respond
-    /// immediately, and their requests then belong to this batch.
+    /// Wakes the tasks of the application that have something to read. Returns whether there were
+    /// any: they may respond at once, and their requests then join this batch.
     fn hand_over(&mut self) -> bool {
         let told = std::mem::take(&mut self.told);
         if told.events {
@@ -367,9 +365,8 @@ impl Driver {
         let delivered = !self.reading.delivered.is_empty();
         if delivered {
             self.shared.unread.append(&mut self.reading.delivered);
-            self.shared.unread.wake();
         }
-        self.replies.take_answered() || told.rumors || delivered
+        std::mem::take(&mut self.replies.has_answered) || told.rumors || delivered
     }
 }
 
@@ -383,7 +380,7 @@ async fn run_ready_tasks() {
         if std::mem::replace(&mut yielded, true) {
             return Poll::Ready(());
         }
-        // `yield_now` would ask the system for events first.
+        // Unlike `yield_now`, this does not poll the system for I/O first.
         cx.waker().wake_by_ref();
         Poll::Pending
     })

@@ -1,4 +1,4 @@
-//! The errors that applications see, except those of files.
+//! The public errors, except [`StorageError`].
 
 use crate::{limits::Limits, storage::StorageError};
 use roundelay_core::{
@@ -28,7 +28,7 @@ pub enum StartError {
     /// Two entries have the same name.
     #[error("{0} is listed twice")]
     ListedTwice(String),
-    /// The member list of the group lacks this node.
+    /// This node is missing from the member list of its group.
     #[error("this node, {0}, is missing from the list of its group")]
     NotInGroup(String),
     /// The member list of the group is too long.
@@ -249,15 +249,16 @@ impl From<Infallible> for LockError {
 }
 
 fn other_kind(asked: Access, used: Kind) -> String {
-    let with = |count: u16| format!("with {count} permit{}", if count == 1 { "" } else { "s" });
+    let with_permits =
+        |count: u16| format!("with {count} permit{}", if count == 1 { "" } else { "s" });
     let used = match used {
-        Kind::Counted(count) => with(count),
+        Kind::Counted(count) => with_permits(count),
         Kind::Plain | Kind::Unused => "without permits".into(),
     };
     let asked = match asked {
         Access::Exclusive => "exclusively".into(),
         Access::Shared => "shared".into(),
-        Access::Counted(count) => with(count),
+        Access::Counted(count) => with_permits(count),
     };
     format!(
         "others use this lock {used}, not {asked}; use it in the same way, or choose another name"
@@ -272,7 +273,7 @@ impl LockError {
             Refusal::OldMember(member) => Self::OldMember { member },
             Refusal::NoSuchPermits => Self::NoSuchPermits,
             Refusal::NotStarted => Self::NotStarted,
-            // The last two only answer callers that have given up.
+            // The last two only go to callers that have given up.
             Refusal::NotAvailable | Refusal::Cancelled | Refusal::NotHeld => Self::NotAvailable,
             Refusal::Leaving => Self::Leaving,
             Refusal::TooMany => Self::TooMany,

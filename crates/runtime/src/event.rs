@@ -2,16 +2,17 @@
 
 use crate::{
     error::SendError,
-    mailbox::{Mailbox, Taken},
+    mailbox::{Mailbox, Missed},
 };
 use futures_core::Stream;
+use futures_util::StreamExt;
 use roundelay_core::{
     NodeId, View, bootstrap, change::JoinRefusal, detector, gossip::MemberState, tokenring,
 };
 use std::{
     pin::Pin,
     sync::Arc,
-    task::{Context, Poll},
+    task::{Context, Poll, ready},
     time::Duration,
 };
 
@@ -67,8 +68,9 @@ pub enum Event {
         /// The new state.
         state: MemberState,
     },
-    /// A member of another group called, because an earlier instance of this node belonged to that group. The
-    /// present instance has created a group of its own. Groups cannot merge, so give up one of them.
+    /// A member of another group connected, because an earlier instance of this node belonged to
+    /// that group. The current instance has created its own group. Groups cannot merge, so give up
+    /// one of them.
     MissedBy {
         /// The name of the caller.
         name: String,
@@ -90,8 +92,8 @@ pub struct Installed {
     pub view: View,
     /// Whether this instance of the node was not a member of the previous view.
     pub joins: bool,
-    /// Whether messages may be lost, because members have lost their memory. The gap is between the last
-    /// message that was delivered here and `position`.
+    /// Whether messages may be lost, because members restarted without their data. The gap is
+    /// between the last message that this node delivered and `position`.
     pub loss: bool,
     /// The position of the last message before this view.
     pub position: u64,
@@ -117,23 +119,15 @@ pub struct Events {
 impl Events {
     /// Waits for the next event. Returns `None` after the node has stopped.
     pub async fn next(&mut self) -> Option<Event> {
-        std::future::poll_fn(|cx| self.poll(cx)).await
-    }
-
-    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Option<Event>> {
-        self.mailbox.poll(cx).map(|taken| {
-            Some(match taken? {
-                Taken::Item(event, _) => event,
-                Taken::Missed(events) => Event::Missed(events),
-            })
-        })
+        StreamExt::next(self).await
     }
 }
 
 impl Stream for Events {
     type Item = Event;
 
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Event>> {
-        self.poll(cx)
+    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Event>> {
+        let next = ready!(self.mailbox.poll(cx));
+        Poll::Ready(next.map(|event| event.unwrap_or_else(|Missed(count)| Event::Missed(count))))
     }
 }

@@ -1,22 +1,24 @@
 //! Gossip: methods of the node, and the streams that they return.
 
 use crate::{
+    bounded_queue::Stopped,
     error::{PublishError, TopicError},
-    mailbox::{Mailbox, Subscribers, Taken, Wanted},
+    mailbox::{Mailbox, Missed, Subscribers, Wanted},
     node::Node,
-    request::{Request, Stopped},
+    request::{Publish, Request},
     rumor::{Lagged, Reach, Rumor, Told, UNREAD_RUMOR_BYTES_MAX, UNREAD_RUMORS_MAX},
 };
 use bytes::Bytes;
 use futures_core::Stream;
+use futures_util::StreamExt;
 use roundelay_core::{
     NodeId,
-    gossip::{Member, Origin, Topic},
+    gossip::{Gossip, Member, Origin, Topic},
 };
 use std::{
     pin::Pin,
     sync::{Arc, atomic::Ordering},
-    task::{Context, Poll},
+    task::{Context, Poll, ready},
 };
 use tokio::sync::{OwnedSemaphorePermit, oneshot, watch};
 
@@ -48,8 +50,8 @@ impl Node {
         Ok(self.publish(Topic::new(topic).ok_or(TopicError::BadName)?, payload).await?)
     }
 
-    /// Hands a rumor to this node, and returns a future for the result of [`Node::publish`]. Rumors get their numbers
-    /// in the order of these calls, so a task can have many of them under way.
+    /// Queues a rumor, and returns a future for the result of [`Node::publish`]. Rumors are
+    /// numbered in the order of these calls, so a task can have many of them in flight.
     ///
     /// # Errors
     ///
@@ -62,13 +64,13 @@ impl Node {
         if !self.shared().offers.gossip {
             return Err(PublishError::NoGossip);
         }
-        let limit = self.shared().limits.rumor_bytes_max;
-        if payload.len() > limit {
+        let (bytes, limit) = (payload.len(), self.shared().limits.rumor_bytes_max);
+        if bytes > limit {
             return Err(PublishError::TooLarge { limit });
         }
         let (reply, answer) = oneshot::channel();
-        let published = self.requests().publish(topic, payload, reply).await;
-        published.map_err(|Stopped| PublishError::Stopped)?;
+        let queued = self.requests().publications.push(Publish { topic, payload, reply }, bytes);
+        queued.await.map_err(|Stopped| PublishError::Stopped)?;
         Ok(async { answer.await.unwrap_or(Err(PublishError::Stopped)) })
     }
 
@@ -88,35 +90,40 @@ impl Node {
     /// # }
     /// ```
     pub async fn spread(&self, sequence: u64) -> Option<Spread> {
-        let permit = self.requests().may_follow().await;
-        let (reach, reached) = watch::channel(None);
-        // Created first, because dropping it stops the tracking.
-        let mut spread =
-            Spread { sequence, reach: Some(reached), node: self.clone(), _permit: permit };
-        self.requests().ask(Request::Follow { sequence, reach }).await.ok()?;
-        spread.is_followed().await.then_some(spread)
+        let permit = Arc::clone(&self.requests().followers).acquire_owned().await.ok()?;
+        // Created first, so that the tracking also ends if the caller gives up.
+        let tracking = Tracking { sequence, node: self.clone(), _permit: permit };
+        let (sender, reach) = watch::channel(None);
+        let mut spread = Spread { reach, _tracking: tracking };
+        self.requests().send(Request::Follow { sequence, reach: sender }).await.ok()?;
+        spread.reach.wait_for(Option::is_some).await.ok()?;
+        Some(spread)
     }
 
     /// Returns how many rumors of this node no neighbor has confirmed. The call also requests confirmations, so a
     /// later call may return less. After the node has stopped, the number is 0.
     pub async fn unconfirmed(&self) -> usize {
-        self.ask(|reply| Request::Unconfirmed { reply }).await.unwrap_or_default()
+        self.ask(Request::Unconfirmed).await.unwrap_or_default()
     }
 
-    /// Returns, for each origin, the number up to which this node has delivered all rumors or given them up. A
-    /// subscriber that has read all waiting rumors and lacks one of these will never receive it.
+    /// Returns a sequence number for each origin: this node has delivered or given up all rumors up
+    /// to that number. A subscriber that has emptied its stream and misses one of them will never
+    /// receive it.
     pub async fn settled_rumors(&self) -> Vec<(Origin, u64)> {
-        self.ask(|reply| Request::SettledRumors { reply }).await.unwrap_or_default()
+        self.inspect(|core| core.gossip().into_iter().flat_map(Gossip::settled).collect()).await
     }
 
     /// Returns the members of the joined network that have died or left, as far as this node remembers them.
     pub async fn former_members(&self) -> Vec<Member> {
-        self.ask(|reply| Request::FormerMembers { reply }).await.unwrap_or_default()
+        self.inspect(|core| {
+            core.gossip().into_iter().flat_map(Gossip::former_members).cloned().collect()
+        })
+        .await
     }
 
     /// Subscribes to the rumors of a topic from now on.
     pub fn subscribe(&self, topic: Topic) -> Rumors {
-        Rumors::about(Some(topic), &self.shared().rumors)
+        Rumors::new(Some(topic), &self.shared().rumors)
     }
 
     /// Like [`Node::subscribe`], with the name of the topic.
@@ -144,7 +151,7 @@ impl Node {
 
     /// Subscribes to the rumors of all topics from now on.
     pub fn subscribe_all(&self) -> Rumors {
-        Rumors::about(None, &self.shared().rumors)
+        Rumors::new(None, &self.shared().rumors)
     }
 
     /// Subscribes to the rumors of a topic, or of all topics, in FIFO order: the rumors of each node arrive in the
@@ -153,46 +160,45 @@ impl Node {
     /// A rumor that overtakes an earlier one is held back until the earlier one arrives, for up to 10 seconds.
     /// Then [`Lagged`] takes the place of the missing rumors. After a restart, a node counts as a different one.
     pub fn subscribe_fifo(&self, topic: Option<Topic>) -> Rumors {
-        let rumors = Rumors::about(topic, &self.shared().rumors_in_order);
+        let rumors = Rumors::new(topic, &self.shared().rumors_in_order);
         self.shared().in_order.store(true, Ordering::SeqCst);
         rumors
     }
 
-    /// Returns the name of the node from which each of these rumors arrived. The entry is `None` for rumors of
-    /// this node, and for those whose path is no longer known.
+    /// Returns the name of the neighbor that forwarded each of these rumors. The entry is `None`
+    /// for rumors of this node, and for those whose path is no longer known.
     pub async fn brought_by(&self, rumors: &[Rumor]) -> Vec<Option<String>> {
-        let stream =
-            |rumor: &Rumor| Origin { node: NodeId::from_name(&rumor.origin), life: rumor.life };
-        let numbers = rumors.iter().map(|rumor| (stream(rumor), rumor.sequence)).collect();
-        let from = self.ask(|reply| Request::BroughtBy { rumors: numbers, reply }).await;
-        let from = from.unwrap_or_else(|Stopped| vec![None; rumors.len()]);
-        from.into_iter().map(|from| Some(self.name_of(from?))).collect()
+        let origin = |it: &Rumor| Origin { node: NodeId::from_name(&it.origin), life: it.life };
+        let ids: Vec<_> = rumors.iter().map(|rumor| (origin(rumor), rumor.sequence)).collect();
+        let neighbors = self.inspect(|core| {
+            let neighbor = |(origin, sequence)| core.gossip()?.brought_by(origin, sequence);
+            ids.into_iter().map(neighbor).collect::<Vec<_>>()
+        });
+        let mut neighbors = neighbors.await.into_iter();
+        rumors.iter().map(|_| Some(self.name_of(neighbors.next()??))).collect()
     }
 }
 
 /// Tracks how many nodes have received a rumor. See [`Node::spread`].
 #[derive(Debug)]
 pub struct Spread {
+    // Dropped first: the driver only stops tracking a rumor whose receivers are all gone.
+    reach: watch::Receiver<Option<Reach>>,
+    _tracking: Tracking,
+}
+
+/// Stops the tracking of a rumor when it is dropped.
+#[derive(Debug)]
+struct Tracking {
     sequence: u64,
-    /// `None` while it is dropped.
-    reach: Option<watch::Receiver<Option<Reach>>>,
     node: Node,
     _permit: OwnedSemaphorePermit,
 }
 
 impl Spread {
-    /// Waits for the first answer. It is false if there is no such rumor.
-    async fn is_followed(&mut self) -> bool {
-        match &mut self.reach {
-            Some(reach) => reach.wait_for(Option::is_some).await.is_ok(),
-            None => false,
-        }
-    }
-
     /// Returns how many nodes have the rumor by now.
     pub fn reach(&self) -> Reach {
-        let reach = self.reach.as_ref().and_then(|reach| reach.borrow().clone());
-        reach.expect("the first answer has arrived")
+        self.reach.borrow().clone().expect("the first answer has arrived")
     }
 
     /// Waits until `enough` is true. The rumor continues to spread if the caller gives up.
@@ -204,18 +210,15 @@ impl Spread {
         &mut self,
         mut enough: impl FnMut(&Reach) -> bool,
     ) -> Result<Reach, PublishError> {
-        let reach = self.reach.as_mut().expect("it is only removed by the drop");
-        let reached = reach.wait_for(|reach| reach.as_ref().is_some_and(&mut enough)).await;
+        let reached = self.reach.wait_for(|reach| reach.as_ref().is_some_and(&mut enough)).await;
         reached.map_err(|_| PublishError::Stopped)?;
         Ok(self.reach())
     }
 }
 
-impl Drop for Spread {
+impl Drop for Tracking {
     fn drop(&mut self) {
-        self.reach = None;
-        // An error says that the node has stopped.
-        let _ = self.node.requests().say(Request::Unfollow { sequence: self.sequence });
+        self.node.requests().send_now(Request::Unfollow { sequence: self.sequence });
     }
 }
 
@@ -226,33 +229,24 @@ pub struct Rumors {
 }
 
 impl Rumors {
-    fn about(topic: Option<Topic>, subscribers: &Subscribers<Told>) -> Self {
+    fn new(topic: Option<Topic>, subscribers: &Subscribers<Told>) -> Self {
         let wanted = topic.map(|topic| -> Wanted<Told> {
-            Box::new(move |told| told.as_ref().map_or(true, |rumor| rumor.topic == topic))
+            Box::new(move |item| item.as_ref().map_or(true, |rumor| rumor.topic == topic))
         });
-        let unread = (UNREAD_RUMORS_MAX, UNREAD_RUMOR_BYTES_MAX);
-        Self { mailbox: subscribers.subscribe(unread, wanted) }
+        Self { mailbox: subscribers.subscribe(UNREAD_RUMORS_MAX, UNREAD_RUMOR_BYTES_MAX, wanted) }
     }
 
     /// Waits for the next rumor. Returns `None` after the node has stopped, and an error if rumors were missed.
     pub async fn next(&mut self) -> Option<Result<Rumor, Lagged>> {
-        std::future::poll_fn(|cx| self.poll(cx)).await
-    }
-
-    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Rumor, Lagged>>> {
-        self.mailbox.poll(cx).map(|taken| {
-            Some(match taken? {
-                Taken::Item(told, _) => told,
-                Taken::Missed(rumors) => Err(Lagged(rumors)),
-            })
-        })
+        StreamExt::next(self).await
     }
 }
 
 impl Stream for Rumors {
     type Item = Result<Rumor, Lagged>;
 
-    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.poll(cx)
+    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let next = ready!(self.mailbox.poll(cx));
+        Poll::Ready(next.map(|item| item.unwrap_or_else(|Missed(count)| Err(Lagged(count)))))
     }
 }

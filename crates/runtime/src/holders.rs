@@ -3,7 +3,7 @@
 use crate::{
     error::LockError,
     node::Node,
-    request::{OpenQuery, Query, Request, Stopped},
+    request::{OpenQuery, Request},
 };
 use futures_core::Stream;
 use futures_util::{
@@ -29,9 +29,9 @@ use tokio::{
 };
 
 /// How long the members may take to answer.
-const ANSWER: Duration = Duration::from_millis(500);
-/// The pause between the questions of [`HolderChanges`].
-const PAUSE: Duration = Duration::from_millis(200);
+const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
+/// How often [`HolderChanges`] asks the members.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The clients of a lock, according to the members that answered.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -42,7 +42,8 @@ pub struct Holders {
     pub holders: Vec<Holder>,
     /// How many clients wait for the lock.
     pub waiting: u64,
-    /// The members that did not answer in time, or whose version cannot. They may have further clients.
+    /// The members that did not answer in time, or are too old to answer. They may have further
+    /// clients.
     pub silent: Vec<Name>,
 }
 
@@ -79,11 +80,8 @@ impl Node {
     {
         let lock = lock.try_into().map_err(Into::into)?;
         let has_stopped = *self.shared().stopped.borrow();
-        let view = self.view().ok_or(if has_stopped {
-            LockError::Stopped
-        } else {
-            LockError::NotStarted
-        })?;
+        let error = if has_stopped { LockError::Stopped } else { LockError::NotStarted };
+        let view = self.view().ok_or(error)?;
         let can_answer = |member: &&Member| rules::known_to(member.life) >= rules::JOBS;
         let mut silent: Vec<&Member> = view.members.iter().collect();
         let asked = view.members.iter().filter(can_answer).map(|member| member.id);
@@ -91,10 +89,10 @@ impl Node {
         let ticket = self.shared().ticket();
         let _open = OpenQuery(self.requests(), ticket);
         let (replies, mut answers) = mpsc::channel(view.len());
-        let query =
-            Query::Holders { question: Box::new(Question { ticket, lock, members }), replies };
-        self.requests().ask(Request::Query(query)).await.map_err(|Stopped| LockError::Stopped)?;
-        let (mut all, end) = (Holders::default(), Instant::now() + ANSWER);
+        let request =
+            Request::Holders { question: Box::new(Question { ticket, lock, members }), replies };
+        self.requests().send(request).await.map_err(|_| LockError::Stopped)?;
+        let (mut all, end) = (Holders::default(), Instant::now() + ANSWER_TIMEOUT);
         while silent.iter().any(can_answer)
             && let Ok(Some((id, clients))) = timeout_at(end, answers.recv()).await
         {
@@ -142,7 +140,7 @@ impl Node {
             stream::unfold(start, |(node, lock, known): (Self, LockName, _)| async move {
                 loop {
                     if known.is_some() {
-                        sleep(PAUSE).await;
+                        sleep(POLL_INTERVAL).await;
                     }
                     let now = match node.holders(lock.clone()).await {
                         Err(LockError::Stopped) => return None,
@@ -159,18 +157,18 @@ impl Node {
 
     /// Returns the state of up to `limit` locks that this node knows, in the order of their names.
     pub async fn known_locks(&self, from: Bound<LockName>, limit: usize) -> Vec<LockStatus> {
-        self.ask(|reply| Request::Query(Query::Locks { from, limit, reply }))
-            .await
-            .unwrap_or_default()
+        let locks =
+            self.inspect(move |core| Some(core.lock()?.lock_statuses(from.as_ref(), limit)));
+        locks.await.unwrap_or_default()
     }
 }
 
-/// The changes of the holders of a lock. It contains a handle of the node, and ends when the node has left.
-#[must_use = "it asks only while it is read"]
+/// A stream of the holders of a lock. It keeps the node running, and ends when the node has left.
+#[must_use = "streams do nothing unless polled"]
 pub struct HolderChanges(BoxStream<'static, Holders>);
 
 impl HolderChanges {
-    /// Waits for the next change. Cancelling this loses none.
+    /// Waits for the next change. This method is cancel safe.
     pub async fn next(&mut self) -> Option<Holders> {
         self.0.next().await
     }

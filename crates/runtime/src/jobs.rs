@@ -22,12 +22,12 @@
 use crate::{
     lock::Guard,
     node::Node,
-    request::{OpenQuery, Query, Request},
+    request::{OpenQuery, Request},
 };
 pub use roundelay_core::jobs::{Call, JOBS_MAX, Outcome, Record, Run, longest_wait};
 use roundelay_core::{
     Name,
-    jobs::{Answer, Command, Refusal},
+    jobs::{Answer, Command, Jobs, Refusal},
     tokenring::{Access, LockName},
 };
 use std::time::{Duration, Instant, UNIX_EPOCH};
@@ -82,7 +82,8 @@ pub enum JobError {
 }
 
 impl Node {
-    /// Returns a call of this machine at the current time. Make it before you wait for the lock.
+    /// Creates the argument for [`Guard::begin_job`], with the current time. Call this before you
+    /// wait for the lock.
     pub fn job_call(&self, period: Duration) -> Call {
         let time_ms = millis(UNIX_EPOCH.elapsed().unwrap_or_default());
         Call { machine: self.name().clone(), time_ms, period_ms: millis(period) }
@@ -90,13 +91,17 @@ impl Node {
 
     /// Returns the records of all jobs that this node knows, in the order of their names.
     pub async fn jobs(&self) -> Vec<Record> {
-        let records = self.ask(|reply| Request::Query(Query::Jobs { reply })).await;
-        records.into_iter().flatten().filter(|record| record.last.is_some()).collect()
+        self.inspect(|core| {
+            let records = core.jobs().into_iter().flat_map(Jobs::records);
+            records.filter(|record| record.last.is_some()).cloned().collect()
+        })
+        .await
     }
 }
 
 impl Guard {
-    /// Finds out whether the job of this lock is due. It is, unless a call within nine tenths of the period has succeeded.
+    /// Checks whether the job of this lock is due: it is, unless a call within the last nine tenths
+    /// of the period has succeeded.
     ///
     /// # Errors
     ///
@@ -138,7 +143,7 @@ impl Guard {
         self.ask(|ticket, lock| Command::Forget { ticket, lock, fence }).await.map(drop)
     }
 
-    /// Makes a request. Its answer counts only if the lock was held all the time.
+    /// Sends a command to the core. The answer only counts if the lock was held throughout.
     async fn ask(
         &self,
         command: impl FnOnce(u64, LockName) -> Command,
@@ -153,7 +158,7 @@ impl Guard {
         let answer = tokio::select! {
             biased;
             _ = self.lost() => None,
-            answer = node.ask(|reply| Request::Query(Query::Job { ticket, command, reply })) => answer.ok(),
+            answer = node.ask(|reply| Request::Job { ticket, command, reply }) => answer.ok(),
         };
         match answer.filter(|_| self.is_valid()) {
             None | Some(Answer::Refused(Refusal::Outside)) => Err(JobError::Lost),

@@ -25,7 +25,7 @@ pub(crate) struct Grant {
 /// The lease of a node, and the guards that are lost. Guards are identified by the ticket of their request.
 #[derive(Debug)]
 pub(crate) struct Lease {
-    clock: Clock,
+    pub(crate) clock: Clock,
     /// The end of the lease, in nanoseconds on the clock of the node.
     until: AtomicU64,
     /// Guards that are lost and have not been released.
@@ -48,12 +48,7 @@ impl Lease {
         }
     }
 
-    /// Reads the clock of the node.
-    pub(crate) fn now(&self) -> Time {
-        self.clock.now()
-    }
-
-    /// Renews the lease. Lost guards have to be reported before that, and new guards are handed out after it.
+    /// Renews the lease. Report lost guards before this call, and hand out new guards after it.
     pub(crate) fn set(&self, until: Time) {
         self.until.store(until.as_nanos(), Ordering::Release);
     }
@@ -136,12 +131,12 @@ mod tests {
     #[test]
     fn guard_is_valid_until_it_is_lost() {
         let clock = Clock::new();
-        let (lease, sound) = (Lease::new(clock), AtomicBool::new(false));
+        let (lease, not_lost) = (Lease::new(clock), AtomicBool::new(false));
         assert!(!lease.holds(1), "no lease yet");
         lease.set(clock.now() + Duration::from_mins(1));
         assert!(lease.holds(1) && lease.holds(2));
         assert!((Duration::from_secs(50)..=Duration::from_mins(1)).contains(&lease.left()));
-        assert_eq!(lease.lost_by(1, &sound).now_or_never(), None);
+        assert_eq!(lease.lost_by(1, &not_lost).now_or_never(), None);
         let reported = AtomicBool::new(true);
         let lost = lease.lost_by(1, &reported).now_or_never();
         assert_eq!(lost, Some(Loss::LeaseEnded), "the guard has been invalid once");
@@ -149,17 +144,17 @@ mod tests {
         // A renewed lease makes only new guards valid.
         lease.set(clock.now() + Duration::from_mins(2));
         assert!(!lease.holds(1) && lease.holds(2));
-        assert_eq!(lease.lost_by(1, &sound).now_or_never(), Some(Loss::LeaseEnded));
-        assert_eq!(lease.lost_by(2, &sound).now_or_never(), None);
+        assert_eq!(lease.lost_by(1, &not_lost).now_or_never(), Some(Loss::LeaseEnded));
+        assert_eq!(lease.lost_by(2, &not_lost).now_or_never(), None);
         lease.forget(1);
         assert!(lock(&lease.lost).is_empty());
         lease.set(clock.now());
         assert!(!lease.holds(2), "the lease has just expired");
-        let lost = lease.lost_by(2, &sound).now_or_never();
+        let lost = lease.lost_by(2, &not_lost).now_or_never();
         assert_eq!(lost, Some(Loss::LeaseEnded), "no event has reported that");
         lease.set(Time::MAX);
         lease.stop();
         assert!(!lease.holds(2) && lease.left().is_zero());
-        assert_eq!(lease.lost_by(2, &sound).now_or_never(), Some(Loss::Stopped));
+        assert_eq!(lease.lost_by(2, &not_lost).now_or_never(), Some(Loss::Stopped));
     }
 }

@@ -45,7 +45,8 @@
 //! * `recording`: [`Builder::record`].
 
 #![warn(missing_docs)]
-// Without a feature, the builder lacks its methods, and modules in `disabled` replace those that use its libraries.
+// If a feature is off, its builder methods are missing, and a stub in `disabled` replaces the
+// modules that use its libraries.
 #![cfg_attr(
     not(all(feature = "tls", feature = "disk", feature = "recording")),
     allow(dead_code, unreachable_pub, reason = "some code is only reached through a feature")
@@ -80,6 +81,8 @@ mod security;
 mod shared;
 mod storage;
 mod sync;
+#[cfg(test)]
+mod testing;
 mod traffic;
 mod transport;
 mod wire;

@@ -48,7 +48,7 @@ pub struct Limits {
     pub lock_repeat: Duration,
     /// How long [`Node::try_lock`](crate::Node::try_lock) waits for an answer from the holder.
     pub try_timeout: Duration,
-    /// The minimum time for which an unused lock is remembered where it was last used.
+    /// How long the node that last used a lock remembers it, at least.
     pub lock_idle: Duration,
     /// The largest rumor, in bytes. At most [`RUMOR_BYTES_MAX`].
     pub rumor_bytes_max: usize,
@@ -57,7 +57,7 @@ pub struct Limits {
     /// How many bytes of rumors are retained. This should be at least twice `rumor_bytes_max`, or a large
     /// rumor may be dropped before every node has all of it.
     pub retention_bytes: usize,
-    /// The interval of the rumor strategy.
+    /// The time between two rounds of [`Strategy::Rumor`](crate::Strategy::Rumor).
     pub round: Duration,
     /// How often neighbors compare their rumors.
     pub anti_entropy: Duration,

@@ -4,7 +4,7 @@ use crate::{
     error::{LockError, Loss},
     lease::{Grant, Lease},
     node::Node,
-    request::{Request, Stopped},
+    request::Request,
 };
 use roundelay_core::tokenring::{Access, LockName, Wait};
 use std::{
@@ -116,7 +116,7 @@ impl Node {
 /// ```
 #[derive(Debug)]
 pub struct Guard {
-    held: Claim,
+    claim: Claim,
     grant: Grant,
     waited: Duration,
     /// Whether the guard has been seen to be invalid (H7).
@@ -142,12 +142,12 @@ impl Guard {
 
     /// Returns how the lock was acquired.
     pub fn access(&self) -> Access {
-        self.held.access
+        self.claim.access
     }
 
     /// Returns the name of the lock.
     pub fn lock(&self) -> &LockName {
-        &self.held.lock
+        &self.claim.lock
     }
 
     /// Returns how long it took to acquire the lock.
@@ -160,7 +160,7 @@ impl Guard {
     /// The lock may be lost directly after this check. To protect a resource, use the [fencing token](Self::fence).
     pub fn is_valid(&self) -> bool {
         // Compares the lease with the clock, because a timer may be late (§4).
-        let valid = !self.lost.load(Ordering::Acquire) && self.lease().holds(self.held.ticket);
+        let valid = !self.lost.load(Ordering::Acquire) && self.lease().holds(self.claim.ticket);
         if !valid {
             self.lost.store(true, Ordering::Release);
         }
@@ -177,7 +177,7 @@ impl Guard {
 
     /// Waits until the lock is lost, and returns the reason.
     pub async fn lost(&self) -> Loss {
-        let why = self.lease().lost_by(self.held.ticket, &self.lost).await;
+        let why = self.lease().lost_by(self.claim.ticket, &self.lost).await;
         self.lost.store(true, Ordering::Release);
         why
     }
@@ -185,17 +185,17 @@ impl Guard {
     /// Releases the lock, and returns once the next client can acquire it.
     pub async fn release(mut self) {
         let (done, released) = oneshot::channel();
-        self.held.release(Some(done));
-        // An error says that the node has stopped, and so holds no locks.
+        self.claim.release(Some(done));
+        // A node that has stopped holds no locks.
         let _ = released.await;
     }
 
     pub(crate) fn node(&self) -> &Node {
-        &self.held.node
+        &self.claim.node
     }
 
     fn lease(&self) -> &Lease {
-        &self.held.node.shared().lease
+        &self.claim.node.shared().lease
     }
 }
 
@@ -207,34 +207,25 @@ struct Claim {
     access: Access,
     ticket: u64,
     /// Whether the driver knows the request.
-    claimed: bool,
+    is_sent: bool,
 }
 
 impl Claim {
-    fn new(node: &Node, lock: &LockName, access: Access) -> Self {
-        let ticket = node.shared().ticket();
-        Self { node: node.clone(), lock: lock.clone(), access, ticket, claimed: false }
-    }
-
     async fn wait(&mut self, wait: Wait) -> Result<Grant, LockError> {
         let (reply, answer) = oneshot::channel();
         let (lock, ticket, access) = (self.lock.clone(), self.ticket, self.access);
         let request = Request::Lock { lock, ticket, access, wait, reply };
-        self.node.requests().ask(request).await.map_err(|Stopped| LockError::Stopped)?;
-        self.claimed = true;
-        let answer = match answer.await {
-            Ok(answer) => answer.map_err(|why| LockError::from_refusal(why, self.access)),
-            Err(_) => Err(LockError::Stopped),
-        };
-        self.claimed = answer.is_ok();
-        answer
+        self.node.requests().send(request).await.map_err(|_| LockError::Stopped)?;
+        self.is_sent = true;
+        let answer = answer.await.map_err(|_| LockError::Stopped)?;
+        self.is_sent = answer.is_ok();
+        answer.map_err(|refusal| LockError::from_refusal(refusal, access))
     }
 
     fn release(&mut self, done: Option<oneshot::Sender<()>>) {
-        if std::mem::take(&mut self.claimed) {
+        if std::mem::take(&mut self.is_sent) {
             let request = Request::Unlock { lock: self.lock.clone(), ticket: self.ticket, done };
-            // An error says that the node has stopped, and so holds no locks.
-            let _ = self.node.requests().say(request);
+            self.node.requests().send_now(request);
         }
     }
 }
@@ -257,10 +248,12 @@ async fn acquire(
     }
     let since = Instant::now();
     loop {
-        let mut held = Claim::new(&node, &lock, access);
-        let grant = held.wait(wait).await?;
+        let ticket = node.shared().ticket();
+        let mut claim =
+            Claim { node: node.clone(), lock: lock.clone(), access, ticket, is_sent: false };
+        let grant = claim.wait(wait).await?;
         let (waited, lost) = (since.elapsed(), AtomicBool::new(false));
-        let guard = Guard { held, grant, waited, lost };
+        let guard = Guard { claim, grant, waited, lost };
         // The lease may have expired since the grant, if this task was delayed (§4).
         if guard.is_valid() {
             return Ok(guard);

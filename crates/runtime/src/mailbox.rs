@@ -1,4 +1,4 @@
-//! Bounded queues from the driver to the readers of events, rumors and deliveries.
+//! Bounded queues from the driver to the subscribers of events and rumors.
 
 use crate::sync::lock;
 use futures_util::task::AtomicWaker;
@@ -6,29 +6,24 @@ use std::{
     collections::VecDeque,
     fmt,
     sync::{
-        Arc, Mutex, PoisonError, Weak,
+        Arc, Mutex, Weak,
         atomic::{AtomicUsize, Ordering},
     },
     task::{Context, Poll},
 };
 
-/// The maximum size of all mailboxes of a kind together, in bytes. Beyond it, mailboxes that exceed their share
-/// lose their oldest items.
+/// The maximum total size of the mailboxes of one [`Subscribers`], in bytes. Beyond it, mailboxes
+/// that exceed their share lose their oldest items.
 const LOAD_MAX: usize = 256 << 20;
-/// Each mailbox may hold this number of items in any case, up to `FEW_BYTES`.
-const FEW: usize = 16;
-const FEW_BYTES: usize = 16 << 20;
+/// The shared limit always leaves a mailbox this many items, up to `RESERVED_BYTES`.
+const RESERVED_ITEMS: usize = 16;
+const RESERVED_BYTES: usize = 16 << 20;
 /// The approximate overhead of an item, in bytes.
 const ITEM_BYTES: usize = 256;
 
-/// What a reader takes out of a mailbox.
+/// The number of items that were dropped, because the reader was too slow.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Taken<T> {
-    /// The next item, and its size.
-    Item(T, usize),
-    /// The number of items that were dropped, because the reader was too slow.
-    Missed(u64),
-}
+pub(crate) struct Missed(pub(crate) u64);
 
 /// A bounded queue with one reader. When it is full, the oldest items are dropped and counted.
 pub(crate) struct Mailbox<T> {
@@ -55,9 +50,8 @@ impl<T> Mailbox<T> {
         Self { state, reader, items_max, bytes_max, load: None }
     }
 
-    /// Adds an item, and drops the oldest ones if there are too many. Call [`Mailbox::wake`] after the last of
-    /// several items.
-    pub(crate) fn push(&self, item: T, bytes: usize) {
+    /// Adds an item, and drops the oldest ones if there are too many. Does not wake the reader.
+    fn push(&self, item: T, bytes: usize) {
         let mut state = lock(&self.state);
         if state.closed {
             return;
@@ -67,109 +61,41 @@ impl<T> Mailbox<T> {
         if let Some(load) = &self.load {
             load.fetch_add(bytes, Ordering::Relaxed);
         }
-        self.bound(&mut state);
-    }
-
-    /// Reduces the shared size.
-    fn unload(&self, bytes: usize) {
-        if let Some(load) = &self.load {
-            load.fetch_sub(bytes, Ordering::Relaxed);
-        }
-    }
-
-    /// Returns whether all mailboxes together exceed their limit, and one with this size exceeds its share.
-    fn is_overloaded(&self, bytes: usize) -> bool {
-        self.load.as_ref().is_some_and(|load| {
-            let share = LOAD_MAX / Arc::strong_count(load);
-            bytes > share && load.load(Ordering::Relaxed) > LOAD_MAX
-        })
-    }
-
-    fn bound(&self, state: &mut State<T>) {
-        while state.items.len() > self.items_max
-            || (state.bytes > self.bytes_max && state.items.len() > 1)
-            || (state.items.len() > 1
-                && (state.items.len() > FEW || state.bytes > FEW_BYTES)
-                && self.is_overloaded(state.bytes))
-        {
-            let (_, bytes) = state.items.pop_front().expect("more items than the limit");
-            self.unload(bytes);
-            state.bytes -= bytes;
+        while self.is_overfull(&state) {
+            self.pop(&mut state);
             state.missed += 1;
         }
     }
 
-    /// Adds several items with their sizes.
-    pub(crate) fn append(&self, items: &mut VecDeque<(T, usize)>) {
-        let mut state = lock(&self.state);
-        if state.closed {
-            return items.clear();
-        }
-        state.bytes = items.iter().fold(state.bytes, |sum, (_, bytes)| sum.saturating_add(*bytes));
-        if state.items.is_empty() {
-            std::mem::swap(&mut state.items, items);
-        } else {
-            state.items.append(items);
-        }
-        self.bound(&mut state);
+    /// Returns whether the oldest item has to be dropped. The newest one always fits.
+    fn is_overfull(&self, state: &State<T>) -> bool {
+        let (items, bytes) = (state.items.len(), state.bytes);
+        let exceeds_share = |load: &Arc<AtomicUsize>| {
+            (items > RESERVED_ITEMS || bytes > RESERVED_BYTES)
+                && bytes > LOAD_MAX / Arc::strong_count(load)
+                && load.load(Ordering::Relaxed) > LOAD_MAX
+        };
+        let is_too_large = bytes > self.bytes_max || self.load.as_ref().is_some_and(exceeds_share);
+        items > self.items_max || (items > 1 && is_too_large)
     }
 
-    /// Takes all items at once. `items` has to be empty. Returns `None` after the end of the stream.
-    pub(crate) fn poll_all(
-        &self,
-        items: &mut VecDeque<(T, usize)>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<()>> {
-        for again in [false, true] {
-            let mut state = lock(&self.state);
-            if !state.items.is_empty() {
-                state.bytes = 0;
-                std::mem::swap(&mut state.items, items);
-                return Poll::Ready(Some(()));
-            }
-            if state.closed {
-                return Poll::Ready(None);
-            }
-            drop(state);
-            if !again {
-                self.reader.register(cx.waker());
-                // Checks again, because an item may have arrived before the waker was registered.
-            }
+    fn pop(&self, state: &mut State<T>) -> Option<T> {
+        let (item, bytes) = state.items.pop_front()?;
+        state.bytes -= bytes;
+        if let Some(load) = &self.load {
+            load.fetch_sub(bytes, Ordering::Relaxed);
         }
-        Poll::Pending
+        Some(item)
     }
 
-    /// Puts back items that were taken and not read.
-    pub(crate) fn put_back(&self, items: &mut VecDeque<(T, usize)>) {
-        let mut state = lock(&self.state);
-        state.bytes = items.iter().fold(state.bytes, |sum, (_, bytes)| sum.saturating_add(*bytes));
-        items.append(&mut state.items);
-        std::mem::swap(&mut state.items, items);
-    }
-
-    pub(crate) fn wake(&self) {
+    /// Ends the stream after the remaining items.
+    fn close(&self) {
+        lock(&self.state).closed = true;
         self.reader.wake();
     }
 
-    /// Ends the stream after the present items.
-    pub(crate) fn close(&self) {
-        lock(&self.state).closed = true;
-        self.wake();
-    }
-
-    pub(crate) fn is_empty(&self) -> bool {
-        lock(&self.state).items.is_empty()
-    }
-
-    pub(crate) fn clear(&self) -> usize {
-        let mut state = lock(&self.state);
-        state.items.clear();
-        state.missed = 0;
-        std::mem::take(&mut state.bytes)
-    }
-
     /// Takes the next item. Returns `None` after the end of the stream.
-    pub(crate) fn poll(&self, cx: &mut Context<'_>) -> Poll<Option<Taken<T>>> {
+    pub(crate) fn poll(&self, cx: &mut Context<'_>) -> Poll<Option<Result<T, Missed>>> {
         let taken = self.take();
         if taken.is_ready() {
             return taken;
@@ -179,28 +105,22 @@ impl<T> Mailbox<T> {
         self.take()
     }
 
-    fn take(&self) -> Poll<Option<Taken<T>>> {
+    fn take(&self) -> Poll<Option<Result<T, Missed>>> {
         let mut state = lock(&self.state);
         if state.missed > 0 {
-            return Poll::Ready(Some(Taken::Missed(std::mem::take(&mut state.missed))));
+            return Poll::Ready(Some(Err(Missed(std::mem::take(&mut state.missed)))));
         }
-        match state.items.pop_front() {
-            Some((item, bytes)) => {
-                self.unload(bytes);
-                state.bytes -= bytes;
-                Poll::Ready(Some(Taken::Item(item, bytes)))
-            }
-            None if state.closed => Poll::Ready(None),
-            None => Poll::Pending,
+        match self.pop(&mut state) {
+            None if !state.closed => Poll::Pending,
+            item => Poll::Ready(item.map(Ok)),
         }
     }
 }
 
 impl<T> Drop for Mailbox<T> {
     fn drop(&mut self) {
-        let state = self.state.get_mut().unwrap_or_else(PoisonError::into_inner);
-        for (_, bytes) in std::mem::take(&mut state.items) {
-            self.unload(bytes);
+        if let Some(load) = &self.load {
+            load.fetch_sub(lock(&self.state).bytes, Ordering::Relaxed);
         }
     }
 }
@@ -241,7 +161,8 @@ impl<T: Clone> Subscribers<T> {
     /// Creates a mailbox for all further items, or for those that are `wanted`. Dropping it ends the subscription.
     pub(crate) fn subscribe(
         &self,
-        (items_max, bytes_max): (usize, usize),
+        items_max: usize,
+        bytes_max: usize,
         wanted: Option<Wanted<T>>,
     ) -> Arc<Mailbox<T>> {
         let mut mailbox = Mailbox::new(items_max, bytes_max);
@@ -258,7 +179,7 @@ impl<T: Clone> Subscribers<T> {
             return mailbox.close();
         }
         if mailboxes.open.len() == mailboxes.open.capacity() {
-            // Removes dropped mailboxes, which nothing else does if there are no items.
+            // `push` also removes dropped mailboxes, but may never be called.
             mailboxes.open.retain(|reader| reader.mailbox.strong_count() > 0);
         }
         mailboxes.open.push(Reader { mailbox: Arc::downgrade(mailbox), wanted });
@@ -270,38 +191,31 @@ impl<T: Clone> Subscribers<T> {
         let wants = |reader: &Reader<T>| reader.wanted.as_ref().is_none_or(|wanted| wanted(item));
         let readers = mailboxes.open.iter().filter(|reader| wants(reader)).count();
         let bytes = ITEM_BYTES + bytes / readers.max(1);
-        mailboxes.open.retain(|reader| match reader.mailbox.upgrade() {
-            Some(mailbox) => {
-                if wants(reader) {
-                    mailbox.push(item.clone(), bytes);
-                }
-                true
+        mailboxes.open.retain(|reader| {
+            let Some(mailbox) = reader.mailbox.upgrade() else { return false };
+            if wants(reader) {
+                mailbox.push(item.clone(), bytes);
             }
-            None => false,
+            true
         });
     }
 
-    /// Returns whether there are no subscribers.
     pub(crate) fn is_empty(&self) -> bool {
         lock(&self.mailboxes).open.iter().all(|reader| reader.mailbox.strong_count() == 0)
     }
 
-    /// Wakes all readers.
     pub(crate) fn wake(&self) {
         let mailboxes = lock(&self.mailboxes);
         let open = mailboxes.open.iter().filter_map(|reader| reader.mailbox.upgrade());
-        open.for_each(|mailbox| mailbox.wake());
+        open.for_each(|mailbox| mailbox.reader.wake());
     }
 
-    /// Ends all streams after their present items.
+    /// Ends all streams after their remaining items.
     pub(crate) fn close(&self) {
         let mut mailboxes = lock(&self.mailboxes);
         mailboxes.closed = true;
-        for reader in mailboxes.open.drain(..) {
-            if let Some(mailbox) = reader.mailbox.upgrade() {
-                mailbox.close();
-            }
-        }
+        let open = mailboxes.open.drain(..).filter_map(|reader| reader.mailbox.upgrade());
+        open.for_each(|mailbox| mailbox.close());
     }
 }
 
@@ -314,21 +228,19 @@ impl<T> fmt::Debug for Subscribers<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use futures_util::task::noop_waker_ref;
 
-    fn taken<T>(mailbox: &Mailbox<T>) -> Poll<Option<Taken<T>>> {
-        mailbox.poll(&mut Context::from_waker(noop_waker_ref()))
+    /// Takes all waiting items.
+    fn drain<T>(mailbox: &Mailbox<T>) -> Vec<Result<T, Missed>> {
+        let next = || if let Poll::Ready(item) = mailbox.take() { item } else { None };
+        std::iter::from_fn(next).collect()
     }
 
     #[test]
     fn slow_reader_learns_what_it_missed() {
         let mailbox = Mailbox::new(3, 100);
         (0..5).for_each(|n| mailbox.push(n, 1));
-        assert_eq!(taken(&mailbox), Poll::Ready(Some(Taken::Missed(2))));
-        for n in 2..5 {
-            assert_eq!(taken(&mailbox), Poll::Ready(Some(Taken::Item(n, 1))));
-        }
-        assert_eq!(taken(&mailbox), Poll::Pending);
+        assert_eq!(drain(&mailbox), [Err(Missed(2)), Ok(2), Ok(3), Ok(4)]);
+        assert_eq!(mailbox.take(), Poll::Pending);
     }
 
     #[test]
@@ -336,26 +248,25 @@ mod tests {
         let mailbox = Mailbox::new(100, 10);
         mailbox.push('a', 6);
         mailbox.push('b', 6);
-        assert_eq!(taken(&mailbox), Poll::Ready(Some(Taken::Missed(1))));
+        assert_eq!(mailbox.take(), Poll::Ready(Some(Err(Missed(1)))));
         mailbox.push('c', 60);
-        assert_eq!(taken(&mailbox), Poll::Ready(Some(Taken::Missed(1))));
-        assert_eq!(taken(&mailbox), Poll::Ready(Some(Taken::Item('c', 60))));
+        assert_eq!(drain(&mailbox), [Err(Missed(1)), Ok('c')]);
     }
 
     #[test]
     fn subscriber_gets_only_wanted_items() {
         let subscribers = Subscribers::new();
-        let even = subscribers.subscribe((1, 1000), Some(Box::new(|n| n % 2 == 0)));
+        let even = subscribers.subscribe(1, 1000, Some(Box::new(|n| n % 2 == 0)));
         // An unwanted item takes no space.
         (2..4).for_each(|n| subscribers.push(&n, 1));
-        assert_eq!(taken(&even), Poll::Ready(Some(Taken::Item(2, ITEM_BYTES + 1))));
-        assert_eq!(taken(&even), Poll::Pending);
+        assert_eq!(lock(&even.state).bytes, ITEM_BYTES + 1);
+        assert_eq!(drain(&even), [Ok(2)]);
     }
 
     #[test]
     fn dropped_subscribers_are_removed() {
         let subscribers = Subscribers::<u8>::new();
-        (0..1000).for_each(|_| drop(subscribers.subscribe((1, 1), None)));
+        (0..1000).for_each(|_| drop(subscribers.subscribe(1, 1, None)));
         assert!(lock(&subscribers.mailboxes).open.capacity() < 10);
     }
 
@@ -364,7 +275,7 @@ mod tests {
     fn idle_subscribers_share_one_limit() {
         let subscribers = Subscribers::new();
         let subscribe = |kind: usize| {
-            subscribers.subscribe((1000, usize::MAX), Some(Box::new(move |n| n % 4 == kind)))
+            subscribers.subscribe(1000, usize::MAX, Some(Box::new(move |n| n % 4 == kind)))
         };
         let mailboxes = [0, 1, 2, 3].map(subscribe);
         // The last subscriber gets little, and loses nothing although the others do not read.
@@ -372,10 +283,9 @@ mod tests {
         items.for_each(|n| subscribers.push(&n, LOAD_MAX / 200));
         let unread = |mailbox: &Mailbox<usize>| lock(&mailbox.state).items.len();
         let [first, second, third, last] = mailboxes.each_ref().map(|mailbox| unread(mailbox));
-        assert!([first, second, third].iter().all(|unread| (FEW..=90).contains(unread)));
+        assert!([first, second, third].iter().all(|unread| (RESERVED_ITEMS..=90).contains(unread)));
         assert_eq!(last, 20);
-        assert!(matches!(taken(&mailboxes[0]), Poll::Ready(Some(Taken::Missed(_)))));
-        while taken(&mailboxes[0]).is_ready() {}
+        assert!(drain(&mailboxes[0])[0].is_err());
         drop(mailboxes);
         assert_eq!(subscribers.load.load(Ordering::Relaxed), 0);
     }
@@ -383,12 +293,12 @@ mod tests {
     #[test]
     fn closed_stream_delivers_the_rest() {
         let subscribers = Subscribers::new();
-        let mailbox = subscribers.subscribe((10, 1000), None);
+        let mailbox = subscribers.subscribe(10, 1000, None);
         subscribers.push(&1, 1);
         subscribers.close();
         subscribers.push(&2, 1);
-        assert_eq!(taken(&mailbox), Poll::Ready(Some(Taken::Item(1, ITEM_BYTES + 1))));
-        assert_eq!(taken(&mailbox), Poll::Ready(None));
-        assert_eq!(taken(&subscribers.subscribe((10, 100), None)), Poll::Ready(None));
+        assert_eq!(drain(&mailbox), [Ok(1)]);
+        assert_eq!(mailbox.take(), Poll::Ready(None));
+        assert_eq!(subscribers.subscribe(10, 100, None).take(), Poll::Ready(None));
     }
 }

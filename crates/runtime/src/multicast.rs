@@ -1,17 +1,18 @@
 //! The total order: methods of the node, and the stream of deliveries.
 
 use crate::{
-    delivered::Delivered,
+    bounded_queue::Stopped,
+    delivered::{Delivered, Items},
     error::SendError,
     node::Node,
-    request::{Request, Stopped},
+    request::{Reply, Submit},
     shared::Shared,
 };
 use bytes::Bytes;
 use futures_core::Stream;
+use futures_util::StreamExt;
 use roundelay_core::multicast::Delivery;
 use std::{
-    collections::VecDeque,
     pin::Pin,
     sync::Arc,
     task::{Context, Poll, ready},
@@ -19,9 +20,9 @@ use std::{
 };
 use tokio::sync::oneshot;
 
-/// A send takes an advance if its own task has read nothing from a full backlog for this time.
+/// A send overdraws the backlog if its own task has read nothing from a full backlog for this long.
 const STALL: Duration = Duration::from_millis(20);
-/// Once the advance is used up, the send fails after this time.
+/// Once the overdraft is used up, the send fails after this time.
 const DEADLOCK: Duration = Duration::from_secs(5);
 
 impl Node {
@@ -57,12 +58,13 @@ impl Node {
     /// ```
     pub fn deliveries(&self) -> Deliveries {
         self.shared().unread.add_reader();
-        Deliveries { shared: Arc::clone(self.shared()), taken: VecDeque::new() }
+        Deliveries { shared: Arc::clone(self.shared()), taken: Items::new() }
     }
 
     /// Returns the retained messages, oldest first. After the node has stopped, the list is empty.
     pub async fn history(&self) -> Vec<Delivery> {
-        self.ask(|reply| Request::History { reply }).await.unwrap_or_default()
+        let history = self.inspect(|core| Some(core.order()?.history(1).cloned().collect()));
+        history.await.unwrap_or_default()
     }
 }
 
@@ -84,13 +86,13 @@ impl Multicast {
     /// The message is too large, the node is leaving, or this task has left too many [deliveries](Node::deliveries)
     /// unread. After [`SendError::Unknown`] and [`SendError::Stopped`], the message may still be delivered.
     pub async fn send(&self, payload: impl Into<Bytes>) -> Result<u64, SendError> {
-        let (placed, answer) = oneshot::channel();
-        self.push(payload.into(), Some(placed)).await?;
+        let (reply, answer) = oneshot::channel();
+        self.push(payload.into(), Some(reply)).await?;
         self.position(answer).await
     }
 
-    /// Hands a message to this node, without waiting for its position. The messages of a node are delivered in the
-    /// order in which they were sent.
+    /// Queues a message, without waiting for its position. The messages of a node are delivered in
+    /// the order of these calls.
     ///
     /// Waits while too many messages are queued. If the node later fails to send the message, it emits
     /// [`Event::NotSent`](crate::Event::NotSent).
@@ -102,8 +104,8 @@ impl Multicast {
         self.push(payload.into(), None).await
     }
 
-    /// Like [`Multicast::submit`], but returns a future for the result of [`Multicast::send`]. This lets a task have many
-    /// messages under way, which keep their order.
+    /// Like [`Multicast::submit`], but returns a future for the result of [`Multicast::send`]. This
+    /// lets a task have many messages in flight, which keep their order.
     ///
     /// # Errors
     ///
@@ -112,8 +114,8 @@ impl Multicast {
         &self,
         payload: Bytes,
     ) -> Result<impl Future<Output = Result<u64, SendError>> + use<>, SendError> {
-        let (placed, answer) = oneshot::channel();
-        self.push(payload, Some(placed)).await?;
+        let (reply, answer) = oneshot::channel();
+        self.push(payload, Some(reply)).await?;
         let this = self.clone();
         Ok(async move { this.position(answer).await })
     }
@@ -129,18 +131,19 @@ impl Multicast {
     async fn push(
         &self,
         payload: Bytes,
-        placed: Option<oneshot::Sender<Result<u64, SendError>>>,
+        reply: Option<Reply<u64, SendError>>,
     ) -> Result<(), SendError> {
         let shared = self.node.shared();
         if !shared.offers.order {
             return Err(SendError::NoOrder);
         }
-        let limit = shared.limits.message_bytes_max;
-        if payload.len() > limit {
+        let (bytes, limit) = (payload.len(), shared.limits.message_bytes_max);
+        if bytes > limit {
             return Err(SendError::TooLarge { limit });
         }
-        let sent = self.unless_deadlocked(self.node.requests().send(payload, placed)).await;
-        sent.ok_or(SendError::WindowFull)?.map_err(|Stopped| SendError::Stopped)
+        let queued = self.node.requests().sends.push(Submit { payload, reply }, bytes);
+        let queued = self.unless_deadlocked(queued).await;
+        queued.ok_or(SendError::WindowFull)?.map_err(|Stopped| SendError::Stopped)
     }
 
     /// Waits for a step of a send. Returns `None` if the step cannot complete until the current task reads.
@@ -148,19 +151,20 @@ impl Multicast {
         tokio::select! {
             biased;
             done = step => Some(done),
-            () = self.relieve_reader() => None,
+            () = self.overdraw_for_reader() => None,
         }
     }
 
-    /// Keeps the deliveries going while the current task, their reader, waits. Returns when that is no longer possible.
-    async fn relieve_reader(&self) {
+    /// Overdraws the backlog whenever it blocks a send of the task that reads the deliveries.
+    /// Returns when the overdraft is used up.
+    async fn overdraw_for_reader(&self) {
         let unread = &self.node.shared().unread;
         while unread.backlog.is_reader() {
             unread.backlog.wait_full().await;
             if !self.is_reader_stalled(STALL).await {
                 continue;
             }
-            if unread.backlog.advance() {
+            if unread.backlog.overdraw() {
                 unread.wake_driver();
             } else if self.is_reader_stalled(DEADLOCK).await {
                 tracing::warn!(
@@ -188,13 +192,13 @@ impl Multicast {
 pub struct Deliveries {
     shared: Arc<Shared>,
     /// Items that were taken from the driver, and not read yet.
-    taken: VecDeque<(Delivered, usize)>,
+    taken: Items,
 }
 
 impl Deliveries {
     /// Waits for the next item. Returns `None` after the node has stopped.
     pub async fn next(&mut self) -> Option<Delivered> {
-        std::future::poll_fn(|cx| self.poll(cx)).await
+        StreamExt::next(self).await
     }
 
     /// Waits for the next message, and skips all other items. Returns `None` after the node has stopped.
@@ -205,23 +209,19 @@ impl Deliveries {
             }
         }
     }
-
-    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Option<Delivered>> {
-        let unread = &self.shared.unread;
-        if self.taken.is_empty() && ready!(unread.poll_all(&mut self.taken, cx)).is_none() {
-            return Poll::Ready(None);
-        }
-        let (delivered, bytes) = self.taken.pop_front().expect("something was taken");
-        unread.note_read(&delivered, bytes, self.taken.is_empty());
-        Poll::Ready(Some(delivered))
-    }
 }
 
 impl Stream for Deliveries {
     type Item = Delivered;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Delivered>> {
-        self.get_mut().poll(cx)
+        let Self { shared, taken } = self.get_mut();
+        if taken.is_empty() {
+            ready!(shared.unread.poll_all(taken, cx));
+        }
+        let Some((delivered, bytes)) = taken.pop_front() else { return Poll::Ready(None) };
+        shared.unread.note_read(&delivered, bytes, taken.is_empty());
+        Poll::Ready(Some(delivered))
     }
 }
 

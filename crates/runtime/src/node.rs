@@ -1,15 +1,20 @@
 //! The handle of a running node.
 
 use crate::{
+    bounded_queue::Stopped,
     error::{Failure, ForceError, ForgetError},
     event::{Events, LinkStatus, UNREAD_EVENTS_MAX},
-    request::{Request, Requests, Stopped},
+    request::{Request, Requests},
     shared::Shared,
     storage::{StorageError, presence::Presence},
     traffic::Traffic,
     transport::{FailedLink, RefusedCalls},
 };
-use roundelay_core::{Name, NodeId, Time, View, bootstrap, gossip::Member, node::Status};
+use roundelay_core::{
+    Name, NodeId, Time, View, bootstrap,
+    gossip::{Gossip, Member},
+    node::{self, Status},
+};
 use std::{net::SocketAddr, sync::Arc};
 use tokio::sync::oneshot;
 
@@ -30,8 +35,7 @@ struct Inner {
 
 impl Drop for Inner {
     fn drop(&mut self) {
-        // An error says that the node has stopped already.
-        let _ = self.requests.say(Request::Stop);
+        self.requests.send_now(Request::Stop);
     }
 }
 
@@ -74,7 +78,7 @@ impl Node {
     /// # }
     /// ```
     pub fn events(&self) -> Events {
-        Events { mailbox: self.shared().events.subscribe((UNREAD_EVENTS_MAX, usize::MAX), None) }
+        Events { mailbox: self.shared().events.subscribe(UNREAD_EVENTS_MAX, usize::MAX, None) }
     }
 
     /// Creates the group, and returns its first view. Only needed with
@@ -85,28 +89,29 @@ impl Node {
     /// This attempt has failed, but another member may have created the group. If the node stops first, or only
     /// [joins](crate::Group::join), the error is [`StartError::NoGroup`](bootstrap::StartError::NoGroup).
     pub async fn start_group(&self) -> Result<View, bootstrap::StartError> {
-        self.create_group(|reply| Request::Start { reply }).await
+        self.create_group(None).await
     }
 
-    /// Starts the group without these members, also if an earlier start waits for them. The others must be a strict
-    /// majority of the list, and all of them have to agree: see [`Node::allow_absent`]. If too few are left, it waits
-    /// for all, as [`Node::start_group`] does.
+    /// Creates the group without these members, even if an earlier start waits for them. The others
+    /// must be a strict majority of the list, and each must have called [`Node::allow_absent`]. If
+    /// too few are left, this waits for all members, as [`Node::start_group`] does.
     ///
-    /// Only do this if the absent members are not running, which no node can know. If they are merely cut off, two groups
-    /// may exist, each with the lock. Their fences differ.
+    /// Only do this if the absent members are not running, which no node can verify. If they are
+    /// merely unreachable, two groups may exist, and both grant the same locks, with different
+    /// fencing tokens.
     pub async fn start_without(
         &self,
         absent: impl IntoIterator<Item = Name>,
     ) -> Result<View, bootstrap::StartError> {
-        let absent = absent.into_iter().collect();
-        self.create_group(|reply| Request::StartWithout { absent, reply }).await
+        self.create_group(Some(absent.into_iter().collect())).await
     }
 
-    /// Agrees to starts without absent members. Do not call this on a node with a data directory: it could return to a group
-    /// that others have replaced.
+    /// Lets other members create the group [without absent members](Node::start_without). Do not
+    /// call this on a node with a data directory: it could return to a group that others have
+    /// replaced.
     pub async fn allow_absent(&self) {
         // A node that has stopped starts no group.
-        let _ = self.requests().ask(Request::AllowAbsent).await;
+        let _ = self.requests().send(Request::AllowAbsent).await;
     }
 
     /// Recovers a group that has lost its majority for good, and returns the first view of the new group.
@@ -137,12 +142,13 @@ impl Node {
         answer.unwrap_or(Err(ForgetError::Stopped))
     }
 
-    /// Exchanges rumors with this peer, too, and connects to it at this address, `host:port`. Only for a node whose
-    /// neighbors were listed ([`Gossip::with_neighbors`](crate::Gossip::with_neighbors)): others find theirs themselves.
+    /// Adds a neighbor for gossip, and connects to it at this address, `host:port`. This is only
+    /// for a node with [listed neighbors](crate::Gossip::with_neighbors); other nodes choose their
+    /// own.
     pub async fn add_neighbor(&self, name: Name, address: impl Into<String>) {
         let address = address.into();
         // A node that has stopped has no neighbors.
-        let _ = self.requests().ask(Request::AddNeighbor { name, address }).await;
+        let _ = self.requests().send(Request::AddNeighbor { name, address }).await;
     }
 
     /// Returns the links that currently fail, except those to peers that cannot be reached at all.
@@ -152,7 +158,7 @@ impl Node {
 
     /// Returns how many connections this node has refused.
     pub fn refused_calls(&self) -> RefusedCalls {
-        self.shared().refusals.read()
+        *self.shared().refusals.counts()
     }
 
     /// Returns the current view, if this node is a member of one.
@@ -170,23 +176,24 @@ impl Node {
 
     /// Returns the state of the protocols. After the node has stopped, the state is empty.
     pub async fn status(&self) -> Status {
-        self.ask(|reply| Request::Status { reply }).await.unwrap_or_default()
+        self.inspect(node::Node::status).await
     }
 
     /// Returns the members of the network that this node has [joined](crate::Gossip::join), including itself. With
     /// fixed neighbors, and after the node has stopped, the list is empty.
     pub async fn members(&self) -> Vec<Member> {
-        self.ask(|reply| Request::Members { reply }).await.unwrap_or_default()
+        self.inspect(|core| core.gossip().into_iter().flat_map(Gossip::members).cloned().collect())
+            .await
     }
 
     /// Returns the links on which this node sends. After the node has stopped, the list is empty.
     pub async fn links(&self) -> Vec<LinkStatus> {
-        self.ask(|reply| Request::Links { reply }).await.unwrap_or_default()
+        self.ask(Request::Links).await.unwrap_or_default()
     }
 
     /// Reads the clock of this node. The times in [`Node::status`] refer to this clock.
     pub fn now(&self) -> Time {
-        self.shared().lease.now()
+        self.shared().lease.clock.now()
     }
 
     /// Returns how many messages this node has sent.
@@ -210,8 +217,7 @@ impl Node {
     /// All guards lose their locks immediately ([`Guard::lost`](crate::Guard::lost)). Other nodes get these
     /// locks as soon as the guards are dropped, and otherwise when the lease expires.
     pub async fn leave(&self) {
-        // An error says that the node has stopped already.
-        let _ = self.requests().say(Request::Leave);
+        self.requests().send_now(Request::Leave);
         let mut stopped = self.shared().stopped.subscribe();
         stopped.wait_for(|stopped| *stopped).await.expect("this handle keeps the sender");
     }
@@ -221,14 +227,12 @@ impl Node {
         self.shared().failure.get()
     }
 
-    async fn create_group(
-        &self,
-        request: impl FnOnce(oneshot::Sender<Result<View, bootstrap::StartError>>) -> Request,
-    ) -> Result<View, bootstrap::StartError> {
+    async fn create_group(&self, absent: Option<Vec<Name>>) -> Result<View, bootstrap::StartError> {
         if self.shared().joins.is_some() {
             return Err(bootstrap::StartError::NoGroup);
         }
-        self.ask(request).await.unwrap_or(Err(bootstrap::StartError::NoGroup))
+        let answer = self.ask(|reply| Request::Start { absent, reply }).await;
+        answer.unwrap_or(Err(bootstrap::StartError::NoGroup))
     }
 
     pub(crate) fn shared(&self) -> &Arc<Shared> {
@@ -239,12 +243,23 @@ impl Node {
         &self.inner.requests
     }
 
+    /// Reads the state of the core on the driver's task. A stopped node returns the default value.
+    pub(crate) async fn inspect<T: Default + Send + 'static>(
+        &self,
+        read: impl FnOnce(&node::Node) -> T + Send + 'static,
+    ) -> T {
+        let answer =
+            self.ask(|reply| Request::Inspect(Box::new(|core| drop(reply.send(read(core))))));
+        answer.await.unwrap_or_default()
+    }
+
+    /// Sends a request, and waits for its answer.
     pub(crate) async fn ask<T>(
         &self,
         request: impl FnOnce(oneshot::Sender<T>) -> Request,
     ) -> Result<T, Stopped> {
         let (reply, answer) = oneshot::channel();
-        self.requests().ask(request(reply)).await?;
+        self.requests().send(request(reply)).await?;
         answer.await.map_err(|_| Stopped)
     }
 }

@@ -1,4 +1,4 @@
-//! A checked configuration: what the driver starts a node from.
+//! A validated configuration, and its translation for the core.
 
 use crate::{
     event::Event, limits::Limits, mailbox::Mailbox, rumor::Told, security::Credentials,
@@ -18,10 +18,19 @@ use tokio::sync::mpsc;
 /// The minimum number of heartbeats per lease.
 const HEARTBEATS: u32 = 4;
 
-/// A checked configuration.
-#[derive(Clone, Debug)]
+/// A validated configuration. The driver starts a node from it.
 pub(crate) struct Plan {
     pub(crate) name: Name,
+    /// The address book, without this node.
+    pub(crate) book: BTreeMap<NodeId, (Name, String)>,
+    pub(crate) group: Option<GroupPlan>,
+    pub(crate) gossip: Option<(Neighbors<Name>, Strategy)>,
+    pub(crate) options: Options,
+}
+
+/// The settings that need no conversion. [`Builder`](crate::Builder) documents them.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Options {
     pub(crate) listen: String,
     pub(crate) advertise: Option<String>,
     pub(crate) insecure: bool,
@@ -32,26 +41,28 @@ pub(crate) struct Plan {
     pub(crate) snapshots: bool,
     pub(crate) evict_slow: Option<Duration>,
     pub(crate) record: Option<PathBuf>,
-    /// The address book, without this node.
-    pub(crate) book: BTreeMap<NodeId, (Name, String)>,
-    pub(crate) group: Option<GroupPlan>,
-    pub(crate) gossip: Option<(Neighbors<Name>, Strategy)>,
-    pub(crate) subscribed: Subscribed,
+    pub(crate) event_mailboxes: Vec<Arc<Mailbox<Event>>>,
+    pub(crate) rumor_mailboxes: Vec<Arc<Mailbox<Told>>>,
     pub(crate) guests: Option<mpsc::Sender<Guest>>,
 }
 
 /// The group that a node belongs to.
-#[derive(Clone, Debug)]
 pub(crate) struct GroupPlan {
     pub(crate) members: Vec<Name>,
     /// The addresses of members, if this node only joins and never creates a group.
     pub(crate) joins: Option<Vec<String>>,
     pub(crate) next: Option<Name>,
+    pub(crate) first_view: u64,
+    pub(crate) options: GroupOptions,
+}
+
+/// The settings of a group that need no conversion. [`Group`](crate::Group) documents them.
+#[derive(Clone, Debug)]
+pub(crate) struct GroupOptions {
     pub(crate) trigger: Trigger,
     pub(crate) mode: Mode,
     pub(crate) hold: Duration,
     pub(crate) lease: Duration,
-    pub(crate) first_view: u64,
     pub(crate) lock: bool,
     pub(crate) order: bool,
     pub(crate) open: bool,
@@ -60,19 +71,12 @@ pub(crate) struct GroupPlan {
 /// The neighbors for gossip.
 #[derive(Clone, Debug)]
 pub(crate) enum Neighbors<N> {
-    /// These, and all nodes that list this one.
+    /// The listed nodes, and all nodes that list this one.
     Listed(Vec<N>),
     /// Every peer with a link.
     AllLinks,
     /// Neighbors that the node chooses in the network at these addresses.
     Joined(Vec<String>),
-}
-
-/// Streams that exist before the node does.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Subscribed {
-    pub(crate) events: Vec<Arc<Mailbox<Event>>>,
-    pub(crate) rumors: Vec<Arc<Mailbox<Told>>>,
 }
 
 impl Plan {
@@ -98,34 +102,39 @@ impl Plan {
         names.map(|name| (name.id(), name.clone())).collect()
     }
 
-    /// Returns the configuration of the core. Other nodes reach this one at `address`, and it may find members of its
-    /// network at the `known` places.
-    pub(crate) fn core(&self, life: InstanceId, address: String, known: &[Place]) -> node::Config {
+    /// Returns the configuration of the core. Other nodes dial this one at `address`. `known` lists
+    /// the members that an earlier instance knew.
+    pub(crate) fn core(
+        &self,
+        instance: InstanceId,
+        address: String,
+        known: &[Place],
+    ) -> node::Config {
         node::Config {
             name: self.name.clone(),
-            life,
+            life: instance,
             detector: self.detector(),
-            group: self.group.as_ref().map(|group| self.core_group(group, life)),
-            gossip: self.core_gossip(life, address, known),
+            group: self.group.as_ref().map(|group| self.core_group(group, instance)),
+            gossip: self.core_gossip(instance, address, known),
         }
     }
 
     /// A short lease needs more frequent heartbeats, and a faster suspicion.
     fn detector(&self) -> detector::Config {
-        let Limits { heartbeat, suspect_min, .. } = self.limits;
-        let lease = self.group.as_ref().map_or(Duration::MAX, |group| group.lease);
-        let sooner = heartbeat.min(lease / HEARTBEATS);
-        let share = sooner.as_secs_f64() / heartbeat.as_secs_f64();
-        detector::Config { heartbeat: sooner, suspect_min: suspect_min.mul_f64(share) }
+        let Limits { heartbeat, suspect_min, .. } = self.options.limits;
+        let lease = self.group.as_ref().map_or(Duration::MAX, |group| group.options.lease);
+        let shortened = heartbeat.min(lease / HEARTBEATS);
+        let share = shortened.as_secs_f64() / heartbeat.as_secs_f64();
+        detector::Config { heartbeat: shortened, suspect_min: suspect_min.mul_f64(share) }
     }
 
     fn core_gossip(
         &self,
-        life: InstanceId,
+        instance: InstanceId,
         address: String,
         known: &[Place],
     ) -> Option<gossip::Config> {
-        let limits = &self.limits;
+        let limits = &self.options.limits;
         let (neighbors, strategy) = self.gossip.as_ref()?;
         let neighbors = match neighbors {
             Neighbors::Listed(names) => {
@@ -134,13 +143,13 @@ impl Plan {
             Neighbors::AllLinks => gossip::Neighbors::AllLinks,
             Neighbors::Joined(_) => gossip::Neighbors::Joined {
                 address,
-                in_group: self.group.as_ref().is_some_and(|group| group.open),
+                in_group: self.group.as_ref().is_some_and(|group| group.options.open),
                 known: known.to_vec(),
             },
         };
         Some(gossip::Config {
             name: self.name.clone(),
-            life,
+            life: instance,
             neighbors,
             strategy: *strategy,
             rumor_bytes_max: limits.rumor_bytes_max,
@@ -153,38 +162,38 @@ impl Plan {
         })
     }
 
-    fn core_group(&self, group: &GroupPlan, life: InstanceId) -> node::GroupConfig {
+    fn core_group(&self, group: &GroupPlan, instance: InstanceId) -> node::GroupConfig {
         node::GroupConfig {
             bootstrap: bootstrap::Config {
                 name: self.name.clone(),
-                life,
+                life: instance,
                 list: group.members.clone(),
                 next: group.next.clone(),
-                trigger: group.trigger,
-                mode: group.mode,
-                lease: group.lease,
+                trigger: group.options.trigger,
+                mode: group.options.mode,
+                lease: group.options.lease,
                 first_view: group.first_view,
-                open: group.open,
+                open: group.options.open,
             },
             change: change::Config {
                 name: self.name.clone(),
-                life,
+                life: instance,
                 next: group.next.clone(),
-                grace: self.limits.grace,
+                grace: self.options.limits.grace,
                 patience: self.detector().suspect_min,
-                repeat: self.limits.view_repeat,
-                evict_slow: self.evict_slow,
+                repeat: self.options.limits.view_repeat,
+                evict_slow: self.options.evict_slow,
             },
-            lock: group.lock.then(|| self.core_lock(group)),
-            order: group.order.then(|| self.core_order()),
+            lock: group.options.lock.then(|| self.core_lock(group)),
+            order: group.options.order.then(|| self.core_order()),
         }
     }
 
     fn core_lock(&self, group: &GroupPlan) -> tokenring::Config {
-        let limits = &self.limits;
+        let limits = &self.options.limits;
         tokenring::Config {
             me: self.name.id(),
-            hold: group.hold,
+            hold: group.options.hold,
             turn: limits.turn,
             waiters_max: limits.waiters_max,
             locks_max: limits.locks_max,
@@ -195,7 +204,7 @@ impl Plan {
     }
 
     fn core_order(&self) -> multicast::Config {
-        let limits = &self.limits;
+        let limits = &self.options.limits;
         multicast::Config {
             me: self.name.id(),
             message_bytes_max: limits.message_bytes_max,
@@ -204,8 +213,8 @@ impl Plan {
             unread_bytes_max: limits.unread_bytes_max,
             history_messages_max: limits.history_messages_max,
             history_bytes_max: limits.history_bytes_max,
-            durable: self.durable,
-            snapshots: self.snapshots,
+            durable: self.options.durable,
+            snapshots: self.options.snapshots,
             heartbeat: limits.multicast_heartbeat,
             repeat: limits.multicast_repeat,
             near: limits.multicast_near,

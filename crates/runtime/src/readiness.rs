@@ -17,7 +17,7 @@ pub enum NotReady {
         .0.join(", ")
     )]
     Joining(Vec<String>),
-    /// A node answers, but there can be no link to it, for example because it has another key.
+    /// A node answers, but the link fails, for example because that node has another key.
     #[error("cannot connect to {}: {}", .0.address, .0.reason)]
     Link(FailedLink),
     /// All members are connected, but have not agreed on a view with this node.
@@ -47,11 +47,11 @@ impl Node {
             _ = stopped.wait_for(|stopped| *stopped) => return Err(NotReady::Stopped),
             () = self.shared().sleep(timeout) => {}
         }
-        let reason = self.obstacle().await;
+        let reason = self.why_not_ready().await;
         self.view().ok_or(reason)
     }
 
-    async fn obstacle(&self) -> NotReady {
+    async fn why_not_ready(&self) -> NotReady {
         let status = self.status().await;
         let Some(bootstrap) = status.founding else { return NotReady::NoGroup };
         if let Some(link) = self.failed_links().into_iter().next() {

@@ -1,5 +1,5 @@
-//! A flag for each source of the driver that may have something new. Polling a source without need would cost more
-//! than most of its messages.
+//! Lets the driver skip sources that have not woken it. Polling an idle source would cost more than
+//! handling most messages.
 
 use crate::bounded_queue::DriverWaker;
 use std::{

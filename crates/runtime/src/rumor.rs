@@ -17,7 +17,7 @@ pub(crate) const UNREAD_RUMOR_BYTES_MAX: usize = 2 * RUMOR_BYTES_MAX;
 pub struct Rumor {
     /// The name of the node that published the rumor.
     pub origin: String,
-    /// The instance of that node.
+    /// The instance that published the rumor. It changes when the origin restarts.
     pub life: InstanceId,
     /// The number of the rumor among those of the instance, from 1.
     pub sequence: u64,
@@ -41,9 +41,9 @@ impl From<Heard> for Rumor {
 pub struct Reach {
     /// How many nodes are known to have the rumor, including its origin.
     pub heard: usize,
-    /// How many live nodes are not known to have it. With fixed neighbors, only neighbors count.
+    /// How many live nodes are not known to have the rumor. With fixed neighbors, only neighbors count.
     pub lacking: usize,
-    /// The names of these nodes. Incomplete if there are many.
+    /// The names of the nodes that are not known to have the rumor. Incomplete if there are many.
     pub missing: Vec<String>,
 }
 

@@ -27,10 +27,9 @@ use std::{
 };
 use tokio::{runtime::Handle, sync::watch, task::JoinSet, time::sleep};
 
-/// The maximum number of names in memory. The view has those of its members in any case.
+/// The maximum number of remembered names. Those of the current view are always available.
 const NAMES_MAX: usize = 2 * MEMBERS_MAX;
 
-/// The state that handles and driver share.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) name: Name,
@@ -43,7 +42,7 @@ pub(crate) struct Shared {
     pub(crate) rumors: Subscribers<Told>,
     /// Subscribers that need the rumors of each node in FIFO order.
     pub(crate) rumors_in_order: Subscribers<Told>,
-    /// Whether `rumors_in_order` has subscribers, so that the driver need not check this for each message.
+    /// Whether there may be FIFO subscribers. Reading this is cheaper than asking their list.
     pub(crate) in_order: AtomicBool,
     pub(crate) unread: Unread,
     pub(crate) driver: DriverWaker,
@@ -83,10 +82,10 @@ impl Shared {
         let shared = Self {
             name: plan.name.clone(),
             listen,
-            limits: plan.limits.clone(),
+            limits: plan.options.limits.clone(),
             offers: Offers {
-                lock: plan.group.as_ref().is_some_and(|group| group.lock),
-                order: plan.group.as_ref().is_some_and(|group| group.order),
+                lock: plan.group.as_ref().is_some_and(|group| group.options.lock),
+                order: plan.group.as_ref().is_some_and(|group| group.options.order),
                 gossip: plan.gossip.is_some(),
             },
             joins: plan.group.as_ref().and_then(|group| group.joins.clone()),
@@ -94,7 +93,7 @@ impl Shared {
             rumors: Subscribers::new(),
             rumors_in_order: Subscribers::new(),
             in_order: AtomicBool::new(false),
-            unread: Unread::new(&plan.limits, DriverWaker::clone(&driver)),
+            unread: Unread::new(&plan.options.limits, DriverWaker::clone(&driver)),
             driver,
             lease: Lease::new(clock),
             installed: watch::Sender::new(None),
@@ -108,8 +107,8 @@ impl Shared {
             tickets: AtomicU64::new(1),
             names: RwLock::new(plan.names()),
         };
-        plan.subscribed.events.iter().for_each(|mailbox| shared.events.adopt(mailbox, None));
-        plan.subscribed.rumors.iter().for_each(|mailbox| shared.rumors.adopt(mailbox, None));
+        plan.options.event_mailboxes.iter().for_each(|mailbox| shared.events.adopt(mailbox, None));
+        plan.options.rumor_mailboxes.iter().for_each(|mailbox| shared.rumors.adopt(mailbox, None));
         shared
     }
 
@@ -141,7 +140,6 @@ impl Shared {
         })
     }
 
-    /// Remembers a name.
     pub(crate) fn learn(&self, name: &Name) {
         let id = name.id();
         let mut names = self.names.write().unwrap_or_else(PoisonError::into_inner);
@@ -150,13 +148,8 @@ impl Shared {
         }
     }
 
-    /// Reports why the node stops. The first reason counts.
-    pub(crate) fn fail(&self, error: Failure) {
-        let _ = self.failure.set(error);
-    }
-
-    /// Returns whether `rumors_in_order` has subscribers, and updates the flag. A subscriber that arrives meanwhile sets
-    /// the flag again.
+    /// Returns whether there are FIFO subscribers, and updates the flag. A concurrent subscriber
+    /// sets the flag again.
     pub(crate) fn look_for_order(&self) -> bool {
         self.in_order.store(false, Ordering::SeqCst);
         let is_wanted = !self.rumors_in_order.is_empty();

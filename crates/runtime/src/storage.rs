@@ -1,4 +1,5 @@
-//! The data directory of a node. The *record* with the current view is kept by redb, in one file.
+//! The data directory of a node. redb stores the *record*, which contains the current view, in one
+//! file.
 //!
 //! A save replaces the record in a two-phase transaction. After a crash, the file contains either the old or
 //! the new record, whatever part of the write has reached the disk. A one-phase transaction would be faster,
@@ -8,6 +9,7 @@
 #[cfg_attr(not(feature = "disk"), path = "disabled/backend.rs")]
 mod backend;
 mod envelope;
+mod file;
 pub(crate) mod jobs;
 pub(crate) mod log;
 pub(crate) mod members;
@@ -115,7 +117,7 @@ pub enum StorageError {
     #[error("cannot write the durable messages: {0}")]
     Unwritten(io::Error),
     /// The system reported an error.
-    #[error("cannot {action} {}: {source}{}", path.display(), todo(source))]
+    #[error("cannot {action} {}: {source}{}", path.display(), remedy(source))]
     Io {
         /// The failed operation.
         action: &'static str,
@@ -127,7 +129,7 @@ pub enum StorageError {
 }
 
 /// Returns the remedy, if there is a known one.
-fn todo(error: &io::Error) -> &'static str {
+fn remedy(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
             "; free some space and restart"
@@ -144,37 +146,31 @@ pub(crate) struct Storage {
     // Declared before the lock, so that it is closed first.
     database: backend::Database,
     node: Name,
-    path: PathBuf,
-    lock: Option<Arc<File>>,
+    pub(crate) path: PathBuf,
+    /// The directory stays locked until all copies are dropped.
+    pub(crate) lock: Option<Arc<File>>,
 }
 
 impl Storage {
     /// Opens the data directory of a node, and checks all of it. A missing directory is created.
     pub(crate) fn open(dir: &Path, node: &Name) -> Result<Self> {
-        make(dir)?;
+        create_dir(dir)?;
         let lock = lock(dir)?;
         let path = dir.join(FILE);
         if !path.try_exists().map_err(failed("read", &path))? {
-            begin(dir, node)?;
+            create_record(dir, node)?;
         }
         let database = backend::open(&path)?;
         let storage = Self { database, node: node.clone(), path, lock: Some(Arc::new(lock)) };
-        storage.check_owner(dir)?;
+        let owner = storage.envelope()?.node;
+        if owner != *node {
+            return Err(StorageError::OtherNode { dir: dir.to_owned(), owner, node: node.clone() });
+        }
         Ok(storage)
     }
 
-    pub(crate) fn path(&self) -> &Path {
-        &self.path
-    }
-
-    /// Returns the lock of the directory, which stays locked until all copies are dropped.
-    pub(crate) fn lock(&self) -> Option<Arc<File>> {
-        self.lock.clone()
-    }
-
     pub(crate) fn load(&self) -> Result<Option<Record>> {
-        let record = self.envelope()?.record().map_err(|error| self.unreadable(error))?;
-        Ok(record)
+        self.envelope()?.record().map_err(|error| self.unreadable(error))
     }
 
     /// Replaces the record, and syncs it to disk. After an error, the file contains either the old or the new
@@ -190,14 +186,6 @@ impl Storage {
         Self::open(&aside, &self.node)?.write(&self.envelope()?)?;
         log::copy(&self.path.with_file_name("."), &aside)?;
         Ok(aside)
-    }
-
-    fn check_owner(&self, dir: &Path) -> Result<()> {
-        let owner = self.envelope()?.node;
-        if owner == self.node {
-            return Ok(());
-        }
-        Err(StorageError::OtherNode { dir: dir.to_owned(), owner, node: self.node.clone() })
     }
 
     fn envelope(&self) -> Result<Envelope> {
@@ -241,19 +229,21 @@ pub fn forget_group(dir: &Path, node: &Name) -> Result<()> {
     fs::remove_file(dir.join(FILE)).map_err(failed("remove", &storage.path))
 }
 
-/// Creates the file for a new node. It gets its name when it is complete.
-fn begin(dir: &Path, node: &Name) -> Result<()> {
+/// Creates the record file of a new node. The file is renamed once it is complete.
+fn create_record(dir: &Path, node: &Name) -> Result<()> {
     let (path, unfinished) = (dir.join(FILE), dir.join(UNFINISHED));
-    let begun = File::create(&unfinished).map_err(failed("create", &unfinished));
-    drop(begun?);
+    // Truncates what an interrupted attempt has left.
+    File::create(&unfinished).map_err(failed("create", &unfinished))?;
     backend::create(&unfinished, &Envelope::new(node, None).encode())?;
     fs::rename(&unfinished, &path).map_err(failed("create", &path))?;
     sync(dir)
 }
 
 /// Creates the directory and its parents. Only the owner has access, because messages are stored there.
-fn make(dir: &Path) -> Result<()> {
-    let new: Vec<&Path> = dir.ancestors().take_while(|dir| !is_there(dir)).collect();
+fn create_dir(dir: &Path) -> Result<()> {
+    // The parent of a relative path may be empty, which stands for the current directory.
+    let is_missing = |dir: &&Path| !dir.as_os_str().is_empty() && !dir.exists();
+    let new: Vec<&Path> = dir.ancestors().take_while(is_missing).collect();
     let mut builder = fs::DirBuilder::new();
     #[cfg(unix)]
     std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
@@ -261,11 +251,6 @@ fn make(dir: &Path) -> Result<()> {
     let made = made.and_then(|()| builder.recursive(true).create(dir));
     made.map_err(failed("create the data directory", dir))?;
     new.into_iter().filter_map(Path::parent).try_for_each(sync)
-}
-
-/// The parent of a relative path may be empty, which stands for the current directory.
-fn is_there(dir: &Path) -> bool {
-    dir.as_os_str().is_empty() || dir.exists()
 }
 
 fn sync(dir: &Path) -> Result<()> {

@@ -1,7 +1,7 @@
 //! Counts the messages that a node sends.
 
 use roundelay_core::{gossip, multicast, node::Message, tokenring};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// The number of messages that a node has sent, by purpose. See [`Node::traffic`](crate::Node::traffic). A
 /// message counts once per recipient. Messages to peers without a link do not count.
@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub struct Traffic {
     /// Heartbeats and goodbyes.
     pub detector: u64,
-    /// Messages that create a group.
+    /// Messages of the bootstrap, which creates a group.
     pub founding: u64,
     /// Messages of view changes, including those that accompany heartbeats.
     pub change: u64,
@@ -50,71 +50,63 @@ impl Traffic {
 
 /// The counters. The driver writes them, and any thread may read them.
 #[derive(Debug, Default)]
-pub(crate) struct Counters([AtomicU64; KINDS]);
-
-#[derive(Clone, Copy)]
-enum Kind {
-    Detector,
-    Founding,
-    Change,
-    Lock,
-    Lease,
-    OrderData,
-    OrderClock,
-    OrderControl,
-    Rumor,
-    GossipControl,
+pub(crate) struct Counters {
+    detector: AtomicU64,
+    bootstrap: AtomicU64,
+    change: AtomicU64,
+    lock: AtomicU64,
+    lease: AtomicU64,
+    order_data: AtomicU64,
+    order_clocks: AtomicU64,
+    order_control: AtomicU64,
+    rumors: AtomicU64,
+    gossip_control: AtomicU64,
 }
-
-const KINDS: usize = Kind::GossipControl as usize + 1;
 
 impl Counters {
-    pub(crate) fn count(&self, message: &Message, recipients: u64) {
-        let counter = &self.0[kind(message) as usize];
-        // Only the driver writes, so this needs no atomic addition.
-        counter.store(counter.load(Ordering::Relaxed) + recipients, Ordering::Relaxed);
-    }
-
     pub(crate) fn read(&self) -> Traffic {
-        let sent = |kind: Kind| self.0[kind as usize].load(Ordering::Relaxed);
         Traffic {
-            detector: sent(Kind::Detector),
-            founding: sent(Kind::Founding),
-            change: sent(Kind::Change),
-            lock: sent(Kind::Lock),
-            lease: sent(Kind::Lease),
-            order_data: sent(Kind::OrderData),
-            order_clocks: sent(Kind::OrderClock),
-            order_control: sent(Kind::OrderControl),
-            rumors: sent(Kind::Rumor),
-            gossip_control: sent(Kind::GossipControl),
+            detector: self.detector.load(Relaxed),
+            founding: self.bootstrap.load(Relaxed),
+            change: self.change.load(Relaxed),
+            lock: self.lock.load(Relaxed),
+            lease: self.lease.load(Relaxed),
+            order_data: self.order_data.load(Relaxed),
+            order_clocks: self.order_clocks.load(Relaxed),
+            order_control: self.order_control.load(Relaxed),
+            rumors: self.rumors.load(Relaxed),
+            gossip_control: self.gossip_control.load(Relaxed),
         }
     }
-}
 
-fn kind(message: &Message) -> Kind {
-    match message {
-        Message::Detector(_) => Kind::Detector,
-        Message::Bootstrap(_) => Kind::Founding,
-        Message::Change(_) => Kind::Change,
-        Message::Lock(message) => match &message.body {
-            tokenring::Body::Stamp { .. } => Kind::Lease,
-            _ => Kind::Lock,
-        },
-        Message::Jobs(_) | Message::Holders(_) => Kind::Lock,
-        Message::Order(message) => match &message.body {
-            multicast::Body::Data { .. } => Kind::OrderData,
-            multicast::Body::Clock { .. } | multicast::Body::Clocks { .. } => Kind::OrderClock,
-            _ => Kind::OrderControl,
-        },
-        Message::Gossip(
-            gossip::Message::Rumor(gossip::Rumor {
-                content: gossip::Content::User { .. } | gossip::Content::Piece { .. },
-                ..
-            })
-            | gossip::Message::Delegated { .. }
-            | gossip::Message::Rumors { .. },
-        ) => Kind::Rumor,
-        Message::Gossip(_) => Kind::GossipControl,
+    pub(crate) fn count(&self, message: &Message, recipients: u64) {
+        let counter = match message {
+            Message::Detector(_) => &self.detector,
+            Message::Bootstrap(_) => &self.bootstrap,
+            Message::Change(_) => &self.change,
+            Message::Lock(message) => match &message.body {
+                tokenring::Body::Stamp { .. } => &self.lease,
+                _ => &self.lock,
+            },
+            Message::Jobs(_) | Message::Holders(_) => &self.lock,
+            Message::Order(message) => match &message.body {
+                multicast::Body::Data { .. } => &self.order_data,
+                multicast::Body::Clock { .. } | multicast::Body::Clocks { .. } => {
+                    &self.order_clocks
+                }
+                _ => &self.order_control,
+            },
+            Message::Gossip(
+                gossip::Message::Rumor(gossip::Rumor {
+                    content: gossip::Content::User { .. } | gossip::Content::Piece { .. },
+                    ..
+                })
+                | gossip::Message::Delegated { .. }
+                | gossip::Message::Rumors { .. },
+            ) => &self.rumors,
+            Message::Gossip(_) => &self.gossip_control,
+        };
+        // Only the driver writes, so this needs no atomic addition.
+        counter.store(counter.load(Relaxed) + recipients, Relaxed);
     }
 }

@@ -1,12 +1,12 @@
-//! Links: long-lived TCP connections between nodes. Each pair has one per direction, and the sender dials it. A
-//! node that cannot dial uses a [reverse connection](reverse).
+//! Links: long-lived TCP connections between nodes. Each pair has one per direction, and the sender
+//! dials it. A node that cannot dial sends on a [reverse connection](reverse).
 
 pub(crate) mod admission;
 #[cfg_attr(not(feature = "tls"), path = "disabled/channel.rs")]
 mod channel;
 pub(crate) mod dialer;
 pub(crate) mod failed;
-mod framing;
+pub(crate) mod framing;
 pub(crate) mod graceful;
 mod guest;
 #[cfg_attr(not(feature = "tls"), path = "disabled/handshake.rs")]
@@ -69,19 +69,20 @@ pub(crate) enum LinkEvent {
     Inbound(Box<Arrival>),
     /// A peer has dialed a connection for this node to send on.
     Reverse(Box<ReverseLink>),
-    /// This node was found at an address where the network can be joined. There may already be a link to it.
+    /// A node has answered at a join address. `link` is the connection, if that node keeps it open.
     Found { name: Name, address: String, link: Option<Link> },
     /// This peer mistakes the node for a member of its own group.
     Missed { name: Name, address: String },
-    /// A message for operators.
+    /// A log line for operators.
     Line(String),
 }
 
-/// A link on which a peer sends.
+/// A new incoming link.
 #[derive(Debug)]
 pub(crate) struct Arrival {
     pub(crate) name: Name,
     pub(crate) life: InstanceId,
+    /// The address of the peer, if it can be dialed.
     pub(crate) dial: Option<String>,
     pub(crate) inbound: Inbound,
     /// Whether this node has dialed the connection.

@@ -17,12 +17,12 @@ mod quick;
 pub(crate) mod tests;
 pub(crate) mod v1;
 
-pub(crate) use decode::{Decoded, decode, decode_whole, to_record};
-pub(crate) use encode::{encode, encode_names, from_record};
+pub(crate) use decode::{Decoded, decode, to_record};
+pub(crate) use encode::{Encoded, encode_in_parts, encode_names, from_record};
 pub(crate) use fields::{LEASE_MAX, WireError};
 pub(crate) use frame::{FRAME_BYTES_MAX, MESSAGE_BYTES_MAX, messages};
 pub(crate) use hello::{
     Hello, OLDEST, VERSION, Welcome, decode_hello, decode_welcome, encode_hello, encode_welcome,
 };
 pub(crate) use packing::Packing;
-pub(crate) use parts::{Part, Parts, cut};
+pub(crate) use parts::{Part, Parts};

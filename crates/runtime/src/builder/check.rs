@@ -22,10 +22,10 @@ const LEASE_MIN: Duration = Duration::from_secs(1);
 
 impl Builder {
     pub(crate) fn check(self) -> Result<Plan, StartError> {
-        let name = named(&self.name)?;
+        let name = parse_name(&self.name)?;
         let mut book = BTreeMap::new();
         for (peer, address) in self.peers {
-            let peer = named(&peer)?;
+            let peer = parse_name(&peer)?;
             if let Some((other, _)) = book.insert(peer.id(), (peer, address)) {
                 return Err(StartError::ListedTwice(other.to_string()));
             }
@@ -38,39 +38,23 @@ impl Builder {
         let group = self.group.map(|group| group.check(&name)).transpose()?;
         // A data directory may know the addresses of the members.
         let joins = group.as_ref().and_then(|group| group.joins.as_ref());
-        if joins.is_some_and(Vec::is_empty) && self.data_dir.is_none() {
+        if joins.is_some_and(Vec::is_empty) && self.options.data_dir.is_none() {
             return Err(StartError::UnknownNeighbor("for Group::join".into()));
         }
         let gossip = match gossip {
             None => None,
             Some(gossip) => Some((gossip.check(&name, &book)?, gossip.strategy)),
         };
-        self.limits.check()?;
-        let least = 2 * self.limits.heartbeat;
-        if let Some(after) = self.evict_slow.filter(|after| *after < least) {
+        let options = self.options;
+        options.limits.check()?;
+        let least = 2 * options.limits.heartbeat;
+        if let Some(after) = options.evict_slow.filter(|after| *after < least) {
             return Err(StartError::EvictSlow { after, least });
         }
-        if self.durable && self.data_dir.is_none() {
+        if options.durable && options.data_dir.is_none() {
             return Err(StartError::NoDataDir);
         }
-        Ok(Plan {
-            name,
-            listen: self.listen,
-            advertise: self.advertise,
-            insecure: self.insecure,
-            credentials: self.credentials,
-            limits: self.limits,
-            data_dir: self.data_dir,
-            durable: self.durable,
-            snapshots: self.snapshots,
-            evict_slow: self.evict_slow,
-            record: self.record,
-            book,
-            group,
-            gossip,
-            subscribed: self.subscribed,
-            guests: self.guests,
-        })
+        Ok(Plan { name, book, group, gossip, options })
     }
 }
 
@@ -117,7 +101,8 @@ impl Group {
             Entry::Create => Gossip::join(given),
             Entry::Join(addresses) => Gossip::join(addresses.iter().chain(given)),
             Entry::Listed(names) => {
-                if names.len() == 1 && self.trigger == Trigger::FirstOfList && !given.is_empty() {
+                let creates = names.len() == 1 && self.options.trigger == Trigger::FirstOfList;
+                if creates && !given.is_empty() {
                     tracing::warn!(
                         "this node lists only itself, so it creates a group of its own; to join the group at {}, \
                          use Group::join",
@@ -133,36 +118,34 @@ impl Group {
         })
     }
 
-    fn check(mut self, me: &Name) -> Result<GroupPlan, StartError> {
-        let (members, joins) = match self.entry {
+    fn check(self, me: &Name) -> Result<GroupPlan, StartError> {
+        let Self { entry, next, fences_above, mut options } = self;
+        let (members, joins) = match entry {
             Entry::Create => (vec![me.clone()], None),
             Entry::Join(addresses) => {
-                (self.trigger, self.open) = (Trigger::Command, true);
+                (options.trigger, options.open) = (Trigger::Command, true);
                 (vec![me.clone()], Some(addresses))
             }
             Entry::Listed(names) => {
-                (names.iter().map(|name| named(name)).collect::<Result<_, _>>()?, None)
+                (names.iter().map(|name| parse_name(name)).collect::<Result<_, _>>()?, None)
             }
         };
         if members.len() > MEMBERS_MAX {
             return Err(StartError::TooManyMembers(members.len()));
         }
         let mut seen = BTreeSet::new();
-        for member in &members {
-            if !seen.insert(member.id()) {
-                return Err(StartError::ListedTwice(member.to_string()));
-            }
+        if let Some(member) = members.iter().find(|member| !seen.insert(member.id())) {
+            return Err(StartError::ListedTwice(member.to_string()));
         }
         if !seen.contains(&me.id()) {
             return Err(StartError::NotInGroup(me.to_string()));
         }
-        let next = self.next.as_deref().map(named).transpose()?;
+        let next = next.as_deref().map(parse_name).transpose()?;
         if let Some(next) = next.as_ref().filter(|next| !seen.contains(&next.id())) {
             return Err(StartError::UnknownNext(next.to_string()));
         }
-        let Self { trigger, mode, hold, lease, fences_above, lock, order, open, .. } = self;
-        if !(LEASE_MIN..=LEASE_MAX).contains(&lease) {
-            return Err(StartError::Lease(lease));
+        if !(LEASE_MIN..=LEASE_MAX).contains(&options.lease) {
+            return Err(StartError::Lease(options.lease));
         }
         if fences_above > FENCES_ABOVE_MAX {
             return Err(StartError::FencesAbove(fences_above));
@@ -171,19 +154,7 @@ impl Group {
         if first_view > 1 && members.len() > 1 {
             return Err(StartError::FencesOfSeveral);
         }
-        Ok(GroupPlan {
-            members,
-            joins,
-            next,
-            trigger,
-            mode,
-            hold,
-            lease,
-            first_view,
-            lock,
-            order,
-            open,
-        })
+        Ok(GroupPlan { members, joins, next, first_view, options })
     }
 }
 
@@ -200,7 +171,7 @@ impl Gossip {
         };
         let mut checked = Vec::with_capacity(neighbors.len());
         for name in neighbors {
-            let name = named(name)?;
+            let name = parse_name(name)?;
             if name == *me {
                 continue;
             }
@@ -213,6 +184,6 @@ impl Gossip {
     }
 }
 
-fn named(name: &str) -> Result<Name, StartError> {
+fn parse_name(name: &str) -> Result<Name, StartError> {
     Name::new(name).map_err(|source| StartError::Name { name: name.to_owned(), source })
 }

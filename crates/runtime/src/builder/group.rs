@@ -1,6 +1,6 @@
 //! The configuration of a group.
 
-use crate::error::FENCES_ABOVE_MAX;
+use crate::{error::FENCES_ABOVE_MAX, plan::GroupOptions};
 use roundelay_core::{bootstrap::Trigger, tokenring::Mode};
 use std::time::Duration;
 
@@ -21,23 +21,17 @@ use std::time::Duration;
 pub struct Group {
     pub(super) entry: Entry,
     pub(super) next: Option<String>,
-    pub(super) trigger: Trigger,
-    pub(super) mode: Mode,
-    pub(super) hold: Duration,
-    pub(super) lease: Duration,
     pub(super) fences_above: u64,
-    pub(super) lock: bool,
-    pub(super) order: bool,
-    pub(super) open: bool,
+    pub(super) options: GroupOptions,
 }
 
 /// How a node gets into its group.
 #[derive(Clone, Debug)]
 pub(super) enum Entry {
     Create,
-    /// Through a member at one of these addresses.
+    /// Joins through a member at one of these addresses.
     Join(Vec<String>),
-    /// Together with the nodes of these names.
+    /// Creates the group together with the nodes of these names.
     Listed(Vec<String>),
 }
 
@@ -72,18 +66,16 @@ impl Group {
     }
 
     fn new(entry: Entry) -> Self {
-        Self {
-            entry,
-            next: None,
+        let options = GroupOptions {
             trigger: Trigger::FirstOfList,
             mode: Mode::Rest,
             hold: Duration::from_secs(1),
             lease: Duration::from_secs(5),
-            fences_above: 0,
             lock: true,
             order: true,
             open: false,
-        }
+        };
+        Self { entry, next: None, fences_above: 0, options }
     }
 
     /// Sets the node after this one on the ring of the lock's token. Default: the next one on the list.
@@ -95,20 +87,20 @@ impl Group {
     /// Sets when the group is created. By default the first member on the list creates it once it has reached all
     /// others.
     pub fn trigger(mut self, trigger: Trigger) -> Self {
-        self.trigger = trigger;
+        self.options.trigger = trigger;
         self
     }
 
     /// Sets how the lock's token moves. By default it moves on demand. The value of the member that creates the group
     /// applies.
     pub fn mode(mut self, mode: Mode) -> Self {
-        self.mode = mode;
+        self.options.mode = mode;
         self
     }
 
     /// Sets how long this node keeps a circulating token that it does not need. Default: 1 second.
     pub fn hold(mut self, hold: Duration) -> Self {
-        self.hold = hold;
+        self.options.hold = hold;
         self
     }
 
@@ -117,7 +109,7 @@ impl Group {
     ///
     /// When a member dies, its locks become free after about this time.
     pub fn lease(mut self, lease: Duration) -> Self {
-        self.lease = lease;
+        self.options.lease = lease;
         self
     }
 
@@ -132,7 +124,7 @@ impl Group {
 
     /// Sets whether the group has locks. Default: yes.
     pub fn lock(mut self, lock: bool) -> Self {
-        self.lock = lock;
+        self.options.lock = lock;
         self
     }
 
@@ -141,29 +133,13 @@ impl Group {
     /// Members find each other by gossip, so this needs [`Gossip::join`](crate::Gossip::join). A node that lists only
     /// itself creates a group of its own: use [`Group::join`] to join an existing one.
     pub fn open(mut self, open: bool) -> Self {
-        self.open = open;
+        self.options.open = open;
         self
     }
 
     /// Sets whether the group has a total order. Default: yes.
     pub fn order(mut self, order: bool) -> Self {
-        self.order = order;
+        self.options.order = order;
         self
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::{Group, Node, StartError};
-
-    #[test]
-    fn impossible_fencing_tokens_are_refused() {
-        let refused = |group: Group, above| {
-            Node::builder("p1").group(group.fences_above(above)).engine().unwrap_err()
-        };
-        let several = refused(Group::of(["p1", "p2"]), 1);
-        assert!(matches!(several, StartError::FencesOfSeveral), "{several}");
-        let large = refused(Group::of(["p1"]), Group::FENCES_ABOVE_MAX + 1);
-        assert!(matches!(large, StartError::FencesAbove(_)), "{large}");
     }
 }

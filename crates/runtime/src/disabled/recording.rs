@@ -8,7 +8,6 @@ use std::{
     path::{Path, PathBuf},
 };
 
-#[derive(Debug)]
 pub(crate) struct Recording {
     pub(super) path: PathBuf,
     never: Infallible,

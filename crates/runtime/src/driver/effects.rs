@@ -1,10 +1,10 @@
 //! Passes inputs to the core, and performs its effects.
 
-use super::Driver;
+use super::{Driver, recording::Recording};
 use crate::{error::Loss, event::Event, storage::StorageError};
 use roundelay_core::{
     Context, Effect, EffectOf, Input, InputOf, Protocol as _, Time,
-    node::{self, Command, Message, Timer},
+    node::{self, Command},
     tokenring,
     view::Record,
 };
@@ -16,20 +16,21 @@ impl Driver {
     }
 
     /// Handles one input, and performs all of its effects before the next one.
-    pub(super) fn input(&mut self, input: Input<Message, Timer, Command>) {
-        if self.saving.has_failed() {
+    pub(super) fn input(&mut self, input: InputOf<node::Node>) {
+        if self.saving.has_failed {
             return;
         }
         self.inputs += 1;
-        self.record_input(&input);
+        let now = self.now;
+        self.record(|recording| recording.input(now, &input));
         let mut effects = std::mem::take(&mut self.effects);
-        self.node.handle(input, &mut Context::new(self.now, &mut self.rng, &mut effects));
-        self.record_effects(&effects);
+        self.node.handle(input, &mut Context::new(now, &mut self.rng, &mut effects));
+        self.record(|recording| recording.effects(&effects));
         self.renew_lease(&effects);
         for effect in effects.drain(..) {
             match effect {
                 Effect::Send { to, message } => self.send(to.peers(), &message),
-                Effect::SetTimer { timer, after } => self.timers.set(timer, self.now, after),
+                Effect::SetTimer { timer, after } => self.timers.set(timer, now, after),
                 Effect::CancelTimer(timer) => self.timers.cancel(timer),
                 // The effects after a failed save must not happen.
                 Effect::Save(record) if !self.save(&record) => break,
@@ -42,9 +43,9 @@ impl Driver {
         self.effects = effects;
     }
 
-    /// Renews the lease before anybody gets a guard that depends on it. Lost guards are reported first, because a
-    /// renewal must not make them valid again (H7).
-    fn renew_lease(&mut self, effects: &[Effect<Message, Timer, node::Event>]) {
+    /// Publishes the lease before any caller gets a guard that depends on it. Lost guards are
+    /// marked first, because a renewal must not make them valid again (H7).
+    fn renew_lease(&mut self, effects: &[EffectOf<node::Node>]) {
         let Some(lock) = self.node.lock() else { return };
         // The lease of a node that is a quorum by itself has no end.
         let until = lock.lease_until(Time::MAX);
@@ -66,7 +67,7 @@ impl Driver {
     /// Saves the record, and returns whether the node continues. A node that cannot remember a promise must not make it
     /// (V1).
     fn save(&mut self, record: &Record) -> bool {
-        if self.saving.has_failed() {
+        if self.saving.has_failed {
             return false;
         }
         self.write_recording();
@@ -77,36 +78,19 @@ impl Driver {
 
     /// Stops the node without any further input, because its data directory has failed.
     pub(super) fn stop_unsaved(&mut self, error: StorageError) {
-        self.saving.fail();
+        self.saving.has_failed = true;
         self.stop_now(error.into());
         self.shared.lease.stop();
     }
 
-    fn record_input(&mut self, input: &InputOf<node::Node>) {
-        if let Some(recording) = &mut self.recording {
-            let recorded = recording.input(self.now, input);
-            self.end_recording_on(recorded);
-        }
-    }
-
-    fn record_effects(&mut self, effects: &[EffectOf<node::Node>]) {
-        if let Some(recording) = &mut self.recording {
-            let recorded = recording.effects(effects);
-            self.end_recording_on(recorded);
-        }
-    }
-
-    /// Writes the recording before something leaves the node.
+    /// Flushes the recording. Call this before any effect becomes visible outside the node.
     pub(super) fn write_recording(&mut self) {
-        if let Some(recording) = &mut self.recording {
-            let written = recording.flush();
-            self.end_recording_on(written);
-        }
+        self.record(Recording::flush);
     }
 
-    /// Ends the recording after an error. The node continues without it.
-    fn end_recording_on(&mut self, result: io::Result<()>) {
-        let Err(error) = result else { return };
+    /// Writes to the recording, if there is one. After an error, the node continues without it.
+    fn record(&mut self, write: impl FnOnce(&mut Recording) -> io::Result<()>) {
+        let Some(Err(error)) = self.recording.as_mut().map(write) else { return };
         let Some(recording) = self.recording.take() else { return };
         let path = recording.path.display();
         self.tell(&Event::RecordingEnded(format!(

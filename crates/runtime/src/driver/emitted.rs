@@ -1,15 +1,15 @@
 //! Passes the events of the core to the application.
 
-use super::Driver;
+use super::{Driver, replies::answer};
 use crate::{
     delivered::Delivered,
-    error::{Failure, Loss},
+    error::{Failure, Loss, PublishError, SendError},
     event::{Event, Installed},
     lease::Grant,
-    rumor::{Lagged, Reach, Rumor, Told},
+    rumor::{Lagged, Reach, Rumor},
 };
 use roundelay_core::{
-    NodeId, bootstrap, change, detector, gossip,
+    NodeId, bootstrap, change, detector, gossip, jobs,
     multicast::{self, DELIVERY_OVERHEAD},
     node, tokenring,
 };
@@ -27,7 +27,11 @@ impl Driver {
             node::Event::Out { left, slow } => self.on_out(left, slow),
             node::Event::Lock(event) => self.on_lock(event),
             node::Event::Jobs(event) => self.on_jobs(event),
-            node::Event::Holders(member, clients) => self.queries.on_holders(member, clients),
+            node::Event::Holders(member, clients) => {
+                if let Some(replies) = self.replies.holders.get(&clients.ticket) {
+                    let _ = replies.try_send((member, clients));
+                }
+            }
             node::Event::Order(event) => self.on_order(event),
             node::Event::Gossip(event) => self.on_gossip(event),
             node::Event::LeaveDone => self.phase = super::Phase::Over,
@@ -35,7 +39,7 @@ impl Driver {
     }
 
     fn on_peer_state(&mut self, peer: NodeId, state: detector::State) {
-        self.links.note_heard(peer, state == detector::State::Up);
+        self.links.admission().set_responsive(peer, state == detector::State::Up);
         let name = self.shared.name_of(peer);
         self.tell(&Event::Peer { peer, name, state });
     }
@@ -43,7 +47,7 @@ impl Driver {
     fn on_bootstrap(&mut self, event: bootstrap::Event) {
         match &event {
             // The caller of `start_group` reports the error.
-            bootstrap::Event::Refused(error) if self.replies.start_refused(error) => {}
+            bootstrap::Event::Refused(error) if self.replies.starts.refuse(error) => {}
             _ => self.tell(&Event::Founding(event)),
         }
     }
@@ -52,7 +56,7 @@ impl Driver {
         match event {
             change::Event::Quorum { regained } => self.tell(&Event::Quorum { regained }),
             change::Event::JoinRefused(reason) => self.tell(&Event::JoinRefused(reason)),
-            change::Event::ForceRefused(error) => self.replies.force_refused(&error),
+            change::Event::ForceRefused(error) => _ = self.replies.forces.refuse(&error),
             change::Event::GaveWay { to } => self.give_way(to),
             change::Event::Split { from } => self.report_split(from),
             // The other events are for the protocols of the node.
@@ -64,7 +68,8 @@ impl Driver {
         let view = &installed.view;
         view.members.iter().for_each(|member| self.shared.learn(&member.name));
         self.shared.installed.send_replace(Some(view.clone()));
-        self.replies.installed(view);
+        self.replies.forces.on_view(view);
+        self.replies.starts.on_view(view);
         let installed = Arc::new(installed);
         self.deliver(Delivered::View(Arc::clone(&installed)), 0);
         self.tell(&Event::View(Arc::clone(&installed)));
@@ -83,15 +88,37 @@ impl Driver {
         use tokenring::Event as Lock;
         match event {
             Lock::Granted { ticket, fence, slot, .. } => {
-                self.replies.granted(ticket, Grant { fence, slot });
+                // A caller that has given up is about to cancel its request.
+                let grant = Ok(Grant { fence, slot });
+                self.replies.has_answered |= answer(&mut self.replies.locks, ticket, grant);
             }
-            Lock::Released { ticket, .. } => self.replies.released(ticket),
-            Lock::Refused { ticket, reason, .. } => self.replies.lock_refused(ticket, reason),
+            Lock::Released { ticket, .. } => {
+                self.replies.has_answered |= answer(&mut self.replies.releases, ticket, ());
+            }
+            Lock::Refused { ticket, reason, .. } => {
+                answer(&mut self.replies.locks, ticket, Err(reason));
+                // The refusal may also answer a release.
+                self.replies.has_answered |= answer(&mut self.replies.releases, ticket, ());
+            }
             Lock::Lost { ticket, reason, .. } => {
                 self.shared.lease.lose(ticket, Loss::from(reason));
                 self.tell(&Event::Lock(event));
             }
             event => self.tell(&Event::Lock(event)),
+        }
+    }
+
+    fn on_jobs(&mut self, event: jobs::Event) {
+        match event {
+            jobs::Event::Answered { ticket, answer: result } => {
+                answer(&mut self.replies.jobs, ticket, result);
+            }
+            jobs::Event::Changed => {
+                if let Some(file) = &mut self.job_file {
+                    let records = self.node.jobs().into_iter().flat_map(jobs::Jobs::records);
+                    file.save(records.cloned().collect());
+                }
+            }
         }
     }
 
@@ -102,7 +129,9 @@ impl Driver {
                 let bytes = delivery.payload.len() + DELIVERY_OVERHEAD;
                 self.deliver(Delivered::Message(delivery), bytes);
             }
-            Order::Sent { ticket, position } => self.replies.sent(ticket, position),
+            Order::Sent { ticket, position } => {
+                self.replies.has_answered |= answer(&mut self.replies.sends, ticket, Ok(position));
+            }
             Order::Refused { ticket, reason } => self.refuse_send(ticket, reason),
             Order::Missed { from, to } => self.deliver(Delivered::Missed { from, to }, 0),
             Order::Restored { position, state } => {
@@ -117,8 +146,10 @@ impl Driver {
 
     /// Reports that a message was not sent, or that its fate is unknown.
     pub(super) fn refuse_send(&mut self, ticket: u64, reason: multicast::Refusal) {
-        if let Some(error) = self.replies.send_refused(ticket, reason, &self.shared.limits) {
-            self.tell(&Event::NotSent(error));
+        let error = SendError::from_refusal(reason, &self.shared.limits);
+        match self.replies.sends.remove(&ticket) {
+            Some(reply) => drop(reply.send(Err(error))),
+            None => self.tell(&Event::NotSent(error)),
         }
     }
 
@@ -131,18 +162,27 @@ impl Driver {
                 self.told.rumors = true;
             }
             gossip::Event::InOrder { missed, heard } => {
+                if missed > 0 {
+                    self.shared.rumors_in_order.push(&Err(Lagged(missed)), 0);
+                }
                 let bytes = heard.payload.len();
-                self.tell_rumor_in_order(missed, Ok(Rumor::from(heard)), bytes);
+                self.shared.rumors_in_order.push(&Ok(Rumor::from(heard)), bytes);
+                self.told.rumors = true;
             }
             gossip::Event::Published { ticket, sequence } => {
-                self.replies.published(ticket, sequence);
+                let callers = &mut self.replies.publications;
+                self.replies.has_answered |= answer(callers, ticket, Ok(sequence));
             }
             gossip::Event::Refused { ticket, reason } => {
-                self.replies.publish_refused(ticket, reason, &self.shared.limits);
+                let error = PublishError::from_refusal(reason, &self.shared.limits);
+                answer(&mut self.replies.publications, ticket, Err(error));
             }
             gossip::Event::HeardBy { sequence, heard, lacking, missing } => {
                 let missing = missing.into_iter().map(|id| self.shared.name_of(id)).collect();
-                self.replies.heard_by(sequence, &Reach { heard, lacking, missing });
+                let reach = Reach { heard, lacking, missing };
+                for follower in self.replies.followers.get(&sequence).into_iter().flatten() {
+                    follower.send_replace(Some(reach.clone()));
+                }
             }
             gossip::Event::NeighborUp(peer) => self.tell(&Event::NeighborUp(peer)),
             gossip::Event::Member(member) => self.on_member(member),
@@ -162,14 +202,6 @@ impl Driver {
         }
     }
 
-    fn tell_rumor_in_order(&mut self, missed: u64, rumor: Told, bytes: usize) {
-        if missed > 0 {
-            self.shared.rumors_in_order.push(&Err(Lagged(missed)), 0);
-        }
-        self.shared.rumors_in_order.push(&rumor, bytes);
-        self.told.rumors = true;
-    }
-
     fn on_member(&mut self, member: gossip::Member) {
         let gossip::Member { name, address, state, in_group, .. } = member;
         if in_group {
@@ -179,13 +211,14 @@ impl Driver {
         self.tell(&Event::Member { name: name.to_string(), address, state });
     }
 
-    /// Reports a message about a link, unless there are too many.
+    /// Emits a log line about a link, unless there are too many.
     pub(super) fn line(&mut self, line: String) {
         if let Some(line) = self.lines.admit(line, self.now) {
             self.tell(&Event::Link(line));
         }
     }
 
+    /// Queues an event for the application. Its subscribers are woken at the end of the batch.
     pub(super) fn tell(&mut self, event: &Event) {
         self.shared.events.push(event, 0);
         self.told.events = true;

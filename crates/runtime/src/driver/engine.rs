@@ -2,7 +2,7 @@
 //!
 //! It runs the same core as [`Driver`](super::Driver), and sends the same bytes.
 
-use super::{links, start, timers::Timers};
+use super::{start, timers::Timers};
 use crate::{
     error::StartError,
     plan::Plan,
@@ -41,7 +41,7 @@ pub struct Engine {
     effects: Vec<EffectOf<Node>>,
     events: Vec<Event>,
     frames: BTreeMap<NodeId, BytesMut>,
-    /// The buffer in which each message is encoded once for all receivers.
+    /// Each message is encoded into this buffer, once for all receivers.
     encoded: BytesMut,
     parts: BTreeMap<NodeId, Parts>,
     packing: Packing,
@@ -69,7 +69,7 @@ impl Engine {
         })
     }
 
-    /// Returns the state machine, for a look at its state.
+    /// Returns the state machine, to inspect its state.
     pub fn node(&self) -> &Node {
         &self.node
     }
@@ -103,15 +103,8 @@ impl Engine {
     /// The frame contains an invalid message. Report [`Input::LinkDown`], then connect to the peer again.
     pub fn receive(&mut self, now: Time, from: NodeId, frame: Bytes) -> Result<(), FrameError> {
         for bytes in wire::messages(frame) {
-            let message = match wire::decode(bytes?, &mut self.packing)? {
-                Decoded::Message(message) => Some(message),
-                Decoded::Part(part) => match self.parts.entry(from).or_default().add(part) {
-                    Some(whole) => wire::decode_whole(whole, &mut self.packing)?,
-                    None => None,
-                },
-                Decoded::Names(_) | Decoded::Unknown => None,
-            };
-            if let Some(message) = message {
+            let join = |part| self.parts.entry(from).or_default().add(part);
+            if let Decoded::Message(message) = wire::decode(bytes?, &mut self.packing, join)? {
                 self.input(now, Input::Message { from, message });
             }
         }
@@ -146,13 +139,12 @@ impl Engine {
     }
 
     fn send(&mut self, to: &[NodeId], message: &Message) {
-        let encoded = links::encode(message, &mut self.encoded);
+        let encoded = wire::encode_in_parts(message, &mut self.encoded);
         for peer in to {
             let frame = self.frames.entry(*peer).or_default();
-            encoded
-                .ranges()
-                .iter()
-                .for_each(|part| frame.extend_from_slice(&self.encoded[part.clone()]));
+            for range in encoded.ranges() {
+                frame.extend_from_slice(&self.encoded[range.clone()]);
+            }
         }
         self.encoded.clear();
     }

@@ -1,13 +1,14 @@
-//! Stops a node whose branch has given way to another one (V12).
+//! Stops a node whose branch of a split group has given way to another branch (V12).
 //!
-//! The application has seen messages and locks that no longer count, so it has to start anew with the node.
+//! The application has seen messages and locks that no longer count, so it has to restart along
+//! with the node.
 
 use super::Driver;
 use crate::{error::Failure, event::Event, storage::StorageError};
 use roundelay_core::NodeId;
 use std::{fmt, io, path::PathBuf};
 
-/// The details of the failure.
+/// The cause of the [`Failure`].
 #[derive(Debug, thiserror::Error)]
 struct GaveWay {
     /// The name of a member of the other branch.
@@ -33,7 +34,7 @@ impl Driver {
             Err(error) => return self.stop_unsaved(error),
         };
         let (to, address) = (self.shared.name_of(to), self.links.address(to));
-        // Programs match all variants of `Failure` and `StorageError`, so neither can get another one.
+        // A new variant of `Failure` or `StorageError` would break programs that match all of them.
         let source = io::Error::other(GaveWay { to, address, aside });
         let path = self.shared.name.as_str().into();
         self.stop_now(StorageError::Io { action: "keep the state of", path, source }.into());
@@ -42,8 +43,8 @@ impl Driver {
 }
 
 impl Failure {
-    /// Returns the addresses at which to join again, if the node has stopped because its group had split and it has
-    /// given way to the other part. The list is empty if the node knows no address.
+    /// Returns the addresses to rejoin through, if the node has stopped because its group had split
+    /// and its part gave way to the other one. The list is empty if the node knows no address.
     ///
     /// Discard the state that the application has built from ordered messages, and start a new node. With the same
     /// data directory, it joins the other part. Without one, it must not create a group.

@@ -5,71 +5,70 @@ use crate::{
     traffic::Counters,
     transport::{
         Arrival,
-        dialer::{DialerHandle, Dialing, Link},
+        admission::Admission,
+        dialer::{DialerHandle, Dialing, Link, Start},
         inbound::{End, FromPeer, Inbounds},
         outbox::Outbox,
         queue::{CHUNK_BYTES, Class},
         reverse::ReverseLink,
     },
-    wire::{self, MESSAGE_BYTES_MAX, Part, Parts},
+    wire::{self, Encoded, Part, Parts},
 };
 use bytes::{Bytes, BytesMut};
-use rand_core::{Rng as _, SeedableRng as _};
-use roundelay_core::{
-    InstanceId, Name, NodeId, Rng, bootstrap::GroupId, gossip, multicast, node::Message,
-};
+use roundelay_core::{InstanceId, Name, NodeId, node::Message};
 use std::{collections::BTreeMap, ops::Range, sync::Arc, task::Poll, time::Duration};
 use tokio::sync::watch;
 
 /// How long a peer may take to close its link after this node has closed its own.
-const RECALL: Duration = Duration::from_secs(1);
+const REDIAL_AFTER: Duration = Duration::from_secs(1);
 
-#[derive(Debug)]
 pub(crate) struct Links {
     dialing: Dialing,
     /// The address book. It takes precedence over the addresses that callers provide.
     book: BTreeMap<NodeId, String>,
     peers: BTreeMap<NodeId, Peer>,
     inbound: Inbounds,
+    /// The encoded messages of this batch.
     batch: BytesMut,
     /// Peers with messages in the batch.
     unflushed: Vec<NodeId>,
-    rng: Rng,
     /// Addresses where a network can be joined.
     seeds: Vec<String>,
     /// Dropped to end the search at these addresses.
     search: Option<watch::Sender<()>>,
-    /// A link that the search has found, until the core decides about it.
-    offered: Option<(NodeId, Link)>,
-    dropped: u64,
+    /// A link that the search has opened. It is used if gossip chooses its peer at once.
+    pub(super) offered: Option<(NodeId, Link)>,
+    /// The number of messages that were dropped, because there was no link or its queues were full.
+    pub(super) dropped: u64,
     traffic: Arc<Counters>,
 }
 
 #[derive(Debug)]
 struct Peer {
     name: Name,
-    /// Whether the peer is in the address book. Then this node always dials it.
+    /// Whether the configuration lists the peer. Then this node always dials it.
     wanted: bool,
     /// Whether gossip has chosen the peer as a neighbor.
     chosen: bool,
     dialer: Option<DialerHandle>,
     out: Option<Outbound>,
     called: Option<Called>,
-    /// The instance for which the link was replaced. This happens once per instance, because two processes with
-    /// the same name would otherwise replace each other forever.
+    /// The instance that last caused a redial. Each instance causes one at most, or two processes
+    /// with the same name would replace each other forever.
     redialled: Option<InstanceId>,
-    /// The last instance that was replaced by another one. If it calls again, two nodes have the same name.
+    /// The last instance that another one replaced. If it connects again, two nodes have the same
+    /// name.
     displaced: Option<InstanceId>,
 }
 
-/// A link on which this node sends.
+/// An outgoing link: this node sends, and the peer receives.
 #[derive(Debug)]
 struct Outbound {
     outbox: Arc<Outbox>,
     life: InstanceId,
     /// The parts of the batch that are for this peer.
     chunks: Vec<Chunk>,
-    /// Dropped to close a connection that the peer has dialed.
+    /// Set for a reverse connection, which the peer has dialed. Dropping it closes the connection.
     reverse: Option<watch::Sender<()>>,
 }
 
@@ -80,14 +79,15 @@ struct Chunk {
     range: Range<usize>,
 }
 
-/// A link on which the peer sends.
+/// An incoming link: the peer sends, and this node receives.
 #[derive(Debug)]
 struct Called {
     link: u64,
     life: InstanceId,
     end: Arc<End>,
     parts: Parts,
-    /// Whether this node has dialed the connection. Then it ends together with the outgoing link.
+    /// Whether this is a reverse connection, which this node has dialed. It ends with the outgoing
+    /// link.
     reverse: bool,
 }
 
@@ -99,7 +99,7 @@ pub(crate) enum Before {
     SameInstance,
     /// A link to an earlier instance.
     OtherInstance,
-    /// Nothing, because the new link is not needed and was closed.
+    /// The new link is not needed, and was closed.
     Gone,
 }
 
@@ -107,7 +107,6 @@ impl Links {
     pub(crate) fn new(
         dialing: Dialing,
         book: BTreeMap<NodeId, String>,
-        rng: Rng,
         traffic: Arc<Counters>,
         driver: DriverWaker,
     ) -> Self {
@@ -118,7 +117,6 @@ impl Links {
             inbound: Inbounds::new(driver),
             batch: BytesMut::new(),
             unflushed: Vec::new(),
-            rng,
             seeds: Vec::new(),
             search: None,
             offered: None,
@@ -127,9 +125,10 @@ impl Links {
         }
     }
 
+    /// Dials a peer of the configuration, for as long as the node runs.
     pub(crate) fn want(&mut self, name: Name) {
         let Some(address) = self.book.get(&name.id()).cloned() else { return };
-        let dialer = self.dialing.dial(name.clone(), address, fork(&mut self.rng));
+        let dialer = self.dialing.dial(name.clone(), address, Start::Now);
         self.peers.insert(name.id(), Peer::new(name, true, Some(dialer)));
     }
 
@@ -139,19 +138,13 @@ impl Links {
         self.choose(name, address);
     }
 
-    /// Sets the group of this node, if others can join it. Nodes of other groups are refused.
-    pub(crate) fn set_group(&self, group: Option<GroupId>, origin: u64) {
-        self.dialing.me.admission.set_group(group, origin);
+    pub(crate) fn admission(&self) -> &Admission {
+        &self.dialing.me.admission
     }
 
-    /// Returns the address at which this node dials a peer.
+    /// Returns the address that this node dials to reach a peer.
     pub(crate) fn address(&self, id: NodeId) -> Option<String> {
         self.peers.get(&id)?.dialer.as_ref().map(DialerHandle::address)
-    }
-
-    /// Notes whether this peer has sent anything recently. If so, no other node can use its name.
-    pub(crate) fn note_heard(&self, peer: NodeId, speaks: bool) {
-        self.dialing.me.admission.hears(peer, speaks);
     }
 
     /// Joins a network through one of these addresses.
@@ -163,15 +156,6 @@ impl Links {
     /// Searches again, because the node that was found is gone.
     pub(crate) fn join_again(&mut self) {
         self.search = Some(self.dialing.join(self.seeds.clone()));
-    }
-
-    /// Provides a link that the search has found. It is used if gossip chooses this peer before `withdraw`.
-    pub(crate) fn offer(&mut self, peer: NodeId, link: Option<Link>) {
-        self.offered = link.map(|link| (peer, link));
-    }
-
-    pub(crate) fn withdraw(&mut self) {
-        self.offered = None;
     }
 
     /// Dials a peer that gossip has chosen, until it is released.
@@ -186,10 +170,9 @@ impl Links {
                 dialer.dial_now();
             }
         } else {
-            let rng = fork(&mut self.rng);
             peer.dialer = Some(match self.offered.take_if(|(peer, _)| *peer == id) {
-                Some((_, link)) => self.dialing.go_on(name, link, rng),
-                None => self.dialing.dial(name, address, rng),
+                Some((_, link)) => self.dialing.dial(name, link.address.clone(), Start::With(link)),
+                None => self.dialing.dial(name, address, Start::Now),
             });
             peer.note_called();
         }
@@ -202,12 +185,12 @@ impl Links {
         peer.chosen = false;
         if !peer.is_wanted() {
             let address = peer.dialer.as_ref().map(DialerHandle::address);
-            // The peer may only call because this node has called it, so this link ends first.
+            // The peer may have dialed only in response to this node, so this node closes first.
             peer.end();
-            // If the peer continues to call, it needs answers.
+            // If the peer keeps its link open, it needs a link for the answers.
             if let Some(address) = address.filter(|_| peer.called.is_some()) {
-                let (name, rng) = (peer.name.clone(), fork(&mut self.rng));
-                peer.dialer = Some(self.dialing.dial_after(RECALL, name, address, rng));
+                let start = Start::After(REDIAL_AFTER);
+                peer.dialer = Some(self.dialing.dial(peer.name.clone(), address, start));
                 peer.note_called();
             }
         }
@@ -216,21 +199,24 @@ impl Links {
 
     /// Sends a message to all of `to` that have a link. The message is encoded once.
     pub(crate) fn send(&mut self, to: &[NodeId], message: &Message) {
-        let recipients = self.send_encoded(to, |batch| encode(message, batch));
+        let encode = |batch: &mut BytesMut| wire::encode_in_parts(message, batch);
+        let recipients = self.send_encoded(to, Class::of(message), encode);
         self.traffic.count(message, recipients);
     }
 
     /// Sends the names of the senders of the deliveries in the next message.
     pub(crate) fn send_names(&mut self, to: &[NodeId], names: &[Name]) {
-        self.send_encoded(to, |batch| {
-            let start = batch.len();
-            wire::encode_names(names, batch);
-            // In the same queue as the deliveries.
-            Encoded::Whole(Class::Bulk, start..batch.len())
-        });
+        // The same queue as the deliveries keeps the names ahead of them.
+        self.send_encoded(to, Class::Bulk, |batch| wire::encode_names(names, batch));
     }
 
-    fn send_encoded(&mut self, to: &[NodeId], encode: impl Fn(&mut BytesMut) -> Encoded) -> u64 {
+    /// Returns the number of recipients.
+    fn send_encoded(
+        &mut self,
+        to: &[NodeId],
+        class: Class,
+        encode: impl Fn(&mut BytesMut) -> Encoded,
+    ) -> u64 {
         let mut encoded = None;
         let mut recipients = 0;
         for id in to {
@@ -246,7 +232,9 @@ impl Links {
             if out.chunks.is_empty() {
                 self.unflushed.push(*id);
             }
-            encoded.ranges().iter().for_each(|range| out.add(encoded.class(), range));
+            // A single queue keeps the parts of a message in order.
+            let class = if matches!(encoded, Encoded::Parts(_)) { Class::Bulk } else { class };
+            encoded.ranges().iter().for_each(|range| out.add(class, range));
             recipients += 1;
         }
         recipients
@@ -277,7 +265,7 @@ impl Links {
         called.filter(|called| called.link == link)?.parts.add(part)
     }
 
-    /// Adds a link on which this node sends.
+    /// Adds an outgoing link that this node has dialed.
     pub(crate) fn on_up(&mut self, id: NodeId, life: InstanceId, outbox: Arc<Outbox>) -> Before {
         let Some(peer) = self.peers.get_mut(&id) else {
             // The peer is not needed any more.
@@ -290,7 +278,7 @@ impl Links {
         self.replace(id, Outbound { outbox, life, chunks: Vec::new(), reverse: None })
     }
 
-    /// Replaces the link on which this node sends to a peer.
+    /// Replaces the outgoing link to a peer.
     fn replace(&mut self, id: NodeId, out: Outbound) -> Before {
         self.flush();
         let Some(peer) = self.peers.get_mut(&id) else { return Before::Gone };
@@ -304,7 +292,7 @@ impl Links {
         }
     }
 
-    /// Removes a link that has ended. Returns whether the peer has no other one.
+    /// Removes an outgoing link that has ended. Returns false if it was replaced before.
     pub(crate) fn on_down(&mut self, id: NodeId, outbox: &Arc<Outbox>) -> bool {
         let Some(peer) = self.peers.get_mut(&id) else { return false };
         let ended = peer.out.take_if(|out| Arc::ptr_eq(&out.outbox, outbox)).is_some();
@@ -319,38 +307,29 @@ impl Links {
         ended
     }
 
-    /// Adds a link on which a peer sends. Returns a message for operators, if there is a problem.
+    /// Adds an incoming link. Returns a log line if there is a problem.
     pub(crate) fn on_arrival(&mut self, arrival: Arrival) -> Option<String> {
         let Arrival { name, life, dial, inbound, reverse } = arrival;
         let id = name.id();
         let needs = |peer: &Peer| peer.called.is_none() && peer.dialer.is_some();
         if reverse && !self.peers.get(&id).is_some_and(needs) {
-            return None; // It has called after all, or this node has no use for it any more.
+            // The peer has dialed by itself meanwhile, or is no longer needed.
+            return None;
         }
         let peer = self.peers.entry(id).or_insert_with(|| Peer::new(name.clone(), false, None));
         if peer.name != name {
             // Ids are hashes of names. If two names have the same hash, the first one is used.
-            let line = format!(
-                "the names {} and {} have the same hash; rename one of the nodes",
-                name, peer.name
-            );
-            inbound.ender().end(line.clone());
+            let known = &peer.name;
+            let line =
+                format!("the names {name} and {known} have the same hash; rename one of the nodes");
+            inbound.end.end(line.clone());
             self.inbound.push(inbound);
             return Some(line);
         }
-        let called = Called {
-            link: inbound.link(),
-            life,
-            reverse,
-            end: inbound.ender(),
-            parts: Parts::default(),
-        };
-        let is_twice = peer.displaced == Some(life);
-        let line = peer.called.replace(called).and_then(|old| {
-            let changes = old.life != life;
-            peer.displaced = if changes { Some(old.life) } else { peer.displaced };
-            old.give_way(&name, changes, is_twice)
-        });
+        let (link, end) = (inbound.link, Arc::clone(&inbound.end));
+        let called = Called { link, life, end, parts: Parts::default(), reverse };
+        let old = peer.called.replace(called);
+        let line = old.and_then(|old| peer.close_replaced(&old, life));
         self.inbound.push(inbound);
 
         match (&peer.dialer, self.book.get(&id).cloned().or(dial)) {
@@ -358,11 +337,10 @@ impl Links {
                 if let Some(address) = address {
                     dialer.readdress(address);
                 }
-                peer.reach(life);
+                peer.connect_to(life);
             }
             (None, Some(address)) => {
-                let rng = fork(&mut self.rng);
-                peer.dialer = Some(self.dialing.dial(name, address, rng));
+                peer.dialer = Some(self.dialing.dial(name, address, Start::Now));
             }
             (None, None) => {}
         }
@@ -370,7 +348,7 @@ impl Links {
         line
     }
 
-    /// Removes a link on which a peer sent.
+    /// Removes an incoming link that has ended.
     pub(crate) fn on_end(&mut self, id: NodeId, link: u64) {
         self.flush();
         let Some(peer) = self.peers.get_mut(&id) else { return };
@@ -378,12 +356,14 @@ impl Links {
             return;
         }
         peer.note_called();
-        // A peer without an entry in the address book is only dialed while it calls.
-        peer.end_unless_wanted();
+        // Other peers are only dialed while they have a link to this node.
+        if !peer.is_wanted() {
+            peer.end();
+        }
         self.forget_if_gone(id);
     }
 
-    /// Closes a link on which a peer sends, with this reason.
+    /// Closes an incoming link, and tells the peer this reason.
     pub(crate) fn cut(&mut self, id: NodeId, link: u64, reason: String) {
         let Some(peer) = self.peers.get_mut(&id) else { return };
         if let Some(called) = peer.called.take_if(|called| called.link == link) {
@@ -393,23 +373,23 @@ impl Links {
         self.forget_if_gone(id);
     }
 
-    /// Sends on a connection that the peer has dialed, unless this node has dialed one itself. Accepted only
-    /// from the instance that has a link to this node.
+    /// Uses a reverse connection as the outgoing link, unless this node has dialed one itself. Only
+    /// the instance of the incoming link may provide one.
     pub(crate) fn on_reverse(&mut self, reverse: ReverseLink) -> Before {
         let (id, life) = (reverse.peer, reverse.life);
         let is_own = |out: &Outbound| out.life == life && out.reverse.is_none();
-        let takes = |peer: &Peer| {
+        let accepts = |peer: &Peer| {
             peer.called.as_ref().is_some_and(|called| called.life == life)
                 && !peer.out.as_ref().is_some_and(is_own)
         };
-        if !self.peers.get(&id).is_some_and(takes) {
+        if !self.peers.get(&id).is_some_and(accepts) {
             return Before::Gone;
         }
         let (outbox, stop) = self.dialing.send_on_reverse(reverse);
         self.replace(id, Outbound { outbox, life, chunks: Vec::new(), reverse: Some(stop) })
     }
 
-    /// Closes all links on which this node sends, once their queues are empty.
+    /// Closes all outgoing links, once their queues are empty.
     pub(crate) fn close_outbound(&mut self) {
         self.flush();
         self.search = None;
@@ -422,14 +402,8 @@ impl Links {
         links.map(|(id, out)| (id, out.outbox.waiting_bytes()))
     }
 
-    /// Returns whether any link on which this node sends is left.
     pub(crate) fn any_outbound(&self) -> bool {
         self.peers.values().any(|peer| peer.out.is_some())
-    }
-
-    /// Returns how many messages were dropped, because there was no link or its queues were full.
-    pub(crate) fn dropped(&self) -> u64 {
-        self.dropped
     }
 
     fn forget_if_gone(&mut self, id: NodeId) {
@@ -457,7 +431,7 @@ impl Peer {
         }
     }
 
-    /// Tells the dialer whether the peer calls. If not, it dials a reverse connection.
+    /// Tells the dialer whether there is an incoming link. If not, it dials a reverse connection.
     fn note_called(&self) {
         if let Some(dialer) = &self.dialer {
             dialer.note_called(self.called.is_some());
@@ -468,12 +442,6 @@ impl Peer {
         self.wanted || self.chosen
     }
 
-    fn end_unless_wanted(&mut self) {
-        if !self.is_wanted() {
-            self.end();
-        }
-    }
-
     fn end(&mut self) {
         self.dialer = None;
         if let Some(out) = &mut self.out {
@@ -481,8 +449,27 @@ impl Peer {
         }
     }
 
-    /// Makes sure that the outgoing link leads to the instance that has just called.
-    fn reach(&mut self, life: InstanceId) {
+    /// Closes an incoming link that one from `life` replaces. Returns a log line if the instance
+    /// has changed.
+    fn close_replaced(&mut self, old: &Called, life: InstanceId) -> Option<String> {
+        let name = &self.name;
+        let is_restart = old.life != life;
+        if is_restart && self.displaced.replace(old.life) == Some(life) {
+            let line =
+                format!("two nodes use the name {name}; stop one of them, or give it another name");
+            old.end.end(line.clone());
+            return Some(line);
+        }
+        old.end.end("replaced by a newer connection".into());
+        is_restart.then(|| {
+            format!(
+                "a new process named {name} has connected; closed the connection to the old one"
+            )
+        })
+    }
+
+    /// Makes sure that the outgoing link leads to the instance that has just connected.
+    fn connect_to(&mut self, life: InstanceId) {
         let Some(dialer) = &self.dialer else { return };
         match &mut self.out {
             None => dialer.dial_now(),
@@ -497,27 +484,11 @@ impl Peer {
     }
 }
 
-impl Called {
-    /// Closes a link that a newer one replaces. Returns a message for operators if the instance has changed.
-    fn give_way(self, name: &Name, changes: bool, is_twice: bool) -> Option<String> {
-        let line = if is_twice {
-            format!("two nodes use the name {name}; stop one of them, or give it another name")
-        } else {
-            format!(
-                "a new process named {name} has connected; closed the connection to the old one"
-            )
-        };
-        let newer = "replaced by a newer connection";
-        self.end.end(if changes && is_twice { line.clone() } else { newer.to_owned() });
-        changes.then_some(line)
-    }
-}
-
 impl Outbound {
     /// Closes the link once its queues are empty.
     fn close(&mut self) {
         self.outbox.close();
-        // Limits the time for that.
+        // This starts the timeout for closing a reverse connection.
         self.reverse = None;
     }
 
@@ -534,69 +505,4 @@ impl Outbound {
             _ => self.chunks.push(Chunk { class, range: range.clone() }),
         }
     }
-}
-
-pub(super) enum Encoded {
-    Whole(Class, Range<usize>),
-    /// The parts of a large message. Empty if even these are too large.
-    Parts(Vec<Range<usize>>),
-}
-
-impl Encoded {
-    pub(super) fn ranges(&self) -> &[Range<usize>] {
-        match self {
-            Self::Whole(_, range) => std::slice::from_ref(range),
-            Self::Parts(ranges) => ranges,
-        }
-    }
-
-    fn class(&self) -> Class {
-        match self {
-            Self::Whole(class, _) => *class,
-            // A single queue keeps the parts in order.
-            Self::Parts(_) => Class::Bulk,
-        }
-    }
-}
-
-pub(super) fn encode(message: &Message, batch: &mut BytesMut) -> Encoded {
-    let start = batch.len();
-    wire::encode(message, batch);
-    if batch.len() - start <= MESSAGE_BYTES_MAX {
-        return Encoded::Whole(class(message), start..batch.len());
-    }
-    let frame = batch.split_off(start).freeze();
-    let whole = wire::messages(frame).next().and_then(Result::ok).unwrap_or_default();
-    Encoded::Parts(wire::cut(&whole, batch))
-}
-
-fn class(message: &Message) -> Class {
-    match message {
-        Message::Order(multicast::Message { body, .. }) => match body {
-            multicast::Body::Data { .. }
-            | multicast::Body::Fetched { .. }
-            | multicast::Body::Lesson { .. }
-            | multicast::Body::Loaded { .. } => Class::Bulk,
-            _ => Class::Urgent,
-        },
-        // Answers must not wait behind rumors.
-        Message::Gossip(gossip::Message::Ping { .. } | gossip::Message::Ack { .. }) => {
-            Class::Urgent
-        }
-        Message::Gossip(_) => Class::Bulk,
-        Message::Jobs(message) if message.records.len() > 1 => Class::Bulk,
-        Message::Detector(_)
-        | Message::Bootstrap(_)
-        | Message::Change(_)
-        | Message::Lock(_)
-        | Message::Jobs(_)
-        | Message::Holders(_) => Class::Urgent,
-    }
-}
-
-/// Creates a separate generator for a task.
-fn fork(rng: &mut Rng) -> Rng {
-    let mut seed = [0; 32];
-    rng.fill_bytes(&mut seed);
-    Rng::from_seed(seed)
 }

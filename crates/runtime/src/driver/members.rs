@@ -1,7 +1,7 @@
-//! Names and addresses of members, which outlast the members and this process.
+//! Saves and passes on the names and addresses of members.
 //!
-//! A delivery contains only a hash of its sender's name. So this node saves the names, and sends them together
-//! with the messages that another node catches up on.
+//! A delivery contains only a hash of its sender's name, and the sender may have left the group. So
+//! this node saves the names, and sends them ahead of each catch-up chunk.
 
 use super::Driver;
 use crate::storage::members::Known;
@@ -23,20 +23,20 @@ impl Driver {
         let views = saved.log.iter().filter_map(|entry| entry.line.view());
         let members =
             views.chain([&saved.record.installed.view]).flat_map(|view| &view.members[..]);
-        let known = self.saving.known_members().into_iter().flat_map(|known| &known.names);
+        let known = self.saving.members.iter().flat_map(|members| &members.known().names);
         members.map(|member| &member.name).chain(known).for_each(|name| self.shared.learn(name));
     }
 
     /// Tells the links which group this node is in, and saves its members for the next start.
     pub(super) fn note_group(&mut self) {
         let origin = self.node.branch().map_or(0, |branch| branch.origin);
-        self.links.set_group(self.node.open_group(), origin);
+        self.links.admission().set_group(self.node.open_group(), origin);
         self.save_members(Vec::new());
     }
 
-    /// Saves the members, and the names of others whose messages follow.
+    /// Saves the addresses and names of the members, and the names of these other senders.
     pub(super) fn save_members(&mut self, others: Vec<Name>) {
-        let Some(known) = self.saving.known_members() else { return };
+        let Some(files) = &mut self.saving.members else { return };
         let view = self.node.view();
         let is_listed = |id| view.is_none_or(|view| view.position(id).is_some());
         let members = self.node.gossip().into_iter().flat_map(gossip::Gossip::group_members);
@@ -47,7 +47,7 @@ impl Driver {
             MemberState::Left => false,
         });
         let places = members.map(|member| (member.name.clone(), member.address.clone())).collect();
-        let mut names = known.names.clone();
+        let mut names = files.known().names.clone();
         if names.len() > NAMES_MAX {
             let history = self.node.order().into_iter().flat_map(|order| order.history(1));
             let senders: BTreeSet<NodeId> = history.map(|delivery| delivery.sender).collect();
@@ -55,10 +55,10 @@ impl Driver {
         }
         let members = view.into_iter().flat_map(|view| &view.members[..]);
         names.extend(members.map(|member| member.name.clone()).chain(others));
-        self.saving.save_members(Known { places, names });
+        files.save(Known { places, names });
     }
 
-    /// Sends a message, after the names of the senders if it contains earlier deliveries.
+    /// Sends a message. A catch-up chunk is preceded by the names of its senders.
     pub(super) fn send(&mut self, to: &[NodeId], message: &Message) {
         if let Message::Order(multicast::Message {
             body: Body::Lesson { deliveries, .. }, ..
@@ -72,7 +72,7 @@ impl Driver {
         self.links.send(to, message);
     }
 
-    /// Learns the senders of the messages that follow.
+    /// Learns the names of the senders in the next catch-up chunk.
     pub(super) fn on_names(&mut self, names: Vec<Name>) {
         for name in &names {
             self.shared.learn(name);

@@ -1,22 +1,22 @@
 //! Ends the lease after a pause of the whole machine.
 //!
-//! A paused virtual machine resumes with the clock that it had, so its lease seems to run. Only the time of day shows
-//! the pause, once the system has corrected it.
+//! The clock of a paused virtual machine stands still, so its lease seems valid when it resumes.
+//! Only the wall clock shows the pause, once the system has corrected it.
 
 use super::Driver;
 use crate::error::Loss;
 use roundelay_core::Time;
 use std::time::{Duration, SystemTime};
 
-/// The last readings of the node's clock and of the time of day.
+/// The last readings of the node's clock and of the wall clock.
 #[derive(Debug, Default)]
 pub(super) struct Pauses(Option<(Time, SystemTime)>);
 
 impl Pauses {
-    /// Returns how much further the time of day has moved than the node's clock since the last call.
-    fn measure(&mut self, now: Time, day: SystemTime) -> Duration {
-        let (before, day_before) = self.0.replace((now, day)).unwrap_or((now, day));
-        day.duration_since(day_before).unwrap_or_default().saturating_sub(now.since(before))
+    /// Returns how much further the wall clock has moved than the node's clock since the last call.
+    fn measure(&mut self, now: Time, wall: SystemTime) -> Duration {
+        let (before, wall_before) = self.0.replace((now, wall)).unwrap_or((now, wall));
+        wall.duration_since(wall_before).unwrap_or_default().saturating_sub(now.since(before))
     }
 }
 
@@ -43,9 +43,9 @@ mod tests {
     fn only_forward_jumps_count_as_pauses() {
         let mut pauses = Pauses::default();
         let readings = [(0, 1000), (60, 1060), (61, 1091), (62, 1092), (63, 500)];
-        let measured = readings.map(|(now, day)| {
-            let [now, day] = [now, day].map(Duration::from_secs);
-            pauses.measure(Time::ZERO + now, SystemTime::UNIX_EPOCH + day).as_secs()
+        let measured = readings.map(|(now, wall)| {
+            let [now, wall] = [now, wall].map(Duration::from_secs);
+            pauses.measure(Time::ZERO + now, SystemTime::UNIX_EPOCH + wall).as_secs()
         });
         assert_eq!(measured, [0, 0, 30, 0, 0]);
     }

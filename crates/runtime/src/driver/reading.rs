@@ -1,30 +1,40 @@
 //! Passes deliveries to the application, and reports to the core what it has read.
 
 use super::Driver;
-use crate::{
-    delivered::{Delivered, SnapshotRequest},
-    event::Installed,
-};
+use crate::delivered::{Delivered, Items, SnapshotRequest};
 use bytes::Bytes;
 use roundelay_core::{multicast, node::Command};
 use std::{
     pin::Pin,
-    sync::Arc,
     task::{Context, Poll, ready},
 };
+use tokio::sync::oneshot;
+
+/// The driver's side of the stream of deliveries.
+#[derive(Default)]
+pub(super) struct Reading {
+    /// Whether deliveries are kept for a reader.
+    pub(super) is_active: bool,
+    /// The items of this batch.
+    pub(super) delivered: Items,
+    /// The size of the deliveries that count as read, because there is no reader.
+    pub(super) unclaimed: usize,
+    /// The position of a requested snapshot, and the answer of the application.
+    pub(super) snapshot: Option<(u64, oneshot::Receiver<Bytes>)>,
+}
 
 impl Driver {
-    /// Handles that the application has read something, or that the number of readers has changed.
+    /// Reports bytes as read to the core, and notices the first and the last reader.
     pub(super) fn on_read(&mut self, mut bytes: usize) {
-        let reads = self.shared.unread.has_reader();
-        if reads && !self.reading.is_active {
+        let has_reader = self.shared.unread.has_reader();
+        if has_reader && !self.reading.is_active {
             self.begin_reading();
         }
-        if !reads && self.reading.is_active {
+        if !has_reader && self.reading.is_active {
             let waiting = self.reading.delivered.drain(..).map(|(_, bytes)| bytes);
             bytes += waiting.sum::<usize>() + self.shared.unread.clear();
         }
-        self.reading.is_active = reads;
+        self.reading.is_active = has_reader;
         if bytes > 0 {
             self.command(Command::Order(multicast::Command::Read { bytes }));
         }
@@ -32,35 +42,33 @@ impl Driver {
 
     /// Gives a new reader the retained messages from its position on, and the view at the right place.
     fn begin_reading(&mut self) {
-        let unread = &self.shared.unread;
-        let new = |view: &&Arc<Installed>| view.view.number > unread.last_view();
-        let mut view = self.installed.as_ref().filter(new);
         let Some(order) = self.node.order() else { return };
+        let unread = &self.shared.unread;
+        let mut view = self.installed.clone().filter(|it| it.view.number > unread.last_view());
+        // The size is 0, because all of this has already counted as read.
+        let mut push = |item| self.reading.delivered.push_back((item, 0));
         let next = unread.next();
         let first = order.history(next).next().map_or(order.position() + 1, |it| it.position);
         if first > next {
-            // These messages are no longer retained. Without this notice, the reader would wait for them forever.
+            // Without this notice, the reader would wait forever for messages that are gone.
             let mut from = next;
             if let Some(view) = view.take_if(|view| view.position < first - 1) {
                 if from <= view.position {
-                    self.reading
-                        .delivered
-                        .push_back((Delivered::Missed { from, to: view.position }, 0));
+                    push(Delivered::Missed { from, to: view.position });
                     from = view.position + 1;
                 }
-                self.reading.delivered.push_back((Delivered::View(Arc::clone(view)), 0));
+                push(Delivered::View(view));
             }
-            self.reading.delivered.push_back((Delivered::Missed { from, to: first - 1 }, 0));
+            push(Delivered::Missed { from, to: first - 1 });
         }
         for delivery in order.history(next) {
             if let Some(view) = view.take_if(|view| view.position < delivery.position) {
-                self.reading.delivered.push_back((Delivered::View(Arc::clone(view)), 0));
+                push(Delivered::View(view));
             }
-            // The size is 0, because the message already counted as read when it was delivered.
-            self.reading.delivered.push_back((Delivered::Message(delivery.clone()), 0));
+            push(Delivered::Message(delivery.clone()));
         }
         if let Some(view) = view {
-            self.reading.delivered.push_back((Delivered::View(Arc::clone(view)), 0));
+            push(Delivered::View(view));
         }
     }
 

@@ -16,14 +16,14 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 
-const PIECE: usize = 64 << 10;
+/// The buffer is flushed when it reaches this size, in bytes.
+const FLUSH_BYTES: usize = 64 << 10;
 
-#[derive(Debug)]
 pub(crate) struct Recording {
     pub(super) path: PathBuf,
     file: File,
     recorder: Recorder,
-    waiting: Vec<u8>,
+    buffer: Vec<u8>,
 }
 
 impl Recording {
@@ -38,29 +38,29 @@ impl Recording {
         let started = u64::try_from(now.saturating_sub(age).as_nanos()).unwrap_or(u64::MAX);
         let header = Header { version: env!("CARGO_PKG_VERSION").into(), config, seed, started };
         let failed = |source| StartError::Record { path: path.to_owned(), source };
-        let mut waiting = Vec::new();
-        let recorder = Recorder::new(&header, &mut waiting)
-            .map_err(|error| failed(io::Error::other(error)))?;
+        let mut buffer = Vec::new();
+        let recorder =
+            Recorder::new(&header, &mut buffer).map_err(|error| failed(io::Error::other(error)))?;
         let file = File::create(path).map_err(failed)?;
-        let mut recording = Self { path: path.to_owned(), file, recorder, waiting };
+        let mut recording = Self { path: path.to_owned(), file, recorder, buffer };
         recording.flush().map_err(failed)?;
         Ok(recording)
     }
 
     /// Records an input before it is handled.
     pub(super) fn input(&mut self, now: Time, input: &InputOf<node::Node>) -> io::Result<()> {
-        self.recorder.input(now, input, &mut self.waiting).map_err(io::Error::other)
+        self.recorder.input(now, input, &mut self.buffer).map_err(io::Error::other)
     }
 
     /// Records the effects of the last input.
     pub(super) fn effects(&mut self, effects: &[EffectOf<node::Node>]) -> io::Result<()> {
-        self.recorder.effects(effects, &mut self.waiting);
-        if self.waiting.len() >= PIECE { self.flush() } else { Ok(()) }
+        self.recorder.effects(effects, &mut self.buffer);
+        if self.buffer.len() >= FLUSH_BYTES { self.flush() } else { Ok(()) }
     }
 
     pub(super) fn flush(&mut self) -> io::Result<()> {
-        let written = self.file.write_all(&self.waiting);
-        self.waiting.clear();
+        let written = self.file.write_all(&self.buffer);
+        self.buffer.clear();
         written
     }
 }
@@ -82,7 +82,7 @@ mod tests {
     use std::time::Duration;
 
     fn config() -> node::Config {
-        let (name, life) = (Name::new("p1").expect("a name"), InstanceId(1));
+        let (name, life) = (Name::new("p1").unwrap(), InstanceId(1));
         let (heartbeat, suspect_min) = (Duration::from_secs(1), Duration::from_secs(3));
         let detector = detector::Config { heartbeat, suspect_min };
         node::Config { name, life, detector, group: None, gossip: None }
@@ -90,21 +90,20 @@ mod tests {
 
     #[test]
     fn last_input_before_panic_is_recorded() {
-        let dir = tempfile::tempdir().expect("a directory");
+        let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("p1.rec");
-        let mut recording =
-            Recording::begin(&path, config(), [7; 32], Clock::new()).expect("it can be written");
+        let mut recording = Recording::begin(&path, config(), [7; 32], Clock::new()).unwrap();
         let now = Time::from_nanos(5);
-        recording.input(now, &Input::LinkUp(NodeId::from_raw(1))).expect("it is in memory");
-        recording.effects(&[]).expect("it is in memory");
-        recording.input(now, &Input::LinkDown(NodeId::from_raw(1))).expect("it is in memory");
+        recording.input(now, &Input::LinkUp(NodeId::from_raw(1))).unwrap();
+        recording.effects(&[]).unwrap();
+        recording.input(now, &Input::LinkDown(NodeId::from_raw(1))).unwrap();
         // This also happens when the node panics.
         drop(recording);
-        let bytes = std::fs::read(&path).expect("it is there");
-        let (header, mut at) = header(&bytes).expect("it is good").expect("it is whole");
+        let bytes = std::fs::read(&path).unwrap();
+        let (header, mut at) = header(&bytes).unwrap().unwrap();
         assert_eq!((header.config, header.seed), (config(), [7; 32]));
         let mut next = || {
-            let (entry, length) = entry(&bytes[at..], true).expect("good").expect("whole");
+            let (entry, length) = entry(&bytes[at..], true).unwrap().unwrap();
             at += length;
             (entry.input, entry.handled.is_some())
         };

@@ -4,16 +4,16 @@ use super::{BATCH, Driver, Phase};
 use crate::{
     error::ForgetError,
     event::LinkStatus,
-    request::{Request, Send},
+    request::{Publish, Request, Submit},
 };
 use roundelay_core::{
-    Name, NodeId, gossip, multicast,
+    Name, gossip, jobs, multicast,
     node::Command,
     tokenring::{self, Wait},
 };
 
 impl Driver {
-    /// Handles a request and those behind it, all in the same batch.
+    /// Handles a request, and as many of the following ones as fit into this batch.
     pub(super) fn on_requests(&mut self, first: Request) {
         let mut next = Some(first);
         while let Some(request) = next.filter(|_| self.phase != Phase::Over) {
@@ -22,8 +22,9 @@ impl Driver {
                     Request::Unlock { lock, ticket, done: None },
                     Some(Request::Lock { lock: wanted, ticket: next, access, wait, reply }),
                 ) if lock == wanted && wait == Wait::Queue && self.phase == Phase::Running => {
-                    // A single command, so that no request has to follow the token.
-                    self.replies.await_lock(next, reply);
+                    // As one command, the new request travels with the token instead of following
+                    // it.
+                    self.replies.locks.insert(next, reply);
                     self.shared.lease.forget(ticket);
                     let relock = tokenring::Command::Relock { lock, ticket, next, access };
                     self.command(Command::Lock(relock));
@@ -42,68 +43,67 @@ impl Driver {
             return None;
         }
         let request = self.incoming.next_request()?;
-        // Counts requests without an input for the core, too, so that a batch always ends.
+        // Not every request is an input of the core, but each must count, so that the batch ends.
         self.inputs += 1;
         Some(request)
     }
 
-    /// Handles a request. If an answer cannot be sent, the caller has given up.
     fn on_request(&mut self, request: Request) {
         match request {
-            Request::Start { reply } => {
-                self.replies.begin_start(reply);
-                self.command(Command::Start);
-                self.replies.end_start();
-            }
-            Request::StartWithout { absent, reply } => {
-                self.replies.begin_start(reply);
-                self.command(Command::StartWithout(absent));
-                self.replies.end_start();
+            Request::Start { absent, reply } => {
+                self.replies.starts.current = Some(reply);
+                self.command(absent.map_or(Command::Start, Command::StartWithout));
+                self.replies.starts.end_command();
             }
             Request::AllowAbsent => self.command(Command::AllowAbsent),
             Request::Force { dead, reply } => {
-                self.replies.begin_force(reply);
+                self.replies.forces.current = Some(reply);
                 self.command(Command::Force(dead));
-                self.replies.end_force();
+                self.replies.forces.end_command();
             }
             Request::Lock { reply, .. } if self.phase != Phase::Running => {
                 drop(reply.send(Err(tokenring::Refusal::Leaving)));
             }
             Request::Lock { lock, ticket, access, wait, reply } => {
-                self.replies.await_lock(ticket, reply);
-                self.command(Command::Lock(tokenring::Command::Lock {
-                    lock,
-                    ticket,
-                    access,
-                    wait,
-                }));
+                self.replies.locks.insert(ticket, reply);
+                let command = tokenring::Command::Lock { lock, ticket, access, wait };
+                self.command(Command::Lock(command));
             }
             Request::Unlock { lock, ticket, done } => {
                 if let Some(done) = done {
-                    self.replies.await_release(ticket, done);
+                    self.replies.releases.insert(ticket, done);
                 }
                 self.shared.lease.forget(ticket);
                 self.command(Command::Lock(tokenring::Command::Unlock { lock, ticket }));
             }
+            Request::Job { ticket, command, reply } => {
+                self.replies.jobs.insert(ticket, reply);
+                self.command(Command::Jobs(*command));
+            }
+            Request::Holders { question, replies } => {
+                self.replies.holders.insert(question.ticket, replies);
+                self.command(Command::Holders(*question));
+            }
+            Request::EndQuery(ticket) => {
+                self.replies.holders.remove(&ticket);
+                if self.replies.jobs.remove(&ticket).is_some() {
+                    self.command(Command::Jobs(jobs::Command::Cancel(ticket)));
+                }
+            }
             Request::Follow { sequence, reach } => {
-                self.replies.begin_follow(sequence, reach);
+                self.replies.followers.entry(sequence).or_default().push(reach);
                 self.command(Command::Gossip(gossip::Command::Follow { sequence }));
-                self.replies.end_follow(sequence);
+                // The core answers at once if it knows the rumor.
+                self.replies.retain_followers(sequence, |reach| reach.borrow().is_some());
             }
             Request::Unfollow { sequence } => {
-                if self.replies.unfollow(sequence) {
+                if self.replies.retain_followers(sequence, |reach| !reach.is_closed()) {
                     self.command(Command::Gossip(gossip::Command::Unfollow { sequence }));
                 }
             }
-            Request::Query(query) => self.on_query(query),
-            Request::Status { reply } => drop(reply.send(self.node.status())),
-            Request::Members { reply } => drop(reply.send(self.members())),
-            Request::FormerMembers { reply } => drop(reply.send(self.former_members())),
-            Request::SettledRumors { reply } => drop(reply.send(self.settled_rumors())),
-            Request::Links { reply } => drop(reply.send(self.link_statuses())),
-            Request::History { reply } => drop(reply.send(self.history())),
-            Request::Unconfirmed { reply } => drop(reply.send(self.unconfirmed())),
-            Request::BroughtBy { rumors, reply } => drop(reply.send(self.brought_by(rumors))),
+            Request::Inspect(read) => read(&self.node),
+            Request::Links(reply) => drop(reply.send(self.link_statuses())),
+            Request::Unconfirmed(reply) => drop(reply.send(self.unconfirmed())),
             Request::Forget { member, reply } => drop(reply.send(self.forget(&member))),
             Request::AddNeighbor { name, address } => {
                 let id = name.id();
@@ -115,32 +115,11 @@ impl Driver {
         }
     }
 
-    fn members(&self) -> Vec<gossip::Member> {
-        self.node.gossip().into_iter().flat_map(gossip::Gossip::members).cloned().collect()
-    }
-
-    fn former_members(&self) -> Vec<gossip::Member> {
-        self.node.gossip().into_iter().flat_map(gossip::Gossip::former_members).cloned().collect()
-    }
-
-    fn settled_rumors(&self) -> Vec<(gossip::Origin, u64)> {
-        self.node.gossip().into_iter().flat_map(gossip::Gossip::settled).collect()
-    }
-
-    fn history(&self) -> Vec<multicast::Delivery> {
-        self.node.order().into_iter().flat_map(|order| order.history(1)).cloned().collect()
-    }
-
     fn unconfirmed(&mut self) -> usize {
         if self.shared.offers.gossip {
             self.command(Command::Gossip(gossip::Command::Confirm));
         }
         self.node.gossip().map_or(0, |gossip| gossip.status().unconfirmed)
-    }
-
-    fn brought_by(&self, rumors: Vec<(gossip::Origin, u64)>) -> Vec<Option<NodeId>> {
-        let from = |(origin, sequence)| self.node.gossip()?.brought_by(origin, sequence);
-        rumors.into_iter().map(from).collect()
     }
 
     fn link_statuses(&self) -> Vec<LinkStatus> {
@@ -169,23 +148,29 @@ impl Driver {
         Ok(())
     }
 
-    /// Handles a message and those behind it, all in the same batch.
-    pub(super) fn on_sends(&mut self, first: Send) {
-        let mut next = Some(first);
-        while let Some(send) = next {
-            self.on_send(send);
-            let more = self.inputs < BATCH && self.accepts_sends();
-            next = if more { self.incoming.sends.next() } else { None };
+    /// Sends a message, and as many of the following ones as fit into this batch and the window.
+    pub(super) fn on_sends(&mut self, first: Submit) {
+        self.on_send(first);
+        while self.inputs < BATCH
+            && self.accepts_sends()
+            && let Some(next) = self.incoming.sends.next()
+        {
+            self.on_send(next);
         }
     }
 
-    fn on_send(&mut self, send: Send) {
+    pub(super) fn on_publish(&mut self, Publish { topic, payload, reply }: Publish) {
         let ticket = self.shared.ticket();
-        if let Some(placed) = send.placed {
-            self.replies.await_place(ticket, placed);
+        self.replies.publications.insert(ticket, reply);
+        self.command(Command::Gossip(gossip::Command::Publish { ticket, topic, payload }));
+    }
+
+    fn on_send(&mut self, Submit { payload, reply }: Submit) {
+        let ticket = self.shared.ticket();
+        if let Some(reply) = reply {
+            self.replies.sends.insert(ticket, reply);
         }
         if self.is_member() {
-            let payload = send.payload;
             self.command(Command::Order(multicast::Command::Send { ticket, payload }));
         } else {
             // Only a node that is leaving takes messages without being a member.

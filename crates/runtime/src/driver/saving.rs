@@ -13,7 +13,7 @@ use crate::{
     storage::{
         Storage, StorageError,
         log::{self, Batch, Log},
-        members::{Known, Members, Place},
+        members::Members,
         presence::Presence,
         writer::{Writer, Written},
     },
@@ -34,8 +34,9 @@ use std::{
 use tokio::time::timeout;
 
 /// How many seconds a write may take. Other members wait for this node.
-const PATIENCE: u32 = 30;
-/// The unit of that limit. While the process is stopped, at most one unit is counted.
+const TIMEOUT_SECONDS: u32 = 30;
+/// The timeout is counted in ticks of this length, so that a suspension of the process counts as
+/// one tick at most.
 const SECOND: Duration = Duration::from_secs(1);
 
 /// The data directory of a node, if it has one.
@@ -43,28 +44,31 @@ const SECOND: Duration = Duration::from_secs(1);
 pub(super) struct Saving {
     storage: Option<Storage>,
     /// The state at the end of the last instance, until the node starts with it.
-    found: Option<Saved>,
+    pub(super) found: Option<Saved>,
     /// Whether writing has failed. The node has stopped then.
-    failed: bool,
+    pub(super) has_failed: bool,
     journal: Option<Journal>,
-    members: Option<Members>,
-    presence: Option<Presence>,
+    pub(super) members: Option<Members>,
+    pub(super) presence: Option<Presence>,
 }
 
+/// The durable log, and the thread that writes it.
 #[derive(Debug)]
 struct Journal {
+    /// The entries for the next write.
     batch: Batch,
     state: State,
     writer: Writer,
-    /// How many seconds a write may take.
-    patience: u32,
+    timeout_seconds: u32,
 }
 
 #[derive(Debug)]
 enum State {
+    /// Nothing is being written. The batch is an empty spare.
     Idle(Log, Batch),
     /// How many seconds the write has taken, and when the next second ends.
     Writing(u32, Time),
+    /// A write has failed.
     Broken,
     /// The disk does not respond.
     Hanging,
@@ -72,62 +76,30 @@ enum State {
 
 impl Saving {
     pub(super) fn open(plan: &Plan, driver: &DriverWaker) -> Result<Self, StartError> {
-        let Some(dir) = &plan.data_dir else { return Ok(Self::default()) };
+        let Some(dir) = &plan.options.data_dir else { return Ok(Self::default()) };
         let storage = Storage::open(dir, &plan.name)?;
         let record = storage.load()?;
         let (mut journal, mut log) = (None, Vec::new());
-        if plan.durable {
-            let began = record.as_ref().filter(|record| !record.is_blank());
-            let (opened, entries) = Log::open(dir, began.is_some())?;
-            if let Some(record) = began {
-                log::check_record(record, &entries, storage.path())?;
+        if plan.options.durable {
+            let in_group = record.as_ref().filter(|record| !record.is_blank());
+            let (opened, entries) = Log::open(dir, in_group.is_some())?;
+            if let Some(record) = in_group {
+                log::check_record(record, &entries, &storage.path)?;
             }
-            let state = State::Idle(opened.locked(storage.lock()), Batch::default());
+            let state = State::Idle(opened.locked(storage.lock.clone()), Batch::default());
             let writer = Writer::start(format!("roundelay-{}-log", plan.name));
             let writer = writer.map_err(StartError::System)?;
             let batch = Batch::default();
-            journal = Some(Journal { batch, state, writer, patience: PATIENCE });
+            journal = Some(Journal { batch, state, writer, timeout_seconds: TIMEOUT_SECONDS });
             log = entries;
         } else if Log::is_in(dir)? {
             return Err(StorageError::HasLog { dir: dir.clone() }.into());
         }
         let found = record.map(|record| Saved { record, log });
-        let presence = Presence::new(dir, plan.durable)?;
+        let presence = Presence::new(dir, plan.options.durable)?;
         let members = Members::open(dir, presence.clone(), DriverWaker::clone(driver));
         let (members, presence) = (Some(members.map_err(StartError::System)?), Some(presence));
-        Ok(Self { storage: Some(storage), found, failed: false, journal, members, presence })
-    }
-
-    /// The addresses of the other members when the last instance ended.
-    pub(super) fn places(&self) -> &[Place] {
-        self.known_members().map_or(&[], |known| &known.places)
-    }
-
-    /// The members as they were last saved, if there is a data directory.
-    pub(super) fn known_members(&self) -> Option<&Known> {
-        self.members.as_ref().map(Members::known)
-    }
-
-    pub(super) fn save_members(&mut self, known: Known) {
-        if let Some(members) = &mut self.members {
-            members.save(known);
-        }
-    }
-
-    pub(super) fn presence(&self) -> Option<Presence> {
-        self.presence.clone()
-    }
-
-    pub(super) fn take_found(&mut self) -> Option<Saved> {
-        self.found.take()
-    }
-
-    pub(super) fn has_failed(&self) -> bool {
-        self.failed
-    }
-
-    pub(super) fn fail(&mut self) {
-        self.failed = true;
+        Ok(Self { storage: Some(storage), found, has_failed: false, journal, members, presence })
     }
 
     pub(super) fn append(&mut self, entry: &LogEntry) {
@@ -198,7 +170,7 @@ impl Saving {
             && *next <= now
         {
             (*seconds, *next) = (*seconds + 1, now + SECOND);
-            if *seconds >= journal.patience {
+            if *seconds >= journal.timeout_seconds {
                 return Err(journal.hang());
             }
         }
@@ -212,7 +184,7 @@ impl Saving {
             let Some(journal) = &self.journal else { return Ok(()) };
             let State::Writing(..) = journal.state else { return Ok(()) };
             let written = poll_fn(|cx| self.poll_appended(cx));
-            match timeout(PATIENCE * SECOND, written).await {
+            match timeout(TIMEOUT_SECONDS * SECOND, written).await {
                 Ok(written) => written?,
                 Err(_) => return self.journal.as_mut().map_or(Ok(()), |hung| Err(hung.hang())),
             };
@@ -224,7 +196,7 @@ impl Saving {
         let hung = |journal: &Journal| matches!(journal.state, State::Hanging);
         if self.journal.as_ref().is_some_and(hung) {
             let saving = std::mem::take(self);
-            // An error says that there is no thread. Then the files are closed here.
+            // If no thread can be started, the files are closed here.
             drop(thread::Builder::new().spawn(move || drop(saving)));
         }
     }
@@ -242,88 +214,71 @@ impl Saving {
 impl Journal {
     fn hang(&mut self) -> StorageError {
         self.state = State::Hanging;
-        let reason = format!("the disk did not respond for {} s", self.patience);
+        let reason = format!("the disk did not respond for {} s", self.timeout_seconds);
         StorageError::Unwritten(io::Error::new(io::ErrorKind::TimedOut, reason))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{SECOND, State, Time, Writer};
+    use super::*;
     use crate::{
-        Event, Group, Limits, Node,
-        builder::Builder,
-        driver::start::{Prepared, prepare},
+        Builder, Event, Group, Limits, LockError, Node,
+        driver::start::{Task, prepare},
         storage::tests::{disk::Power, stored_until},
+        testing::{local, soon},
     };
-    use roundelay_core::multicast::{Line, LogEntry};
-    use std::time::Duration;
-    use tempfile::tempdir;
-    use tokio::time::timeout;
+    use roundelay_core::multicast::Line;
+    use tempfile::{TempDir, tempdir};
 
-    /// Runs a group of one on a disk that fails after this number of writes. Returns its events.
-    async fn events_until(writes: u64) -> (Vec<Event>, Node) {
-        let mut builder: Builder =
-            Node::builder("p1").listen("127.0.0.1:0").group(Group::of(["p1"]));
+    fn builder() -> Builder {
+        local("p1").group(Group::of(["p1"]))
+    }
+
+    async fn durable(builder: Builder) -> (TempDir, Node, Task) {
+        let dir = tempdir().unwrap();
+        let plan = builder.data_dir(dir.path()).durable(true).check().unwrap();
+        let (node, task) = prepare(plan).await.unwrap();
+        (dir, node, task)
+    }
+
+    fn journal(task: &mut Task) -> &mut Journal {
+        task.driver.saving.journal.as_mut().unwrap()
+    }
+
+    /// Runs a group of one on a disk that fails after this number of writes. Returns the stopped
+    /// node, and whether it has installed a view.
+    async fn run_until(writes: u64) -> (Node, bool) {
+        let mut builder = builder();
         let mut events = builder.events();
-        let Prepared { node, mut driver, ending, stops } =
-            prepare(builder.check().unwrap()).await.unwrap();
-        driver.saving.storage = Some(stored_until(Power::Until(writes)));
-        let run = async move {
-            Box::pin(driver.run(ending)).await;
-            drop(stops);
-        };
-        let read = async {
-            let mut seen = Vec::new();
-            while let Some(event) = events.next().await {
-                let founded = matches!(event, Event::View(_));
-                seen.push(event);
-                if founded {
-                    break;
-                }
-            }
-            seen
-        };
-        let running = tokio::spawn(run);
-        let seen = timeout(Duration::from_secs(20), read).await.unwrap();
-        let stopper = node.clone();
-        timeout(Duration::from_secs(20), stopper.leave()).await.unwrap();
-        running.await.unwrap();
-        (seen, node)
+        let (node, mut task) = prepare(builder.check().unwrap()).await.unwrap();
+        task.driver.saving.storage = Some(stored_until(Power::Until(writes)));
+        tokio::spawn(task.run());
+        let mut has_view = false;
+        while !has_view && let Some(event) = soon("an event", events.next()).await {
+            has_view = matches!(event, Event::View(_));
+        }
+        soon("the node stops", node.leave()).await;
+        (node, has_view)
     }
 
     #[tokio::test]
     async fn node_stops_when_saving_fails() {
-        let (events, node) = events_until(u64::MAX).await;
-        assert!(events.iter().any(|event| matches!(event, Event::View(_))), "{events:?}");
-        assert!(node.failure().is_none());
+        let (node, has_view) = run_until(u64::MAX).await;
+        assert!(has_view && node.failure().is_none());
 
-        let (events, node) = events_until(1).await;
-        assert!(!events.iter().any(|event| matches!(event, Event::View(_))), "{events:?}");
+        let (node, has_view) = run_until(1).await;
+        assert!(!has_view);
         let failure = node.failure().unwrap().to_string();
         assert!(failure.contains("cannot write view.redb: "), "{failure}");
-        let refused = node.try_lock(crate::LockName::default_lock()).await.unwrap_err();
-        assert_eq!(refused, crate::LockError::Stopped);
+        assert_eq!(node.try_lock("lock").await.unwrap_err(), LockError::Stopped);
     }
 
-    async fn durable(dir: &std::path::Path) -> Prepared {
-        durable_with(dir, Limits::default(), Duration::from_secs(5)).await
-    }
-
-    async fn durable_with(dir: &std::path::Path, limits: Limits, lease: Duration) -> Prepared {
-        let group = Group::of(["p1"]).lease(lease);
-        let builder = Node::builder("p1").listen("127.0.0.1:0").group(group);
-        let builder = builder.data_dir(dir).durable(true).limits(limits);
-        prepare(builder.check().unwrap()).await.unwrap()
-    }
-
-    /// Returns why a node has failed that answers no message.
-    async fn failure_of(Prepared { node, driver, ending, stops }: Prepared) -> String {
-        let running = tokio::spawn(Box::pin(driver.run(ending)));
-        let sent = timeout(Duration::from_secs(20), node.multicast().send("x")).await.unwrap();
-        assert!(sent.is_err(), "{sent:?}");
-        timeout(Duration::from_secs(20), running).await.unwrap().unwrap();
-        drop(stops);
+    /// Runs a node that cannot write its first message, and returns its failure.
+    async fn failure_of(node: Node, task: Task) -> String {
+        let running = tokio::spawn(task.run());
+        soon("the answer", node.multicast().send("x")).await.unwrap_err();
+        soon("the node stops", running).await.unwrap();
         node.failure().unwrap().to_string()
     }
 
@@ -334,7 +289,6 @@ mod tests {
     /// The disk wakes the driver, although no timer and no peer does.
     #[tokio::test]
     async fn disk_wakes_the_driver() {
-        let dir = tempdir().unwrap();
         let minute = Duration::from_mins(1);
         let limits = Limits {
             heartbeat: minute,
@@ -342,80 +296,74 @@ mod tests {
             multicast_heartbeat: minute,
             ..Limits::default()
         };
-        let Prepared { node, driver, ending, stops } =
-            durable_with(dir.path(), limits, 10 * minute).await;
-        let running = tokio::spawn(Box::pin(driver.run(ending)));
+        let group = Group::of(["p1"]).lease(10 * minute);
+        let (_dir, node, task) = durable(builder().group(group).limits(limits)).await;
+        let running = tokio::spawn(task.run());
         for text in ["x", "y"] {
             let sent = timeout(Duration::from_secs(5), node.multicast().send(text)).await;
-            assert!(sent.expect("it is woken").is_ok());
+            sent.expect("the driver is woken").unwrap();
         }
         drop(node);
-        timeout(Duration::from_secs(20), running).await.unwrap().unwrap();
-        drop(stops);
+        soon("the node stops", running).await.unwrap();
     }
 
     #[cfg(target_os = "linux")]
     #[tokio::test]
     async fn node_stops_when_its_log_fails() {
-        let dir = tempdir().unwrap();
-        let Prepared { node, mut driver, ending, stops } = durable(dir.path()).await;
-        match &mut driver.saving.journal.as_mut().unwrap().state {
-            State::Idle(log, _) => log.fill(),
-            state => panic!("{state:?}"),
-        }
-        let failure = failure_of(Prepared { node, driver, ending, stops }).await;
+        let (_dir, node, mut task) = durable(builder()).await;
+        let State::Idle(log, _) = &mut journal(&mut task).state else { panic!("not idle") };
+        log.fill();
+        let failure = failure_of(node, task).await;
         assert!(failure.contains("order-") && failure.contains("free some space"), "{failure}");
     }
 
     #[tokio::test]
     async fn node_stops_when_its_disk_hangs() {
-        let dir = tempdir().unwrap();
-        let Prepared { node, mut driver, ending, stops } = durable(dir.path()).await;
-        let journal = driver.saving.journal.as_mut().unwrap();
-        (journal.writer, journal.patience) = (Writer::hanging(), 2);
-        let failure = failure_of(Prepared { node, driver, ending, stops }).await;
+        let (_dir, node, mut task) = durable(builder()).await;
+        let journal = journal(&mut task);
+        (journal.writer, journal.timeout_seconds) = (Writer::hanging(), 2);
+        let failure = failure_of(node, task).await;
         assert!(failure.contains("the disk did not respond for 2 s"), "{failure}");
     }
 
     #[tokio::test(start_paused = true)]
     async fn stop_waits_30_s_for_a_hanging_disk() {
-        let dir = tempdir().unwrap();
-        let Prepared { mut driver, .. } = durable(dir.path()).await;
-        driver.saving.journal.as_mut().unwrap().writer = Writer::hanging();
-        driver.saving.append(&entry(1));
-        let failure = driver.saving.finish(Time::ZERO).await.unwrap_err().to_string();
+        let (_dir, _node, mut task) = durable(builder()).await;
+        journal(&mut task).writer = Writer::hanging();
+        let saving = &mut task.driver.saving;
+        saving.append(&entry(1));
+        let failure = saving.finish(Time::ZERO).await.unwrap_err().to_string();
         assert!(failure.contains("the disk did not respond for 30 s"), "{failure}");
     }
 
     #[tokio::test]
-    async fn suspended_time_is_no_disk_time() {
-        let dir = tempdir().unwrap();
-        let Prepared { mut driver, .. } = durable(dir.path()).await;
-        driver.saving.journal.as_mut().unwrap().writer = Writer::hanging();
-        driver.saving.append(&entry(1));
-        assert_eq!(driver.saving.deadline(), None);
-        driver.saving.flush(Time::ZERO);
+    async fn suspension_counts_as_one_second() {
+        let (_dir, _node, mut task) = durable(builder()).await;
+        journal(&mut task).writer = Writer::hanging();
+        let saving = &mut task.driver.saving;
+        saving.append(&entry(1));
+        assert_eq!(saving.deadline(), None);
+        saving.flush(Time::ZERO);
         for hour in 1..30 {
             let now = Time::ZERO + Duration::from_hours(hour);
-            assert!(driver.saving.check(now).is_ok());
-            assert!(driver.saving.check(now).is_ok());
-            assert_eq!(driver.saving.deadline(), Some(now + SECOND));
+            assert!(saving.check(now).is_ok());
+            assert!(saving.check(now).is_ok());
+            assert_eq!(saving.deadline(), Some(now + SECOND));
         }
-        assert!(driver.saving.check(Time::ZERO + Duration::from_hours(30)).is_err());
+        assert!(saving.check(Time::ZERO + Duration::from_hours(30)).is_err());
     }
 
     #[tokio::test]
     async fn stop_writes_the_last_batch() {
-        let dir = tempdir().unwrap();
-        let Prepared { mut driver, .. } = durable(dir.path()).await;
+        let (dir, _node, mut task) = durable(builder()).await;
+        let saving = &mut task.driver.saving;
         for number in 1..=3 {
-            driver.saving.append(&entry(number));
+            saving.append(&entry(number));
             // The first write is in progress when the other entries arrive.
-            driver.saving.flush(Time::ZERO);
+            saving.flush(Time::ZERO);
         }
-        driver.saving.finish(Time::ZERO).await.unwrap();
-        let (_, entries) = crate::storage::log::Log::open(dir.path(), true).unwrap();
+        saving.finish(Time::ZERO).await.unwrap();
+        let (_, entries) = Log::open(dir.path(), true).unwrap();
         assert_eq!(entries.iter().map(|entry| entry.number).collect::<Vec<_>>(), [1, 2, 3]);
-        drop(driver);
     }
 }

@@ -1,13 +1,12 @@
 //! Starts a node, on a thread of its own or as a task.
 
 use super::{
-    Alarm, Driver, Ending, Lines, Links, Pauses, Phase, Recording, Replies, Saving, Timers, Told,
-    queries::Queries,
+    Alarm, Driver, Ending, Lines, Links, Pauses, Phase, Reading, Recording, Replies, Saving,
+    Timers, Told,
 };
 use crate::{
     bounded_queue::DriverWaker,
-    clock::{Clock, Dial},
-    delivered::Reading,
+    clock::Clock,
     error::StartError,
     node::Node,
     plan::{Neighbors, Plan},
@@ -15,6 +14,7 @@ use crate::{
     request::Requests,
     security::tls::Tls,
     shared::Shared,
+    storage::jobs::JobFile,
     transport::{
         Identity, LinkEvent, admission::Admission, dialer::Dialing, graceful::OpenSockets,
         listener::Listener, socket,
@@ -45,11 +45,8 @@ pub(crate) async fn start(plan: Plan) -> Result<Node, StartError> {
 
 /// Starts a node as a task of this runtime, and returns once it listens.
 pub(crate) async fn spawn(plan: Plan) -> Result<Node, StartError> {
-    let Prepared { node, driver, ending, stops } = prepare(plan).await?;
-    tokio::spawn(async move {
-        Box::pin(driver.run(ending)).await;
-        drop(stops);
-    });
+    let (node, task) = prepare(plan).await?;
+    tokio::spawn(task.run());
     Ok(node)
 }
 
@@ -60,12 +57,10 @@ fn run(plan: Plan, ready: oneshot::Sender<Result<Node, StartError>>) {
     };
     runtime.block_on(async {
         match prepare(plan).await {
-            Ok(prepared) => {
-                let Prepared { node, driver, ending, stops } = prepared;
+            Ok((node, task)) => {
                 // If the caller has given up, this drops the node, and so stops the driver.
                 drop(ready.send(Ok(node)));
-                Box::pin(driver.run(ending)).await;
-                drop(stops);
+                Box::pin(task.run()).await;
             }
             Err(error) => drop(ready.send(Err(error))),
         }
@@ -74,48 +69,55 @@ fn run(plan: Plan, ready: oneshot::Sender<Result<Node, StartError>>) {
     runtime.shutdown_background();
 }
 
-/// Reports that the node has stopped, even if its thread panics.
-pub(super) struct Stops(Arc<Shared>);
+/// The driver of a node that listens already. It does nothing until it is run.
+pub(super) struct Task {
+    pub(super) driver: Driver,
+    ending: Ending,
+    stop_guard: StopGuard,
+}
 
-impl Drop for Stops {
+impl Task {
+    pub(super) async fn run(self) {
+        Box::pin(self.driver.run(self.ending)).await;
+        drop(self.stop_guard);
+    }
+}
+
+/// Tells the handles that the node has stopped, even if its driver panics.
+struct StopGuard(Arc<Shared>);
+
+impl Drop for StopGuard {
     fn drop(&mut self) {
         self.0.stop();
     }
 }
 
-/// A node that listens, and its driver, which is not running yet.
-pub(super) struct Prepared {
-    pub(super) node: Node,
-    pub(super) driver: Driver,
-    pub(super) ending: Ending,
-    pub(super) stops: Stops,
-}
-
-pub(super) async fn prepare(plan: Plan) -> Result<Prepared, StartError> {
+pub(super) async fn prepare(plan: Plan) -> Result<(Node, Task), StartError> {
+    let options = &plan.options;
     // Only the core may draw from this seed, because a replay needs it.
     let seed = random()?;
     let life = new_instance()?;
     let waker = DriverWaker::default();
     let saving = Saving::open(&plan, &waker)?;
-    let tls = plan.credentials.clone().map(|credentials| Tls::open(credentials, plan.name.clone()));
+    let tls = options.credentials.clone().map(|it| Tls::open(it, plan.name.clone()));
     let tls = tls.transpose()?.map(Arc::new);
     let (listener, address) = listen(&plan).await?;
-    let reach = plan.advertise.clone().unwrap_or_else(|| address.to_string());
+    let advertised = options.advertise.clone().unwrap_or_else(|| address.to_string());
     let clock = Clock::new();
-    let config = plan.core(life, reach.clone(), saving.places());
+    let known = saving.members.as_ref().map_or(&[][..], |members| &members.known().places);
+    let config = plan.core(life, advertised.clone(), known);
     let record = |path| Recording::begin(path, config.clone(), seed, clock);
-    let recording = plan.record.as_deref().map(record).transpose()?;
-    let shared = Arc::new(Shared::new(&plan, address, clock, saving.presence(), waker));
+    let recording = options.record.as_deref().map(record).transpose()?;
+    let shared = Arc::new(Shared::new(&plan, address, clock, saving.presence.clone(), waker));
     let (requests, incoming) = Requests::new(&shared.driver);
-    let wants_group = plan.group.as_ref().is_some_and(|group| group.open);
+    let wants_group = plan.group.as_ref().is_some_and(|group| group.options.open);
     let (name, admission) = (plan.name.clone(), Admission::new(wants_group));
-    let me = Identity { name, life, listen: reach, admission, tls };
-    let (links, link_events, ending) = link(&plan, me, listener, random()?, &shared);
+    let me = Identity { name, life, listen: advertised, admission, tls };
+    let (links, link_events, ending) = connect(&plan, me, listener, &shared);
     let driver = Driver {
         node: node::Node::new(config),
         rng: Rng::from_seed(seed),
         clock,
-        dial: Dial::new(clock),
         pauses: Pauses::default(),
         now: Time::ZERO,
         effects: Vec::new(),
@@ -124,25 +126,26 @@ pub(super) async fn prepare(plan: Plan) -> Result<Prepared, StartError> {
         link_events: (ReadyFlag::new(&shared.driver), link_events),
         incoming,
         replies: Replies::default(),
-        queries: Queries::new(plan.data_dir.as_deref()),
+        job_file: options.data_dir.as_deref().map(JobFile::new),
         shared: Arc::clone(&shared),
         phase: Phase::Running,
         installed: None,
         lease: Time::ZERO,
         inputs: 0,
         turn: 0,
-        alarm: Alarm::new(&shared.driver),
-        reading: Reading::new(plan.snapshots),
+        alarm: Alarm::new(clock, &shared.driver),
+        // An application with snapshots needs all deliveries, so they wait for its first reader.
+        reading: Reading { is_active: options.snapshots, ..Reading::default() },
         told: Told::default(),
         in_order: false,
-        lines: Lines::new(),
+        lines: Lines::default(),
         saving,
         recording,
         packing: crate::wire::Packing::default(),
         unknown: 0,
     };
     let node = Node::new(Arc::clone(&shared), requests);
-    Ok(Prepared { node, driver, ending, stops: Stops(shared) })
+    Ok((node, Task { driver, ending, stop_guard: StopGuard(shared) }))
 }
 
 /// Returns random bytes from the system.
@@ -154,16 +157,17 @@ pub(super) fn random<const N: usize>() -> Result<[u8; N], StartError> {
 }
 
 async fn listen(plan: &Plan) -> Result<(TcpListener, SocketAddr), StartError> {
-    let unresolved = |source| StartError::Resolve { listen: plan.listen.clone(), source };
-    let mut addresses = lookup_host(&plan.listen).await.map_err(unresolved)?;
+    let options = &plan.options;
+    let unresolved = |source| StartError::Resolve { listen: options.listen.clone(), source };
+    let mut addresses = lookup_host(&options.listen).await.map_err(unresolved)?;
     let address = addresses.next().ok_or_else(|| unresolved(io::ErrorKind::NotFound.into()))?;
-    let open = plan.insecure || plan.credentials.is_some();
-    if !open && !address.ip().to_canonical().is_loopback() {
+    let may_use_network = options.insecure || options.credentials.is_some();
+    if !may_use_network && !address.ip().to_canonical().is_loopback() {
         return Err(StartError::NotLoopback(address));
     }
     let failed = |source| StartError::Listen { address, source };
     let joins = matches!(plan.gossip, Some((Neighbors::Joined(_), _)));
-    if joins && plan.advertise.is_none() && address.ip().to_canonical().is_unspecified() {
+    if joins && options.advertise.is_none() && address.ip().to_canonical().is_unspecified() {
         return Err(StartError::Unspecified(address));
     }
     let listener = socket::listen(address).map_err(failed)?;
@@ -172,11 +176,10 @@ async fn listen(plan: &Plan) -> Result<(TcpListener, SocketAddr), StartError> {
 }
 
 /// Starts to accept connections, and to dial peers.
-fn link(
+fn connect(
     plan: &Plan,
     me: Identity,
     listener: TcpListener,
-    seed: [u8; 32],
     shared: &Shared,
 ) -> (Links, mpsc::Receiver<LinkEvent>, Ending) {
     let me = Arc::new(me);
@@ -191,24 +194,18 @@ fn link(
         me: Arc::clone(&me),
         events: events.clone(),
         open: open.clone(),
-        connections_max: plan.limits.connections_max,
-        listening,
+        connections_max: shared.limits.connections_max,
         closing,
-        guests: plan.guests.clone(),
+        guests: plan.options.guests.clone(),
         refusals: Arc::clone(&shared.refusals),
     };
-    let listener = tokio::spawn(accepting.run(listener));
-    let dialing = Dialing {
-        me,
-        events,
-        open,
-        failed: Arc::clone(&shared.failed),
-        urgent_bytes_max: plan.limits.urgent_bytes_max,
-        bulk_bytes_max: plan.limits.bulk_bytes_max,
-    };
+    let listener = tokio::spawn(Arc::new(accepting).run(listener, listening));
+    let (failed, limits) = (Arc::clone(&shared.failed), &shared.limits);
+    let queue_limits = (limits.urgent_bytes_max, limits.bulk_bytes_max);
+    let dialing = Dialing { me, events, open, failed, queue_limits };
     let book = plan.book.iter().map(|(id, (_, address))| (*id, address.clone())).collect();
-    let (rng, traffic) = (Rng::from_seed(seed), Arc::clone(&shared.traffic));
-    let mut links = Links::new(dialing, book, rng, traffic, Arc::clone(&shared.driver));
+    let mut links =
+        Links::new(dialing, book, Arc::clone(&shared.traffic), Arc::clone(&shared.driver));
     for name in plan.wanted().into_values() {
         links.want(name);
     }
@@ -218,8 +215,8 @@ fn link(
     (links, link_events, Ending { listen, listener, connect, all_closed })
 }
 
-/// Creates an instance id from the time in milliseconds, the rules that this program knows, and 40 random bits. A later
-/// instance has a larger id, as far as clocks agree.
+/// Creates an instance id from the time in milliseconds, the version of the protocol rules, and 40
+/// random bits. A later instance has a larger id, as far as clocks agree.
 pub(super) fn new_instance() -> Result<InstanceId, StartError> {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     Ok(rules::instance(InstanceId(since.as_millis() << 80 | u128::from_be_bytes(random()?) >> 48)))

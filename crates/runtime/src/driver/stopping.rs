@@ -3,17 +3,14 @@
 use super::{Driver, Ending, Phase, Wakeup};
 use crate::{
     error::Failure,
-    transport::{
-        LinkEvent,
-        inbound::{FromPeer, Said},
-    },
+    transport::{LinkEvent, inbound::FromPeer},
 };
 use roundelay_core::{Input, node::Command, tokenring};
 use std::{future::poll_fn, task::Poll, time::Duration};
 use tokio::time::timeout;
 
 /// How long a leaving node waits for earlier requests of the application.
-const EMPTY: Duration = Duration::from_millis(800);
+const FINISH_REQUESTS: Duration = Duration::from_millis(800);
 /// How long leaving may take altogether.
 const LEAVE: Duration = Duration::from_secs(4);
 /// How long the links may take to send what is queued.
@@ -43,7 +40,8 @@ impl Driver {
     /// Stops the node immediately, because of this failure.
     pub(super) fn stop_now(&mut self, why: Failure) {
         self.phase = Phase::Over;
-        self.shared.fail(why);
+        // Only the first failure is kept.
+        let _ = self.shared.failure.set(why);
     }
 
     /// Fires the timers that are due, and advances the phase.
@@ -57,7 +55,9 @@ impl Driver {
             self.stop_unsaved(error);
         }
         match self.phase {
-            Phase::Emptying(since) if since + EMPTY <= now || self.is_emptied() => {
+            Phase::Emptying(since)
+                if since + FINISH_REQUESTS <= now || self.has_finished_requests() =>
+            {
                 if self.has_guards() {
                     // The application may still rely on them, so their locks stay taken until the lease expires.
                     self.command(Command::Lock(tokenring::Command::Abandon));
@@ -71,7 +71,7 @@ impl Driver {
     }
 
     /// Returns whether all earlier requests of the application are complete, as far as they can be.
-    fn is_emptied(&self) -> bool {
+    fn has_finished_requests(&self) -> bool {
         (self.incoming.sends.is_empty() || !self.is_member())
             && self.incoming.publications.is_empty()
             && !self.has_guards()
@@ -85,13 +85,13 @@ impl Driver {
     /// Sets the alarm for the next deadline.
     pub(super) fn arm(&mut self) {
         let leaving = match self.phase {
-            Phase::Emptying(since) => Some(since + EMPTY),
+            Phase::Emptying(since) => Some(since + FINISH_REQUESTS),
             Phase::Leaving(since) => Some(since + LEAVE),
             Phase::Running | Phase::Over => None,
         };
         let others = leaving.into_iter().chain(self.saving.deadline());
         if let Some(next) = self.timers.next().into_iter().chain(others).min() {
-            self.alarm.set(self.dial.instant(next));
+            self.alarm.set(next);
         }
     }
 
@@ -103,7 +103,7 @@ impl Driver {
         // The listener closes first, while no peer has a reason to connect. The kernel resets connections that are not
         // accepted by then.
         drop(listen);
-        // An error says that the task has panicked, which closes the listener, too.
+        // If the task has panicked, the listener is closed as well.
         let _ = listener.await;
         self.links.close_outbound();
         if timeout(DRAIN, self.drain()).await.is_err() {
@@ -114,9 +114,9 @@ impl Driver {
             self.stop_unsaved(error);
         }
         self.saving.close();
-        let (dropped, unknown) = (self.links.dropped(), self.unknown);
+        let (dropped, unknown) = (self.links.dropped, self.unknown);
         tracing::debug!(target: "roundelay::driver", dropped, unknown, "the node stops");
-        // This ends the streams of the callers, and then their connections.
+        // Dropping the driver closes the incoming links. Then the remaining connections end.
         drop(self);
         drop(connect);
         if timeout(CLOSE, all_closed.recv()).await.is_err() {
@@ -124,7 +124,7 @@ impl Driver {
         }
     }
 
-    /// Waits until the links on which this node sends have ended.
+    /// Waits until the outgoing links have ended.
     async fn drain(&mut self) {
         poll_fn(|cx| {
             while self.links.any_outbound() {
@@ -133,7 +133,7 @@ impl Driver {
                         self.links.on_down(peer, &outbox);
                     }
                     // Two nodes that stop together wait for the end of each other's streams.
-                    Poll::Ready(Wakeup::Peer(FromPeer { peer, link, said: Said::End })) => {
+                    Poll::Ready(Wakeup::Peer(FromPeer { peer, link, frame: Ok(None) })) => {
                         self.links.on_end(peer, link);
                     }
                     Poll::Ready(Wakeup::Appended(Err(error))) => self.stop_unsaved(error),

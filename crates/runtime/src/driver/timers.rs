@@ -1,6 +1,10 @@
 //! Named timers. Setting a timer again replaces it, and a timer of zero fires at the end of the batch.
 
-use crate::{bounded_queue::DriverWaker, ready_flag::ReadyFlag};
+use crate::{
+    bounded_queue::DriverWaker,
+    clock::{Clock, Dial},
+    ready_flag::ReadyFlag,
+};
 use roundelay_core::Time;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,6 +19,7 @@ use tokio::time::{Sleep, sleep_until};
 pub(crate) struct Timers<T> {
     deadlines: BTreeMap<T, Time>,
     queue: BTreeSet<(Time, T)>,
+    /// The timers that fire at the end of the batch.
     boundary: Vec<T>,
 }
 
@@ -69,32 +74,34 @@ impl<T: Copy + Ord> Timers<T> {
 /// Wakes the driver at its next deadline.
 #[derive(Debug)]
 pub(crate) struct Alarm {
+    converter: Dial,
     sleep: Pin<Box<Sleep>>,
     is_ready: ReadyFlag,
-    /// Whether it is set. An expired `Sleep` would be ready forever.
-    set: bool,
+    /// An expired `Sleep` would be ready forever, so it is only polled while this is true.
+    is_set: bool,
 }
 
 impl Alarm {
-    pub(crate) fn new(driver: &DriverWaker) -> Self {
+    pub(crate) fn new(clock: Clock, driver: &DriverWaker) -> Self {
         let sleep = Box::pin(sleep_until(Instant::now().into()));
-        Self { sleep, is_ready: ReadyFlag::new(driver), set: false }
+        Self { converter: Dial::new(clock), sleep, is_ready: ReadyFlag::new(driver), is_set: false }
     }
 
-    /// Fires at `deadline` at the latest. Firing too early only wakes the driver without need, which costs less
-    /// than resetting the `Sleep` each time.
-    pub(crate) fn set(&mut self, deadline: Instant) {
-        if !self.set || deadline < self.sleep.deadline().into_std() {
+    /// Fires at `deadline` at the latest. A spurious wake-up costs less than resetting the `Sleep`
+    /// each time.
+    pub(crate) fn set(&mut self, deadline: Time) {
+        let deadline = self.converter.instant(deadline);
+        if !self.is_set || deadline < self.sleep.deadline().into_std() {
             self.sleep.as_mut().reset(deadline.into());
-            self.set = true;
+            self.is_set = true;
             self.is_ready.set();
         }
     }
 
     /// Returns whether the alarm has fired.
     pub(crate) fn poll(&mut self) -> Poll<()> {
-        if self.set && self.is_ready.poll(|cx| self.sleep.as_mut().poll(cx)).is_ready() {
-            self.set = false;
+        if self.is_set && self.is_ready.poll(|cx| self.sleep.as_mut().poll(cx)).is_ready() {
+            self.is_set = false;
             return Poll::Ready(());
         }
         Poll::Pending

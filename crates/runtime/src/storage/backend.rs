@@ -67,7 +67,7 @@ pub(super) fn explain(error: redb::Error, action: &'static str, path: &Path) -> 
     use redb::Error;
     let path = path.to_owned();
     match error {
-        // An older process may hold the file without our lock.
+        // Another process has the file open, although it does not hold the lock file.
         Error::DatabaseAlreadyOpen => {
             StorageError::InUse { dir: path.parent().unwrap_or(&path).to_owned() }
         }

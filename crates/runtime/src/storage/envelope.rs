@@ -1,6 +1,7 @@
-//! The stored form of a record, with its format, its owner and a checksum. This checksum also covers the path
-//! from the file of redb to the record, which the checksums of redb do not.
+//! The stored form of a record, with its format, its owner and a checksum. The checksum also
+//! detects damage that redb's own checksums do not cover.
 
+use super::file::{seal, unseal};
 use crate::wire::{self, WireError, v1};
 use prost::Message as _;
 use roundelay_core::{Name, view::Record};
@@ -29,10 +30,7 @@ pub(super) enum Unreadable {
     Impossible(#[from] WireError),
     /// A newer version has written the record.
     #[error("written by version {program}")]
-    Newer {
-        /// That version.
-        program: String,
-    },
+    Newer { program: String },
 }
 
 impl From<prost::DecodeError> for Unreadable {
@@ -48,20 +46,16 @@ impl Envelope {
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
-        let kept = v1::Kept {
+        seal(&v1::Kept {
             format: FORMAT,
             program: self.program.clone(),
             node: self.node.to_string(),
             record: self.record.as_ref().map(|record| record.encode_to_vec().into()),
-        };
-        seal(&kept)
+        })
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, Unreadable> {
-        let (checksum, kept) = bytes.split_first_chunk::<4>().ok_or(Unreadable::Checksum)?;
-        if u32::from_be_bytes(*checksum) != crc32fast::hash(kept) {
-            return Err(Unreadable::Checksum);
-        }
+        let kept = unseal(bytes).ok_or(Unreadable::Checksum)?;
         let v1::Kept { format, program, node, record } = v1::Kept::decode(kept)?;
         if format > FORMAT {
             return Err(Unreadable::Newer { program });
@@ -73,15 +67,6 @@ impl Envelope {
 
     pub(super) fn record(self) -> Result<Option<Record>, Unreadable> {
         let Some(record) = self.record else { return Ok(None) };
-        match wire::to_record(record)? {
-            Some(record) => Ok(Some(record)),
-            None => Err(Unreadable::Newer { program: self.program }),
-        }
+        wire::to_record(record)?.map(Some).ok_or(Unreadable::Newer { program: self.program })
     }
-}
-
-/// Adds the checksum.
-pub(super) fn seal(kept: &v1::Kept) -> Vec<u8> {
-    let kept = kept.encode_to_vec();
-    [&crc32fast::hash(&kept).to_be_bytes()[..], &kept].concat()
 }

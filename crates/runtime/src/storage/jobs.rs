@@ -1,18 +1,22 @@
 //! Keeps the records of jobs in the data directory, for a restart of all members.
 //!
-//! The file is written a moment after each change. Nothing waits for that: a record that is lost makes a job run once more.
+//! The file is written in the background after each change. If a record is lost, its job merely
+//! runs once more.
 
-use crate::wire::{
-    jobs::{from_jobs, to_jobs},
-    v1,
+use super::file;
+use crate::{
+    sync::lock,
+    wire::{
+        jobs::{from_jobs, to_jobs},
+        v1,
+    },
 };
 use prost::Message as _;
 use roundelay_core::jobs::{Message, Record};
 use std::{
-    fs::{self, File},
-    io::{self, Write as _},
+    fs, io,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
     thread::{self, JoinHandle},
 };
 
@@ -47,15 +51,16 @@ impl JobFile {
 
     /// Replaces the file on another thread, because a disk may be slow.
     pub(crate) fn save(&mut self, records: Vec<Record>) {
-        let mut slot = self.unwritten.lock().unwrap_or_else(PoisonError::into_inner);
-        if slot.replace(records).is_some() && self.writer.is_some() {
+        // A thread that has not taken the previous records yet writes these instead.
+        let mut unwritten = lock(&self.unwritten);
+        if unwritten.replace(records).is_some() && self.writer.is_some() {
             return;
         }
         let (path, unwritten, earlier) =
             (self.path.clone(), Arc::clone(&self.unwritten), self.writer.take());
         let writer = thread::Builder::new().name("roundelay-jobs".into()).spawn(move || {
             earlier.map(JoinHandle::join);
-            let records = unwritten.lock().unwrap_or_else(PoisonError::into_inner).take();
+            let records = lock(&unwritten).take();
             if let Some(Err(error)) = records.map(|records| write(&path, records)) {
                 tracing::warn!(%error, "cannot save the job records in {}", path.display());
             }
@@ -72,19 +77,12 @@ impl Drop for JobFile {
 }
 
 fn decode(bytes: &[u8]) -> Option<Vec<Record>> {
-    let (checksum, body) = bytes.split_first_chunk()?;
-    let body = Some(body).filter(|body| crc32fast::hash(body) == u32::from_be_bytes(*checksum))?;
-    Some(to_jobs(v1::Jobs::decode(body).ok()?).ok()?.records)
+    Some(to_jobs(v1::Jobs::decode(file::unseal(bytes)?).ok()?).ok()?.records)
 }
 
 fn write(path: &Path, records: Vec<Record>) -> io::Result<()> {
-    let body =
-        from_jobs(&Message { view: 0, exchange: 0, is_reply: false, records }).encode_to_vec();
-    let unfinished = path.with_extension("new");
-    let mut file = File::create(&unfinished)?;
-    file.write_all(&[&crc32fast::hash(&body).to_be_bytes()[..], &body].concat())?;
-    file.sync_data()?;
-    fs::rename(unfinished, path)
+    let message = Message { view: 0, exchange: 0, is_reply: false, records };
+    file::replace(path, &file::seal(&from_jobs(&message)))
 }
 
 #[cfg(test)]

@@ -7,8 +7,8 @@
 //! The first file is created, empty, before the node is in its first view. So an empty file means that nothing was
 //! acknowledged. If there is no file, the node had no log, or it was moved away.
 //!
-//! A large file ends with an empty batch, the *seal*, and a new file follows. Its name contains the number of its first
-//! entry. A file is deleted when all of its entries are unneeded.
+//! A full file ends with an empty batch, the *seal*, and a new file follows. The name of a file
+//! contains the number of its first entry. A file is deleted once none of its entries is needed.
 
 mod batch;
 mod format;
@@ -32,7 +32,7 @@ use std::{
 };
 use tail::Tail;
 
-/// The size after which a new file begins, in bytes.
+/// A file of more than this many bytes is full.
 const FILE_BYTES: u64 = 8 << 20;
 /// The beginning and the end of the file names.
 const NAME: (&str, &str) = ("order-", ".log");
@@ -51,18 +51,18 @@ pub(crate) struct Log {
 }
 
 impl Log {
-    /// Opens the log in a data directory, and returns its entries. `began` says whether the node has been a
-    /// member of a group. If so, a missing log means that acknowledged entries may be lost.
-    pub(crate) fn open(dir: &Path, began: bool) -> Result<(Self, Vec<LogEntry>)> {
+    /// Opens the log in a data directory, and returns its entries. `was_member` says whether the
+    /// node has been in a view. If so, a missing log means that acknowledged entries may be lost.
+    pub(crate) fn open(dir: &Path, was_member: bool) -> Result<(Self, Vec<LogEntry>)> {
         let files = files(dir)?;
         let mut log = Self { dir: dir.to_owned(), files: VecDeque::new(), last: None, _lock: None };
-        if !began {
-            log.begin(&files)?;
+        if !was_member {
+            log.create_empty(&files)?;
             return Ok((log, Vec::new()));
         }
         let mut entries: Vec<LogEntry> = Vec::new();
         if files.is_empty() {
-            entries.push(log.begin_late()?);
+            entries.push(log.create_after_loss()?);
         }
         let mut sealed = false;
         for first in files {
@@ -76,19 +76,19 @@ impl Log {
     }
 
     /// Creates an empty log. The node was in no view, so no other node depends on earlier entries.
-    fn begin(&mut self, files: &[u64]) -> Result<()> {
+    fn create_empty(&mut self, files: &[u64]) -> Result<()> {
         for first in files {
             let path = path(&self.dir, *first);
             fs::remove_file(&path).map_err(failed("remove", &path))?;
         }
         // Makes sure that the deleted files cannot reappear after a crash.
         sync(&self.dir)?;
-        self.begin_file(1)
+        self.start_file(1)
     }
 
     /// Creates a log with an entry that marks earlier entries as lost. The file gets its name afterwards,
     /// because an empty file would mean that nothing is lost.
-    fn begin_late(&mut self) -> Result<LogEntry> {
+    fn create_after_loss(&mut self) -> Result<LogEntry> {
         let entry = LogEntry { number: 1, line: Line::Unlogged };
         let mut batch = Batch::default();
         batch.push(&entry);
@@ -118,10 +118,10 @@ impl Log {
     /// last entry.
     pub(crate) fn write(&mut self, batch: &mut Batch) -> Result<u64> {
         if self.last.as_ref().is_none_or(|(_, bytes)| *bytes > FILE_BYTES) {
-            self.begin_file(batch.first)?;
+            self.start_file(batch.first)?;
         }
-        let path = path(&self.dir, *self.files.back().expect("a file was begun"));
-        let (file, bytes) = self.last.as_mut().expect("a file was begun");
+        let path = path(&self.dir, *self.files.back().expect("a file was started above"));
+        let (file, bytes) = self.last.as_mut().expect("a file was started above");
         let guarded = batch.finish();
         file.write_all(guarded).map_err(failed("write", &path))?;
         file.sync_data().map_err(failed("write", &path))?;
@@ -131,22 +131,21 @@ impl Log {
         Ok(batch.last)
     }
 
-    fn begin_file(&mut self, first: u64) -> Result<()> {
+    fn start_file(&mut self, first: u64) -> Result<()> {
         let new = path(&self.dir, first);
-        let file = File::options().create(true).truncate(true).write(true).open(&new);
-        let file = file.map_err(failed("create", &new))?;
+        let file = File::create(&new).map_err(failed("create", &new))?;
         sync(&self.dir)?;
         // A file without a seal is the newest one. With a seal, another file must follow.
-        if let (Some((mut old, _)), Some(began)) = (self.last.take(), self.files.back()) {
+        if let (Some((mut old, _)), Some(old_first)) = (self.last.take(), self.files.back()) {
             let sealed = old.write_all(&header(&[])).and_then(|()| old.sync_data());
-            sealed.map_err(failed("write", &path(&self.dir, *began)))?;
+            sealed.map_err(failed("write", &path(&self.dir, *old_first)))?;
         }
         self.last = Some((file, 0));
         self.files.push_back(first);
         Ok(())
     }
 
-    /// Deletes each file whose successor begins with an entry that is still needed, or earlier.
+    /// Deletes the files that only contain entries up to this number. The newest file always stays.
     fn remove_until(&mut self, number: u64) -> Result<()> {
         while self.files.get(1).is_some_and(|next| *next <= number + 1) {
             let Some(first) = self.files.pop_front() else { return Ok(()) };
@@ -158,16 +157,12 @@ impl Log {
         Ok(())
     }
 
-    /// Reads a file, and returns whether another one follows.
+    /// Reads a file, and returns whether it is sealed.
     fn read(&mut self, first: u64, entries: &mut Vec<LogEntry>) -> Result<bool> {
         let path = path(&self.dir, first);
         let bytes = fs::read(&path).map_err(failed("read", &path))?;
-        let follows = match (entries.last(), self.files.back()) {
-            (Some(last), _) => last.number + 1 == first,
-            // A file without entries has no successor.
-            (None, Some(_)) => false,
-            (None, None) => true,
-        };
+        // A file without entries has no successor.
+        let follows = entries.last().map_or(self.files.is_empty(), |last| last.number + 1 == first);
         if !follows {
             return Err(damaged(&path, "earlier entries are missing"));
         }
@@ -216,8 +211,9 @@ fn damaged(path: &Path, reason: &'static str) -> StorageError {
 
 /// Checks that the record belongs to this log. The record of a view is saved before the log mentions the view.
 pub(crate) fn check_record(record: &Record, entries: &[LogEntry], path: &Path) -> Result<()> {
-    let mut views = entries.iter().rev().filter_map(|entry| entry.line.view());
-    let Some(last) = views.next() else { return Ok(()) };
+    let Some(last) = entries.iter().rev().find_map(|entry| entry.line.view()) else {
+        return Ok(());
+    };
     let installed = &record.installed.view;
     if last.number < installed.number || last == installed {
         return Ok(());
@@ -247,8 +243,7 @@ fn files(dir: &Path) -> Result<Vec<u64>> {
     for file in fs::read_dir(dir).map_err(failed("read", dir))? {
         let file = file.map_err(failed("read", dir))?;
         let name = file.file_name();
-        let number = name.to_str().and_then(|name| name.strip_prefix(NAME.0));
-        let number = number.and_then(|name| name.strip_suffix(NAME.1));
+        let number = name.to_str().and_then(|name| name.strip_prefix(NAME.0)?.strip_suffix(NAME.1));
         let number = number.and_then(|number| number.parse::<u64>().ok());
         // Ignores files with similar names.
         firsts.extend(number.filter(|number| path(dir, *number) == file.path()));

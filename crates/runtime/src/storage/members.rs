@@ -1,16 +1,16 @@
 //! Remembers the members of the group, in two text files of the data directory.
 //!
-//! `members.txt` has a line `name host:port` for each other member, which people may read and correct.
-//! `names.txt` has the names of all members of late, because the messages of former members only contain
-//! hashes of their names. Both files only help after a restart, so lines that cannot be read are skipped.
+//! `members.txt` has a line `name host:port` for each other member, which operators may edit.
+//! `names.txt` has the names of current and recent members, because a delivery contains only a hash
+//! of its sender's name. Both files are only hints for the next start, so invalid lines are
+//! skipped.
 
-use super::{StorageError, presence::Presence};
+use super::{StorageError, file, presence::Presence};
 use crate::bounded_queue::DriverWaker;
 use roundelay_core::Name;
 use std::{
     collections::BTreeSet,
-    fs::{self, File},
-    io::{self, Write as _},
+    fs, io,
     path::Path,
     sync::mpsc::{self, RecvTimeoutError},
     thread,
@@ -20,9 +20,9 @@ use tokio::sync::oneshot;
 
 const ADDRESSES: &str = "members.txt";
 const NAMES: &str = "names.txt";
-/// More addresses than a group has members.
+/// The maximum number of saved addresses. No group has this many members.
 const ADDRESSES_MAX: usize = 256;
-/// More names than are ever saved.
+/// The maximum number of names to read. A node never saves this many.
 const NAMES_READ_MAX: usize = 1 << 16;
 /// How often the thread checks whether the data directory is still there.
 const CHECK: Duration = Duration::from_secs(1);
@@ -54,17 +54,17 @@ impl Members {
     pub(crate) fn open(dir: &Path, presence: Presence, driver: DriverWaker) -> io::Result<Self> {
         let (known, dir) = (load(dir), dir.to_owned());
         let (changes, next) = mpsc::channel();
-        let (tell, lost) = oneshot::channel();
+        let (report, lost) = oneshot::channel();
         thread::Builder::new().name("roundelay-members".into()).spawn(move || {
             while let Ok(()) = save_next(&dir, &next) {
                 if presence.check().is_ok() {
                     continue;
                 }
-                // Leave time to move the directory back.
+                // Gives the operator a moment to move the directory back.
                 thread::sleep(CHECK);
                 if let Err(error) = presence.check() {
-                    // An error says that the node has stopped.
-                    drop(tell.send(error));
+                    // The send fails if the node has stopped.
+                    drop(report.send(error));
                     return driver.wake();
                 }
             }
@@ -84,14 +84,14 @@ impl Members {
     /// Replaces the files, if anything has changed.
     pub(crate) fn save(&mut self, known: Known) {
         if known != self.known {
-            // An error says that the thread has ended: then the files stay as they are.
+            // If the thread has ended, the files stay as they are.
             let _ = self.changes.send(known.clone());
             self.known = known;
         }
     }
 }
 
-/// Waits for a change, but not for long, and saves it. Returns an error when the node has stopped.
+/// Waits up to `CHECK` for a change, and saves it. Returns an error when the node has stopped.
 fn save_next(dir: &Path, changes: &mpsc::Receiver<Known>) -> Result<(), RecvTimeoutError> {
     let known = match changes.recv_timeout(CHECK) {
         Ok(known) => changes.try_iter().last().unwrap_or(known),
@@ -130,22 +130,18 @@ fn save(dir: &Path, known: &Known) -> io::Result<()> {
 }
 
 /// Replaces a file with these lines as a whole.
-fn replace(dir: &Path, file: &str, lines: impl Iterator<Item = String>) -> io::Result<()> {
-    let text: String = lines.flat_map(|line| [line, "\n".to_owned()]).collect();
-    let unfinished = dir.join(format!("{file}.new"));
-    let mut new = File::create(&unfinished)?;
-    new.write_all(text.as_bytes())?;
-    new.sync_data()?;
-    fs::rename(unfinished, dir.join(file))
+fn replace(dir: &Path, name: &str, lines: impl Iterator<Item = String>) -> io::Result<()> {
+    let text: String = lines.map(|line| line + "\n").collect();
+    file::replace(&dir.join(name), text.as_bytes())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::name;
 
     #[test]
     fn unreadable_lines_are_skipped() {
-        let name = |name| Name::new(name).unwrap();
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(load(dir.path()), Known::default());
         let places = [("web1", "10.0.0.4:7464"), ("web2", "[::1]:7")];

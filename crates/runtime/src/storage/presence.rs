@@ -1,6 +1,7 @@
 //! Notices that the data directory of a running node was moved, deleted or replaced.
 //!
-//! The node would go on writing into files that nobody can open again, and lose them at its end.
+//! Otherwise the node would keep writing to files that nobody can open again, and lose them when it
+//! stops.
 
 use super::{FILE, Result, StorageError, failed, log::Log};
 use std::{
@@ -32,11 +33,11 @@ impl Presence {
         Ok(Self { dir: dir.to_owned(), record, durable })
     }
 
-    /// Returns an error if the files are no longer there, or are other ones.
+    /// Returns an error if the files are gone, or were replaced.
     pub(crate) fn check(&self) -> Result<()> {
         let is_there = match identify(&self.dir.join(FILE)) {
             Ok(found) => found == self.record && (!self.durable || Log::is_in(&self.dir)?),
-            // Other errors may pass. If they do not, the next write reports them.
+            // Other errors may be transient. If they persist, the next write reports them.
             Err(error) => error.kind() != io::ErrorKind::NotFound,
         };
         if is_there {

@@ -4,13 +4,17 @@ pub(crate) mod disk;
 
 use super::{
     backend::{explain, replace, settings},
-    envelope::{Envelope, Unreadable, seal},
+    envelope::{Envelope, Unreadable},
+    file::seal,
     *,
 };
-use crate::wire::{
-    WireError,
-    tests::{change::record, check},
-    v1,
+use crate::{
+    testing::name,
+    wire::{
+        WireError,
+        tests::{change::record, check},
+        v1,
+    },
 };
 use disk::{Disk, Power};
 use proptest::{
@@ -30,12 +34,8 @@ const HEADER: usize = 320;
 /// previous record.
 const PRIMARY: usize = 9 * 8;
 
-fn name(text: &str) -> Name {
-    Name::new(text).unwrap()
-}
-
 /// Creates records of different sizes.
-fn records(count: usize) -> Vec<Record> {
+pub(super) fn records(count: usize) -> Vec<Record> {
     let mut runner = TestRunner::deterministic();
     let tree = vec(record(), count).new_tree(&mut runner).unwrap();
     let mut records = tree.current();
@@ -61,7 +61,7 @@ impl Storage {
     }
 
     /// Creates a disk with an empty record.
-    fn begun() -> Disk {
+    fn new_disk() -> Disk {
         let disk = Disk::default();
         let storage = Self::on(&disk, Power::Stable).unwrap();
         storage.write(&Envelope::new(&storage.node, None)).unwrap();
@@ -72,18 +72,18 @@ impl Storage {
 
 /// Opens the storage of `p1` on a disk with this power supply.
 pub(crate) fn stored_until(power: Power) -> Storage {
-    let disk = Storage::begun();
+    let disk = Storage::new_disk();
     let storage = Storage::on(&disk, Power::Stable).unwrap();
     disk.limit(power);
     storage
 }
 
-/// Opens and reads the record, until no crash happens meanwhile.
+/// Reads the record, after up to three crashes during the recovery.
 fn recovered(disk: &Disk, rng: &mut Rng) -> Option<Record> {
     for _ in 0..3 {
         let power = Power::Until(rng.next_u64() % 40);
         let read = Storage::on(disk, power).and_then(|storage| storage.load());
-        if disk.went_out() {
+        if disk.lost_power() {
             disk.crash(rng);
         } else {
             read.unwrap();
@@ -105,13 +105,13 @@ fn crash_leaves_old_or_new_record() {
     let (mut olds, mut news) = (0, 0);
     for seed in 0..80 {
         let mut rng = Rng::seed_from_u64(seed);
-        let disk = Storage::begun();
+        let disk = Storage::new_disk();
         let mut kept = None;
         for _ in 0..3 {
             let power = Power::Until(rng.next_u64() % 60);
             let mut wanted = kept.clone();
             if let Ok(storage) = Storage::on(&disk, power) {
-                assert_eq!(storage.load().ok(), (!disk.went_out()).then(|| kept.clone()));
+                assert_eq!(storage.load().ok(), (!disk.lost_power()).then(|| kept.clone()));
                 for _ in 0..rng.next_u64() % 4 {
                     let next = &records[rng.next_u64() as usize % records.len()];
                     wanted = Some(next.clone());
@@ -141,7 +141,7 @@ fn crash_leaves_old_or_new_record() {
 #[test]
 fn changed_bytes_are_noticed() {
     let records = records(2);
-    let disk = Storage::begun();
+    let disk = Storage::new_disk();
     let storage = Storage::on(&disk, Power::Stable).unwrap();
     storage.save(&records[0]).unwrap();
     storage.save(&records[1]).unwrap();
@@ -177,9 +177,8 @@ fn records_survive_encoding() {
     check(1_000, proptest::option::of(record()), |record| {
         let bytes = Envelope::new(&name("p1"), record.as_ref()).encode();
         let envelope = Envelope::decode(&bytes).unwrap();
-        prop_assert_eq!(&envelope.node, &name("p1"));
-        prop_assert_eq!(envelope.record(), Ok(record));
-        Ok(())
+        assert_eq!(&envelope.node, &name("p1"));
+        assert_eq!(envelope.record(), Ok(record));
     });
 }
 
@@ -187,18 +186,17 @@ fn records_survive_encoding() {
 fn changed_record_is_refused() {
     let changes = vec((any::<Index>(), 1..=u8::MAX), 1..4);
     check(2_000, (record(), changes, any::<Index>()), |(record, changes, end)| {
-        let sound = Envelope::new(&name("p1"), Some(&record)).encode();
-        let mut bytes = sound.clone();
+        let intact = Envelope::new(&name("p1"), Some(&record)).encode();
+        let mut bytes = intact.clone();
         for (at, bits) in changes {
             let at = at.index(bytes.len());
             bytes[at] ^= bits;
         }
-        if bytes != sound {
-            prop_assert_eq!(Envelope::decode(&bytes), Err(Unreadable::Checksum));
+        if bytes != intact {
+            assert_eq!(Envelope::decode(&bytes), Err(Unreadable::Checksum));
         }
-        let cut = &sound[..end.index(sound.len())];
-        prop_assert_eq!(Envelope::decode(cut), Err(Unreadable::Checksum));
-        Ok(())
+        let cut = &intact[..end.index(intact.len())];
+        assert_eq!(Envelope::decode(cut), Err(Unreadable::Checksum));
     });
 }
 
@@ -206,18 +204,13 @@ fn changed_record_is_refused() {
 #[test]
 fn arbitrary_record_is_refused() {
     let sealed = |record: Vec<u8>| {
-        let kept = v1::Kept { node: "p1".into(), record: Some(record.into()), ..kept() };
-        let read = Envelope::decode(&seal(&kept)).and_then(Envelope::record);
-        // Whatever can be read is a valid record.
-        if let Ok(Some(record)) = read {
+        // Anything that can be read is a valid record.
+        if let Ok(Some(record)) = read(v1::Kept { record: Some(record.into()), ..kept() }) {
             let again = Envelope::new(&name("p1"), Some(&record)).encode();
             assert_eq!(Envelope::decode(&again).unwrap().record(), Ok(Some(record)));
         }
     };
-    check(4_000, vec(any::<u8>(), 0..300), |bytes| {
-        sealed(bytes);
-        Ok(())
-    });
+    check(4_000, vec(any::<u8>(), 0..300), sealed);
     let changes = vec((any::<Index>(), any::<u8>()), 1..4);
     check(4_000, (record(), changes), |(record, changes)| {
         let mut bytes = crate::wire::from_record(&record).encode_to_vec();
@@ -226,7 +219,6 @@ fn arbitrary_record_is_refused() {
             bytes[at] = byte;
         }
         sealed(bytes);
-        Ok(())
     });
 }
 
@@ -234,9 +226,12 @@ fn kept() -> v1::Kept {
     v1::Kept { format: 1, program: "9.9.9".into(), node: "p1".into(), record: None }
 }
 
+fn read(kept: v1::Kept) -> std::result::Result<Option<Record>, Unreadable> {
+    Envelope::decode(&seal(&kept)).and_then(Envelope::record)
+}
+
 #[test]
 fn newer_record_names_its_version() {
-    let read = |kept: v1::Kept| Envelope::decode(&seal(&kept)).and_then(Envelope::record);
     assert_eq!(read(kept()), Ok(None));
     let newer = Err(Unreadable::Newer { program: "9.9.9".into() });
     assert_eq!(read(v1::Kept { format: 3, node: String::new(), ..kept() }), newer);
@@ -274,13 +269,13 @@ fn directory_keeps_its_record() {
 }
 
 #[test]
-fn errors_of_directories_name_a_remedy() {
+fn storage_errors_name_a_remedy() {
     let home = tempdir().unwrap();
     let dir = home.path().to_owned();
     let open = || Storage::open(&dir, &name("p1")).map(drop);
     open().unwrap();
     let file = dir.join(FILE);
-    let sound = fs::read(&file).unwrap();
+    let intact = fs::read(&file).unwrap();
     let damaged = |bytes: &[u8]| {
         fs::write(&file, bytes).unwrap();
         let error = open().unwrap_err();
@@ -291,9 +286,9 @@ fn errors_of_directories_name_a_remedy() {
     };
     damaged(b"");
     damaged(b"no database");
-    damaged(&vec![7; sound.len()]);
-    damaged(&sound[..sound.len() / 2]);
-    fs::write(&file, &sound).unwrap();
+    damaged(&vec![7; intact.len()]);
+    damaged(&intact[..intact.len() / 2]);
+    fs::write(&file, &intact).unwrap();
     let write = |bytes: &[u8]| {
         let database = settings().open(&file).unwrap();
         replace(&database, bytes).unwrap();

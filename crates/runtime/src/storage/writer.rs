@@ -1,5 +1,5 @@
-//! The thread that writes the durable log. A task of the runtime would not do: the runtime waits for its tasks
-//! when it shuts down, even if the disk hangs.
+//! The thread that writes the durable log. A blocking task would not do, because the runtime waits
+//! for those when it shuts down, even if the disk hangs.
 
 use super::{
     Result,
@@ -13,7 +13,7 @@ use std::{
 };
 use tokio::sync::mpsc;
 
-/// A batch, and the log that it is written to. The thread owns both meanwhile.
+/// A batch and its log. The thread owns both during the write.
 type Job = (Log, Batch);
 
 /// The result of a write.

@@ -1,23 +1,20 @@
 //! Decides which nodes may connect to this one.
 
-use crate::wire::Hello;
-use roundelay_core::{InstanceId, Name, NodeId, bootstrap::GroupId};
-use std::{
-    collections::BTreeMap,
-    sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard},
-};
+use crate::{sync::lock, wire::Hello};
+use roundelay_core::{InstanceId, NodeId, bootstrap::GroupId};
+use std::{collections::BTreeMap, sync::Mutex};
 
-/// What the driver shares with the tasks that dial and accept.
+/// The driver updates this, and the tasks that dial and accept read it.
 #[derive(Debug, Default)]
-pub(crate) struct Admission(RwLock<Known>);
+pub(crate) struct Admission(Mutex<State>);
 
 #[derive(Debug, Default)]
-struct Known {
+struct State {
     /// The group of this node, if others can join it.
     group: Option<GroupId>,
     /// The origin of that group, or 0 if it is unknown.
     origin: u64,
-    /// Whether this node is to be a member of such a group.
+    /// Whether this node is configured for a group that others can join.
     wants_group: bool,
     /// The peers with a link from this node.
     reached: BTreeMap<NodeId, Reached>,
@@ -28,12 +25,12 @@ struct Reached {
     life: InstanceId,
     address: String,
     /// Whether the peer has sent anything recently.
-    speaks: bool,
+    is_responsive: bool,
 }
 
-impl Known {
-    /// Returns the groups of this node and the caller, if they have nothing in common. Groups of one origin keep their
-    /// links, so that one of them can give way (V12).
+impl State {
+    /// Returns the groups of this node and of the caller, if they are unrelated. Branches of one
+    /// group keep their links, so that one of them can give way (V12).
     fn unrelated(&self, hello: &Hello) -> Option<(GroupId, GroupId)> {
         let is_related = self.origin != 0 && self.origin == hello.origin;
         self.group.zip(hello.group).filter(|(own, its)| !is_related && own.is_apart_from(*its))
@@ -42,83 +39,77 @@ impl Known {
 
 impl Admission {
     pub(crate) fn new(wants_group: bool) -> Self {
-        Self(RwLock::new(Known { wants_group, ..Known::default() }))
+        Self(Mutex::new(State { wants_group, ..State::default() }))
     }
 
     /// Returns whether this node still has to find its group.
     pub(crate) fn lacks_group(&self) -> bool {
-        let known = self.read();
-        known.wants_group && known.group.is_none()
+        let state = lock(&self.0);
+        state.wants_group && state.group.is_none()
     }
 
-    pub(crate) fn group(&self) -> Option<GroupId> {
-        self.read().group
+    /// Returns the group of this node, and its origin.
+    pub(crate) fn group(&self) -> (Option<GroupId>, u64) {
+        let state = lock(&self.0);
+        (state.group, state.origin)
     }
 
-    pub(crate) fn origin(&self) -> u64 {
-        self.read().origin
-    }
-
+    /// Sets the group of this node, if others can join it. Nodes of other groups are refused.
     pub(crate) fn set_group(&self, group: Option<GroupId>, origin: u64) {
-        let mut known = self.write();
-        (known.group, known.origin) = (group, origin);
+        let mut state = lock(&self.0);
+        (state.group, state.origin) = (group, origin);
     }
 
     pub(crate) fn reached(&self, peer: NodeId, life: InstanceId, address: String) {
-        self.write().reached.insert(peer, Reached { life, address, speaks: true });
+        lock(&self.0).reached.insert(peer, Reached { life, address, is_responsive: true });
     }
 
-    /// Notes whether this peer has sent anything recently.
-    pub(crate) fn hears(&self, peer: NodeId, speaks: bool) {
-        if let Some(reached) = self.write().reached.get_mut(&peer) {
-            reached.speaks = speaks;
+    /// Notes whether this peer has sent anything recently. If so, no other node can use its name.
+    pub(crate) fn set_responsive(&self, peer: NodeId, is_responsive: bool) {
+        if let Some(reached) = lock(&self.0).reached.get_mut(&peer) {
+            reached.is_responsive = is_responsive;
         }
     }
 
     pub(crate) fn lost(&self, peer: NodeId) {
-        self.write().reached.remove(&peer);
+        lock(&self.0).reached.remove(&peer);
     }
 
     pub(crate) fn reaches_nobody(&self) -> bool {
-        self.read().reached.is_empty()
+        lock(&self.0).reached.is_empty()
     }
 
     /// Returns whether a caller from another group mistakes this node for one of its members.
     pub(crate) fn is_taken_for_another(&self, hello: &Hello) -> bool {
-        hello.callee.is_some() && self.read().unrelated(hello).is_some()
+        hello.callee.is_some() && lock(&self.0).unrelated(hello).is_some()
     }
 
     /// Returns why a caller that listens at `dial` is refused, if it is.
     pub(crate) fn refuses(&self, hello: &Hello, dial: Option<&str>) -> Option<String> {
-        let known = self.read();
-        if let Some((own, its)) = known.unrelated(hello) {
-            return Some(apart(hello, its, own));
+        let state = lock(&self.0);
+        if let Some((own, its)) = state.unrelated(hello) {
+            return Some(explain_other_group(hello, its, own));
         }
-        // A restarted node has the same address as before, or its earlier instance is silent. A node that only
-        // asks where it can join waits until the earlier one is gone.
-        let asks = hello.callee.is_none();
-        let reached =
-            known.reached.get(&hello.name.id()).filter(|reached| asks || reached.speaks)?;
+        // A caller may take over a name if it has the same address as the earlier instance, or if
+        // that instance is silent. A caller that wants to join waits until the link to the earlier
+        // instance is gone.
+        let is_joining = hello.callee.is_none();
+        let reached = state
+            .reached
+            .get(&hello.name.id())
+            .filter(|reached| is_joining || reached.is_responsive)?;
         let is_taken = reached.life != hello.life && dial != Some(reached.address.as_str());
-        is_taken.then(|| taken(&hello.name, &reached.address))
-    }
-
-    fn read(&self) -> RwLockReadGuard<'_, Known> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn write(&self) -> RwLockWriteGuard<'_, Known> {
-        self.0.write().unwrap_or_else(PoisonError::into_inner)
+        let (name, address) = (&hello.name, &reached.address);
+        is_taken.then(|| {
+            format!(
+                "the name {name} is already used by the node at {address}; stop that node, or \
+                 choose another name"
+            )
+        })
     }
 }
 
-fn taken(name: &Name, address: &str) -> String {
-    format!(
-        "the name {name} is already used by the node at {address}; stop that node, or choose another name"
-    )
-}
-
-fn apart(hello: &Hello, its: GroupId, own: GroupId) -> String {
+fn explain_other_group(hello: &Hello, its: GroupId, own: GroupId) -> String {
     let (caller, its, own) = (&hello.name, its.run, own.run);
     if let Some(callee) = &hello.callee {
         // The caller knows this node, which has probably restarted without its data directory.
@@ -137,19 +128,14 @@ fn apart(hello: &Hello, its: GroupId, own: GroupId) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::name;
 
     fn hello(life: u128, callee: Option<&str>, group: Option<GroupId>) -> Hello {
-        let name = |name| Name::new(name).unwrap();
-        let listen = "h:1".into();
         Hello {
-            name: name("a"),
-            life: InstanceId(life),
             callee: callee.map(name),
-            listen,
+            listen: "h:1".into(),
             group,
-            origin: 0,
-            reverse: false,
-            stays: false,
+            ..Hello::of(name("a"), InstanceId(life))
         }
     }
 
@@ -166,7 +152,7 @@ mod tests {
         // A peer that restarts at another address can connect once the earlier instance is silent.
         let peer = hello(2, Some("b"), None);
         assert!(admission.refuses(&peer, Some("h:1")).is_some());
-        admission.hears(a.name.id(), false);
+        admission.set_responsive(a.name.id(), false);
         assert_eq!(admission.refuses(&peer, Some("h:1")), None);
         assert!(admission.refuses(&a, Some("h:1")).is_some());
         admission.lost(a.name.id());
@@ -182,7 +168,10 @@ mod tests {
         admission.set_group(group(8, 0), 5);
         assert!(refuses(group(7, 0)));
         assert!(admission.is_taken_for_another(&hello(1, Some("b"), group(7, 0))));
-        assert!(!admission.is_taken_for_another(&hello(1, None, group(7, 0))), "it only asks");
+        assert!(
+            !admission.is_taken_for_another(&hello(1, None, group(7, 0))),
+            "the caller only wants to join"
+        );
         let sibling = Hello { origin: 5, ..hello(1, Some("b"), group(7, 0)) };
         assert_eq!(admission.refuses(&sibling, None), None);
         assert!(!refuses(None) && !refuses(group(8, 0)) && !refuses(group(7, 1)));

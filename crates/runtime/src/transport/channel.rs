@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead, AsyncWrite, BufReader, ReadBuf};
 use tokio_rustls::TlsStream;
 use tokio_util::either::Either;
 
-/// The buffer reduces the number of reads, because TLS asks for small pieces.
+/// TLS reads a few bytes at a time, so a buffer saves system calls.
 pub(super) type Buffered = BufReader<GracefulStream>;
 
 /// A connection that closes gracefully when it is dropped.
@@ -24,8 +24,7 @@ pub(crate) struct Channel {
 
 type Layer = Either<GracefulStream, Box<TlsStream<Buffered>>>;
 
-/// Explains why a connection has a layer.
-const THERE: &str = "it is there until the connection ends";
+const THERE: &str = "the layer is only taken when the connection ends";
 
 impl Channel {
     pub(super) fn secured(tls: impl Into<TlsStream<Buffered>>) -> Self {
@@ -39,7 +38,7 @@ impl Channel {
         }
     }
 
-    /// Sends this, and closes the connection.
+    /// Sends these bytes, and closes the connection.
     pub(crate) fn end_with(mut self, last_words: Bytes) {
         self.end(last_words);
     }
@@ -67,11 +66,11 @@ impl Channel {
     }
 }
 
-/// Returns everything that a session still has to send, followed by these words.
+/// Returns everything that a session still has to send, followed by `last_words`, encrypted.
 fn sealed<D>(session: &mut ConnectionCommon<D>, last_words: &[u8]) -> Bytes {
-    // Allows this even if earlier data has not been sent yet.
+    // Accepts the bytes even if earlier data has not been sent yet.
     session.set_buffer_limit(None);
-    // An error says that the session has ended.
+    // The write fails if the session has ended already.
     let _ = session.writer().write_all(last_words);
     session.send_close_notify();
     let mut rest = Vec::new();

@@ -1,4 +1,4 @@
-//! Dials a peer, and holds the link on which this node sends to it.
+//! Dials a peer, and maintains the outgoing link to it.
 
 use super::{
     HANDSHAKE, Identity, LinkEvent, LinkEvents,
@@ -16,8 +16,7 @@ use crate::{
     wire::{self, Hello, Welcome, v1},
 };
 use prost::Message as _;
-use rand_core::Rng as _;
-use roundelay_core::{InstanceId, Name, Rng};
+use roundelay_core::{InstanceId, Name};
 use std::{
     io,
     net::SocketAddr,
@@ -48,10 +47,12 @@ pub(crate) struct DialerHandle {
     _stop: watch::Sender<()>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Shared {
     address: Mutex<String>,
+    /// Ends the pause before the next attempt.
     at_once: Notify,
+    /// Ends the current link.
     anew: Notify,
     /// Whether the peer has a link to this node.
     called: watch::Sender<bool>,
@@ -96,67 +97,38 @@ pub(crate) struct Dialing {
     pub(crate) events: LinkEvents,
     pub(crate) open: OpenSockets,
     pub(crate) failed: Arc<FailedLinks>,
-    pub(crate) urgent_bytes_max: usize,
-    pub(crate) bulk_bytes_max: usize,
+    /// The capacity of the urgent queue and the bulk queue of each link, in bytes.
+    pub(crate) queue_limits: (usize, usize),
+}
+
+/// How a dialer gets its first link.
+pub(crate) enum Start {
+    Now,
+    After(Duration),
+    /// The link exists already.
+    With(Link),
 }
 
 impl Dialing {
     /// Dials `peer` until the handle is dropped. The address is resolved at each attempt.
-    pub(crate) fn dial(&self, peer: Name, address: String, rng: Rng) -> DialerHandle {
-        self.start(Duration::ZERO, peer, address, None, rng)
-    }
-
-    /// Like [`Self::dial`], but starts with an existing link.
-    pub(crate) fn go_on(&self, peer: Name, link: Link, rng: Rng) -> DialerHandle {
-        self.start(Duration::ZERO, peer, link.address.clone(), Some(link), rng)
-    }
-
-    /// Like [`Self::dial`], but waits before the first attempt.
-    pub(crate) fn dial_after(
-        &self,
-        pause: Duration,
-        peer: Name,
-        address: String,
-        rng: Rng,
-    ) -> DialerHandle {
-        self.start(pause, peer, address, None, rng)
-    }
-
-    fn start(
-        &self,
-        pause: Duration,
-        peer: Name,
-        address: String,
-        link: Option<Link>,
-        rng: Rng,
-    ) -> DialerHandle {
-        let shared = Shared {
-            address: Mutex::new(address),
-            at_once: Notify::new(),
-            anew: Notify::new(),
-            called: watch::Sender::new(false),
-        };
-        let shared = Arc::new(shared);
+    pub(crate) fn dial(&self, peer: Name, address: String, start: Start) -> DialerHandle {
+        let shared = Arc::new(Shared { address: Mutex::new(address), ..Shared::default() });
         let (stop, stopped) = watch::channel(());
-        let dialer = Dialer {
-            dialing: self.clone(),
-            peer,
-            shared: Arc::clone(&shared),
-            link,
-            rng,
-            said: String::new(),
-            reached: false,
-        };
-        tokio::spawn(dialer.run(pause, stopped));
-        DialerHandle { shared, _stop: stop }
+        let handle = DialerHandle { shared: Arc::clone(&shared), _stop: stop };
+        let dialing = self.clone();
+        let dialer = Dialer { dialing, peer, shared, last_line: String::new(), had_link: false };
+        tokio::spawn(dialer.run(start, stopped));
+        handle
     }
 
-    pub(super) fn queues(&self) -> Queues {
-        Queues::new(self.urgent_bytes_max, self.bulk_bytes_max)
+    /// Turns a connection into the sending side of a link.
+    pub(super) fn outbox(&self, io: Channel, answers: Reader) -> Arc<Outbox> {
+        let (urgent_bytes_max, bulk_bytes_max) = self.queue_limits;
+        Arc::new(Outbox::new(io, answers, Queues::new(urgent_bytes_max, bulk_bytes_max)))
     }
 
-    /// Connects to `address` and introduces this node. Without a `callee`, it asks which node is there. With
-    /// `reverse`, the other node sends on this connection. Returns the answer and the connection.
+    /// Connects to `address` and introduces this node. Without a `callee`, any node may answer.
+    /// With `reverse`, the other node sends on this connection.
     pub(super) async fn introduce(
         &self,
         address: &str,
@@ -166,29 +138,30 @@ impl Dialing {
         let io = self.connect(address).await?;
         let mut io = self.secure(io).await?;
         let mut answers = Reader::default();
+        let (group, origin) = self.me.admission.group();
         let hello = wire::encode_hello(&Hello {
             name: self.me.name.clone(),
             life: self.me.life,
             callee: callee.cloned(),
             listen: self.me.listen.clone(),
-            group: self.me.admission.group(),
-            origin: self.me.admission.origin(),
+            group,
+            origin,
             reverse,
-            // A node that has peers does not need the link that this asks for.
+            // A node that has peers already needs no link to a join address.
             stays: callee.is_none() && self.me.admission.reaches_nobody(),
         });
         let introduce = async {
             let hello = [&PREFACE[..], &framed(&hello)].concat();
             io.write_all(&hello).await.map_err(|error| NoLink::Broken(error.kind()))?;
             answers.frame(&mut io, ANSWER_BYTES_MAX).await.map_err(|error| match error {
-                // With TLS 1.3, the other side reports its mistrust only after the handshake.
+                // With TLS 1.3, the server rejects a certificate only after the handshake.
                 FrameError::Broken(io::ErrorKind::InvalidData) => NoLink::Untrusted,
                 error => NoLink::from(error),
             })
         };
         let answer = timeout(HANDSHAKE, introduce).await.map_err(|_| NoLink::Timeout)??;
         let answer = answer.ok_or(NoLink::Broken(io::ErrorKind::UnexpectedEof))?;
-        let welcome = welcomed(v1::Answer::decode(answer)?)?;
+        let welcome = to_welcome(v1::Answer::decode(answer)?)?;
         if welcome.life == self.me.life {
             return Err(NoLink::Myself);
         }
@@ -212,13 +185,9 @@ impl Dialing {
     }
 
     async fn secure(&self, io: GracefulStream) -> Result<Channel, NoLink> {
-        match &self.me.tls {
-            None => Ok(io.into()),
-            Some(tls) => {
-                let secured = timeout(HANDSHAKE, handshake::dial(tls, io)).await;
-                Ok(secured.map_err(|_| NoLink::Timeout)??)
-            }
-        }
+        let Some(tls) = &self.me.tls else { return Ok(io.into()) };
+        let secured = timeout(HANDSHAKE, handshake::dial(tls, io)).await;
+        Ok(secured.map_err(|_| NoLink::Timeout)??)
     }
 
     async fn connect(&self, address: &str) -> Result<GracefulStream, NoLink> {
@@ -226,7 +195,7 @@ impl Dialing {
         let addresses = addresses.map_err(|_| NoLink::Timeout)?.map_err(NoLink::Resolve)?;
         let mut failure = NoLink::Resolve(io::ErrorKind::NotFound.into());
         for address in addresses {
-            // A separate task, which closes a late connection properly, even after this attempt has been given up.
+            // A separate task closes the connection gracefully if it succeeds after the timeout.
             let connecting = tokio::spawn(connect(address, self.open.clone()));
             match timeout(HANDSHAKE, connecting).await {
                 Ok(Ok(Ok(io))) => return Ok(io),
@@ -239,7 +208,7 @@ impl Dialing {
     }
 }
 
-fn welcomed(answer: v1::Answer) -> Result<Welcome, NoLink> {
+fn to_welcome(answer: v1::Answer) -> Result<Welcome, NoLink> {
     use v1::answer::Kind;
     match answer.kind {
         Some(Kind::Welcome(welcome)) => {
@@ -255,13 +224,10 @@ struct Dialer {
     dialing: Dialing,
     peer: Name,
     shared: Arc<Shared>,
-    /// The first link, if it exists already.
-    link: Option<Link>,
-    rng: Rng,
-    /// The last log line about this peer. It is not repeated before there was a link.
-    said: String,
+    /// The last log line about this peer. It is only repeated after there was a link in between.
+    last_line: String,
     /// Whether there ever was a link. Before that, a refused connection does not mean that the peer has stopped.
-    reached: bool,
+    had_link: bool,
 }
 
 /// The reason why there is no link.
@@ -300,31 +266,27 @@ impl NoLink {
 /// A link on which this node sends.
 #[derive(Debug)]
 pub(crate) struct Link {
-    outbox: Arc<Outbox>,
-    life: InstanceId,
-    address: String,
-}
-
-impl Link {
-    pub(super) fn new(outbox: Outbox, welcome: &Welcome, address: String) -> Self {
-        Self { outbox: Arc::new(outbox), life: welcome.life, address }
-    }
+    pub(super) outbox: Arc<Outbox>,
+    pub(super) life: InstanceId,
+    pub(crate) address: String,
 }
 
 impl Dialer {
-    async fn run(mut self, first: Duration, mut stopped: watch::Receiver<()>) {
-        if !first.is_zero() {
-            tokio::select! {
-                () = sleep(first) => {}
-                () = self.shared.at_once.notified() => {}
+    async fn run(mut self, start: Start, mut stopped: watch::Receiver<()>) {
+        let mut first = match start {
+            Start::Now => None,
+            Start::With(link) => Some(link),
+            Start::After(delay) => tokio::select! {
+                () = sleep(delay) => None,
+                () = self.shared.at_once.notified() => None,
                 _ = stopped.changed() => return,
-            }
-        }
+            },
+        };
         let mut pause = BACKOFF.0;
         loop {
             // The channel closes when the handle is dropped.
             let link = tokio::select! {
-                link = self.establish() => link,
+                link = self.establish(first.take()) => link,
                 _ = stopped.changed() => break,
             };
             match link {
@@ -347,7 +309,7 @@ impl Dialer {
                 }
             }
             tokio::select! {
-                () = sleep(self.jittered(pause)) => pause = (pause * 2).min(BACKOFF.1),
+                () = sleep(jittered(pause)) => pause = (pause * 2).min(BACKOFF.1),
                 () = self.shared.at_once.notified() => {}
                 _ = stopped.changed() => break,
             }
@@ -356,8 +318,8 @@ impl Dialer {
     }
 
     /// Dials, unless the first link exists already.
-    async fn establish(&mut self) -> Result<Link, NoLink> {
-        if let Some(link) = self.link.take() {
+    async fn establish(&self, first: Option<Link>) -> Result<Link, NoLink> {
+        if let Some(link) = first {
             return Ok(link);
         }
         let address = self.shared.address();
@@ -366,15 +328,14 @@ impl Dialer {
         if welcome.name != self.peer {
             return Err(NoLink::OtherName(welcome.name));
         }
-        let outbox = Outbox::new(io, answers, self.dialing.queues());
-        Ok(Link::new(outbox, &welcome, address))
+        Ok(Link { outbox: self.dialing.outbox(io, answers), life: welcome.life, address })
     }
 
-    /// Reports the link to the driver, and reports its end.
+    /// Reports the link to the driver, serves it until it ends, and reports that.
     async fn hold(&mut self, link: Link, stopped: &mut watch::Receiver<()>) {
         let Link { outbox, life, address } = link;
-        self.said.clear();
-        self.reached = true;
+        self.last_line.clear();
+        self.had_link = true;
         self.forget_failure();
         let peer = self.peer.id();
         self.tell(LinkEvent::Up { peer, life, outbox: Arc::clone(&outbox) }).await;
@@ -388,33 +349,27 @@ impl Dialer {
         };
         outbox.give_up();
         self.tell(LinkEvent::Down { peer, outbox }).await;
-        match ended {
-            Ended::InOrder => {}
+        let line = match ended {
+            Ended::InOrder => return,
             Ended::Because(reason) => {
-                let reason = shorten(&reason);
-                self.line(format!("{} closed the connection: {reason}", self.peer)).await;
+                format!("{} closed the connection: {}", self.peer, shorten(&reason))
             }
             Ended::Broken(io::ErrorKind::ConnectionReset) => {
-                self.line(format!("{} reset the connection", self.peer)).await;
+                format!("{} reset the connection", self.peer)
             }
             Ended::Broken(kind) => {
-                tracing::debug!(peer = %self.peer, %kind, "connection lost");
+                return tracing::debug!(peer = %self.peer, %kind, "connection lost");
             }
-        }
+        };
+        self.tell(LinkEvent::Line(line)).await;
     }
 
-    /// Returns a random time between half of the pause and all of it, so that nodes do not all dial a returning
-    /// peer together.
-    fn jittered(&mut self, pause: Duration) -> Duration {
-        pause.mul_f64(0.5 + f64::from(self.rng.next_u32()) / f64::from(u32::MAX) / 2.0)
-    }
-
-    /// Reports once why there is no link. A peer that is down is not worth a log line.
+    /// Reports why there is no link, but only once. A peer that is merely down causes no log line.
     fn explain(&mut self, reason: &NoLink) {
         tracing::debug!(peer = %self.peer, %reason, "no link");
         self.dialing.note_failure(Some(&self.peer), &self.shared.address(), reason);
         let refuses = |error: &io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
-        if self.reached && matches!(reason, NoLink::Connect(error) if refuses(error)) {
+        if self.had_link && matches!(reason, NoLink::Connect(error) if refuses(error)) {
             // If the driver is busy, it gets this report after the next attempt.
             let _ = self.dialing.events.try_send(LinkEvent::Absent(self.peer.id()));
         }
@@ -422,8 +377,8 @@ impl Dialer {
             return;
         }
         let line = format!("no link to {} at {}: {reason}", self.peer, self.shared.address());
-        if line != self.said {
-            self.said.clone_from(&line);
+        if line != self.last_line {
+            self.last_line.clone_from(&line);
             // If the driver is busy, the line is dropped.
             let _ = self.dialing.events.try_send(LinkEvent::Line(line));
         }
@@ -433,12 +388,8 @@ impl Dialer {
         self.dialing.failed.clear(Some(self.peer.as_str()), "");
     }
 
-    async fn line(&self, line: String) {
-        self.tell(LinkEvent::Line(line)).await;
-    }
-
     async fn tell(&self, event: LinkEvent) {
-        // An error says that the node has stopped.
+        // The send fails if the node has stopped.
         let _ = self.dialing.events.send(event).await;
     }
 }
@@ -456,7 +407,14 @@ pub(super) async fn given_up(stopped: &mut watch::Receiver<()>) {
     sleep(CLOSE).await;
 }
 
-/// Makes the text of a peer fit for a log line.
+/// Returns between half of the pause and all of it, so that nodes do not all dial a returning peer
+/// at the same time.
+fn jittered(pause: Duration) -> Duration {
+    let random = getrandom::u32().unwrap_or(u32::MAX);
+    pause.mul_f64(0.5 + f64::from(random) / f64::from(u32::MAX) / 2.0)
+}
+
+/// Shortens the text of a peer for a log line, and removes its control characters.
 fn shorten(text: &str) -> String {
     text.chars().take(LINE_CHARS_MAX).map(|c| if c.is_control() { ' ' } else { c }).collect()
 }

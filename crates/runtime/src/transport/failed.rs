@@ -1,13 +1,13 @@
-//! The links that currently fail.
+//! Remembers which links currently fail, and why.
 
 use crate::sync::lock;
 use std::sync::Mutex;
 
-/// A link that this node wants, and cannot have: the other side refuses it, has another name, or is not
-/// trusted. A peer that is merely unreachable is not listed.
+/// A link that fails because the other side refuses it, has another name, or is not trusted. A peer
+/// that is merely unreachable is not listed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailedLink {
-    /// The name of the peer, or `None` for an address at which the node joins a network.
+    /// The name of the peer, or `None` for a join address.
     pub peer: Option<String>,
     /// The address, `host:port`.
     pub address: String,
@@ -17,7 +17,6 @@ pub struct FailedLink {
     pub is_refused: bool,
 }
 
-/// The links that currently fail.
 #[derive(Debug, Default)]
 pub(crate) struct FailedLinks(Mutex<Vec<FailedLink>>);
 

@@ -1,4 +1,4 @@
-//! Frames on a connection. Each one follows its length, four bytes in network order.
+//! Frames on a connection. Each frame starts with its length: four bytes in network order.
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use prost::Message;
@@ -16,7 +16,7 @@ pub(crate) const PREFACE: [u8; 8] = *b"\x9dRNDL/1\n";
 const LENGTH: usize = size_of::<u32>();
 /// The minimum size of the read buffer, in bytes.
 const READ_BYTES: usize = 8 << 10;
-/// Larger frames get memory as their data arrives, because their length may be wrong.
+/// The buffer for a larger frame grows as its data arrives, because the length may be a lie.
 const TRUSTED_BYTES: usize = 128 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -28,7 +28,7 @@ pub(crate) enum FrameError {
 }
 
 pub(crate) fn length(len: usize) -> [u8; LENGTH] {
-    u32::try_from(len).expect("frames are much smaller").to_be_bytes()
+    u32::try_from(len).expect("frames are much smaller than 4 GiB").to_be_bytes()
 }
 
 pub(crate) fn framed(message: &impl Message) -> Bytes {
@@ -56,7 +56,8 @@ impl Reader {
         loop {
             let missing = self.missing(bytes_max)?;
             if missing == 0 {
-                return Poll::Ready(Ok(Some(self.take())));
+                let length = self.buffer.get_u32() as usize;
+                return Poll::Ready(Ok(Some(self.buffer.split_to(length).freeze())));
             }
             let trusted = missing.min(TRUSTED_BYTES.max(self.buffer.len()));
             self.buffer.reserve(trusted.max(READ_BYTES));
@@ -85,12 +86,6 @@ impl Reader {
             return Err(FrameError::TooLarge(length));
         }
         Ok((LENGTH + length).saturating_sub(self.buffer.len()))
-    }
-
-    /// Removes the first frame, which is complete.
-    fn take(&mut self) -> Bytes {
-        let length = self.buffer.get_u32() as usize;
-        self.buffer.split_to(length).freeze()
     }
 }
 

@@ -23,8 +23,7 @@ use tokio::{
 const CLOSE: Duration = Duration::from_secs(2);
 /// How many bytes the other side may still send.
 const CLOSE_BYTES_MAX: u64 = 64 << 20;
-/// Explains why a connection has a socket.
-const THERE: &str = "it is there until the connection ends";
+const THERE: &str = "the socket is only taken when the connection ends";
 
 /// Counts open sockets.
 #[derive(Clone, Debug)]
@@ -65,7 +64,7 @@ impl GracefulStream {
         self.stream.as_ref().expect(THERE)
     }
 
-    /// Sends this, and closes the connection.
+    /// Sends these bytes, and closes the connection.
     pub(crate) fn end_with(mut self, last_words: Bytes) {
         self.last_words = last_words;
     }
@@ -103,7 +102,7 @@ async fn close(
         let mut rest = stream.take(CLOSE_BYTES_MAX);
         tokio::io::copy(&mut rest, &mut tokio::io::sink()).await
     };
-    // An error says that the connection has ended already.
+    // After an error, the connection has ended already.
     let _ = timeout(CLOSE, end).await;
     drop((open, permit));
 }
@@ -136,7 +135,7 @@ impl AsyncWrite for GracefulStream {
     }
 
     fn is_write_vectored(&self) -> bool {
-        self.stream.as_ref().is_some_and(AsyncWrite::is_write_vectored)
+        self.socket().is_write_vectored()
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

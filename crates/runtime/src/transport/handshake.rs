@@ -23,6 +23,7 @@ use tokio::{
 };
 use tokio_rustls::{LazyConfigAcceptor, StartHandshake, TlsConnector, server::TlsStream};
 
+/// The first byte of a TLS handshake.
 pub(super) const FIRST_BYTE: u8 = 22;
 /// The size of the read buffer, in bytes.
 const READ_BYTES: usize = 32 << 10;
@@ -36,7 +37,7 @@ pub(super) enum Called {
 
 pub(super) type Unanswered = StartHandshake<Buffered>;
 
-/// The handshake of a client, apart from its socket, which moves to another runtime.
+/// The unanswered handshake of a client, without its socket, which moves to another runtime.
 #[derive(Debug)]
 pub(super) struct Begun {
     accepted: Accepted,
@@ -62,7 +63,8 @@ pub(super) async fn dial(tls: &Tls, io: GracefulStream) -> Result<Channel, Faile
     Ok(Channel::secured(secured))
 }
 
-/// Secures the connection of a caller. With `guests`, clients that are not peers are handed over before that.
+/// Secures an accepted connection. With `guests`, a client that is not a peer is returned
+/// unanswered.
 pub(super) async fn answer(tls: &Tls, io: GracefulStream, guests: bool) -> Result<Called, Failed> {
     let called = LazyConfigAcceptor::new(Acceptor::default(), buffered(io)).await?;
     let is_peer =
@@ -115,7 +117,8 @@ fn explained(error: io::Error) -> io::Error {
     io::Error::new(error.kind(), Failed::from(error))
 }
 
-/// Answers a handshake when it is its turn. The first poll does most of the computation, so the turn ends after it.
+/// Answers a handshake once a permit is free. The first poll does most of the computation, so the
+/// permit is released after it.
 async fn in_turn<T>(turns: &Semaphore, answering: impl Future<Output = T>) -> T {
     let mut answering = Box::pin(answering);
     let turn = turns.acquire().await;
@@ -131,7 +134,7 @@ async fn in_turn<T>(turns: &Semaphore, answering: impl Future<Output = T>) -> T 
 
 /// TLS requires a server name, but this node does not check it: see [`crate::security::tls`].
 pub(super) fn anybody() -> ServerName<'static> {
-    ServerName::try_from("roundelay").expect("it is a name")
+    ServerName::try_from("roundelay").expect("this is a valid DNS name")
 }
 
 fn buffered(io: GracefulStream) -> Buffered {

@@ -29,14 +29,15 @@ static LINKS: AtomicU64 = AtomicU64::new(1);
 #[derive(Debug)]
 pub(crate) struct Inbound {
     peer: NodeId,
-    link: u64,
+    /// Identifies this link within the process.
+    pub(crate) link: u64,
     /// `None` once the link has ended.
     io: Option<Channel>,
     frames: Reader,
-    end: Arc<End>,
+    pub(crate) end: Arc<End>,
 }
 
-/// Ends a link that the driver has handed over.
+/// Closes an incoming link when it is polled next.
 #[derive(Debug, Default)]
 pub(crate) struct End {
     reason: OnceLock<String>,
@@ -56,19 +57,8 @@ impl End {
 pub(crate) struct FromPeer {
     pub(crate) peer: NodeId,
     pub(crate) link: u64,
-    pub(crate) said: Said,
-}
-
-#[derive(Debug)]
-pub(crate) enum Said {
-    /// A frame with encoded messages.
-    Frame(Bytes),
-    /// The peer has closed the link.
-    End,
-    /// The connection has failed.
-    Broken(io::ErrorKind),
-    /// The data is invalid.
-    Garbage(String),
+    /// Encoded messages, or `None` if the peer has closed the link.
+    pub(crate) frame: Result<Option<Bytes>, FrameError>,
 }
 
 impl Inbound {
@@ -76,15 +66,6 @@ impl Inbound {
     pub(crate) fn new(peer: NodeId, io: Channel, frames: Reader) -> Self {
         let link = LINKS.fetch_add(1, Ordering::Relaxed);
         Self { peer, link, io: Some(io), frames, end: Arc::default() }
-    }
-
-    /// Returns the number of this link, which is unique in the process.
-    pub(crate) fn link(&self) -> u64 {
-        self.link
-    }
-
-    pub(crate) fn ender(&self) -> Arc<End> {
-        Arc::clone(&self.end)
     }
 
     /// Returns what has arrived, or `None` if the link has ended.
@@ -96,20 +77,13 @@ impl Inbound {
             io.end_with(refused(reason.clone()));
         }
         let Some(io) = &mut self.io else { return Poll::Ready(None) };
-        let said = match ready!(poll_said(&mut self.frames, io, cx)) {
-            Ok(Some(frame)) => Said::Frame(frame),
-            Ok(None) => Said::End,
-            Err(FrameError::Broken(kind)) => Said::Broken(kind),
-            Err(error @ FrameError::TooLarge(_)) => {
-                // Sends the reason to the peer, and stops reading.
-                self.end.end(error.to_string());
-                Said::Garbage(error.to_string())
-            }
-        };
-        if matches!(said, Said::End | Said::Broken(_)) {
-            self.io = None;
+        let frame = ready!(poll_frame(&mut self.frames, io, cx));
+        match frame {
+            Ok(Some(_)) => {}
+            Ok(None) | Err(FrameError::Broken(_)) => self.io = None,
+            Err(error @ FrameError::TooLarge(_)) => self.end.end(error.to_string()),
         }
-        Poll::Ready(Some(FromPeer { peer: self.peer, link: self.link, said }))
+        Poll::Ready(Some(FromPeer { peer: self.peer, link: self.link, frame }))
     }
 }
 
@@ -117,7 +91,7 @@ impl Inbound {
 #[derive(Debug)]
 pub(crate) struct Inbounds {
     links: Vec<(ReadyFlag, Inbound)>,
-    /// The link that is polled first. It changes, so that all links get their turn.
+    /// The link that is polled first. It rotates, so that no link starves.
     turn: usize,
     driver: DriverWaker,
 }
@@ -132,15 +106,13 @@ impl Inbounds {
     }
 
     pub(crate) fn poll(&mut self) -> Poll<FromPeer> {
-        let mut left = self.links.len();
-        while left > 0 {
-            left -= 1;
+        for _ in 0..self.links.len() {
             self.turn = if self.turn < self.links.len() { self.turn } else { 0 };
             let (is_ready, inbound) = &mut self.links[self.turn];
             match is_ready.poll(|cx| inbound.poll(cx)) {
-                Poll::Ready(Some(said)) => {
+                Poll::Ready(Some(received)) => {
                     self.turn += 1;
-                    return Poll::Ready(said);
+                    return Poll::Ready(received);
                 }
                 // `remove` keeps the order, so that every other link is polled in this round. Otherwise a link
                 // might never wake the driver again.
@@ -152,8 +124,8 @@ impl Inbounds {
     }
 }
 
-/// Returns the next frame with content. An empty frame requests a sign of life, which is sent immediately.
-fn poll_said(
+/// Returns the next frame that is not empty. An empty frame is a ping, and is answered at once.
+fn poll_frame(
     frames: &mut Reader,
     io: &mut Channel,
     cx: &mut Context<'_>,
@@ -161,23 +133,16 @@ fn poll_said(
     loop {
         match ready!(frames.poll_frame(io, FRAME_BYTES_MAX, cx)) {
             Ok(Some(frame)) if frame.is_empty() => {}
-            said => return Poll::Ready(said),
+            other => return Poll::Ready(other),
         }
         let answer = length(0);
-        match Pin::new(&mut *io).poll_write(cx, &answer) {
-            Poll::Ready(Ok(written)) if written == answer.len() => {
-                // An unsent rest leaves with the next answer.
-                let _ = Pin::new(&mut *io).poll_flush(cx);
-            }
-            // The peer has not read the earlier answers.
-            Poll::Pending => {}
-            Poll::Ready(Ok(_)) => {
-                return Poll::Ready(Err(FrameError::Broken(io::ErrorKind::WriteZero)));
-            }
-            Poll::Ready(Err(error)) => {
-                return Poll::Ready(Err(FrameError::Broken(error.kind())));
-            }
+        // While the peer has not read the earlier answers, this one is dropped.
+        let Poll::Ready(written) = Pin::new(&mut *io).poll_write(cx, &answer) else { continue };
+        if written.map_err(|error| FrameError::Broken(error.kind()))? < answer.len() {
+            return Poll::Ready(Err(FrameError::Broken(io::ErrorKind::WriteZero)));
         }
+        // If the flush is incomplete, the rest leaves with the next answer.
+        let _ = Pin::new(&mut *io).poll_flush(cx);
     }
 }
 
@@ -189,14 +154,10 @@ pub(crate) fn refused(reason: String) -> Bytes {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::graceful::GracefulStream, *};
-    use crate::transport::graceful::OpenSockets;
+    use super::*;
+    use crate::{testing::until, transport::tests::socket_pair};
     use std::{sync::atomic::AtomicBool, task::Wake, time::Duration};
-    use tokio::{
-        io::AsyncWriteExt as _,
-        net::{TcpListener, TcpStream},
-        time::sleep,
-    };
+    use tokio::{io::AsyncWriteExt as _, time::sleep};
 
     /// Whether the driver was woken.
     struct Woken(AtomicBool);
@@ -207,10 +168,10 @@ mod tests {
         }
     }
 
-    async fn next(links: &mut Inbounds) -> Said {
+    async fn next(links: &mut Inbounds) -> Option<Bytes> {
         loop {
-            if let Poll::Ready(FromPeer { said, .. }) = links.poll() {
-                return said;
+            if let Poll::Ready(received) = links.poll() {
+                return received.frame.unwrap();
             }
             sleep(Duration::from_millis(1)).await;
         }
@@ -218,32 +179,22 @@ mod tests {
 
     #[tokio::test]
     async fn data_wakes_driver_after_another_link_ended() {
-        let (driver, (open, _)) = (DriverWaker::default(), OpenSockets::new());
-        let mut links = Inbounds::new(Arc::clone(&driver));
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let mut peers = Vec::new();
+        let (mut links, mut peers) = (Inbounds::new(DriverWaker::default()), Vec::new());
         for name in ["p1", "p2", "p3"] {
-            peers.push(TcpStream::connect(listener.local_addr().unwrap()).await.unwrap());
-            let (stream, _) = listener.accept().await.unwrap();
-            let io = GracefulStream::new(stream, &open, None).into();
-            links.push(Inbound::new(NodeId::from_name(name), io, Reader::default()));
+            let (peer, io) = socket_pair().await;
+            peers.push(peer);
+            links.push(Inbound::new(NodeId::from_name(name), io.into(), Reader::default()));
         }
         let frame = [&length(1)[..], b"x"].concat();
         peers[0].shutdown().await.unwrap();
-        assert!(matches!(next(&mut links).await, Said::End));
+        assert_eq!(next(&mut links).await, None);
         peers[1].write_all(&frame).await.unwrap();
-        assert!(matches!(next(&mut links).await, Said::Frame(_)));
+        assert_eq!(next(&mut links).await.unwrap(), "x");
 
         let woken = Arc::new(Woken(AtomicBool::new(false)));
-        driver.register(&Arc::clone(&woken).into());
+        links.driver.register(&Arc::clone(&woken).into());
         assert!(links.poll().is_pending());
         peers[1].write_all(&frame).await.unwrap();
-        for _ in 0..1000 {
-            if woken.0.load(Ordering::Acquire) {
-                return;
-            }
-            sleep(Duration::from_millis(5)).await;
-        }
-        panic!("nobody looks at what it has said");
+        until("the driver is woken", || woken.0.load(Ordering::Acquire)).await;
     }
 }

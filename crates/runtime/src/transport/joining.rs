@@ -1,26 +1,26 @@
-//! Joins a network of which only addresses are known: finds out which node is there.
+//! Finds the first contact in a network, given only some addresses.
 
 use super::{
     LinkEvent,
     dialer::{BACKOFF, Dialing, Link, NoLink},
-    outbox::Outbox,
 };
 use crate::wire::Welcome;
 use std::{collections::BTreeSet, time::Duration};
 use tokio::{sync::watch, time::sleep};
 
-/// How long a node that was found has to lead this one to a group.
+/// How long to wait for a contact to lead this node to a group, before the next address is tried.
 const CONTACT_PATIENCE: Duration = Duration::from_secs(2);
 
 impl Dialing {
-    /// Asks at these addresses in turn until another node answers. A newer instance with the name of this node
-    /// does not count, because it has to give up its name. Dropping the returned sender ends the search.
+    /// Dials these addresses in turn until another node answers. A newer instance with the name of
+    /// this node does not count, because it has to give up the name. Dropping the returned sender
+    /// ends the search.
     pub(crate) fn join(&self, addresses: Vec<String>) -> watch::Sender<()> {
         let (stop, mut stopped) = watch::channel(());
         let dialing = self.clone();
         tokio::spawn(async move {
             tokio::select! {
-                () = dialing.ask_at(addresses.clone()) => {}
+                () = dialing.search(addresses.clone()) => {}
                 _ = stopped.changed() => {}
             }
             for address in &addresses {
@@ -38,9 +38,9 @@ impl Dialing {
         self.me.admission.lacks_group()
     }
 
-    async fn ask_at(&self, mut addresses: Vec<String>) {
+    async fn search(&self, mut addresses: Vec<String>) {
         let mut pause = BACKOFF.0;
-        let mut said = BTreeSet::new();
+        let mut reported = BTreeSet::new();
         // Without any other address, this node is the first one of the network.
         while !addresses.is_empty() {
             let mut own = None;
@@ -52,9 +52,10 @@ impl Dialing {
                         continue;
                     }
                     Ok((welcome, io, answers)) => {
-                        let link = welcome.stands.then(|| {
-                            let outbox = Outbox::new(io, answers, self.queues());
-                            Link::new(outbox, &welcome, address.clone())
+                        let link = welcome.stands.then(|| Link {
+                            outbox: self.outbox(io, answers),
+                            life: welcome.life,
+                            address: address.clone(),
                         });
                         LinkEvent::Found { name: welcome.name, address: address.clone(), link }
                     }
@@ -64,12 +65,13 @@ impl Dialing {
                     }
                     Err(reason) => {
                         self.note_failure(None, address, &reason);
-                        if !said.insert(address.clone()) {
+                        if !reported.insert(address.clone()) {
                             continue;
                         }
                         let admission = &self.me.admission;
-                        let is_in = admission.group().is_some() || !admission.reaches_nobody();
-                        LinkEvent::Line(if is_in {
+                        let has_joined =
+                            admission.group().0.is_some() || !admission.reaches_nobody();
+                        LinkEvent::Line(if has_joined {
                             format!("no other members found at {address}: {reason}")
                         } else {
                             format!("waiting to join through {address}: {reason}")
@@ -77,7 +79,6 @@ impl Dialing {
                     }
                 };
                 let is_found = matches!(event, LinkEvent::Found { .. });
-                // An error says that the node has stopped.
                 if self.events.send(event).await.is_err() {
                     return;
                 }

@@ -37,8 +37,6 @@ pub(crate) struct Listener {
     pub(crate) events: LinkEvents,
     pub(crate) open: OpenSockets,
     pub(crate) connections_max: usize,
-    /// Closed to stop accepting connections.
-    pub(crate) listening: watch::Receiver<()>,
     /// Closed to end the connections.
     pub(crate) closing: watch::Receiver<()>,
     /// Receives connections of clients that are not peers.
@@ -47,47 +45,47 @@ pub(crate) struct Listener {
 }
 
 impl Listener {
-    /// Accepts connections until the node closes. At the limit, it closes the connection that has been silent
-    /// for longest. If none is silent, new connections wait in the kernel.
-    pub(crate) async fn run(mut self, listener: TcpListener) {
+    /// Accepts connections until `listening` closes. At the limit, it closes the oldest connection
+    /// that has sent nothing. If there is none, new connections wait in the kernel.
+    pub(crate) async fn run(
+        self: Arc<Self>,
+        listener: TcpListener,
+        mut listening: watch::Receiver<()>,
+    ) {
         let permits = Arc::new(Semaphore::new(self.connections_max));
         let mut silent = Silent::default();
         loop {
             let accepted = tokio::select! {
                 accepted = listener.accept() => accepted,
-                _ = self.listening.changed() => break,
+                _ = listening.changed() => break,
             };
             let (stream, remote) = match accepted {
                 Ok(accepted) => accepted,
                 Err(error) => {
                     tracing::debug!(%error, "cannot accept a connection");
                     // The usual cause is too many open files.
-                    silent.hang_up(&self.refusals);
+                    silent.evict_oldest(&self.refusals);
                     sleep(ACCEPT_PAUSE).await;
                     continue;
                 }
             };
             if permits.available_permits() == 0 {
-                silent.hang_up(&self.refusals);
+                silent.evict_oldest(&self.refusals);
             }
             let permit = tokio::select! {
                 permit = Arc::clone(&permits).acquire_owned() => permit.ok(),
                 // Serves the last connection, too, so that it closes properly.
-                _ = self.listening.changed() => None,
+                _ = listening.changed() => None,
             };
             self.serve(stream, remote, permit, silent.add(self.connections_max));
         }
-        self.empty(listener, &permits, &mut silent);
-    }
-
-    /// Accepts the connections that wait in the kernel, which would reset them otherwise.
-    fn empty(&self, listener: TcpListener, permits: &Arc<Semaphore>, silent: &mut Silent) {
+        // Accepts the connections that wait in the kernel, which would otherwise reset them.
         let Ok(listener) = listener.into_std() else { return };
-        while let Ok(permit) = Arc::clone(permits).try_acquire_owned()
+        while let Ok(permit) = Arc::clone(&permits).try_acquire_owned()
             && let Ok((stream, remote)) = listener.accept()
         {
-            if let Ok(()) = stream.set_nonblocking(true)
-                && let Ok(stream) = TcpStream::from_std(stream)
+            if let Ok(stream) =
+                stream.set_nonblocking(true).and_then(|()| TcpStream::from_std(stream))
             {
                 self.serve(stream, remote, Some(permit), silent.add(self.connections_max));
             }
@@ -95,7 +93,7 @@ impl Listener {
     }
 
     fn serve(
-        &self,
+        self: &Arc<Self>,
         stream: TcpStream,
         remote: SocketAddr,
         permit: Option<OwnedSemaphorePermit>,
@@ -107,19 +105,13 @@ impl Listener {
             tracing::debug!(%error, "cannot set up a connection");
             return;
         }
-        let caller = Caller {
-            me: Arc::clone(&self.me),
-            events: self.events.clone(),
-            guests: self.guests.clone(),
-            refusals: Arc::clone(&self.refusals),
-            remote,
-        };
-        let (mut closing, refusals) = (self.closing.clone(), Arc::clone(&self.refusals));
+        let (listener, mut closing) = (Arc::clone(self), self.closing.clone());
         tokio::spawn(async move {
+            let caller = Caller { listener: &listener, me: &listener.me, remote };
             tokio::select! {
                 identified = timeout(HANDSHAKE, caller.identify(io, silence)) => {
                     if identified.is_err() {
-                        refusals.count_silent();
+                        listener.refusals.counts().silent += 1;
                     }
                 }
                 _ = closing.changed() => {}
@@ -146,75 +138,74 @@ impl Silent {
     }
 
     /// Closes the connection of the oldest silent caller.
-    fn hang_up(&mut self, refusals: &Refusals) {
+    fn evict_oldest(&mut self, refusals: &Refusals) {
         while let Some(caller) = self.0.pop_front() {
-            // An error says that this caller is not silent any more.
+            // The send fails if this caller has sent something meanwhile.
             if caller.send(()).is_ok() {
-                return refusals.count_silent();
+                refusals.counts().silent += 1;
+                return;
             }
         }
     }
 }
 
 /// A caller that has not introduced itself yet.
-#[derive(Debug)]
-struct Caller {
-    me: Arc<Identity>,
-    events: LinkEvents,
-    guests: Option<mpsc::Sender<Guest>>,
-    refusals: Arc<Refusals>,
+struct Caller<'a> {
+    listener: &'a Listener,
+    me: &'a Identity,
     remote: SocketAddr,
 }
 
-impl Caller {
+impl Caller<'_> {
     /// Finds out what kind of caller this is, and hands over the connection.
     async fn identify(self, io: GracefulStream, silence: Silence) {
         let mut first = [0];
-        let spoken = tokio::select! {
+        let peeked = tokio::select! {
             biased;
-            spoken = io.socket().peek(&mut first) => spoken,
+            peeked = io.socket().peek(&mut first) => peeked,
             // There is no unread data, so closing the socket does not cause a reset.
             Ok(()) = silence => return drop(io.into_stream()),
         };
-        // An error, or the end of the stream, says that the caller has gone.
-        let Ok(1) = spoken else { return };
+        // After an error or the end of the stream, the caller is gone.
+        let Ok(1) = peeked else { return };
+        let has_guests = self.listener.guests.is_some();
         let io = match (first[0], &self.me.tls) {
             (handshake::FIRST_BYTE, Some(tls)) => {
-                match handshake::answer(tls, io, self.guests.is_some()).await {
+                match handshake::answer(tls, io, has_guests).await {
                     Ok(Called::Peer(io)) => io,
                     Ok(Called::Guest(called)) => {
                         return self.hand_over(Guest::with_tls(*called, tls)).await;
                     }
                     Err(Failed::Gone(_)) => return,
-                    Err(Failed::Mistrust(reason)) => return self.tell_refused(&reason),
+                    Err(Failed::Mistrust(reason)) => return self.log_refusal(&reason),
                 }
             }
-            (handshake::FIRST_BYTE, None) => return self.refuse(io, NO_KEY_HERE),
-            (first, _) if first != PREFACE[0] && self.guests.is_some() => {
+            (handshake::FIRST_BYTE, None) => return self.refuse(io.into(), NO_KEY_HERE),
+            (first, _) if first != PREFACE[0] && has_guests => {
                 return self.hand_over(io.into_stream().into()).await;
             }
             // A node with credentials accepts no plain text.
-            (_, Some(_)) => return self.refuse(io, NO_KEY_THERE),
+            (_, Some(_)) => return self.refuse(io.into(), NO_KEY_THERE),
             (_, None) => io.into(),
         };
         self.welcome(io).await;
     }
 
     async fn hand_over(&self, guest: Guest) {
-        if let Some(guests) = &self.guests {
-            // An error says that the application serves no clients any more.
+        if let Some(guests) = &self.listener.guests {
+            // The send fails if the application no longer serves clients.
             let _ = guests.send(guest).await;
         }
     }
 
-    fn refuse(&self, io: GracefulStream, reason: &str) {
-        self.tell_refused(reason);
+    fn refuse(&self, io: Channel, reason: &str) {
+        self.log_refusal(reason);
         io.end_with(refused(reason.to_owned()));
     }
 
     async fn welcome(&self, mut io: Channel) {
         let mut frames = Reader::default();
-        match self.hear(&mut io, &mut frames).await {
+        match self.read_hello(&mut io, &mut frames).await {
             Ok(hello) => self.answer(hello, io, frames).await,
             Err(NoHello::Gone) => {}
             Err(NoHello::Version(version)) => {
@@ -224,53 +215,51 @@ impl Caller {
                     "{me} speaks version {VERSION} of the protocol, and its caller speaks version {version}; upgrade \
                      {older} first"
                 );
-                self.tell_refused(&reason);
-                io.end_with(refused(reason));
+                self.refuse(io, &reason);
             }
-            Err(NoHello::Stranger(reason)) => {
-                self.refusals.count_refused();
-                let line =
-                    format!("{} does not speak the Roundelay protocol: {reason}", self.remote);
-                self.line(line);
+            Err(NoHello::OtherProtocol(reason)) => {
+                self.listener.refusals.counts().refused += 1;
+                self.line(format!(
+                    "{} does not speak the Roundelay protocol: {reason}",
+                    self.remote
+                ));
                 io.end_with(refused(reason));
             }
         }
     }
 
-    async fn hear(&self, io: &mut Channel, frames: &mut Reader) -> Result<Hello, NoHello> {
+    async fn read_hello(&self, io: &mut Channel, frames: &mut Reader) -> Result<Hello, NoHello> {
         for expected in PREFACE {
             if io.read_u8().await? != expected {
-                return Err(NoHello::Stranger("unexpected first bytes".into()));
+                return Err(NoHello::OtherProtocol("unexpected first bytes".into()));
             }
         }
         let hello = frames.frame(io, HELLO_BYTES_MAX).await?.ok_or(NoHello::Gone)?;
-        let hello = v1::Hello::decode(hello).map_err(NoHello::unusable)?;
+        let hello = v1::Hello::decode(hello).map_err(NoHello::invalid)?;
         // Checked first, because an unknown version may have a different introduction.
         let newest = hello.newest.max(hello.version);
         if newest < OLDEST || hello.version > VERSION {
             return Err(NoHello::Version(newest));
         }
-        wire::decode_hello(hello).map_err(NoHello::unusable)
+        wire::decode_hello(hello).map_err(NoHello::invalid)
     }
 
     async fn answer(&self, hello: Hello, mut io: Channel, frames: Reader) {
         if !self.me.admits(&io, &hello.name) {
-            let reason = format!("the certificate is not valid for {}", hello.name);
-            self.tell_refused(&reason);
-            return io.end_with(refused(reason));
+            return self.refuse(io, &format!("the certificate is not valid for {}", hello.name));
         }
         let dial = dial_back(&hello.listen, self.remote);
-        if let Some(reason) = self.misdirected(&hello, dial.as_deref()) {
+        if let Some(reason) = self.refusal(&hello, dial.as_deref()) {
             return io.end_with(refused(reason));
         }
         // The welcome also tells a caller that it has reached itself, or another node than it expects.
-        let asks = hello.callee.is_none() && !(hello.stays && hello.name != self.me.name);
-        let is_over = hello.life == self.me.life || asks || !self.is_meant(&hello);
+        let only_asks = hello.callee.is_none() && !(hello.stays && hello.name != self.me.name);
+        let is_link = hello.life != self.me.life && !only_asks && self.is_callee(&hello);
         let (name, life) = (self.me.name.clone(), self.me.life);
-        let me = Welcome { name, life, stands: !is_over };
+        let me = Welcome { name, life, stands: is_link };
         let welcome = v1::answer::Kind::Welcome(wire::encode_welcome(&me));
         let welcome = framed(&v1::Answer { kind: Some(welcome) });
-        if io.write_all(&welcome).await.is_err() || is_over {
+        if io.write_all(&welcome).await.is_err() || !is_link {
             return;
         }
         let (peer, life) = (hello.name.id(), hello.life);
@@ -280,47 +269,47 @@ impl Caller {
             let (name, inbound) = (hello.name, Inbound::new(peer, io, frames));
             LinkEvent::Inbound(Box::new(Arrival { name, life, dial, inbound, reverse: false }))
         };
-        // An error says that this node is stopping.
-        let _ = self.events.send(event).await;
+        // The send fails if this node is stopping.
+        let _ = self.listener.events.send(event).await;
     }
 
     /// Returns whether a caller looks for this node, or for any node.
-    fn is_meant(&self, hello: &Hello) -> bool {
+    fn is_callee(&self, hello: &Hello) -> bool {
         hello.callee.as_ref().is_none_or(|callee| *callee == self.me.name)
     }
 
     /// Returns why a caller cannot be a peer of this node, if it cannot.
-    fn misdirected(&self, hello: &Hello, dial: Option<&str>) -> Option<String> {
+    fn refusal(&self, hello: &Hello, dial: Option<&str>) -> Option<String> {
         if hello.life == self.me.life {
             return None;
         }
-        // A caller that only asks which node is there compares the two instances itself.
+        // A caller that is joining compares the two instances itself.
         if hello.name == self.me.name && hello.callee.is_some() {
             self.line(format!("another node named {} called from {}", hello.name, self.remote));
             return Some(format!("the name {} is already used by the called node", hello.name));
         }
-        if !self.is_meant(hello) {
+        if !self.is_callee(hello) {
             return None;
         }
         let reason = self.me.admission.refuses(hello, dial)?;
-        self.tell_refused(&reason);
+        self.log_refusal(&reason);
         if let Some(address) = dial.filter(|_| self.me.admission.is_taken_for_another(hello)) {
             let (name, address) = (hello.name.clone(), address.to_owned());
             // If the driver is busy, it gets this report with the next call.
-            let _ = self.events.try_send(LinkEvent::Missed { name, address });
+            let _ = self.listener.events.try_send(LinkEvent::Missed { name, address });
         }
         Some(reason)
     }
 
-    fn tell_refused(&self, reason: &str) {
-        if let Some(line) = self.refusals.tell(self.remote.ip().to_canonical(), reason) {
+    fn log_refusal(&self, reason: &str) {
+        if let Some(line) = self.listener.refusals.record(self.remote.ip().to_canonical(), reason) {
             self.line(line);
         }
     }
 
     fn line(&self, line: String) {
         // If the driver is busy, the line is dropped.
-        let _ = self.events.try_send(LinkEvent::Line(line));
+        let _ = self.listener.events.try_send(LinkEvent::Line(line));
     }
 }
 
@@ -332,12 +321,12 @@ enum NoHello {
     /// The caller and this node have no protocol version in common.
     Version(u32),
     /// The caller speaks another protocol.
-    Stranger(String),
+    OtherProtocol(String),
 }
 
 impl NoHello {
-    fn unusable(error: impl ToString) -> Self {
-        Self::Stranger(error.to_string())
+    fn invalid(error: impl ToString) -> Self {
+        Self::OtherProtocol(error.to_string())
     }
 }
 
@@ -351,13 +340,13 @@ impl From<FrameError> for NoHello {
     fn from(error: FrameError) -> Self {
         match error {
             FrameError::Broken(_) => Self::Gone,
-            FrameError::TooLarge(_) => Self::unusable(error),
+            FrameError::TooLarge(_) => Self::invalid(error),
         }
     }
 }
 
-/// Returns the address at which a caller can be dialed. An unspecified host stands for the address from which
-/// it calls.
+/// Returns the address to dial a caller back. If the caller listens on all addresses, this uses the
+/// source address of its connection.
 fn dial_back(listen: &str, remote: SocketAddr) -> Option<String> {
     match listen.parse::<SocketAddr>() {
         Ok(address) if address.port() == 0 => None,

@@ -25,9 +25,9 @@ use tokio::{io::AsyncWrite, time::sleep};
 
 /// The maximum size of an answer, in bytes.
 pub(crate) const ANSWER_BYTES_MAX: usize = 4 << 10;
-/// How often the peer is asked for a sign of life, and how long it may take to answer. A router may keep a
-/// connection open although the peer is gone.
-const ASK: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(5));
+/// How often the peer is pinged, and how long it may take to answer. A router may keep a connection
+/// open although the peer is gone.
+const PING: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(5));
 /// The maximum number of buffers in one write.
 const SLICES: usize = 8;
 
@@ -50,15 +50,15 @@ struct State {
 #[derive(Debug)]
 struct Connection {
     io: Channel,
-    /// Reads the answers of the peer: signs of life, and the reason for the end of the link.
+    /// Reads the answers of the peer: replies to pings, and the reason for closing the link.
     answers: Reader,
     /// The waker of the link's task.
-    link: Option<Waker>,
+    task: Option<Waker>,
     /// An error that occurred while the driver wrote.
-    fault: Option<io::ErrorKind>,
-    /// Whether anything was sent since the last request for a sign of life.
+    write_error: Option<io::ErrorKind>,
+    /// Whether anything was sent since the last ping.
     used: bool,
-    /// Whether the peer has answered that request.
+    /// Whether the peer has answered the last ping.
     answered: bool,
 }
 
@@ -76,13 +76,9 @@ impl Outbox {
     /// Creates the sending side of a link. The peer has already sent its welcome.
     pub(crate) fn new(io: Channel, answers: Reader, queues: Queues) -> Self {
         let connection =
-            Connection { io, answers, link: None, fault: None, used: false, answered: true };
-        let state = State {
-            queues,
-            sending: Sending::default(),
-            connection: Some(connection),
-            closed: false,
-        };
+            Connection { io, answers, task: None, write_error: None, used: false, answered: true };
+        let (connection, sending) = (Some(connection), Sending::default());
+        let state = State { queues, sending, connection, closed: false };
         Self { state: Mutex::new(state) }
     }
 
@@ -115,16 +111,16 @@ impl Outbox {
         state.send_now();
     }
 
-    /// Asks the peer for a sign of life: an empty frame requests an empty answer. Does nothing if the link was
-    /// not used since the last request.
-    fn ask(&self) {
+    /// Sends an empty frame, which the peer answers. Does nothing if the link was idle since the
+    /// last ping.
+    fn ping(&self) {
         let mut state = lock(&self.state);
         let Some(connection) = state.connection.as_mut().filter(|connection| connection.used)
         else {
             return;
         };
         (connection.used, connection.answered) = (false, false);
-        state.sending.asks = true;
+        state.sending.needs_ping = true;
         state.send_now();
     }
 
@@ -139,19 +135,19 @@ impl Outbox {
         state.connection = None;
     }
 
-    /// Sends queued data until the link has ended, or the peer gives no sign of life.
+    /// Sends queued data until the link has ended, or a ping times out.
     pub(crate) async fn ended(&self) -> Ended {
         tokio::select! {
             ended = poll_fn(|cx| self.poll_ended(cx)) => ended,
-            () = self.silence() => Ended::Broken(io::ErrorKind::TimedOut),
+            () = self.ping_until_timeout() => Ended::Broken(io::ErrorKind::TimedOut),
         }
     }
 
-    async fn silence(&self) {
+    async fn ping_until_timeout(&self) {
         loop {
-            sleep(ASK.0).await;
-            self.ask();
-            sleep(ASK.1).await;
+            sleep(PING.0).await;
+            self.ping();
+            sleep(PING.1).await;
             if !self.is_answered() {
                 return;
             }
@@ -165,7 +161,7 @@ impl Outbox {
         }
         let Some(connection) = &mut state.connection else { return Poll::Ready(Ended::InOrder) };
         let ended = connection.poll_ended(cx);
-        connection.link = Some(cx.waker().clone());
+        connection.task = Some(cx.waker().clone());
         ended
     }
 }
@@ -174,36 +170,33 @@ impl State {
     /// Sends as much as the connection accepts now, without waking the task of the link. The task is woken when
     /// the connection accepts more.
     fn send_now(&mut self) {
-        let link = self.connection.as_mut().and_then(|connection| connection.link.take());
-        let Some(link) = link else { return };
-        let sent = self.send(&mut Context::from_waker(&link));
+        let task = self.connection.as_mut().and_then(|connection| connection.task.take());
+        let Some(task) = task else { return };
+        let sent = self.send(&mut Context::from_waker(&task));
         let Some(connection) = &mut self.connection else { return };
         if let Err(kind) = sent {
-            connection.fault = Some(kind);
-            link.wake_by_ref();
+            connection.write_error = Some(kind);
+            task.wake_by_ref();
         }
-        connection.link = Some(link);
+        connection.task = Some(task);
     }
 
     fn send(&mut self, cx: &mut Context<'_>) -> Result<(), io::ErrorKind> {
         let Some(connection) = &mut self.connection else { return Ok(()) };
-        if let Some(kind) = connection.fault {
+        if let Some(kind) = connection.write_error {
             return Err(kind);
         }
         let mut io = Pin::new(&mut connection.io);
-        let mut sent = Poll::Ready(Ok(()));
-        while let Poll::Ready(Ok(())) = sent {
+        let sent = loop {
             if !self.sending.fill(&mut self.queues) {
                 // With TLS, written data may still be in a buffer.
-                sent = if self.closed {
-                    io.as_mut().poll_shutdown(cx)
-                } else {
-                    io.as_mut().poll_flush(cx)
-                };
-                break;
+                break if self.closed { io.poll_shutdown(cx) } else { io.poll_flush(cx) };
             }
-            sent = self.sending.poll_write(io.as_mut(), cx);
-        }
+            match self.sending.poll_write(io.as_mut(), cx) {
+                Poll::Ready(Ok(())) => {}
+                blocked_or_failed => break blocked_or_failed,
+            }
+        };
         match sent {
             Poll::Ready(Err(error)) => Err(error.kind()),
             _ => Ok(()),
@@ -221,7 +214,7 @@ impl Connection {
                 Ok(Some(Ok(Answer { kind: Some(Kind::Refused(Refused { reason })) }))) => {
                     return Poll::Ready(Ended::Because(reason));
                 }
-                // A sign of life, or an answer that only a newer version understands.
+                // The reply to a ping, or an answer that only a newer version understands.
                 Ok(Some(Ok(_))) => {}
                 Ok(Some(Err(_))) | Err(FrameError::TooLarge(_)) => {
                     return Poll::Ready(Ended::Broken(io::ErrorKind::InvalidData));
@@ -237,27 +230,27 @@ impl Connection {
 struct Sending {
     length: [u8; 4],
     /// How many bytes of the length are still to be sent.
-    begins: usize,
+    length_left: usize,
     chunks: VecDeque<Bytes>,
-    /// Whether to request a sign of life.
-    asks: bool,
+    /// Whether a ping is due.
+    needs_ping: bool,
 }
 
 impl Sending {
-    fn is_over(&self) -> bool {
-        self.begins == 0 && self.chunks.is_empty()
+    fn is_done(&self) -> bool {
+        self.length_left == 0 && self.chunks.is_empty()
     }
 
     /// Begins the next frame if this one is complete. Returns whether there is anything to send.
     fn fill(&mut self, queues: &mut Queues) -> bool {
-        if self.is_over() {
+        if self.is_done() {
             let len = queues.fill(&mut self.chunks);
-            if len > 0 || std::mem::take(&mut self.asks) {
+            if len > 0 || std::mem::take(&mut self.needs_ping) {
                 self.length = length(len);
-                self.begins = self.length.len();
+                self.length_left = self.length.len();
             }
         }
-        !self.is_over()
+        !self.is_done()
     }
 
     fn poll_write(
@@ -265,9 +258,9 @@ impl Sending {
         mut io: Pin<&mut impl AsyncWrite>,
         cx: &mut Context<'_>,
     ) -> Poll<io::Result<()>> {
-        while !self.is_over() {
+        while !self.is_done() {
             let mut slices = [IoSlice::new(&[]); SLICES];
-            slices[0] = IoSlice::new(&self.length[self.length.len() - self.begins..]);
+            slices[0] = IoSlice::new(&self.length[self.length.len() - self.length_left..]);
             for (slice, chunk) in slices[1..].iter_mut().zip(&self.chunks) {
                 *slice = IoSlice::new(chunk);
             }
@@ -281,9 +274,9 @@ impl Sending {
     }
 
     fn advance(&mut self, mut written: usize) {
-        let begun = written.min(self.begins);
-        self.begins -= begun;
-        written -= begun;
+        let of_length = written.min(self.length_left);
+        self.length_left -= of_length;
+        written -= of_length;
         while let Some(chunk) = self.chunks.front_mut()
             && written >= chunk.len()
         {

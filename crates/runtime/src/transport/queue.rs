@@ -1,7 +1,8 @@
-//! The queues of a link, from which it fills its frames.
+//! The send queues of a link. Urgent messages overtake bulk data.
 
 use crate::wire::FRAME_BYTES_MAX;
 use bytes::{Bytes, BytesMut};
+use roundelay_core::{gossip, multicast, node::Message};
 use std::collections::VecDeque;
 
 /// The maximum size of a chunk with several messages, in bytes.
@@ -24,7 +25,30 @@ pub(crate) enum Class {
     Bulk,
 }
 
-/// The queues of a link.
+impl Class {
+    pub(crate) fn of(message: &Message) -> Self {
+        use multicast::Body::{Data, Fetched, Lesson, Loaded};
+        match message {
+            Message::Order(message) => match message.body {
+                Data { .. } | Fetched { .. } | Lesson { .. } | Loaded { .. } => Self::Bulk,
+                _ => Self::Urgent,
+            },
+            // Liveness probes must not wait behind rumors.
+            Message::Gossip(gossip::Message::Ping { .. } | gossip::Message::Ack { .. }) => {
+                Self::Urgent
+            }
+            Message::Gossip(_) => Self::Bulk,
+            Message::Jobs(message) if message.records.len() > 1 => Self::Bulk,
+            Message::Detector(_)
+            | Message::Bootstrap(_)
+            | Message::Change(_)
+            | Message::Lock(_)
+            | Message::Jobs(_)
+            | Message::Holders(_) => Self::Urgent,
+        }
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct Queues {
     urgent: Queue,
@@ -50,7 +74,7 @@ impl Queues {
 
     /// Moves chunks into the next frame, and returns its length.
     pub(crate) fn fill(&mut self, frame: &mut VecDeque<Bytes>) -> usize {
-        // The overhead of a chunk is larger than its framing.
+        // Each chunk is charged `OVERHEAD`, which more than covers its framing.
         let mut room = FRAME_BYTES_MAX;
         self.urgent.fill(frame, URGENT_BYTES, &mut room)
             + self.bulk.fill(frame, BULK_BYTES, &mut room)
@@ -61,7 +85,7 @@ impl Queues {
 #[derive(Debug)]
 struct Queue {
     chunks: VecDeque<Bytes>,
-    /// A buffer for small chunks.
+    /// Copies of small chunks, which follow `chunks`.
     tail: BytesMut,
     bytes: usize,
     bytes_max: usize,
@@ -114,7 +138,7 @@ impl Queue {
             filled += cost;
             *room -= cost;
             self.bytes -= cost;
-            frame.push_back(self.chunks.pop_front().expect("it is there"));
+            frame.push_back(self.chunks.pop_front().expect("the queue has a first chunk"));
         }
     }
 }
@@ -123,10 +147,6 @@ impl Queue {
 mod tests {
     use super::*;
     use crate::wire::MESSAGE_BYTES_MAX;
-
-    fn put(queues: &mut Queues, class: Class, chunk: impl Into<Bytes>) -> bool {
-        queues.push(class, chunk.into())
-    }
 
     fn chunks(queues: &mut Queues) -> VecDeque<Bytes> {
         let mut frame = VecDeque::new();
@@ -144,12 +164,12 @@ mod tests {
     fn urgent_messages_overtake_bulk() {
         let mut queues = Queues::new(1 << 20, 1 << 20);
         let bulk = vec![0; 40 << 10];
-        put(&mut queues, Class::Bulk, bulk.clone());
-        put(&mut queues, Class::Bulk, bulk.clone());
-        put(&mut queues, Class::Urgent, "u");
+        queues.push(Class::Bulk, bulk.clone().into());
+        queues.push(Class::Bulk, bulk.clone().into());
+        queues.push(Class::Urgent, "u".into());
         assert_eq!(frame(&mut queues), [b"u", &bulk[..]].concat());
         // An urgent message overtakes the remaining bulk.
-        put(&mut queues, Class::Urgent, "v");
+        queues.push(Class::Urgent, "v".into());
         assert_eq!(frame(&mut queues), [b"v", &bulk[..]].concat());
         assert!(frame(&mut queues).is_empty());
     }
@@ -158,11 +178,11 @@ mod tests {
     fn only_small_chunks_are_copied() {
         let mut queues = Queues::new(1 << 20, 1 << 20);
         let alone = Bytes::from(vec![7; 100]);
-        put(&mut queues, Class::Bulk, alone.clone());
+        queues.push(Class::Bulk, alone.clone());
         assert_eq!(chunks(&mut queues)[0].as_ptr(), alone.as_ptr());
         let large = vec![b'L'; COPIED_BELOW];
         for chunk in [&b"first"[..], b"second", b"third", &large, b"fourth"] {
-            put(&mut queues, Class::Bulk, chunk.to_vec());
+            queues.push(Class::Bulk, chunk.to_vec().into());
         }
         assert_eq!(frame(&mut queues), [b"firstsecondthird", &large[..], b"fourth"].concat());
         assert_eq!(queues.bulk.bytes, 0);
@@ -172,26 +192,23 @@ mod tests {
     fn full_queues_refuse_chunks() {
         let mut queues = Queues::new(200, 3 * COPIED_BELOW);
         let mut refused =
-            |class, size| (0..9).filter(|_| !put(&mut queues, class, vec![7; size])).count();
+            |class, size| (0..9).filter(|_| !queues.push(class, vec![7; size].into())).count();
         // The first chunk costs 100 bytes. Copied ones cost 36 each, and 64 once.
         assert_eq!(refused(Class::Urgent, 36), 7);
         assert_eq!(refused(Class::Bulk, COPIED_BELOW), 7);
         assert_eq!(frame(&mut queues).len(), 2 * 36 + 2 * COPIED_BELOW);
-        assert!(put(&mut queues, Class::Urgent, "x"));
+        assert!(queues.push(Class::Urgent, "x".into()));
     }
 
     #[test]
     fn frames_stay_within_their_limit() {
         let mut queues = Queues::new(64 << 20, 64 << 20);
-        let mut total = 0;
-        for size in [100, MESSAGE_BYTES_MAX, 1 << 10, 1 << 20, MESSAGE_BYTES_MAX, 300_000] {
-            put(&mut queues, Class::Urgent, vec![1; size]);
-            total += size;
+        let urgent = [100, MESSAGE_BYTES_MAX, 1 << 10, 1 << 20, MESSAGE_BYTES_MAX, 300_000];
+        let bulk = [100, 50_000, 50_000, 1 << 20, MESSAGE_BYTES_MAX, 3];
+        for (class, sizes) in [(Class::Urgent, urgent), (Class::Bulk, bulk)] {
+            assert!(sizes.iter().all(|size| queues.push(class, vec![1; *size].into())));
         }
-        for size in [100, 50_000, 50_000, 1 << 20, MESSAGE_BYTES_MAX, 3] {
-            put(&mut queues, Class::Bulk, vec![1; size]);
-            total += size;
-        }
+        let mut total: usize = urgent.iter().chain(&bulk).sum();
         while total > 0 {
             total -= frame(&mut queues).len();
         }

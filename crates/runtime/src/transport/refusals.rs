@@ -4,10 +4,7 @@ use crate::sync::lock;
 use std::{
     collections::VecDeque,
     net::IpAddr,
-    sync::{
-        Mutex,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::{Mutex, MutexGuard},
     time::{Duration, Instant},
 };
 
@@ -29,45 +26,28 @@ pub struct RefusedCalls {
 
 #[derive(Debug, Default)]
 pub(crate) struct Refusals {
-    /// The lines of late, the newest one last.
-    told: Mutex<VecDeque<(Instant, IpAddr, String)>>,
-    refused: AtomicU64,
-    silent: AtomicU64,
-    garbage: AtomicU64,
+    /// The recent log lines, oldest first.
+    logged: Mutex<VecDeque<(Instant, IpAddr, String)>>,
+    counts: Mutex<RefusedCalls>,
 }
 
 impl Refusals {
-    /// Counts a refused caller that needs no log line.
-    pub(super) fn count_refused(&self) {
-        self.refused.fetch_add(1, Ordering::Relaxed);
-    }
-
-    pub(super) fn count_silent(&self) {
-        self.silent.fetch_add(1, Ordering::Relaxed);
-    }
-
-    pub(crate) fn count_garbage(&self) {
-        self.garbage.fetch_add(1, Ordering::Relaxed);
-    }
-
-    pub(crate) fn read(&self) -> RefusedCalls {
-        let [refused, silent, garbage] =
-            [&self.refused, &self.silent, &self.garbage].map(|count| count.load(Ordering::Relaxed));
-        RefusedCalls { refused, silent, garbage }
+    pub(crate) fn counts(&self) -> MutexGuard<'_, RefusedCalls> {
+        lock(&self.counts)
     }
 
     /// Counts a refused caller, and returns a log line unless there was the same one recently.
-    pub(super) fn tell(&self, caller: IpAddr, reason: &str) -> Option<String> {
-        self.count_refused();
-        let mut told = lock(&self.told);
-        told.retain(|(at, ..)| at.elapsed() < REPEAT);
-        if told.iter().any(|(_, other, said)| *other == caller && said == reason) {
+    pub(super) fn record(&self, caller: IpAddr, reason: &str) -> Option<String> {
+        self.counts().refused += 1;
+        let mut logged = lock(&self.logged);
+        logged.retain(|(at, ..)| at.elapsed() < REPEAT);
+        if logged.iter().any(|(_, other, text)| *other == caller && text == reason) {
             return None;
         }
-        if told.len() == REMEMBERED {
-            told.pop_front();
+        if logged.len() == REMEMBERED {
+            logged.pop_front();
         }
-        told.push_back((Instant::now(), caller, reason.to_owned()));
+        logged.push_back((Instant::now(), caller, reason.to_owned()));
         Some(format!("{caller} was refused: {reason}"))
     }
 }
@@ -80,14 +60,14 @@ mod tests {
     fn each_refusal_is_logged_once_per_caller() {
         let refusals = Refusals::default();
         let caller = |number| IpAddr::from([10, 0, 0, number]);
-        let line = refusals.tell(caller(1), "it has no key");
+        let line = refusals.record(caller(1), "it has no key");
         assert_eq!(line.as_deref(), Some("10.0.0.1 was refused: it has no key"));
-        assert_eq!(refusals.tell(caller(1), "it has no key"), None);
-        assert!(refusals.tell(caller(1), "it has another key").is_some());
+        assert_eq!(refusals.record(caller(1), "it has no key"), None);
+        assert!(refusals.record(caller(1), "it has another key").is_some());
         for number in 0..=255 {
-            refusals.tell(caller(number), "it has no key");
+            refusals.record(caller(number), "it has no key");
         }
-        assert_eq!(refusals.told.lock().unwrap().len(), REMEMBERED);
-        assert_eq!(refusals.read().refused, 3 + 256);
+        assert_eq!(refusals.logged.lock().unwrap().len(), REMEMBERED);
+        assert_eq!(refusals.counts().refused, 3 + 256);
     }
 }

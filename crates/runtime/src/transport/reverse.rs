@@ -16,8 +16,8 @@ use roundelay_core::{InstanceId, Name, NodeId};
 use std::{convert::Infallible, future::pending, io, sync::Arc, time::Duration};
 use tokio::{sync::watch, time::timeout};
 
-/// How long a peer has for calling back: the first time, and after it has called or a reverse connection has failed.
-const UNCALLED: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3));
+/// How long to wait for a peer to dial this node: the first time, and each later time.
+const DIAL_BACK_TIMEOUT: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3));
 
 /// A connection that a peer has dialed so that this node can send on it.
 #[derive(Debug)]
@@ -36,22 +36,22 @@ impl Dialing {
         address: &str,
         mut called: watch::Receiver<bool>,
     ) -> Infallible {
-        let mut patience = UNCALLED.0;
+        let mut wait = DIAL_BACK_TIMEOUT.0;
         loop {
             // The dialer keeps the sender.
             if called.wait_for(|called| !called).await.is_err() {
                 return pending().await;
             }
-            if timeout(patience, called.wait_for(|called| *called)).await.is_ok() {
-                patience = UNCALLED.1;
+            let has_dialed = timeout(wait, called.wait_for(|called| *called)).await.is_ok();
+            wait = DIAL_BACK_TIMEOUT.1;
+            if has_dialed {
                 continue;
             }
-            patience = UNCALLED.1;
             match self.introduce(address, Some(peer), true).await {
                 Ok((Welcome { name, life, .. }, io, frames)) if name == *peer => {
                     let inbound = Inbound::new(peer.id(), io, frames);
                     let arrival = Arrival { name, life, dial: None, inbound, reverse: true };
-                    // An error says that the node has stopped.
+                    // The send fails if the node has stopped.
                     let _ = self.events.send(LinkEvent::Inbound(Box::new(arrival))).await;
                 }
                 Ok(_) => {}
@@ -63,7 +63,7 @@ impl Dialing {
     /// Sends on a reverse connection until the returned sender is dropped.
     pub(crate) fn send_on_reverse(&self, reverse: ReverseLink) -> (Arc<Outbox>, watch::Sender<()>) {
         let ReverseLink { peer, io, answers, .. } = reverse;
-        let outbox = Arc::new(Outbox::new(io, answers, self.queues()));
+        let outbox = self.outbox(io, answers);
         let (stop, mut stopped) = watch::channel(());
         let (events, sending) = (self.events.clone(), Arc::clone(&outbox));
         tokio::spawn(async move {
@@ -73,7 +73,7 @@ impl Dialing {
             };
             tracing::debug!(?ended, "a reverse connection has ended");
             sending.give_up();
-            // An error says that the node has stopped.
+            // The send fails if the node has stopped.
             let _ = events.send(LinkEvent::Down { peer, outbox: sending }).await;
         });
         (outbox, stop)

@@ -6,11 +6,11 @@ use tokio::net::{TcpListener, TcpStream};
 
 /// The maximum number of connections that wait to be accepted.
 const BACKLOG: i32 = 1024;
-/// When the kernel probes an idle incoming connection, and how often it repeats that. Outgoing links use signs
-/// of life instead.
-const KEEP_CALLER: (Duration, Duration) = (Duration::from_mins(1), Duration::from_secs(5));
-/// The same for clients. Their locks become free when they are gone.
-const KEEP_GUEST: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(5));
+/// When the kernel first probes an idle incoming link, and how often it repeats that. Outgoing
+/// links send pings instead.
+const KEEP_ALIVE_PEER: (Duration, Duration) = (Duration::from_mins(1), Duration::from_secs(5));
+/// The keep-alive times for clients. They are shorter, because a dead client may hold locks.
+const KEEP_ALIVE_GUEST: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(5));
 /// How long the kernel waits for an acknowledgement before it closes a connection.
 #[cfg(target_os = "linux")]
 const USER_TIMEOUT: Duration = Duration::from_secs(15);
@@ -49,12 +49,12 @@ pub(crate) fn prepare(stream: &TcpStream) -> io::Result<()> {
 
 pub(super) fn prepare_caller(stream: &TcpStream) -> io::Result<()> {
     prepare(stream)?;
-    keep_alive(stream, KEEP_CALLER)
+    keep_alive(stream, KEEP_ALIVE_PEER)
 }
 
 pub(super) fn prepare_guest(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    keep_alive(stream, KEEP_GUEST)
+    keep_alive(stream, KEEP_ALIVE_GUEST)
 }
 
 fn keep_alive(stream: &TcpStream, (time, interval): (Duration, Duration)) -> io::Result<()> {

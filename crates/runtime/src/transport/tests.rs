@@ -11,67 +11,40 @@ use super::{
     outbox::ANSWER_BYTES_MAX,
 };
 use crate::{
-    Builder, Event, Events, Gossip, Name, Node, PeerState, Topic,
+    Builder, Node, PeerState,
+    testing::{local, logs, name, rumor_arrives, sees, soon, with_neighbors},
     wire::{
         self, FRAME_BYTES_MAX, Hello, MESSAGE_BYTES_MAX, OLDEST, VERSION,
+        tests::encode,
         v1::{self, answer::Kind},
     },
 };
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use prost::Message as _;
 use roundelay_core::{InstanceId, detector, node::Message};
 use std::time::Duration;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
-    net::TcpStream,
+    net::{TcpListener, TcpStream},
     sync::mpsc,
     time::timeout,
 };
 
-const PATIENCE: Duration = Duration::from_secs(20);
-
-async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
-    timeout(PATIENCE, future).await.unwrap_or_else(|_| panic!("not in time: {what}"))
-}
-
-fn name(name: &str) -> Name {
-    Name::new(name).unwrap()
+fn builder(name: &str, peers: &[&Node]) -> Builder {
+    let peers: Vec<_> = peers.iter().map(|it| (it.name().as_str(), it.listen_addr())).collect();
+    with_neighbors(name, &peers)
 }
 
 async fn node(name: &str, peers: &[&Node]) -> Node {
     builder(name, peers).start().await.unwrap()
 }
 
-fn builder(name: &str, peers: &[&Node]) -> Builder {
-    let names = peers.iter().map(|peer| peer.name().to_string());
-    let mut builder =
-        Node::builder(name).listen("127.0.0.1:0").gossip(Gossip::with_neighbors(names));
-    for peer in peers {
-        builder = builder.peer(peer.name().to_string(), peer.listen_addr().to_string());
-    }
-    builder
-}
-
-async fn sees(node: &Node, peer: &str, state: PeerState) {
-    let mut events = node.events();
-    let seen = async {
-        while !node.status().await.peers.contains(&(name(peer).id(), state)) {
-            events.next().await;
-        }
-    };
-    soon(&format!("{} sees {peer} {state:?}", node.name()), seen).await;
-}
-
-async fn line(events: &mut Events, text: &str) -> String {
-    let found = async {
-        loop {
-            match events.next().await.unwrap() {
-                Event::Link(line) if line.contains(text) => return line,
-                _ => {}
-            }
-        }
-    };
-    soon(text, found).await
+/// Returns both ends of a new connection.
+pub(super) async fn socket_pair() -> (GracefulStream, GracefulStream) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (open, _) = OpenSockets::new();
+    let dialed = connect(listener.local_addr().unwrap(), open.clone()).await.unwrap();
+    (dialed, GracefulStream::new(listener.accept().await.unwrap().0, &open, None))
 }
 
 /// A caller that the test controls.
@@ -81,12 +54,12 @@ struct Caller {
 }
 
 impl Caller {
-    async fn call(node: &Node, first: &v1::Hello) -> Self {
+    async fn call(node: &Node, first: &impl prost::Message) -> Self {
         let (open, _) = OpenSockets::new();
         let io = connect(node.listen_addr(), open).await.unwrap();
         let mut caller = Self { io, answers: Reader::default() };
         caller.io.write_all(&PREFACE).await.unwrap();
-        caller.say(first).await;
+        caller.write(first).await;
         caller
     }
 
@@ -97,12 +70,12 @@ impl Caller {
         caller
     }
 
-    async fn say(&mut self, message: &impl prost::Message) {
+    async fn write(&mut self, message: &impl prost::Message) {
         self.io.write_all(&framed(message)).await.unwrap();
     }
 
     async fn send(&mut self, messages: Vec<Bytes>) {
-        self.say(&v1::Frame { messages }).await;
+        self.write(&v1::Frame { messages }).await;
     }
 
     /// Returns the next answer of the node, unless it has closed the link.
@@ -121,25 +94,12 @@ impl Caller {
 }
 
 fn hello(node: &Node, caller: &str, life: u128) -> v1::Hello {
-    wire::encode_hello(&Hello {
-        name: name(caller),
-        life: InstanceId(life),
-        callee: Some(node.name().clone()),
-        listen: String::new(),
-        group: None,
-        origin: 0,
-        reverse: false,
-        stays: false,
-    })
+    let callee = Some(node.name().clone());
+    wire::encode_hello(&Hello { callee, ..Hello::of(name(caller), InstanceId(life)) })
 }
 
 fn heartbeat() -> Bytes {
-    let mut frame = BytesMut::new();
-    wire::encode(
-        &Message::Detector(detector::Message::Heartbeat(detector::Beat::default())),
-        &mut frame,
-    );
-    wire::messages(frame.freeze()).next().unwrap().unwrap()
+    encode(&Message::Detector(detector::Message::Heartbeat(detector::Beat::default())))
 }
 
 /// Other links are not affected.
@@ -161,23 +121,21 @@ async fn invalid_message_closes_only_its_link() {
         let mut bad = Caller::begin(&node, "bad", life as u128).await;
         bad.send(vec![heartbeat()]).await;
         bad.send(messages).await;
-        line(&mut events, "bad sent an invalid message").await;
+        logs(&mut events, "bad sent an invalid message").await;
         while bad.answer().await.is_some() {}
     }
     // A second introduction is not valid.
     let mut bad = Caller::begin(&node, "bad", 99).await;
-    bad.say(&hello(&node, "bad", 99)).await;
-    line(&mut events, "bad sent an invalid message").await;
+    bad.write(&hello(&node, "bad", 99)).await;
+    logs(&mut events, "bad sent an invalid message").await;
     assert!(bad.refused().await.contains("not a message"));
     // The node does not wait for the rest of a frame that is too large.
     let mut bad = Caller::begin(&node, "bad", 99).await;
     bad.io.write_all(&length(FRAME_BYTES_MAX + 1)).await.unwrap();
-    line(&mut events, "bad sent an invalid message").await;
+    logs(&mut events, "bad sent an invalid message").await;
     assert!(bad.refused().await.contains("a frame of"));
 
-    let mut rumors = good.subscribe_all();
-    node.publish(Topic::default(), "undisturbed").await.unwrap();
-    soon("the rumor", rumors.next()).await.unwrap().unwrap();
+    rumor_arrives(&node, &good).await;
     node.leave().await;
     good.leave().await;
 }
@@ -189,10 +147,10 @@ async fn large_frame_of_small_messages_is_accepted() {
     let messages = vec![heartbeat(); (FRAME_BYTES_MAX - 100) / (heartbeat().len() + 2)];
     caller.send(messages).await;
     // A frame and a message of a newer version.
-    caller.say(&v1::Ranges::default()).await;
+    caller.write(&v1::Ranges::default()).await;
     caller.send(vec![Bytes::from_static(&[0xa2, 0x06, 0x02, 1, 2]), heartbeat()]).await;
     let quiet = timeout(Duration::from_millis(300), caller.answer());
-    assert!(quiet.await.is_err(), "the link stands");
+    assert!(quiet.await.is_err(), "the link stays open");
     node.leave().await;
     assert!(caller.answer().await.is_none());
 }
@@ -201,21 +159,17 @@ async fn large_frame_of_small_messages_is_accepted() {
 async fn invalid_introductions_are_refused() {
     let node = node("node", &[]).await;
     let call = async |hello| Caller::call(&node, &hello).await;
-    let (open, _) = OpenSockets::new();
-    let mut stranger = connect(node.listen_addr(), open).await.unwrap();
-    stranger.write_all(&PREFACE).await.unwrap();
-    stranger.write_all(&framed(&v1::Frame { messages: vec![heartbeat()] })).await.unwrap();
-    let mut stranger = Caller { io: stranger, answers: Reader::default() };
-    assert!(stranger.refused().await.contains("decode"));
+    let mut caller = Caller::call(&node, &v1::Frame { messages: vec![heartbeat()] }).await;
+    assert!(caller.refused().await.contains("decode"));
 
     // A later version that does not support this one, and an earlier version.
     for (version, older) in [(VERSION + 7, "node"), (OLDEST - 1, "the caller")] {
         let other = v1::Hello { version, newest: version, ..hello(&node, "peer", 1) };
         let reason = call(other).await.refused().await;
-        let todo = format!("version {version}; upgrade {older} first");
-        assert!(reason.contains(&todo), "{reason}");
+        let remedy = format!("version {version}; upgrade {older} first");
+        assert!(reason.contains(&remedy), "{reason}");
     }
-    // A later version that does.
+    // A later version that supports this one.
     let next = v1::Hello { version: VERSION, newest: VERSION + 7, ..hello(&node, "peer", 1) };
     assert!(matches!(call(next).await.answer().await, Some(Kind::Welcome(_))));
     // The first release announces versions 1 and 2.
@@ -256,23 +210,23 @@ async fn newest_link_replaces_older_ones() {
     // Another instance is logged.
     let mut three = Caller::begin(&node, "peer", 2).await;
     assert!(two.refused().await.contains("newer connection"));
-    line(&mut events, "a new process named peer has connected").await;
+    logs(&mut events, "a new process named peer has connected").await;
     let quiet = timeout(Duration::from_millis(200), three.answer());
-    assert!(quiet.await.is_err(), "the newest link stands");
+    assert!(quiet.await.is_err(), "the newest link stays open");
     // The first instance calls again, so both are running.
     let _four = Caller::begin(&node, "peer", 1).await;
-    line(&mut events, "two nodes use the name peer").await;
+    logs(&mut events, "two nodes use the name peer").await;
     node.leave().await;
 }
 
-/// The limit is the time for an introduction.
+/// A caller has `HANDSHAKE` to introduce itself.
 #[tokio::test]
 async fn silent_caller_is_disconnected() {
     let node = node("node", &[]).await;
     let (open, mut all_closed) = OpenSockets::new();
     let mut io = connect(node.listen_addr(), open).await.unwrap();
     io.write_all(&PREFACE).await.unwrap();
-    let end = timeout(HANDSHAKE * 2, io.read_u8()).await.expect("it is hung up on");
+    let end = timeout(HANDSHAKE * 2, io.read_u8()).await.expect("the node closes the connection");
     assert!(end.is_err());
     drop(io);
     soon("the connection ends", all_closed.recv()).await;
@@ -284,7 +238,7 @@ async fn silent_caller_is_disconnected() {
 #[tokio::test]
 async fn client_is_handed_over() {
     let (guests, mut arrived) = mpsc::channel(1);
-    let node = Node::builder("node").listen("127.0.0.1:0").guests(guests).start().await.unwrap();
+    let node = local("node").guests(guests).start().await.unwrap();
     let mut guest = TcpStream::connect(node.listen_addr()).await.unwrap();
     guest.write_all(b"GET /").await.unwrap();
     let served = soon("the guest", arrived.recv()).await.unwrap();
@@ -295,7 +249,7 @@ async fn client_is_handed_over() {
     assert_eq!(&asked, b"GET /");
     served.write_all(b"!").await.unwrap();
     assert_eq!(guest.read_u8().await.unwrap(), b'!');
-    let peer = Caller::begin(&node, "peer", 1).await;
-    drop(peer);
+    // Peers can still connect.
+    Caller::begin(&node, "peer", 1).await;
     node.leave().await;
 }

@@ -34,37 +34,46 @@ use std::iter;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Decoded {
     Message(Message),
-    /// A part of a large message.
-    Part(Part),
+    /// A part of a large message, whose other parts are still missing.
+    Incomplete,
     /// The names of the senders in the next message.
     Names(Vec<Name>),
     /// A message of a newer version.
     Unknown,
 }
 
-pub(crate) fn decode(bytes: Bytes, packing: &mut Packing) -> Checked<Decoded> {
+/// Decodes an entry of a frame. A part of a large message is passed to `join`, which returns the
+/// whole message once it is complete.
+pub(crate) fn decode(
+    bytes: Bytes,
+    packing: &mut Packing,
+    join: impl FnOnce(Part) -> Option<Bytes>,
+) -> Checked<Decoded> {
     if bytes.len() > MESSAGE_BYTES_MAX {
         return Err(WireError::TooLarge(bytes.len()));
     }
     if let Some(message) = quick::decode(&bytes, packing) {
         return Ok(Decoded::Message(message));
     }
-    elements::check(&bytes)?;
-    let message = v1::Message::decode(bytes)?;
+    let mut message = parse(bytes)?;
     match message.kind {
-        Some(v1::message::Kind::Part(part)) => Ok(Decoded::Part(part.try_into()?)),
+        Some(v1::message::Kind::Part(part)) => match join(part.try_into()?) {
+            Some(whole) => message = parse(whole)?,
+            None => return Ok(Decoded::Incomplete),
+        },
         Some(v1::message::Kind::Names(v1::Names { names })) => {
             let names = names.iter().map(|name| to_name(name));
-            Ok(Decoded::Names(names.collect::<Checked<_>>()?))
+            return Ok(Decoded::Names(names.collect::<Checked<_>>()?));
         }
-        _ => Ok(from_generated(message, packing)?.map_or(Decoded::Unknown, Decoded::Message)),
+        _ => {}
     }
+    Ok(from_generated(message, packing)?.map_or(Decoded::Unknown, Decoded::Message))
 }
 
-/// Decodes a message that has arrived in parts. Returns `None` for a message of a newer version.
-pub(crate) fn decode_whole(bytes: Bytes, packing: &mut Packing) -> Known<Message> {
+/// Runs the generated decoder, unless the message has too many elements.
+pub(super) fn parse(bytes: Bytes) -> Checked<v1::Message> {
     elements::check(&bytes)?;
-    from_generated(v1::Message::decode(bytes)?, packing)
+    Ok(v1::Message::decode(bytes)?)
 }
 
 pub(super) fn from_generated(message: v1::Message, packing: &mut Packing) -> Known<Message> {
@@ -120,7 +129,7 @@ fn to_bootstrap(message: v1::Founding) -> Known<bootstrap::Message> {
             let Some(view) = to_view(required(announce.view, "view")?)? else { return Ok(None) };
             check(view.number > 0, "view number")?;
             let founder = to_position(announce.founder)?;
-            check(usize::from(founder) < view.len(), "founder")?;
+            check(usize::from(founder) < view.len(), "bootstrap leader")?;
             Core::Announce { nonce: announce.nonce, run: announce.run, view, founder }
         }
         Body::Active(active) => Core::Active { run: active.run, answer: active.answer },
@@ -161,10 +170,10 @@ fn to_lock(message: v1::Lock) -> Known<tokenring::Message> {
     use v1::lock::Body;
     let Some(body) = message.body else { return Ok(None) };
     let body = match body {
-        Body::Pass(pass) => Core::Pass {
-            number: pass.number,
-            lock: to_lock_name(&pass.lock)?,
-            token: to_token(required(pass.token, "token")?)?,
+        Body::Pass(v1::Pass { number, lock, token }) => Core::Pass {
+            number,
+            lock: to_lock_name(&lock)?,
+            token: to_token(required(token, "token")?)?,
         },
         Body::PassAck(received) => Core::PassAck(to_received(received)?),
         Body::Request(asked) => {
@@ -184,11 +193,9 @@ fn to_lock(message: v1::Lock) -> Known<tokenring::Message> {
         Body::Recall(recall) => {
             Core::Recall { lock: to_lock_name(&recall.lock)?, fence: recall.fence }
         }
-        Body::Returned(returned) => Core::Returned {
-            lock: to_lock_name(&returned.lock)?,
-            fence: returned.fence,
-            slots: to_slots(&returned.slots)?,
-        },
+        Body::Returned(v1::Returned { lock, fence, slots }) => {
+            Core::Returned { lock: to_lock_name(&lock)?, fence, slots: to_slots(&slots)? }
+        }
         Body::Stamp(v1::Stamp { stamp, echo, answer, shares }) => {
             Core::Stamp { stamp, echo, answer, shares }
         }
@@ -197,16 +204,11 @@ fn to_lock(message: v1::Lock) -> Known<tokenring::Message> {
 }
 
 fn to_token(token: v1::Token) -> Checked<tokenring::Token> {
-    check(token.wanted.len() == token.served.len(), "token")?;
-    Ok(tokenring::Token {
-        sequence: token.sequence,
-        hops: token.hops,
-        wanted: to_vector(token.wanted)?,
-        served: to_vector(token.served)?,
-        fresh: token.fresh,
-        kind: to_kind(token.kind.into())?,
-        taken: to_taken(&token.taken)?,
-    })
+    let v1::Token { sequence, hops, wanted, served, fresh, kind, taken } = token;
+    check(wanted.len() == served.len(), "token")?;
+    let (wanted, served) = (to_vector(wanted)?, to_vector(served)?);
+    let (kind, taken) = (to_kind(kind.into())?, to_taken(&taken)?);
+    Ok(tokenring::Token { sequence, hops, wanted, served, fresh, kind, taken })
 }
 
 fn to_request(request: &v1::LockRequest) -> Checked<(LockName, u16, u64, u16)> {
@@ -220,37 +222,36 @@ fn to_order(message: v1::Order, packing: &mut Packing) -> Known<multicast::Messa
     use v1::order::Body;
     let Some(body) = message.body else { return Ok(None) };
     let body = match body {
-        Body::Data(data) => to_data(data, packing)?,
-        Body::Clock(clock) => Core::Clock {
-            time: clock.time,
-            after: clock.after,
-            received: to_vector(clock.received)?,
-            heeds: clock.heeds,
-        },
-        Body::Clocks(clocks) => Core::Clocks {
-            time: clocks.time,
-            after: to_vector(clocks.after)?,
-            received: to_vector(clocks.received)?,
-        },
+        Body::Data(v1::Data { sequence, time, index, count, payload, collects }) => {
+            check(index < count, "fragment")?;
+            Core::Data {
+                sequence,
+                time,
+                index,
+                count,
+                payload: packing.payload(&payload),
+                collects,
+            }
+        }
+        Body::Clock(v1::Clock { time, after, received, heeds }) => {
+            Core::Clock { time, after, received: to_vector(received)?, heeds }
+        }
+        Body::Clocks(v1::Clocks { time, after, received }) => {
+            Core::Clocks { time, after: to_vector(after)?, received: to_vector(received)? }
+        }
         // An empty range asks for the clock only.
         Body::Want(want) => Core::Want { from: want.from, to: want.to },
         Body::Fetch(v1::Fetch { sender, from, to }) => {
             Core::Fetch { sender: to_position(sender)?, from, to }
         }
-        Body::Fetched(fetched) => {
-            let data = required(fetched.data, "message")?;
-            check(data.index < data.count, "piece")?;
-            Core::Fetched {
-                sender: to_position(fetched.sender)?,
-                sequence: data.sequence,
-                time: data.time,
-                index: data.index,
-                count: data.count,
-                payload: packing.pack(&data.payload, &data.payload),
-            }
+        Body::Fetched(v1::Fetched { sender, data }) => {
+            let v1::Data { sequence, time, index, count, payload, .. } = required(data, "message")?;
+            check(index < count, "fragment")?;
+            let (sender, payload) = (to_position(sender)?, packing.payload(&payload));
+            Core::Fetched { sender, sequence, time, index, count, payload }
         }
         Body::Learn(from) => Core::Learn { from },
-        Body::Lesson(lesson) => to_lesson(lesson, packing)?,
+        Body::Lesson(chunk) => to_catch_up_chunk(chunk, packing)?,
         Body::Load(v1::Load { snapshot, offset }) => Core::Load { snapshot, offset },
         Body::Loaded(v1::Loaded { snapshot, position, size, offset, part: bytes }) => {
             Core::Loaded { snapshot, position, size, offset, bytes }
@@ -259,36 +260,19 @@ fn to_order(message: v1::Order, packing: &mut Packing) -> Known<multicast::Messa
     Ok(Some(multicast::Message { view: message.view, body }))
 }
 
-fn to_data(data: v1::Data, packing: &mut Packing) -> Checked<multicast::Body> {
-    check(data.index < data.count, "piece")?;
-    Ok(multicast::Body::Data {
-        sequence: data.sequence,
-        time: data.time,
-        index: data.index,
-        count: data.count,
-        payload: packing.pack(&data.payload, &data.payload),
-        collects: data.collects,
-    })
-}
-
-fn to_lesson(lesson: v1::Lesson, packing: &mut Packing) -> Checked<multicast::Body> {
-    let deliveries = lesson.deliveries.into_iter().map(|delivery| to_delivery(delivery, packing));
+fn to_catch_up_chunk(chunk: v1::Lesson, packing: &mut Packing) -> Checked<multicast::Body> {
+    let deliveries = chunk.deliveries.into_iter().map(|delivery| to_delivery(delivery, packing));
     let deliveries: Vec<_> = deliveries.collect();
     let follows =
         |pair: &[multicast::Delivery]| pair[0].position.checked_add(1) == Some(pair[1].position);
-    check(deliveries.windows(2).all(follows), "lesson")?;
-    Ok(multicast::Body::Lesson { from: lesson.from, deliveries, position: lesson.position })
+    check(deliveries.windows(2).all(follows), "catch-up chunk")?;
+    Ok(multicast::Body::Lesson { from: chunk.from, deliveries, position: chunk.position })
 }
 
 fn to_delivery(delivery: v1::Delivery, packing: &mut Packing) -> multicast::Delivery {
-    multicast::Delivery {
-        position: delivery.position,
-        time: delivery.time,
-        sender: NodeId::from_raw(delivery.sender),
-        incarnation: delivery.incarnation,
-        sequence: delivery.sequence,
-        payload: packing.pack(&delivery.payload, &delivery.payload),
-    }
+    let v1::Delivery { position, time, sender, incarnation, sequence, payload } = delivery;
+    let (sender, payload) = (NodeId::from_raw(sender), packing.payload(&payload));
+    multicast::Delivery { position, time, sender, incarnation, sequence, payload }
 }
 
 fn to_gossip(message: v1::Gossip, packing: &mut Packing) -> Known<gossip::Message> {
@@ -319,13 +303,11 @@ fn to_gossip(message: v1::Gossip, packing: &mut Packing) -> Known<gossip::Messag
         Body::Table(v1::Table { hash, rumors, whole, watch_me }) => {
             Core::Table { hash, rumors, whole, watch_me }
         }
-        Body::Ping(ping) => {
-            let (member, asker) = to_ping(&ping);
-            Core::Ping { member, asker }
+        Body::Ping(v1::Ping { member, asker }) => {
+            Core::Ping { member: NodeId::from_raw(member), asker: NodeId::from_raw(asker) }
         }
-        Body::Ack(ping) => {
-            let (member, asker) = to_ping(&ping);
-            Core::Ack { member, asker }
+        Body::Ack(v1::Ping { member, asker }) => {
+            Core::Ack { member: NodeId::from_raw(member), asker: NodeId::from_raw(asker) }
         }
         Body::Parts(parts) => to_parts(parts)?,
         Body::WhoHeard(v1::WhoHeard { inquiry, level }) => {
@@ -343,10 +325,6 @@ fn to_delegated(delegated: v1::Delegated, packing: &mut Packing) -> Known<gossip
     let level = to_level(delegated.level)?;
     let rumor = to_rumor(required(delegated.rumor, "rumor")?, packing)?;
     Ok(rumor.map(|rumor| gossip::Message::Delegated { level, rumor }))
-}
-
-fn to_ping(ping: &v1::Ping) -> (NodeId, NodeId) {
-    (NodeId::from_raw(ping.member), NodeId::from_raw(ping.asker))
 }
 
 fn to_parts(parts: v1::Parts) -> Checked<gossip::Message> {
@@ -370,13 +348,14 @@ fn to_rumor(rumor: v1::Rumor, packing: &mut Packing) -> Known<gossip::Rumor> {
 
 fn to_rumors(rumors: v1::Rumors, packing: &mut Packing) -> Checked<gossip::Message> {
     let v1::Rumors { origin, first, hops, user, topics } = rumors;
-    let is_even = hops.len() == user.len() && (topics.is_empty() || topics.len() == user.len());
-    check(is_even && !user.is_empty(), "list of rumors")?;
+    let lengths_match =
+        hops.len() == user.len() && (topics.is_empty() || topics.len() == user.len());
+    check(lengths_match && !user.is_empty(), "list of rumors")?;
     check(first.checked_add(user.len() as u64).is_some(), "sequence")?;
     let topics = topics.iter().map(String::as_str).chain(iter::repeat(""));
     let said = hops.into_iter().zip(topics).zip(&user);
     let said = said.map(|((hops, topic), payload)| {
-        Ok((hops, packing.topic(topic)?, packing.pack(payload, payload)))
+        Ok((hops, packing.topic(topic)?, packing.payload(payload)))
     });
     let said = said.collect::<Checked<_>>()?;
     Ok(gossip::Message::Rumors { origin: to_origin(origin)?, first, said })
@@ -418,11 +397,11 @@ fn to_content(
         }
         v1::rumor::Content::User(payload) => gossip::Content::User {
             topic: packing.topic(topic)?,
-            payload: packing.pack(&payload, &payload),
+            payload: packing.payload(&payload),
         },
         v1::rumor::Content::Piece(v1::Piece { index, count, payload }) => {
-            check(index < count, "piece")?;
-            let payload = packing.pack(&payload, &payload);
+            check(index < count, "fragment")?;
+            let payload = packing.payload(&payload);
             gossip::Content::Piece { index, count, topic: packing.topic(topic)?, payload }
         }
     })
@@ -436,13 +415,13 @@ fn to_origin(origin: Option<v1::Origin>) -> Checked<gossip::Origin> {
 fn to_have(have: v1::Have) -> Checked<gossip::Have> {
     let (runs, rest) = have.beyond.as_chunks::<2>();
     check(rest.is_empty(), "list of runs")?;
-    let mut known = have.up_to;
+    let mut gap = have.up_to;
     let mut beyond = Vec::with_capacity(runs.len());
     for &[first, last] in runs {
-        // Runs are not adjacent: the number `known` is missing.
-        check(first > known && first <= last && last < u64::MAX, "run")?;
+        // Runs are not adjacent: the rumor with the number `gap` is missing.
+        check(first > gap && first <= last && last < u64::MAX, "run")?;
         beyond.push((first, last));
-        known = last + 1;
+        gap = last + 1;
     }
     Ok(gossip::Have { origin: to_origin(have.origin)?, up_to: have.up_to, beyond })
 }

@@ -16,7 +16,7 @@ const CHANGE_ELEMENTS_MAX: usize = 1 << 19;
 /// takes more.
 const LOCK_BYTES: usize = 8;
 
-/// The fields that are lists or contain lists.
+/// The fields of a message that are lists or contain lists, by their numbers in `roundelay.proto`.
 type Lists = &'static [(u32, Content)];
 
 #[derive(Clone, Copy, Debug)]
@@ -45,7 +45,7 @@ const LOCK_REPORT: Content =
 const REPORT: Content = Items(&[(3, Items(&[(1, Numbers)])), (4, LOCK_REPORT)]);
 const RANGES: Content = Items(&[(1, LEAF)]);
 
-const FOUNDING: Content = Items(&[
+const BOOTSTRAP: Content = Items(&[
     (1, Items(&[(4, LEAF)])),
     (2, Items(&[(6, Items(&[(1, Numbers)]))])),
     (5, Items(&[(2, VIEW)])),
@@ -84,7 +84,7 @@ const CHANGE_FIELD: u32 = 6;
 
 /// The lists in a `Message`, by protocol.
 pub(super) const MESSAGE: Lists = &[
-    (2, FOUNDING),
+    (2, BOOTSTRAP),
     (3, LOCK),
     (4, ORDER),
     (5, GOSSIP),
@@ -102,15 +102,15 @@ pub(super) fn check(message: &[u8]) -> Result<(), WireError> {
     let (of_change, others): (Vec<_>, Vec<_>) =
         MESSAGE.iter().partition(|(number, _)| *number == CHANGE_FIELD);
     let for_locks = message.len() / LOCK_BYTES;
-    let sound = fits(message, &of_change, CHANGE_ELEMENTS_MAX + for_locks)
+    let is_valid = fits(message, &of_change, CHANGE_ELEMENTS_MAX + for_locks)
         && fits(message, &others, ELEMENTS_MAX);
-    if sound { Ok(()) } else { Err(WireError::Field("number of elements")) }
+    if is_valid { Ok(()) } else { Err(WireError::Field("number of elements")) }
 }
 
 /// Rejects a frame with too many messages.
 pub(super) fn check_frame(frame: &[u8]) -> Result<(), WireError> {
-    let sound = fits(frame, &[(1, LEAF)], ELEMENTS_MAX + frame.len() / LOCK_BYTES);
-    if sound { Ok(()) } else { Err(WireError::Field("number of messages")) }
+    let is_valid = fits(frame, &[(1, LEAF)], ELEMENTS_MAX + frame.len() / LOCK_BYTES);
+    if is_valid { Ok(()) } else { Err(WireError::Field("number of messages")) }
 }
 
 fn fits(message: &[u8], lists: &[(u32, Content)], max: usize) -> bool {
@@ -151,7 +151,7 @@ fn count(mut bytes: &[u8], lists: &[(u32, Content)], left: &mut usize) -> Option
     Some(())
 }
 
-/// Counts packed numbers. The last byte of each number has no highest bit.
+/// Counts packed varints. Only the last byte of each one is below 0x80.
 fn numbers(packed: &[u8]) -> usize {
     packed.iter().filter(|byte| **byte < 0x80).count()
 }

@@ -4,7 +4,8 @@ mod change;
 
 use super::{
     fields::{from_kind, from_life, from_received, from_slots, from_taken, from_view},
-    jobs, quick, v1,
+    frame::{MESSAGE_BYTES_MAX, messages},
+    jobs, parts, quick, v1,
 };
 use bytes::{Bytes, BytesMut};
 use change::from_change;
@@ -17,21 +18,53 @@ use roundelay_core::{
     node::Message,
     tokenring,
 };
+use std::ops::Range;
 
 /// The field number of `messages` in a `Frame`.
 const MESSAGES_TAG: u32 = 1;
 
-pub(crate) fn encode(message: &Message, frame: &mut BytesMut) {
+/// The place of an encoded message in a buffer.
+pub(crate) enum Encoded {
+    Whole(Range<usize>),
+    /// The parts of a large message. Empty if the message is too large even for parts.
+    Parts(Vec<Range<usize>>),
+}
+
+impl Encoded {
+    pub(crate) fn ranges(&self) -> &[Range<usize>] {
+        match self {
+            Self::Whole(range) => std::slice::from_ref(range),
+            Self::Parts(ranges) => ranges,
+        }
+    }
+}
+
+/// Appends a message to a buffer, as one entry of a frame, or as several parts if it is large.
+pub(crate) fn encode_in_parts(message: &Message, buffer: &mut BytesMut) -> Encoded {
+    let start = buffer.len();
+    encode(message, buffer);
+    if buffer.len() - start <= MESSAGE_BYTES_MAX {
+        return Encoded::Whole(start..buffer.len());
+    }
+    let frame = buffer.split_off(start).freeze();
+    let whole = messages(frame).next().and_then(Result::ok).unwrap_or_default();
+    Encoded::Parts(parts::cut(&whole, buffer))
+}
+
+/// Appends a message to a frame, whatever its size.
+pub(super) fn encode(message: &Message, frame: &mut BytesMut) {
     if !quick::encode(message, frame) {
         prost::encoding::message::encode(MESSAGES_TAG, &from_message(message), frame);
     }
 }
 
 /// Adds the names of the senders in the next message to a frame.
-pub(crate) fn encode_names(names: &[Name], frame: &mut BytesMut) {
+pub(crate) fn encode_names(names: &[Name], frame: &mut BytesMut) -> Encoded {
+    let start = frame.len();
     let names = v1::Names { names: names.iter().map(Name::to_string).collect() };
     let message = v1::Message { kind: Some(v1::message::Kind::Names(names)) };
     prost::encoding::message::encode(MESSAGES_TAG, &message, frame);
+    Encoded::Whole(start..frame.len())
 }
 
 pub(super) fn from_message(message: &Message) -> v1::Message {
@@ -63,43 +96,29 @@ fn from_detector(message: detector::Message) -> v1::Detector {
 fn from_bootstrap(message: &bootstrap::Message) -> v1::Founding {
     use bootstrap::Message as Core;
     use v1::founding::Body;
+    let walk = |start: &bootstrap::Start, digest, absent, path: &[bootstrap::Step]| {
+        let (index, path) = (start.index.into(), path.iter().map(from_step).collect());
+        Body::Walk(v1::Walk { index, run: start.run, digest, path, absent })
+    };
     let body = match message {
-        Core::Walk { start, digest, path } => Body::Walk(v1::Walk {
-            index: u32::from(start.index),
-            run: start.run,
-            digest: *digest,
-            path: path.iter().map(from_step).collect(),
-            absent: 0,
-        }),
-        Core::WalkWithout { start, digest, absent, path } => Body::Walk(v1::Walk {
-            index: u32::from(start.index),
-            run: start.run,
-            digest: *digest,
-            path: path.iter().map(from_step).collect(),
-            absent: *absent,
-        }),
+        Core::Walk { start, digest, path } => walk(start, *digest, 0, path),
+        Core::WalkWithout { start, digest, absent, path } => walk(start, *digest, *absent, path),
         Core::Refuse { run, reason } => {
             Body::Refuse(v1::FoundingRefuse { run: *run, reason: Some(from_refusal(reason)) })
         }
         Core::Withdraw { run } => Body::Withdraw(v1::Withdraw { run: *run }),
         Core::Ask { run, nonce } => Body::Ask(v1::Ask { run: *run, nonce: *nonce }),
-        Core::Announce { nonce, run, view, founder } => Body::Announce(v1::Announce {
-            nonce: *nonce,
-            run: *run,
-            view: Some(from_view(view)),
-            founder: u32::from(*founder),
-        }),
+        &Core::Announce { nonce, run, ref view, founder } => {
+            let view = Some(from_view(view));
+            Body::Announce(v1::Announce { nonce, run, view, founder: founder.into() })
+        }
         Core::Active { run, answer } => Body::Active(v1::Active { run: *run, answer: *answer }),
     };
     v1::Founding { body: Some(body) }
 }
 
 fn from_step(step: &bootstrap::Step) -> v1::Step {
-    v1::Step {
-        position: u32::from(step.position),
-        life: from_life(step.life),
-        next: u32::from(step.next),
-    }
+    v1::Step { position: step.position.into(), life: from_life(step.life), next: step.next.into() }
 }
 
 fn from_refusal(refusal: &bootstrap::Refusal) -> v1::founding_refuse::Reason {
@@ -111,11 +130,8 @@ fn from_refusal(refusal: &bootstrap::Refusal) -> v1::founding_refuse::Reason {
         Refusal::OtherList => Reason::OtherList(v1::Empty {}),
         Refusal::Forgotten => Reason::Forgotten(v1::Empty {}),
         Refusal::SharedSuccessor { first, second, next } => {
-            Reason::SharedSuccessor(v1::SharedSuccessor {
-                first: u32::from(*first),
-                second: u32::from(*second),
-                next: u32::from(*next),
-            })
+            let [first, second, next] = [*first, *second, *next].map(u32::from);
+            Reason::SharedSuccessor(v1::SharedSuccessor { first, second, next })
         }
         Refusal::LeftOut(positions) => {
             let positions = positions.iter().map(|p| u32::from(*p)).collect();
@@ -127,190 +143,146 @@ fn from_refusal(refusal: &bootstrap::Refusal) -> v1::founding_refuse::Reason {
 fn from_lock(message: &tokenring::Message) -> v1::Lock {
     use tokenring::Body as Core;
     use v1::lock::Body;
-    let body = match &message.body {
-        Core::Pass { number, lock, token } => Body::Pass(v1::Pass {
-            number: *number,
-            lock: lock.to_string(),
-            token: Some(v1::Token {
-                sequence: token.sequence,
-                hops: token.hops,
-                wanted: token.wanted.clone(),
-                served: token.served.clone(),
-                fresh: token.fresh,
-                kind: from_kind(token.kind),
-                taken: token.taken.iter().map(from_taken).collect(),
-            }),
-        }),
-        Core::PassAck(received) => Body::PassAck(from_received(received)),
-        Core::Request { lock, requester, number, hops } => {
-            Body::Request(from_request(lock, *requester, *number, *hops))
+    let request = |lock: &tokenring::LockName, requester: u16, number, hops: u16| {
+        let (lock, requester, hops) = (lock.to_string(), requester.into(), hops.into());
+        v1::LockRequest { lock, requester, number, hops }
+    };
+    let answer =
+        |lock: &tokenring::LockName, number| v1::LockAnswer { lock: lock.to_string(), number };
+    let body = match message.body {
+        Core::Pass { number, ref lock, ref token } => {
+            Body::Pass(v1::Pass { number, lock: lock.to_string(), token: Some(from_token(token)) })
         }
-        Core::Recorded { lock, number } => {
-            Body::Recorded(v1::LockAnswer { lock: lock.to_string(), number: *number })
+        Core::PassAck(ref received) => Body::PassAck(from_received(received)),
+        Core::Request { ref lock, requester, number, hops } => {
+            Body::Request(request(lock, requester, number, hops))
         }
-        Core::Try { lock, requester, number, hops } => {
-            Body::Try(from_request(lock, *requester, *number, *hops))
+        Core::Recorded { ref lock, number } => Body::Recorded(answer(lock, number)),
+        Core::Try { ref lock, requester, number, hops } => {
+            Body::Try(request(lock, requester, number, hops))
         }
-        Core::Busy { lock, number } => {
-            Body::Busy(v1::LockAnswer { lock: lock.to_string(), number: *number })
+        Core::Busy { ref lock, number } => Body::Busy(answer(lock, number)),
+        Core::Recall { ref lock, fence } => {
+            Body::Recall(v1::Recall { lock: lock.to_string(), fence })
         }
-        Core::Recall { lock, fence } => {
-            Body::Recall(v1::Recall { lock: lock.to_string(), fence: *fence })
+        Core::Returned { ref lock, fence, ref slots } => {
+            Body::Returned(v1::Returned { lock: lock.to_string(), fence, slots: from_slots(slots) })
         }
-        Core::Returned { lock, fence, slots } => Body::Returned(v1::Returned {
-            lock: lock.to_string(),
-            fence: *fence,
-            slots: from_slots(slots),
-        }),
         Core::Stamp { stamp, echo, answer, shares } => {
-            Body::Stamp(v1::Stamp { stamp: *stamp, echo: *echo, answer: *answer, shares: *shares })
+            Body::Stamp(v1::Stamp { stamp, echo, answer, shares })
         }
     };
     v1::Lock { view: message.view, body: Some(body) }
 }
 
-fn from_request(
-    lock: &tokenring::LockName,
-    requester: u16,
-    number: u64,
-    hops: u16,
-) -> v1::LockRequest {
-    v1::LockRequest {
-        lock: lock.to_string(),
-        requester: u32::from(requester),
-        number,
-        hops: u32::from(hops),
-    }
+fn from_token(token: &tokenring::Token) -> v1::Token {
+    let tokenring::Token { sequence, hops, fresh, kind, .. } = *token;
+    let (wanted, served) = (token.wanted.clone(), token.served.clone());
+    let taken = token.taken.iter().map(from_taken).collect();
+    v1::Token { sequence, hops, wanted, served, fresh, kind: from_kind(kind), taken }
 }
 
 fn from_order(message: &multicast::Message) -> v1::Order {
     use multicast::Body as Core;
     use v1::order::Body;
-    let body = match &message.body {
-        Core::Data { sequence, time, index, count, payload, collects } => Body::Data(v1::Data {
-            collects: *collects,
-            ..from_data(*sequence, *time, (*index, *count), payload)
-        }),
-        Core::Clock { time, after, received, heeds } => Body::Clock(v1::Clock {
-            time: *time,
-            after: *after,
-            received: received.clone(),
-            heeds: *heeds,
-        }),
-        Core::Clocks { time, after, received } => Body::Clocks(v1::Clocks {
-            time: *time,
-            after: after.clone(),
-            received: received.clone(),
-        }),
-        Core::Want { from, to } => Body::Want(v1::OrderWant { from: *from, to: *to }),
+    let body = match message.body {
+        Core::Data { sequence, time, index, count, ref payload, collects } => {
+            Body::Data(v1::Data {
+                sequence,
+                time,
+                index,
+                count,
+                payload: payload.clone(),
+                collects,
+            })
+        }
+        Core::Clock { time, after, ref received, heeds } => {
+            Body::Clock(v1::Clock { time, after, received: received.clone(), heeds })
+        }
+        Core::Clocks { time, ref after, ref received } => {
+            Body::Clocks(v1::Clocks { time, after: after.clone(), received: received.clone() })
+        }
+        Core::Want { from, to } => Body::Want(v1::OrderWant { from, to }),
         Core::Fetch { sender, from, to } => {
-            Body::Fetch(v1::Fetch { sender: u32::from(*sender), from: *from, to: *to })
+            Body::Fetch(v1::Fetch { sender: sender.into(), from, to })
         }
-        Core::Fetched { sender, sequence, time, index, count, payload } => {
-            let data = Some(from_data(*sequence, *time, (*index, *count), payload));
-            Body::Fetched(v1::Fetched { sender: u32::from(*sender), data })
+        Core::Fetched { sender, sequence, time, index, count, ref payload } => {
+            let payload = payload.clone();
+            let data = v1::Data { sequence, time, index, count, payload, collects: false };
+            Body::Fetched(v1::Fetched { sender: sender.into(), data: Some(data) })
         }
-        Core::Learn { from } => Body::Learn(*from),
-        Core::Lesson { from, deliveries, position } => Body::Lesson(v1::Lesson {
-            from: *from,
-            deliveries: deliveries.iter().map(from_delivery).collect(),
-            position: *position,
-        }),
-        Core::Load { snapshot, offset } => {
-            Body::Load(v1::Load { snapshot: *snapshot, offset: *offset })
+        Core::Learn { from } => Body::Learn(from),
+        Core::Lesson { from, ref deliveries, position } => {
+            let deliveries = deliveries.iter().map(from_delivery).collect();
+            Body::Lesson(v1::Lesson { deliveries, position, from })
         }
-        Core::Loaded { snapshot, position, size, offset, bytes } => Body::Loaded(v1::Loaded {
-            snapshot: *snapshot,
-            position: *position,
-            size: *size,
-            offset: *offset,
-            part: bytes.clone(),
-        }),
+        Core::Load { snapshot, offset } => Body::Load(v1::Load { snapshot, offset }),
+        Core::Loaded { snapshot, position, size, offset, ref bytes } => {
+            Body::Loaded(v1::Loaded { snapshot, position, size, offset, part: bytes.clone() })
+        }
     };
     v1::Order { view: message.view, body: Some(body) }
 }
 
-fn from_data(sequence: u64, time: u64, (index, count): (u32, u32), payload: &Bytes) -> v1::Data {
-    v1::Data { sequence, time, index, count, payload: payload.clone(), collects: false }
-}
-
 fn from_delivery(delivery: &multicast::Delivery) -> v1::Delivery {
-    v1::Delivery {
-        position: delivery.position,
-        time: delivery.time,
-        sender: delivery.sender.raw(),
-        incarnation: delivery.incarnation,
-        sequence: delivery.sequence,
-        payload: delivery.payload.clone(),
-    }
+    let multicast::Delivery { position, time, sender, incarnation, sequence, payload } =
+        delivery.clone();
+    v1::Delivery { position, time, sender: sender.raw(), incarnation, sequence, payload }
 }
 
 fn from_gossip(message: &gossip::Message) -> v1::Gossip {
     use gossip::Message as Core;
     use v1::gossip::Body;
-    let body = match message {
+    let ping =
+        |member: NodeId, asker: NodeId| v1::Ping { member: member.raw(), asker: asker.raw() };
+    let body = match *message {
         Core::Neighbor { hash, answer, by_parts } => {
-            Body::Neighbor(v1::Neighbor { hash: *hash, answer: *answer, by_parts: *by_parts })
+            Body::Neighbor(v1::Neighbor { hash, answer, by_parts })
         }
-        Core::Rumor(rumor) => Body::Rumor(from_rumor(rumor)),
+        Core::Rumor(ref rumor) => Body::Rumor(from_rumor(rumor)),
         Core::Prune => Body::Prune(v1::Empty {}),
         Core::Graft => Body::Graft(v1::Empty {}),
         Core::Known { origin, sequence } => {
-            Body::Known(v1::Known { origin: Some(from_origin(*origin)), sequence: *sequence })
+            Body::Known(v1::Known { origin: Some(from_origin(origin)), sequence })
         }
-        Core::Hash(hash) => Body::Hash(*hash),
-        Core::Digest { have, answer } => {
-            Body::Digest(v1::Digest { have: have.iter().map(from_have).collect(), answer: *answer })
+        Core::Hash(hash) => Body::Hash(hash),
+        Core::Digest { ref have, answer } => {
+            Body::Digest(v1::Digest { have: have.iter().map(from_have).collect(), answer })
         }
-        Core::Want { ranges, together } => {
-            Body::Want(v1::Ranges { together: *together, ..from_ranges(ranges) })
+        Core::Want { ref ranges, together } => Body::Want(from_ranges(ranges, together)),
+        Core::Forgotten(ref ranges) => Body::Forgotten(from_ranges(ranges, false)),
+        Core::Rumors { origin, first, ref said } => Body::Rumors(from_rumors(origin, first, said)),
+        Core::Delegated { level, ref rumor } => {
+            Body::Delegated(v1::Delegated { level: level.into(), rumor: Some(from_rumor(rumor)) })
         }
-        Core::Forgotten(ranges) => Body::Forgotten(from_ranges(ranges)),
-        Core::Rumors { origin, first, said } => Body::Rumors(from_rumors(*origin, *first, said)),
-        Core::Delegated { level, rumor } => Body::Delegated(v1::Delegated {
-            level: u32::from(*level),
-            rumor: Some(from_rumor(rumor)),
-        }),
-        Core::Members { level, members } => Body::Members(v1::Members {
-            level: u32::from(*level),
+        Core::Members { level, ref members } => Body::Members(v1::Members {
+            level: level.into(),
             members: members.iter().map(from_network_member).collect(),
         }),
-        Core::Table { hash, rumors, whole, watch_me } => Body::Table(v1::Table {
-            hash: *hash,
-            rumors: *rumors,
-            whole: *whole,
-            watch_me: *watch_me,
-        }),
-        Core::Ping { member, asker } => Body::Ping(from_ping(*member, *asker)),
-        Core::Ack { member, asker } => Body::Ack(from_ping(*member, *asker)),
-        Core::Parts { what, parts, answer } => Body::Parts(from_parts(*what, parts, *answer)),
+        Core::Table { hash, rumors, whole, watch_me } => {
+            Body::Table(v1::Table { hash, whole, rumors, watch_me })
+        }
+        Core::Ping { member, asker } => Body::Ping(ping(member, asker)),
+        Core::Ack { member, asker } => Body::Ack(ping(member, asker)),
+        Core::Parts { what, ref parts, answer } => {
+            let (parts, hashes) = parts.iter().copied().unzip();
+            let rumors = what == gossip::Compared::Rumors;
+            Body::Parts(v1::Parts { hashes, answer, parts, rumors })
+        }
         Core::WhoHeard { inquiry, level } => Body::WhoHeard(v1::WhoHeard {
-            inquiry: Some(from_inquiry(*inquiry)),
-            level: u32::from(*level),
+            inquiry: Some(from_inquiry(inquiry)),
+            level: level.into(),
         }),
-        Core::Hearers { inquiry, nodes } => Body::Hearers(v1::Hearers {
-            inquiry: Some(from_inquiry(*inquiry)),
+        Core::Hearers { inquiry, ref nodes } => Body::Hearers(v1::Hearers {
+            inquiry: Some(from_inquiry(inquiry)),
             nodes: nodes.iter().map(|id| id.raw()).collect(),
         }),
     };
     v1::Gossip { body: Some(body) }
 }
 
-fn from_parts(what: gossip::Compared, parts: &[(u32, u64)], answer: bool) -> v1::Parts {
-    v1::Parts {
-        hashes: parts.iter().map(|(_, hash)| *hash).collect(),
-        answer,
-        parts: parts.iter().map(|(part, _)| *part).collect(),
-        rumors: what == gossip::Compared::Rumors,
-    }
-}
-
 fn from_topic(topic: &gossip::Topic) -> String {
     if topic.is_default() { String::new() } else { topic.to_string() }
-}
-
-fn from_ping(member: NodeId, asker: NodeId) -> v1::Ping {
-    v1::Ping { member: member.raw(), asker: asker.raw() }
 }
 
 fn from_inquiry(inquiry: gossip::Inquiry) -> v1::Inquiry {
@@ -330,13 +302,8 @@ fn from_rumor(rumor: &gossip::Rumor) -> v1::Rumor {
             (Content::Piece(piece), from_topic(topic))
         }
     };
-    v1::Rumor {
-        origin: Some(from_origin(rumor.origin)),
-        sequence: rumor.sequence,
-        hops: rumor.hops,
-        content: Some(content),
-        topic,
-    }
+    let (origin, content) = (Some(from_origin(rumor.origin)), Some(content));
+    v1::Rumor { origin, sequence: rumor.sequence, hops: rumor.hops, content, topic }
 }
 
 fn from_network_member(member: &gossip::Member) -> v1::NetworkMember {
@@ -367,23 +334,23 @@ fn from_have(have: &gossip::Have) -> v1::Have {
     }
 }
 
-fn from_rumors(origin: gossip::Origin, first: u64, said: &[(u32, Topic, Bytes)]) -> v1::Rumors {
-    let is_named = said.iter().any(|(_, topic, _)| !topic.is_default());
-    let topics = said.iter().filter(|_| is_named).map(|(_, topic, _)| topic.as_str().to_owned());
+fn from_rumors(origin: gossip::Origin, first: u64, rumors: &[(u32, Topic, Bytes)]) -> v1::Rumors {
+    let is_named = rumors.iter().any(|(_, topic, _)| !topic.is_default());
+    let topics = rumors.iter().filter(|_| is_named).map(|(_, topic, _)| topic.as_str().to_owned());
     v1::Rumors {
         origin: Some(from_origin(origin)),
         first,
-        hops: said.iter().map(|(hops, ..)| *hops).collect(),
-        user: said.iter().map(|(.., payload)| payload.clone()).collect(),
+        hops: rumors.iter().map(|(hops, ..)| *hops).collect(),
+        user: rumors.iter().map(|(.., payload)| payload.clone()).collect(),
         topics: topics.collect(),
     }
 }
 
-fn from_ranges(ranges: &[gossip::Range]) -> v1::Ranges {
+fn from_ranges(ranges: &[gossip::Range], together: bool) -> v1::Ranges {
     let ranges = ranges.iter().map(|range| v1::Range {
         origin: Some(from_origin(range.origin)),
         first: range.first,
         last: range.last,
     });
-    v1::Ranges { ranges: ranges.collect(), together: false }
+    v1::Ranges { ranges: ranges.collect(), together }
 }

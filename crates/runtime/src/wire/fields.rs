@@ -30,11 +30,11 @@ pub(crate) enum WireError {
 }
 
 pub(super) type Checked<T> = Result<T, WireError>;
-/// `None` is a message of a newer version, which is skipped.
+/// A valid value, or `None` if only a newer version understands it. Such messages are skipped.
 pub(super) type Known<T> = Result<Option<T>, WireError>;
 
-pub(super) fn check(holds: bool, field: &'static str) -> Checked<()> {
-    if holds { Ok(()) } else { Err(WireError::Field(field)) }
+pub(super) fn check(is_valid: bool, field: &'static str) -> Checked<()> {
+    if is_valid { Ok(()) } else { Err(WireError::Field(field)) }
 }
 
 pub(super) fn required<T>(field: Option<T>, name: &'static str) -> Checked<T> {
@@ -45,13 +45,13 @@ pub(super) fn to_name(name: &str) -> Checked<Name> {
     Name::new(name).map_err(|_| WireError::Field("name"))
 }
 
-pub(super) fn to_life(life: &[u8]) -> Checked<InstanceId> {
-    let bytes = life.try_into().map_err(|_| WireError::Field("life"))?;
+pub(super) fn to_life(id: &[u8]) -> Checked<InstanceId> {
+    let bytes = id.try_into().map_err(|_| WireError::Field("instance id"))?;
     Ok(InstanceId(u128::from_be_bytes(bytes)))
 }
 
-pub(super) fn from_life(life: InstanceId) -> Bytes {
-    Bytes::copy_from_slice(&life.0.to_be_bytes())
+pub(super) fn from_life(id: InstanceId) -> Bytes {
+    Bytes::copy_from_slice(&id.0.to_be_bytes())
 }
 
 pub(super) fn to_lock_name(lock: &str) -> Checked<LockName> {
@@ -97,12 +97,8 @@ pub(super) fn to_view(view: v1::View) -> Known<View> {
 
 fn to_member(member: &v1::Member) -> Checked<Member> {
     let name = to_name(&member.name)?;
-    Ok(Member {
-        id: name.id(),
-        name,
-        life: to_life(&member.life)?,
-        incarnation: member.incarnation,
-    })
+    let life = to_life(&member.life)?;
+    Ok(Member { id: name.id(), name, life, incarnation: member.incarnation })
 }
 
 pub(super) fn from_view(view: &View) -> v1::View {

@@ -6,8 +6,8 @@ use prost::Message as _;
 
 pub(crate) const FRAME_BYTES_MAX: usize = 4 << 20;
 
-/// The maximum size of a message in one piece, in bytes. It has room for the largest fragment and for digests.
-/// Larger messages are split into parts.
+/// The maximum size of an entry of a frame, in bytes. It has room for the largest fragment and for
+/// digests. Larger messages are split into parts.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 2 << 20;
 
 pub(crate) fn messages(frame: Bytes) -> Messages {
@@ -17,7 +17,7 @@ pub(crate) fn messages(frame: Bytes) -> Messages {
 #[derive(Debug)]
 pub(crate) struct Messages {
     frame: Bytes,
-    /// The other messages, if the frame has an unusual structure.
+    /// The remaining messages, if the fast path could not split the frame.
     rest: std::vec::IntoIter<Bytes>,
 }
 

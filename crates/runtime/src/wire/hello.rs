@@ -19,7 +19,8 @@ const ADDRESS_BYTES_MAX: usize = 262;
 pub(crate) struct Hello {
     pub(crate) name: Name,
     pub(crate) life: InstanceId,
-    /// The node that the caller looks for. `None` asks which node is there.
+    /// The node that the caller wants to reach. `None` accepts any node, in order to join its
+    /// network.
     pub(crate) callee: Option<Name>,
     /// The address of the caller, `host:port`.
     pub(crate) listen: String,
@@ -33,12 +34,21 @@ pub(crate) struct Hello {
     pub(crate) stays: bool,
 }
 
+#[cfg(test)]
+impl Hello {
+    /// Creates the introduction of a node without address and group, for any callee.
+    pub(crate) fn of(name: Name, life: InstanceId) -> Self {
+        let (callee, listen, group) = (None, String::new(), None);
+        Self { name, life, callee, listen, group, origin: 0, reverse: false, stays: false }
+    }
+}
+
 /// The answer to an introduction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Welcome {
     pub(crate) name: Name,
     pub(crate) life: InstanceId,
-    /// Whether this connection is now a link.
+    /// Whether the connection stays open as a link.
     pub(crate) stands: bool,
 }
 
@@ -81,6 +91,7 @@ pub(crate) fn encode_welcome(welcome: &Welcome) -> v1::Welcome {
         version: VERSION,
         name: welcome.name.to_string(),
         life: from_life(welcome.life),
+        // The first release only dials reverse connections to nodes that announce them.
         borrows: true,
         stands: welcome.stands,
     }

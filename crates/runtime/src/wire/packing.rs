@@ -1,4 +1,4 @@
-//! Payloads and names that decoded messages share.
+//! Avoids allocations while messages are decoded.
 
 use super::fields::{Checked, WireError, to_lock_name};
 use bytes::{Bytes, BytesMut};
@@ -10,7 +10,7 @@ const COPIED_BELOW: usize = 1024;
 /// The size of the buffer for copied payloads, in bytes. A single payload may keep all of it in memory.
 const PACK_BYTES: usize = 4096;
 
-/// Copies small payloads into a shared buffer, and remembers the last names of a lock and a topic.
+/// A buffer for small payloads, and the last names of a lock and a topic.
 ///
 /// A payload refers to its frame, and keeps all of it in memory. This is why small payloads are copied. The
 /// shared buffer avoids an allocation for each of them.
@@ -42,7 +42,12 @@ impl Packing {
         Ok(self.topic.clone())
     }
 
-    /// Returns a payload that is part of `whole`, or a copy.
+    /// Returns a payload of the generated decoder, or a copy if it is small.
+    pub(super) fn payload(&mut self, payload: &Bytes) -> Bytes {
+        self.pack(payload, payload)
+    }
+
+    /// Returns a payload that is a slice of `whole`, or a copy if it is small.
     pub(super) fn pack(&mut self, whole: &Bytes, payload: &[u8]) -> Bytes {
         if payload.len() >= COPIED_BELOW {
             return whole.slice_ref(payload);

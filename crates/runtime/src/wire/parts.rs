@@ -12,12 +12,12 @@ const PARTS_MAX: u32 = ((64 << 20) / PART_BYTES as u32) + 1;
 
 /// Splits an encoded message, and adds the parts to `frame`. Returns their ranges, or nothing if the message is
 /// too large.
-pub(crate) fn cut(message: &Bytes, frame: &mut BytesMut) -> Vec<Range<usize>> {
+pub(super) fn cut(message: &Bytes, frame: &mut BytesMut) -> Vec<Range<usize>> {
     let count = message.len().div_ceil(PART_BYTES);
     let Some(count) = u32::try_from(count).ok().filter(|count| *count <= PARTS_MAX) else {
         return Vec::new();
     };
-    let pieces = (0..count).map(|index| {
+    let ranges = (0..count).map(|index| {
         let from = index as usize * PART_BYTES;
         let bytes = message.slice(from..message.len().min(from + PART_BYTES));
         let part = v1::message::Kind::Part(v1::Part { index, count, bytes });
@@ -25,7 +25,7 @@ pub(crate) fn cut(message: &Bytes, frame: &mut BytesMut) -> Vec<Range<usize>> {
         prost::encoding::message::encode(1, &v1::Message { kind: Some(part) }, frame);
         start..frame.len()
     });
-    pieces.collect()
+    ranges.collect()
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,8 +40,8 @@ impl TryFrom<v1::Part> for Part {
 
     fn try_from(part: v1::Part) -> Result<Self, WireError> {
         let v1::Part { index, count, bytes } = part;
-        let sound = index < count && count <= PARTS_MAX && bytes.len() <= PART_BYTES;
-        if sound { Ok(Self { index, count, bytes }) } else { Err(WireError::Field("part")) }
+        let is_valid = index < count && count <= PARTS_MAX && bytes.len() <= PART_BYTES;
+        if is_valid { Ok(Self { index, count, bytes }) } else { Err(WireError::Field("part")) }
     }
 }
 

@@ -18,12 +18,25 @@ use roundelay_core::{
 
 /// The maximum size of a message without its payload, in bytes.
 const HEADER_BYTES: usize = 768;
-/// With at most this number of members, two lists of numbers and the name of a lock fit into the header.
-const TWICE_MEMBERS_MAX: usize = 16;
+/// The maximum length of each of two per-member lists, so that both fit into the header, along with
+/// the name of a lock.
+const TWO_LISTS_MAX: usize = 16;
 
 const VARINT: u32 = 0;
 const FIXED64: u32 = 1;
 const BYTES: u32 = 2;
+
+// The field numbers of `roundelay.proto` that select the kind of a message.
+const MESSAGE_LOCK: u32 = 3;
+const MESSAGE_ORDER: u32 = 4;
+const MESSAGE_GOSSIP: u32 = 5;
+const LOCK_PASS: u32 = 2;
+const LOCK_REQUEST: u32 = 4;
+const ORDER_DATA: u32 = 2;
+const ORDER_CLOCK: u32 = 3;
+const ORDER_CLOCKS: u32 = 13;
+const GOSSIP_RUMOR: u32 = 2;
+const GOSSIP_DELEGATED: u32 = 10;
 
 /// Adds a message to a frame, if the fast path supports it. Returns whether it does.
 pub(super) fn encode(message: &Message, frame: &mut BytesMut) -> bool {
@@ -62,31 +75,31 @@ pub(super) fn decode(whole: &Bytes, packing: &mut Packing) -> Option<Message> {
         return None;
     }
     match number {
-        4 => {
+        MESSAGE_ORDER => {
             let (view, kind, body) = in_view(body)?;
             let body = match kind {
-                2 => data(body, whole, packing)?,
-                3 => clock(body)?,
-                13 => clocks(body)?,
+                ORDER_DATA => data(body, whole, packing)?,
+                ORDER_CLOCK => clock(body)?,
+                ORDER_CLOCKS => clocks(body)?,
                 _ => return None,
             };
             Some(Message::Order(multicast::Message { view, body }))
         }
-        3 => {
+        MESSAGE_LOCK => {
             let (view, kind, body) = in_view(body)?;
             let body = match kind {
-                2 => pass(body, packing)?,
-                4 => request(body, packing)?,
+                LOCK_PASS => pass(body, packing)?,
+                LOCK_REQUEST => request(body, packing)?,
                 _ => return None,
             };
             Some(Message::Lock(tokenring::Message { view, body }))
         }
-        5 => {
+        MESSAGE_GOSSIP => {
             let mut fields = Fields { rest: body };
             let (kind, body) = fields.bytes()?;
             let message = match kind {
-                2 => gossip::Message::Rumor(rumor(body, whole, packing)?),
-                10 => delegated(body, whole, packing)?,
+                GOSSIP_RUMOR => gossip::Message::Rumor(rumor(body, whole, packing)?),
+                GOSSIP_DELEGATED => delegated(body, whole, packing)?,
                 _ => return None,
             };
             fields.rest.is_empty().then_some(Message::Gossip(message))
@@ -95,6 +108,7 @@ pub(super) fn decode(whole: &Bytes, packing: &mut Packing) -> Option<Message> {
     }
 }
 
+/// Splits a lock or order message into its view, its kind and its body.
 fn in_view(bytes: &[u8]) -> Option<(u64, u32, &[u8])> {
     let mut fields = Fields { rest: bytes };
     let view = fields.number(1)?;
@@ -170,19 +184,11 @@ fn rumor(bytes: &[u8], whole: &Bytes, packing: &mut Packing) -> Option<gossip::R
     let topic = packing.topic(std::str::from_utf8(fields.last(6)?).ok()?).ok()?;
     let payload = packing.pack(whole, payload);
     let mut from = Fields { rest: from };
-    let node = from.fixed64(1)?;
-    let life = from.last(2)?.try_into().ok()?;
-    let origin = gossip::Origin {
-        node: NodeId::from_raw(node),
-        life: InstanceId(u128::from_be_bytes(life)),
-    };
-    let hops = u32::try_from(hops).ok()?;
-    Some(gossip::Rumor {
-        origin,
-        sequence,
-        hops,
-        content: gossip::Content::User { topic, payload },
-    })
+    let node = NodeId::from_raw(from.fixed64(1)?);
+    let life = InstanceId(u128::from_be_bytes(from.last(2)?.try_into().ok()?));
+    let (origin, content) =
+        (gossip::Origin { node, life }, gossip::Content::User { topic, payload });
+    Some(gossip::Rumor { origin, sequence, hops: u32::try_from(hops).ok()?, content })
 }
 
 fn delegated(bytes: &[u8], whole: &Bytes, packing: &mut Packing) -> Option<gossip::Message> {
@@ -196,6 +202,7 @@ const fn key(number: u32, kind: u32) -> u8 {
     (number << 3 | kind) as u8
 }
 
+/// The size of a varint, which has seven bits per byte.
 const fn varint_len(value: u64) -> usize {
     (70 - (value | 1).leading_zeros() as usize) / 7
 }
@@ -233,7 +240,7 @@ impl Header {
                 let fields = [*sequence, *time, u64::from(*index), u64::from(*count)];
                 let collects = u64::from(*collects);
                 let data = numbers_len(&fields) + bytes_len(payload.len()) + number_len(collects);
-                self.open(4, message.view, (2, data));
+                self.open(MESSAGE_ORDER, message.view, ORDER_DATA, data);
                 self.numbers(&fields);
                 self.key_len(5, payload.len());
                 self.tail = number_len(collects);
@@ -245,17 +252,17 @@ impl Header {
             {
                 let (fields, heeds) = ([*time, *after], u64::from(*heeds));
                 let clock = numbers_len(&fields) + packed_len(received) + number_len(heeds);
-                self.open(4, message.view, (3, clock));
+                self.open(MESSAGE_ORDER, message.view, ORDER_CLOCK, clock);
                 self.numbers(&fields);
                 self.packed(3, received);
                 self.number(4, heeds);
                 Some(&[])
             }
             multicast::Body::Clocks { time, after, received }
-                if after.len().max(received.len()) <= TWICE_MEMBERS_MAX =>
+                if after.len().max(received.len()) <= TWO_LISTS_MAX =>
             {
                 let clocks = number_len(*time) + packed_len(after) + packed_len(received);
-                self.open(4, message.view, (13, clocks));
+                self.open(MESSAGE_ORDER, message.view, ORDER_CLOCKS, clocks);
                 self.number(1, *time);
                 self.packed(2, after);
                 self.packed(3, received);
@@ -273,7 +280,7 @@ impl Header {
             tokenring::Body::Request { lock, requester, number, hops } => {
                 let fields = [u64::from(*requester), *number, u64::from(*hops)];
                 let request = bytes_len(lock.as_str().len()) + numbers_len(&fields);
-                self.open(3, message.view, (4, request));
+                self.open(MESSAGE_LOCK, message.view, LOCK_REQUEST, request);
                 self.text(1, lock.as_str());
                 (2..).zip(fields).for_each(|(number, value)| self.number(number, value));
                 Some(&[])
@@ -290,7 +297,7 @@ impl Header {
         token: &Token,
     ) -> Option<&'static [u8]> {
         let Token { sequence, hops, wanted, served, fresh, kind, taken } = token;
-        if wanted.len().max(served.len()) > TWICE_MEMBERS_MAX || !taken.is_empty() {
+        if wanted.len().max(served.len()) > TWO_LISTS_MAX || !taken.is_empty() {
             return None;
         }
         let fields = [*sequence, *hops];
@@ -300,7 +307,7 @@ impl Header {
         // The token is present even if all of its fields are omitted.
         let token = 1 + varint_len(inner as u64) + inner;
         let pass = number_len(number) + bytes_len(lock.as_str().len()) + token;
-        self.open(3, view, (2, pass));
+        self.open(MESSAGE_LOCK, view, LOCK_PASS, pass);
         self.number(1, number);
         self.text(2, lock.as_str());
         self.byte(key(3, BYTES));
@@ -323,10 +330,12 @@ impl Header {
         let content = 1 + varint_len(payload.len() as u64) + payload.len();
         let numbers = number_len(sequence) + number_len(hops);
         let rumor_len = bytes_len(origin) + numbers + content + bytes_len(topic.len());
-        let (kind, body) = level
-            .map_or((2, rumor_len), |level| (10, number_len(level.into()) + bytes_len(rumor_len)));
+        let (kind, body) = match level {
+            None => (GOSSIP_RUMOR, rumor_len),
+            Some(level) => (GOSSIP_DELEGATED, number_len(level.into()) + bytes_len(rumor_len)),
+        };
         self.key_len(1, bytes_len(bytes_len(body)));
-        self.key_len(5, bytes_len(body));
+        self.key_len(MESSAGE_GOSSIP, bytes_len(body));
         self.key_len(kind, body);
         if let Some(level) = level {
             self.number(1, level.into());
@@ -347,12 +356,13 @@ impl Header {
         Some(payload)
     }
 
-    /// Begins a message of a protocol that works in views.
-    fn open(&mut self, part: u32, view: u64, (kind, body): (u32, usize)) {
+    /// Writes everything before the body of a lock or order message. `body` is the size of the
+    /// body.
+    fn open(&mut self, protocol: u32, view: u64, kind: u32, body: usize) {
         // The body is present even if it is empty, because it determines the kind of message.
         let inner = number_len(view) + 1 + varint_len(body as u64) + body;
         self.key_len(1, 1 + varint_len(inner as u64) + inner);
-        self.key_len(part, inner);
+        self.key_len(protocol, inner);
         self.number(1, view);
         self.byte(key(kind, BYTES));
         self.varint(body as u64);
@@ -468,11 +478,7 @@ impl<'a> Fields<'a> {
 
     /// Reads the last field, which is empty if it is omitted.
     fn last(&mut self, number: u32) -> Option<&'a [u8]> {
-        if self.rest.is_empty() {
-            return Some(&[]);
-        }
-        let (found, bytes) = self.bytes()?;
-        (found == number && self.rest.is_empty()).then_some(bytes)
+        self.optional(number).filter(|_| self.rest.is_empty())
     }
 
     /// Reads a byte field, which is empty if it is omitted.
@@ -485,10 +491,7 @@ impl<'a> Fields<'a> {
 
     /// Reads a list with a number per member, which is empty if it is omitted.
     fn packed(&mut self, number: u32) -> Option<Vec<u64>> {
-        if self.rest.first() != Some(&key(number, BYTES)) {
-            return Some(Vec::new());
-        }
-        let mut packed = Fields { rest: self.bytes()?.1 };
+        let mut packed = Fields { rest: self.optional(number)? };
         let mut values = Vec::with_capacity(packed.rest.len().min(MEMBERS_MAX));
         while !packed.rest.is_empty() {
             if values.len() == MEMBERS_MAX {

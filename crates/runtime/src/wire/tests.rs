@@ -5,7 +5,7 @@ pub(crate) mod change;
 pub(crate) mod fuzz;
 mod lists;
 
-use super::*;
+use super::{decode::parse, parts::cut, *};
 use arbitrary::{life, message, name};
 use bytes::{Bytes, BytesMut};
 use proptest::{
@@ -27,36 +27,58 @@ use roundelay_core::{
 use std::time::Duration;
 
 /// Runs `test` for `cases` values, which are the same in every run.
-pub(crate) fn check<S: Strategy>(
-    cases: u32,
-    strategy: S,
-    test: impl Fn(S::Value) -> Result<(), TestCaseError>,
-) {
+pub(crate) fn check<S: Strategy>(cases: u32, strategy: S, test: impl Fn(S::Value)) {
     let config = ProptestConfig { cases, failure_persistence: None, ..ProptestConfig::default() };
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[7; 32]);
+    let test = |value| {
+        test(value);
+        Ok(())
+    };
     TestRunner::new_with_rng(config, rng).run(&strategy, test).unwrap();
 }
 
-fn decode(bytes: Bytes) -> Result<Option<Message>, WireError> {
-    Ok(match super::decode(bytes, &mut Packing::default())? {
+/// Decodes an entry of a frame, and adds it to `parts` if it is one.
+fn decode_into(bytes: Bytes, parts: &mut Parts) -> Result<Option<Message>, WireError> {
+    Ok(match super::decode(bytes, &mut Packing::default(), |part| parts.add(part))? {
         Decoded::Message(message) => Some(message),
-        Decoded::Part(_) | Decoded::Names(_) | Decoded::Unknown => None,
+        Decoded::Incomplete | Decoded::Names(_) | Decoded::Unknown => None,
     })
 }
 
-/// Encodes a message.
-fn encode(message: &Message) -> Bytes {
+fn decode(bytes: Bytes) -> Result<Option<Message>, WireError> {
+    decode_into(bytes, &mut Parts::default())
+}
+
+fn decode_kind(kind: v1::message::Kind) -> Result<Option<Message>, WireError> {
+    decode(v1::Message { kind: Some(kind) }.encode_to_vec().into())
+}
+
+/// Encodes a message as an entry of a frame.
+pub(crate) fn encode(message: &Message) -> Bytes {
     let mut frame = BytesMut::new();
-    super::encode(message, &mut frame);
-    messages(frame.freeze()).next().unwrap().unwrap()
+    encode::encode(message, &mut frame);
+    first_entry(frame.freeze())
+}
+
+fn first_entry(frame: Bytes) -> Bytes {
+    messages(frame).next().unwrap().unwrap()
+}
+
+/// Checks that the fast path agrees with the generated code on these bytes, and that anything
+/// they decode to is a valid message.
+fn assert_safe(bytes: Bytes) {
+    if let Some(fast) = quick::decode(&bytes, &mut Packing::default()) {
+        let slow = v1::Message::decode(bytes.clone()).unwrap();
+        assert_eq!(decode::from_generated(slow, &mut Packing::default()), Ok(Some(fast)));
+    }
+    if let Ok(Some(message)) = decode(bytes) {
+        assert_eq!(decode(encode(&message)), Ok(Some(message)));
+    }
 }
 
 #[test]
 fn messages_survive_encoding() {
-    check(4_000, message(), |message| {
-        prop_assert_eq!(decode(encode(&message)), Ok(Some(message)));
-        Ok(())
-    });
+    check(4_000, message(), |message| assert_eq!(decode(encode(&message)), Ok(Some(message))));
 }
 
 /// Peers may use generated code in another language.
@@ -66,25 +88,10 @@ fn fast_path_matches_generated_code() {
         let mut slow = BytesMut::new();
         prost::encoding::message::encode(1, &encode::from_message(&message), &mut slow);
         let mut frame = BytesMut::new();
-        super::encode(&message, &mut frame);
-        prop_assert_eq!(&frame, &slow);
-        let bytes = messages(frame.freeze()).next().unwrap().unwrap();
-        let quick = quick::decode(&bytes, &mut Packing::default());
-        prop_assert!(quick.is_none_or(|quick| quick == message));
-        Ok(())
-    });
-}
-
-/// The generated code accepts the same bytes, with the same result.
-#[test]
-fn fast_path_accepts_nothing_else() {
-    let mutations = vec((any::<Index>(), any::<u8>(), 0..4_u8), 1..4);
-    check(20_000, (message(), mutations), |(message, mutations)| {
-        let bytes = mutated(&message, mutations);
-        let Some(quick) = quick::decode(&bytes, &mut Packing::default()) else { return Ok(()) };
-        let slow = v1::Message::decode(bytes).unwrap();
-        prop_assert_eq!(decode::from_generated(slow, &mut Packing::default()), Ok(Some(quick)));
-        Ok(())
+        encode::encode(&message, &mut frame);
+        assert_eq!(frame, slow);
+        let fast = quick::decode(&first_entry(frame.freeze()), &mut Packing::default());
+        assert!(fast.is_none_or(|fast| fast == message));
     });
 }
 
@@ -98,23 +105,14 @@ fn unknown_field_in_frame_is_skipped() {
 
 #[test]
 fn arbitrary_bytes_are_safe() {
-    check(6_000, vec(any::<u8>(), 0..300), |bytes| {
-        // Whatever can be decoded is a valid message.
-        if let Ok(Some(message)) = decode(bytes.into()) {
-            prop_assert_eq!(decode(encode(&message)), Ok(Some(message)));
-        }
-        Ok(())
-    });
+    check(6_000, vec(any::<u8>(), 0..300), |bytes| assert_safe(bytes.into()));
 }
 
 #[test]
 fn mutated_messages_are_safe() {
     let mutations = vec((any::<Index>(), any::<u8>(), 0..4_u8), 1..6);
-    check(6_000, (message(), mutations), |(message, mutations)| {
-        if let Ok(Some(message)) = decode(mutated(&message, mutations)) {
-            prop_assert_eq!(decode(encode(&message)), Ok(Some(message)));
-        }
-        Ok(())
+    check(26_000, (message(), mutations), |(message, mutations)| {
+        assert_safe(mutated(&message, mutations));
     });
 }
 
@@ -144,10 +142,9 @@ fn introductions_survive_encoding() {
         let origin = if group.is_some() { 9 } else { 0 };
         let hello =
             Hello { name: name.clone(), life, callee, listen, group, origin, reverse, stays };
-        prop_assert_eq!(decode_hello(encode_hello(&hello)), Ok(hello));
+        assert_eq!(decode_hello(encode_hello(&hello)), Ok(hello));
         let welcome = Welcome { name, life, stands: stays };
-        prop_assert_eq!(decode_welcome(&encode_welcome(&welcome)), Ok(welcome));
-        Ok(())
+        assert_eq!(decode_welcome(&encode_welcome(&welcome)), Ok(welcome));
     });
 }
 
@@ -156,8 +153,7 @@ fn names_survive_encoding() {
     let names = ["p1", "p2"].map(|name| Name::new(name).unwrap());
     let mut frame = BytesMut::new();
     encode_names(&names, &mut frame);
-    let bytes = messages(frame.freeze()).next().unwrap().unwrap();
-    let decoded = super::decode(bytes, &mut Packing::default());
+    let decoded = super::decode(first_entry(frame.freeze()), &mut Packing::default(), |_| None);
     assert_eq!(decoded, Ok(Decoded::Names(names.into())));
 }
 
@@ -184,53 +180,41 @@ fn unknown_messages_are_skipped() {
 
 #[test]
 fn impossible_fields_are_errors() {
-    use v1::message::Kind;
+    use v1::{lock::Body as Lock, message::Kind, order::Body as Order};
     let order = |body| Kind::Order(v1::Order { view: 1, body: Some(body) });
     let lock = |body| Kind::Lock(v1::Lock { view: 1, body: Some(body) });
-    let gossip = |body| Kind::Gossip(v1::Gossip { body: Some(body) });
-    let origin = |name: &str| {
-        let node = NodeId::from_name(name).raw();
-        Some(v1::Origin { node, life: Bytes::from_static(&[0; 16]) })
-    };
     let have = |up_to, beyond: &[u64]| {
-        let have = v1::Have { origin: origin("p1"), up_to, beyond: beyond.to_vec() };
-        gossip(v1::gossip::Body::Digest(v1::Digest { have: vec![have], answer: false }))
+        let have = vec![v1::Have { origin: Some(origin()), up_to, beyond: beyond.to_vec() }];
+        let body = Some(v1::gossip::Body::Digest(v1::Digest { have, answer: false }));
+        Kind::Gossip(v1::Gossip { body })
     };
-    let pass = |lock: String, wanted, served| v1::Pass {
-        number: 1,
-        lock,
-        token: Some(v1::Token { sequence: 1, wanted, served, ..<_>::default() }),
+    let pass = |name: &str, wanted, served| {
+        let token = Some(v1::Token { sequence: 1, wanted, served, ..<_>::default() });
+        lock(Lock::Pass(v1::Pass { number: 1, lock: name.into(), token }))
     };
+    let ack = |also| lock(Lock::PassAck(v1::Received { up_to: 5, also }));
     let clock = v1::Clock { time: 1, after: 0, received: vec![0; MEMBERS_MAX + 1], heeds: true };
-    let piece = v1::Data { sequence: 1, time: 1, index: 3, count: 3, ..v1::Data::default() };
-    let fetched = |index, count| {
-        let data = v1::Data { sequence: 1, time: 1, index, count, ..v1::Data::default() };
-        v1::Fetched { sender: 1, data: Some(data) }
-    };
-    let lesson = |positions: &[u64]| {
+    let data = v1::Data { sequence: 1, time: 1, index: 3, count: 3, ..v1::Data::default() };
+    let fetched = |data| order(Order::Fetched(v1::Fetched { sender: 1, data }));
+    let chunk = |positions: &[u64]| {
         let delivery = |position: &u64| v1::Delivery { position: *position, ..Default::default() };
-        v1::Lesson { deliveries: positions.iter().map(delivery).collect(), ..Default::default() }
+        let deliveries = positions.iter().map(delivery).collect();
+        order(Order::Lesson(v1::Lesson { deliveries, ..Default::default() }))
     };
     for (kind, field) in [
-        (order(v1::order::Body::Clock(clock)), "vector"),
-        (order(v1::order::Body::Data(piece)), "piece"),
-        (order(v1::order::Body::Fetch(v1::Fetch { sender: 64, from: 1, to: 2 })), "position"),
-        (order(v1::order::Body::Fetched(fetched(3, 3))), "piece"),
-        (order(v1::order::Body::Fetched(v1::Fetched { sender: 1, data: None })), "message"),
-        (order(v1::order::Body::Lesson(lesson(&[4, 6]))), "lesson"),
-        (order(v1::order::Body::Lesson(lesson(&[u64::MAX, 0]))), "lesson"),
-        (lock(v1::lock::Body::Pass(pass("l".into(), vec![1], vec![]))), "token"),
-        (lock(v1::lock::Body::Pass(pass("l".into(), vec![1; 65], vec![1; 65]))), "vector"),
-        (lock(v1::lock::Body::Pass(pass(String::new(), vec![1], vec![1]))), "lock name"),
-        (lock(v1::lock::Body::Pass(pass("x".repeat(256), vec![1], vec![1]))), "lock name"),
-        (
-            lock(v1::lock::Body::PassAck(v1::Received { up_to: 5, also: vec![5] })),
-            "acknowledgement",
-        ),
-        (
-            lock(v1::lock::Body::PassAck(v1::Received { up_to: 5, also: vec![8, 7] })),
-            "acknowledgement",
-        ),
+        (order(Order::Clock(clock)), "vector"),
+        (order(Order::Data(data.clone())), "fragment"),
+        (order(Order::Fetch(v1::Fetch { sender: 64, from: 1, to: 2 })), "position"),
+        (fetched(Some(data)), "fragment"),
+        (fetched(None), "message"),
+        (chunk(&[4, 6]), "catch-up chunk"),
+        (chunk(&[u64::MAX, 0]), "catch-up chunk"),
+        (pass("l", vec![1], vec![]), "token"),
+        (pass("l", vec![1; 65], vec![1; 65]), "vector"),
+        (pass("", vec![1], vec![1]), "lock name"),
+        (pass(&"x".repeat(256), vec![1], vec![1]), "lock name"),
+        (ack(vec![5]), "acknowledgement"),
+        (ack(vec![8, 7]), "acknowledgement"),
         (have(5, &[5, 6]), "run"),
         (have(5, &[7, 6]), "run"),
         (have(5, &[7, 8, 9, 9]), "run"),
@@ -244,10 +228,8 @@ fn impossible_fields_are_errors() {
 #[test]
 fn impossible_rumors_are_errors() {
     use v1::rumor::Content;
-    let origin =
-        v1::Origin { node: NodeId::from_name("p1").raw(), life: Bytes::from_static(&[1; 16]) };
     let rumor = |content, topic: &str| v1::Rumor {
-        origin: Some(origin.clone()),
+        origin: Some(origin()),
         sequence: 1,
         hops: 0,
         content: Some(content),
@@ -257,10 +239,7 @@ fn impossible_rumors_are_errors() {
         (rumor(Content::Record("a b".into()), ""), "name"),
         (rumor(Content::Record("p2".into()), ""), "name of its origin"),
         (rumor(Content::User(Bytes::new()), "a\nb"), "topic"),
-        (
-            rumor(Content::Piece(v1::Piece { index: 2, count: 2, payload: Bytes::new() }), ""),
-            "piece",
-        ),
+        (rumor(Content::Piece(v1::Piece { index: 2, count: 2, ..<_>::default() }), ""), "fragment"),
     ] {
         let body = Some(v1::gossip::Body::Rumor(rumor));
         let decoded = decode_kind(v1::message::Kind::Gossip(v1::Gossip { body }));
@@ -270,20 +249,17 @@ fn impossible_rumors_are_errors() {
 
 #[test]
 fn impossible_permits_are_errors() {
-    type Left = &'static [(u32, &'static [u32])];
-    let cases: [(Left, &str); 5] = [
+    type Table = &'static [(u32, &'static [u32])];
+    let cases: [(Table, &str); 5] = [
         (&[(1, &[0]), (1, &[1])], "table of permits"),
         (&[(1, &[])], "table of permits"),
         (&[(64, &[0])], "position"),
         (&[(1, &[1, 1])], "permit"),
         (&[(1, &[1000])], "permit"),
     ];
-    for (left, field) in cases {
-        let taken = |(at, slots): &(u32, &[u32])| {
-            let (at, slots) = (*at, slots.to_vec());
-            v1::Taken { at, fence: 1, slots }
-        };
-        let token = v1::Token { taken: left.iter().map(taken).collect(), ..<_>::default() };
+    for (table, field) in cases {
+        let taken = |&(at, slots): &(u32, &[u32])| v1::Taken { at, fence: 1, slots: slots.into() };
+        let token = v1::Token { taken: table.iter().map(taken).collect(), ..<_>::default() };
         let pass = v1::Pass { number: 1, lock: "l".into(), token: Some(token) };
         let lock = v1::Lock { view: 1, body: Some(v1::lock::Body::Pass(pass)) };
         assert_eq!(decode_kind(v1::message::Kind::Lock(lock)), Err(WireError::Field(field)));
@@ -303,22 +279,22 @@ fn impossible_views_are_errors() {
         (|view| view.ring = vec![0, 1], "ring"),
         (|view| view.lease = 0, "lease"),
         (|view| view.lease = u64::MAX, "lease"),
-        (|view| view.members[2].life = Bytes::from_static(&[0; 15]), "life"),
+        (|view| view.members[2].life = Bytes::from_static(&[0; 15]), "instance id"),
     ];
-    let announce = |view, founder| {
-        let announce = v1::Announce { run: 1, nonce: 0, view: Some(view), founder };
+    let announce = |view, leader| {
+        let announce = v1::Announce { run: 1, nonce: 0, view: Some(view), founder: leader };
         let body = Some(v1::founding::Body::Announce(announce));
         decode_kind(v1::message::Kind::Founding(v1::Founding { body }))
     };
-    assert!(announce(sound(), 2).unwrap().is_some());
+    assert!(announce(valid_view(), 2).unwrap().is_some());
     for (change, field) in changes {
-        let mut view = sound();
+        let mut view = valid_view();
         change(&mut view);
         assert_eq!(announce(view, 0), Err(WireError::Field(field)));
     }
-    assert_eq!(announce(sound(), 3), Err(WireError::Field("founder")));
+    assert_eq!(announce(valid_view(), 3), Err(WireError::Field("bootstrap leader")));
     // An unknown mode.
-    assert_eq!(announce(v1::View { mode: 9, ..sound() }, 0), Ok(None));
+    assert_eq!(announce(v1::View { mode: 9, ..valid_view() }, 0), Ok(None));
 }
 
 #[test]
@@ -327,8 +303,11 @@ fn too_large_message_is_refused() {
     assert_eq!(decode(vec![0; size].into()), Err(WireError::TooLarge(size)));
 }
 
-/// Creates a valid view.
-fn sound() -> v1::View {
+fn origin() -> v1::Origin {
+    v1::Origin { node: NodeId::from_name("p1").raw(), life: Bytes::from_static(&[1; 16]) }
+}
+
+fn valid_view() -> v1::View {
     let member = |name: &str| v1::Member {
         name: name.into(),
         life: Bytes::from_static(&[0; 16]),
@@ -338,8 +317,8 @@ fn sound() -> v1::View {
     v1::View { number: 1, members, ring: vec![0, 2, 1], mode: 0, lease: 1_000_000_000 }
 }
 
-/// Creates a message that is too large for one piece.
-fn long_lesson() -> (Message, Bytes) {
+/// Creates a message that is too large for a frame, and returns it with its encoded parts.
+fn large_message() -> (Message, Vec<Bytes>) {
     let delivery = |position| multicast::Delivery {
         position,
         time: position,
@@ -348,57 +327,39 @@ fn long_lesson() -> (Message, Bytes) {
         sequence: position,
         payload: vec![position as u8; 1 << 20].into(),
     };
-    let body = multicast::Body::Lesson {
-        from: 1,
-        deliveries: (1..=5).map(delivery).collect(),
-        position: 9,
-    };
+    let deliveries = (1..=5).map(delivery).collect();
+    let body = multicast::Body::Lesson { from: 1, deliveries, position: 9 };
     let message = Message::Order(multicast::Message { view: 0, body });
-    let whole = encode(&message);
-    assert!(whole.len() > MESSAGE_BYTES_MAX);
-    (message, whole)
+    let mut buffer = BytesMut::from(&b"before"[..]);
+    let Encoded::Parts(ranges) = encode_in_parts(&message, &mut buffer) else {
+        panic!("not split")
+    };
+    assert_eq!(ranges.last().unwrap().end, buffer.len());
+    assert!(ranges.iter().all(|range| range.len() < 64 << 10));
+    let buffer = buffer.freeze();
+    (message, ranges.into_iter().map(|range| first_entry(buffer.slice(range))).collect())
 }
 
-/// Returns the parts of an encoded message.
-fn pieces(whole: &Bytes) -> Vec<Part> {
-    let mut frame = BytesMut::from(&b"before"[..]);
-    let ranges = cut(whole, &mut frame);
-    assert_eq!(ranges.last().unwrap().end, frame.len());
-    let frame = frame.freeze();
-    let piece = |range: std::ops::Range<usize>| {
-        let bytes = messages(frame.slice(range)).next().unwrap().unwrap();
-        assert!(bytes.len() < 64 << 10);
-        match super::decode(bytes, &mut Packing::default()) {
-            Ok(Decoded::Part(part)) => part,
-            other => panic!("no part: {other:?}"),
-        }
-    };
-    ranges.into_iter().map(piece).collect()
+/// Returns the messages that these entries complete.
+fn join<'a>(entries: impl IntoIterator<Item = &'a Bytes>, parts: &mut Parts) -> Vec<Message> {
+    entries.into_iter().filter_map(|entry| decode_into(entry.clone(), parts).unwrap()).collect()
 }
 
 #[test]
 fn large_message_is_split_into_parts() {
-    let (message, whole) = long_lesson();
-    let pieces = pieces(&whole);
-    let mut parts = Parts::default();
+    let (message, entries) = large_message();
     // All parts, after the first parts of an interrupted attempt.
-    let twice = pieces[..9].iter().chain(&pieces);
-    let arrived: Vec<Bytes> = twice.filter_map(|piece| parts.add(piece.clone())).collect();
-    assert_eq!(arrived, [whole]);
-    let decoded = decode_whole(arrived[0].clone(), &mut Packing::default());
-    assert_eq!(decoded, Ok(Some(message)));
+    assert_eq!(join(entries[..9].iter().chain(&entries), &mut Parts::default()), [message]);
 }
 
 #[test]
 fn missing_part_drops_the_message() {
-    let (_, whole) = long_lesson();
-    let pieces = pieces(&whole);
-    for lost in [0, 1, pieces.len() / 2, pieces.len() - 1] {
+    let (message, entries) = large_message();
+    for lost in [0, 1, entries.len() / 2, entries.len() - 1] {
         let mut parts = Parts::default();
-        let others = pieces.iter().enumerate().filter(|(index, _)| *index != lost);
-        assert!(others.map(|(_, piece)| parts.add(piece.clone())).all(|whole| whole.is_none()));
+        assert_eq!(join(entries[..lost].iter().chain(&entries[lost + 1..]), &mut parts), []);
         // The next message arrives.
-        assert_eq!(pieces.iter().find_map(|piece| parts.add(piece.clone())), Some(whole.clone()));
+        assert_eq!(join(&entries, &mut parts), std::slice::from_ref(&message));
     }
 }
 
@@ -408,19 +369,15 @@ fn impossible_parts_are_errors() {
         let part = v1::Part { index, count, bytes: vec![0; size].into() };
         decode_kind(v1::message::Kind::Part(part))
     };
-    assert_eq!(part(0, 1, 1), Ok(None));
+    assert_eq!(part(0, 2, 1), Ok(None));
     for (index, count, size) in [(1, 1, 1), (0, 0, 1), (0, u32::MAX, 1), (0, 2, 100_000)] {
         assert_eq!(part(index, count, size), Err(WireError::Field("part")));
     }
     // Parts must not contain parts.
     let inner = v1::Part { index: 0, count: 1, bytes: Bytes::new() };
     let inner = v1::Message { kind: Some(v1::message::Kind::Part(inner)) }.encode_to_vec();
-    let nested = decode_whole(inner.into(), &mut Packing::default());
-    assert_eq!(nested, Err(WireError::Field("part")));
+    let outer = v1::Part { index: 0, count: 1, bytes: inner.into() };
+    assert_eq!(decode_kind(v1::message::Kind::Part(outer)), Err(WireError::Field("part")));
     // The maximum is 64 MiB.
     assert!(cut(&vec![0; 65 << 20].into(), &mut BytesMut::new()).is_empty());
-}
-
-fn decode_kind(kind: v1::message::Kind) -> Result<Option<Message>, WireError> {
-    decode(v1::Message { kind: Some(kind) }.encode_to_vec().into())
 }

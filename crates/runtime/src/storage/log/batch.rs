@@ -4,7 +4,6 @@ use super::format::{GUARD, HEADER, STRIDE, header, unguarded};
 use crate::storage::backend::{decode_entry, encode_entry};
 use roundelay_core::multicast::LogEntry;
 
-/// Entries that are written together.
 #[derive(Debug, Default)]
 pub(crate) struct Batch {
     /// The number of the first entry.
@@ -14,7 +13,7 @@ pub(crate) struct Batch {
     /// The entries, each one after its length.
     pub(super) bytes: Vec<u8>,
     /// The offset of the last entry.
-    last_begins: usize,
+    last_offset: usize,
     /// The header, and the entries with guards.
     pub(super) guarded: Vec<u8>,
     /// Entries up to this number are no longer needed.
@@ -27,18 +26,18 @@ impl Batch {
             self.first = entry.number;
         }
         self.last = entry.number;
-        self.last_begins = self.bytes.len();
+        self.last_offset = self.bytes.len();
         self.bytes.extend_from_slice(&[0; 4]);
         self.bytes = encode_entry(entry, std::mem::take(&mut self.bytes));
-        self.lengthen(0);
+        self.pad(0);
     }
 
     /// Adds zeros to the last entry, which readers ignore, and sets its length.
-    fn lengthen(&mut self, zeros: usize) {
+    fn pad(&mut self, zeros: usize) {
         self.bytes.resize(self.bytes.len() + zeros, 0);
-        let start = self.last_begins + 4;
+        let start = self.last_offset + 4;
         let length = (self.bytes.len() - start) as u32;
-        self.bytes[self.last_begins..start].copy_from_slice(&length.to_be_bytes());
+        self.bytes[self.last_offset..start].copy_from_slice(&length.to_be_bytes());
     }
 
     /// Lets the next write remove entries up to this number.
@@ -56,10 +55,10 @@ impl Batch {
     /// [`tail`](super::tail) distinguish the header of the next batch from the entries of this one.
     pub(super) fn finish(&mut self) -> &[u8] {
         let beyond = (HEADER + self.bytes.len()) % STRIDE;
-        self.lengthen((STRIDE - beyond) % STRIDE);
+        self.pad((STRIDE - beyond) % STRIDE);
         self.guard();
         while self.guarded[HEADER - 1] == GUARD {
-            self.lengthen(STRIDE);
+            self.pad(STRIDE);
             self.guard();
         }
         &self.guarded
@@ -69,8 +68,8 @@ impl Batch {
     pub(super) fn guard(&mut self) {
         self.guarded.clear();
         self.guarded.resize(HEADER, 0);
-        for piece in self.bytes.chunks(STRIDE) {
-            self.guarded.extend_from_slice(piece);
+        for chunk in self.bytes.chunks(STRIDE) {
+            self.guarded.extend_from_slice(chunk);
             self.guarded.push(GUARD);
         }
         let header = header(&self.guarded[HEADER..]);

@@ -12,11 +12,11 @@ pub(super) const FORMAT: u8 = b'1';
 pub(super) const LENGTH: usize = MARK.len() + 1 + 4;
 /// The size of the header, with both checksums.
 pub(super) const HEADER: usize = LENGTH + 4 + 4;
-/// The unit in which a disk writes.
+/// A disk writes this many bytes atomically.
 pub(super) const SECTOR: usize = 512;
 /// The number of bytes between two guards. The last byte of a batch is a guard, too.
 pub(super) const STRIDE: usize = SECTOR / 2 - 1;
-/// A byte that is not zero.
+/// The value of a guard. Any byte other than zero would do.
 pub(super) const GUARD: u8 = b'|';
 
 /// Creates the header for entries with guards.
@@ -43,10 +43,10 @@ pub(super) fn checksum(parts: &[&[u8]]) -> u32 {
 /// Reads the version and the length from a header. All versions have this part in common.
 pub(super) fn length(bytes: &[u8]) -> Option<(u8, usize)> {
     let header = bytes.get(..HEADER)?;
-    let sound = header.starts_with(&MARK)
+    let is_valid = header.starts_with(&MARK)
         && checksum(&[&header[..LENGTH]]).to_be_bytes() == header[LENGTH..LENGTH + 4];
     let length = header[MARK.len() + 1..LENGTH].try_into().expect("it has four bytes");
-    sound.then_some((header[MARK.len()], u32::from_be_bytes(length) as usize))
+    is_valid.then_some((header[MARK.len()], u32::from_be_bytes(length) as usize))
 }
 
 /// Returns the entries of the batch at this offset, and the offset of the next one. Returns `None` if the batch is
@@ -55,16 +55,16 @@ pub(super) fn read_batch(bytes: &[u8], at: usize) -> Option<(&[u8], usize)> {
     let rest = &bytes[at..];
     let end = HEADER + length(rest)?.1;
     let entries = rest.get(HEADER..end)?;
-    let sound = header(entries) == rest[..HEADER];
-    sound.then_some((entries, at + end))
+    let is_valid = header(entries) == rest[..HEADER];
+    is_valid.then_some((entries, at + end))
 }
 
 /// Removes the guards.
 pub(super) fn unguarded(entries: &[u8]) -> Option<Vec<u8>> {
     let mut bytes = Vec::with_capacity(entries.len());
-    for piece in entries.chunks(STRIDE + 1) {
-        let (guard, piece) = piece.split_last()?;
-        bytes.extend_from_slice(piece);
+    for chunk in entries.chunks(STRIDE + 1) {
+        let (guard, chunk) = chunk.split_last()?;
+        bytes.extend_from_slice(chunk);
         if *guard != GUARD {
             return None;
         }

@@ -43,7 +43,7 @@ impl File<'_> {
     fn is_torn_to(self, end: usize) -> bool {
         let mut sectors = self.at / SECTOR..end.div_ceil(SECTOR);
         end > self.bytes.len()
-            || end == self.bytes.len() && sectors.any(|sector| self.lacks(sector))
+            || end == self.bytes.len() && sectors.any(|sector| self.is_unwritten(sector))
     }
 
     /// Returns whether a batch without a valid header is incomplete.
@@ -52,13 +52,15 @@ impl File<'_> {
         if end - begin < HEADER {
             return true;
         }
-        let lacks_header = self.lacks(begin / SECTOR) || self.lacks((begin + HEADER - 1) / SECTOR);
+        let header_is_unwritten =
+            self.is_unwritten(begin / SECTOR) || self.is_unwritten((begin + HEADER - 1) / SECTOR);
         let mut guards = (begin + HEADER + STRIDE..end).step_by(STRIDE + 1);
-        lacks_header && guards.all(|at| self.bytes[at] == GUARD || self.lacks(at / SECTOR))
+        header_is_unwritten
+            && guards.all(|at| self.bytes[at] == GUARD || self.is_unwritten(at / SECTOR))
     }
 
     /// Returns whether this sector was never written. It is zero then, and no sector of a batch is.
-    fn lacks(self, sector: usize) -> bool {
+    fn is_unwritten(self, sector: usize) -> bool {
         let start = (sector * SECTOR).max(self.at);
         let end = ((sector + 1) * SECTOR).min(self.bytes.len());
         self.bytes[start..end].iter().all(|byte| *byte == 0)

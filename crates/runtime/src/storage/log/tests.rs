@@ -18,6 +18,28 @@ impl Dir {
         Ok((log, entries.iter().map(|entry| entry.number).collect()))
     }
 
+    /// Returns the numbers of the entries.
+    fn numbers(&self) -> Vec<u64> {
+        self.open().unwrap().1
+    }
+
+    fn error(&self) -> String {
+        self.open().unwrap_err().to_string()
+    }
+
+    fn bytes(&self) -> Vec<u8> {
+        fs::read(self.only_file()).unwrap()
+    }
+
+    fn set_bytes(&self, bytes: &[u8]) {
+        fs::write(self.only_file(), bytes).unwrap();
+    }
+
+    /// Opens the log, and appends one batch.
+    fn append(&self, entries: &[LogEntry]) {
+        write(&mut self.open().unwrap().0, entries).unwrap();
+    }
+
     fn only_file(&self) -> PathBuf {
         path(self.0.path(), files(self.0.path()).unwrap()[0])
     }
@@ -31,28 +53,59 @@ impl Log {
     }
 }
 
-fn entry(number: u64, bytes: usize) -> LogEntry {
-    let payload = Bytes::from(vec![number as u8; bytes]);
+fn entry_with(number: u64, payload: &[u8]) -> LogEntry {
+    let payload = Bytes::copy_from_slice(payload);
     LogEntry { number, line: Line::Message { sender: 1, sequence: number, time: 7, payload } }
 }
 
-fn write(log: &mut Log, numbers: impl IntoIterator<Item = u64>, bytes: usize) {
-    let mut batch = Batch::default();
-    for number in numbers {
-        batch.push(&entry(number, bytes));
-    }
-    let last = batch.last;
-    assert_eq!(log.write(&mut batch).unwrap(), last);
+fn entry(number: u64, bytes: usize) -> LogEntry {
+    entry_with(number, &vec![number as u8; bytes])
 }
 
-/// Creates a log with three batches: entry 1 (which marks earlier entries as lost), entries 2 and 3, and entry 4.
+fn write(log: &mut Log, entries: &[LogEntry]) -> Result<()> {
+    let mut batch = Batch::default();
+    for entry in entries {
+        batch.push(entry);
+    }
+    assert_eq!(log.write(&mut batch)?, entries.last().unwrap().number);
+    Ok(())
+}
+
+/// Creates a log with three batches: entry 1 (which marks earlier entries as lost), entries 2 and
+/// 3, and entry 4.
 fn written() -> Dir {
     let dir = Dir::new();
     let (mut log, entries) = dir.open().unwrap();
     assert_eq!(entries, [1]);
-    write(&mut log, 2..=3, 10);
-    write(&mut log, [4], 10);
+    write(&mut log, &[entry(2, 10), entry(3, 10)]).unwrap();
+    write(&mut log, &[entry(4, 10)]).unwrap();
     dir
+}
+
+/// Creates a log with entries of one MiB up to this number. Returns the first number of each file.
+fn several_files(last: u64) -> (Dir, Log, Vec<u64>) {
+    let dir = Dir::new();
+    let (mut log, _) = dir.open().unwrap();
+    (2..=last).for_each(|number| write(&mut log, &[entry(number, 1 << 20)]).unwrap());
+    let firsts = files(dir.0.path()).unwrap();
+    (dir, log, firsts)
+}
+
+/// Zeroes a sector from `at` on, as if it had never been written.
+fn lose(bytes: &mut [u8], sector: usize, at: usize) {
+    let end = ((sector + 1) * SECTOR).min(bytes.len());
+    bytes[(sector * SECTOR).max(at)..end].fill(0);
+}
+
+/// Checks that the last batch, which begins at `begin`, is dropped if any of its sectors is lost.
+fn assert_torn_batch_is_dropped(dir: &Dir, begin: usize, remaining: &[u64]) {
+    let whole = dir.bytes();
+    for sector in begin / SECTOR..whole.len().div_ceil(SECTOR) {
+        let mut bytes = whole.clone();
+        lose(&mut bytes, sector, begin);
+        dir.set_bytes(&bytes);
+        assert_eq!(dir.numbers(), remaining, "sector {sector}");
+    }
 }
 
 #[test]
@@ -62,9 +115,8 @@ fn log_returns_what_was_written() {
     assert_eq!(entries[0].line, Line::Unlogged);
     assert_eq!(entries[1..], [entry(2, 10), entry(3, 10), entry(4, 10)]);
     assert!(Log::is_in(dir.0.path()).unwrap());
-    let (mut log, _) = dir.open().unwrap();
-    write(&mut log, [5], 0);
-    assert_eq!(dir.open().unwrap().1, [1, 2, 3, 4, 5]);
+    dir.append(&[entry(5, 0)]);
+    assert_eq!(dir.numbers(), [1, 2, 3, 4, 5]);
 }
 
 #[test]
@@ -73,21 +125,20 @@ fn node_without_view_gets_empty_log() {
     fs::write(path(dir.0.path(), 5), []).unwrap();
     assert_eq!(Log::open(dir.0.path(), false).unwrap().1, []);
     assert_eq!(files(dir.0.path()).unwrap(), [1]);
-    assert_eq!(fs::read(dir.only_file()).unwrap(), []);
+    assert_eq!(dir.bytes(), []);
 }
 
 /// Simulates a power failure after the record of the first view was saved.
 #[test]
 fn missing_log_differs_from_empty_log() {
     let dir = Dir::new();
-    let (log, _) = Log::open(dir.0.path(), false).unwrap();
-    drop(log);
-    assert_eq!(dir.open().unwrap().1, []);
+    Log::open(dir.0.path(), false).unwrap();
+    assert_eq!(dir.numbers(), []);
     // The first batch is incomplete.
     fs::write(dir.only_file(), &header(&[7; 99])[..]).unwrap();
     let (mut log, entries) = dir.open().unwrap();
     assert_eq!(entries, []);
-    write(&mut log, [1], 10);
+    write(&mut log, &[entry(1, 10)]).unwrap();
     assert_eq!(Log::open(dir.0.path(), true).unwrap().1, [entry(1, 10)]);
 
     fs::remove_file(dir.only_file()).unwrap();
@@ -97,21 +148,20 @@ fn missing_log_differs_from_empty_log() {
     }
     // Simulates a power failure during that write.
     fs::rename(dir.only_file(), dir.only_file().with_extension(UNFINISHED)).unwrap();
-    assert_eq!(dir.open().unwrap().1, [1]);
+    assert_eq!(dir.numbers(), [1]);
 }
 
 #[test]
 fn only_newest_file_may_be_empty() {
-    for (names, ends) in [(&[5][..], false), (&[1, 5], false), (&[5, 9], false), (&[1], true)] {
+    for firsts in [&[5][..], &[1, 5], &[5, 9], &[1]] {
         let dir = Dir::new();
-        for first in names {
+        for first in firsts {
             fs::write(path(dir.0.path(), *first), []).unwrap();
         }
-        match dir.open() {
-            Ok((_, entries)) => assert!(ends && entries.is_empty(), "{names:?}"),
-            Err(error) => {
-                assert!(!ends && error.to_string().contains("earlier entries"), "{error}");
-            }
+        if firsts == [1] {
+            assert_eq!(dir.numbers(), []);
+        } else {
+            assert!(dir.error().contains("earlier entries"), "{firsts:?}");
         }
     }
 }
@@ -119,28 +169,27 @@ fn only_newest_file_may_be_empty() {
 #[test]
 fn incomplete_last_batch_is_dropped() {
     let dir = written();
-    let whole = fs::read(dir.only_file()).unwrap();
+    let whole = dir.bytes();
     let last = (0..whole.len()).rfind(|at| read_batch(&whole, *at).is_some()).unwrap();
     for end in last..whole.len() {
-        fs::write(dir.only_file(), &whole[..end]).unwrap();
-        assert_eq!(dir.open().unwrap().1, [1, 2, 3], "torn at {end}");
+        dir.set_bytes(&whole[..end]);
+        assert_eq!(dir.numbers(), [1, 2, 3], "torn at {end}");
         // New entries follow the last complete batch.
-        let (mut log, _) = dir.open().unwrap();
-        write(&mut log, [4], 1);
-        assert_eq!(dir.open().unwrap().1, [1, 2, 3, 4]);
+        dir.append(&[entry(4, 1)]);
+        assert_eq!(dir.numbers(), [1, 2, 3, 4]);
     }
 }
 
 #[test]
 fn damage_before_last_batch_is_refused() {
     let dir = written();
-    let whole = fs::read(dir.only_file()).unwrap();
+    let whole = dir.bytes();
     let last = (0..whole.len()).rfind(|at| read_batch(&whole, *at).is_some()).unwrap();
     for at in 0..last {
         let mut bytes = whole.clone();
         bytes[at] ^= 0x40;
-        fs::write(dir.only_file(), &bytes).unwrap();
-        let error = dir.open().unwrap_err().to_string();
+        dir.set_bytes(&bytes);
+        let error = dir.error();
         assert!(error.contains("is damaged (a wrong checksum)"), "byte {at}: {error}");
     }
 }
@@ -149,25 +198,22 @@ fn damage_before_last_batch_is_refused() {
 fn flipped_bit_in_last_batch_is_damage() {
     let dir = written();
     let check = |bits: &mut dyn Iterator<Item = usize>| {
-        let whole = fs::read(dir.only_file()).unwrap();
+        let whole = dir.bytes();
         for bit in bits.take_while(|bit| *bit < whole.len() * 8) {
             let mut bytes = whole.clone();
             bytes[bit / 8] ^= 1 << (bit % 8);
-            fs::write(dir.only_file(), &bytes).unwrap();
+            dir.set_bytes(&bytes);
             let error = dir.open().unwrap_err();
             assert!(matches!(error, StorageError::DamagedLog { .. }), "bit {bit}: {error}");
-            assert_eq!(fs::read(dir.only_file()).unwrap(), bytes, "it is left as it is");
+            assert_eq!(dir.bytes(), bytes, "a damaged file is not changed");
         }
-        fs::write(dir.only_file(), whole).unwrap();
+        dir.set_bytes(&whole);
     };
     check(&mut (0..));
     // This also works for a payload of zeros.
-    let (mut log, _) = dir.open().unwrap();
     let payload = Bytes::from(vec![0; 3 * SECTOR]);
-    let mut batch = Batch::default();
     let line = Line::Message { sender: 0, sequence: 0, time: 0, payload };
-    batch.push(&LogEntry { number: 5, line });
-    log.write(&mut batch).unwrap();
+    dir.append(&[LogEntry { number: 5, line }]);
     check(&mut (0..).step_by(41));
 }
 
@@ -194,34 +240,21 @@ fn no_sector_of_a_batch_is_zero() {
 #[test]
 fn batch_with_missing_sector_is_dropped() {
     let dir = written();
-    let sound = fs::read(dir.only_file()).unwrap().len();
-    let (mut log, _) = dir.open().unwrap();
-    write(&mut log, [5], 2000);
-    let whole = fs::read(dir.only_file()).unwrap();
-    for start in (sound / SECTOR * SECTOR..whole.len()).step_by(SECTOR) {
-        let mut bytes = whole.clone();
-        let end = (start + SECTOR).min(whole.len());
-        bytes[start.max(sound)..end].fill(0);
-        fs::write(dir.only_file(), &bytes).unwrap();
-        assert_eq!(dir.open().unwrap().1, [1, 2, 3, 4], "sector at {start}");
-    }
+    let begin = dir.bytes().len();
+    dir.append(&[entry(5, 2000)]);
+    assert_torn_batch_is_dropped(&dir, begin, &[1, 2, 3, 4]);
 }
 
 #[test]
 fn missing_log_file_is_noticed() {
     for missing in 0..3 {
-        let dir = Dir::new();
-        let (mut log, _) = dir.open().unwrap();
-        for number in 2..=24 {
-            write(&mut log, [number], 1 << 20);
-        }
-        let firsts = files(dir.0.path()).unwrap();
+        let (dir, _, firsts) = several_files(24);
         assert_eq!(firsts.len(), 3);
         fs::remove_file(path(dir.0.path(), firsts[missing])).unwrap();
         match missing {
-            0 => assert_eq!(dir.open().unwrap().1[0], firsts[1]),
-            1 => assert!(dir.open().unwrap_err().to_string().contains("earlier entries")),
-            _ => assert!(dir.open().unwrap_err().to_string().contains("part is missing")),
+            0 => assert_eq!(dir.numbers()[0], firsts[1]),
+            1 => assert!(dir.error().contains("earlier entries")),
+            _ => assert!(dir.error().contains("part is missing")),
         }
     }
 }
@@ -229,36 +262,29 @@ fn missing_log_file_is_noticed() {
 #[test]
 fn crash_between_two_files_loses_nothing() {
     let dir = written();
-    let old = fs::read(dir.only_file()).unwrap();
+    let old = dir.bytes();
     // The new file exists, and the seal of the old one is incomplete.
     fs::write(path(dir.0.path(), 5), []).unwrap();
     fs::write(dir.only_file(), [&old[..], &header(&[])[..9]].concat()).unwrap();
-    let (mut log, _) = dir.open().unwrap();
-    write(&mut log, [5], 10);
-    assert_eq!(dir.open().unwrap().1, [1, 2, 3, 4, 5]);
+    dir.append(&[entry(5, 10)]);
+    assert_eq!(dir.numbers(), [1, 2, 3, 4, 5]);
 }
 
 #[test]
-fn unknown_log_format_is_no_damage() {
+fn unknown_format_names_version() {
     let dir = written();
-    let mut bytes = fs::read(dir.only_file()).unwrap();
+    let mut bytes = dir.bytes();
     bytes[MARK.len()] = b'2';
     let sum = checksum(&[&bytes[..LENGTH]]).to_be_bytes();
     bytes[LENGTH..LENGTH + 4].copy_from_slice(&sum);
-    fs::write(dir.only_file(), &bytes).unwrap();
-    let error = dir.open().unwrap_err().to_string();
+    dir.set_bytes(&bytes);
+    let error = dir.error();
     assert!(error.contains("another version"), "{error}");
 }
 
 #[test]
 fn log_newer_than_record_is_refused() {
-    use crate::wire::tests::change::record;
-    use proptest::{
-        strategy::{Strategy as _, ValueTree as _},
-        test_runner::TestRunner,
-    };
-    let tree = record().new_tree(&mut TestRunner::deterministic()).unwrap();
-    let mut record = tree.current();
+    let mut record = crate::storage::tests::records(1).remove(0);
     record.installed.view.number = 7;
     let began = |number, mode| {
         let view = View { number, mode, ..record.installed.view.clone() };
@@ -270,10 +296,7 @@ fn log_newer_than_record_is_refused() {
     assert!(check(Vec::new()).is_ok());
     assert!(check(began(6, mode)).is_ok());
     assert!(check(began(7, mode)).is_ok());
-    let other = match mode {
-        Mode::Rest => Mode::Circulate,
-        Mode::Circulate => Mode::Rest,
-    };
+    let other = if mode == Mode::Rest { Mode::Circulate } else { Mode::Rest };
     for log in [began(8, mode), began(7, other)] {
         let error = check(log).unwrap_err().to_string();
         assert!(error.contains("old copy"), "{error}");
@@ -286,27 +309,19 @@ fn full_disk_keeps_earlier_entries() {
     let dir = written();
     let (mut log, _) = dir.open().unwrap();
     log.fill();
-    let mut batch = Batch::default();
-    batch.push(&entry(5, 10));
-    let error = log.write(&mut batch).unwrap_err().to_string();
+    let error = write(&mut log, &[entry(5, 10)]).unwrap_err().to_string();
     assert!(error.contains("cannot write ") && error.contains("free some space"), "{error}");
-    assert_eq!(dir.open().unwrap().1, [1, 2, 3, 4]);
+    assert_eq!(dir.numbers(), [1, 2, 3, 4]);
 }
 
 #[test]
 fn unneeded_log_files_are_deleted() {
-    let dir = Dir::new();
-    let (mut log, _) = dir.open().unwrap();
-    for number in 2..=40 {
-        write(&mut log, [number], 1 << 20);
-    }
-    let before = files(dir.0.path()).unwrap();
+    let (dir, mut log, before) = several_files(40);
     assert!(before.len() > 3, "{before:?}");
     let mut batch = Batch::default();
     batch.push(&entry(41, 1));
     batch.trim(before[2]);
     log.write(&mut batch).unwrap();
     assert_eq!(files(dir.0.path()).unwrap(), before[2..]);
-    let (first, last) = (before[2], 41);
-    assert_eq!(dir.open().unwrap().1, (first..=last).collect::<Vec<_>>());
+    assert_eq!(dir.numbers(), (before[2]..=41).collect::<Vec<_>>());
 }

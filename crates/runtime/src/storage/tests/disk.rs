@@ -8,7 +8,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard},
 };
 
-/// The unit in which the disk writes, in bytes.
+/// The disk writes this many bytes atomically.
 const SECTOR: usize = 512;
 
 /// A disk with one file.
@@ -22,23 +22,23 @@ struct State {
     /// Synced data.
     synced: Vec<u8>,
     /// Later changes, in order.
-    waiting: Vec<Change>,
+    unsynced: Vec<Change>,
     /// The data that processes read.
-    seen: Vec<u8>,
+    visible: Vec<u8>,
     power: Power,
-    went_out: bool,
+    lost_power: bool,
     /// Counts processes. Only the last one is alive.
     process: u64,
 }
 
 impl State {
-    /// Uses up power, and returns whether it has failed.
+    /// Counts a write or sync, and returns whether the power has failed.
     fn spend(&mut self) -> bool {
         if let Power::Until(left) = &mut self.power {
-            self.went_out = *left == 0;
+            self.lost_power = *left == 0;
             *left = left.saturating_sub(1);
         }
-        self.went_out
+        self.lost_power
     }
 }
 
@@ -58,7 +58,7 @@ pub(crate) enum Power {
 
 impl Disk {
     pub(crate) fn with(bytes: Vec<u8>) -> Self {
-        let state = State { synced: bytes.clone(), seen: bytes, ..State::default() };
+        let state = State { synced: bytes.clone(), visible: bytes, ..State::default() };
         Self { state: Arc::new(Mutex::new(state)) }
     }
 
@@ -66,11 +66,8 @@ impl Disk {
     pub(crate) fn powered(&self, power: Power) -> Process {
         let mut state = self.state();
         state.process += 1;
-        state.went_out = false;
-        state.power = power;
-        let number = state.process;
-        drop(state);
-        Process { disk: self.clone(), number }
+        (state.power, state.lost_power) = (power, false);
+        Process { disk: self.clone(), number: state.process }
     }
 
     pub(crate) fn limit(&self, power: Power) {
@@ -78,8 +75,8 @@ impl Disk {
     }
 
     /// Returns whether the power has failed.
-    pub(crate) fn went_out(&self) -> bool {
-        self.state().went_out
+    pub(crate) fn lost_power(&self) -> bool {
+        self.state().lost_power
     }
 
     /// Ends the process. In two of three cases, the power fails, too, and each unsynced sector is either
@@ -90,16 +87,16 @@ impl Disk {
         if rng.next_u64().is_multiple_of(3) {
             return;
         }
-        let waiting = std::mem::take(&mut state.waiting);
+        let unsynced = std::mem::take(&mut state.unsynced);
         let kept = rng.next_u64() % 101;
-        for change in waiting {
+        for change in unsynced {
             apply_some(&mut state.synced, change, || rng.next_u64() % 100 < kept);
         }
-        state.seen = state.synced.clone();
+        state.visible = state.synced.clone();
     }
 
     pub(crate) fn bytes(&self) -> Vec<u8> {
-        self.state().seen.clone()
+        self.state().visible.clone()
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -137,31 +134,28 @@ pub(crate) struct Process {
 impl Process {
     fn state(&self) -> io::Result<MutexGuard<'_, State>> {
         let state = self.disk.state();
-        if state.process == self.number && !state.went_out {
-            Ok(state)
-        } else {
-            Err(io::Error::other("there is no power"))
-        }
+        let is_alive = state.process == self.number && !state.lost_power;
+        if is_alive { Ok(state) } else { Err(io::Error::other("there is no power")) }
     }
 
     fn change(&self, change: Change) -> io::Result<()> {
         let mut state = self.state()?;
         let out = state.spend();
-        apply_some(&mut state.seen, change.clone(), || true);
-        state.waiting.push(change);
+        apply_some(&mut state.visible, change.clone(), || true);
+        state.unsynced.push(change);
         if out { Err(io::Error::other("the power went out")) } else { Ok(()) }
     }
 }
 
 impl StorageBackend for Process {
     fn len(&self) -> io::Result<u64> {
-        Ok(self.state()?.seen.len() as u64)
+        Ok(self.state()?.visible.len() as u64)
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         let state = self.state()?;
         let at = offset as usize;
-        let bytes = state.seen.get(at..at + out.len());
+        let bytes = state.visible.get(at..at + out.len());
         out.copy_from_slice(bytes.ok_or(io::ErrorKind::UnexpectedEof)?);
         Ok(())
     }
@@ -179,8 +173,8 @@ impl StorageBackend for Process {
         if state.spend() {
             return Err(io::Error::other("the power went out"));
         }
-        state.waiting.clear();
-        state.synced = state.seen.clone();
+        state.unsynced.clear();
+        state.synced = state.visible.clone();
         Ok(())
     }
 }

@@ -12,7 +12,7 @@ use crate::{
 use rcgen::{CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use std::{fs, path::PathBuf};
 use tempfile::TempDir;
-use tokio::{join, net::TcpListener};
+use tokio::join;
 
 /// A directory with keys and certificates.
 struct Dir(TempDir);
@@ -33,19 +33,11 @@ impl Dir {
     }
 }
 
-/// Returns both ends of a new connection.
-async fn pair() -> (GracefulStream, GracefulStream) {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let (open, _) = OpenSockets::new();
-    let dialled = connect(listener.local_addr().unwrap(), open.clone()).await.unwrap();
-    (dialled, GracefulStream::new(listener.accept().await.unwrap().0, &open, None))
-}
-
 /// Performs a handshake. Returns both channels, or both errors.
-async fn greet(dials: &Tls, answers: &Tls) -> Result<(Channel, Channel), (String, String)> {
-    let (dialled, accepted) = pair().await;
+async fn shake_hands(dials: &Tls, answers: &Tls) -> Result<(Channel, Channel), (String, String)> {
+    let (dialed, accepted) = socket_pair().await;
     let dial = Box::pin(async {
-        let mut io = handshake::dial(dials, dialled).await.map_err(|error| error.to_string())?;
+        let mut io = handshake::dial(dials, dialed).await.map_err(|error| error.to_string())?;
         // With TLS 1.3, the caller learns from the first data whether it is trusted.
         io.read_u8().await.map_err(|error| error.to_string()).map(|_| io)
     });
@@ -71,33 +63,30 @@ async fn group_key_is_required() {
     let dir = Dir::new();
     let (key, other) = (dir.key("group.key"), dir.key("other.key"));
     let start = async |name, peers: &[&Node], key: Option<&Credentials>| {
-        let builder = builder(name, peers);
-        let mut builder = match key {
-            Some(key) => builder.credentials(key.clone()),
-            None => builder,
-        };
+        let mut builder = builder(name, peers);
+        if let Some(key) = key {
+            builder = builder.credentials(key.clone());
+        }
         let events = builder.events();
         (builder.start().await.unwrap(), events)
     };
-    let (one, mut heard) = start("one", &[], Some(&key)).await;
+    let (one, mut server_events) = start("one", &[], Some(&key)).await;
     let (two, _) = start("two", &[&one], Some(&key)).await;
     let (three, _) = start("three", &[&one, &two], Some(&key)).await;
-    let mut rumors = one.subscribe_all();
     sees(&three, "one", PeerState::Up).await;
-    three.publish(Topic::default(), "safe").await.unwrap();
-    soon("the rumor", rumors.next()).await.unwrap().unwrap();
+    rumor_arrives(&three, &one).await;
 
-    let (plain, mut told) = start("plain", &[&one], None).await;
-    line(&mut told, "the caller uses no key, but the called node requires one").await;
-    line(&mut heard, "was refused: the caller uses no key").await;
-    let (stranger, mut events) = start("stranger", &[&one], Some(&other)).await;
-    line(&mut events, "it has a different key or authority than this node").await;
-    line(&mut heard, "was refused: this node has a different key or authority").await;
+    let (plain, mut plain_events) = start("plain", &[&one], None).await;
+    logs(&mut plain_events, "the caller uses no key, but the called node requires one").await;
+    logs(&mut server_events, "was refused: the caller uses no key").await;
+    let (outsider, mut events) = start("outsider", &[&one], Some(&other)).await;
+    logs(&mut events, "it has a different key or authority than this node").await;
+    logs(&mut server_events, "was refused: this node has a different key or authority").await;
 
     let (caller, mut events) = start("caller", &[&plain], Some(&key)).await;
-    line(&mut events, "it does not speak TLS; it may have no key").await;
-    line(&mut told, "was refused: the caller uses a key").await;
-    for node in [one, two, three, plain, stranger, caller] {
+    logs(&mut events, "it does not speak TLS; it may have no key").await;
+    logs(&mut plain_events, "was refused: the caller uses a key").await;
+    for node in [one, two, three, plain, outsider, caller] {
         node.leave().await;
     }
 }
@@ -116,16 +105,16 @@ async fn group_key_can_be_replaced() {
     for step in &steps[1..] {
         dir.write("ahead", step);
         ahead.renew().unwrap();
-        greet(&ahead, &behind).await.unwrap();
-        greet(&behind, &ahead).await.unwrap();
+        shake_hands(&ahead, &behind).await.unwrap();
+        shake_hands(&behind, &ahead).await.unwrap();
         dir.write("behind", step);
         behind.renew().unwrap();
     }
-    greet(&left, &ahead).await.unwrap_err();
+    shake_hands(&left, &ahead).await.unwrap_err();
     // An incomplete file has no effect.
     dir.write("ahead", "");
     assert!(ahead.renew().is_err());
-    greet(&ahead, &behind).await.unwrap();
+    shake_hands(&ahead, &behind).await.unwrap();
 }
 
 /// Creates a private authority, and certificates for these names.
@@ -152,12 +141,9 @@ async fn certificate_is_valid_for_one_name() {
         Credentials::certificates(dir.0.path().join("ca.pem"), file("pem"), file("key"))
     };
     let refused = builder("p3", &[]).credentials(of("p2")).start().await.unwrap_err();
-    assert!(
-        matches!(refused, StartError::Credentials(CredentialsError::OtherName { .. })),
-        "{refused}"
-    );
+    assert!(matches!(refused, StartError::Credentials(CredentialsError::OtherName { .. })));
     let p1 = builder("p1", &[]).credentials(of("p1")).start().await.unwrap();
-    let mut heard = p1.events();
+    let mut server_events = p1.events();
     let p2 = builder("p2", &[&p1]).credentials(of("p2")).start().await.unwrap();
     sees(&p2, "p1", PeerState::Up).await;
     p2.leave().await;
@@ -169,13 +155,12 @@ async fn certificate_is_valid_for_one_name() {
     let mut io = handshake::dial(&tls, io).await.unwrap();
     io.write_all(&[&PREFACE[..], &framed(&hello(&p1, "p3", 9))].concat()).await.unwrap();
     let answer = Reader::default().frame(&mut io, ANSWER_BYTES_MAX).await.unwrap().unwrap();
-    match v1::Answer::decode(answer).unwrap().kind {
-        Some(Kind::Refused(refused)) => {
-            assert_eq!(refused.reason, "the certificate is not valid for p3");
-        }
-        other => panic!("not refused: {other:?}"),
-    }
-    line(&mut heard, "was refused: the certificate is not valid for p3").await;
+    let reason = "the certificate is not valid for p3".into();
+    assert_eq!(
+        v1::Answer::decode(answer).unwrap().kind,
+        Some(Kind::Refused(v1::Refused { reason }))
+    );
+    logs(&mut server_events, "was refused: the certificate is not valid for p3").await;
     p1.leave().await;
 }
 
@@ -203,9 +188,9 @@ async fn client_with_key_is_trusted() {
         assert_eq!(guest.read_u8().await.unwrap(), 8);
         other.call(called().await, b"h2").await.map(drop).unwrap_err()
     };
-    let (refused, told) = join!(serve, call);
+    let (refused, at_client) = join!(serve, call);
     assert!(refused.to_string().contains("different key"), "{refused}");
-    assert!(told.to_string().contains("different key"), "{told}");
+    assert!(at_client.to_string().contains("different key"), "{at_client}");
     node.leave().await;
 }
 
@@ -218,11 +203,11 @@ async fn invalid_handshake_is_refused() {
     let endless = [&[22, 3, 1, 0x40, 0, 1, 0xff, 0xff, 0xff][..], &[0; 0x4000 - 4]].concat();
     let wrong = [vec![22; 100], b"\x16GET / HTTP/1.1\r\n\r\n".to_vec(), endless];
     for first in wrong {
-        let (mut stranger, accepted) = pair().await;
-        stranger.write_all(&first).await.unwrap();
+        let (mut outsider, accepted) = socket_pair().await;
+        outsider.write_all(&first).await.unwrap();
         let refused = soon("the end", handshake::answer(&tls, accepted, true)).await;
         assert!(matches!(refused, Err(Failed::Mistrust(_))));
         // The caller can read the answer completely.
-        soon("the end", stranger.read_to_end(&mut Vec::new())).await.unwrap();
+        soon("the end", outsider.read_to_end(&mut Vec::new())).await.unwrap();
     }
 }

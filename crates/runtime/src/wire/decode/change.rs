@@ -16,13 +16,17 @@ use roundelay_core::{
     view::{Ballot, MEMBERS_MAX, Record, Recovery, Value},
 };
 
-/// The maximum size of the additions of later versions to a decision, in bytes.
+/// The maximum size of the extension field of a decision, in bytes.
 const LATER_BYTES_MAX: usize = 64 << 10;
 
-pub(super) fn to_change(message: v1::Change) -> Known<Message> {
+pub(super) fn to_change(v1::Change { cluster, view, body }: v1::Change) -> Known<Message> {
+    let body = body.map(to_body).transpose()?.flatten();
+    Ok(body.map(|body| Message { cluster, view, body }))
+}
+
+fn to_body(body: v1::change::Body) -> Known<Core> {
     use v1::change::Body;
-    let Some(body) = message.body else { return Ok(None) };
-    let body = match body {
+    Ok(Some(match body {
         Body::Beat(beat) => Core::Beat {
             hears: beat.hears,
             joiners: to_lives(&beat.joiners)?,
@@ -30,10 +34,7 @@ pub(super) fn to_change(message: v1::Change) -> Known<Message> {
             pace: Pace { accused: beat.accused, underway: beat.underway, behind: beat.behind },
         },
         Body::Prepare(ballot) => Core::Prepare { ballot: to_ballot(ballot)? },
-        Body::Promise(promise) => match to_promise(promise)? {
-            Some(promise) => promise,
-            None => return Ok(None),
-        },
+        Body::Promise(promise) => return to_promise(promise),
         Body::Refuse(ballot) => Core::Refuse { promised: to_ballot(ballot)? },
         Body::Accept(proposal) => match to_proposal(proposal)? {
             Some((ballot, value)) => Core::Accept { ballot, value: Box::new(value) },
@@ -57,8 +58,7 @@ pub(super) fn to_change(message: v1::Change) -> Known<Message> {
             let (of, by) = (NodeId::from_raw(of), NodeId::from_raw(by));
             Core::JoinRefused { reason: JoinRefusal::Unheard { of, by } }
         }
-    };
-    Ok(Some(Message { cluster: message.cluster, view: message.view, body }))
+    }))
 }
 
 fn to_promise(promise: v1::Promise) -> Known<Core> {
@@ -92,9 +92,9 @@ fn to_claim(claim: &v1::Claim) -> Checked<Core> {
     Ok(Core::Claim(Box::new(Claim { branch, is_listed: claim.listed, condition })))
 }
 
-fn to_lives(lives: &[bytes::Bytes]) -> Checked<Vec<InstanceId>> {
-    check(lives.len() <= MEMBERS_MAX, "list of lives")?;
-    lives.iter().map(|life| to_life(life)).collect()
+fn to_lives(ids: &[bytes::Bytes]) -> Checked<Vec<InstanceId>> {
+    check(ids.len() <= MEMBERS_MAX, "list of instances")?;
+    ids.iter().map(|id| to_life(id)).collect()
 }
 
 fn to_ballot(ballot: v1::Ballot) -> Checked<Ballot> {
@@ -112,9 +112,10 @@ fn to_value(value: v1::Value) -> Known<Value> {
     let Some(view) = to_view(required(value.view, "view")?)? else { return Ok(None) };
     let order = to_cut(required(value.order, "cut")?, view.len())?;
     let lock = to_placement(required(value.lock, "placement")?, view.len())?;
-    let recovery = value.lineage.map(|recovery| {
-        let v1::Lineage { cluster, former, after } = recovery;
-        Recovery { cluster, former, after }
+    let recovery = value.lineage.map(|v1::Lineage { cluster, former, after }| Recovery {
+        cluster,
+        former,
+        after,
     });
     check(value.later.len() <= LATER_BYTES_MAX, "addition")?;
     Ok(Some(Value { view, order, lock, loss: value.loss, recovery, later: value.later }))
@@ -123,12 +124,9 @@ fn to_value(value: v1::Value) -> Known<Value> {
 /// Decodes a record. Returns `None` if only a newer version understands it.
 pub(crate) fn to_record(record: v1::Record) -> Known<Record> {
     let Some(installed) = to_value(required(record.installed, "value")?)? else { return Ok(None) };
-    let accepted = match record.accepted {
-        None => None,
-        Some(proposal) => match to_proposal(proposal)? {
-            None => return Ok(None),
-            accepted => accepted,
-        },
+    let accepted = match record.accepted.map(to_proposal).transpose()? {
+        Some(None) => return Ok(None),
+        accepted => accepted.flatten(),
     };
     let promised = record.promised.map(to_ballot).transpose()?;
     let (cluster, lives, ceiling) = (record.cluster, to_lives(&record.lives)?, record.ceiling);
@@ -140,16 +138,10 @@ pub(crate) fn to_record(record: v1::Record) -> Known<Record> {
 
 /// Decodes the cut at the beginning of a view. Without a total order, it is empty.
 fn to_cut(cut: v1::Cut, members: usize) -> Checked<Cut> {
-    check(cut.ends.len() == cut.stable.len(), "cut")?;
-    check(cut.begins.is_empty() || cut.begins.len() == members, "cut")?;
-    Ok(Cut {
-        ends: to_vector(cut.ends)?,
-        stable: to_vector(cut.stable)?,
-        begins: cut.begins,
-        clock: cut.clock,
-        position: cut.position,
-        lost: cut.lost,
-    })
+    let v1::Cut { ends, stable, begins, clock, position, lost } = cut;
+    check(ends.len() == stable.len(), "cut")?;
+    check(begins.is_empty() || begins.len() == members, "cut")?;
+    Ok(Cut { ends: to_vector(ends)?, stable: to_vector(stable)?, begins, clock, position, lost })
 }
 
 fn to_placement(placement: v1::Placement, members: usize) -> Checked<Placement> {
@@ -158,14 +150,8 @@ fn to_placement(placement: v1::Placement, members: usize) -> Checked<Placement> 
         check(usize::from(at) < members, "position")?;
         let taken = to_taken(&token.taken)?;
         check(taken.iter().all(|taken| usize::from(taken.at) < members), "position")?;
-        Ok(Placed {
-            lock: to_lock_name(&token.lock)?,
-            at,
-            hops: token.hops,
-            fresh: token.fresh,
-            kind: to_kind(token.kind.into())?,
-            taken,
-        })
+        let (lock, kind) = (to_lock_name(&token.lock)?, to_kind(token.kind.into())?);
+        Ok(Placed { lock, at, hops: token.hops, fresh: token.fresh, kind, taken })
     });
     let tokens = tokens.collect::<Checked<Vec<_>>>()?;
     check(tokens.windows(2).all(|pair| pair[0].lock < pair[1].lock), "placement")?;
@@ -174,7 +160,7 @@ fn to_placement(placement: v1::Placement, members: usize) -> Checked<Placement> 
 
 fn to_report(report: v1::Report) -> Checked<Report> {
     Ok(Report {
-        life: report.life.map(|life| to_life(&life)).transpose()?,
+        life: report.life.map(|id| to_life(&id)).transpose()?,
         leaves: report.leaves,
         order: report.order.map(to_order_report).transpose()?,
         lock: report.lock.map(to_lock_report).transpose()?,
@@ -204,12 +190,8 @@ fn to_lock_report(report: v1::LockReport) -> Checked<tokenring::Report> {
 
 fn to_permits(permits: &v1::Permits) -> Checked<Permits> {
     check(!permits.slots.is_empty(), "permit")?;
-    Ok(Permits {
-        lock: to_lock_name(&permits.lock)?,
-        kind: to_kind(permits.kind.into())?,
-        fence: permits.fence,
-        slots: to_slots(&permits.slots)?,
-    })
+    let (lock, kind) = (to_lock_name(&permits.lock)?, to_kind(permits.kind.into())?);
+    Ok(Permits { lock, kind, fence: permits.fence, slots: to_slots(&permits.slots)? })
 }
 
 fn to_known(token: &v1::KnownToken) -> Checked<tokenring::Known> {

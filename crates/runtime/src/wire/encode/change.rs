@@ -8,7 +8,7 @@ use roundelay_core::{
     change::{Body as Core, Condition, JoinRefusal, Message, Report},
     multicast::{self, Cut},
     tokenring::{self, Known, LockName, Permits, Placement},
-    view::{Ballot, Record, Value},
+    view::{Ballot, Record, Recovery, Value},
 };
 
 pub(super) fn from_change(message: &Message) -> v1::Change {
@@ -40,16 +40,13 @@ pub(super) fn from_change(message: &Message) -> v1::Change {
             hears: hears.iter().map(|id| id.raw()).collect(),
             shares: *shares,
         }),
-        Core::JoinRefused { reason } => {
-            let refused = |reason: v1::JoinRefusal| Body::JoinRefused(reason.into());
-            match reason {
-                JoinRefusal::NameTaken => refused(v1::JoinRefusal::NameTaken),
-                JoinRefusal::Full => refused(v1::JoinRefusal::Full),
-                JoinRefusal::Unheard { of, by } => {
-                    Body::Unheard(v1::Unheard { of: of.raw(), by: by.raw() })
-                }
+        Core::JoinRefused { reason } => match reason {
+            JoinRefusal::NameTaken => Body::JoinRefused(v1::JoinRefusal::NameTaken.into()),
+            JoinRefusal::Full => Body::JoinRefused(v1::JoinRefusal::Full.into()),
+            JoinRefusal::Unheard { of, by } => {
+                Body::Unheard(v1::Unheard { of: of.raw(), by: by.raw() })
             }
-        }
+        },
         Core::Claim(claim) => Body::Claim(v1::Claim {
             branch: claim.branch.encode(),
             listed: claim.is_listed,
@@ -75,13 +72,13 @@ fn from_value(value: &Value) -> v1::Value {
         order: Some(from_cut(&value.order)),
         lock: Some(from_placement(&value.lock)),
         loss: value.loss,
-        lineage: value.recovery.map(|recovery| v1::Lineage {
-            cluster: recovery.cluster,
-            former: recovery.former,
-            after: recovery.after,
-        }),
+        lineage: value.recovery.map(from_recovery),
         later: value.later.clone(),
     }
+}
+
+fn from_recovery(Recovery { cluster, former, after }: Recovery) -> v1::Lineage {
+    v1::Lineage { cluster, former, after }
 }
 
 pub(crate) fn from_record(record: &Record) -> v1::Record {
@@ -97,14 +94,8 @@ pub(crate) fn from_record(record: &Record) -> v1::Record {
 }
 
 fn from_cut(cut: &Cut) -> v1::Cut {
-    v1::Cut {
-        ends: cut.ends.clone(),
-        stable: cut.stable.clone(),
-        begins: cut.begins.clone(),
-        clock: cut.clock,
-        position: cut.position,
-        lost: cut.lost,
-    }
+    let Cut { ends, stable, begins, clock, position, lost } = cut.clone();
+    v1::Cut { ends, stable, begins, clock, position, lost }
 }
 
 fn from_placement(placement: &Placement) -> v1::Placement {
@@ -116,11 +107,8 @@ fn from_placement(placement: &Placement) -> v1::Placement {
         kind: from_kind(token.kind),
         taken: token.taken.iter().map(from_taken).collect(),
     });
-    v1::Placement {
-        tokens: tokens.collect(),
-        lost: placement.lost,
-        unknown_fresh: placement.unknown_fresh,
-    }
+    let Placement { lost, unknown_fresh, .. } = *placement;
+    v1::Placement { tokens: tokens.collect(), lost, unknown_fresh }
 }
 
 fn from_report(report: &Report) -> v1::Report {
@@ -154,21 +142,11 @@ fn from_lock_report(report: &tokenring::Report) -> v1::LockReport {
 }
 
 fn from_permits(permits: &Permits) -> v1::Permits {
-    v1::Permits {
-        lock: permits.lock.to_string(),
-        kind: from_kind(permits.kind),
-        fence: permits.fence,
-        slots: from_slots(&permits.slots),
-    }
+    let (lock, slots) = (permits.lock.to_string(), from_slots(&permits.slots));
+    v1::Permits { lock, kind: from_kind(permits.kind), fence: permits.fence, slots }
 }
 
 fn from_known(token: &Known) -> v1::KnownToken {
-    v1::KnownToken {
-        lock: token.lock.to_string(),
-        sequence: token.sequence,
-        hops: token.hops,
-        fresh: token.fresh,
-        kind: from_kind(token.kind),
-        taken: token.taken,
-    }
+    let Known { ref lock, sequence, hops, fresh, kind, taken } = *token;
+    v1::KnownToken { lock: lock.to_string(), sequence, hops, fresh, kind: from_kind(kind), taken }
 }

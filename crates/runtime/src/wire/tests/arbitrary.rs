@@ -1,16 +1,14 @@
 //! Random messages of all protocols.
 
 use super::*;
+use roundelay_core::detector::Beat;
 
 pub(super) fn message() -> impl Strategy<Value = Message> {
+    let beat = any::<[u32; 3]>().prop_map(|[sent, answers, kept]| Beat { sent, answers, kept });
+    let detector =
+        prop_oneof![Just(detector::Message::Goodbye), beat.prop_map(detector::Message::Heartbeat)];
     prop_oneof![
-        prop_oneof![
-            Just(detector::Message::Goodbye),
-            any::<(u32, u32, u32)>().prop_map(|(sent, answers, kept)| {
-                detector::Message::Heartbeat(detector::Beat { sent, answers, kept })
-            }),
-        ]
-        .prop_map(Message::Detector),
+        detector.prop_map(Message::Detector),
         bootstrap().prop_map(Message::Bootstrap),
         change::change().prop_map(Message::Change),
         (any::<u64>(), lock())
@@ -39,32 +37,21 @@ pub(super) fn payload() -> impl Strategy<Value = Bytes> {
 
 pub(super) fn bootstrap() -> impl Strategy<Value = bootstrap::Message> {
     use bootstrap::{Message, Start, Step};
-    let step = (position(), life(), position()).prop_map(|(position, life, next)| Step {
-        position,
-        life,
-        next,
-    });
+    let step = (position(), life(), position());
+    let step = step.prop_map(|(position, life, next)| Step { position, life, next });
+    let start = (position(), any::<u64>()).prop_map(|(index, run)| Start { index, run });
+    let walk = (start, any::<u64>(), prop_oneof![Just(0), any::<u64>()], vec(step, 0..MEMBERS_MAX));
     prop_oneof![
-        (position(), any::<u64>(), any::<u64>(), vec(step, 0..MEMBERS_MAX)).prop_map(
-            |(index, run, digest, path)| Message::Walk {
-                start: Start { index, run },
-                digest,
-                path
-            }
-        ),
-        (position(), any::<u64>(), 1..=u64::MAX).prop_map(|(index, run, absent)| {
-            let start = Start { index, run };
-            Message::WalkWithout { start, digest: run, absent, path: Vec::new() }
+        walk.prop_map(|(start, digest, absent, path)| match absent {
+            0 => Message::Walk { start, digest, path },
+            _ => Message::WalkWithout { start, digest, absent, path },
         }),
         (any::<u64>(), refusal()).prop_map(|(run, reason)| Message::Refuse { run, reason }),
         any::<u64>().prop_map(|run| Message::Withdraw { run }),
         (option::of(any::<u64>()), any::<u64>())
             .prop_map(|(run, nonce)| Message::Ask { run, nonce }),
-        (any::<u64>(), any::<u64>(), view()).prop_flat_map(|(nonce, run, view)| {
-            let founders = 0..view.len() as u16;
-            (Just(nonce), Just(run), Just(view), founders).prop_map(
-                |(nonce, run, view, founder)| Message::Announce { nonce, run, view, founder },
-            )
+        (any::<[u64; 2]>(), view(), any::<Index>()).prop_map(|([nonce, run], view, leader)| {
+            Message::Announce { nonce, run, founder: leader.index(view.len()) as u16, view }
         }),
         (any::<u64>(), any::<bool>()).prop_map(|(run, answer)| Message::Active { run, answer }),
     ]
@@ -90,11 +77,11 @@ pub(super) fn view() -> impl Strategy<Value = View> {
             .prop_map(|rest| [0].into_iter().chain(rest).collect::<Vec<u16>>())
     };
     let parts = (1..=MEMBERS_MAX).prop_flat_map(move |size| {
-        let lives = vec((life(), any::<u64>()), size);
-        (1..u64::MAX, lives, ring(size), any::<bool>(), 1..=LEASE_MAX.as_nanos() as u64)
+        let instances = vec((life(), any::<u64>()), size);
+        (1..u64::MAX, instances, ring(size), any::<bool>(), 1..=LEASE_MAX.as_nanos() as u64)
     });
-    parts.prop_map(|(number, lives, ring, circulate, lease)| {
-        let members = lives.into_iter().enumerate().map(|(n, (life, incarnation))| {
+    parts.prop_map(|(number, instances, ring, circulate, lease)| {
+        let members = instances.into_iter().enumerate().map(|(n, (life, incarnation))| {
             let name = Name::new(&format!("p{n}")).unwrap();
             Member { id: name.id(), name, life, incarnation }
         });
@@ -131,10 +118,8 @@ pub(super) fn slots(least: usize) -> impl Strategy<Value = Vec<u16>> {
 /// Creates permits for some of the members, or none.
 pub(super) fn taken(members: usize) -> impl Strategy<Value = Vec<Taken>> {
     let some = btree_map(0..members as u16, (any::<u64>(), slots(1)), 0..=members.min(4));
-    let some = some.prop_map(|taken| {
-        let taken = taken.into_iter();
-        taken.map(|(at, (fence, slots))| Taken { at, fence, slots }).collect()
-    });
+    let taken = |(at, (fence, slots))| Taken { at, fence, slots };
+    let some = some.prop_map(move |table| table.into_iter().map(taken).collect());
     prop_oneof![Just(Vec::new()), some]
 }
 
@@ -147,13 +132,11 @@ pub(super) fn lock() -> impl Strategy<Value = tokenring::Body> {
             let (wanted, served) = vectors.into_iter().unzip();
             Token { sequence, hops, wanted, served, fresh, kind, taken }
         });
+    let pass = (any::<u64>(), lock(), token);
+    let (returned, stamp) = ((lock(), any::<u64>(), slots(0)), any::<(u64, u64, bool, bool)>());
     let request = || (lock(), position(), any::<u64>(), any::<u16>());
     prop_oneof![
-        (any::<u64>(), lock(), token).prop_map(|(number, lock, token)| Body::Pass {
-            number,
-            lock,
-            token
-        }),
+        pass.prop_map(|(number, lock, token)| Body::Pass { number, lock, token }),
         received().prop_map(Body::PassAck),
         request().prop_map(|(lock, requester, number, hops)| {
             Body::Request { lock, requester, number, hops }
@@ -164,31 +147,19 @@ pub(super) fn lock() -> impl Strategy<Value = tokenring::Body> {
         }),
         (lock(), any::<u64>()).prop_map(|(lock, number)| Body::Busy { lock, number }),
         (lock(), any::<u64>()).prop_map(|(lock, fence)| Body::Recall { lock, fence }),
-        (lock(), any::<u64>(), slots(0)).prop_map(|(lock, fence, slots)| Body::Returned {
-            lock,
-            fence,
-            slots
-        }),
-        any::<(u64, u64, bool, bool)>().prop_map(|(stamp, echo, answer, shares)| Body::Stamp {
-            stamp,
-            echo,
-            answer,
-            shares
-        }),
+        returned.prop_map(|(lock, fence, slots)| Body::Returned { lock, fence, slots }),
+        stamp.prop_map(|(stamp, echo, answer, shares)| Body::Stamp { stamp, echo, answer, shares }),
     ]
 }
 
 pub(super) fn order() -> impl Strategy<Value = multicast::Body> {
     use multicast::Body;
     let vector = || vec(any::<u64>(), 0..MEMBERS_MAX);
-    let piece = || {
-        any::<(u32, u32)>().prop_map(|(one, other)| {
-            let count = one.max(other).max(1);
-            (one.min(other).min(count - 1), count)
-        })
-    };
+    let fragment = || (1..=u32::MAX).prop_flat_map(|count| (0..count, Just(count)));
+    let clocks = (any::<u64>(), vector(), vector());
+    let fetch = (position(), any::<[u64; 2]>());
     prop_oneof![
-        (any::<u64>(), any::<u64>(), piece(), payload(), any::<bool>()).prop_map(
+        (any::<u64>(), any::<u64>(), fragment(), payload(), any::<bool>()).prop_map(
             |(sequence, time, (index, count), payload, collects)| {
                 Body::Data { sequence, time, index, count, payload, collects }
             }
@@ -196,18 +167,10 @@ pub(super) fn order() -> impl Strategy<Value = multicast::Body> {
         (any::<u64>(), any::<u64>(), vector(), any::<bool>()).prop_map(
             |(time, after, received, heeds)| Body::Clock { time, after, received, heeds }
         ),
-        (any::<u64>(), vector(), vector()).prop_map(|(time, after, received)| Body::Clocks {
-            time,
-            after,
-            received
-        }),
+        clocks.prop_map(|(time, after, received)| Body::Clocks { time, after, received }),
         any::<(u64, u64)>().prop_map(|(from, to)| Body::Want { from, to }),
-        (position(), any::<(u64, u64)>()).prop_map(|(sender, (from, to))| Body::Fetch {
-            sender,
-            from,
-            to
-        }),
-        (position(), any::<(u64, u64)>(), piece(), payload()).prop_map(
+        fetch.prop_map(|(sender, [from, to])| Body::Fetch { sender, from, to }),
+        (position(), any::<(u64, u64)>(), fragment(), payload()).prop_map(
             |(sender, (sequence, time), (index, count), payload)| {
                 Body::Fetched { sender, sequence, time, index, count, payload }
             }
@@ -233,12 +196,10 @@ pub(super) fn order() -> impl Strategy<Value = multicast::Body> {
 pub(super) fn gossip() -> impl Strategy<Value = gossip::Message> {
     use gossip::{Compared, Content, Message, Rumor};
     let hash = || any::<u64>();
+    let id = || any::<u64>().prop_map(NodeId::from_raw);
+    let neighbor = any::<(u64, bool, bool)>();
     prop_oneof![
-        (hash(), any::<[bool; 2]>()).prop_map(|(hash, [answer, by_parts])| Message::Neighbor {
-            hash,
-            answer,
-            by_parts
-        }),
+        neighbor.prop_map(|(hash, answer, by_parts)| Message::Neighbor { hash, answer, by_parts }),
         (origin(), any::<u64>(), any::<u32>(), topic(), payload()).prop_map(
             |(origin, sequence, hops, topic, payload)| {
                 let content = Content::User { topic, payload };
@@ -275,14 +236,8 @@ pub(super) fn gossip() -> impl Strategy<Value = gossip::Message> {
         (hash(), option::of(hash()), any::<bool>(), any::<Option<bool>>()).prop_map(
             |(hash, rumors, whole, watch_me)| Message::Table { hash, rumors, whole, watch_me },
         ),
-        any::<[u64; 2]>().prop_map(|ids| {
-            let [member, asker] = ids.map(NodeId::from_raw);
-            Message::Ping { member, asker }
-        }),
-        any::<[u64; 2]>().prop_map(|ids| {
-            let [member, asker] = ids.map(NodeId::from_raw);
-            Message::Ack { member, asker }
-        }),
+        (id(), id()).prop_map(|(member, asker)| Message::Ping { member, asker }),
+        (id(), id()).prop_map(|(member, asker)| Message::Ack { member, asker }),
         (any::<bool>(), vec((any::<u32>(), hash()), 0..20), any::<bool>()).prop_map(
             |(rumors, parts, answer)| {
                 let what = if rumors { Compared::Rumors } else { Compared::Members };
@@ -290,7 +245,7 @@ pub(super) fn gossip() -> impl Strategy<Value = gossip::Message> {
             }
         ),
         (inquiry(), any::<u8>()).prop_map(|(inquiry, level)| Message::WhoHeard { inquiry, level }),
-        (inquiry(), vec(any::<u64>().prop_map(NodeId::from_raw), 0..9))
+        (inquiry(), vec(id(), 0..9))
             .prop_map(|(inquiry, nodes)| Message::Hearers { inquiry, nodes }),
     ]
 }
@@ -309,16 +264,15 @@ pub(super) fn topic() -> impl Strategy<Value = gossip::Topic> {
 pub(super) fn network_member() -> impl Strategy<Value = gossip::Member> {
     use gossip::MemberState::{Alive, Dead, Left};
     let state = prop_oneof![Just(Alive), Just(Dead), Just(Left)];
-    (name(), life(), "[a-z0-9.]{1,20}:[1-9]", any::<u64>(), state, any::<bool>()).prop_map(
-        |(name, life, address, incarnation, state, in_group)| gossip::Member {
-            name,
-            life,
-            address,
-            incarnation,
-            state,
-            in_group,
-        },
-    )
+    let fields = (name(), life(), "[a-z0-9.]{1,20}:[1-9]", any::<u64>(), state, any::<bool>());
+    fields.prop_map(|(name, life, address, incarnation, state, in_group)| gossip::Member {
+        name,
+        life,
+        address,
+        incarnation,
+        state,
+        in_group,
+    })
 }
 
 pub(super) fn origin() -> impl Strategy<Value = gossip::Origin> {
@@ -339,9 +293,6 @@ pub(super) fn have() -> impl Strategy<Value = gossip::Have> {
 }
 
 pub(super) fn range() -> impl Strategy<Value = gossip::Range> {
-    (origin(), any::<(u64, u64)>()).prop_map(|(origin, (one, other))| gossip::Range {
-        origin,
-        first: one.min(other),
-        last: one.max(other),
-    })
+    let bounds = any::<[u64; 2]>().prop_map(|[one, other]| (one.min(other), one.max(other)));
+    (origin(), bounds).prop_map(|(origin, (first, last))| gossip::Range { origin, first, last })
 }

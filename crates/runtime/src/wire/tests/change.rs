@@ -47,22 +47,14 @@ pub(super) fn change() -> impl Strategy<Value = Message> {
         Just(Body::Leave),
         claim().prop_map(|claim| Body::Claim(Box::new(claim))),
     ];
-    (any::<u64>(), any::<u64>(), body).prop_map(|(cluster, view, body)| Message {
-        cluster,
-        view,
-        body,
-    })
+    (any::<[u64; 2]>(), body).prop_map(|([cluster, view], body)| Message { cluster, view, body })
 }
 
 fn claim() -> impl Strategy<Value = Claim> {
     let condition = select(&[Condition::Working, Condition::Waiting, Condition::Stalled]);
-    (any::<(u64, bool)>(), value(), condition).prop_map(
-        |((cluster, is_listed), value, condition)| Claim {
-            branch: Branch::of(cluster, &value),
-            is_listed,
-            condition,
-        },
-    )
+    let branch = (any::<u64>(), value()).prop_map(|(cluster, value)| Branch::of(cluster, &value));
+    let fields = (branch, any::<bool>(), condition);
+    fields.prop_map(|(branch, is_listed, condition)| Claim { branch, is_listed, condition })
 }
 
 fn ballot() -> impl Strategy<Value = Ballot> {
@@ -86,20 +78,13 @@ pub(crate) fn record() -> impl Strategy<Value = Record> {
     let promised = option::of(ballot());
     let accepted = option::of((ballot(), value()));
     let lives = vec(life(), 1..=INSTANCES_MAX);
-    (any::<(u64, u64, Option<u64>)>(), lives, value(), promised, accepted).prop_map(
-        |((cluster, ceiling, stopped), lives, installed, promised, accepted)| Record {
-            stopped: stopped.map(|clock| multicast::Report {
-                received: vec![clock / 2; installed.view.len()],
-                clock,
-            }),
-            cluster,
-            lives,
-            installed,
-            promised,
-            accepted,
-            ceiling,
-        },
-    )
+    let fields = (any::<(u64, u64, Option<u64>)>(), lives, value(), promised, accepted);
+    fields.prop_map(|((cluster, ceiling, clock), lives, installed, promised, accepted)| {
+        let members = installed.view.len();
+        let stopped =
+            clock.map(|clock| multicast::Report { received: vec![clock / 2; members], clock });
+        Record { cluster, lives, installed, promised, accepted, ceiling, stopped }
+    })
 }
 
 fn cut(members: usize) -> impl Strategy<Value = Cut> {
@@ -113,21 +98,18 @@ fn cut(members: usize) -> impl Strategy<Value = Cut> {
 }
 
 fn placement(members: u16) -> impl Strategy<Value = Placement> {
-    let token = (lock_name(), 0..members, any::<u64>(), any::<bool>(), kind())
-        .prop_flat_map(move |token| (Just(token), taken(members.into())))
-        .prop_map(|((lock, at, hops, fresh, kind), taken)| Placed {
-            lock,
-            at,
-            hops,
-            fresh,
-            kind,
-            taken,
-        });
-    (vec(token, 0..9), any::<bool>(), any::<bool>()).prop_map(
-        |(mut tokens, lost, unknown_fresh)| {
-            tokens.sort_by(|one, other| one.lock.cmp(&other.lock));
-            tokens.dedup_by(|one, other| one.lock == other.lock);
-            Placement { tokens, lost, unknown_fresh }
+    let token = (0..members, any::<(u64, bool)>(), kind(), taken(members.into()));
+    (btree_map(lock_name(), token, 0..9), any::<[bool; 2]>()).prop_map(
+        |(tokens, [lost, unknown_fresh])| {
+            let placed = |(lock, (at, (hops, fresh), kind, taken))| Placed {
+                lock,
+                at,
+                hops,
+                fresh,
+                kind,
+                taken,
+            };
+            Placement { tokens: tokens.into_iter().map(placed).collect(), lost, unknown_fresh }
         },
     )
 }
@@ -141,38 +123,24 @@ fn report() -> impl Strategy<Value = Report> {
     )
 }
 
+fn known_token() -> impl Strategy<Value = Known> {
+    (lock_name(), any::<(u64, u64, u64, bool)>(), kind()).prop_map(|(lock, numbers, kind)| {
+        let (sequence, hops, taken, fresh) = numbers;
+        Known { lock, sequence, hops, fresh, kind, taken }
+    })
+}
+
 fn lock_report() -> impl Strategy<Value = tokenring::Report> {
-    let known = || {
-        (lock_name(), any::<(u64, u64, u64)>(), any::<bool>(), kind()).prop_map(
-            |(lock, (sequence, hops, taken), fresh, kind)| Known {
-                lock,
-                sequence,
-                hops,
-                fresh,
-                kind,
-                taken,
-            },
-        )
-    };
     let permits = (lock_name(), kind(), any::<u64>(), slots(1))
         .prop_map(|(lock, kind, fence, slots)| Permits { lock, kind, fence, slots });
-    let sent = (position(), any::<u64>(), known()).prop_map(|(to, number, token)| Sent {
-        to,
-        number,
-        token,
-    });
+    let sent = (position(), any::<u64>(), known_token());
+    let sent = sent.prop_map(|(to, number, token)| Sent { to, number, token });
     let names = || vec(lock_name(), 0..9);
-    let tokens = (vec(known(), 0..9), vec(sent, 0..9), vec(received(), 0..9));
-    (tokens, names(), names(), vec(permits, 0..9)).prop_map(
-        |((held, sent, received), home, guards, permits)| tokenring::Report {
-            held,
-            sent,
-            received,
-            home,
-            guards,
-            permits,
-        },
-    )
+    let tokens = (vec(known_token(), 0..9), vec(sent, 0..9), vec(received(), 0..9));
+    (tokens, names(), names(), vec(permits, 0..9)).prop_map(|(tokens, home, guards, permits)| {
+        let (held, sent, received) = tokens;
+        tokenring::Report { held, sent, received, home, guards, permits }
+    })
 }
 
 #[test]
@@ -186,7 +154,7 @@ fn impossible_fields_are_errors() {
     let value = |change: fn(&mut v1::Value)| {
         let cut = v1::Cut { ends: vec![1], stable: vec![1], begins: vec![0; 3], ..<_>::default() };
         let placement = v1::Placement::default();
-        let (view, order, lock) = (Some(sound()), Some(cut), Some(placement));
+        let (view, order, lock) = (Some(valid_view()), Some(cut), Some(placement));
         let mut value = v1::Value { view, order, lock, ..v1::Value::default() };
         change(&mut value);
         Body::Decided(value)
@@ -203,19 +171,17 @@ fn impossible_fields_are_errors() {
     let token = |lock: &str, at| v1::PlacedToken { lock: lock.into(), at, ..<_>::default() };
     let placed = |tokens: &[v1::PlacedToken]| {
         let lock = v1::Placement { tokens: tokens.to_vec(), ..<_>::default() };
-        let Body::Decided(value) = value(|_| {}) else { unreachable!("it is one") };
+        let Body::Decided(value) = value(|_| {}) else { unreachable!() };
         Body::Decided(v1::Value { lock: Some(lock), ..value })
     };
     let taken = |at, slots: &[u32]| v1::Taken { at, fence: 1, slots: slots.to_vec() };
+    let beat = |joiners| Body::Beat(v1::Beat { joiners, ..<_>::default() });
     let many = vec![v1::Received::default(); MEMBERS_MAX + 1];
     let join = v1::Join { name: "p9".into(), life: Bytes::from_static(&[0; 16]), ..<_>::default() };
     for (body, field) in [
         (Body::Prepare(ballot(64)), "position"),
-        (Body::Beat(v1::Beat { joiners: vec![Bytes::new()], ..<_>::default() }), "life"),
-        (
-            Body::Beat(v1::Beat { joiners: vec![join.life.clone(); 65], ..<_>::default() }),
-            "list of lives",
-        ),
+        (beat(vec![Bytes::new()]), "instance id"),
+        (beat(vec![join.life.clone(); 65]), "list of instances"),
         (Body::Accept(v1::Proposal::default()), "ballot"),
         (Body::Accept(v1::Proposal { ballot: Some(ballot(1)), value: None }), "value"),
         (Body::Promise(v1::Promise { ballot: Some(ballot(1)), ..<_>::default() }), "report"),

@@ -124,43 +124,18 @@ pub(crate) fn seeds(cases: u64) -> Range<u64> {
     first..first + cases * number("FUZZ_ROUNDS", 1)
 }
 
-fn fuzz(cases: u64, test: impl Fn(&Message, &mut Rng)) {
+#[test]
+fn fuzz_edited_messages_are_safe() {
     let strategy = message();
-    for seed in seeds(cases) {
+    for seed in seeds(5_000) {
         let _case = Case(seed);
         let mut rng = Rng::seed_from_u64(seed);
         let mut bytes = [0; 32];
         rng.fill_bytes(&mut bytes);
         let test_rng = TestRng::from_seed(RngAlgorithm::ChaCha, &bytes);
         let mut runner = TestRunner::new_with_rng(ProptestConfig::default(), test_rng);
-        test(&strategy.new_tree(&mut runner).unwrap().current(), &mut rng);
+        let bytes = encode(&strategy.new_tree(&mut runner).unwrap().current()).to_vec();
+        let edits = 1 + rng.next_u64() % 3;
+        assert_safe((0..edits).fold(bytes, |bytes, _| edit(&bytes, &mut rng)).into());
     }
-}
-
-/// Changes several fields of a message.
-fn edited(message: &Message, rng: &mut Rng) -> Bytes {
-    let edits = 1 + rng.next_u64() % 3;
-    let edited = (0..edits).fold(encode(message).to_vec(), |bytes, _| edit(&bytes, rng));
-    edited.into()
-}
-
-#[test]
-fn fuzz_both_decoders_agree() {
-    fuzz(5_000, |message, rng| {
-        let bytes = edited(message, rng);
-        if let Some(quick) = quick::decode(&bytes, &mut Packing::default()) {
-            let slow = v1::Message::decode(bytes).unwrap();
-            let slow = decode::from_generated(slow, &mut Packing::default());
-            assert_eq!(slow, Ok(Some(quick)));
-        }
-    });
-}
-
-#[test]
-fn fuzz_what_is_decoded_can_be_encoded() {
-    fuzz(5_000, |message, rng| {
-        if let Ok(Some(message)) = decode(edited(message, rng)) {
-            assert_eq!(decode(encode(&message)), Ok(Some(message)));
-        }
-    });
 }

@@ -26,7 +26,8 @@ fn empties(path: &[u32], count: usize) -> Bytes {
 #[test]
 fn too_many_elements_are_refused() {
     let refused = Err(WireError::Field("number of elements"));
-    let whole = |path: &[u32], count| decode_whole(empties(path, count), &mut Packing::default());
+    // Messages that arrive in parts may be larger than `decode` allows.
+    let whole = |path: &[u32], count| parse(empties(path, count)).map(|_| None);
     // Rumors and their topics, digests, ranges, members, catch-up chunks and paths.
     let paths = [[5, 18, 4], [5, 18, 5], [5, 7, 1], [5, 8, 1], [5, 11, 2], [4, 10, 1], [2, 1, 4]];
     for path in paths {
@@ -70,7 +71,7 @@ fn all_lists_of_the_protocol_are_counted() {
             match field.r#type().as_str_name() {
                 "TYPE_MESSAGE" => {
                     assert!(has_items || !is_list, "{place}");
-                    let Some(Content::Items(inner)) = content.or(Some(Content::Items(&[]))) else {
+                    let Content::Items(inner) = content.unwrap_or(Content::Items(&[])) else {
                         panic!("{place} is no list of numbers");
                     };
                     open.push((field.type_name(), inner));

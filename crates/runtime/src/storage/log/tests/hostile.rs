@@ -6,71 +6,38 @@ use rand_core::{Rng as _, SeedableRng as _};
 use roundelay_core::Rng;
 use std::time::Instant;
 
-/// Creates an entry with this payload.
-fn says(number: u64, text: &[u8]) -> LogEntry {
-    let payload = Bytes::copy_from_slice(text);
-    LogEntry { number, line: Line::Message { sender: 1, sequence: number, time: 7, payload } }
-}
-
-fn write_all(log: &mut Log, entries: &[LogEntry]) {
-    let mut batch = Batch::default();
-    for entry in entries {
-        batch.push(entry);
-    }
-    log.write(&mut batch).unwrap();
-}
-
-/// Clears a sector from `at` on, as if it had never been written.
-fn lose(bytes: &mut [u8], sector: usize, at: usize) {
-    let end = ((sector + 1) * SECTOR).min(bytes.len());
-    bytes[(sector * SECTOR).max(at)..end].fill(0);
-}
-
 #[test]
-fn message_that_looks_like_a_log_is_harmless() {
+fn payload_cannot_fake_a_batch() {
     let dir = written();
-    let copy = fs::read(dir.only_file()).unwrap();
-    let sound = copy.len();
+    let copy = dir.bytes();
     for text in [&header(&[])[..], &copy] {
-        let (mut log, _) = dir.open().unwrap();
-        write_all(&mut log, &[says(5, &[&[7; 700], text, &[7; 700]].concat())]);
-        let whole = fs::read(dir.only_file()).unwrap();
-        for sector in sound / SECTOR..whole.len().div_ceil(SECTOR) {
-            let mut bytes = whole.clone();
-            lose(&mut bytes, sector, sound);
-            fs::write(dir.only_file(), &bytes).unwrap();
-            assert_eq!(dir.open().unwrap().1, [1, 2, 3, 4], "sector {sector}");
-        }
+        dir.append(&[entry_with(5, &[&[7; 700], text, &[7; 700]].concat())]);
+        assert_torn_batch_is_dropped(&dir, copy.len(), &[1, 2, 3, 4]);
     }
 }
 
 /// The first release did not pad its batches.
 #[test]
-fn incomplete_batch_of_first_release_is_dropped() {
+fn torn_unpadded_batch_is_dropped() {
     let dir = Dir::new();
     let (mut bytes, mut begin) = (Vec::new(), 0);
     for number in 1..=4 {
         let mut batch = Batch::default();
-        batch.push(&says(number, &[&[7; 300], &bytes[..], &[7; 300]].concat()));
+        batch.push(&entry_with(number, &[&[7; 300], &bytes[..], &[7; 300]].concat()));
         batch.guard();
         begin = bytes.len();
         bytes.extend_from_slice(&batch.guarded);
     }
     fs::write(path(dir.0.path(), 1), &bytes).unwrap();
-    assert_eq!(dir.open().unwrap().1, [1, 2, 3, 4]);
-    for sector in begin / SECTOR..bytes.len().div_ceil(SECTOR) {
-        let mut bytes = bytes.clone();
-        lose(&mut bytes, sector, begin);
-        fs::write(path(dir.0.path(), 1), &bytes).unwrap();
-        assert_eq!(dir.open().unwrap().1, [1, 2, 3], "sector {sector}");
-    }
+    assert_eq!(dir.numbers(), [1, 2, 3, 4]);
+    assert_torn_batch_is_dropped(&dir, begin, &[1, 2, 3]);
 }
 
 /// Each header claims that its batch extends almost to the end of the file.
 #[test]
 fn false_headers_take_linear_time() {
     let dir = written();
-    let sound = fs::read(dir.only_file()).unwrap().len();
+    let begin = dir.bytes().len();
     let count = (8 << 20) / HEADER;
     let headers = (1..count).rev().flat_map(|left| {
         let mut header = header(&[]);
@@ -80,18 +47,17 @@ fn false_headers_take_linear_time() {
         header
     });
     let text: Vec<u8> = headers.collect();
-    let (mut log, _) = dir.open().unwrap();
-    write_all(&mut log, &[says(5, &text)]);
-    let mut bytes = fs::read(dir.only_file()).unwrap();
-    lose(&mut bytes, sound / SECTOR, sound);
-    fs::write(dir.only_file(), &bytes).unwrap();
+    dir.append(&[entry_with(5, &text)]);
+    let mut bytes = dir.bytes();
+    lose(&mut bytes, begin / SECTOR, begin);
+    dir.set_bytes(&bytes);
     let start = Instant::now();
-    assert_eq!(dir.open().unwrap().1, [1, 2, 3, 4]);
+    assert_eq!(dir.numbers(), [1, 2, 3, 4]);
     let took = start.elapsed();
     assert!(took.as_secs() < 5, "{took:?}");
 }
 
-/// Creates a payload from pieces of a log.
+/// Creates a payload from fragments of a log.
 fn hostile(rng: &mut Rng, log: &[u8]) -> Vec<u8> {
     let mut text = Vec::new();
     for _ in 0..rng.next_u64() % 6 {
@@ -116,9 +82,10 @@ fn hostile_log(dir: &Dir, rng: &mut Rng) -> (Vec<u8>, usize, u64) {
         (begin, before) = (bytes.len(), number);
         let first = number + 1;
         number += 1 + rng.next_u64() % 3;
-        let entries: Vec<_> = (first..=number).map(|n| says(n, &hostile(rng, &bytes))).collect();
-        write_all(&mut log, &entries);
-        bytes = fs::read(dir.only_file()).unwrap();
+        let entries: Vec<_> =
+            (first..=number).map(|n| entry_with(n, &hostile(rng, &bytes))).collect();
+        write(&mut log, &entries).unwrap();
+        bytes = dir.bytes();
     }
     (bytes, begin, before)
 }
@@ -131,7 +98,6 @@ fn fuzz_crashes_differ_from_damage() {
         let mut rng = Rng::seed_from_u64(seed);
         let dir = Dir::new();
         let (whole, begin, before) = hostile_log(&dir, &mut rng);
-        let file = dir.only_file();
         for _ in 0..10 {
             let mut bytes = whole.clone();
             if rng.next_u64() % 2 == 0 {
@@ -142,7 +108,7 @@ fn fuzz_crashes_differ_from_damage() {
                     lose(&mut bytes, sector, begin);
                 }
             }
-            fs::write(&file, &bytes).unwrap();
+            dir.set_bytes(&bytes);
             let read = dir.open().unwrap_or_else(|error| panic!("seed {seed}: {error}")).1;
             assert!(bytes == whole || read == (1..=before).collect::<Vec<_>>(), "seed {seed}");
         }
@@ -154,7 +120,7 @@ fn fuzz_crashes_differ_from_damage() {
             } else {
                 bytes[at] ^= 1 << (rng.next_u64() % 8);
             }
-            fs::write(&file, &bytes).unwrap();
+            dir.set_bytes(&bytes);
             assert!(dir.open().is_err(), "seed {seed}: damage at {at} is not noticed");
         }
     }
