@@ -4,7 +4,7 @@
 //! and their applications. The limits are slightly above the measured values, and their comments explain the
 //! remaining allocations.
 
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+#![allow(clippy::unwrap_used, reason = "a test that cannot continue fails")]
 
 use bytes::Bytes;
 use rand_core::SeedableRng as _;
@@ -29,7 +29,7 @@ use tokio::{
 #[global_allocator]
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 
-const PATIENCE: Duration = Duration::from_mins(1);
+const TIMEOUT: Duration = Duration::from_mins(1);
 const PAYLOAD: Bytes = Bytes::from_static(&[7; 64]);
 
 /// Allocations per ordered message, for all three nodes. Measured: 0.12. The rest is per batch: frames, clocks,
@@ -47,12 +47,18 @@ const PAIR_MAX: f64 = 2.1;
 /// How many bytes a node needs per member of a network, and how many more if the member has published rumors.
 /// Measured: 208 and 1,082.
 const MEMBER_MAX: usize = 250;
-const SPEAKER_MAX: usize = 1_300;
+const ORIGIN_MAX: usize = 1_300;
 
 /// The counters cover the whole process, so only one test may run at a time.
 fn alone() -> MutexGuard<'static, ()> {
     static ALONE: Mutex<()> = Mutex::new(());
     ALONE.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Runs `work` on one thread, while no other test runs.
+fn run_alone<T>(work: impl Future<Output = T>) -> T {
+    let _alone = alone();
+    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(work)
 }
 
 /// Returns the number of allocations since the process started.
@@ -67,17 +73,15 @@ fn live_bytes() -> usize {
     stats.bytes_allocated - stats.bytes_deallocated
 }
 
-/// Runs `work` on one thread. It returns the number of allocations that it has counted.
+/// Checks the allocations per operation. `work` returns the number of allocations that it counted.
 #[expect(clippy::print_stdout, reason = "shown with --nocapture")]
-fn steady(what: &str, operations: u64, max: f64, work: impl Future<Output = u64>) {
-    let _alone = alone();
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let allocated = runtime.block_on(async { timeout(PATIENCE, work).await.expect(what) });
+fn assert_allocations(what: &str, operations: u64, max: f64, work: impl Future<Output = u64>) {
+    let allocated = run_alone(async { timeout(TIMEOUT, work).await.expect(what) });
     #[expect(clippy::cast_precision_loss, reason = "counts far below 2^52")]
     let each = allocated as f64 / operations as f64;
-    let told = format!("{what}: {each:.4} allocations each, of {max} at most");
-    println!("{told}");
-    assert!(each <= max, "{told}");
+    let report = format!("{what}: {each:.4} allocations each, of {max} at most");
+    println!("{report}");
+    assert!(each <= max, "{report}");
 }
 
 /// Starts a group of three as tasks of this runtime.
@@ -112,7 +116,7 @@ async fn group_with(limits: Limits) -> [Node; 3] {
 fn ordered_message_allocates_nothing() {
     const WARM_UP: u64 = 30_000;
     const COUNTED: u64 = 60_000;
-    steady("order: a message", COUNTED, ORDER_MAX, async {
+    assert_allocations("order: a message", COUNTED, ORDER_MAX, async {
         let nodes = group_of_three().await;
         let [first, ..] = nodes.map(|node| {
             let window = Arc::new(Semaphore::new(256));
@@ -147,7 +151,7 @@ fn ordered_message_allocates_nothing() {
 fn contended_lock_allocates_little() {
     const WARM_UP: u64 = 2_000;
     const COUNTED: u64 = 6_000;
-    steady("lock: a grant", COUNTED, GRANT_MAX, async {
+    assert_allocations("lock: a grant", COUNTED, GRANT_MAX, async {
         let grants = Arc::new(AtomicU64::new(0));
         let started = Arc::new(AtomicU64::new(0));
         let [first, second, third] = group_of_three().await.map(|node| {
@@ -180,7 +184,7 @@ fn rumor_allocates_little() {
     const WARM_UP: u64 = 6_000;
     const COUNTED: u64 = 9_000;
     // All three nodes get each rumor.
-    steady("gossip: a delivery", 3 * COUNTED, RUMOR_MAX, async {
+    assert_allocations("gossip: a delivery", 3 * COUNTED, RUMOR_MAX, async {
         let nodes = group_of_three().await;
         let windows: [_; 3] = std::array::from_fn(|_| Arc::new(Semaphore::new(64)));
         for (node, window) in nodes.iter().cloned().zip(windows.clone()) {
@@ -198,12 +202,12 @@ fn rumor_allocates_little() {
             let mut rumors = nodes[me].subscribe_all();
             tokio::spawn(async move {
                 let mut counted_from = 0;
-                for heard in 1..=WARM_UP + COUNTED {
+                for received in 1..=WARM_UP + COUNTED {
                     let rumor = rumors.next().await.unwrap().unwrap();
                     if rumor.origin == origin {
                         window.add_permits(1);
                     }
-                    if heard == WARM_UP {
+                    if received == WARM_UP {
                         counted_from = allocations();
                     }
                 }
@@ -218,7 +222,7 @@ fn rumor_allocates_little() {
 fn local_lock_allocates_little() {
     const WARM_UP: u64 = 1_000;
     const COUNTED: u64 = 10_000;
-    steady("lock: locked and unlocked where it rests", COUNTED, PAIR_MAX, async {
+    assert_allocations("lock: a local grant", COUNTED, PAIR_MAX, async {
         let nodes = group_of_three().await;
         let node = nodes[1].clone();
         let lock = LockName::default_lock();
@@ -233,7 +237,7 @@ fn local_lock_allocates_little() {
             for _ in 0..COUNTED {
                 node.lock(lock.clone()).await.unwrap().release().await;
             }
-            assert_eq!(sent(), sent_before, "messages of a lock whose token rests");
+            assert_eq!(sent(), sent_before, "a local token needs no messages");
             allocations() - before
         });
         client.await.unwrap()
@@ -246,9 +250,7 @@ fn unused_locks_take_no_memory() {
     const IDLE: Duration = Duration::from_millis(500);
     const BUFFERS: usize = 2 << 20;
     let count = std::env::var("LOCKS").map_or(50_000, |count| count.parse().unwrap());
-    let _alone = alone();
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    runtime.block_on(async {
+    run_alone(async {
         let nodes = group_with(Limits { lock_idle: IDLE, ..Limits::default() }).await;
         use_once(&nodes, "first", 5_000).await;
         let before = bytes_when_forgotten(&nodes).await;
@@ -284,7 +286,8 @@ async fn bytes_when_forgotten(nodes: &[Node; 3]) -> usize {
             sleep(Duration::from_millis(100)).await;
         }
     }
-    sleep(Duration::from_secs(1)).await; // Names that are to be looked at stay a little longer.
+    // The queue of idle locks keeps their names a little longer.
+    sleep(Duration::from_secs(1)).await;
     live_bytes()
 }
 
@@ -297,25 +300,25 @@ fn network_member_takes_little_memory() {
     let mut node = gossip::Gossip::new(joined());
     let mut rng = Rng::seed_from_u64(1);
     let from = member(0).name.id();
-    let mut hear = |message| {
+    let mut receive = |message| {
         let (input, mut effects) = (Input::Message { from, message }, Vec::new());
         node.handle(input, &mut Context::new(Time::ZERO, &mut rng, &mut effects));
     };
     for number in 0..count {
-        hear(gossip::Message::Members { level: 32, members: vec![member(number)] });
+        receive(gossip::Message::Members { level: 32, members: vec![member(number)] });
     }
     let known = live_bytes() - before;
     for number in 0..count {
         let gossip::Member { name, life, .. } = member(number);
         let origin = gossip::Origin { node: name.id(), life };
         let content = gossip::Content::User { topic: Topic::default(), payload: PAYLOAD };
-        hear(gossip::Message::Rumor(gossip::Rumor { origin, sequence: 1, hops: 1, content }));
+        receive(gossip::Message::Rumor(gossip::Rumor { origin, sequence: 1, hops: 1, content }));
     }
-    let heard = live_bytes() - before - known;
+    let origins = live_bytes() - before - known;
     assert_eq!(node.status().origins, count);
-    let (known, heard) = (known / count, heard / count);
-    println!("{known} bytes for each of {count} members, {heard} more for each that has spoken");
-    assert!(known <= MEMBER_MAX && heard <= SPEAKER_MAX, "{known} and {heard} bytes");
+    let (member, origin) = (known / count, origins / count);
+    println!("{member} bytes for each of {count} members, {origin} more for each origin");
+    assert!(member <= MEMBER_MAX && origin <= ORIGIN_MAX, "{member} and {origin} bytes");
 }
 
 /// The configuration of a node that has joined a network.

@@ -1,6 +1,10 @@
 //! Nodes with a data directory.
 
-use crate::{ports, soon};
+use crate::{
+    ports,
+    testing::{local, soon, until},
+    trio::stopped,
+};
 use roundelay::{
     Delivered, Gossip, Group, Node, StartError, StorageError, Trigger,
     core::{
@@ -9,21 +13,20 @@ use roundelay::{
         view::Record,
     },
 };
-use std::{fs, path::Path, time::Duration};
+use std::{fs, path::Path};
 use tempfile::tempdir;
 
 /// Starts a group of one. `recording` lets the test see the saved state.
 async fn start(name: &str, dir: Option<&Path>, recording: &Path) -> Result<Node, StartError> {
-    let builder = Node::builder(name).listen("127.0.0.1:0").group(Group::of([name]));
-    let builder = match dir {
-        Some(dir) => builder.data_dir(dir),
-        None => builder,
-    };
-    builder.record(recording).start().await
+    let mut builder = local(name).group(Group::of([name])).record(recording);
+    if let Some(dir) = dir {
+        builder = builder.data_dir(dir);
+    }
+    builder.start().await
 }
 
 async fn stop(node: Node) {
-    soon("it leaves", node.leave()).await;
+    soon("the node leaves", node.leave()).await;
     assert!(node.failure().is_none());
 }
 
@@ -44,26 +47,25 @@ async fn view_survives_restart() {
     let (dir, recording) = (home.path().join("p1"), home.path().join("p1.rec"));
 
     let node = start("p1", Some(&dir), &recording).await.unwrap();
-    let founded = soon("the view", node.wait_installed()).await;
+    let first_view = soon("the view", node.wait_installed()).await;
     let error = start("p1", Some(&dir), &home.path().join("second.rec")).await.unwrap_err();
     assert!(matches!(error, StartError::Storage(StorageError::InUse { .. })), "{error}");
     // Dropping the node stops it without leaving the group, like a killed process.
-    let mut events = node.events();
+    let events = node.events();
     drop(node);
-    while soon("the end", events.next()).await.is_some() {}
+    stopped(events).await;
     assert_eq!(started_with(&recording), None);
 
     let node = start("p1", Some(&dir), &recording).await.unwrap();
-    let record = started_with_running(&recording).await.unwrap();
-    assert_eq!(record.installed.view, founded);
     stop(node).await;
+    assert_eq!(started_with(&recording).unwrap().installed.view, first_view);
 
     let other = start("p2", Some(&dir), &recording).await.unwrap_err();
     assert!(matches!(other, StartError::Storage(StorageError::OtherNode { .. })), "{other}");
 }
 
 #[tokio::test]
-async fn reader_learns_of_messages_before_restart() {
+async fn restart_reports_missed_messages() {
     let home = tempdir().unwrap();
     let (dir, recording) = (home.path().join("p1"), home.path().join("p1.rec"));
     let node = start("p1", Some(&dir), &recording).await.unwrap();
@@ -78,21 +80,6 @@ async fn reader_learns_of_messages_before_restart() {
     let first = soon("a notice", deliveries.next()).await;
     assert!(matches!(first, Some(Delivered::Missed { from: 1, to: 3 })), "{first:?}");
     stop(node).await;
-}
-
-/// Like [`started_with`], for a running node, which writes its recording within a second.
-async fn started_with_running(recording: &Path) -> Option<Record> {
-    let whole = async {
-        loop {
-            let bytes = fs::read(recording).unwrap();
-            let at = recording::header(&bytes).unwrap().unwrap().1;
-            if recording::entry(&bytes[at..], false).unwrap().is_some() {
-                return started_with(recording);
-            }
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    soon("a recording", whole).await
 }
 
 #[tokio::test]
@@ -112,7 +99,7 @@ async fn node_without_data_directory_forgets() {
 
 /// A process can still write to deleted files that it has open.
 #[tokio::test]
-async fn node_stops_when_its_data_directory_is_lost() {
+async fn lost_data_directory_stops_node() {
     let home = tempdir().unwrap();
     let (dir, away) = (home.path().join("p1"), home.path().join("away"));
     let delete: fn(&Path, &Path) = |dir, _| fs::remove_dir_all(dir).unwrap();
@@ -129,14 +116,14 @@ async fn node_stops_when_its_data_directory_is_lost() {
         });
     };
     for lose in [delete, empty, replace] {
-        let builder = Node::builder("p1").listen("127.0.0.1:0").group(Group::of(["p1"]));
+        let builder = local("p1").group(Group::of(["p1"]));
         let node = builder.data_dir(&dir).durable(true).start().await.unwrap();
-        let mut events = node.events();
+        let events = node.events();
         soon("a position", node.multicast().send("a")).await.unwrap();
         assert!(node.check_data_dir().is_ok());
         lose(&dir, &away);
         assert!(node.check_data_dir().is_err());
-        while soon("the end", events.next()).await.is_some() {}
+        stopped(events).await;
         assert!(node.multicast().send("b").await.is_err());
         let failure = node.failure().unwrap().to_string();
         assert!(failure.contains(dir.to_str().unwrap()), "{failure}");
@@ -159,16 +146,16 @@ async fn message_keeps_the_name_of_its_sender() {
     };
     let mut nodes = vec![start(0, &[]).await, start(1, &[0]).await];
     let sender = start(2, &[0]).await;
-    are_members(&nodes, 3).await;
+    wait_for_members(&nodes, 3).await;
     soon("a position", sender.multicast().send("hello")).await.unwrap();
     sender.leave().await;
     for (number, other) in [(0, 1), (1, 0)] {
-        are_members(&nodes, 2).await;
+        wait_for_members(&nodes, 2).await;
         nodes[number].leave().await;
         nodes[number] = start(number, &[other]).await;
     }
     nodes.push(start(3, &[0]).await);
-    are_members(&nodes, 3).await;
+    wait_for_members(&nodes, 3).await;
     for node in &nodes {
         let first = soon("the message", node.deliveries().next_message()).await.unwrap();
         let sender = node.name_of(first.sender);
@@ -177,13 +164,8 @@ async fn message_keeps_the_name_of_its_sender() {
 }
 
 /// Waits until these nodes are in one view with this number of members.
-async fn are_members(nodes: &[Node], count: usize) {
+async fn wait_for_members(nodes: &[Node], count: usize) {
     for node in nodes {
-        let view = async {
-            while node.view().is_none_or(|view| view.len() != count) {
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-        };
-        soon(&format!("{} is one of {count} members", node.name()), view).await;
+        until("the view", || node.view().is_some_and(|view| view.len() == count)).await;
     }
 }

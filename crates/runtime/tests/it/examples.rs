@@ -68,12 +68,12 @@ impl Process {
         Self { child, lines }
     }
 
-    fn say(&mut self, text: &str) {
+    fn input(&mut self, text: &str) {
         writeln!(self.child.stdin.as_mut().unwrap(), "{text}").unwrap();
     }
 
     fn next(&self) -> String {
-        self.lines.recv_timeout(SOON).expect("it says something")
+        self.lines.recv_timeout(SOON).expect("the example prints a line")
     }
 
     fn signal(&self, name: &str) {

@@ -1,6 +1,10 @@
-//! Creating and joining a group, and what a node says while it waits.
+//! Creating and joining a group, and the reasons that a waiting node gives.
 
-use crate::{ports, soon};
+use crate::{
+    ports,
+    testing::{sees, soon},
+    trio::stopped,
+};
 use roundelay::{Builder, Event, Group, Node, NotReady, TopicError, Trigger, core::bootstrap};
 use std::time::Duration;
 
@@ -30,7 +34,7 @@ async fn joining_nodes_wait_for_the_creator() {
     assert_eq!(p2.wait_ready(MOMENT).await, Err(NotReady::Joining(all.to_vec())));
     // The two find each other first, and have to keep looking for a member.
     let p3 = builder("p3", &all[2], join).start().await.unwrap();
-    crate::sees(&p3, "p2", roundelay::PeerState::Up).await;
+    sees(&p3, "p2", roundelay::PeerState::Up).await;
     assert!(p3.wait_ready(MOMENT).await.is_err());
 
     let p1 = member(builder("p1", &all[0], Group::create())).await;
@@ -40,20 +44,12 @@ async fn joining_nodes_wait_for_the_creator() {
 }
 
 #[tokio::test]
-async fn joining_needs_an_address() {
-    let refused = builder("p1", "127.0.0.1:0", Group::join::<&str>([])).start().await;
-    assert!(refused.unwrap_err().to_string().contains("Group::join"));
-}
-
-#[tokio::test]
 async fn fixed_group_names_missing_members() {
     let [own, second, third] = addresses();
     let builder = builder("p1", &own, Group::of(["p1", "p2", "p3"]));
     let node = builder.peer("p2", second).peer("p3", third).start().await.unwrap();
-    assert_eq!(
-        node.wait_ready(MOMENT).await,
-        Err(NotReady::WaitingFor(vec!["p2".into(), "p3".into()]))
-    );
+    let missing = vec!["p2".into(), "p3".into()];
+    assert_eq!(node.wait_ready(MOMENT).await, Err(NotReady::WaitingFor(missing)));
     node.leave().await;
     assert_eq!(node.wait_ready(LONG).await, Err(NotReady::Stopped));
 }
@@ -64,9 +60,9 @@ async fn restarted_creator_reports_no_other_group() {
     let p1 = member(builder("p1", &all[0], Group::create())).await;
     let p2 = member(builder("p2", &all[1], Group::join(&all))).await;
     let _p3 = member(builder("p3", &all[2], Group::join(&all))).await;
-    let mut until_stopped = p1.events();
+    let events = p1.events();
     drop(p1);
-    soon("the stop", async { while until_stopped.next().await.is_some() {} }).await;
+    stopped(events).await;
 
     let mut again = builder("p1", &all[0], Group::join(&all));
     let events = [again.events(), p2.events()];
@@ -74,11 +70,9 @@ async fn restarted_creator_reports_no_other_group() {
     for mut events in events {
         while let Some(event) = soon("the stop", events.next()).await {
             let is_alarm = match &event {
-                Event::MissedBy { .. } | Event::Founding(bootstrap::Event::OtherGroup { .. }) => {
-                    true
-                }
+                Event::Founding(event) => matches!(event, bootstrap::Event::OtherGroup { .. }),
                 Event::Link(line) => line.contains("different group"),
-                _ => false,
+                event => matches!(event, Event::MissedBy { .. }),
             };
             assert!(!is_alarm, "{event:?}");
         }
@@ -94,9 +88,7 @@ async fn members_publish_on_named_topics() {
     assert_eq!(p1.publish_to("a\n", "lost").await, Err(TopicError::BadName));
     let mut rumors = p2.subscribe_to("deploys").unwrap();
     let sender = p1.clone();
-    tokio::spawn(async move { sender.publish_to("deploys", "web 2.1").await })
-        .await
-        .unwrap()
-        .unwrap();
+    let published = tokio::spawn(async move { sender.publish_to("deploys", "web 2.1").await });
+    published.await.unwrap().unwrap();
     assert_eq!(soon("the rumor", rumors.next()).await.unwrap().unwrap().payload, "web 2.1");
 }

@@ -1,7 +1,10 @@
 //! A task that both sends and reads ordered messages.
 
-use crate::soon;
-use roundelay::{Deliveries, Group, Limits, Node, SendError};
+use crate::{
+    testing::{local, soon},
+    trio::read_positions,
+};
+use roundelay::{Group, Limits, Node, SendError};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -11,8 +14,7 @@ const MESSAGE: &[u8] = &[7; 2000];
 async fn member(name: &str, group: Group) -> Node {
     let limits =
         Limits { unread_bytes_max: 10_000, unstable_bytes_max: 30_000, ..Limits::default() };
-    let builder = Node::builder(name).listen("127.0.0.1:0").group(group).limits(limits);
-    let node = builder.start().await.unwrap();
+    let node = local(name).group(group).limits(limits).start().await.unwrap();
     soon("the view", node.wait_installed()).await;
     node
 }
@@ -20,15 +22,6 @@ async fn member(name: &str, group: Group) -> Node {
 async fn send(node: &Node, count: usize) {
     for _ in 0..count {
         soon("the position", node.multicast().send(MESSAGE)).await.unwrap();
-    }
-}
-
-async fn read(deliveries: &mut Deliveries, count: u64) {
-    for position in 1..=count {
-        assert_eq!(
-            soon("the message", deliveries.next_message()).await.unwrap().position,
-            position
-        );
     }
 }
 
@@ -40,7 +33,7 @@ async fn members_send_before_they_read() {
         tokio::spawn(async move {
             let mut deliveries = node.deliveries();
             send(&node, 30).await;
-            read(&mut deliveries, 60).await;
+            read_positions(&mut deliveries, 1..=60).await;
         })
     });
     for task in tasks {
@@ -61,7 +54,7 @@ async fn send_fails_if_its_task_never_reads() {
         assert!(sent < 200, "the backlog has no limit");
     };
     assert_eq!(error, SendError::Unknown);
-    read(&mut deliveries, sent + 1).await;
+    read_positions(&mut deliveries, 1..=sent + 1).await;
     send(&node, 30).await;
 }
 
@@ -73,6 +66,6 @@ async fn reader_holds_back_other_tasks() {
     let sender = node.clone();
     let mut sending = tokio::spawn(async move { send(&sender, 30).await });
     assert!(timeout(Duration::from_millis(500), &mut sending).await.is_err());
-    read(&mut deliveries, 30).await;
+    read_positions(&mut deliveries, 1..=30).await;
     sending.await.unwrap();
 }

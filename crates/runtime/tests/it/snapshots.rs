@@ -1,23 +1,22 @@
 //! Applications that derive a map from the total order, and restore it from snapshots.
 
-use crate::{ports, soon};
-use roundelay::{Delivered, Group, Limits, Node, SNAPSHOT_BYTES_MAX, SnapshotError};
+use crate::{
+    testing::soon,
+    trio::{NAMES, builders, start},
+};
+use roundelay::{Builder, Delivered, Group, Limits, Node, SNAPSHOT_BYTES_MAX, SnapshotError};
 use std::{collections::BTreeMap, time::Duration};
 use tokio::task::JoinHandle;
 
-const NAMES: [&str; 3] = ["p1", "p2", "p3"];
 /// The number of retained messages.
 const KEPT: usize = 50;
 
-async fn start(name: &str, ports: [u16; 3]) -> Node {
+/// Starts a group. Also returns the configuration of p3, to restart it.
+async fn group() -> ([Node; 3], Builder) {
     let limits = Limits { history_messages_max: KEPT, ..Limits::default() };
-    let mut builder = Node::builder(name).group(Group::of(NAMES)).limits(limits).snapshots(true);
-    for (peer, port) in NAMES.iter().zip(ports) {
-        let address = format!("127.0.0.1:{port}");
-        builder =
-            if *peer == name { builder.listen(address) } else { builder.peer(*peer, address) };
-    }
-    builder.start().await.unwrap()
+    let builders = builders(&Group::of(NAMES)).map(|it| it.limits(limits.clone()).snapshots(true));
+    let p3 = builders[2].clone();
+    (start(builders).await, p3)
 }
 
 /// The state of an application after the last message.
@@ -29,9 +28,8 @@ struct Outcome {
     restored: Vec<u64>,
 }
 
-/// Applies the messages `KEY VALUE` to a map, until the message `end`. An application that is not `generous`
-/// refuses requests for snapshots.
-fn keep_map(node: &Node, generous: bool) -> JoinHandle<Outcome> {
+/// Applies the messages `KEY VALUE` to a map, until the message `end`.
+fn keep_map(node: &Node, gives_snapshots: bool) -> JoinHandle<Outcome> {
     let mut deliveries = node.deliveries();
     tokio::spawn(async move {
         let mut outcome = Outcome::default();
@@ -44,7 +42,7 @@ fn keep_map(node: &Node, generous: bool) -> JoinHandle<Outcome> {
                     let Some((key, value)) = text.split_once(' ') else { return outcome };
                     outcome.map.insert(key.into(), value.parse().unwrap());
                 }
-                Delivered::Snapshot(request) if generous => {
+                Delivered::Snapshot(request) if gives_snapshots => {
                     assert_eq!(request.position(), outcome.position);
                     let lines = outcome.map.iter().map(|(key, value)| format!("{key} {value}\n"));
                     request.answer(lines.collect::<String>()).unwrap();
@@ -74,16 +72,13 @@ async fn send(node: &Node, from: u64, to: u64) {
 
 #[tokio::test]
 async fn late_member_restores_a_snapshot() {
-    let ports = ports();
-    let [p1, p2, p3] =
-        [start("p1", ports).await, start("p2", ports).await, start("p3", ports).await];
+    let ([p1, p2, p3], p3_builder) = group().await;
     let (first, second) = (keep_map(&p1, false), keep_map(&p2, true));
-    soon("the group", p3.wait_installed()).await;
     // The group needed p3 for its creation.
     p3.leave().await;
     soon("many messages", send(&p1, 0, 5000)).await;
 
-    let p3 = start("p3", ports).await;
+    let p3 = p3_builder.start().await.unwrap();
     let third = keep_map(&p3, true);
     // The others continue, but slowly enough for p3 to catch up on a busy machine.
     let more = async {
@@ -94,15 +89,13 @@ async fn late_member_restores_a_snapshot() {
     };
     tokio::select! {
         () = more => {}
-        _ = soon("the late one is a member", p3.wait_installed()) => {}
+        _ = soon("p3 rejoins", p3.wait_installed()) => {}
     }
     soon("its message", p3.multicast().send("from-p3 1")).await.unwrap();
     soon("the last message", p1.multicast().send("end")).await.unwrap();
 
-    let [first, second, third] =
-        [first, second, third].map(|application| soon("the end", application));
-    let (first, second, third) =
-        (first.await.unwrap(), second.await.unwrap(), third.await.unwrap());
+    let outcomes = async { tokio::try_join!(first, second, third) };
+    let (first, second, third) = soon("the end", outcomes).await.unwrap();
     assert_eq!((first.restored.len(), first.map.len()), (0, 3001));
     assert_eq!(first, second);
     assert!(!third.restored.is_empty());
@@ -114,9 +107,7 @@ async fn late_member_restores_a_snapshot() {
 
 #[tokio::test]
 async fn largest_snapshot_is_transferred() {
-    let ports = ports();
-    let [p1, p2, p3] =
-        [start("p1", ports).await, start("p2", ports).await, start("p3", ports).await];
+    let ([p1, p2, p3], p3_builder) = group().await;
     for node in [&p1, &p2] {
         let mut deliveries = node.deliveries();
         let large = node.name().as_str() == "p1";
@@ -130,10 +121,9 @@ async fn largest_snapshot_is_transferred() {
             }
         });
     }
-    soon("the group", p3.wait_installed()).await;
     p3.leave().await;
     soon("messages", send(&p1, 0, 2 * KEPT as u64)).await;
-    let p3 = start("p3", ports).await;
+    let p3 = p3_builder.start().await.unwrap();
     let mut deliveries = p3.deliveries();
     let restored = async {
         loop {
@@ -146,5 +136,5 @@ async fn largest_snapshot_is_transferred() {
     };
     let state = soon("the state", restored).await;
     assert!(state.len() == SNAPSHOT_BYTES_MAX && state.iter().all(|byte| *byte == 7));
-    soon("the late one is a member", p3.wait_installed()).await;
+    soon("p3 rejoins", p3.wait_installed()).await;
 }

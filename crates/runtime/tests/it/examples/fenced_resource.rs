@@ -2,9 +2,7 @@
 
 use super::{Process, example, free_addresses};
 use std::{
-    fs,
-    path::Path,
-    thread,
+    fs, thread,
     time::{Duration, Instant},
 };
 
@@ -18,8 +16,8 @@ fn fence(line: &str) -> u64 {
 #[test]
 fn late_write_is_refused() {
     let program = example("fenced_resource");
-    let file =
-        Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("fenced-{}", std::process::id()));
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("account");
     let peers = free_addresses();
     let mut peers = ["p1", "p2", "p3"].map(|name| {
         let first = [name.to_owned(), file.to_str().unwrap().to_owned()];
@@ -29,7 +27,7 @@ fn late_write_is_refused() {
         assert_eq!(peer.next(), "ready");
     }
     let [old, new, _] = &mut peers;
-    old.say("lock\nwrite early");
+    old.input("lock\nwrite early");
     let first = fence(&old.next());
     assert_eq!(old.next(), format!("written with fence {first}"));
 
@@ -38,8 +36,8 @@ fn late_write_is_refused() {
     let stopped = Instant::now();
     old.signal("STOP");
     // The process does not know yet that it has lost the lock.
-    old.say("write late");
-    new.say("lock\nwrite new");
+    old.input("write late");
+    new.input("lock\nwrite new");
     let second = fence(&new.next());
     assert!(second > first, "{second} after {first}");
     assert_eq!(new.next(), format!("written with fence {second}"));
@@ -51,10 +49,9 @@ fn late_write_is_refused() {
     assert_eq!(fs::read_to_string(&file).unwrap(), format!("{second}\nnew\n"));
 
     // After it gets the lock again, it can write.
-    new.say("unlock");
-    old.say("lock\nwrite again");
+    new.input("unlock");
+    old.input("lock\nwrite again");
     let third = fence(&old.next());
     assert!(third > second, "{third} after {second}");
     assert_eq!(old.next(), format!("written with fence {third}"));
-    fs::remove_file(&file).unwrap();
 }

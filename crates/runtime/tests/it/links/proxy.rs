@@ -1,5 +1,6 @@
 //! A TCP proxy that detects resets, and can cause them.
 
+use crate::testing::until;
 use std::{
     io,
     net::SocketAddr,
@@ -16,7 +17,6 @@ use tokio::{
         tcp::{OwnedReadHalf, OwnedWriteHalf},
     },
     sync::watch,
-    time::sleep,
 };
 
 pub(crate) struct Proxy {
@@ -32,7 +32,7 @@ struct Shared {
     resets: AtomicUsize,
     /// Incremented to reset all connections.
     reset: watch::Sender<u64>,
-    /// Whether the proxy has stopped to forward data.
+    /// Whether the proxy has stopped forwarding data.
     frozen: watch::Sender<bool>,
 }
 
@@ -50,7 +50,7 @@ impl Proxy {
     }
 
     /// Sets the target. Before that, connections are closed.
-    pub(crate) fn lead_to(&self, target: SocketAddr) {
+    pub(crate) fn forward_to(&self, target: SocketAddr) {
         *self.shared.target.lock().unwrap() = Some(target);
     }
 
@@ -74,9 +74,7 @@ impl Proxy {
     }
 
     pub(crate) async fn all_ended(&self) {
-        while self.shared.open.load(Ordering::SeqCst) > 0 {
-            sleep(Duration::from_millis(5)).await;
-        }
+        until("all connections end", || self.shared.open.load(Ordering::SeqCst) == 0).await;
     }
 }
 
@@ -121,7 +119,7 @@ async fn run(listener: TcpListener, shared: Arc<Shared>) {
 async fn pass(mut from: OwnedReadHalf, to: OwnedWriteHalf, shared: &Shared) {
     let mut to = Writer(Some(to));
     let mut buffer = vec![0; 64 << 10];
-    let mut deaf = false;
+    let mut is_broken = false;
     let mut frozen = shared.frozen.subscribe();
     loop {
         frozen.wait_for(|frozen| !frozen).await.unwrap();
@@ -134,9 +132,9 @@ async fn pass(mut from: OwnedReadHalf, to: OwnedWriteHalf, shared: &Shared) {
             }
         };
         // After a reset by one side, the other one may still close properly.
-        if !deaf && let Err(error) = to.half().write_all(&buffer[..length]).await {
+        if !is_broken && let Err(error) = to.half().write_all(&buffer[..length]).await {
             shared.note(Err(error));
-            deaf = true;
+            is_broken = true;
         }
     }
     let _ = to.half().shutdown().await;

@@ -1,0 +1,65 @@
+//! Helpers for tests with groups, most of which have three members.
+
+use crate::{ports, testing::soon};
+use roundelay::{Builder, Deliveries, Events, Gossip, Group, LockError, Node};
+use std::{
+    ops::RangeInclusive,
+    time::{Duration, Instant},
+};
+
+pub(crate) const NAMES: [&str; 3] = ["p1", "p2", "p3"];
+
+/// Configures the three members, each with its own port and the addresses of the others.
+pub(crate) fn builders(group: &Group) -> [Builder; 3] {
+    let addresses = ports::<3>().map(|port| format!("127.0.0.1:{port}"));
+    [0, 1, 2].map(|own| {
+        let builder = Node::builder(NAMES[own]).listen(&addresses[own]).group(group.clone());
+        NAMES.iter().zip(&addresses).fold(builder, |it, (peer, address)| it.peer(*peer, address))
+    })
+}
+
+/// Starts the members, and waits until all have installed the first view.
+pub(crate) async fn start(builders: [Builder; 3]) -> [Node; 3] {
+    let mut nodes = Vec::new();
+    for builder in builders {
+        nodes.push(builder.start().await.unwrap());
+    }
+    for node in &nodes {
+        let view = soon("the view", node.wait_installed()).await;
+        assert_eq!(view.number, 1);
+        assert_eq!(view.members.iter().map(|m| m.name.as_str()).collect::<Vec<_>>(), NAMES);
+    }
+    nodes.try_into().unwrap()
+}
+
+/// Starts a group with locks, total order and gossip.
+pub(crate) async fn group_of_three() -> [Node; 3] {
+    group_with_lease(Duration::from_secs(5)).await
+}
+
+pub(crate) async fn group_with_lease(lease: Duration) -> [Node; 3] {
+    start(builders(&Group::of(NAMES).lease(lease)).map(|it| it.gossip(Gossip::all_links()))).await
+}
+
+/// Lets the nodes leave one by one, and checks that each stops in time.
+pub(crate) async fn all_leave(nodes: impl IntoIterator<Item = Node>) {
+    for node in nodes {
+        let since = Instant::now();
+        node.leave().await;
+        assert!(since.elapsed() < Duration::from_secs(5), "{} took too long", node.name());
+        assert_eq!(node.lock("lock").await.unwrap_err(), LockError::Stopped);
+    }
+}
+
+/// Checks that the next messages have these positions.
+pub(crate) async fn read_positions(deliveries: &mut Deliveries, positions: RangeInclusive<u64>) {
+    for position in positions {
+        let delivery = soon("the next message", deliveries.next_message()).await.unwrap();
+        assert_eq!(delivery.position, position);
+    }
+}
+
+/// Waits until the stream of events ends, which it does when its node stops.
+pub(crate) async fn stopped(mut events: Events) {
+    soon("the node stops", async { while events.next().await.is_some() {} }).await;
+}
