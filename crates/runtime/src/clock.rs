@@ -37,7 +37,7 @@ fn system_clock() -> Duration {
 /// Converts times of a [`Clock`] to instants for Tokio's timers. Their clock stops while the
 /// machine is suspended, so the conversion corrects for the drift.
 #[derive(Debug)]
-pub(crate) struct Dial {
+pub(crate) struct TimeConverter {
     clock: Clock,
     /// When the clock was at zero.
     epoch: Instant,
@@ -46,7 +46,7 @@ pub(crate) struct Dial {
 /// The largest drift that is not corrected.
 const DRIFT_MAX: Duration = Duration::from_millis(1);
 
-impl Dial {
+impl TimeConverter {
     pub(crate) fn new(clock: Clock) -> Self {
         // The first conversion corrects this.
         Self { clock, epoch: Instant::now() }
@@ -81,7 +81,7 @@ mod tests {
     #[test]
     fn timers_catch_up_after_sleep() {
         let clock = Clock::new();
-        let mut converter = Dial::new(clock);
+        let mut converter = TimeConverter::new(clock);
         let at = converter.instant(Time::ZERO);
         assert_eq!(converter.instant(Time::ZERO), at, "the same instant for the same time");
         std::thread::sleep(Duration::from_millis(60));

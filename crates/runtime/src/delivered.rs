@@ -158,7 +158,7 @@ impl Unread {
     }
 
     /// Returns whether there is a reader, and items that it has not taken yet.
-    pub(crate) fn is_untaken(&self) -> bool {
+    pub(crate) fn has_untaken(&self) -> bool {
         self.has_reader() && !lock(&self.queue).items.is_empty()
     }
 
@@ -197,7 +197,7 @@ impl Unread {
         self.backlog.remove(bytes)
     }
 
-    /// Returns how many bytes were read since the last call, if the driver has something to do.
+    /// Returns how many bytes were read since the last call, or `None` if nothing has changed.
     pub(crate) fn take_read(&self) -> Option<usize> {
         let changed =
             self.changed.load(Ordering::Acquire) && self.changed.swap(false, Ordering::AcqRel);
@@ -223,7 +223,7 @@ impl Unread {
         Poll::Ready(())
     }
 
-    /// Notes that the application has read an item. `last` says whether it has read all that it took.
+    /// Notes that the application has read an item. `last` is true for the last item of a batch.
     pub(crate) fn note_read(&self, delivered: &Delivered, bytes: usize, last: bool) {
         match delivered {
             Delivered::Message(Delivery { position, .. })

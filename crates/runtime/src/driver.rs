@@ -4,21 +4,21 @@
 //! effects in order. The driver also reads the connections of the peers itself, so a message crosses no channel and no
 //! other task.
 
+mod data_dir;
 mod effects;
 mod emitted;
 pub(crate) mod engine;
 mod frames;
 mod giving_way;
-mod lines;
 mod links;
+mod log_limiter;
 mod members;
 mod pauses;
-mod reading;
+mod reader;
 #[cfg_attr(not(feature = "recording"), path = "disabled/recording.rs")]
 mod recording;
 mod replies;
 mod requests;
-mod saving;
 pub(crate) mod start;
 mod stopping;
 mod timers;
@@ -34,17 +34,17 @@ use crate::{
     wire,
 };
 use bytes::Bytes;
-use lines::Lines;
-use links::{Before, Links};
+use data_dir::DataDir;
+use links::{Links, Replaced};
+use log_limiter::LogLimiter;
 use pauses::Pauses;
-use reading::Reading;
+use reader::ReaderState;
 use recording::Recording;
 use replies::Replies;
 use roundelay_core::{
     EffectOf, Input, NodeId, Rng, Time, gossip, jobs, multicast,
     node::{Command, Node, Timer},
 };
-use saving::Saving;
 use std::{
     future::poll_fn,
     sync::{Arc, atomic::Ordering},
@@ -60,7 +60,7 @@ use tokio::{
 /// The number of inputs after which a batch ends, even if more are waiting.
 const BATCH: usize = 256;
 
-/// Something that wakes the driver.
+/// The next piece of work for the driver.
 enum Wakeup {
     Request(Request),
     Link(LinkEvent),
@@ -83,15 +83,15 @@ const SOURCES: usize = 8;
 enum Phase {
     Running,
     /// The node completes earlier requests of the application. It was asked to leave at this time.
-    Emptying(Time),
+    Finishing(Time),
     /// The node hands over its tokens. It was asked to leave at this time.
     Leaving(Time),
     /// The node handles no more inputs.
-    Over,
+    Stopped,
 }
 
 /// The handles that close the sockets of a node, in the order of their use.
-struct Ending {
+struct Shutdown {
     /// Dropped to stop accepting connections.
     listen: watch::Sender<()>,
     listener: JoinHandle<()>,
@@ -126,28 +126,28 @@ struct Driver {
     /// The source that is polled first. It rotates, so that no source starves.
     turn: usize,
     alarm: Alarm,
-    reading: Reading,
-    told: Told,
+    reader: ReaderState,
+    wakeups: PendingWakeups,
     /// Whether the core also emits rumors in FIFO order.
-    in_order: bool,
-    lines: Lines,
-    saving: Saving,
+    wants_fifo: bool,
+    log_limiter: LogLimiter,
+    data_dir: DataDir,
     recording: Option<Recording>,
-    packing: wire::Packing,
+    cache: wire::DecodeCache,
     /// The number of messages that only a newer version understands.
     unknown: u64,
 }
 
 /// The kinds of subscribers that have unread items and were not woken yet.
 #[derive(Default)]
-struct Told {
+struct PendingWakeups {
     events: bool,
     rumors: bool,
 }
 
 impl Driver {
-    async fn run(mut self, ending: Ending) {
-        let found = self.saving.found.take();
+    async fn run(mut self, shutdown: Shutdown) {
+        let found = self.data_dir.found.take();
         if let Some(saved) = &found {
             self.learn_saved(saved);
         }
@@ -158,33 +158,33 @@ impl Driver {
         }
         self.note_group();
         let is_single_threaded = Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread;
-        while self.phase != Phase::Over {
+        while self.phase != Phase::Stopped {
             self.fire_due();
             match poll_fn(|cx| Poll::Ready(self.poll_wakeup(cx))).await {
                 Poll::Ready(wakeup) => {
                     self.now = self.clock.now();
                     self.on_wakeup(wakeup);
-                    self.count_as_read();
+                    self.report_unclaimed();
                     if self.inputs >= BATCH {
                         self.end_batch();
                         // Lets the tasks of the links run.
                         tokio::task::yield_now().await;
                     }
                 }
-                Poll::Pending if self.hand_over() => {
+                Poll::Pending if self.wake_application() => {
                     run_ready_tasks().await;
-                    if is_single_threaded && self.shared.unread.is_untaken() {
+                    if is_single_threaded && self.shared.unread.has_untaken() {
                         // The reader is the main task of the runtime, which runs after all other tasks.
                         tokio::task::yield_now().await;
                     }
                 }
                 // No input is waiting, so the batch ends here.
                 Poll::Pending => {
-                    let has_timers = self.timers.has_boundary();
+                    let has_timers = self.timers.has_end_of_batch();
                     self.end_batch();
                     // Timers may have made room for messages that could not be accepted before.
-                    if !has_timers && self.phase != Phase::Over {
-                        self.arm();
+                    if !has_timers && self.phase != Phase::Stopped {
+                        self.set_alarm();
                         self.sleep().await;
                     }
                 }
@@ -192,7 +192,7 @@ impl Driver {
         }
         self.end_batch();
         // Boxed, because this large future is needed only once.
-        Box::pin(self.close(ending)).await;
+        Box::pin(self.close(shutdown)).await;
     }
 
     /// Sleeps until the alarm fires, or a source wakes this task. All sources must have been
@@ -236,7 +236,7 @@ impl Driver {
                 return self.incoming.publications.next().map(Wakeup::Publish);
             }
             5 => return self.shared.unread.take_read().map(Wakeup::Read),
-            6 => self.saving.poll_appended(cx).map(Wakeup::Appended),
+            6 => self.data_dir.poll_appended(cx).map(Wakeup::Appended),
             7 => self.poll_snapshot(cx).map(|(at, state)| Wakeup::Snapshot(at, state)),
             _ => return None,
         };
@@ -250,9 +250,9 @@ impl Driver {
     /// node is a member, and its window has room.
     fn accepts_sends(&self) -> bool {
         match self.phase {
-            Phase::Running | Phase::Emptying(_) => self.is_member() && self.node.accepts_sends(),
+            Phase::Running | Phase::Finishing(_) => self.is_member() && self.node.accepts_sends(),
             // The messages are taken in order to refuse them.
-            Phase::Leaving(_) | Phase::Over => true,
+            Phase::Leaving(_) | Phase::Stopped => true,
         }
     }
 
@@ -261,8 +261,8 @@ impl Driver {
     }
 
     fn on_wakeup(&mut self, wakeup: Wakeup) {
-        if !self.in_order && self.shared.in_order.load(Ordering::SeqCst) {
-            self.tell_in_order(true);
+        if !self.wants_fifo && self.shared.wants_fifo.load(Ordering::SeqCst) {
+            self.set_fifo(true);
         }
         match wakeup {
             Wakeup::Request(request) => self.on_requests(request),
@@ -272,32 +272,32 @@ impl Driver {
             Wakeup::Publish(publish) => self.on_publish(publish),
             Wakeup::Read(bytes) => self.on_read(bytes),
             Wakeup::Appended(Ok(number)) => self.input(Input::Appended(number)),
-            Wakeup::Appended(Err(error)) => self.stop_unsaved(error),
+            Wakeup::Appended(Err(error)) => self.on_storage_error(error),
             Wakeup::Snapshot(position, state) => {
                 self.command(Command::Order(multicast::Command::Snapshot { position, state }));
             }
-            // The loop has_timers all timers that are due.
+            // The loop fires all timers that are due.
             Wakeup::Timer => {}
         }
     }
 
     /// Sets whether the core also emits rumors in FIFO order.
-    fn tell_in_order(&mut self, wanted: bool) {
-        self.in_order = wanted;
+    fn set_fifo(&mut self, wanted: bool) {
+        self.wants_fifo = wanted;
         self.command(Command::Gossip(gossip::Command::InOrder(wanted)));
     }
 
     fn on_link(&mut self, event: LinkEvent) {
-        self.write_recording();
+        self.flush_recording();
         match event {
-            LinkEvent::Up { peer, life, outbox } => {
-                let before = self.links.on_up(peer, life, outbox);
-                self.on_linked(peer, before);
+            LinkEvent::Up { peer, instance, outbox } => {
+                let replaced = self.links.on_up(peer, instance, outbox);
+                self.on_linked(peer, replaced);
             }
             LinkEvent::Reverse(reverse) => {
                 let peer = reverse.peer;
-                let before = self.links.on_reverse(*reverse);
-                self.on_linked(peer, before);
+                let replaced = self.links.on_reverse(*reverse);
+                self.on_linked(peer, replaced);
             }
             LinkEvent::Down { peer, outbox } => {
                 if self.links.on_down(peer, &outbox) {
@@ -310,7 +310,7 @@ impl Driver {
             LinkEvent::Inbound(arrival) => {
                 self.shared.learn(&arrival.name);
                 if let Some(line) = self.links.on_arrival(*arrival) {
-                    self.line(line);
+                    self.log(line);
                 }
             }
             LinkEvent::Found { name, address, link } => {
@@ -320,53 +320,53 @@ impl Driver {
                 self.links.offered = None;
             }
             LinkEvent::Missed { name, address } => {
-                self.tell(&Event::MissedBy { name: name.to_string(), address });
+                self.emit(&Event::MissedBy { name: name.to_string(), address });
             }
-            LinkEvent::Line(line) => self.line(line),
+            LinkEvent::Line(line) => self.log(line),
         }
     }
 
-    /// Reports a new link, unless it only replaces one to the same instance.
-    fn on_linked(&mut self, peer: NodeId, before: Before) {
-        if before == Before::OtherInstance {
+    /// Tells the core about a new link, unless it only replaces one to the same instance.
+    fn on_linked(&mut self, peer: NodeId, replaced: Replaced) {
+        if replaced == Replaced::OtherInstance {
             self.input(Input::LinkDown(peer));
         }
-        if matches!(before, Before::Nothing | Before::OtherInstance) {
+        if matches!(replaced, Replaced::Nothing | Replaced::OtherInstance) {
             self.input(Input::LinkUp(peer));
         }
     }
 
     /// Fires the timers that wait for the end of the batch, then flushes all output.
     fn end_batch(&mut self) {
-        for timer in self.timers.take_boundary() {
+        for timer in self.timers.take_end_of_batch() {
             self.input(Input::Timer(timer));
         }
         self.inputs = 0;
-        self.write_recording();
-        self.saving.flush(self.now);
+        self.flush_recording();
+        self.data_dir.flush(self.now);
         self.links.flush();
-        self.hand_over();
+        self.wake_application();
     }
 
     /// Wakes the tasks of the application that have something to read. Returns whether there were
     /// any: they may respond at once, and their requests then join this batch.
-    fn hand_over(&mut self) -> bool {
-        let told = std::mem::take(&mut self.told);
-        if told.events {
+    fn wake_application(&mut self) -> bool {
+        let wakeups = std::mem::take(&mut self.wakeups);
+        if wakeups.events {
             self.shared.events.wake();
         }
-        if told.rumors {
+        if wakeups.rumors {
             self.shared.rumors.wake();
-            self.shared.rumors_in_order.wake();
+            self.shared.fifo_rumors.wake();
         }
-        if told.rumors && self.in_order && !self.shared.look_for_order() {
-            self.tell_in_order(false);
+        if wakeups.rumors && self.wants_fifo && !self.shared.has_fifo_subscribers() {
+            self.set_fifo(false);
         }
-        let delivered = !self.reading.delivered.is_empty();
+        let delivered = !self.reader.delivered.is_empty();
         if delivered {
-            self.shared.unread.append(&mut self.reading.delivered);
+            self.shared.unread.append(&mut self.reader.delivered);
         }
-        std::mem::take(&mut self.replies.has_answered) || told.rumors || delivered
+        std::mem::take(&mut self.replies.has_answered) || wakeups.rumors || delivered
     }
 }
 

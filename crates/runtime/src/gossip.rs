@@ -6,7 +6,7 @@ use crate::{
     mailbox::{Mailbox, Missed, Subscribers, Wanted},
     node::Node,
     request::{Publish, Request},
-    rumor::{Lagged, Reach, Rumor, Told, UNREAD_RUMOR_BYTES_MAX, UNREAD_RUMORS_MAX},
+    rumor::{Lagged, Reach, Rumor, RumorItem, UNREAD_RUMOR_BYTES_MAX, UNREAD_RUMORS_MAX},
 };
 use bytes::Bytes;
 use futures_core::Stream;
@@ -61,7 +61,7 @@ impl Node {
         topic: Topic,
         payload: Bytes,
     ) -> Result<impl Future<Output = Result<u64, PublishError>> + use<>, PublishError> {
-        if !self.shared().offers.gossip {
+        if !self.shared().services.gossip {
             return Err(PublishError::NoGossip);
         }
         let (bytes, limit) = (payload.len(), self.shared().limits.rumor_bytes_max);
@@ -160,8 +160,8 @@ impl Node {
     /// A rumor that overtakes an earlier one is held back until the earlier one arrives, for up to 10 seconds.
     /// Then [`Lagged`] takes the place of the missing rumors. After a restart, a node counts as a different one.
     pub fn subscribe_fifo(&self, topic: Option<Topic>) -> Rumors {
-        let rumors = Rumors::new(topic, &self.shared().rumors_in_order);
-        self.shared().in_order.store(true, Ordering::SeqCst);
+        let rumors = Rumors::new(topic, &self.shared().fifo_rumors);
+        self.shared().wants_fifo.store(true, Ordering::SeqCst);
         rumors
     }
 
@@ -225,12 +225,12 @@ impl Drop for Tracking {
 /// A stream of rumors. [`Node::subscribe_to`] has an example.
 #[derive(Debug)]
 pub struct Rumors {
-    pub(crate) mailbox: Arc<Mailbox<Told>>,
+    pub(crate) mailbox: Arc<Mailbox<RumorItem>>,
 }
 
 impl Rumors {
-    fn new(topic: Option<Topic>, subscribers: &Subscribers<Told>) -> Self {
-        let wanted = topic.map(|topic| -> Wanted<Told> {
+    fn new(topic: Option<Topic>, subscribers: &Subscribers<RumorItem>) -> Self {
+        let wanted = topic.map(|topic| -> Wanted<RumorItem> {
             Box::new(move |item| item.as_ref().map_or(true, |rumor| rumor.topic == topic))
         });
         Self { mailbox: subscribers.subscribe(UNREAD_RUMORS_MAX, UNREAD_RUMOR_BYTES_MAX, wanted) }

@@ -30,8 +30,9 @@ pub(crate) struct Lease {
     until: AtomicU64,
     /// Guards that are lost and have not been released.
     lost: Mutex<BTreeMap<u64, Loss>>,
-    /// The number of lost guards, to be read without the mutex. It changes before the lease is renewed.
-    count: AtomicUsize,
+    /// The size of `lost`, so that readers can skip the mutex. It changes before the lease is
+    /// renewed.
+    lost_count: AtomicUsize,
     changed: watch::Sender<()>,
     stopped: AtomicBool,
 }
@@ -42,7 +43,7 @@ impl Lease {
             clock,
             until: AtomicU64::new(0),
             lost: Mutex::default(),
-            count: AtomicUsize::new(0),
+            lost_count: AtomicUsize::new(0),
             changed: watch::Sender::new(()),
             stopped: AtomicBool::new(false),
         }
@@ -53,21 +54,20 @@ impl Lease {
         self.until.store(until.as_nanos(), Ordering::Release);
     }
 
-    /// Marks a guard as lost.
     pub(crate) fn lose(&self, ticket: u64, why: Loss) {
         let mut lost = lock(&self.lost);
         lost.insert(ticket, why);
-        self.count.store(lost.len(), Ordering::Release);
+        self.lost_count.store(lost.len(), Ordering::Release);
         drop(lost);
         self.changed.send_replace(());
     }
 
     /// Forgets a guard that was dropped.
     pub(crate) fn forget(&self, ticket: u64) {
-        if self.count.load(Ordering::Acquire) > 0 {
+        if self.lost_count.load(Ordering::Acquire) > 0 {
             let mut lost = lock(&self.lost);
             lost.remove(&ticket);
-            self.count.store(lost.len(), Ordering::Release);
+            self.lost_count.store(lost.len(), Ordering::Release);
         }
     }
 
@@ -78,16 +78,15 @@ impl Lease {
         self.changed.send_replace(());
     }
 
-    /// Returns the remaining time.
     pub(crate) fn left(&self) -> Duration {
         Time::from_nanos(self.until.load(Ordering::Acquire)).since(self.clock.now())
     }
 
     /// Returns whether a guard is valid.
     pub(crate) fn holds(&self, ticket: u64) -> bool {
-        // In this order, a renewal that follows a loss is never seen without the loss.
+        // The lease is read first, so a renewal is never seen without the losses before it.
         let until = Time::from_nanos(self.until.load(Ordering::Acquire));
-        let some_lost = self.count.load(Ordering::Acquire) > 0;
+        let some_lost = self.lost_count.load(Ordering::Acquire) > 0;
         let stopped = self.stopped.load(Ordering::Acquire);
         !stopped
             && self.clock.now() < until

@@ -243,7 +243,7 @@ async fn acquire(
     wait: Wait,
 ) -> Result<Guard, LockError> {
     let lock = lock?;
-    if !node.shared().offers.lock {
+    if !node.shared().services.lock {
         return Err(LockError::NoLock);
     }
     let since = Instant::now();

@@ -134,7 +134,7 @@ impl Multicast {
         reply: Option<Reply<u64, SendError>>,
     ) -> Result<(), SendError> {
         let shared = self.node.shared();
-        if !shared.offers.order {
+        if !shared.services.order {
             return Err(SendError::NoOrder);
         }
         let (bytes, limit) = (payload.len(), shared.limits.message_bytes_max);

@@ -6,7 +6,7 @@ use crate::{
     event::{Events, LinkStatus, UNREAD_EVENTS_MAX},
     request::{Request, Requests},
     shared::Shared,
-    storage::{StorageError, presence::Presence},
+    storage::{StorageError, dir_check::DirCheck},
     traffic::Traffic,
     transport::{FailedLink, RefusedCalls},
 };
@@ -208,7 +208,7 @@ impl Node {
     ///
     /// The error names the directory and the remedy. A node without a data directory never returns one.
     pub fn check_data_dir(&self) -> Result<(), StorageError> {
-        self.shared().presence.as_ref().map_or(Ok(()), Presence::check)
+        self.shared().dir_check.as_ref().map_or(Ok(()), DirCheck::check)
     }
 
     /// Leaves the group and stops the node, within 5 seconds. Afterwards all other methods report that the node

@@ -1,8 +1,8 @@
 //! A validated configuration, and its translation for the core.
 
 use crate::{
-    event::Event, limits::Limits, mailbox::Mailbox, rumor::Told, security::Credentials,
-    storage::members::Place, transport::Guest,
+    event::Event, limits::Limits, mailbox::Mailbox, rumor::RumorItem, security::Credentials,
+    storage::members::Contact, transport::Guest,
 };
 use roundelay_core::{
     InstanceId, Name, NodeId,
@@ -42,7 +42,7 @@ pub(crate) struct Options {
     pub(crate) evict_slow: Option<Duration>,
     pub(crate) record: Option<PathBuf>,
     pub(crate) event_mailboxes: Vec<Arc<Mailbox<Event>>>,
-    pub(crate) rumor_mailboxes: Vec<Arc<Mailbox<Told>>>,
+    pub(crate) rumor_mailboxes: Vec<Arc<Mailbox<RumorItem>>>,
     pub(crate) guests: Option<mpsc::Sender<Guest>>,
 }
 
@@ -108,7 +108,7 @@ impl Plan {
         &self,
         instance: InstanceId,
         address: String,
-        known: &[Place],
+        known: &[Contact],
     ) -> node::Config {
         node::Config {
             name: self.name.clone(),
@@ -132,7 +132,7 @@ impl Plan {
         &self,
         instance: InstanceId,
         address: String,
-        known: &[Place],
+        known: &[Contact],
     ) -> Option<gossip::Config> {
         let limits = &self.options.limits;
         let (neighbors, strategy) = self.gossip.as_ref()?;

@@ -57,4 +57,4 @@ pub struct Reach {
 pub struct Lagged(pub u64);
 
 /// An item of a subscription.
-pub(crate) type Told = Result<Rumor, Lagged>;
+pub(crate) type RumorItem = Result<Rumor, Lagged>;

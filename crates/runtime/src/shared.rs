@@ -10,8 +10,8 @@ use crate::{
     limits::Limits,
     mailbox::Subscribers,
     plan::Plan,
-    rumor::Told,
-    storage::presence::Presence,
+    rumor::RumorItem,
+    storage::dir_check::DirCheck,
     traffic::Counters,
     transport::{failed::FailedLinks, refusals::Refusals},
 };
@@ -35,15 +35,15 @@ pub(crate) struct Shared {
     pub(crate) name: Name,
     pub(crate) listen: SocketAddr,
     pub(crate) limits: Limits,
-    pub(crate) offers: Offers,
+    pub(crate) services: Services,
     /// The addresses of members, if this node only joins and never creates a group.
     pub(crate) joins: Option<Vec<String>>,
     pub(crate) events: Subscribers<Event>,
-    pub(crate) rumors: Subscribers<Told>,
+    pub(crate) rumors: Subscribers<RumorItem>,
     /// Subscribers that need the rumors of each node in FIFO order.
-    pub(crate) rumors_in_order: Subscribers<Told>,
+    pub(crate) fifo_rumors: Subscribers<RumorItem>,
     /// Whether there may be FIFO subscribers. Reading this is cheaper than asking their list.
-    pub(crate) in_order: AtomicBool,
+    pub(crate) wants_fifo: AtomicBool,
     pub(crate) unread: Unread,
     pub(crate) driver: DriverWaker,
     /// The lease on which all guards depend.
@@ -54,7 +54,7 @@ pub(crate) struct Shared {
     /// The reason, if the node has stopped by itself.
     pub(crate) failure: OnceLock<Failure>,
     /// The files of the data directory, if there is one.
-    pub(crate) presence: Option<Presence>,
+    pub(crate) dir_check: Option<DirCheck>,
     pub(crate) traffic: Arc<Counters>,
     pub(crate) failed: Arc<FailedLinks>,
     pub(crate) refusals: Arc<Refusals>,
@@ -65,7 +65,7 @@ pub(crate) struct Shared {
 
 /// The protocols that a node takes part in.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Offers {
+pub(crate) struct Services {
     pub(crate) lock: bool,
     pub(crate) order: bool,
     pub(crate) gossip: bool,
@@ -76,14 +76,14 @@ impl Shared {
         plan: &Plan,
         listen: SocketAddr,
         clock: Clock,
-        presence: Option<Presence>,
+        dir_check: Option<DirCheck>,
         driver: DriverWaker,
     ) -> Self {
         let shared = Self {
             name: plan.name.clone(),
             listen,
             limits: plan.options.limits.clone(),
-            offers: Offers {
+            services: Services {
                 lock: plan.group.as_ref().is_some_and(|group| group.options.lock),
                 order: plan.group.as_ref().is_some_and(|group| group.options.order),
                 gossip: plan.gossip.is_some(),
@@ -91,15 +91,15 @@ impl Shared {
             joins: plan.group.as_ref().and_then(|group| group.joins.clone()),
             events: Subscribers::new(),
             rumors: Subscribers::new(),
-            rumors_in_order: Subscribers::new(),
-            in_order: AtomicBool::new(false),
+            fifo_rumors: Subscribers::new(),
+            wants_fifo: AtomicBool::new(false),
             unread: Unread::new(&plan.options.limits, DriverWaker::clone(&driver)),
             driver,
             lease: Lease::new(clock),
             installed: watch::Sender::new(None),
             stopped: watch::Sender::new(false),
             failure: OnceLock::new(),
-            presence,
+            dir_check,
             traffic: Arc::default(),
             failed: Arc::default(),
             refusals: Arc::default(),
@@ -150,11 +150,11 @@ impl Shared {
 
     /// Returns whether there are FIFO subscribers, and updates the flag. A concurrent subscriber
     /// sets the flag again.
-    pub(crate) fn look_for_order(&self) -> bool {
-        self.in_order.store(false, Ordering::SeqCst);
-        let is_wanted = !self.rumors_in_order.is_empty();
+    pub(crate) fn has_fifo_subscribers(&self) -> bool {
+        self.wants_fifo.store(false, Ordering::SeqCst);
+        let is_wanted = !self.fifo_rumors.is_empty();
         if is_wanted {
-            self.in_order.store(true, Ordering::SeqCst);
+            self.wants_fifo.store(true, Ordering::SeqCst);
         }
         is_wanted
     }
@@ -165,7 +165,7 @@ impl Shared {
         self.installed.send_replace(None);
         self.events.close();
         self.rumors.close();
-        self.rumors_in_order.close();
+        self.fifo_rumors.close();
         self.unread.close();
         self.stopped.send_replace(true);
     }

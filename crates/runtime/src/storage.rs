@@ -8,12 +8,12 @@
 
 #[cfg_attr(not(feature = "disk"), path = "disabled/backend.rs")]
 mod backend;
+pub(crate) mod dir_check;
 mod envelope;
 mod file;
 pub(crate) mod jobs;
 pub(crate) mod log;
 pub(crate) mod members;
-pub(crate) mod presence;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod writer;
@@ -152,7 +152,7 @@ pub(crate) struct Storage {
 }
 
 impl Storage {
-    /// Opens the data directory of a node, and checks all of it. A missing directory is created.
+    /// Opens and verifies the data directory of a node. A missing directory is created.
     pub(crate) fn open(dir: &Path, node: &Name) -> Result<Self> {
         create_dir(dir)?;
         let lock = lock(dir)?;
@@ -179,7 +179,7 @@ impl Storage {
         self.write(&Envelope::new(&self.node, Some(record)))
     }
 
-    /// Keeps the record and the log in a new subdirectory, which is a data directory itself, and returns it.
+    /// Copies the record and the log to a new subdirectory, which is a data directory itself.
     pub(crate) fn set_aside(&self) -> Result<PathBuf> {
         let mut names = (1..=u64::MAX).map(|n| self.path.with_file_name(format!("set-aside-{n}")));
         let aside = names.find(|name| !name.exists()).expect("not all numbers are taken");

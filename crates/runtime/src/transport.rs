@@ -37,13 +37,13 @@ use std::{sync::Arc, time::Duration};
 use tokio::sync::mpsc;
 
 /// How long each step may take: resolving a name, connecting, and the introduction.
-pub(crate) const HANDSHAKE: Duration = Duration::from_secs(5);
+pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How this node introduces itself.
 #[derive(Debug)]
 pub(crate) struct Identity {
     pub(crate) name: Name,
-    pub(crate) life: InstanceId,
+    pub(crate) instance: InstanceId,
     /// The address that others dial, `host:port`.
     pub(crate) listen: String,
     pub(crate) tls: Option<Arc<Tls>>,
@@ -60,7 +60,7 @@ impl Identity {
 #[derive(Debug)]
 pub(crate) enum LinkEvent {
     /// There is a link to `peer`, on which this node sends through `outbox`.
-    Up { peer: NodeId, life: InstanceId, outbox: Arc<Outbox> },
+    Up { peer: NodeId, instance: InstanceId, outbox: Arc<Outbox> },
     /// The link of this outbox has ended.
     Down { peer: NodeId, outbox: Arc<Outbox> },
     /// No process listens at the address of this peer, although its machine answers.
@@ -81,7 +81,7 @@ pub(crate) enum LinkEvent {
 #[derive(Debug)]
 pub(crate) struct Arrival {
     pub(crate) name: Name,
-    pub(crate) life: InstanceId,
+    pub(crate) instance: InstanceId,
     /// The address of the peer, if it can be dialed.
     pub(crate) dial: Option<String>,
     pub(crate) inbound: Inbound,

@@ -3,20 +3,21 @@
 //! Decoded messages are well-formed: names, positions and views are valid, and lists are within their limits. The core
 //! ignores messages that are well-formed but impossible.
 
+mod cache;
 mod decode;
 mod elements;
 mod encode;
+mod fast_path;
 mod fields;
 mod frame;
 mod hello;
 pub(crate) mod jobs;
-mod packing;
 mod parts;
-mod quick;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod v1;
 
+pub(crate) use cache::DecodeCache;
 pub(crate) use decode::{Decoded, decode, to_record};
 pub(crate) use encode::{Encoded, encode_in_parts, encode_names, from_record};
 pub(crate) use fields::{LEASE_MAX, WireError};
@@ -24,5 +25,4 @@ pub(crate) use frame::{FRAME_BYTES_MAX, MESSAGE_BYTES_MAX, messages};
 pub(crate) use hello::{
     Hello, OLDEST, VERSION, Welcome, decode_hello, decode_welcome, encode_hello, encode_welcome,
 };
-pub(crate) use packing::Packing;
 pub(crate) use parts::{Part, Parts};

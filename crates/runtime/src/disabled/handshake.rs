@@ -9,26 +9,30 @@ use tokio::net::TcpStream;
 /// The node still recognizes a caller with TLS, and tells it that there is no key here.
 pub(super) const FIRST_BYTE: u8 = 22;
 
-pub(super) enum Called {
+pub(super) enum CallerKind {
     Peer(Channel),
     Guest(Box<Unanswered>),
 }
 
-pub(super) enum Failed {
+pub(super) enum HandshakeError {
     Gone(io::ErrorKind),
-    Mistrust(String),
+    Rejected(String),
 }
 
 pub(super) struct Unanswered;
 
 #[derive(Debug)]
-pub(super) struct Begun(Tls);
+pub(super) struct PendingHandshake(Tls);
 
-pub(super) async fn dial(tls: &Tls, _: GracefulStream) -> Result<Channel, Failed> {
+pub(super) async fn dial(tls: &Tls, _: GracefulStream) -> Result<Channel, HandshakeError> {
     match *tls {}
 }
 
-pub(super) async fn answer(tls: &Tls, _: GracefulStream, _: bool) -> Result<Called, Failed> {
+pub(super) async fn answer(
+    tls: &Tls,
+    _: GracefulStream,
+    _: bool,
+) -> Result<CallerKind, HandshakeError> {
     match *tls {}
 }
 
@@ -36,7 +40,7 @@ pub(super) fn admits(tls: &Tls, _: &Channel, _: &Name) -> bool {
     match *tls {}
 }
 
-impl Begun {
+impl PendingHandshake {
     pub(super) fn new(_: Unanswered, tls: &Tls) -> (Self, TcpStream) {
         match *tls {}
     }
@@ -46,7 +50,7 @@ impl Begun {
     }
 }
 
-impl From<io::Error> for Failed {
+impl From<io::Error> for HandshakeError {
     fn from(error: io::Error) -> Self {
         Self::Gone(error.kind())
     }

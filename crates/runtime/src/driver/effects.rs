@@ -17,7 +17,7 @@ impl Driver {
 
     /// Handles one input, and performs all of its effects before the next one.
     pub(super) fn input(&mut self, input: InputOf<node::Node>) {
-        if self.saving.has_failed {
+        if self.data_dir.has_failed {
             return;
         }
         self.inputs += 1;
@@ -35,8 +35,8 @@ impl Driver {
                 // The effects after a failed save must not happen.
                 Effect::Save(record) if !self.save(&record) => break,
                 Effect::Save(_) => {}
-                Effect::Append(entry) => self.saving.append(&entry),
-                Effect::Trim(number) => self.saving.trim(number),
+                Effect::Append(entry) => self.data_dir.append(&entry),
+                Effect::Trim(number) => self.data_dir.trim(number),
                 Effect::Emit(event) => self.on_event(event),
             }
         }
@@ -47,7 +47,7 @@ impl Driver {
     /// marked first, because a renewal must not make them valid again (H7).
     fn renew_lease(&mut self, effects: &[EffectOf<node::Node>]) {
         let Some(lock) = self.node.lock() else { return };
-        // The lease of a node that is a quorum by itself has no end.
+        // A node that is a quorum by itself has an endless lease.
         let until = lock.lease_until(Time::MAX);
         if until == self.lease {
             return;
@@ -67,24 +67,24 @@ impl Driver {
     /// Saves the record, and returns whether the node continues. A node that cannot remember a promise must not make it
     /// (V1).
     fn save(&mut self, record: &Record) -> bool {
-        if self.saving.has_failed {
+        if self.data_dir.has_failed {
             return false;
         }
-        self.write_recording();
-        let Err(error) = self.saving.save(record) else { return true };
-        self.stop_unsaved(error);
+        self.flush_recording();
+        let Err(error) = self.data_dir.save(record) else { return true };
+        self.on_storage_error(error);
         false
     }
 
     /// Stops the node without any further input, because its data directory has failed.
-    pub(super) fn stop_unsaved(&mut self, error: StorageError) {
-        self.saving.has_failed = true;
+    pub(super) fn on_storage_error(&mut self, error: StorageError) {
+        self.data_dir.has_failed = true;
         self.stop_now(error.into());
         self.shared.lease.stop();
     }
 
     /// Flushes the recording. Call this before any effect becomes visible outside the node.
-    pub(super) fn write_recording(&mut self) {
+    pub(super) fn flush_recording(&mut self) {
         self.record(Recording::flush);
     }
 
@@ -93,7 +93,7 @@ impl Driver {
         let Some(Err(error)) = self.recording.as_mut().map(write) else { return };
         let Some(recording) = self.recording.take() else { return };
         let path = recording.path.display();
-        self.tell(&Event::RecordingEnded(format!(
+        self.emit(&Event::RecordingEnded(format!(
             "the recording has stopped: cannot write {path}: {error}"
         )));
     }

@@ -34,32 +34,32 @@ impl Driver {
             }
             node::Event::Order(event) => self.on_order(event),
             node::Event::Gossip(event) => self.on_gossip(event),
-            node::Event::LeaveDone => self.phase = super::Phase::Over,
+            node::Event::LeaveDone => self.phase = super::Phase::Stopped,
         }
     }
 
     fn on_peer_state(&mut self, peer: NodeId, state: detector::State) {
         self.links.admission().set_responsive(peer, state == detector::State::Up);
         let name = self.shared.name_of(peer);
-        self.tell(&Event::Peer { peer, name, state });
+        self.emit(&Event::Peer { peer, name, state });
     }
 
     fn on_bootstrap(&mut self, event: bootstrap::Event) {
         match &event {
             // The caller of `start_group` reports the error.
             bootstrap::Event::Refused(error) if self.replies.starts.refuse(error) => {}
-            _ => self.tell(&Event::Founding(event)),
+            _ => self.emit(&Event::Founding(event)),
         }
     }
 
     fn on_change(&mut self, event: change::Event) {
         match event {
-            change::Event::Quorum { regained } => self.tell(&Event::Quorum { regained }),
-            change::Event::JoinRefused(reason) => self.tell(&Event::JoinRefused(reason)),
+            change::Event::Quorum { regained } => self.emit(&Event::Quorum { regained }),
+            change::Event::JoinRefused(reason) => self.emit(&Event::JoinRefused(reason)),
             change::Event::ForceRefused(error) => _ = self.replies.forces.refuse(&error),
             change::Event::GaveWay { to } => self.give_way(to),
             change::Event::Split { from } => self.report_split(from),
-            // The other events are for the protocols of the node.
+            // The core consumes the other events itself.
             _ => {}
         }
     }
@@ -72,7 +72,7 @@ impl Driver {
         self.replies.starts.on_view(view);
         let installed = Arc::new(installed);
         self.deliver(Delivered::View(Arc::clone(&installed)), 0);
-        self.tell(&Event::View(Arc::clone(&installed)));
+        self.emit(&Event::View(Arc::clone(&installed)));
         self.installed = Some(installed);
         self.note_group();
     }
@@ -80,7 +80,7 @@ impl Driver {
     fn on_out(&mut self, left: bool, slow: bool) {
         self.installed = None;
         self.shared.installed.send_replace(None);
-        self.tell(&Event::Out { left, slow });
+        self.emit(&Event::Out { left, slow });
         self.note_group();
     }
 
@@ -102,9 +102,9 @@ impl Driver {
             }
             Lock::Lost { ticket, reason, .. } => {
                 self.shared.lease.lose(ticket, Loss::from(reason));
-                self.tell(&Event::Lock(event));
+                self.emit(&Event::Lock(event));
             }
-            event => self.tell(&Event::Lock(event)),
+            event => self.emit(&Event::Lock(event)),
         }
     }
 
@@ -139,7 +139,7 @@ impl Driver {
                 self.deliver(Delivered::Restored { position, state }, bytes);
             }
             Order::SnapshotWanted { position } => self.want_snapshot(position),
-            // The other events are for the protocols of the node.
+            // The core consumes the other events itself.
             _ => {}
         }
     }
@@ -149,7 +149,7 @@ impl Driver {
         let error = SendError::from_refusal(reason, &self.shared.limits);
         match self.replies.sends.remove(&ticket) {
             Some(reply) => drop(reply.send(Err(error))),
-            None => self.tell(&Event::NotSent(error)),
+            None => self.emit(&Event::NotSent(error)),
         }
     }
 
@@ -159,15 +159,15 @@ impl Driver {
                 self.shared.learn(&heard.name);
                 let bytes = heard.payload.len();
                 self.shared.rumors.push(&Ok(Rumor::from(heard)), bytes);
-                self.told.rumors = true;
+                self.wakeups.rumors = true;
             }
             gossip::Event::InOrder { missed, heard } => {
                 if missed > 0 {
-                    self.shared.rumors_in_order.push(&Err(Lagged(missed)), 0);
+                    self.shared.fifo_rumors.push(&Err(Lagged(missed)), 0);
                 }
                 let bytes = heard.payload.len();
-                self.shared.rumors_in_order.push(&Ok(Rumor::from(heard)), bytes);
-                self.told.rumors = true;
+                self.shared.fifo_rumors.push(&Ok(Rumor::from(heard)), bytes);
+                self.wakeups.rumors = true;
             }
             gossip::Event::Published { ticket, sequence } => {
                 let callers = &mut self.replies.publications;
@@ -184,7 +184,7 @@ impl Driver {
                     follower.send_replace(Some(reach.clone()));
                 }
             }
-            gossip::Event::NeighborUp(peer) => self.tell(&Event::NeighborUp(peer)),
+            gossip::Event::NeighborUp(peer) => self.emit(&Event::NeighborUp(peer)),
             gossip::Event::Member(member) => self.on_member(member),
             gossip::Event::LinkWanted { name, address } => {
                 self.shared.learn(&name);
@@ -196,7 +196,7 @@ impl Driver {
             gossip::Event::NetworkFull => self.stop_now(Failure::NetworkFull),
             gossip::Event::ContactWanted => self.links.join_again(),
             gossip::Event::LinkUnwanted(peer) => {
-                self.write_recording();
+                self.flush_recording();
                 self.links.release(peer);
             }
         }
@@ -208,19 +208,19 @@ impl Driver {
             self.save_members(Vec::new());
         }
         self.shared.learn(&name);
-        self.tell(&Event::Member { name: name.to_string(), address, state });
+        self.emit(&Event::Member { name: name.to_string(), address, state });
     }
 
     /// Emits a log line about a link, unless there are too many.
-    pub(super) fn line(&mut self, line: String) {
-        if let Some(line) = self.lines.admit(line, self.now) {
-            self.tell(&Event::Link(line));
+    pub(super) fn log(&mut self, line: String) {
+        if let Some(line) = self.log_limiter.admit(line, self.now) {
+            self.emit(&Event::Link(line));
         }
     }
 
     /// Queues an event for the application. Its subscribers are woken at the end of the batch.
-    pub(super) fn tell(&mut self, event: &Event) {
+    pub(super) fn emit(&mut self, event: &Event) {
         self.shared.events.push(event, 0);
-        self.told.events = true;
+        self.wakeups.events = true;
     }
 }

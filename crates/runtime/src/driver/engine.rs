@@ -6,7 +6,7 @@ use super::{start, timers::Timers};
 use crate::{
     error::StartError,
     plan::Plan,
-    wire::{self, Decoded, Packing, Parts, WireError},
+    wire::{self, DecodeCache, Decoded, Parts, WireError},
 };
 use bytes::{Bytes, BytesMut};
 use rand_core::SeedableRng as _;
@@ -44,7 +44,7 @@ pub struct Engine {
     /// Each message is encoded into this buffer, once for all receivers.
     encoded: BytesMut,
     parts: BTreeMap<NodeId, Parts>,
-    packing: Packing,
+    cache: DecodeCache,
 }
 
 /// A frame contains an invalid message. The messages before it were handled.
@@ -65,7 +65,7 @@ impl Engine {
             frames: BTreeMap::new(),
             encoded: BytesMut::new(),
             parts: BTreeMap::new(),
-            packing: Packing::default(),
+            cache: DecodeCache::default(),
         })
     }
 
@@ -104,7 +104,7 @@ impl Engine {
     pub fn receive(&mut self, now: Time, from: NodeId, frame: Bytes) -> Result<(), FrameError> {
         for bytes in wire::messages(frame) {
             let join = |part| self.parts.entry(from).or_default().add(part);
-            if let Decoded::Message(message) = wire::decode(bytes?, &mut self.packing, join)? {
+            if let Decoded::Message(message) = wire::decode(bytes?, &mut self.cache, join)? {
                 self.input(now, Input::Message { from, message });
             }
         }
@@ -113,7 +113,7 @@ impl Engine {
 
     /// Returns when [`Engine::fire`] has to be called next.
     pub fn deadline(&self) -> Option<Time> {
-        if self.timers.has_boundary() { Some(Time::ZERO) } else { self.timers.next() }
+        if self.timers.has_end_of_batch() { Some(Time::ZERO) } else { self.timers.next() }
     }
 
     /// Fires the timers that are due.
@@ -126,7 +126,7 @@ impl Engine {
     /// Ends a batch, and returns a frame for each peer that has to get one. Call this when no more inputs are waiting,
     /// and at the latest after 256 inputs.
     pub fn end_batch(&mut self, now: Time) -> BTreeMap<NodeId, Bytes> {
-        for timer in self.timers.take_boundary() {
+        for timer in self.timers.take_end_of_batch() {
             self.input(now, Input::Timer(timer));
         }
         let frames = std::mem::take(&mut self.frames);

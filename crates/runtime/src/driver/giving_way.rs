@@ -20,7 +20,7 @@ struct GaveWay {
 
 impl Driver {
     pub(super) fn report_split(&mut self, from: NodeId) {
-        self.tell(&Event::Link(format!(
+        self.emit(&Event::Link(format!(
             "the group has split: {} is in another part, and neither part can give way safely; start all missing \
              members. Only if the split remains, choose the part to keep, and restart the members of the other one \
              with empty data directories",
@@ -29,9 +29,9 @@ impl Driver {
     }
 
     pub(super) fn give_way(&mut self, to: NodeId) {
-        let aside = match self.saving.set_aside() {
+        let aside = match self.data_dir.set_aside() {
             Ok(aside) => aside,
-            Err(error) => return self.stop_unsaved(error),
+            Err(error) => return self.on_storage_error(error),
         };
         let (to, address) = (self.shared.name_of(to), self.links.address(to));
         // A new variant of `Failure` or `StorageError` would break programs that match all of them.

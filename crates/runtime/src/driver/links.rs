@@ -6,7 +6,7 @@ use crate::{
     transport::{
         Arrival,
         admission::Admission,
-        dialer::{DialerHandle, Dialing, Link, Start},
+        dialer::{Connector, DialerHandle, Link, Start},
         inbound::{End, FromPeer, Inbounds},
         outbox::Outbox,
         queue::{CHUNK_BYTES, Class},
@@ -23,7 +23,7 @@ use tokio::sync::watch;
 const REDIAL_AFTER: Duration = Duration::from_secs(1);
 
 pub(crate) struct Links {
-    dialing: Dialing,
+    connector: Connector,
     /// The address book. It takes precedence over the addresses that callers provide.
     book: BTreeMap<NodeId, String>,
     peers: BTreeMap<NodeId, Peer>,
@@ -47,15 +47,15 @@ pub(crate) struct Links {
 struct Peer {
     name: Name,
     /// Whether the configuration lists the peer. Then this node always dials it.
-    wanted: bool,
+    is_configured: bool,
     /// Whether gossip has chosen the peer as a neighbor.
-    chosen: bool,
+    is_neighbor: bool,
     dialer: Option<DialerHandle>,
-    out: Option<Outbound>,
-    called: Option<Called>,
+    outgoing: Option<OutgoingLink>,
+    incoming: Option<IncomingLink>,
     /// The instance that last caused a redial. Each instance causes one at most, or two processes
     /// with the same name would replace each other forever.
-    redialled: Option<InstanceId>,
+    redialed: Option<InstanceId>,
     /// The last instance that another one replaced. If it connects again, two nodes have the same
     /// name.
     displaced: Option<InstanceId>,
@@ -63,9 +63,9 @@ struct Peer {
 
 /// An outgoing link: this node sends, and the peer receives.
 #[derive(Debug)]
-struct Outbound {
+struct OutgoingLink {
     outbox: Arc<Outbox>,
-    life: InstanceId,
+    instance: InstanceId,
     /// The parts of the batch that are for this peer.
     chunks: Vec<Chunk>,
     /// Set for a reverse connection, which the peer has dialed. Dropping it closes the connection.
@@ -81,9 +81,9 @@ struct Chunk {
 
 /// An incoming link: the peer sends, and this node receives.
 #[derive(Debug)]
-struct Called {
+struct IncomingLink {
     link: u64,
-    life: InstanceId,
+    instance: InstanceId,
     end: Arc<End>,
     parts: Parts,
     /// Whether this is a reverse connection, which this node has dialed. It ends with the outgoing
@@ -93,25 +93,25 @@ struct Called {
 
 /// What a new link replaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Before {
+pub(crate) enum Replaced {
     Nothing,
     /// A link to the same instance.
     SameInstance,
     /// A link to an earlier instance.
     OtherInstance,
     /// The new link is not needed, and was closed.
-    Gone,
+    Unneeded,
 }
 
 impl Links {
     pub(crate) fn new(
-        dialing: Dialing,
+        connector: Connector,
         book: BTreeMap<NodeId, String>,
         traffic: Arc<Counters>,
         driver: DriverWaker,
     ) -> Self {
         Self {
-            dialing,
+            connector,
             book,
             peers: BTreeMap::new(),
             inbound: Inbounds::new(driver),
@@ -128,7 +128,7 @@ impl Links {
     /// Dials a peer of the configuration, for as long as the node runs.
     pub(crate) fn want(&mut self, name: Name) {
         let Some(address) = self.book.get(&name.id()).cloned() else { return };
-        let dialer = self.dialing.dial(name.clone(), address, Start::Now);
+        let dialer = self.connector.dial(name.clone(), address, Start::Now);
         self.peers.insert(name.id(), Peer::new(name, true, Some(dialer)));
     }
 
@@ -139,7 +139,7 @@ impl Links {
     }
 
     pub(crate) fn admission(&self) -> &Admission {
-        &self.dialing.me.admission
+        &self.connector.me.admission
     }
 
     /// Returns the address that this node dials to reach a peer.
@@ -155,7 +155,7 @@ impl Links {
 
     /// Searches again, because the node that was found is gone.
     pub(crate) fn join_again(&mut self) {
-        self.search = Some(self.dialing.join(self.seeds.clone()));
+        self.search = Some(self.connector.join(self.seeds.clone()));
     }
 
     /// Dials a peer that gossip has chosen, until it is released.
@@ -163,18 +163,20 @@ impl Links {
         let id = name.id();
         let address = self.book.get(&id).cloned().unwrap_or(address);
         let peer = self.peers.entry(id).or_insert_with(|| Peer::new(name.clone(), false, None));
-        peer.chosen = true;
+        peer.is_neighbor = true;
         if let Some(dialer) = &peer.dialer {
-            dialer.readdress(address);
-            if peer.out.is_none() {
+            dialer.set_address(address);
+            if peer.outgoing.is_none() {
                 dialer.dial_now();
             }
         } else {
             peer.dialer = Some(match self.offered.take_if(|(peer, _)| *peer == id) {
-                Some((_, link)) => self.dialing.dial(name, link.address.clone(), Start::With(link)),
-                None => self.dialing.dial(name, address, Start::Now),
+                Some((_, link)) => {
+                    self.connector.dial(name, link.address.clone(), Start::With(link))
+                }
+                None => self.connector.dial(name, address, Start::Now),
             });
-            peer.note_called();
+            peer.set_has_incoming();
         }
     }
 
@@ -182,16 +184,16 @@ impl Links {
     pub(crate) fn release(&mut self, id: NodeId) {
         self.flush();
         let Some(peer) = self.peers.get_mut(&id) else { return };
-        peer.chosen = false;
+        peer.is_neighbor = false;
         if !peer.is_wanted() {
             let address = peer.dialer.as_ref().map(DialerHandle::address);
             // The peer may have dialed only in response to this node, so this node closes first.
             peer.end();
             // If the peer keeps its link open, it needs a link for the answers.
-            if let Some(address) = address.filter(|_| peer.called.is_some()) {
+            if let Some(address) = address.filter(|_| peer.incoming.is_some()) {
                 let start = Start::After(REDIAL_AFTER);
-                peer.dialer = Some(self.dialing.dial(peer.name.clone(), address, start));
-                peer.note_called();
+                peer.dialer = Some(self.connector.dial(peer.name.clone(), address, start));
+                peer.set_has_incoming();
             }
         }
         self.forget_if_gone(id);
@@ -220,7 +222,8 @@ impl Links {
         let mut encoded = None;
         let mut recipients = 0;
         for id in to {
-            let Some(out) = self.peers.get_mut(id).and_then(|peer| peer.out.as_mut()) else {
+            let Some(outgoing) = self.peers.get_mut(id).and_then(|peer| peer.outgoing.as_mut())
+            else {
                 self.dropped += 1;
                 continue;
             };
@@ -229,12 +232,12 @@ impl Links {
                 self.dropped += 1;
                 continue;
             }
-            if out.chunks.is_empty() {
+            if outgoing.chunks.is_empty() {
                 self.unflushed.push(*id);
             }
             // A single queue keeps the parts of a message in order.
             let class = if matches!(encoded, Encoded::Parts(_)) { Class::Bulk } else { class };
-            encoded.ranges().iter().for_each(|range| out.add(class, range));
+            encoded.ranges().iter().for_each(|range| outgoing.add(class, range));
             recipients += 1;
         }
         recipients
@@ -247,10 +250,11 @@ impl Links {
         }
         let batch = self.batch.split().freeze();
         for id in self.unflushed.drain(..) {
-            if let Some(out) = self.peers.get_mut(&id).and_then(|peer| peer.out.as_mut()) {
-                let chunks = out.chunks.drain(..);
+            if let Some(outgoing) = self.peers.get_mut(&id).and_then(|peer| peer.outgoing.as_mut())
+            {
+                let chunks = outgoing.chunks.drain(..);
                 let chunks = chunks.map(|chunk| (chunk.class, batch.slice(chunk.range)));
-                self.dropped += out.outbox.put(chunks);
+                self.dropped += outgoing.outbox.put(chunks);
             }
         }
     }
@@ -261,47 +265,57 @@ impl Links {
 
     /// Adds a part of a large message. Returns the message if it is complete.
     pub(crate) fn add_part(&mut self, id: NodeId, link: u64, part: Part) -> Option<Bytes> {
-        let called = self.peers.get_mut(&id)?.called.as_mut();
-        called.filter(|called| called.link == link)?.parts.add(part)
+        let incoming = self.peers.get_mut(&id)?.incoming.as_mut();
+        incoming.filter(|incoming| incoming.link == link)?.parts.add(part)
     }
 
     /// Adds an outgoing link that this node has dialed.
-    pub(crate) fn on_up(&mut self, id: NodeId, life: InstanceId, outbox: Arc<Outbox>) -> Before {
+    pub(crate) fn on_up(
+        &mut self,
+        id: NodeId,
+        instance: InstanceId,
+        outbox: Arc<Outbox>,
+    ) -> Replaced {
         let Some(peer) = self.peers.get_mut(&id) else {
             // The peer is not needed any more.
             outbox.close();
-            return Before::Gone;
+            return Replaced::Unneeded;
         };
         if let Some(dialer) = &peer.dialer {
-            self.dialing.me.admission.reached(id, life, dialer.address());
+            self.connector.me.admission.reached(id, instance, dialer.address());
         }
-        self.replace(id, Outbound { outbox, life, chunks: Vec::new(), reverse: None })
+        self.replace(id, OutgoingLink { outbox, instance, chunks: Vec::new(), reverse: None })
     }
 
     /// Replaces the outgoing link to a peer.
-    fn replace(&mut self, id: NodeId, out: Outbound) -> Before {
+    fn replace(&mut self, id: NodeId, outgoing: OutgoingLink) -> Replaced {
         self.flush();
-        let Some(peer) = self.peers.get_mut(&id) else { return Before::Gone };
-        let life = out.life;
-        match peer.out.replace(out) {
+        let Some(peer) = self.peers.get_mut(&id) else { return Replaced::Unneeded };
+        let instance = outgoing.instance;
+        match peer.outgoing.replace(outgoing) {
             Some(old) => {
                 old.outbox.close();
-                if old.life == life { Before::SameInstance } else { Before::OtherInstance }
+                if old.instance == instance {
+                    Replaced::SameInstance
+                } else {
+                    Replaced::OtherInstance
+                }
             }
-            None => Before::Nothing,
+            None => Replaced::Nothing,
         }
     }
 
     /// Removes an outgoing link that has ended. Returns false if it was replaced before.
     pub(crate) fn on_down(&mut self, id: NodeId, outbox: &Arc<Outbox>) -> bool {
         let Some(peer) = self.peers.get_mut(&id) else { return false };
-        let ended = peer.out.take_if(|out| Arc::ptr_eq(&out.outbox, outbox)).is_some();
+        let ended =
+            peer.outgoing.take_if(|outgoing| Arc::ptr_eq(&outgoing.outbox, outbox)).is_some();
         if ended {
-            self.dialing.me.admission.lost(id);
-            if let Some(called) = peer.called.take_if(|called| called.reverse) {
-                called.end.end("the other connection between the two nodes has closed".into());
+            self.connector.me.admission.lost(id);
+            if let Some(incoming) = peer.incoming.take_if(|incoming| incoming.reverse) {
+                incoming.end.end("the other connection between the two nodes has closed".into());
             }
-            peer.note_called();
+            peer.set_has_incoming();
         }
         self.forget_if_gone(id);
         ended
@@ -309,9 +323,9 @@ impl Links {
 
     /// Adds an incoming link. Returns a log line if there is a problem.
     pub(crate) fn on_arrival(&mut self, arrival: Arrival) -> Option<String> {
-        let Arrival { name, life, dial, inbound, reverse } = arrival;
+        let Arrival { name, instance, dial, inbound, reverse } = arrival;
         let id = name.id();
-        let needs = |peer: &Peer| peer.called.is_none() && peer.dialer.is_some();
+        let needs = |peer: &Peer| peer.incoming.is_none() && peer.dialer.is_some();
         if reverse && !self.peers.get(&id).is_some_and(needs) {
             // The peer has dialed by itself meanwhile, or is no longer needed.
             return None;
@@ -327,24 +341,24 @@ impl Links {
             return Some(line);
         }
         let (link, end) = (inbound.link, Arc::clone(&inbound.end));
-        let called = Called { link, life, end, parts: Parts::default(), reverse };
-        let old = peer.called.replace(called);
-        let line = old.and_then(|old| peer.close_replaced(&old, life));
+        let incoming = IncomingLink { link, instance, end, parts: Parts::default(), reverse };
+        let old = peer.incoming.replace(incoming);
+        let line = old.and_then(|old| peer.close_replaced(&old, instance));
         self.inbound.push(inbound);
 
         match (&peer.dialer, self.book.get(&id).cloned().or(dial)) {
             (Some(dialer), address) => {
                 if let Some(address) = address {
-                    dialer.readdress(address);
+                    dialer.set_address(address);
                 }
-                peer.connect_to(life);
+                peer.connect_to(instance);
             }
             (None, Some(address)) => {
-                peer.dialer = Some(self.dialing.dial(name, address, Start::Now));
+                peer.dialer = Some(self.connector.dial(name, address, Start::Now));
             }
             (None, None) => {}
         }
-        peer.note_called();
+        peer.set_has_incoming();
         line
     }
 
@@ -352,10 +366,10 @@ impl Links {
     pub(crate) fn on_end(&mut self, id: NodeId, link: u64) {
         self.flush();
         let Some(peer) = self.peers.get_mut(&id) else { return };
-        if peer.called.take_if(|called| called.link == link).is_none() {
+        if peer.incoming.take_if(|incoming| incoming.link == link).is_none() {
             return;
         }
-        peer.note_called();
+        peer.set_has_incoming();
         // Other peers are only dialed while they have a link to this node.
         if !peer.is_wanted() {
             peer.end();
@@ -364,33 +378,34 @@ impl Links {
     }
 
     /// Closes an incoming link, and tells the peer this reason.
-    pub(crate) fn cut(&mut self, id: NodeId, link: u64, reason: String) {
+    pub(crate) fn close_incoming(&mut self, id: NodeId, link: u64, reason: String) {
         let Some(peer) = self.peers.get_mut(&id) else { return };
-        if let Some(called) = peer.called.take_if(|called| called.link == link) {
-            called.end.end(reason);
-            peer.note_called();
+        if let Some(incoming) = peer.incoming.take_if(|incoming| incoming.link == link) {
+            incoming.end.end(reason);
+            peer.set_has_incoming();
         }
         self.forget_if_gone(id);
     }
 
     /// Uses a reverse connection as the outgoing link, unless this node has dialed one itself. Only
     /// the instance of the incoming link may provide one.
-    pub(crate) fn on_reverse(&mut self, reverse: ReverseLink) -> Before {
-        let (id, life) = (reverse.peer, reverse.life);
-        let is_own = |out: &Outbound| out.life == life && out.reverse.is_none();
+    pub(crate) fn on_reverse(&mut self, reverse: ReverseLink) -> Replaced {
+        let (id, instance) = (reverse.peer, reverse.instance);
+        let is_own =
+            |outgoing: &OutgoingLink| outgoing.instance == instance && outgoing.reverse.is_none();
         let accepts = |peer: &Peer| {
-            peer.called.as_ref().is_some_and(|called| called.life == life)
-                && !peer.out.as_ref().is_some_and(is_own)
+            peer.incoming.as_ref().is_some_and(|incoming| incoming.instance == instance)
+                && !peer.outgoing.as_ref().is_some_and(is_own)
         };
         if !self.peers.get(&id).is_some_and(accepts) {
-            return Before::Gone;
+            return Replaced::Unneeded;
         }
-        let (outbox, stop) = self.dialing.send_on_reverse(reverse);
-        self.replace(id, Outbound { outbox, life, chunks: Vec::new(), reverse: Some(stop) })
+        let (outbox, stop) = self.connector.send_on_reverse(reverse);
+        self.replace(id, OutgoingLink { outbox, instance, chunks: Vec::new(), reverse: Some(stop) })
     }
 
     /// Closes all outgoing links, once their queues are empty.
-    pub(crate) fn close_outbound(&mut self) {
+    pub(crate) fn close_outgoing(&mut self) {
         self.flush();
         self.search = None;
         self.peers.values_mut().for_each(Peer::end);
@@ -398,19 +413,19 @@ impl Links {
 
     /// Returns the size of the queues for each peer, in bytes.
     pub(crate) fn waiting_bytes(&self) -> impl Iterator<Item = (NodeId, usize)> {
-        let links = self.peers.iter().filter_map(|(id, peer)| Some((*id, peer.out.as_ref()?)));
-        links.map(|(id, out)| (id, out.outbox.waiting_bytes()))
+        let links = self.peers.iter().filter_map(|(id, peer)| Some((*id, peer.outgoing.as_ref()?)));
+        links.map(|(id, outgoing)| (id, outgoing.outbox.waiting_bytes()))
     }
 
-    pub(crate) fn any_outbound(&self) -> bool {
-        self.peers.values().any(|peer| peer.out.is_some())
+    pub(crate) fn has_outgoing(&self) -> bool {
+        self.peers.values().any(|peer| peer.outgoing.is_some())
     }
 
     fn forget_if_gone(&mut self, id: NodeId) {
         if let Some(peer) = self.peers.get(&id)
             && !peer.is_wanted()
-            && peer.out.is_none()
-            && peer.called.is_none()
+            && peer.outgoing.is_none()
+            && peer.incoming.is_none()
         {
             self.peers.remove(&id);
         }
@@ -418,43 +433,43 @@ impl Links {
 }
 
 impl Peer {
-    fn new(name: Name, wanted: bool, dialer: Option<DialerHandle>) -> Self {
+    fn new(name: Name, is_configured: bool, dialer: Option<DialerHandle>) -> Self {
         Self {
             name,
-            wanted,
-            chosen: false,
+            is_configured,
+            is_neighbor: false,
             dialer,
-            out: None,
-            called: None,
-            redialled: None,
+            outgoing: None,
+            incoming: None,
+            redialed: None,
             displaced: None,
         }
     }
 
     /// Tells the dialer whether there is an incoming link. If not, it dials a reverse connection.
-    fn note_called(&self) {
+    fn set_has_incoming(&self) {
         if let Some(dialer) = &self.dialer {
-            dialer.note_called(self.called.is_some());
+            dialer.set_has_incoming(self.incoming.is_some());
         }
     }
 
     fn is_wanted(&self) -> bool {
-        self.wanted || self.chosen
+        self.is_configured || self.is_neighbor
     }
 
     fn end(&mut self) {
         self.dialer = None;
-        if let Some(out) = &mut self.out {
-            out.close();
+        if let Some(outgoing) = &mut self.outgoing {
+            outgoing.close();
         }
     }
 
-    /// Closes an incoming link that one from `life` replaces. Returns a log line if the instance
+    /// Closes an incoming link that one from `instance` replaces. Returns a log line if the instance
     /// has changed.
-    fn close_replaced(&mut self, old: &Called, life: InstanceId) -> Option<String> {
+    fn close_replaced(&mut self, old: &IncomingLink, instance: InstanceId) -> Option<String> {
         let name = &self.name;
-        let is_restart = old.life != life;
-        if is_restart && self.displaced.replace(old.life) == Some(life) {
+        let is_restart = old.instance != instance;
+        if is_restart && self.displaced.replace(old.instance) == Some(instance) {
             let line =
                 format!("two nodes use the name {name}; stop one of them, or give it another name");
             old.end.end(line.clone());
@@ -469,22 +484,22 @@ impl Peer {
     }
 
     /// Makes sure that the outgoing link leads to the instance that has just connected.
-    fn connect_to(&mut self, life: InstanceId) {
+    fn connect_to(&mut self, instance: InstanceId) {
         let Some(dialer) = &self.dialer else { return };
-        match &mut self.out {
+        match &mut self.outgoing {
             None => dialer.dial_now(),
             // The peer will dial another reverse connection.
-            Some(out) if out.life != life && out.reverse.is_some() => out.close(),
-            Some(out) if out.life != life && self.redialled != Some(life) => {
-                self.redialled = Some(life);
-                dialer.dial_anew();
+            Some(link) if link.instance != instance && link.reverse.is_some() => link.close(),
+            Some(link) if link.instance != instance && self.redialed != Some(instance) => {
+                self.redialed = Some(instance);
+                dialer.redial();
             }
             Some(_) => {}
         }
     }
 }
 
-impl Outbound {
+impl OutgoingLink {
     /// Closes the link once its queues are empty.
     fn close(&mut self) {
         self.outbox.close();

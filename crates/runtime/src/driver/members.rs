@@ -4,7 +4,7 @@
 //! this node saves the names, and sends them ahead of each catch-up chunk.
 
 use super::Driver;
-use crate::storage::members::Known;
+use crate::storage::members::Roster;
 use roundelay_core::{
     Name, NodeId,
     gossip::{self, MemberState},
@@ -23,7 +23,7 @@ impl Driver {
         let views = saved.log.iter().filter_map(|entry| entry.line.view());
         let members =
             views.chain([&saved.record.installed.view]).flat_map(|view| &view.members[..]);
-        let known = self.saving.members.iter().flat_map(|members| &members.known().names);
+        let known = self.data_dir.members.iter().flat_map(|members| &members.known().names);
         members.map(|member| &member.name).chain(known).for_each(|name| self.shared.learn(name));
     }
 
@@ -36,7 +36,7 @@ impl Driver {
 
     /// Saves the addresses and names of the members, and the names of these other senders.
     pub(super) fn save_members(&mut self, others: Vec<Name>) {
-        let Some(files) = &mut self.saving.members else { return };
+        let Some(files) = &mut self.data_dir.members else { return };
         let view = self.node.view();
         let is_listed = |id| view.is_none_or(|view| view.position(id).is_some());
         let members = self.node.gossip().into_iter().flat_map(gossip::Gossip::group_members);
@@ -46,7 +46,8 @@ impl Driver {
             MemberState::Dead => is_listed(member.name.id()),
             MemberState::Left => false,
         });
-        let places = members.map(|member| (member.name.clone(), member.address.clone())).collect();
+        let contacts =
+            members.map(|member| (member.name.clone(), member.address.clone())).collect();
         let mut names = files.known().names.clone();
         if names.len() > NAMES_MAX {
             let history = self.node.order().into_iter().flat_map(|order| order.history(1));
@@ -55,7 +56,7 @@ impl Driver {
         }
         let members = view.into_iter().flat_map(|view| &view.members[..]);
         names.extend(members.map(|member| member.name.clone()).chain(others));
-        files.save(Known { places, names });
+        files.save(Roster { contacts, names });
     }
 
     /// Sends a message. A catch-up chunk is preceded by the names of its senders.

@@ -25,7 +25,7 @@ impl Driver {
     pub(super) fn check_for_pause(&mut self) {
         let pause = self.pauses.measure(self.clock.now(), SystemTime::now());
         let Some((view, lock)) = self.node.view().zip(self.node.lock()) else { return };
-        // The others cannot continue without a member whose lease has no end.
+        // An endless lease is safe: without this node, the others have no quorum.
         if pause > view.lease && self.lease != Time::MAX {
             for (_, ticket, _) in lock.guards() {
                 self.shared.lease.lose(ticket, Loss::LeaseEnded);

@@ -16,7 +16,7 @@ impl Driver {
     /// Handles a request, and as many of the following ones as fit into this batch.
     pub(super) fn on_requests(&mut self, first: Request) {
         let mut next = Some(first);
-        while let Some(request) = next.filter(|_| self.phase != Phase::Over) {
+        while let Some(request) = next.filter(|_| self.phase != Phase::Stopped) {
             next = match (request, self.next_request()) {
                 (
                     Request::Unlock { lock, ticket, done: None },
@@ -116,7 +116,7 @@ impl Driver {
     }
 
     fn unconfirmed(&mut self) -> usize {
-        if self.shared.offers.gossip {
+        if self.shared.services.gossip {
             self.command(Command::Gossip(gossip::Command::Confirm));
         }
         self.node.gossip().map_or(0, |gossip| gossip.status().unconfirmed)
@@ -138,7 +138,7 @@ impl Driver {
         if !gossip.is_gone(id) {
             return Err(ForgetError::Alive);
         }
-        let has_group = self.shared.offers.lock || self.shared.offers.order;
+        let has_group = self.shared.services.lock || self.shared.services.order;
         match self.node.view() {
             Some(view) if view.position(id).is_some() => return Err(ForgetError::Needed),
             // Without a view, this node does not know which members the group needs.

@@ -1,8 +1,8 @@
 //! Starts a node, on a thread of its own or as a task.
 
 use super::{
-    Alarm, Driver, Ending, Lines, Links, Pauses, Phase, Reading, Recording, Replies, Saving,
-    Timers, Told,
+    Alarm, DataDir, Driver, Links, LogLimiter, Pauses, PendingWakeups, Phase, ReaderState,
+    Recording, Replies, Shutdown, Timers,
 };
 use crate::{
     bounded_queue::DriverWaker,
@@ -16,7 +16,7 @@ use crate::{
     shared::Shared,
     storage::jobs::JobFile,
     transport::{
-        Identity, LinkEvent, admission::Admission, dialer::Dialing, graceful::OpenSockets,
+        Identity, LinkEvent, admission::Admission, dialer::Connector, graceful::OpenSockets,
         listener::Listener, socket,
     },
 };
@@ -72,13 +72,13 @@ fn run(plan: Plan, ready: oneshot::Sender<Result<Node, StartError>>) {
 /// The driver of a node that listens already. It does nothing until it is run.
 pub(super) struct Task {
     pub(super) driver: Driver,
-    ending: Ending,
+    shutdown: Shutdown,
     stop_guard: StopGuard,
 }
 
 impl Task {
     pub(super) async fn run(self) {
-        Box::pin(self.driver.run(self.ending)).await;
+        Box::pin(self.driver.run(self.shutdown)).await;
         drop(self.stop_guard);
     }
 }
@@ -96,24 +96,24 @@ pub(super) async fn prepare(plan: Plan) -> Result<(Node, Task), StartError> {
     let options = &plan.options;
     // Only the core may draw from this seed, because a replay needs it.
     let seed = random()?;
-    let life = new_instance()?;
+    let instance = new_instance()?;
     let waker = DriverWaker::default();
-    let saving = Saving::open(&plan, &waker)?;
+    let data_dir = DataDir::open(&plan, &waker)?;
     let tls = options.credentials.clone().map(|it| Tls::open(it, plan.name.clone()));
     let tls = tls.transpose()?.map(Arc::new);
     let (listener, address) = listen(&plan).await?;
     let advertised = options.advertise.clone().unwrap_or_else(|| address.to_string());
     let clock = Clock::new();
-    let known = saving.members.as_ref().map_or(&[][..], |members| &members.known().places);
-    let config = plan.core(life, advertised.clone(), known);
+    let known = data_dir.members.as_ref().map_or(&[][..], |members| &members.known().contacts);
+    let config = plan.core(instance, advertised.clone(), known);
     let record = |path| Recording::begin(path, config.clone(), seed, clock);
     let recording = options.record.as_deref().map(record).transpose()?;
-    let shared = Arc::new(Shared::new(&plan, address, clock, saving.presence.clone(), waker));
+    let shared = Arc::new(Shared::new(&plan, address, clock, data_dir.dir_check.clone(), waker));
     let (requests, incoming) = Requests::new(&shared.driver);
     let wants_group = plan.group.as_ref().is_some_and(|group| group.options.open);
     let (name, admission) = (plan.name.clone(), Admission::new(wants_group));
-    let me = Identity { name, life, listen: advertised, admission, tls };
-    let (links, link_events, ending) = connect(&plan, me, listener, &shared);
+    let me = Identity { name, instance, listen: advertised, admission, tls };
+    let (links, link_events, shutdown) = connect(&plan, me, listener, &shared);
     let driver = Driver {
         node: node::Node::new(config),
         rng: Rng::from_seed(seed),
@@ -135,17 +135,17 @@ pub(super) async fn prepare(plan: Plan) -> Result<(Node, Task), StartError> {
         turn: 0,
         alarm: Alarm::new(clock, &shared.driver),
         // An application with snapshots needs all deliveries, so they wait for its first reader.
-        reading: Reading { is_active: options.snapshots, ..Reading::default() },
-        told: Told::default(),
-        in_order: false,
-        lines: Lines::default(),
-        saving,
+        reader: ReaderState { is_active: options.snapshots, ..ReaderState::default() },
+        wakeups: PendingWakeups::default(),
+        wants_fifo: false,
+        log_limiter: LogLimiter::default(),
+        data_dir,
         recording,
-        packing: crate::wire::Packing::default(),
+        cache: crate::wire::DecodeCache::default(),
         unknown: 0,
     };
     let node = Node::new(Arc::clone(&shared), requests);
-    Ok((node, Task { driver, ending, stop_guard: StopGuard(shared) }))
+    Ok((node, Task { driver, shutdown, stop_guard: StopGuard(shared) }))
 }
 
 /// Returns random bytes from the system.
@@ -181,7 +181,7 @@ fn connect(
     me: Identity,
     listener: TcpListener,
     shared: &Shared,
-) -> (Links, mpsc::Receiver<LinkEvent>, Ending) {
+) -> (Links, mpsc::Receiver<LinkEvent>, Shutdown) {
     let me = Arc::new(me);
     let (events, link_events) = mpsc::channel(LINK_EVENTS_MAX);
     let (open, all_closed) = OpenSockets::new();
@@ -202,17 +202,17 @@ fn connect(
     let listener = tokio::spawn(Arc::new(accepting).run(listener, listening));
     let (failed, limits) = (Arc::clone(&shared.failed), &shared.limits);
     let queue_limits = (limits.urgent_bytes_max, limits.bulk_bytes_max);
-    let dialing = Dialing { me, events, open, failed, queue_limits };
+    let connector = Connector { me, events, open, failed, queue_limits };
     let book = plan.book.iter().map(|(id, (_, address))| (*id, address.clone())).collect();
     let mut links =
-        Links::new(dialing, book, Arc::clone(&shared.traffic), Arc::clone(&shared.driver));
+        Links::new(connector, book, Arc::clone(&shared.traffic), Arc::clone(&shared.driver));
     for name in plan.wanted().into_values() {
         links.want(name);
     }
     if let Some((Neighbors::Joined(addresses), _)) = &plan.gossip {
         links.join(addresses.clone());
     }
-    (links, link_events, Ending { listen, listener, connect, all_closed })
+    (links, link_events, Shutdown { listen, listener, connect, all_closed })
 }
 
 /// Creates an instance id from the time in milliseconds, the version of the protocol rules, and 40

@@ -1,6 +1,6 @@
-//! How a node leaves its group, and stops.
+//! Leaves the group, and shuts the node down.
 
-use super::{Driver, Ending, Phase, Wakeup};
+use super::{Driver, Phase, Shutdown, Wakeup};
 use crate::{
     error::Failure,
     transport::{LinkEvent, inbound::FromPeer},
@@ -10,19 +10,19 @@ use std::{future::poll_fn, task::Poll, time::Duration};
 use tokio::time::timeout;
 
 /// How long a leaving node waits for earlier requests of the application.
-const FINISH_REQUESTS: Duration = Duration::from_millis(800);
+const FINISH_TIMEOUT: Duration = Duration::from_millis(800);
 /// How long leaving may take altogether.
-const LEAVE: Duration = Duration::from_secs(4);
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long the links may take to send what is queued.
-const DRAIN: Duration = Duration::from_millis(500);
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long all connections may take to close after that.
-const CLOSE: Duration = Duration::from_millis(500);
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Driver {
     /// Stops without leaving, unless the node is leaving already.
     pub(super) fn on_stop(&mut self) {
         if self.phase == Phase::Running {
-            self.phase = Phase::Over;
+            self.phase = Phase::Stopped;
         }
     }
 
@@ -34,12 +34,12 @@ impl Driver {
         self.incoming.publications.close();
         // All guards become invalid before any of their locks can be granted elsewhere.
         self.shared.lease.stop();
-        self.phase = Phase::Emptying(self.now);
+        self.phase = Phase::Finishing(self.now);
     }
 
     /// Stops the node immediately, because of this failure.
     pub(super) fn stop_now(&mut self, why: Failure) {
-        self.phase = Phase::Over;
+        self.phase = Phase::Stopped;
         // Only the first failure is kept.
         let _ = self.shared.failure.set(why);
     }
@@ -51,12 +51,12 @@ impl Driver {
             self.check_for_pause();
             self.input(Input::Timer(timer));
         }
-        if let Err(error) = self.saving.check(now) {
-            self.stop_unsaved(error);
+        if let Err(error) = self.data_dir.check(now) {
+            self.on_storage_error(error);
         }
         match self.phase {
-            Phase::Emptying(since)
-                if since + FINISH_REQUESTS <= now || self.has_finished_requests() =>
+            Phase::Finishing(since)
+                if since + FINISH_TIMEOUT <= now || self.has_finished_requests() =>
             {
                 if self.has_guards() {
                     // The application may still rely on them, so their locks stay taken until the lease expires.
@@ -65,7 +65,7 @@ impl Driver {
                 self.phase = Phase::Leaving(since);
                 self.command(Command::Leave);
             }
-            Phase::Leaving(since) if since + LEAVE <= now => self.phase = Phase::Over,
+            Phase::Leaving(since) if since + LEAVE_TIMEOUT <= now => self.phase = Phase::Stopped,
             _ => {}
         }
     }
@@ -83,43 +83,43 @@ impl Driver {
     }
 
     /// Sets the alarm for the next deadline.
-    pub(super) fn arm(&mut self) {
+    pub(super) fn set_alarm(&mut self) {
         let leaving = match self.phase {
-            Phase::Emptying(since) => Some(since + FINISH_REQUESTS),
-            Phase::Leaving(since) => Some(since + LEAVE),
-            Phase::Running | Phase::Over => None,
+            Phase::Finishing(since) => Some(since + FINISH_TIMEOUT),
+            Phase::Leaving(since) => Some(since + LEAVE_TIMEOUT),
+            Phase::Running | Phase::Stopped => None,
         };
-        let others = leaving.into_iter().chain(self.saving.deadline());
+        let others = leaving.into_iter().chain(self.data_dir.deadline());
         if let Some(next) = self.timers.next().into_iter().chain(others).min() {
             self.alarm.set(next);
         }
     }
 
     /// Sends what is queued, then closes the links, and then all connections.
-    pub(super) async fn close(mut self, ending: Ending) {
-        self.write_recording();
+    pub(super) async fn close(mut self, shutdown: Shutdown) {
+        self.flush_recording();
         self.recording = None;
-        let Ending { listen, listener, connect, mut all_closed } = ending;
+        let Shutdown { listen, listener, connect, mut all_closed } = shutdown;
         // The listener closes first, while no peer has a reason to connect. The kernel resets connections that are not
         // accepted by then.
         drop(listen);
         // If the task has panicked, the listener is closed as well.
         let _ = listener.await;
-        self.links.close_outbound();
-        if timeout(DRAIN, self.drain()).await.is_err() {
+        self.links.close_outgoing();
+        if timeout(DRAIN_TIMEOUT, self.drain()).await.is_err() {
             tracing::debug!(target: "roundelay::driver", "some connections to peers did not close in time");
         }
         // Completes the log while the directory is still locked.
-        if let Err(error) = self.saving.finish(self.now).await {
-            self.stop_unsaved(error);
+        if let Err(error) = self.data_dir.finish(self.now).await {
+            self.on_storage_error(error);
         }
-        self.saving.close();
+        self.data_dir.close();
         let (dropped, unknown) = (self.links.dropped, self.unknown);
         tracing::debug!(target: "roundelay::driver", dropped, unknown, "the node stops");
         // Dropping the driver closes the incoming links. Then the remaining connections end.
         drop(self);
         drop(connect);
-        if timeout(CLOSE, all_closed.recv()).await.is_err() {
+        if timeout(CLOSE_TIMEOUT, all_closed.recv()).await.is_err() {
             tracing::debug!(target: "roundelay::driver", "some incoming connections did not close in time");
         }
     }
@@ -127,7 +127,7 @@ impl Driver {
     /// Waits until the outgoing links have ended.
     async fn drain(&mut self) {
         poll_fn(|cx| {
-            while self.links.any_outbound() {
+            while self.links.has_outgoing() {
                 match self.poll_wakeup(cx) {
                     Poll::Ready(Wakeup::Link(LinkEvent::Down { peer, outbox })) => {
                         self.links.on_down(peer, &outbox);
@@ -136,7 +136,7 @@ impl Driver {
                     Poll::Ready(Wakeup::Peer(FromPeer { peer, link, frame: Ok(None) })) => {
                         self.links.on_end(peer, link);
                     }
-                    Poll::Ready(Wakeup::Appended(Err(error))) => self.stop_unsaved(error),
+                    Poll::Ready(Wakeup::Appended(Err(error))) => self.on_storage_error(error),
                     Poll::Ready(_) => {}
                     Poll::Pending => return Poll::Pending,
                 }

@@ -2,7 +2,7 @@
 
 use crate::{
     bounded_queue::DriverWaker,
-    clock::{Clock, Dial},
+    clock::{Clock, TimeConverter},
     ready_flag::ReadyFlag,
 };
 use roundelay_core::Time;
@@ -20,19 +20,19 @@ pub(crate) struct Timers<T> {
     deadlines: BTreeMap<T, Time>,
     queue: BTreeSet<(Time, T)>,
     /// The timers that fire at the end of the batch.
-    boundary: Vec<T>,
+    end_of_batch: Vec<T>,
 }
 
 impl<T: Copy + Ord> Timers<T> {
     pub(crate) fn new() -> Self {
-        Self { deadlines: BTreeMap::new(), queue: BTreeSet::new(), boundary: Vec::new() }
+        Self { deadlines: BTreeMap::new(), queue: BTreeSet::new(), end_of_batch: Vec::new() }
     }
 
     /// Fires `timer` once, at `now + after`.
     pub(crate) fn set(&mut self, timer: T, now: Time, after: Duration) {
         self.cancel(timer);
         if after.is_zero() {
-            self.boundary.push(timer);
+            self.end_of_batch.push(timer);
         } else {
             self.deadlines.insert(timer, now + after);
             self.queue.insert((now + after, timer));
@@ -43,10 +43,9 @@ impl<T: Copy + Ord> Timers<T> {
         if let Some(deadline) = self.deadlines.remove(&timer) {
             self.queue.remove(&(deadline, timer));
         }
-        self.boundary.retain(|other| *other != timer);
+        self.end_of_batch.retain(|other| *other != timer);
     }
 
-    /// Returns the earliest deadline.
     pub(crate) fn next(&self) -> Option<Time> {
         self.queue.first().map(|(deadline, _)| *deadline)
     }
@@ -58,14 +57,12 @@ impl<T: Copy + Ord> Timers<T> {
         Some(timer)
     }
 
-    /// Returns whether any timer waits for the end of the batch.
-    pub(crate) fn has_boundary(&self) -> bool {
-        !self.boundary.is_empty()
+    pub(crate) fn has_end_of_batch(&self) -> bool {
+        !self.end_of_batch.is_empty()
     }
 
-    /// Removes the timers that wait for the end of the batch.
-    pub(crate) fn take_boundary(&mut self) -> Vec<T> {
-        let mut timers = std::mem::take(&mut self.boundary);
+    pub(crate) fn take_end_of_batch(&mut self) -> Vec<T> {
+        let mut timers = std::mem::take(&mut self.end_of_batch);
         timers.sort_unstable();
         timers
     }
@@ -74,7 +71,7 @@ impl<T: Copy + Ord> Timers<T> {
 /// Wakes the driver at its next deadline.
 #[derive(Debug)]
 pub(crate) struct Alarm {
-    converter: Dial,
+    converter: TimeConverter,
     sleep: Pin<Box<Sleep>>,
     is_ready: ReadyFlag,
     /// An expired `Sleep` would be ready forever, so it is only polled while this is true.
@@ -84,7 +81,12 @@ pub(crate) struct Alarm {
 impl Alarm {
     pub(crate) fn new(clock: Clock, driver: &DriverWaker) -> Self {
         let sleep = Box::pin(sleep_until(Instant::now().into()));
-        Self { converter: Dial::new(clock), sleep, is_ready: ReadyFlag::new(driver), is_set: false }
+        Self {
+            converter: TimeConverter::new(clock),
+            sleep,
+            is_ready: ReadyFlag::new(driver),
+            is_set: false,
+        }
     }
 
     /// Fires at `deadline` at the latest. A spurious wake-up costs less than resetting the `Sleep`
@@ -147,8 +149,8 @@ mod tests {
         timers.set('b', ms(0), Duration::ZERO);
         timers.set('b', ms(0), Duration::from_millis(1));
         assert_eq!(timers.take_due(ms(0)), None);
-        assert_eq!(timers.take_boundary(), ['a']);
-        assert_eq!(timers.take_boundary(), []);
+        assert_eq!(timers.take_end_of_batch(), ['a']);
+        assert_eq!(timers.take_end_of_batch(), []);
         assert_eq!(timers.take_due(ms(1)), Some('b'));
     }
 }

@@ -5,7 +5,7 @@
 //! of its sender's name. Both files are only hints for the next start, so invalid lines are
 //! skipped.
 
-use super::{StorageError, file, presence::Presence};
+use super::{StorageError, dir_check::DirCheck, file};
 use crate::bounded_queue::DriverWaker;
 use roundelay_core::Name;
 use std::{
@@ -25,17 +25,17 @@ const ADDRESSES_MAX: usize = 256;
 /// The maximum number of names to read. A node never saves this many.
 const NAMES_READ_MAX: usize = 1 << 16;
 /// How often the thread checks whether the data directory is still there.
-const CHECK: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The name of a member and its address, `host:port`.
-pub(crate) type Place = (Name, String);
+pub(crate) type Contact = (Name, String);
 
 /// What a node knows about the members of its group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Known {
-    /// The other members.
-    pub(crate) places: Vec<Place>,
-    /// Members and former members.
+pub(crate) struct Roster {
+    /// The names and addresses of the other members.
+    pub(crate) contacts: Vec<Contact>,
+    /// The names of members and former members.
     pub(crate) names: BTreeSet<Name>,
 }
 
@@ -43,26 +43,26 @@ pub(crate) struct Known {
 /// data directory is still there.
 #[derive(Debug)]
 pub(crate) struct Members {
-    known: Known,
-    changes: mpsc::Sender<Known>,
+    known: Roster,
+    changes: mpsc::Sender<Roster>,
     lost: oneshot::Receiver<StorageError>,
 }
 
 impl Members {
     /// Reads the files of an earlier instance, and starts the thread. If the directory is lost, the thread wakes
     /// the driver.
-    pub(crate) fn open(dir: &Path, presence: Presence, driver: DriverWaker) -> io::Result<Self> {
+    pub(crate) fn open(dir: &Path, dir_check: DirCheck, driver: DriverWaker) -> io::Result<Self> {
         let (known, dir) = (load(dir), dir.to_owned());
         let (changes, next) = mpsc::channel();
         let (report, lost) = oneshot::channel();
         thread::Builder::new().name("roundelay-members".into()).spawn(move || {
             while let Ok(()) = save_next(&dir, &next) {
-                if presence.check().is_ok() {
+                if dir_check.check().is_ok() {
                     continue;
                 }
                 // Gives the operator a moment to move the directory back.
-                thread::sleep(CHECK);
-                if let Err(error) = presence.check() {
+                thread::sleep(CHECK_INTERVAL);
+                if let Err(error) = dir_check.check() {
                     // The send fails if the node has stopped.
                     drop(report.send(error));
                     return driver.wake();
@@ -77,12 +77,12 @@ impl Members {
         self.lost.try_recv().ok()
     }
 
-    pub(crate) fn known(&self) -> &Known {
+    pub(crate) fn known(&self) -> &Roster {
         &self.known
     }
 
     /// Replaces the files, if anything has changed.
-    pub(crate) fn save(&mut self, known: Known) {
+    pub(crate) fn save(&mut self, known: Roster) {
         if known != self.known {
             // If the thread has ended, the files stay as they are.
             let _ = self.changes.send(known.clone());
@@ -91,9 +91,9 @@ impl Members {
     }
 }
 
-/// Waits up to `CHECK` for a change, and saves it. Returns an error when the node has stopped.
-fn save_next(dir: &Path, changes: &mpsc::Receiver<Known>) -> Result<(), RecvTimeoutError> {
-    let known = match changes.recv_timeout(CHECK) {
+/// Waits up to `CHECK_INTERVAL` for a change, and saves it. Returns an error when the node has stopped.
+fn save_next(dir: &Path, changes: &mpsc::Receiver<Roster>) -> Result<(), RecvTimeoutError> {
+    let known = match changes.recv_timeout(CHECK_INTERVAL) {
         Ok(known) => changes.try_iter().last().unwrap_or(known),
         Err(RecvTimeoutError::Timeout) => return Ok(()),
         Err(stopped) => return Err(stopped),
@@ -105,27 +105,27 @@ fn save_next(dir: &Path, changes: &mpsc::Receiver<Known>) -> Result<(), RecvTime
     Ok(())
 }
 
-fn load(dir: &Path) -> Known {
+fn load(dir: &Path) -> Roster {
     let read = |file| fs::read_to_string(dir.join(file)).unwrap_or_default();
     let (addresses, names) = (read(ADDRESSES), read(NAMES));
     let lines = addresses.lines().filter(|line| !line.trim_start().starts_with('#'));
     let names = names.lines().filter_map(|line| Name::new(line).ok());
-    Known {
-        places: lines.filter_map(place).take(ADDRESSES_MAX).collect(),
+    Roster {
+        contacts: lines.filter_map(parse_contact).take(ADDRESSES_MAX).collect(),
         names: names.take(NAMES_READ_MAX).collect(),
     }
 }
 
-fn place(line: &str) -> Option<Place> {
+fn parse_contact(line: &str) -> Option<Contact> {
     let (name, address) = line.trim().split_once([' ', '\t'])?;
     let address = address.trim();
     let is_address = address.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
     Some((Name::new(name).ok()?, address.to_owned())).filter(|_| is_address)
 }
 
-fn save(dir: &Path, known: &Known) -> io::Result<()> {
-    let places = known.places.iter().take(ADDRESSES_MAX);
-    replace(dir, ADDRESSES, places.map(|(name, address)| format!("{name} {address}")))?;
+fn save(dir: &Path, known: &Roster) -> io::Result<()> {
+    let contacts = known.contacts.iter().take(ADDRESSES_MAX);
+    replace(dir, ADDRESSES, contacts.map(|(name, address)| format!("{name} {address}")))?;
     replace(dir, NAMES, known.names.iter().map(ToString::to_string))
 }
 
@@ -143,10 +143,10 @@ mod tests {
     #[test]
     fn unreadable_lines_are_skipped() {
         let dir = tempfile::tempdir().unwrap();
-        assert_eq!(load(dir.path()), Known::default());
-        let places = [("web1", "10.0.0.4:7464"), ("web2", "[::1]:7")];
-        let known = Known {
-            places: places.map(|(member, address)| (name(member), address.to_owned())).into(),
+        assert_eq!(load(dir.path()), Roster::default());
+        let contacts = [("web1", "10.0.0.4:7464"), ("web2", "[::1]:7")];
+        let known = Roster {
+            contacts: contacts.map(|(member, address)| (name(member), address.to_owned())).into(),
             names: ["web1", "web3"].map(name).into(),
         };
         save(dir.path(), &known).unwrap();
@@ -155,7 +155,7 @@ mod tests {
             .unwrap();
         fs::write(dir.path().join(NAMES), "\nweb 3\nweb5").unwrap();
         let known =
-            Known { places: vec![(name("web4"), "h:1".into())], names: [name("web5")].into() };
+            Roster { contacts: vec![(name("web4"), "h:1".into())], names: [name("web5")].into() };
         assert_eq!(load(dir.path()), known);
     }
 }

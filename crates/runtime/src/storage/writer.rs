@@ -16,10 +16,8 @@ use tokio::sync::mpsc;
 /// A batch and its log. The thread owns both during the write.
 type Job = (Log, Batch);
 
-/// The result of a write.
 #[derive(Debug)]
 pub(crate) struct Written {
-    /// The log, for the next batch.
     pub(crate) log: Log,
     /// An empty batch, whose memory can be used again.
     pub(crate) batch: Batch,

@@ -12,17 +12,17 @@ pub(crate) struct Admission(Mutex<State>);
 struct State {
     /// The group of this node, if others can join it.
     group: Option<GroupId>,
-    /// The origin of that group, or 0 if it is unknown.
+    /// The first group in the history of `group`, or 0 if it is unknown.
     origin: u64,
     /// Whether this node is configured for a group that others can join.
     wants_group: bool,
-    /// The peers with a link from this node.
+    /// The peers that this node has dialed successfully.
     reached: BTreeMap<NodeId, Reached>,
 }
 
 #[derive(Debug)]
 struct Reached {
-    life: InstanceId,
+    instance: InstanceId,
     address: String,
     /// Whether the peer has sent anything recently.
     is_responsive: bool,
@@ -43,7 +43,7 @@ impl Admission {
     }
 
     /// Returns whether this node still has to find its group.
-    pub(crate) fn lacks_group(&self) -> bool {
+    pub(crate) fn needs_group(&self) -> bool {
         let state = lock(&self.0);
         state.wants_group && state.group.is_none()
     }
@@ -60,8 +60,8 @@ impl Admission {
         (state.group, state.origin) = (group, origin);
     }
 
-    pub(crate) fn reached(&self, peer: NodeId, life: InstanceId, address: String) {
-        lock(&self.0).reached.insert(peer, Reached { life, address, is_responsive: true });
+    pub(crate) fn reached(&self, peer: NodeId, instance: InstanceId, address: String) {
+        lock(&self.0).reached.insert(peer, Reached { instance, address, is_responsive: true });
     }
 
     /// Notes whether this peer has sent anything recently. If so, no other node can use its name.
@@ -75,12 +75,12 @@ impl Admission {
         lock(&self.0).reached.remove(&peer);
     }
 
-    pub(crate) fn reaches_nobody(&self) -> bool {
+    pub(crate) fn has_no_links(&self) -> bool {
         lock(&self.0).reached.is_empty()
     }
 
     /// Returns whether a caller from another group mistakes this node for one of its members.
-    pub(crate) fn is_taken_for_another(&self, hello: &Hello) -> bool {
+    pub(crate) fn is_mistaken_for_member(&self, hello: &Hello) -> bool {
         hello.callee.is_some() && lock(&self.0).unrelated(hello).is_some()
     }
 
@@ -98,7 +98,7 @@ impl Admission {
             .reached
             .get(&hello.name.id())
             .filter(|reached| is_joining || reached.is_responsive)?;
-        let is_taken = reached.life != hello.life && dial != Some(reached.address.as_str());
+        let is_taken = reached.instance != hello.instance && dial != Some(reached.address.as_str());
         let (name, address) = (&hello.name, &reached.address);
         is_taken.then(|| {
             format!(
@@ -130,12 +130,12 @@ mod tests {
     use super::*;
     use crate::testing::name;
 
-    fn hello(life: u128, callee: Option<&str>, group: Option<GroupId>) -> Hello {
+    fn hello(instance: u128, callee: Option<&str>, group: Option<GroupId>) -> Hello {
         Hello {
             callee: callee.map(name),
             listen: "h:1".into(),
             group,
-            ..Hello::of(name("a"), InstanceId(life))
+            ..Hello::of(name("a"), InstanceId(instance))
         }
     }
 
@@ -167,14 +167,14 @@ mod tests {
         assert!(!refuses(group(7, 0)));
         admission.set_group(group(8, 0), 5);
         assert!(refuses(group(7, 0)));
-        assert!(admission.is_taken_for_another(&hello(1, Some("b"), group(7, 0))));
+        assert!(admission.is_mistaken_for_member(&hello(1, Some("b"), group(7, 0))));
         assert!(
-            !admission.is_taken_for_another(&hello(1, None, group(7, 0))),
+            !admission.is_mistaken_for_member(&hello(1, None, group(7, 0))),
             "the caller only wants to join"
         );
         let sibling = Hello { origin: 5, ..hello(1, Some("b"), group(7, 0)) };
         assert_eq!(admission.refuses(&sibling, None), None);
         assert!(!refuses(None) && !refuses(group(8, 0)) && !refuses(group(7, 1)));
-        assert!(!admission.is_taken_for_another(&hello(1, Some("b"), group(8, 0))));
+        assert!(!admission.is_mistaken_for_member(&hello(1, Some("b"), group(8, 0))));
     }
 }

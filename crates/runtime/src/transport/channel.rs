@@ -24,54 +24,54 @@ pub(crate) struct Channel {
 
 type Layer = Either<GracefulStream, Box<TlsStream<Buffered>>>;
 
-const THERE: &str = "the layer is only taken when the connection ends";
+const NOT_TAKEN: &str = "the layer is only taken when the connection ends";
 
 impl Channel {
     pub(super) fn secured(tls: impl Into<TlsStream<Buffered>>) -> Self {
         Self { layer: Some(Either::Right(Box::new(tls.into()))) }
     }
 
-    pub(super) fn shown(&self) -> Option<&[CertificateDer<'static>]> {
-        match self.layer.as_ref().expect(THERE) {
+    pub(super) fn peer_certificates(&self) -> Option<&[CertificateDer<'static>]> {
+        match self.layer.as_ref().expect(NOT_TAKEN) {
             Either::Left(_) => None,
             Either::Right(tls) => tls.get_ref().1.peer_certificates(),
         }
     }
 
     /// Sends these bytes, and closes the connection.
-    pub(crate) fn end_with(mut self, last_words: Bytes) {
-        self.end(last_words);
+    pub(crate) fn end_with(mut self, final_bytes: Bytes) {
+        self.end(final_bytes);
     }
 
-    fn end(&mut self, last_words: Bytes) {
-        let (io, last_words) = match self.layer.take() {
+    fn end(&mut self, final_bytes: Bytes) {
+        let (io, final_bytes) = match self.layer.take() {
             None => return,
-            Some(Either::Left(io)) => (io, last_words),
+            Some(Either::Left(io)) => (io, final_bytes),
             Some(Either::Right(tls)) => match *tls {
                 TlsStream::Client(tls) => {
                     let (io, mut session) = tls.into_inner();
-                    (io.into_inner(), sealed(&mut session, &last_words))
+                    (io.into_inner(), sealed(&mut session, &final_bytes))
                 }
                 TlsStream::Server(tls) => {
                     let (io, mut session) = tls.into_inner();
-                    (io.into_inner(), sealed(&mut session, &last_words))
+                    (io.into_inner(), sealed(&mut session, &final_bytes))
                 }
             },
         };
-        io.end_with(last_words);
+        io.end_with(final_bytes);
     }
 
     fn layer(self: Pin<&mut Self>) -> Pin<&mut Layer> {
-        Pin::new(self.get_mut().layer.as_mut().expect(THERE))
+        Pin::new(self.get_mut().layer.as_mut().expect(NOT_TAKEN))
     }
 }
 
-/// Returns everything that a session still has to send, followed by `last_words`, encrypted.
-fn sealed<D>(session: &mut ConnectionCommon<D>, last_words: &[u8]) -> Bytes {
+/// Returns everything that a session still has to send, followed by `final_bytes`, encrypted.
+fn sealed<D>(session: &mut ConnectionCommon<D>, final_bytes: &[u8]) -> Bytes {
     // Accepts the bytes even if earlier data has not been sent yet.
     session.set_buffer_limit(None);
     // The write fails if the session has ended already.
-    let _ = session.writer().write_all(last_words);
+    let _ = session.writer().write_all(final_bytes);
     session.send_close_notify();
     let mut rest = Vec::new();
     while session.wants_write() && session.write_tls(&mut rest).is_ok_and(|written| written > 0) {}
@@ -118,7 +118,7 @@ impl AsyncWrite for Channel {
     }
 
     fn is_write_vectored(&self) -> bool {
-        self.layer.as_ref().expect(THERE).is_write_vectored()
+        self.layer.as_ref().expect(NOT_TAKEN).is_write_vectored()
     }
 
     /// With TLS, written data may still be in a buffer.

@@ -1,12 +1,12 @@
 //! Dials a peer, and maintains the outgoing link to it.
 
 use super::{
-    HANDSHAKE, Identity, LinkEvent, LinkEvents,
+    HANDSHAKE_TIMEOUT, Identity, LinkEvent, LinkEvents,
     channel::Channel,
     failed::{FailedLink, FailedLinks},
     framing::{FrameError, PREFACE, Reader, framed},
     graceful::{GracefulStream, OpenSockets},
-    handshake::{self, Failed},
+    handshake::{self, HandshakeError},
     outbox::{ANSWER_BYTES_MAX, Ended, Outbox},
     queue::Queues,
     socket,
@@ -34,9 +34,9 @@ use tokio::{
 pub(super) const BACKOFF: (Duration, Duration) =
     (Duration::from_millis(50), Duration::from_secs(2));
 /// After a link that lasted this long, the next attempt starts with the shortest pause.
-const GOOD_LINK: Duration = Duration::from_secs(1);
+const STABLE_LINK: Duration = Duration::from_secs(1);
 /// How long a connection may take to close.
-const CLOSE: Duration = Duration::from_secs(2);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum length of a peer's message in a log line, in characters.
 const LINE_CHARS_MAX: usize = 400;
 
@@ -51,11 +51,11 @@ pub(crate) struct DialerHandle {
 struct Shared {
     address: Mutex<String>,
     /// Ends the pause before the next attempt.
-    at_once: Notify,
+    dial_now: Notify,
     /// Ends the current link.
-    anew: Notify,
+    redial: Notify,
     /// Whether the peer has a link to this node.
-    called: watch::Sender<bool>,
+    has_incoming: watch::Sender<bool>,
 }
 
 impl Shared {
@@ -67,32 +67,34 @@ impl Shared {
 impl DialerHandle {
     /// Dials now instead of waiting for the next attempt.
     pub(crate) fn dial_now(&self) {
-        self.shared.at_once.notify_one();
+        self.shared.dial_now.notify_one();
     }
 
     /// Replaces an existing link, and dials now.
-    pub(crate) fn dial_anew(&self) {
-        self.shared.anew.notify_one();
-        self.shared.at_once.notify_one();
+    pub(crate) fn redial(&self) {
+        self.shared.redial.notify_one();
+        self.shared.dial_now.notify_one();
     }
 
     /// Tells the dialer whether the peer has a link to this node.
-    pub(crate) fn note_called(&self, called: bool) {
-        self.shared.called.send_if_modified(|before| std::mem::replace(before, called) != called);
+    pub(crate) fn set_has_incoming(&self, has_incoming: bool) {
+        self.shared
+            .has_incoming
+            .send_if_modified(|before| std::mem::replace(before, has_incoming) != has_incoming);
     }
 
     pub(crate) fn address(&self) -> String {
         self.shared.address()
     }
 
-    pub(crate) fn readdress(&self, address: String) {
+    pub(crate) fn set_address(&self, address: String) {
         *lock(&self.shared.address) = address;
     }
 }
 
-/// What all dialers of a node share.
+/// Creates dialers, and contains what they share.
 #[derive(Clone, Debug)]
-pub(crate) struct Dialing {
+pub(crate) struct Connector {
     pub(crate) me: Arc<Identity>,
     pub(crate) events: LinkEvents,
     pub(crate) open: OpenSockets,
@@ -109,14 +111,14 @@ pub(crate) enum Start {
     With(Link),
 }
 
-impl Dialing {
+impl Connector {
     /// Dials `peer` until the handle is dropped. The address is resolved at each attempt.
     pub(crate) fn dial(&self, peer: Name, address: String, start: Start) -> DialerHandle {
         let shared = Arc::new(Shared { address: Mutex::new(address), ..Shared::default() });
         let (stop, stopped) = watch::channel(());
         let handle = DialerHandle { shared: Arc::clone(&shared), _stop: stop };
-        let dialing = self.clone();
-        let dialer = Dialer { dialing, peer, shared, last_line: String::new(), had_link: false };
+        let connector = self.clone();
+        let dialer = Dialer { connector, peer, shared, last_line: String::new(), had_link: false };
         tokio::spawn(dialer.run(start, stopped));
         handle
     }
@@ -134,94 +136,95 @@ impl Dialing {
         address: &str,
         callee: Option<&Name>,
         reverse: bool,
-    ) -> Result<(Welcome, Channel, Reader), NoLink> {
+    ) -> Result<(Welcome, Channel, Reader), DialError> {
         let io = self.connect(address).await?;
         let mut io = self.secure(io).await?;
         let mut answers = Reader::default();
         let (group, origin) = self.me.admission.group();
         let hello = wire::encode_hello(&Hello {
             name: self.me.name.clone(),
-            life: self.me.life,
+            instance: self.me.instance,
             callee: callee.cloned(),
             listen: self.me.listen.clone(),
             group,
             origin,
             reverse,
             // A node that has peers already needs no link to a join address.
-            stays: callee.is_none() && self.me.admission.reaches_nobody(),
+            wants_link: callee.is_none() && self.me.admission.has_no_links(),
         });
         let introduce = async {
             let hello = [&PREFACE[..], &framed(&hello)].concat();
-            io.write_all(&hello).await.map_err(|error| NoLink::Broken(error.kind()))?;
+            io.write_all(&hello).await.map_err(|error| DialError::Broken(error.kind()))?;
             answers.frame(&mut io, ANSWER_BYTES_MAX).await.map_err(|error| match error {
                 // With TLS 1.3, the server rejects a certificate only after the handshake.
-                FrameError::Broken(io::ErrorKind::InvalidData) => NoLink::Untrusted,
-                error => NoLink::from(error),
+                FrameError::Broken(io::ErrorKind::InvalidData) => DialError::Untrusted,
+                error => DialError::from(error),
             })
         };
-        let answer = timeout(HANDSHAKE, introduce).await.map_err(|_| NoLink::Timeout)??;
-        let answer = answer.ok_or(NoLink::Broken(io::ErrorKind::UnexpectedEof))?;
+        let answer =
+            timeout(HANDSHAKE_TIMEOUT, introduce).await.map_err(|_| DialError::Timeout)??;
+        let answer = answer.ok_or(DialError::Broken(io::ErrorKind::UnexpectedEof))?;
         let welcome = to_welcome(v1::Answer::decode(answer)?)?;
-        if welcome.life == self.me.life {
-            return Err(NoLink::Myself);
+        if welcome.instance == self.me.instance {
+            return Err(DialError::Myself);
         }
         if !self.me.admits(&io, &welcome.name) {
-            return Err(NoLink::OtherCertificate(welcome.name));
+            return Err(DialError::OtherCertificate(welcome.name));
         }
         Ok((welcome, io, answers))
     }
 
     /// Remembers why there is no link to `callee`, or to the unknown node at `address`.
-    pub(super) fn note_failure(&self, callee: Option<&Name>, address: &str, reason: &NoLink) {
+    pub(super) fn note_failure(&self, callee: Option<&Name>, address: &str, reason: &DialError) {
         let peer = callee.map(Name::as_str);
         // The name of a machine that is switched off may not resolve.
-        if reason.is_down() || matches!(reason, NoLink::Resolve(_)) {
+        if reason.is_down() || matches!(reason, DialError::Resolve(_)) {
             return self.failed.clear(peer, address);
         }
         let (peer, address) = (peer.map(str::to_owned), address.to_owned());
         let is_refused =
-            matches!(reason, NoLink::Refused(_) | NoLink::Untrusted | NoLink::Mistrust(_));
+            matches!(reason, DialError::Refused(_) | DialError::Untrusted | DialError::Rejected(_));
         self.failed.note(FailedLink { peer, address, reason: reason.to_string(), is_refused });
     }
 
-    async fn secure(&self, io: GracefulStream) -> Result<Channel, NoLink> {
+    async fn secure(&self, io: GracefulStream) -> Result<Channel, DialError> {
         let Some(tls) = &self.me.tls else { return Ok(io.into()) };
-        let secured = timeout(HANDSHAKE, handshake::dial(tls, io)).await;
-        Ok(secured.map_err(|_| NoLink::Timeout)??)
+        let secured = timeout(HANDSHAKE_TIMEOUT, handshake::dial(tls, io)).await;
+        Ok(secured.map_err(|_| DialError::Timeout)??)
     }
 
-    async fn connect(&self, address: &str) -> Result<GracefulStream, NoLink> {
-        let addresses = timeout(HANDSHAKE, lookup_host(address)).await;
-        let addresses = addresses.map_err(|_| NoLink::Timeout)?.map_err(NoLink::Resolve)?;
-        let mut failure = NoLink::Resolve(io::ErrorKind::NotFound.into());
+    async fn connect(&self, address: &str) -> Result<GracefulStream, DialError> {
+        let addresses = timeout(HANDSHAKE_TIMEOUT, lookup_host(address)).await;
+        let addresses = addresses.map_err(|_| DialError::Timeout)?.map_err(DialError::Resolve)?;
+        let mut failure = DialError::Resolve(io::ErrorKind::NotFound.into());
         for address in addresses {
             // A separate task closes the connection gracefully if it succeeds after the timeout.
             let connecting = tokio::spawn(connect(address, self.open.clone()));
-            match timeout(HANDSHAKE, connecting).await {
+            match timeout(HANDSHAKE_TIMEOUT, connecting).await {
                 Ok(Ok(Ok(io))) => return Ok(io),
-                Ok(Ok(Err(error))) => failure = NoLink::Connect(error),
-                Ok(Err(failed)) => failure = NoLink::Connect(io::Error::other(failed)),
-                Err(_) => failure = NoLink::Connect(io::ErrorKind::TimedOut.into()),
+                Ok(Ok(Err(error))) => failure = DialError::Connect(error),
+                Ok(Err(failed)) => failure = DialError::Connect(io::Error::other(failed)),
+                Err(_) => failure = DialError::Connect(io::ErrorKind::TimedOut.into()),
             }
         }
         Err(failure)
     }
 }
 
-fn to_welcome(answer: v1::Answer) -> Result<Welcome, NoLink> {
+fn to_welcome(answer: v1::Answer) -> Result<Welcome, DialError> {
     use v1::answer::Kind;
     match answer.kind {
         Some(Kind::Welcome(welcome)) => {
-            wire::decode_welcome(&welcome).map_err(|error| NoLink::Protocol(error.to_string()))
+            wire::decode_welcome(&welcome).map_err(|error| DialError::Protocol(error.to_string()))
         }
-        Some(Kind::Refused(refused)) => Err(NoLink::Refused(shorten(&refused.reason))),
-        None => Err(NoLink::Protocol("empty answer".into())),
+        Some(Kind::Refused(refused)) => Err(DialError::Refused(shorten(&refused.reason))),
+        None => Err(DialError::Protocol("empty answer".into())),
     }
 }
 
 #[derive(Debug)]
 struct Dialer {
-    dialing: Dialing,
+    connector: Connector,
     peer: Name,
     shared: Arc<Shared>,
     /// The last log line about this peer. It is only repeated after there was a link in between.
@@ -230,9 +233,8 @@ struct Dialer {
     had_link: bool,
 }
 
-/// The reason why there is no link.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum NoLink {
+pub(super) enum DialError {
     #[error("cannot resolve its address: {0}")]
     Resolve(io::Error),
     #[error("cannot connect: {0}")]
@@ -250,24 +252,24 @@ pub(super) enum NoLink {
     #[error("it does not trust this node; it may not have its key yet, or the clocks differ")]
     Untrusted,
     #[error("{0}")]
-    Mistrust(String),
+    Rejected(String),
     #[error("that is the address of this node itself")]
     Myself,
     #[error("connection lost: {0}")]
     Broken(io::ErrorKind),
 }
 
-impl NoLink {
+impl DialError {
     fn is_down(&self) -> bool {
         matches!(self, Self::Connect(_) | Self::Timeout | Self::Broken(_))
     }
 }
 
-/// A link on which this node sends.
+/// An outgoing link, and the address that it leads to.
 #[derive(Debug)]
 pub(crate) struct Link {
     pub(super) outbox: Arc<Outbox>,
-    pub(super) life: InstanceId,
+    pub(super) instance: InstanceId,
     pub(crate) address: String,
 }
 
@@ -278,7 +280,7 @@ impl Dialer {
             Start::With(link) => Some(link),
             Start::After(delay) => tokio::select! {
                 () = sleep(delay) => None,
-                () = self.shared.at_once.notified() => None,
+                () = self.shared.dial_now.notified() => None,
                 _ = stopped.changed() => return,
             },
         };
@@ -293,16 +295,16 @@ impl Dialer {
                 Ok(link) => {
                     let since = Instant::now();
                     self.hold(link, &mut stopped).await;
-                    if since.elapsed() >= GOOD_LINK {
+                    if since.elapsed() >= STABLE_LINK {
                         pause = BACKOFF.0;
                     }
                 }
                 Err(reason) => {
                     self.explain(&reason);
-                    if matches!(reason, NoLink::Myself) {
+                    if matches!(reason, DialError::Myself) {
                         // Waits until the peer has another address.
                         tokio::select! {
-                            () = self.shared.at_once.notified() => continue,
+                            () = self.shared.dial_now.notified() => continue,
                             _ = stopped.changed() => break,
                         }
                     }
@@ -310,7 +312,7 @@ impl Dialer {
             }
             tokio::select! {
                 () = sleep(jittered(pause)) => pause = (pause * 2).min(BACKOFF.1),
-                () = self.shared.at_once.notified() => {}
+                () = self.shared.dial_now.notified() => {}
                 _ = stopped.changed() => break,
             }
         }
@@ -318,40 +320,41 @@ impl Dialer {
     }
 
     /// Dials, unless the first link exists already.
-    async fn establish(&self, first: Option<Link>) -> Result<Link, NoLink> {
+    async fn establish(&self, first: Option<Link>) -> Result<Link, DialError> {
         if let Some(link) = first {
             return Ok(link);
         }
         let address = self.shared.address();
-        let introduced = self.dialing.introduce(&address, Some(&self.peer), false).await;
+        let introduced = self.connector.introduce(&address, Some(&self.peer), false).await;
         let (welcome, io, answers) = introduced?;
         if welcome.name != self.peer {
-            return Err(NoLink::OtherName(welcome.name));
+            return Err(DialError::OtherName(welcome.name));
         }
-        Ok(Link { outbox: self.dialing.outbox(io, answers), life: welcome.life, address })
+        Ok(Link { outbox: self.connector.outbox(io, answers), instance: welcome.instance, address })
     }
 
     /// Reports the link to the driver, serves it until it ends, and reports that.
     async fn hold(&mut self, link: Link, stopped: &mut watch::Receiver<()>) {
-        let Link { outbox, life, address } = link;
+        let Link { outbox, instance, address } = link;
         self.last_line.clear();
         self.had_link = true;
         self.forget_failure();
         let peer = self.peer.id();
-        self.tell(LinkEvent::Up { peer, life, outbox: Arc::clone(&outbox) }).await;
-        let called = self.shared.called.subscribe();
+        self.report(LinkEvent::Up { peer, instance, outbox: Arc::clone(&outbox) }).await;
+        let has_incoming = self.shared.has_incoming.subscribe();
+        let reverse = self.connector.dial_reverse(&self.peer, &address, has_incoming);
         let ended = tokio::select! {
             ended = outbox.ended() => ended,
-            never = self.dialing.dial_reverse(&self.peer, &address, called) => match never {},
-            () = self.shared.anew.notified() => Ended::InOrder,
+            never = reverse => match never {},
+            () = self.shared.redial.notified() => Ended::Cleanly,
             // The outbox is closed, too, so the link ends by itself unless the peer hangs.
-            () = given_up(stopped) => Ended::InOrder,
+            () = close_timeout(stopped) => Ended::Cleanly,
         };
         outbox.give_up();
-        self.tell(LinkEvent::Down { peer, outbox }).await;
+        self.report(LinkEvent::Down { peer, outbox }).await;
         let line = match ended {
-            Ended::InOrder => return,
-            Ended::Because(reason) => {
+            Ended::Cleanly => return,
+            Ended::WithReason(reason) => {
                 format!("{} closed the connection: {}", self.peer, shorten(&reason))
             }
             Ended::Broken(io::ErrorKind::ConnectionReset) => {
@@ -361,17 +364,17 @@ impl Dialer {
                 return tracing::debug!(peer = %self.peer, %kind, "connection lost");
             }
         };
-        self.tell(LinkEvent::Line(line)).await;
+        self.report(LinkEvent::Line(line)).await;
     }
 
     /// Reports why there is no link, but only once. A peer that is merely down causes no log line.
-    fn explain(&mut self, reason: &NoLink) {
+    fn explain(&mut self, reason: &DialError) {
         tracing::debug!(peer = %self.peer, %reason, "no link");
-        self.dialing.note_failure(Some(&self.peer), &self.shared.address(), reason);
+        self.connector.note_failure(Some(&self.peer), &self.shared.address(), reason);
         let refuses = |error: &io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
-        if self.had_link && matches!(reason, NoLink::Connect(error) if refuses(error)) {
+        if self.had_link && matches!(reason, DialError::Connect(error) if refuses(error)) {
             // If the driver is busy, it gets this report after the next attempt.
-            let _ = self.dialing.events.try_send(LinkEvent::Absent(self.peer.id()));
+            let _ = self.connector.events.try_send(LinkEvent::Absent(self.peer.id()));
         }
         if reason.is_down() {
             return;
@@ -380,17 +383,17 @@ impl Dialer {
         if line != self.last_line {
             self.last_line.clone_from(&line);
             // If the driver is busy, the line is dropped.
-            let _ = self.dialing.events.try_send(LinkEvent::Line(line));
+            let _ = self.connector.events.try_send(LinkEvent::Line(line));
         }
     }
 
     fn forget_failure(&self) {
-        self.dialing.failed.clear(Some(self.peer.as_str()), "");
+        self.connector.failed.clear(Some(self.peer.as_str()), "");
     }
 
-    async fn tell(&self, event: LinkEvent) {
+    async fn report(&self, event: LinkEvent) {
         // The send fails if the node has stopped.
-        let _ = self.dialing.events.send(event).await;
+        let _ = self.connector.events.send(event).await;
     }
 }
 
@@ -402,9 +405,9 @@ pub(crate) async fn connect(address: SocketAddr, open: OpenSockets) -> io::Resul
 }
 
 /// Waits until the sender is dropped, and then for as long as a connection may take to close.
-pub(super) async fn given_up(stopped: &mut watch::Receiver<()>) {
+pub(super) async fn close_timeout(stopped: &mut watch::Receiver<()>) {
     let _ = stopped.changed().await;
-    sleep(CLOSE).await;
+    sleep(CLOSE_TIMEOUT).await;
 }
 
 /// Returns between half of the pause and all of it, so that nodes do not all dial a returning peer
@@ -419,16 +422,16 @@ fn shorten(text: &str) -> String {
     text.chars().take(LINE_CHARS_MAX).map(|c| if c.is_control() { ' ' } else { c }).collect()
 }
 
-impl From<Failed> for NoLink {
-    fn from(failed: Failed) -> Self {
+impl From<HandshakeError> for DialError {
+    fn from(failed: HandshakeError) -> Self {
         match failed {
-            Failed::Gone(kind) => Self::Broken(kind),
-            Failed::Mistrust(reason) => Self::Mistrust(reason),
+            HandshakeError::Gone(kind) => Self::Broken(kind),
+            HandshakeError::Rejected(reason) => Self::Rejected(reason),
         }
     }
 }
 
-impl From<FrameError> for NoLink {
+impl From<FrameError> for DialError {
     fn from(error: FrameError) -> Self {
         match error {
             FrameError::Broken(kind) => Self::Broken(kind),
@@ -437,7 +440,7 @@ impl From<FrameError> for NoLink {
     }
 }
 
-impl From<prost::DecodeError> for NoLink {
+impl From<prost::DecodeError> for DialError {
     fn from(error: prost::DecodeError) -> Self {
         Self::Protocol(error.to_string())
     }

@@ -11,7 +11,7 @@ pub struct FailedLink {
     pub peer: Option<String>,
     /// The address, `host:port`.
     pub address: String,
-    /// The reason.
+    /// Why the link fails, in words for operators.
     pub reason: String,
     /// Whether one side refuses the other. Then the peer is running.
     pub is_refused: bool,

@@ -20,10 +20,10 @@ use tokio::{
 };
 
 /// How long the other side may take to close the connection.
-const CLOSE: Duration = Duration::from_secs(2);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How many bytes the other side may still send.
 const CLOSE_BYTES_MAX: u64 = 64 << 20;
-const THERE: &str = "the socket is only taken when the connection ends";
+const NOT_TAKEN: &str = "the socket is only taken when the connection ends";
 
 /// Counts open sockets.
 #[derive(Clone, Debug)]
@@ -45,7 +45,7 @@ pub(crate) struct GracefulStream {
     /// `None` once it was handed over, and during the drop.
     stream: Option<TcpStream>,
     /// Sent before the connection closes.
-    last_words: Bytes,
+    final_bytes: Bytes,
     open: OpenSockets,
     /// The permit of an incoming connection.
     permit: Option<OwnedSemaphorePermit>,
@@ -57,25 +57,25 @@ impl GracefulStream {
         open: &OpenSockets,
         permit: Option<OwnedSemaphorePermit>,
     ) -> Self {
-        Self { stream: Some(stream), last_words: Bytes::new(), open: open.clone(), permit }
+        Self { stream: Some(stream), final_bytes: Bytes::new(), open: open.clone(), permit }
     }
 
     pub(crate) fn socket(&self) -> &TcpStream {
-        self.stream.as_ref().expect(THERE)
+        self.stream.as_ref().expect(NOT_TAKEN)
     }
 
     /// Sends these bytes, and closes the connection.
-    pub(crate) fn end_with(mut self, last_words: Bytes) {
-        self.last_words = last_words;
+    pub(crate) fn end_with(mut self, final_bytes: Bytes) {
+        self.final_bytes = final_bytes;
     }
 
     /// Hands over the socket, which then no longer closes gracefully.
     pub(crate) fn into_stream(mut self) -> TcpStream {
-        self.stream.take().expect(THERE)
+        self.stream.take().expect(NOT_TAKEN)
     }
 
     fn stream(self: Pin<&mut Self>) -> Pin<&mut TcpStream> {
-        Pin::new(self.get_mut().stream.as_mut().expect(THERE))
+        Pin::new(self.get_mut().stream.as_mut().expect(NOT_TAKEN))
     }
 }
 
@@ -84,26 +84,26 @@ impl Drop for GracefulStream {
         let Some(stream) = self.stream.take() else { return };
         // Without a runtime the process is about to end.
         if let Ok(runtime) = Handle::try_current() {
-            let last_words = std::mem::take(&mut self.last_words);
-            runtime.spawn(close(stream, last_words, self.open.clone(), self.permit.take()));
+            let final_bytes = std::mem::take(&mut self.final_bytes);
+            runtime.spawn(close(stream, final_bytes, self.open.clone(), self.permit.take()));
         }
     }
 }
 
 async fn close(
     mut stream: TcpStream,
-    last_words: Bytes,
+    final_bytes: Bytes,
     open: OpenSockets,
     permit: Option<OwnedSemaphorePermit>,
 ) {
     let end = async {
-        stream.write_all(&last_words).await?;
+        stream.write_all(&final_bytes).await?;
         stream.shutdown().await?;
         let mut rest = stream.take(CLOSE_BYTES_MAX);
         tokio::io::copy(&mut rest, &mut tokio::io::sink()).await
     };
     // After an error, the connection has ended already.
-    let _ = timeout(CLOSE, end).await;
+    let _ = timeout(CLOSE_TIMEOUT, end).await;
     drop((open, permit));
 }
 

@@ -1,7 +1,7 @@
 //! Connections of clients that are not peers.
 
 use super::{
-    handshake::{Begun, Unanswered},
+    handshake::{PendingHandshake, Unanswered},
     socket,
 };
 use crate::security::tls::Tls;
@@ -19,12 +19,12 @@ use tokio_util::either::Either;
 pub struct Guest {
     stream: TcpStream,
     /// The handshake, if the client uses TLS.
-    tls: Option<Box<Begun>>,
+    tls: Option<Box<PendingHandshake>>,
 }
 
 impl Guest {
     pub(super) fn with_tls(called: Unanswered, tls: &Tls) -> Self {
-        let (begun, stream) = Begun::new(called, tls);
+        let (begun, stream) = PendingHandshake::new(called, tls);
         Self { stream, tls: Some(Box::new(begun)) }
     }
 
@@ -51,7 +51,8 @@ impl Guest {
         socket::prepare_guest(&stream)?;
         #[cfg(target_os = "linux")]
         if stream.peer_addr()?.ip().to_canonical().is_loopback() {
-            // A local client exists as long as its connection, even if it reads nothing for a while.
+            // The connection of a local client ends with its process, so a slow reader needs no
+            // timeout.
             SockRef::from(&stream).set_tcp_user_timeout(None)?;
         }
         let Some(tls) = self.tls else { return Ok(Either::Left(stream)) };

@@ -28,7 +28,7 @@ pub(super) const FIRST_BYTE: u8 = 22;
 /// The size of the read buffer, in bytes.
 const READ_BYTES: usize = 32 << 10;
 
-pub(super) enum Called {
+pub(super) enum CallerKind {
     /// A trusted peer.
     Peer(Channel),
     /// A client, whose handshake has not been answered.
@@ -39,25 +39,26 @@ pub(super) type Unanswered = StartHandshake<Buffered>;
 
 /// The unanswered handshake of a client, without its socket, which moves to another runtime.
 #[derive(Debug)]
-pub(super) struct Begun {
+pub(super) struct PendingHandshake {
     accepted: Accepted,
     config: Arc<ServerConfig>,
     turns: Arc<Semaphore>,
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Failed {
+pub(super) enum HandshakeError {
     /// The other side has closed the connection.
     #[error("it closed the connection: {0}")]
     Gone(io::ErrorKind),
     /// One side does not trust the other.
     #[error("{0}")]
-    Mistrust(String),
+    Rejected(String),
 }
 
 /// Secures a connection that this node has dialed.
-pub(super) async fn dial(tls: &Tls, io: GracefulStream) -> Result<Channel, Failed> {
-    let dialling = TlsConnector::from(tls.configs().dial.clone()).connect(anybody(), buffered(io));
+pub(super) async fn dial(tls: &Tls, io: GracefulStream) -> Result<Channel, HandshakeError> {
+    let dialling =
+        TlsConnector::from(tls.configs().dial.clone()).connect(placeholder_name(), buffered(io));
     // Boxed, because every dialer would keep this memory otherwise. A failed connection closes gracefully.
     let secured = Box::pin(dialling.into_fallible()).await.map_err(|(error, _io)| error)?;
     Ok(Channel::secured(secured))
@@ -65,24 +66,28 @@ pub(super) async fn dial(tls: &Tls, io: GracefulStream) -> Result<Channel, Faile
 
 /// Secures an accepted connection. With `guests`, a client that is not a peer is returned
 /// unanswered.
-pub(super) async fn answer(tls: &Tls, io: GracefulStream, guests: bool) -> Result<Called, Failed> {
+pub(super) async fn answer(
+    tls: &Tls,
+    io: GracefulStream,
+    guests: bool,
+) -> Result<CallerKind, HandshakeError> {
     let called = LazyConfigAcceptor::new(Acceptor::default(), buffered(io)).await?;
     let is_peer =
         called.client_hello().alpn().is_some_and(|mut protocols| protocols.any(|it| it == PEERS));
     if guests && !is_peer {
-        return Ok(Called::Guest(Box::new(called)));
+        return Ok(CallerKind::Guest(Box::new(called)));
     }
     let answering = called.into_stream(tls.configs().peers.clone()).into_fallible();
-    let answered = in_turn(&tls.turns, answering).await;
-    Ok(Called::Peer(Channel::secured(answered.map_err(|(error, _io)| error)?)))
+    let answered = with_permit(&tls.turns, answering).await;
+    Ok(CallerKind::Peer(Channel::secured(answered.map_err(|(error, _io)| error)?)))
 }
 
 /// Returns whether the certificate of the other side allows this name.
 pub(super) fn admits(tls: &Tls, io: &Channel, name: &Name) -> bool {
-    tls.configs().admits(io.shown(), name)
+    tls.configs().admits(io.peer_certificates(), name)
 }
 
-impl Begun {
+impl PendingHandshake {
     pub(super) fn new(called: Unanswered, tls: &Tls) -> (Self, TcpStream) {
         let StartHandshake { accepted, io, .. } = called;
         let (config, turns) = (tls.configs().guests.clone(), Arc::clone(&tls.turns));
@@ -92,7 +97,7 @@ impl Begun {
 
     pub(super) async fn answer(self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
         let answering = StartHandshake::from_parts(self.accepted, stream).into_stream(self.config);
-        in_turn(&self.turns, answering).await.map_err(explained)
+        with_permit(&self.turns, answering).await.map_err(explained)
     }
 }
 
@@ -109,17 +114,20 @@ impl Credentials {
         protocol: &[u8],
     ) -> io::Result<impl AsyncRead + AsyncWrite + Send + Unpin + 'static> {
         let config = tls::guest(self, protocol).map_err(io::Error::other)?;
-        TlsConnector::from(Arc::new(config)).connect(anybody(), stream).await.map_err(explained)
+        TlsConnector::from(Arc::new(config))
+            .connect(placeholder_name(), stream)
+            .await
+            .map_err(explained)
     }
 }
 
 fn explained(error: io::Error) -> io::Error {
-    io::Error::new(error.kind(), Failed::from(error))
+    io::Error::new(error.kind(), HandshakeError::from(error))
 }
 
 /// Answers a handshake once a permit is free. The first poll does most of the computation, so the
 /// permit is released after it.
-async fn in_turn<T>(turns: &Semaphore, answering: impl Future<Output = T>) -> T {
+async fn with_permit<T>(turns: &Semaphore, answering: impl Future<Output = T>) -> T {
     let mut answering = Box::pin(answering);
     let turn = turns.acquire().await;
     let first = poll_fn(|cx| Poll::Ready(answering.as_mut().poll(cx))).await;
@@ -133,7 +141,7 @@ async fn in_turn<T>(turns: &Semaphore, answering: impl Future<Output = T>) -> T 
 }
 
 /// TLS requires a server name, but this node does not check it: see [`crate::security::tls`].
-pub(super) fn anybody() -> ServerName<'static> {
+pub(super) fn placeholder_name() -> ServerName<'static> {
     ServerName::try_from("roundelay").expect("this is a valid DNS name")
 }
 
@@ -141,10 +149,10 @@ fn buffered(io: GracefulStream) -> Buffered {
     BufReader::with_capacity(READ_BYTES, io)
 }
 
-impl From<io::Error> for Failed {
+impl From<io::Error> for HandshakeError {
     fn from(error: io::Error) -> Self {
         match error.get_ref().and_then(|cause| cause.downcast_ref::<Error>()) {
-            Some(cause) => Self::Mistrust(explain(cause)),
+            Some(cause) => Self::Rejected(explain(cause)),
             None => Self::Gone(error.kind()),
         }
     }

@@ -87,7 +87,7 @@ impl Inbound {
     }
 }
 
-/// All links on which peers send.
+/// All incoming links.
 #[derive(Debug)]
 pub(crate) struct Inbounds {
     links: Vec<(ReadyFlag, Inbound)>,

@@ -2,29 +2,29 @@
 
 use super::{
     LinkEvent,
-    dialer::{BACKOFF, Dialing, Link, NoLink},
+    dialer::{BACKOFF, Connector, DialError, Link},
 };
 use crate::wire::Welcome;
 use std::{collections::BTreeSet, time::Duration};
 use tokio::{sync::watch, time::sleep};
 
 /// How long to wait for a contact to lead this node to a group, before the next address is tried.
-const CONTACT_PATIENCE: Duration = Duration::from_secs(2);
+const CONTACT_TIMEOUT: Duration = Duration::from_secs(2);
 
-impl Dialing {
+impl Connector {
     /// Dials these addresses in turn until another node answers. A newer instance with the name of
     /// this node does not count, because it has to give up the name. Dropping the returned sender
     /// ends the search.
     pub(crate) fn join(&self, addresses: Vec<String>) -> watch::Sender<()> {
         let (stop, mut stopped) = watch::channel(());
-        let dialing = self.clone();
+        let connector = self.clone();
         tokio::spawn(async move {
             tokio::select! {
-                () = dialing.search(addresses.clone()) => {}
+                () = connector.search(addresses.clone()) => {}
                 _ = stopped.changed() => {}
             }
             for address in &addresses {
-                dialing.failed.clear(None, address);
+                connector.failed.clear(None, address);
             }
         });
         stop
@@ -32,10 +32,10 @@ impl Dialing {
 
     /// Returns whether the search has to continue, because the node that was found may be waiting to join, too.
     async fn stays_without_group(&self) -> bool {
-        if self.me.admission.lacks_group() {
-            sleep(CONTACT_PATIENCE).await;
+        if self.me.admission.needs_group() {
+            sleep(CONTACT_TIMEOUT).await;
         }
-        self.me.admission.lacks_group()
+        self.me.admission.needs_group()
     }
 
     async fn search(&self, mut addresses: Vec<String>) {
@@ -46,20 +46,20 @@ impl Dialing {
             let mut own = None;
             for address in &addresses {
                 let event = match self.introduce(address, None, false).await {
-                    Ok((Welcome { name, life, .. }, ..))
-                        if name == self.me.name && life > self.me.life =>
+                    Ok((Welcome { name, instance, .. }, ..))
+                        if name == self.me.name && instance > self.me.instance =>
                     {
                         continue;
                     }
                     Ok((welcome, io, answers)) => {
-                        let link = welcome.stands.then(|| Link {
+                        let link = welcome.is_link.then(|| Link {
                             outbox: self.outbox(io, answers),
-                            life: welcome.life,
+                            instance: welcome.instance,
                             address: address.clone(),
                         });
                         LinkEvent::Found { name: welcome.name, address: address.clone(), link }
                     }
-                    Err(NoLink::Myself) => {
+                    Err(DialError::Myself) => {
                         own = Some(address.clone());
                         continue;
                     }
@@ -69,8 +69,7 @@ impl Dialing {
                             continue;
                         }
                         let admission = &self.me.admission;
-                        let has_joined =
-                            admission.group().0.is_some() || !admission.reaches_nobody();
+                        let has_joined = admission.group().0.is_some() || !admission.has_no_links();
                         LinkEvent::Line(if has_joined {
                             format!("no other members found at {address}: {reason}")
                         } else {

@@ -1,11 +1,11 @@
 //! Accepts connections, and finds out who the callers are.
 
 use super::{
-    Arrival, Guest, HANDSHAKE, Identity, LinkEvent, LinkEvents,
+    Arrival, Guest, HANDSHAKE_TIMEOUT, Identity, LinkEvent, LinkEvents,
     channel::Channel,
     framing::{FrameError, PREFACE, Reader, framed},
     graceful::{GracefulStream, OpenSockets},
-    handshake::{self, Called, Failed},
+    handshake::{self, CallerKind, HandshakeError},
     inbound::{Inbound, refused},
     refusals::Refusals,
     reverse::ReverseLink,
@@ -53,7 +53,7 @@ impl Listener {
         mut listening: watch::Receiver<()>,
     ) {
         let permits = Arc::new(Semaphore::new(self.connections_max));
-        let mut silent = Silent::default();
+        let mut silent = SilentCallers::default();
         loop {
             let accepted = tokio::select! {
                 accepted = listener.accept() => accepted,
@@ -97,7 +97,7 @@ impl Listener {
         stream: TcpStream,
         remote: SocketAddr,
         permit: Option<OwnedSemaphorePermit>,
-        silence: Silence,
+        eviction: Eviction,
     ) {
         let io = GracefulStream::new(stream, &self.open, permit);
         if let Err(error) = socket::prepare_caller(io.socket()) {
@@ -109,7 +109,7 @@ impl Listener {
         tokio::spawn(async move {
             let caller = Caller { listener: &listener, me: &listener.me, remote };
             tokio::select! {
-                identified = timeout(HANDSHAKE, caller.identify(io, silence)) => {
+                identified = timeout(HANDSHAKE_TIMEOUT, caller.identify(io, eviction)) => {
                     if identified.is_err() {
                         listener.refusals.counts().silent += 1;
                     }
@@ -122,19 +122,19 @@ impl Listener {
 
 /// Callers that have not sent anything yet, oldest first.
 #[derive(Debug, Default)]
-struct Silent(VecDeque<oneshot::Sender<()>>);
+struct SilentCallers(VecDeque<oneshot::Sender<()>>);
 
 /// Completes when the connection has to make room for another one.
-type Silence = oneshot::Receiver<()>;
+type Eviction = oneshot::Receiver<()>;
 
-impl Silent {
-    fn add(&mut self, connections_max: usize) -> Silence {
+impl SilentCallers {
+    fn add(&mut self, connections_max: usize) -> Eviction {
         if self.0.len() >= connections_max {
             self.0.retain(|caller| !caller.is_closed());
         }
-        let (caller, silence) = oneshot::channel();
+        let (caller, eviction) = oneshot::channel();
         self.0.push_back(caller);
-        silence
+        eviction
     }
 
     /// Closes the connection of the oldest silent caller.
@@ -158,13 +158,13 @@ struct Caller<'a> {
 
 impl Caller<'_> {
     /// Finds out what kind of caller this is, and hands over the connection.
-    async fn identify(self, io: GracefulStream, silence: Silence) {
+    async fn identify(self, io: GracefulStream, eviction: Eviction) {
         let mut first = [0];
         let peeked = tokio::select! {
             biased;
             peeked = io.socket().peek(&mut first) => peeked,
             // There is no unread data, so closing the socket does not cause a reset.
-            Ok(()) = silence => return drop(io.into_stream()),
+            Ok(()) = eviction => return drop(io.into_stream()),
         };
         // After an error or the end of the stream, the caller is gone.
         let Ok(1) = peeked else { return };
@@ -172,12 +172,12 @@ impl Caller<'_> {
         let io = match (first[0], &self.me.tls) {
             (handshake::FIRST_BYTE, Some(tls)) => {
                 match handshake::answer(tls, io, has_guests).await {
-                    Ok(Called::Peer(io)) => io,
-                    Ok(Called::Guest(called)) => {
+                    Ok(CallerKind::Peer(io)) => io,
+                    Ok(CallerKind::Guest(called)) => {
                         return self.hand_over(Guest::with_tls(*called, tls)).await;
                     }
-                    Err(Failed::Gone(_)) => return,
-                    Err(Failed::Mistrust(reason)) => return self.log_refusal(&reason),
+                    Err(HandshakeError::Gone(_)) => return,
+                    Err(HandshakeError::Rejected(reason)) => return self.log_refusal(&reason),
                 }
             }
             (handshake::FIRST_BYTE, None) => return self.refuse(io.into(), NO_KEY_HERE),
@@ -207,8 +207,8 @@ impl Caller<'_> {
         let mut frames = Reader::default();
         match self.read_hello(&mut io, &mut frames).await {
             Ok(hello) => self.answer(hello, io, frames).await,
-            Err(NoHello::Gone) => {}
-            Err(NoHello::Version(version)) => {
+            Err(HelloError::Gone) => {}
+            Err(HelloError::Version(version)) => {
                 let me = self.me.name.as_str();
                 let older = if version < VERSION { "the caller" } else { me };
                 let reason = format!(
@@ -217,9 +217,9 @@ impl Caller<'_> {
                 );
                 self.refuse(io, &reason);
             }
-            Err(NoHello::OtherProtocol(reason)) => {
+            Err(HelloError::OtherProtocol(reason)) => {
                 self.listener.refusals.counts().refused += 1;
-                self.line(format!(
+                self.log(format!(
                     "{} does not speak the Roundelay protocol: {reason}",
                     self.remote
                 ));
@@ -228,20 +228,20 @@ impl Caller<'_> {
         }
     }
 
-    async fn read_hello(&self, io: &mut Channel, frames: &mut Reader) -> Result<Hello, NoHello> {
+    async fn read_hello(&self, io: &mut Channel, frames: &mut Reader) -> Result<Hello, HelloError> {
         for expected in PREFACE {
             if io.read_u8().await? != expected {
-                return Err(NoHello::OtherProtocol("unexpected first bytes".into()));
+                return Err(HelloError::OtherProtocol("unexpected first bytes".into()));
             }
         }
-        let hello = frames.frame(io, HELLO_BYTES_MAX).await?.ok_or(NoHello::Gone)?;
-        let hello = v1::Hello::decode(hello).map_err(NoHello::invalid)?;
+        let hello = frames.frame(io, HELLO_BYTES_MAX).await?.ok_or(HelloError::Gone)?;
+        let hello = v1::Hello::decode(hello).map_err(HelloError::invalid)?;
         // Checked first, because an unknown version may have a different introduction.
         let newest = hello.newest.max(hello.version);
         if newest < OLDEST || hello.version > VERSION {
-            return Err(NoHello::Version(newest));
+            return Err(HelloError::Version(newest));
         }
-        wire::decode_hello(hello).map_err(NoHello::invalid)
+        wire::decode_hello(hello).map_err(HelloError::invalid)
     }
 
     async fn answer(&self, hello: Hello, mut io: Channel, frames: Reader) {
@@ -253,21 +253,21 @@ impl Caller<'_> {
             return io.end_with(refused(reason));
         }
         // The welcome also tells a caller that it has reached itself, or another node than it expects.
-        let only_asks = hello.callee.is_none() && !(hello.stays && hello.name != self.me.name);
-        let is_link = hello.life != self.me.life && !only_asks && self.is_callee(&hello);
-        let (name, life) = (self.me.name.clone(), self.me.life);
-        let me = Welcome { name, life, stands: is_link };
+        let only_asks = hello.callee.is_none() && !(hello.wants_link && hello.name != self.me.name);
+        let is_link = hello.instance != self.me.instance && !only_asks && self.is_callee(&hello);
+        let (name, instance) = (self.me.name.clone(), self.me.instance);
+        let me = Welcome { name, instance, is_link };
         let welcome = v1::answer::Kind::Welcome(wire::encode_welcome(&me));
         let welcome = framed(&v1::Answer { kind: Some(welcome) });
         if io.write_all(&welcome).await.is_err() || !is_link {
             return;
         }
-        let (peer, life) = (hello.name.id(), hello.life);
+        let (peer, instance) = (hello.name.id(), hello.instance);
         let event = if hello.reverse {
-            LinkEvent::Reverse(Box::new(ReverseLink { peer, life, io, answers: frames }))
+            LinkEvent::Reverse(Box::new(ReverseLink { peer, instance, io, answers: frames }))
         } else {
             let (name, inbound) = (hello.name, Inbound::new(peer, io, frames));
-            LinkEvent::Inbound(Box::new(Arrival { name, life, dial, inbound, reverse: false }))
+            LinkEvent::Inbound(Box::new(Arrival { name, instance, dial, inbound, reverse: false }))
         };
         // The send fails if this node is stopping.
         let _ = self.listener.events.send(event).await;
@@ -278,14 +278,14 @@ impl Caller<'_> {
         hello.callee.as_ref().is_none_or(|callee| *callee == self.me.name)
     }
 
-    /// Returns why a caller cannot be a peer of this node, if it cannot.
+    /// Returns the reason to refuse a caller, if there is one.
     fn refusal(&self, hello: &Hello, dial: Option<&str>) -> Option<String> {
-        if hello.life == self.me.life {
+        if hello.instance == self.me.instance {
             return None;
         }
         // A caller that is joining compares the two instances itself.
         if hello.name == self.me.name && hello.callee.is_some() {
-            self.line(format!("another node named {} called from {}", hello.name, self.remote));
+            self.log(format!("another node named {} called from {}", hello.name, self.remote));
             return Some(format!("the name {} is already used by the called node", hello.name));
         }
         if !self.is_callee(hello) {
@@ -293,7 +293,7 @@ impl Caller<'_> {
         }
         let reason = self.me.admission.refuses(hello, dial)?;
         self.log_refusal(&reason);
-        if let Some(address) = dial.filter(|_| self.me.admission.is_taken_for_another(hello)) {
+        if let Some(address) = dial.filter(|_| self.me.admission.is_mistaken_for_member(hello)) {
             let (name, address) = (hello.name.clone(), address.to_owned());
             // If the driver is busy, it gets this report with the next call.
             let _ = self.listener.events.try_send(LinkEvent::Missed { name, address });
@@ -303,20 +303,18 @@ impl Caller<'_> {
 
     fn log_refusal(&self, reason: &str) {
         if let Some(line) = self.listener.refusals.record(self.remote.ip().to_canonical(), reason) {
-            self.line(line);
+            self.log(line);
         }
     }
 
-    fn line(&self, line: String) {
+    fn log(&self, line: String) {
         // If the driver is busy, the line is dropped.
         let _ = self.listener.events.try_send(LinkEvent::Line(line));
     }
 }
 
-/// The reason why a caller has not introduced itself.
 #[derive(Debug)]
-enum NoHello {
-    /// The connection has ended.
+enum HelloError {
     Gone,
     /// The caller and this node have no protocol version in common.
     Version(u32),
@@ -324,19 +322,19 @@ enum NoHello {
     OtherProtocol(String),
 }
 
-impl NoHello {
+impl HelloError {
     fn invalid(error: impl ToString) -> Self {
         Self::OtherProtocol(error.to_string())
     }
 }
 
-impl From<io::Error> for NoHello {
+impl From<io::Error> for HelloError {
     fn from(_: io::Error) -> Self {
         Self::Gone
     }
 }
 
-impl From<FrameError> for NoHello {
+impl From<FrameError> for HelloError {
     fn from(error: FrameError) -> Self {
         match error {
             FrameError::Broken(_) => Self::Gone,

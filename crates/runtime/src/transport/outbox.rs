@@ -65,9 +65,9 @@ struct Connection {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Ended {
     /// One of the two nodes has closed the link.
-    InOrder,
+    Cleanly,
     /// The peer has closed the link for this reason.
-    Because(String),
+    WithReason(String),
     /// The connection has failed.
     Broken(io::ErrorKind),
 }
@@ -159,7 +159,7 @@ impl Outbox {
         if let Err(kind) = state.send(cx) {
             return Poll::Ready(Ended::Broken(kind));
         }
-        let Some(connection) = &mut state.connection else { return Poll::Ready(Ended::InOrder) };
+        let Some(connection) = &mut state.connection else { return Poll::Ready(Ended::Cleanly) };
         let ended = connection.poll_ended(cx);
         connection.task = Some(cx.waker().clone());
         ended
@@ -210,9 +210,9 @@ impl Connection {
             let answer = ready!(self.answers.poll_frame(&mut self.io, ANSWER_BYTES_MAX, cx));
             self.answered = true;
             match answer.map(|answer| answer.map(Answer::decode)) {
-                Ok(None) => return Poll::Ready(Ended::InOrder),
+                Ok(None) => return Poll::Ready(Ended::Cleanly),
                 Ok(Some(Ok(Answer { kind: Some(Kind::Refused(Refused { reason })) }))) => {
-                    return Poll::Ready(Ended::Because(reason));
+                    return Poll::Ready(Ended::WithReason(reason));
                 }
                 // The reply to a ping, or an answer that only a newer version understands.
                 Ok(Some(Ok(_))) => {}

@@ -6,7 +6,7 @@
 use super::{
     Arrival, LinkEvent,
     channel::Channel,
-    dialer::{Dialing, given_up},
+    dialer::{Connector, close_timeout},
     framing::Reader,
     inbound::Inbound,
     outbox::{Ended, Outbox},
@@ -23,34 +23,35 @@ const DIAL_BACK_TIMEOUT: (Duration, Duration) = (Duration::from_secs(1), Duratio
 #[derive(Debug)]
 pub(crate) struct ReverseLink {
     pub(crate) peer: NodeId,
-    pub(crate) life: InstanceId,
+    pub(crate) instance: InstanceId,
     pub(crate) io: Channel,
     pub(crate) answers: Reader,
 }
 
-impl Dialing {
+impl Connector {
     /// Dials a reverse connection to `peer` whenever the peer has no link to this node.
     pub(super) async fn dial_reverse(
         &self,
         peer: &Name,
         address: &str,
-        mut called: watch::Receiver<bool>,
+        mut has_incoming: watch::Receiver<bool>,
     ) -> Infallible {
         let mut wait = DIAL_BACK_TIMEOUT.0;
         loop {
             // The dialer keeps the sender.
-            if called.wait_for(|called| !called).await.is_err() {
+            if has_incoming.wait_for(|has_incoming| !has_incoming).await.is_err() {
                 return pending().await;
             }
-            let has_dialed = timeout(wait, called.wait_for(|called| *called)).await.is_ok();
+            let has_dialed =
+                timeout(wait, has_incoming.wait_for(|has_incoming| *has_incoming)).await.is_ok();
             wait = DIAL_BACK_TIMEOUT.1;
             if has_dialed {
                 continue;
             }
             match self.introduce(address, Some(peer), true).await {
-                Ok((Welcome { name, life, .. }, io, frames)) if name == *peer => {
+                Ok((Welcome { name, instance, .. }, io, frames)) if name == *peer => {
                     let inbound = Inbound::new(peer.id(), io, frames);
-                    let arrival = Arrival { name, life, dial: None, inbound, reverse: true };
+                    let arrival = Arrival { name, instance, dial: None, inbound, reverse: true };
                     // The send fails if the node has stopped.
                     let _ = self.events.send(LinkEvent::Inbound(Box::new(arrival))).await;
                 }
@@ -69,7 +70,7 @@ impl Dialing {
         tokio::spawn(async move {
             let ended = tokio::select! {
                 ended = sending.ended() => ended,
-                () = given_up(&mut stopped) => Ended::Broken(io::ErrorKind::TimedOut),
+                () = close_timeout(&mut stopped) => Ended::Broken(io::ErrorKind::TimedOut),
             };
             tracing::debug!(?ended, "a reverse connection has ended");
             sending.give_up();

@@ -4,7 +4,7 @@ mod answering;
 mod tls;
 
 use super::{
-    HANDSHAKE,
+    HANDSHAKE_TIMEOUT,
     dialer::connect,
     framing::{PREFACE, Reader, framed, length},
     graceful::{GracefulStream, OpenSockets},
@@ -64,8 +64,8 @@ impl Caller {
     }
 
     /// Introduces a peer properly.
-    async fn begin(node: &Node, name: &str, life: u128) -> Self {
-        let mut caller = Self::call(node, &hello(node, name, life)).await;
+    async fn begin(node: &Node, name: &str, instance: u128) -> Self {
+        let mut caller = Self::call(node, &hello(node, name, instance)).await;
         assert!(matches!(caller.answer().await, Some(Kind::Welcome(_))));
         caller
     }
@@ -93,9 +93,9 @@ impl Caller {
     }
 }
 
-fn hello(node: &Node, caller: &str, life: u128) -> v1::Hello {
+fn hello(node: &Node, caller: &str, instance: u128) -> v1::Hello {
     let callee = Some(node.name().clone());
-    wire::encode_hello(&Hello { callee, ..Hello::of(name(caller), InstanceId(life)) })
+    wire::encode_hello(&Hello { callee, ..Hello::of(name(caller), InstanceId(instance)) })
 }
 
 fn heartbeat() -> Bytes {
@@ -117,8 +117,8 @@ async fn invalid_message_closes_only_its_link() {
         vec![Bytes::from(vec![0; MESSAGE_BYTES_MAX + 1])],
         vec![Bytes::from(vec![0; MESSAGE_BYTES_MAX]); 3],
     ];
-    for (life, messages) in garbage.into_iter().enumerate() {
-        let mut bad = Caller::begin(&node, "bad", life as u128).await;
+    for (instance, messages) in garbage.into_iter().enumerate() {
+        let mut bad = Caller::begin(&node, "bad", instance as u128).await;
         bad.send(vec![heartbeat()]).await;
         bad.send(messages).await;
         logs(&mut events, "bad sent an invalid message").await;
@@ -219,14 +219,15 @@ async fn newest_link_replaces_older_ones() {
     node.leave().await;
 }
 
-/// A caller has `HANDSHAKE` to introduce itself.
+/// A caller has `HANDSHAKE_TIMEOUT` to introduce itself.
 #[tokio::test]
 async fn silent_caller_is_disconnected() {
     let node = node("node", &[]).await;
     let (open, mut all_closed) = OpenSockets::new();
     let mut io = connect(node.listen_addr(), open).await.unwrap();
     io.write_all(&PREFACE).await.unwrap();
-    let end = timeout(HANDSHAKE * 2, io.read_u8()).await.expect("the node closes the connection");
+    let end =
+        timeout(HANDSHAKE_TIMEOUT * 2, io.read_u8()).await.expect("the node closes the connection");
     assert!(end.is_err());
     drop(io);
     soon("the connection ends", all_closed.recv()).await;

@@ -3,17 +3,17 @@
 mod change;
 
 use super::{
-    elements,
+    cache::DecodeCache,
+    elements, fast_path,
     fields::{
-        Checked, Known, WireError, check, required, to_kind, to_life, to_lock_name, to_name,
+        Checked, IfKnown, WireError, check, required, to_instance, to_kind, to_lock_name, to_name,
         to_position, to_received, to_slots, to_taken, to_vector, to_view,
     },
     frame::MESSAGE_BYTES_MAX,
     hello::to_address,
     jobs,
-    packing::Packing,
     parts::Part,
-    quick, v1,
+    v1,
 };
 use bytes::Bytes;
 use change::to_change;
@@ -46,13 +46,13 @@ pub(crate) enum Decoded {
 /// whole message once it is complete.
 pub(crate) fn decode(
     bytes: Bytes,
-    packing: &mut Packing,
+    cache: &mut DecodeCache,
     join: impl FnOnce(Part) -> Option<Bytes>,
 ) -> Checked<Decoded> {
     if bytes.len() > MESSAGE_BYTES_MAX {
         return Err(WireError::TooLarge(bytes.len()));
     }
-    if let Some(message) = quick::decode(&bytes, packing) {
+    if let Some(message) = fast_path::decode(&bytes, cache) {
         return Ok(Decoded::Message(message));
     }
     let mut message = parse(bytes)?;
@@ -67,7 +67,7 @@ pub(crate) fn decode(
         }
         _ => {}
     }
-    Ok(from_generated(message, packing)?.map_or(Decoded::Unknown, Decoded::Message))
+    Ok(from_generated(message, cache)?.map_or(Decoded::Unknown, Decoded::Message))
 }
 
 /// Runs the generated decoder, unless the message has too many elements.
@@ -76,7 +76,7 @@ pub(super) fn parse(bytes: Bytes) -> Checked<v1::Message> {
     Ok(v1::Message::decode(bytes)?)
 }
 
-pub(super) fn from_generated(message: v1::Message, packing: &mut Packing) -> Known<Message> {
+pub(super) fn from_generated(message: v1::Message, cache: &mut DecodeCache) -> IfKnown<Message> {
     use v1::message::Kind;
     let Some(kind) = message.kind else { return Ok(None) };
     Ok(match kind {
@@ -87,8 +87,8 @@ pub(super) fn from_generated(message: v1::Message, packing: &mut Packing) -> Kno
         Kind::Jobs(message) => Some(Message::Jobs(jobs::to_jobs(message)?)),
         Kind::WhoHolds(message) => Some(Message::Holders(jobs::to_question(message)?)),
         Kind::Clients(message) => Some(Message::Holders(jobs::to_clients(message)?)),
-        Kind::Order(message) => to_order(message, packing)?.map(Message::Order),
-        Kind::Gossip(message) => to_gossip(message, packing)?.map(Message::Gossip),
+        Kind::Order(message) => to_order(message, cache)?.map(Message::Order),
+        Kind::Gossip(message) => to_gossip(message, cache)?.map(Message::Gossip),
         // These are never split into parts.
         Kind::Part(_) | Kind::Names(_) => return Err(WireError::Field("part")),
     })
@@ -104,7 +104,7 @@ fn to_detector(message: v1::Detector) -> Option<detector::Message> {
     })
 }
 
-fn to_bootstrap(message: v1::Founding) -> Known<bootstrap::Message> {
+fn to_bootstrap(message: v1::Founding) -> IfKnown<bootstrap::Message> {
     use bootstrap::Message as Core;
     use v1::founding::Body;
     let Some(body) = message.body else { return Ok(None) };
@@ -139,7 +139,7 @@ fn to_bootstrap(message: v1::Founding) -> Known<bootstrap::Message> {
 fn to_step(step: &v1::Step) -> Checked<bootstrap::Step> {
     Ok(bootstrap::Step {
         position: to_position(step.position)?,
-        life: to_life(&step.life)?,
+        life: to_instance(&step.life)?,
         next: to_position(step.next)?,
     })
 }
@@ -165,7 +165,7 @@ fn to_refusal(reason: v1::founding_refuse::Reason) -> Checked<bootstrap::Refusal
     })
 }
 
-fn to_lock(message: v1::Lock) -> Known<tokenring::Message> {
+fn to_lock(message: v1::Lock) -> IfKnown<tokenring::Message> {
     use tokenring::Body as Core;
     use v1::lock::Body;
     let Some(body) = message.body else { return Ok(None) };
@@ -217,21 +217,14 @@ fn to_request(request: &v1::LockRequest) -> Checked<(LockName, u16, u64, u16)> {
     Ok((to_lock_name(&request.lock)?, requester, request.number, hops))
 }
 
-fn to_order(message: v1::Order, packing: &mut Packing) -> Known<multicast::Message> {
+fn to_order(message: v1::Order, cache: &mut DecodeCache) -> IfKnown<multicast::Message> {
     use multicast::Body as Core;
     use v1::order::Body;
     let Some(body) = message.body else { return Ok(None) };
     let body = match body {
         Body::Data(v1::Data { sequence, time, index, count, payload, collects }) => {
             check(index < count, "fragment")?;
-            Core::Data {
-                sequence,
-                time,
-                index,
-                count,
-                payload: packing.payload(&payload),
-                collects,
-            }
+            Core::Data { sequence, time, index, count, payload: cache.payload(&payload), collects }
         }
         Body::Clock(v1::Clock { time, after, received, heeds }) => {
             Core::Clock { time, after, received: to_vector(received)?, heeds }
@@ -247,11 +240,11 @@ fn to_order(message: v1::Order, packing: &mut Packing) -> Known<multicast::Messa
         Body::Fetched(v1::Fetched { sender, data }) => {
             let v1::Data { sequence, time, index, count, payload, .. } = required(data, "message")?;
             check(index < count, "fragment")?;
-            let (sender, payload) = (to_position(sender)?, packing.payload(&payload));
+            let (sender, payload) = (to_position(sender)?, cache.payload(&payload));
             Core::Fetched { sender, sequence, time, index, count, payload }
         }
         Body::Learn(from) => Core::Learn { from },
-        Body::Lesson(chunk) => to_catch_up_chunk(chunk, packing)?,
+        Body::Lesson(chunk) => to_catch_up_chunk(chunk, cache)?,
         Body::Load(v1::Load { snapshot, offset }) => Core::Load { snapshot, offset },
         Body::Loaded(v1::Loaded { snapshot, position, size, offset, part: bytes }) => {
             Core::Loaded { snapshot, position, size, offset, bytes }
@@ -260,8 +253,8 @@ fn to_order(message: v1::Order, packing: &mut Packing) -> Known<multicast::Messa
     Ok(Some(multicast::Message { view: message.view, body }))
 }
 
-fn to_catch_up_chunk(chunk: v1::Lesson, packing: &mut Packing) -> Checked<multicast::Body> {
-    let deliveries = chunk.deliveries.into_iter().map(|delivery| to_delivery(delivery, packing));
+fn to_catch_up_chunk(chunk: v1::Lesson, cache: &mut DecodeCache) -> Checked<multicast::Body> {
+    let deliveries = chunk.deliveries.into_iter().map(|delivery| to_delivery(delivery, cache));
     let deliveries: Vec<_> = deliveries.collect();
     let follows =
         |pair: &[multicast::Delivery]| pair[0].position.checked_add(1) == Some(pair[1].position);
@@ -269,13 +262,13 @@ fn to_catch_up_chunk(chunk: v1::Lesson, packing: &mut Packing) -> Checked<multic
     Ok(multicast::Body::Lesson { from: chunk.from, deliveries, position: chunk.position })
 }
 
-fn to_delivery(delivery: v1::Delivery, packing: &mut Packing) -> multicast::Delivery {
+fn to_delivery(delivery: v1::Delivery, cache: &mut DecodeCache) -> multicast::Delivery {
     let v1::Delivery { position, time, sender, incarnation, sequence, payload } = delivery;
-    let (sender, payload) = (NodeId::from_raw(sender), packing.payload(&payload));
+    let (sender, payload) = (NodeId::from_raw(sender), cache.payload(&payload));
     multicast::Delivery { position, time, sender, incarnation, sequence, payload }
 }
 
-fn to_gossip(message: v1::Gossip, packing: &mut Packing) -> Known<gossip::Message> {
+fn to_gossip(message: v1::Gossip, cache: &mut DecodeCache) -> IfKnown<gossip::Message> {
     use gossip::Message as Core;
     use v1::gossip::Body;
     let Some(body) = message.body else { return Ok(None) };
@@ -283,7 +276,7 @@ fn to_gossip(message: v1::Gossip, packing: &mut Packing) -> Known<gossip::Messag
         Body::Neighbor(v1::Neighbor { hash, answer, by_parts }) => {
             Core::Neighbor { hash, answer, by_parts }
         }
-        Body::Rumor(rumor) => return Ok(to_rumor(rumor, packing)?.map(Core::Rumor)),
+        Body::Rumor(rumor) => return Ok(to_rumor(rumor, cache)?.map(Core::Rumor)),
         Body::Prune(_) => Core::Prune,
         Body::Graft(_) => Core::Graft,
         Body::Known(known) => {
@@ -295,7 +288,7 @@ fn to_gossip(message: v1::Gossip, packing: &mut Packing) -> Known<gossip::Messag
         }
         Body::Want(ranges) => Core::Want { together: ranges.together, ranges: to_ranges(ranges)? },
         Body::Forgotten(ranges) => Core::Forgotten(to_ranges(ranges)?),
-        Body::Delegated(delegated) => return to_delegated(delegated, packing),
+        Body::Delegated(delegated) => return to_delegated(delegated, cache),
         Body::Members(members) => Core::Members {
             level: to_level(members.level)?,
             members: members.members.into_iter().map(to_network_member).collect::<Checked<_>>()?,
@@ -313,7 +306,7 @@ fn to_gossip(message: v1::Gossip, packing: &mut Packing) -> Known<gossip::Messag
         Body::WhoHeard(v1::WhoHeard { inquiry, level }) => {
             Core::WhoHeard { inquiry: to_inquiry(inquiry)?, level: to_level(level)? }
         }
-        Body::Rumors(rumors) => to_rumors(rumors, packing)?,
+        Body::Rumors(rumors) => to_rumors(rumors, cache)?,
         Body::Hearers(v1::Hearers { inquiry, nodes }) => {
             let nodes = nodes.into_iter().map(NodeId::from_raw).collect();
             Core::Hearers { inquiry: to_inquiry(inquiry)?, nodes }
@@ -321,9 +314,9 @@ fn to_gossip(message: v1::Gossip, packing: &mut Packing) -> Known<gossip::Messag
     }))
 }
 
-fn to_delegated(delegated: v1::Delegated, packing: &mut Packing) -> Known<gossip::Message> {
+fn to_delegated(delegated: v1::Delegated, cache: &mut DecodeCache) -> IfKnown<gossip::Message> {
     let level = to_level(delegated.level)?;
-    let rumor = to_rumor(required(delegated.rumor, "rumor")?, packing)?;
+    let rumor = to_rumor(required(delegated.rumor, "rumor")?, cache)?;
     Ok(rumor.map(|rumor| gossip::Message::Delegated { level, rumor }))
 }
 
@@ -339,14 +332,14 @@ fn to_inquiry(inquiry: Option<v1::Inquiry>) -> Checked<gossip::Inquiry> {
     Ok(gossip::Inquiry { origin: to_origin(origin)?, sequence, round, hops })
 }
 
-fn to_rumor(rumor: v1::Rumor, packing: &mut Packing) -> Known<gossip::Rumor> {
+fn to_rumor(rumor: v1::Rumor, cache: &mut DecodeCache) -> IfKnown<gossip::Rumor> {
     let Some(content) = rumor.content else { return Ok(None) };
     let origin = to_origin(rumor.origin)?;
-    let content = to_content(content, &rumor.topic, origin, packing)?;
+    let content = to_content(content, &rumor.topic, origin, cache)?;
     Ok(Some(gossip::Rumor { origin, sequence: rumor.sequence, hops: rumor.hops, content }))
 }
 
-fn to_rumors(rumors: v1::Rumors, packing: &mut Packing) -> Checked<gossip::Message> {
+fn to_rumors(rumors: v1::Rumors, cache: &mut DecodeCache) -> Checked<gossip::Message> {
     let v1::Rumors { origin, first, hops, user, topics } = rumors;
     let lengths_match =
         hops.len() == user.len() && (topics.is_empty() || topics.len() == user.len());
@@ -354,9 +347,8 @@ fn to_rumors(rumors: v1::Rumors, packing: &mut Packing) -> Checked<gossip::Messa
     check(first.checked_add(user.len() as u64).is_some(), "sequence")?;
     let topics = topics.iter().map(String::as_str).chain(iter::repeat(""));
     let said = hops.into_iter().zip(topics).zip(&user);
-    let said = said.map(|((hops, topic), payload)| {
-        Ok((hops, packing.topic(topic)?, packing.payload(payload)))
-    });
+    let said = said
+        .map(|((hops, topic), payload)| Ok((hops, cache.topic(topic)?, cache.payload(payload))));
     let said = said.collect::<Checked<_>>()?;
     Ok(gossip::Message::Rumors { origin: to_origin(origin)?, first, said })
 }
@@ -375,7 +367,7 @@ fn to_network_member(member: v1::NetworkMember) -> Checked<gossip::Member> {
     check(!member.address.is_empty(), "address")?;
     Ok(gossip::Member {
         name: to_name(&member.name)?,
-        life: to_life(&member.life)?,
+        life: to_instance(&member.life)?,
         address: to_address(member.address)?,
         incarnation: member.incarnation,
         state,
@@ -387,7 +379,7 @@ fn to_content(
     content: v1::rumor::Content,
     topic: &str,
     from: gossip::Origin,
-    packing: &mut Packing,
+    cache: &mut DecodeCache,
 ) -> Checked<gossip::Content> {
     Ok(match content {
         v1::rumor::Content::Record(name) => {
@@ -395,21 +387,20 @@ fn to_content(
             check(name.id() == from.node, "name of its origin")?;
             gossip::Content::Record { name }
         }
-        v1::rumor::Content::User(payload) => gossip::Content::User {
-            topic: packing.topic(topic)?,
-            payload: packing.payload(&payload),
-        },
+        v1::rumor::Content::User(payload) => {
+            gossip::Content::User { topic: cache.topic(topic)?, payload: cache.payload(&payload) }
+        }
         v1::rumor::Content::Piece(v1::Piece { index, count, payload }) => {
             check(index < count, "fragment")?;
-            let payload = packing.payload(&payload);
-            gossip::Content::Piece { index, count, topic: packing.topic(topic)?, payload }
+            let payload = cache.payload(&payload);
+            gossip::Content::Piece { index, count, topic: cache.topic(topic)?, payload }
         }
     })
 }
 
 fn to_origin(origin: Option<v1::Origin>) -> Checked<gossip::Origin> {
     let origin = required(origin, "origin")?;
-    Ok(gossip::Origin { node: NodeId::from_raw(origin.node), life: to_life(&origin.life)? })
+    Ok(gossip::Origin { node: NodeId::from_raw(origin.node), life: to_instance(&origin.life)? })
 }
 
 fn to_have(have: v1::Have) -> Checked<gossip::Have> {

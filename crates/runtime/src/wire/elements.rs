@@ -12,8 +12,8 @@ pub(super) const ELEMENTS_MAX: usize = 1 << 16;
 
 /// The maximum for view changes, which acknowledge up to 4096 tokens per member.
 const CHANGE_ELEMENTS_MAX: usize = 1 << 19;
-/// View changes also list all locks, and may have one more element per this number of bytes. Almost every lock
-/// takes more.
+/// A view change also lists all locks, so it may have one more element for this many bytes. Almost
+/// every lock needs more bytes than that.
 const LOCK_BYTES: usize = 8;
 
 /// The fields of a message that are lists or contain lists, by their numbers in `roundelay.proto`.

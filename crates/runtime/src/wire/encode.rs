@@ -3,9 +3,10 @@
 mod change;
 
 use super::{
-    fields::{from_kind, from_life, from_received, from_slots, from_taken, from_view},
+    fast_path,
+    fields::{from_instance, from_kind, from_received, from_slots, from_taken, from_view},
     frame::{MESSAGE_BYTES_MAX, messages},
-    jobs, parts, quick, v1,
+    jobs, parts, v1,
 };
 use bytes::{Bytes, BytesMut};
 use change::from_change;
@@ -48,12 +49,12 @@ pub(crate) fn encode_in_parts(message: &Message, buffer: &mut BytesMut) -> Encod
     }
     let frame = buffer.split_off(start).freeze();
     let whole = messages(frame).next().and_then(Result::ok).unwrap_or_default();
-    Encoded::Parts(parts::cut(&whole, buffer))
+    Encoded::Parts(parts::split(&whole, buffer))
 }
 
 /// Appends a message to a frame, whatever its size.
 pub(super) fn encode(message: &Message, frame: &mut BytesMut) {
-    if !quick::encode(message, frame) {
+    if !fast_path::encode(message, frame) {
         prost::encoding::message::encode(MESSAGES_TAG, &from_message(message), frame);
     }
 }
@@ -118,7 +119,11 @@ fn from_bootstrap(message: &bootstrap::Message) -> v1::Founding {
 }
 
 fn from_step(step: &bootstrap::Step) -> v1::Step {
-    v1::Step { position: step.position.into(), life: from_life(step.life), next: step.next.into() }
+    v1::Step {
+        position: step.position.into(),
+        life: from_instance(step.life),
+        next: step.next.into(),
+    }
 }
 
 fn from_refusal(refusal: &bootstrap::Refusal) -> v1::founding_refuse::Reason {
@@ -314,7 +319,7 @@ fn from_network_member(member: &gossip::Member) -> v1::NetworkMember {
     };
     v1::NetworkMember {
         name: member.name.to_string(),
-        life: from_life(member.life),
+        life: from_instance(member.life),
         address: member.address.clone(),
         incarnation: member.incarnation,
         state: state.into(),
@@ -323,7 +328,7 @@ fn from_network_member(member: &gossip::Member) -> v1::NetworkMember {
 }
 
 fn from_origin(origin: gossip::Origin) -> v1::Origin {
-    v1::Origin { node: origin.node.raw(), life: from_life(origin.life) }
+    v1::Origin { node: origin.node.raw(), life: from_instance(origin.life) }
 }
 
 fn from_have(have: &gossip::Have) -> v1::Have {

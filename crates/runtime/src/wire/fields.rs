@@ -31,7 +31,7 @@ pub(crate) enum WireError {
 
 pub(super) type Checked<T> = Result<T, WireError>;
 /// A valid value, or `None` if only a newer version understands it. Such messages are skipped.
-pub(super) type Known<T> = Result<Option<T>, WireError>;
+pub(super) type IfKnown<T> = Result<Option<T>, WireError>;
 
 pub(super) fn check(is_valid: bool, field: &'static str) -> Checked<()> {
     if is_valid { Ok(()) } else { Err(WireError::Field(field)) }
@@ -45,12 +45,12 @@ pub(super) fn to_name(name: &str) -> Checked<Name> {
     Name::new(name).map_err(|_| WireError::Field("name"))
 }
 
-pub(super) fn to_life(id: &[u8]) -> Checked<InstanceId> {
+pub(super) fn to_instance(id: &[u8]) -> Checked<InstanceId> {
     let bytes = id.try_into().map_err(|_| WireError::Field("instance id"))?;
     Ok(InstanceId(u128::from_be_bytes(bytes)))
 }
 
-pub(super) fn from_life(id: InstanceId) -> Bytes {
+pub(super) fn from_instance(id: InstanceId) -> Bytes {
     Bytes::copy_from_slice(&id.0.to_be_bytes())
 }
 
@@ -68,7 +68,7 @@ pub(super) fn to_vector(vector: Vec<u64>) -> Checked<Vec<u64>> {
     check(vector.len() <= MEMBERS_MAX, "vector").map(|()| vector)
 }
 
-pub(super) fn to_view(view: v1::View) -> Known<View> {
+pub(super) fn to_view(view: v1::View) -> IfKnown<View> {
     let Ok(mode) = v1::Mode::try_from(view.mode) else { return Ok(None) };
     check((1..=MEMBERS_MAX).contains(&view.members.len()), "number of members")?;
     let members = view.members.iter().map(to_member).collect::<Checked<Vec<_>>>()?;
@@ -97,14 +97,14 @@ pub(super) fn to_view(view: v1::View) -> Known<View> {
 
 fn to_member(member: &v1::Member) -> Checked<Member> {
     let name = to_name(&member.name)?;
-    let life = to_life(&member.life)?;
+    let life = to_instance(&member.life)?;
     Ok(Member { id: name.id(), name, life, incarnation: member.incarnation })
 }
 
 pub(super) fn from_view(view: &View) -> v1::View {
     let members = view.members.iter().map(|member| v1::Member {
         name: member.name.to_string(),
-        life: from_life(member.life),
+        life: from_instance(member.life),
         incarnation: member.incarnation,
     });
     let mode = match view.mode {

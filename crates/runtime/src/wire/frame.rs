@@ -1,6 +1,6 @@
 //! Splits frames into encoded messages.
 
-use super::{elements, fields::WireError, quick, v1};
+use super::{elements, fast_path, fields::WireError, v1};
 use bytes::Bytes;
 use prost::Message as _;
 
@@ -31,7 +31,7 @@ impl Iterator for Messages {
         if self.frame.is_empty() {
             return None;
         }
-        if let Some(message) = quick::first(&mut self.frame) {
+        if let Some(message) = fast_path::first(&mut self.frame) {
             return Some(Ok(message));
         }
         let frame = std::mem::take(&mut self.frame);

@@ -1,7 +1,7 @@
 //! How two nodes introduce themselves to each other.
 
 use super::{
-    fields::{Checked, check, from_life, to_life, to_name},
+    fields::{Checked, check, from_instance, to_instance, to_name},
     v1,
 };
 use roundelay_core::{InstanceId, Name, bootstrap::GroupId};
@@ -18,7 +18,7 @@ const ADDRESS_BYTES_MAX: usize = 262;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Hello {
     pub(crate) name: Name,
-    pub(crate) life: InstanceId,
+    pub(crate) instance: InstanceId,
     /// The node that the caller wants to reach. `None` accepts any node, in order to join its
     /// network.
     pub(crate) callee: Option<Name>,
@@ -26,20 +26,20 @@ pub(crate) struct Hello {
     pub(crate) listen: String,
     /// The group of the caller, if others can join it.
     pub(crate) group: Option<GroupId>,
-    /// The origin of that group, or 0 if it is unknown.
+    /// The first group in the history of `group`, or 0 if it is unknown.
     pub(crate) origin: u64,
     /// Whether the called node sends on this connection, and the caller receives.
     pub(crate) reverse: bool,
     /// Whether a caller without a `callee` wants a link.
-    pub(crate) stays: bool,
+    pub(crate) wants_link: bool,
 }
 
 #[cfg(test)]
 impl Hello {
     /// Creates the introduction of a node without address and group, for any callee.
-    pub(crate) fn of(name: Name, life: InstanceId) -> Self {
+    pub(crate) fn of(name: Name, instance: InstanceId) -> Self {
         let (callee, listen, group) = (None, String::new(), None);
-        Self { name, life, callee, listen, group, origin: 0, reverse: false, stays: false }
+        Self { name, instance, callee, listen, group, origin: 0, reverse: false, wants_link: false }
     }
 }
 
@@ -47,9 +47,9 @@ impl Hello {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Welcome {
     pub(crate) name: Name,
-    pub(crate) life: InstanceId,
+    pub(crate) instance: InstanceId,
     /// Whether the connection stays open as a link.
-    pub(crate) stands: bool,
+    pub(crate) is_link: bool,
 }
 
 pub(crate) fn encode_hello(hello: &Hello) -> v1::Hello {
@@ -57,7 +57,7 @@ pub(crate) fn encode_hello(hello: &Hello) -> v1::Hello {
         version: OLDEST,
         newest: VERSION,
         name: hello.name.to_string(),
-        life: from_life(hello.life),
+        life: from_instance(hello.instance),
         callee: hello.callee.as_ref().map(Name::to_string).unwrap_or_default(),
         listen: hello.listen.clone(),
         group: hello.group.map(|GroupId { run, epoch }| v1::Group {
@@ -66,14 +66,14 @@ pub(crate) fn encode_hello(hello: &Hello) -> v1::Hello {
             origin: hello.origin,
         }),
         lends: hello.reverse,
-        stays: hello.stays,
+        stays: hello.wants_link,
     }
 }
 
 pub(crate) fn decode_hello(hello: v1::Hello) -> Checked<Hello> {
     Ok(Hello {
         name: to_name(&hello.name)?,
-        life: to_life(&hello.life)?,
+        instance: to_instance(&hello.life)?,
         callee: match hello.callee.as_str() {
             "" => None,
             callee => Some(to_name(callee)?),
@@ -82,7 +82,7 @@ pub(crate) fn decode_hello(hello: v1::Hello) -> Checked<Hello> {
         group: hello.group.map(|v1::Group { run, lineage: epoch, .. }| GroupId { run, epoch }),
         origin: hello.group.map_or(0, |group| group.origin),
         reverse: hello.lends,
-        stays: hello.stays,
+        wants_link: hello.stays,
     })
 }
 
@@ -90,16 +90,16 @@ pub(crate) fn encode_welcome(welcome: &Welcome) -> v1::Welcome {
     v1::Welcome {
         version: VERSION,
         name: welcome.name.to_string(),
-        life: from_life(welcome.life),
+        life: from_instance(welcome.instance),
         // The first release only dials reverse connections to nodes that announce them.
         borrows: true,
-        stands: welcome.stands,
+        stands: welcome.is_link,
     }
 }
 
 pub(crate) fn decode_welcome(welcome: &v1::Welcome) -> Checked<Welcome> {
-    let (name, life) = (to_name(&welcome.name)?, to_life(&welcome.life)?);
-    Ok(Welcome { name, life, stands: welcome.stands })
+    let (name, instance) = (to_name(&welcome.name)?, to_instance(&welcome.life)?);
+    Ok(Welcome { name, instance, is_link: welcome.stands })
 }
 
 pub(super) fn to_address(address: String) -> Checked<String> {

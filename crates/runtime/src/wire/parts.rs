@@ -12,7 +12,7 @@ const PARTS_MAX: u32 = ((64 << 20) / PART_BYTES as u32) + 1;
 
 /// Splits an encoded message, and adds the parts to `frame`. Returns their ranges, or nothing if the message is
 /// too large.
-pub(super) fn cut(message: &Bytes, frame: &mut BytesMut) -> Vec<Range<usize>> {
+pub(super) fn split(message: &Bytes, frame: &mut BytesMut) -> Vec<Range<usize>> {
     let count = message.len().div_ceil(PART_BYTES);
     let Some(count) = u32::try_from(count).ok().filter(|count| *count <= PARTS_MAX) else {
         return Vec::new();

@@ -5,8 +5,8 @@ pub(crate) mod change;
 pub(crate) mod fuzz;
 mod lists;
 
-use super::{decode::parse, parts::cut, *};
-use arbitrary::{life, message, name};
+use super::{decode::parse, parts::split, *};
+use arbitrary::{instance, message, name};
 use bytes::{Bytes, BytesMut};
 use proptest::{
     collection::{btree_map, btree_set, vec},
@@ -39,7 +39,7 @@ pub(crate) fn check<S: Strategy>(cases: u32, strategy: S, test: impl Fn(S::Value
 
 /// Decodes an entry of a frame, and adds it to `parts` if it is one.
 fn decode_into(bytes: Bytes, parts: &mut Parts) -> Result<Option<Message>, WireError> {
-    Ok(match super::decode(bytes, &mut Packing::default(), |part| parts.add(part))? {
+    Ok(match super::decode(bytes, &mut DecodeCache::default(), |part| parts.add(part))? {
         Decoded::Message(message) => Some(message),
         Decoded::Incomplete | Decoded::Names(_) | Decoded::Unknown => None,
     })
@@ -67,9 +67,9 @@ fn first_entry(frame: Bytes) -> Bytes {
 /// Checks that the fast path agrees with the generated code on these bytes, and that anything
 /// they decode to is a valid message.
 fn assert_safe(bytes: Bytes) {
-    if let Some(fast) = quick::decode(&bytes, &mut Packing::default()) {
+    if let Some(fast) = fast_path::decode(&bytes, &mut DecodeCache::default()) {
         let slow = v1::Message::decode(bytes.clone()).unwrap();
-        assert_eq!(decode::from_generated(slow, &mut Packing::default()), Ok(Some(fast)));
+        assert_eq!(decode::from_generated(slow, &mut DecodeCache::default()), Ok(Some(fast)));
     }
     if let Ok(Some(message)) = decode(bytes) {
         assert_eq!(decode(encode(&message)), Ok(Some(message)));
@@ -90,7 +90,7 @@ fn fast_path_matches_generated_code() {
         let mut frame = BytesMut::new();
         encode::encode(&message, &mut frame);
         assert_eq!(frame, slow);
-        let fast = quick::decode(&first_entry(frame.freeze()), &mut Packing::default());
+        let fast = fast_path::decode(&first_entry(frame.freeze()), &mut DecodeCache::default());
         assert!(fast.is_none_or(|fast| fast == message));
     });
 }
@@ -135,15 +135,15 @@ fn mutated(message: &Message, mutations: Vec<(Index, u8, u8)>) -> Bytes {
 
 #[test]
 fn introductions_survive_encoding() {
-    let introduction = (name(), life(), name(), "[a-z0-9.:]{0,40}", any::<[bool; 2]>());
-    check(500, introduction, |(name, life, callee, listen, [reverse, stays])| {
+    let introduction = (name(), instance(), name(), "[a-z0-9.:]{0,40}", any::<[bool; 2]>());
+    check(500, introduction, |(name, instance, callee, listen, [reverse, wants_link])| {
         let callee = Some(callee).filter(|callee| *callee != name);
         let group = Some(GroupId { run: 7, epoch: 1 }).filter(|_| callee.is_none());
         let origin = if group.is_some() { 9 } else { 0 };
-        let hello =
-            Hello { name: name.clone(), life, callee, listen, group, origin, reverse, stays };
+        let caller = Hello::of(name.clone(), instance);
+        let hello = Hello { callee, listen, group, origin, reverse, wants_link, ..caller };
         assert_eq!(decode_hello(encode_hello(&hello)), Ok(hello));
-        let welcome = Welcome { name, life, stands: stays };
+        let welcome = Welcome { name, instance, is_link: wants_link };
         assert_eq!(decode_welcome(&encode_welcome(&welcome)), Ok(welcome));
     });
 }
@@ -153,7 +153,7 @@ fn names_survive_encoding() {
     let names = ["p1", "p2"].map(|name| Name::new(name).unwrap());
     let mut frame = BytesMut::new();
     encode_names(&names, &mut frame);
-    let decoded = super::decode(first_entry(frame.freeze()), &mut Packing::default(), |_| None);
+    let decoded = super::decode(first_entry(frame.freeze()), &mut DecodeCache::default(), |_| None);
     assert_eq!(decoded, Ok(Decoded::Names(names.into())));
 }
 
@@ -379,5 +379,5 @@ fn impossible_parts_are_errors() {
     let outer = v1::Part { index: 0, count: 1, bytes: inner.into() };
     assert_eq!(decode_kind(v1::message::Kind::Part(outer)), Err(WireError::Field("part")));
     // The maximum is 64 MiB.
-    assert!(cut(&vec![0; 65 << 20].into(), &mut BytesMut::new()).is_empty());
+    assert!(split(&vec![0; 65 << 20].into(), &mut BytesMut::new()).is_empty());
 }

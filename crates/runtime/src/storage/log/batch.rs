@@ -10,7 +10,7 @@ pub(crate) struct Batch {
     pub(super) first: u64,
     /// The number of the last entry.
     pub(super) last: u64,
-    /// The entries, each one after its length.
+    /// The entries, each with a length prefix.
     pub(super) bytes: Vec<u8>,
     /// The offset of the last entry.
     last_offset: usize,
@@ -77,7 +77,6 @@ impl Batch {
     }
 }
 
-/// Decodes the entries of a batch.
 pub(super) fn decode(entries: &[u8]) -> Option<Vec<LogEntry>> {
     let bytes = unguarded(entries)?;
     let (mut bytes, mut entries) = (&bytes[..], Vec::new());

@@ -8,10 +8,10 @@
 pub(super) const MARK: [u8; 7] = *b"rndlog\0";
 /// The version of the format.
 pub(super) const FORMAT: u8 = b'1';
-/// The size of mark, version and length.
-pub(super) const LENGTH: usize = MARK.len() + 1 + 4;
+/// The size of the header without its checksums: mark, version and length.
+pub(super) const PREFIX: usize = MARK.len() + 1 + 4;
 /// The size of the header, with both checksums.
-pub(super) const HEADER: usize = LENGTH + 4 + 4;
+pub(super) const HEADER: usize = PREFIX + 4 + 4;
 /// A disk writes this many bytes atomically.
 pub(super) const SECTOR: usize = 512;
 /// The number of bytes between two guards. The last byte of a batch is a guard, too.
@@ -25,10 +25,10 @@ pub(super) fn header(entries: &[u8]) -> [u8; HEADER] {
     let mut header = [0; HEADER];
     header[..MARK.len()].copy_from_slice(&MARK);
     header[MARK.len()] = FORMAT;
-    header[MARK.len() + 1..LENGTH].copy_from_slice(&length);
-    let sums = [checksum(&[&header[..LENGTH]]), checksum(&[&length, entries])];
-    header[LENGTH..LENGTH + 4].copy_from_slice(&sums[0].to_be_bytes());
-    header[LENGTH + 4..].copy_from_slice(&sums[1].to_be_bytes());
+    header[MARK.len() + 1..PREFIX].copy_from_slice(&length);
+    let sums = [checksum(&[&header[..PREFIX]]), checksum(&[&length, entries])];
+    header[PREFIX..PREFIX + 4].copy_from_slice(&sums[0].to_be_bytes());
+    header[PREFIX + 4..].copy_from_slice(&sums[1].to_be_bytes());
     header
 }
 
@@ -44,8 +44,8 @@ pub(super) fn checksum(parts: &[&[u8]]) -> u32 {
 pub(super) fn length(bytes: &[u8]) -> Option<(u8, usize)> {
     let header = bytes.get(..HEADER)?;
     let is_valid = header.starts_with(&MARK)
-        && checksum(&[&header[..LENGTH]]).to_be_bytes() == header[LENGTH..LENGTH + 4];
-    let length = header[MARK.len() + 1..LENGTH].try_into().expect("it has four bytes");
+        && checksum(&[&header[..PREFIX]]).to_be_bytes() == header[PREFIX..PREFIX + 4];
+    let length = header[MARK.len() + 1..PREFIX].try_into().expect("it has four bytes");
     is_valid.then_some((header[MARK.len()], u32::from_be_bytes(length) as usize))
 }
 
@@ -59,7 +59,7 @@ pub(super) fn read_batch(bytes: &[u8], at: usize) -> Option<(&[u8], usize)> {
     is_valid.then_some((entries, at + end))
 }
 
-/// Removes the guards.
+/// Removes the guards. Returns `None` if one is wrong.
 pub(super) fn unguarded(entries: &[u8]) -> Option<Vec<u8>> {
     let mut bytes = Vec::with_capacity(entries.len());
     for chunk in entries.chunks(STRIDE + 1) {

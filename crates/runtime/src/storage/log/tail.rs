@@ -16,7 +16,7 @@ pub(super) enum Tail {
     Torn,
     /// A batch in an unknown format.
     OtherFormat,
-    /// Data that was complete once.
+    /// A batch that was written completely, and has changed since.
     Damaged,
 }
 

@@ -275,8 +275,8 @@ fn unknown_format_names_version() {
     let dir = written();
     let mut bytes = dir.bytes();
     bytes[MARK.len()] = b'2';
-    let sum = checksum(&[&bytes[..LENGTH]]).to_be_bytes();
-    bytes[LENGTH..LENGTH + 4].copy_from_slice(&sum);
+    let sum = checksum(&[&bytes[..PREFIX]]).to_be_bytes();
+    bytes[PREFIX..PREFIX + 4].copy_from_slice(&sum);
     dir.set_bytes(&bytes);
     let error = dir.error();
     assert!(error.contains("another version"), "{error}");

@@ -8,7 +8,7 @@ const PEER: &str = "peer";
 const INSTANCE: u128 = 1;
 
 /// Accepts the next call of a node.
-async fn accept(listener: &TcpListener, stands: bool) -> (Caller, v1::Hello) {
+async fn accept(listener: &TcpListener, is_link: bool) -> (Caller, v1::Hello) {
     let (io, _) = soon("a call", listener.accept()).await.unwrap();
     let (open, _) = OpenSockets::new();
     let mut io = GracefulStream::new(io, &open, None);
@@ -18,7 +18,7 @@ async fn accept(listener: &TcpListener, stands: bool) -> (Caller, v1::Hello) {
     let hello = answers.frame(&mut io, ANSWER_BYTES_MAX).await.unwrap().unwrap();
     let hello = v1::Hello::decode(hello).unwrap();
     let mut caller = Caller { io, answers };
-    let me = Welcome { name: name(PEER), life: InstanceId(INSTANCE), stands };
+    let me = Welcome { name: name(PEER), instance: InstanceId(INSTANCE), is_link };
     let me = Kind::Welcome(wire::encode_welcome(&me));
     caller.write(&v1::Answer { kind: Some(me) }).await;
     (caller, hello)

@@ -6,7 +6,7 @@ use crate::{
     security::tls::Tls,
     transport::{
         channel::Channel,
-        handshake::{self, Called, Failed},
+        handshake::{self, CallerKind, HandshakeError},
     },
 };
 use rcgen::{CertificateParams, CertifiedIssuer, IsCa, KeyPair};
@@ -43,11 +43,11 @@ async fn shake_hands(dials: &Tls, answers: &Tls) -> Result<(Channel, Channel), (
     });
     let answer = Box::pin(async {
         match handshake::answer(answers, accepted, true).await {
-            Ok(Called::Peer(mut io)) => {
+            Ok(CallerKind::Peer(mut io)) => {
                 io.write_all(b"!").await.unwrap();
                 Ok(io)
             }
-            Ok(Called::Guest(_)) => panic!("a peer is no guest"),
+            Ok(CallerKind::Guest(_)) => panic!("a peer is no guest"),
             Err(error) => Err(error.to_string()),
         }
     });
@@ -137,7 +137,7 @@ async fn certificate_is_valid_for_one_name() {
     let dir = Dir::new();
     authority(&dir, &["p1", "p2"]);
     let of = |name: &str| {
-        let file = |ending: &str| dir.0.path().join(format!("{name}.{ending}"));
+        let file = |shutdown: &str| dir.0.path().join(format!("{name}.{shutdown}"));
         Credentials::certificates(dir.0.path().join("ca.pem"), file("pem"), file("key"))
     };
     let refused = builder("p3", &[]).credentials(of("p2")).start().await.unwrap_err();
@@ -206,7 +206,7 @@ async fn invalid_handshake_is_refused() {
         let (mut outsider, accepted) = socket_pair().await;
         outsider.write_all(&first).await.unwrap();
         let refused = soon("the end", handshake::answer(&tls, accepted, true)).await;
-        assert!(matches!(refused, Err(Failed::Mistrust(_))));
+        assert!(matches!(refused, Err(HandshakeError::Rejected(_))));
         // The caller can read the answer completely.
         soon("the end", outsider.read_to_end(&mut Vec::new())).await.unwrap();
     }

@@ -2,8 +2,8 @@
 
 use crate::wire::{
     fields::{
-        Checked, Known, check, required, to_kind, to_life, to_lock_name, to_name, to_position,
-        to_received, to_slots, to_taken, to_vector, to_view,
+        Checked, IfKnown, check, required, to_instance, to_kind, to_lock_name, to_name,
+        to_position, to_received, to_slots, to_taken, to_vector, to_view,
     },
     v1,
 };
@@ -19,17 +19,17 @@ use roundelay_core::{
 /// The maximum size of the extension field of a decision, in bytes.
 const LATER_BYTES_MAX: usize = 64 << 10;
 
-pub(super) fn to_change(v1::Change { cluster, view, body }: v1::Change) -> Known<Message> {
+pub(super) fn to_change(v1::Change { cluster, view, body }: v1::Change) -> IfKnown<Message> {
     let body = body.map(to_body).transpose()?.flatten();
     Ok(body.map(|body| Message { cluster, view, body }))
 }
 
-fn to_body(body: v1::change::Body) -> Known<Core> {
+fn to_body(body: v1::change::Body) -> IfKnown<Core> {
     use v1::change::Body;
     Ok(Some(match body {
         Body::Beat(beat) => Core::Beat {
             hears: beat.hears,
-            joiners: to_lives(&beat.joiners)?,
+            joiners: to_instances(&beat.joiners)?,
             wedged: beat.wedged.map(to_ballot).transpose()?,
             pace: Pace { accused: beat.accused, underway: beat.underway, behind: beat.behind },
         },
@@ -61,7 +61,7 @@ fn to_body(body: v1::change::Body) -> Known<Core> {
     }))
 }
 
-fn to_promise(promise: v1::Promise) -> Known<Core> {
+fn to_promise(promise: v1::Promise) -> IfKnown<Core> {
     let accepted = match promise.accepted.map(to_proposal).transpose()? {
         Some(None) => return Ok(None),
         accepted => accepted.flatten().map(Box::new),
@@ -75,7 +75,7 @@ fn to_join(join: v1::Join) -> Checked<Core> {
     check(join.hears.len() <= MEMBERS_MAX, "list of members")?;
     Ok(Core::Join {
         name: to_name(&join.name)?,
-        life: to_life(&join.life)?,
+        life: to_instance(&join.life)?,
         next: join.next.as_deref().map(to_name).transpose()?,
         hears: join.hears.into_iter().map(NodeId::from_raw).collect(),
         shares: join.shares,
@@ -92,23 +92,23 @@ fn to_claim(claim: &v1::Claim) -> Checked<Core> {
     Ok(Core::Claim(Box::new(Claim { branch, is_listed: claim.listed, condition })))
 }
 
-fn to_lives(ids: &[bytes::Bytes]) -> Checked<Vec<InstanceId>> {
+fn to_instances(ids: &[bytes::Bytes]) -> Checked<Vec<InstanceId>> {
     check(ids.len() <= MEMBERS_MAX, "list of instances")?;
-    ids.iter().map(|id| to_life(id)).collect()
+    ids.iter().map(|id| to_instance(id)).collect()
 }
 
 fn to_ballot(ballot: v1::Ballot) -> Checked<Ballot> {
     Ok(Ballot { round: ballot.round, by: to_position(ballot.by)? })
 }
 
-fn to_proposal(proposal: v1::Proposal) -> Known<(Ballot, Value)> {
+fn to_proposal(proposal: v1::Proposal) -> IfKnown<(Ballot, Value)> {
     let ballot = to_ballot(required(proposal.ballot, "ballot")?)?;
     let value = to_value(required(proposal.value, "value")?)?;
     Ok(value.map(|value| (ballot, value)))
 }
 
-/// The view of a record without a group has number 0.
-fn to_value(value: v1::Value) -> Known<Value> {
+/// Accepts view number 0, which stands for a record without a group.
+fn to_value(value: v1::Value) -> IfKnown<Value> {
     let Some(view) = to_view(required(value.view, "view")?)? else { return Ok(None) };
     let order = to_cut(required(value.order, "cut")?, view.len())?;
     let lock = to_placement(required(value.lock, "placement")?, view.len())?;
@@ -122,14 +122,14 @@ fn to_value(value: v1::Value) -> Known<Value> {
 }
 
 /// Decodes a record. Returns `None` if only a newer version understands it.
-pub(crate) fn to_record(record: v1::Record) -> Known<Record> {
+pub(crate) fn to_record(record: v1::Record) -> IfKnown<Record> {
     let Some(installed) = to_value(required(record.installed, "value")?)? else { return Ok(None) };
     let accepted = match record.accepted.map(to_proposal).transpose()? {
         Some(None) => return Ok(None),
         accepted => accepted.flatten(),
     };
     let promised = record.promised.map(to_ballot).transpose()?;
-    let (cluster, lives, ceiling) = (record.cluster, to_lives(&record.lives)?, record.ceiling);
+    let (cluster, lives, ceiling) = (record.cluster, to_instances(&record.lives)?, record.ceiling);
     let stopped = record.stopped.map(to_order_report).transpose()?;
     let fits = |report: &multicast::Report| report.received.len() == installed.view.len();
     check(stopped.as_ref().is_none_or(fits), "vector")?;
@@ -160,7 +160,7 @@ fn to_placement(placement: v1::Placement, members: usize) -> Checked<Placement> 
 
 fn to_report(report: v1::Report) -> Checked<Report> {
     Ok(Report {
-        life: report.life.map(|id| to_life(&id)).transpose()?,
+        life: report.life.map(|id| to_instance(&id)).transpose()?,
         leaves: report.leaves,
         order: report.order.map(to_order_report).transpose()?,
         lock: report.lock.map(to_lock_report).transpose()?,

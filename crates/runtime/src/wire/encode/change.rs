@@ -1,7 +1,7 @@
 //! Encodes messages of view changes.
 
 use crate::wire::{
-    fields::{from_kind, from_life, from_received, from_slots, from_taken, from_view},
+    fields::{from_instance, from_kind, from_received, from_slots, from_taken, from_view},
     v1,
 };
 use roundelay_core::{
@@ -17,7 +17,7 @@ pub(super) fn from_change(message: &Message) -> v1::Change {
         Core::Beat { hears, joiners, wedged, pace } => Body::Beat(v1::Beat {
             hears: *hears,
             wedged: wedged.map(from_ballot),
-            joiners: joiners.iter().copied().map(from_life).collect(),
+            joiners: joiners.iter().copied().map(from_instance).collect(),
             accused: pace.accused,
             underway: pace.underway,
             behind: pace.behind,
@@ -35,7 +35,7 @@ pub(super) fn from_change(message: &Message) -> v1::Change {
         Core::Ask => Body::Ask(v1::Empty {}),
         Core::Join { name, life, next, hears, shares } => Body::Join(v1::Join {
             name: name.to_string(),
-            life: from_life(*life),
+            life: from_instance(*life),
             next: next.as_ref().map(ToString::to_string),
             hears: hears.iter().map(|id| id.raw()).collect(),
             shares: *shares,
@@ -87,7 +87,7 @@ pub(crate) fn from_record(record: &Record) -> v1::Record {
         installed: Some(from_value(&record.installed)),
         promised: record.promised.map(from_ballot),
         accepted: record.accepted.as_ref().map(|(ballot, value)| from_proposal(*ballot, value)),
-        lives: record.lives.iter().copied().map(from_life).collect(),
+        lives: record.lives.iter().copied().map(from_instance).collect(),
         ceiling: record.ceiling,
         stopped: record.stopped.as_ref().map(from_order_report),
     }
@@ -113,7 +113,7 @@ fn from_placement(placement: &Placement) -> v1::Placement {
 
 fn from_report(report: &Report) -> v1::Report {
     v1::Report {
-        life: report.life.map(from_life),
+        life: report.life.map(from_instance),
         leaves: report.leaves,
         order: report.order.as_ref().map(from_order_report),
         lock: report.lock.as_ref().map(from_lock_report),

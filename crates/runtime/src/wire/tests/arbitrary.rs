@@ -23,7 +23,7 @@ pub(super) fn name() -> impl Strategy<Value = Name> {
     "[a-zäöü0-9._-]{1,16}".prop_map(|name| Name::new(&name).unwrap())
 }
 
-pub(super) fn life() -> impl Strategy<Value = InstanceId> {
+pub(super) fn instance() -> impl Strategy<Value = InstanceId> {
     any::<u128>().prop_map(InstanceId)
 }
 
@@ -37,7 +37,7 @@ pub(super) fn payload() -> impl Strategy<Value = Bytes> {
 
 pub(super) fn bootstrap() -> impl Strategy<Value = bootstrap::Message> {
     use bootstrap::{Message, Start, Step};
-    let step = (position(), life(), position());
+    let step = (position(), instance(), position());
     let step = step.prop_map(|(position, life, next)| Step { position, life, next });
     let start = (position(), any::<u64>()).prop_map(|(index, run)| Start { index, run });
     let walk = (start, any::<u64>(), prop_oneof![Just(0), any::<u64>()], vec(step, 0..MEMBERS_MAX));
@@ -77,7 +77,7 @@ pub(super) fn view() -> impl Strategy<Value = View> {
             .prop_map(|rest| [0].into_iter().chain(rest).collect::<Vec<u16>>())
     };
     let parts = (1..=MEMBERS_MAX).prop_flat_map(move |size| {
-        let instances = vec((life(), any::<u64>()), size);
+        let instances = vec((instance(), any::<u64>()), size);
         (1..u64::MAX, instances, ring(size), any::<bool>(), 1..=LEASE_MAX.as_nanos() as u64)
     });
     parts.prop_map(|(number, instances, ring, circulate, lease)| {
@@ -206,7 +206,7 @@ pub(super) fn gossip() -> impl Strategy<Value = gossip::Message> {
                 Message::Rumor(Rumor { origin, sequence, hops, content })
             }
         ),
-        (name(), life(), any::<u32>()).prop_map(|(name, life, hops)| {
+        (name(), instance(), any::<u32>()).prop_map(|(name, life, hops)| {
             let origin = gossip::Origin { node: name.id(), life };
             Message::Rumor(Rumor { origin, sequence: 0, hops, content: Content::Record { name } })
         }),
@@ -264,7 +264,7 @@ pub(super) fn topic() -> impl Strategy<Value = gossip::Topic> {
 pub(super) fn network_member() -> impl Strategy<Value = gossip::Member> {
     use gossip::MemberState::{Alive, Dead, Left};
     let state = prop_oneof![Just(Alive), Just(Dead), Just(Left)];
-    let fields = (name(), life(), "[a-z0-9.]{1,20}:[1-9]", any::<u64>(), state, any::<bool>());
+    let fields = (name(), instance(), "[a-z0-9.]{1,20}:[1-9]", any::<u64>(), state, any::<bool>());
     fields.prop_map(|(name, life, address, incarnation, state, in_group)| gossip::Member {
         name,
         life,
@@ -276,7 +276,7 @@ pub(super) fn network_member() -> impl Strategy<Value = gossip::Member> {
 }
 
 pub(super) fn origin() -> impl Strategy<Value = gossip::Origin> {
-    (any::<u64>(), life())
+    (any::<u64>(), instance())
         .prop_map(|(node, life)| gossip::Origin { node: NodeId::from_raw(node), life })
 }
 

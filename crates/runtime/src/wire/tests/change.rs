@@ -14,7 +14,7 @@ use roundelay_core::{
 
 pub(super) fn change() -> impl Strategy<Value = Message> {
     let body = prop_oneof![
-        (any::<u64>(), vec(life(), 0..9), option::of(ballot()), any::<(u64, u64, bool)>())
+        (any::<u64>(), vec(instance(), 0..9), option::of(ballot()), any::<(u64, u64, bool)>())
             .prop_map(|(hears, joiners, wedged, (accused, underway, behind))| {
                 let pace = Pace { accused, underway, behind };
                 Body::Beat { hears, joiners, wedged, pace }
@@ -32,7 +32,7 @@ pub(super) fn change() -> impl Strategy<Value = Message> {
         ballot().prop_map(|ballot| Body::Accepted { ballot }),
         value().prop_map(|value| Body::Decided { value: Box::new(value) }),
         Just(Body::Ask),
-        (name(), life(), option::of(name()), vec(any::<u64>(), 0..9), any::<bool>()).prop_map(
+        (name(), instance(), option::of(name()), vec(any::<u64>(), 0..9), any::<bool>()).prop_map(
             |(name, life, next, hears, shares)| {
                 let hears = hears.into_iter().map(NodeId::from_raw).collect();
                 Body::Join { name, life, next, hears, shares }
@@ -77,7 +77,7 @@ fn value() -> impl Strategy<Value = Value> {
 pub(crate) fn record() -> impl Strategy<Value = Record> {
     let promised = option::of(ballot());
     let accepted = option::of((ballot(), value()));
-    let lives = vec(life(), 1..=INSTANCES_MAX);
+    let lives = vec(instance(), 1..=INSTANCES_MAX);
     let fields = (any::<(u64, u64, Option<u64>)>(), lives, value(), promised, accepted);
     fields.prop_map(|((cluster, ceiling, clock), lives, installed, promised, accepted)| {
         let members = installed.view.len();
@@ -118,7 +118,7 @@ fn report() -> impl Strategy<Value = Report> {
     let order = (vec(any::<u64>(), 0..=MEMBERS_MAX), any::<u64>())
         .prop_map(|(received, clock)| multicast::Report { received, clock });
     let numbers = any::<(bool, u64)>();
-    (option::of(life()), numbers, option::of(order), option::of(lock_report())).prop_map(
+    (option::of(instance()), numbers, option::of(order), option::of(lock_report())).prop_map(
         |(life, (leaves, ceiling), order, lock)| Report { life, leaves, order, lock, ceiling },
     )
 }

@@ -41,9 +41,9 @@ fn false_headers_take_linear_time() {
     let count = (8 << 20) / HEADER;
     let headers = (1..count).rev().flat_map(|left| {
         let mut header = header(&[]);
-        header[MARK.len() + 1..LENGTH].copy_from_slice(&((left * HEADER) as u32).to_be_bytes());
-        let sum = checksum(&[&header[..LENGTH]]).to_be_bytes();
-        header[LENGTH..LENGTH + 4].copy_from_slice(&sum);
+        header[MARK.len() + 1..PREFIX].copy_from_slice(&((left * HEADER) as u32).to_be_bytes());
+        let sum = checksum(&[&header[..PREFIX]]).to_be_bytes();
+        header[PREFIX..PREFIX + 4].copy_from_slice(&sum);
         header
     });
     let text: Vec<u8> = headers.collect();

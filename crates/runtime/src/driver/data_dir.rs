@@ -12,9 +12,9 @@ use crate::{
     plan::Plan,
     storage::{
         Storage, StorageError,
+        dir_check::DirCheck,
         log::{self, Batch, Log},
         members::Members,
-        presence::Presence,
         writer::{Writer, Written},
     },
 };
@@ -41,15 +41,15 @@ const SECOND: Duration = Duration::from_secs(1);
 
 /// The data directory of a node, if it has one.
 #[derive(Debug, Default)]
-pub(super) struct Saving {
+pub(super) struct DataDir {
     storage: Option<Storage>,
-    /// The state at the end of the last instance, until the node starts with it.
+    /// The state that the previous instance has saved. The driver takes it when it starts.
     pub(super) found: Option<Saved>,
     /// Whether writing has failed. The node has stopped then.
     pub(super) has_failed: bool,
     journal: Option<Journal>,
     pub(super) members: Option<Members>,
-    pub(super) presence: Option<Presence>,
+    pub(super) dir_check: Option<DirCheck>,
 }
 
 /// The durable log, and the thread that writes it.
@@ -74,7 +74,7 @@ enum State {
     Hanging,
 }
 
-impl Saving {
+impl DataDir {
     pub(super) fn open(plan: &Plan, driver: &DriverWaker) -> Result<Self, StartError> {
         let Some(dir) = &plan.options.data_dir else { return Ok(Self::default()) };
         let storage = Storage::open(dir, &plan.name)?;
@@ -96,10 +96,10 @@ impl Saving {
             return Err(StorageError::HasLog { dir: dir.clone() }.into());
         }
         let found = record.map(|record| Saved { record, log });
-        let presence = Presence::new(dir, plan.options.durable)?;
-        let members = Members::open(dir, presence.clone(), DriverWaker::clone(driver));
-        let (members, presence) = (Some(members.map_err(StartError::System)?), Some(presence));
-        Ok(Self { storage: Some(storage), found, has_failed: false, journal, members, presence })
+        let dir_check = DirCheck::new(dir, plan.options.durable)?;
+        let members = Members::open(dir, dir_check.clone(), DriverWaker::clone(driver));
+        let (members, dir_check) = (Some(members.map_err(StartError::System)?), Some(dir_check));
+        Ok(Self { storage: Some(storage), found, has_failed: false, journal, members, dir_check })
     }
 
     pub(super) fn append(&mut self, entry: &LogEntry) {
@@ -195,13 +195,13 @@ impl Saving {
     pub(super) fn close(&mut self) {
         let hung = |journal: &Journal| matches!(journal.state, State::Hanging);
         if self.journal.as_ref().is_some_and(hung) {
-            let saving = std::mem::take(self);
+            let data_dir = std::mem::take(self);
             // If no thread can be started, the files are closed here.
-            drop(thread::Builder::new().spawn(move || drop(saving)));
+            drop(thread::Builder::new().spawn(move || drop(data_dir)));
         }
     }
 
-    /// Keeps the record and the log in a new subdirectory, and returns it.
+    /// Copies the record and the log to a new subdirectory, and returns its path.
     pub(super) fn set_aside(&self) -> Result<Option<PathBuf>, StorageError> {
         self.storage.as_ref().map(Storage::set_aside).transpose()
     }
@@ -243,7 +243,7 @@ mod tests {
     }
 
     fn journal(task: &mut Task) -> &mut Journal {
-        task.driver.saving.journal.as_mut().unwrap()
+        task.driver.data_dir.journal.as_mut().unwrap()
     }
 
     /// Runs a group of one on a disk that fails after this number of writes. Returns the stopped
@@ -252,7 +252,7 @@ mod tests {
         let mut builder = builder();
         let mut events = builder.events();
         let (node, mut task) = prepare(builder.check().unwrap()).await.unwrap();
-        task.driver.saving.storage = Some(stored_until(Power::Until(writes)));
+        task.driver.data_dir.storage = Some(stored_until(Power::Until(writes)));
         tokio::spawn(task.run());
         let mut has_view = false;
         while !has_view && let Some(event) = soon("an event", events.next()).await {
@@ -286,7 +286,7 @@ mod tests {
         LogEntry { number, line: Line::Unlogged }
     }
 
-    /// The disk wakes the driver, although no timer and no peer does.
+    /// With these intervals, no timer wakes the driver during the test.
     #[tokio::test]
     async fn disk_wakes_the_driver() {
         let minute = Duration::from_mins(1);
@@ -330,9 +330,9 @@ mod tests {
     async fn stop_waits_30_s_for_a_hanging_disk() {
         let (_dir, _node, mut task) = durable(builder()).await;
         journal(&mut task).writer = Writer::hanging();
-        let saving = &mut task.driver.saving;
-        saving.append(&entry(1));
-        let failure = saving.finish(Time::ZERO).await.unwrap_err().to_string();
+        let data_dir = &mut task.driver.data_dir;
+        data_dir.append(&entry(1));
+        let failure = data_dir.finish(Time::ZERO).await.unwrap_err().to_string();
         assert!(failure.contains("the disk did not respond for 30 s"), "{failure}");
     }
 
@@ -340,29 +340,29 @@ mod tests {
     async fn suspension_counts_as_one_second() {
         let (_dir, _node, mut task) = durable(builder()).await;
         journal(&mut task).writer = Writer::hanging();
-        let saving = &mut task.driver.saving;
-        saving.append(&entry(1));
-        assert_eq!(saving.deadline(), None);
-        saving.flush(Time::ZERO);
+        let data_dir = &mut task.driver.data_dir;
+        data_dir.append(&entry(1));
+        assert_eq!(data_dir.deadline(), None);
+        data_dir.flush(Time::ZERO);
         for hour in 1..30 {
             let now = Time::ZERO + Duration::from_hours(hour);
-            assert!(saving.check(now).is_ok());
-            assert!(saving.check(now).is_ok());
-            assert_eq!(saving.deadline(), Some(now + SECOND));
+            assert!(data_dir.check(now).is_ok());
+            assert!(data_dir.check(now).is_ok());
+            assert_eq!(data_dir.deadline(), Some(now + SECOND));
         }
-        assert!(saving.check(Time::ZERO + Duration::from_hours(30)).is_err());
+        assert!(data_dir.check(Time::ZERO + Duration::from_hours(30)).is_err());
     }
 
     #[tokio::test]
     async fn stop_writes_the_last_batch() {
         let (dir, _node, mut task) = durable(builder()).await;
-        let saving = &mut task.driver.saving;
+        let data_dir = &mut task.driver.data_dir;
         for number in 1..=3 {
-            saving.append(&entry(number));
+            data_dir.append(&entry(number));
             // The first write is in progress when the other entries arrive.
-            saving.flush(Time::ZERO);
+            data_dir.flush(Time::ZERO);
         }
-        saving.finish(Time::ZERO).await.unwrap();
+        data_dir.finish(Time::ZERO).await.unwrap();
         let (_, entries) = Log::open(dir.path(), true).unwrap();
         assert_eq!(entries.iter().map(|entry| entry.number).collect::<Vec<_>>(), [1, 2, 3]);
     }

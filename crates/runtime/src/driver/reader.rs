@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 
 /// The driver's side of the stream of deliveries.
 #[derive(Default)]
-pub(super) struct Reading {
+pub(super) struct ReaderState {
     /// Whether deliveries are kept for a reader.
     pub(super) is_active: bool,
     /// The items of this batch.
@@ -27,14 +27,14 @@ impl Driver {
     /// Reports bytes as read to the core, and notices the first and the last reader.
     pub(super) fn on_read(&mut self, mut bytes: usize) {
         let has_reader = self.shared.unread.has_reader();
-        if has_reader && !self.reading.is_active {
+        if has_reader && !self.reader.is_active {
             self.begin_reading();
         }
-        if !has_reader && self.reading.is_active {
-            let waiting = self.reading.delivered.drain(..).map(|(_, bytes)| bytes);
+        if !has_reader && self.reader.is_active {
+            let waiting = self.reader.delivered.drain(..).map(|(_, bytes)| bytes);
             bytes += waiting.sum::<usize>() + self.shared.unread.clear();
         }
-        self.reading.is_active = has_reader;
+        self.reader.is_active = has_reader;
         if bytes > 0 {
             self.command(Command::Order(multicast::Command::Read { bytes }));
         }
@@ -46,7 +46,7 @@ impl Driver {
         let unread = &self.shared.unread;
         let mut view = self.installed.clone().filter(|it| it.view.number > unread.last_view());
         // The size is 0, because all of this has already counted as read.
-        let mut push = |item| self.reading.delivered.push_back((item, 0));
+        let mut push = |item| self.reader.delivered.push_back((item, 0));
         let next = unread.next();
         let first = order.history(next).next().map_or(order.position() + 1, |it| it.position);
         if first > next {
@@ -74,10 +74,10 @@ impl Driver {
 
     /// Passes an item to the reader. Without a reader, it counts as read.
     pub(super) fn deliver(&mut self, delivered: Delivered, bytes: usize) {
-        if self.reading.is_active {
-            self.reading.delivered.push_back((delivered, bytes));
+        if self.reader.is_active {
+            self.reader.delivered.push_back((delivered, bytes));
         } else {
-            self.reading.unclaimed += bytes;
+            self.reader.unclaimed += bytes;
         }
     }
 
@@ -86,20 +86,20 @@ impl Driver {
     pub(super) fn want_snapshot(&mut self, position: u64) {
         let (request, answer) = SnapshotRequest::new(position);
         self.deliver(Delivered::Snapshot(request), 0);
-        self.reading.snapshot = Some((position, answer));
+        self.reader.snapshot = Some((position, answer));
     }
 
     pub(super) fn poll_snapshot(&mut self, cx: &mut Context<'_>) -> Poll<(u64, Option<Bytes>)> {
-        let Some((position, answer)) = &mut self.reading.snapshot else { return Poll::Pending };
+        let Some((position, answer)) = &mut self.reader.snapshot else { return Poll::Pending };
         let answered = (*position, ready!(Pin::new(answer).poll(cx)).ok());
-        self.reading.snapshot = None;
+        self.reader.snapshot = None;
         Poll::Ready(answered)
     }
 
     /// Reports deliveries without a reader as read, so that senders do not have to wait.
-    pub(super) fn count_as_read(&mut self) {
-        while self.reading.unclaimed > 0 {
-            let bytes = std::mem::take(&mut self.reading.unclaimed);
+    pub(super) fn report_unclaimed(&mut self) {
+        while self.reader.unclaimed > 0 {
+            let bytes = std::mem::take(&mut self.reader.unclaimed);
             self.command(Command::Order(multicast::Command::Read { bytes }));
         }
     }

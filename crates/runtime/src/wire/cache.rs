@@ -4,7 +4,7 @@ use super::fields::{Checked, WireError, to_lock_name};
 use bytes::{Bytes, BytesMut};
 use roundelay_core::{gossip::Topic, tokenring::LockName};
 
-/// Smaller payloads are copied out of their frame, in bytes.
+/// Payloads with fewer bytes are copied out of their frame.
 const COPIED_BELOW: usize = 1024;
 
 /// The size of the buffer for copied payloads, in bytes. A single payload may keep all of it in memory.
@@ -15,14 +15,14 @@ const PACK_BYTES: usize = 4096;
 /// A payload refers to its frame, and keeps all of it in memory. This is why small payloads are copied. The
 /// shared buffer avoids an allocation for each of them.
 #[derive(Debug, Default)]
-pub(crate) struct Packing {
+pub(crate) struct DecodeCache {
     packed: BytesMut,
     /// The next message probably refers to the same lock.
     lock: Option<LockName>,
     topic: Topic,
 }
 
-impl Packing {
+impl DecodeCache {
     pub(super) fn lock_name(&mut self, text: &str) -> Checked<LockName> {
         if let Some(last) = self.lock.as_ref().filter(|last| last.as_str() == text) {
             return Ok(last.clone());

@@ -9,13 +9,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// The cause and the remedy.
 const LOST: &str = "its files were moved or deleted while the node was running; move them back if you can, and \
                     restart the node. Without them, it joins its group as a new member";
 
-/// The files of a data directory that is in use.
+/// The identity of the files that a node has opened.
 #[derive(Clone, Debug)]
-pub(crate) struct Presence {
+pub(crate) struct DirCheck {
     dir: PathBuf,
     /// Identifies the file of the record.
     record: FileId,
@@ -25,7 +24,7 @@ pub(crate) struct Presence {
 /// Device and inode. No other file has them while this one is open.
 type FileId = (u64, u64);
 
-impl Presence {
+impl DirCheck {
     /// Remembers the files of a directory that the node has just opened.
     pub(crate) fn new(dir: &Path, durable: bool) -> Result<Self> {
         let path = dir.join(FILE);
@@ -54,7 +53,7 @@ fn identify(path: &Path) -> io::Result<FileId> {
     fs::metadata(path).map(|file| (file.dev(), file.ino()))
 }
 
-/// Elsewhere only a missing file is noticed.
+/// On other systems, only a missing file is noticed.
 #[cfg(not(unix))]
 fn identify(path: &Path) -> io::Result<FileId> {
     fs::metadata(path).map(|_| (0, 0))

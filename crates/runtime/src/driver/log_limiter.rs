@@ -12,7 +12,7 @@ const REFILL: Duration = Duration::from_millis(500);
 const REPEAT: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
-pub(crate) struct Lines {
+pub(crate) struct LogLimiter {
     /// How many tokens are missing from the bucket.
     spent: u32,
     refilled_at: Time,
@@ -21,7 +21,7 @@ pub(crate) struct Lines {
     last: (String, Time),
 }
 
-impl Lines {
+impl LogLimiter {
     /// Returns the line, unless there were too many.
     pub(crate) fn admit(&mut self, line: String, now: Time) -> Option<String> {
         if self.last.0 == line && now.since(self.last.1) < REPEAT {
@@ -51,7 +51,7 @@ mod tests {
 
     #[test]
     fn repeated_lines_are_limited_and_counted() {
-        let mut lines = Lines::default();
+        let mut lines = LogLimiter::default();
         let start = Time::from_nanos(7);
         let admitted = (0..1_000).filter_map(|n| lines.admit(format!("x{n}"), start)).count();
         assert_eq!(admitted, BURST as usize);
@@ -65,7 +65,7 @@ mod tests {
 
     #[test]
     fn same_line_is_not_repeated() {
-        let mut lines = Lines::default();
+        let mut lines = LogLimiter::default();
         let start = Time::from_nanos(7);
         assert!(lines.admit("p2 reset the connection".into(), start).is_some());
         assert!(lines.admit("p2 reset the connection".into(), start).is_none());

@@ -5,8 +5,8 @@
 //! tests compare both.
 
 use super::{
+    cache::DecodeCache,
     fields::{from_kind, to_kind, to_position},
-    packing::Packing,
 };
 use bytes::{Buf as _, Bytes, BytesMut};
 use roundelay_core::{
@@ -38,7 +38,7 @@ const ORDER_CLOCKS: u32 = 13;
 const GOSSIP_RUMOR: u32 = 2;
 const GOSSIP_DELEGATED: u32 = 10;
 
-/// Adds a message to a frame, if the fast path supports it. Returns whether it does.
+/// Appends a message to a frame. Returns false if the fast path does not support the message.
 pub(super) fn encode(message: &Message, frame: &mut BytesMut) -> bool {
     let mut header = Header { bytes: [0; HEADER_BYTES], len: 0, tail: 0 };
     let payload = match message {
@@ -68,7 +68,7 @@ pub(super) fn first(frame: &mut Bytes) -> Option<Bytes> {
     Some(message)
 }
 
-pub(super) fn decode(whole: &Bytes, packing: &mut Packing) -> Option<Message> {
+pub(super) fn decode(whole: &Bytes, cache: &mut DecodeCache) -> Option<Message> {
     let mut fields = Fields { rest: whole };
     let (number, body) = fields.bytes()?;
     if !fields.rest.is_empty() {
@@ -78,7 +78,7 @@ pub(super) fn decode(whole: &Bytes, packing: &mut Packing) -> Option<Message> {
         MESSAGE_ORDER => {
             let (view, kind, body) = in_view(body)?;
             let body = match kind {
-                ORDER_DATA => data(body, whole, packing)?,
+                ORDER_DATA => data(body, whole, cache)?,
                 ORDER_CLOCK => clock(body)?,
                 ORDER_CLOCKS => clocks(body)?,
                 _ => return None,
@@ -88,8 +88,8 @@ pub(super) fn decode(whole: &Bytes, packing: &mut Packing) -> Option<Message> {
         MESSAGE_LOCK => {
             let (view, kind, body) = in_view(body)?;
             let body = match kind {
-                LOCK_PASS => pass(body, packing)?,
-                LOCK_REQUEST => request(body, packing)?,
+                LOCK_PASS => pass(body, cache)?,
+                LOCK_REQUEST => request(body, cache)?,
                 _ => return None,
             };
             Some(Message::Lock(tokenring::Message { view, body }))
@@ -98,8 +98,8 @@ pub(super) fn decode(whole: &Bytes, packing: &mut Packing) -> Option<Message> {
             let mut fields = Fields { rest: body };
             let (kind, body) = fields.bytes()?;
             let message = match kind {
-                GOSSIP_RUMOR => gossip::Message::Rumor(rumor(body, whole, packing)?),
-                GOSSIP_DELEGATED => delegated(body, whole, packing)?,
+                GOSSIP_RUMOR => gossip::Message::Rumor(rumor(body, whole, cache)?),
+                GOSSIP_DELEGATED => delegated(body, whole, cache)?,
                 _ => return None,
             };
             fields.rest.is_empty().then_some(Message::Gossip(message))
@@ -116,7 +116,7 @@ fn in_view(bytes: &[u8]) -> Option<(u64, u32, &[u8])> {
     fields.rest.is_empty().then_some((view, kind, body))
 }
 
-fn data(bytes: &[u8], whole: &Bytes, packing: &mut Packing) -> Option<multicast::Body> {
+fn data(bytes: &[u8], whole: &Bytes, cache: &mut DecodeCache) -> Option<multicast::Body> {
     let mut fields = Fields { rest: bytes };
     let (sequence, time) = (fields.number(1)?, fields.number(2)?);
     let index = u32::try_from(fields.number(3)?).ok()?;
@@ -125,7 +125,7 @@ fn data(bytes: &[u8], whole: &Bytes, packing: &mut Packing) -> Option<multicast:
     let collects = fields.flag(6)?;
     let fits = fields.rest.is_empty() && index < count;
     fits.then(|| {
-        let payload = packing.pack(whole, payload);
+        let payload = cache.pack(whole, payload);
         multicast::Body::Data { sequence, time, index, count, payload, collects }
     })
 }
@@ -143,7 +143,7 @@ fn clocks(bytes: &[u8]) -> Option<multicast::Body> {
     fields.rest.is_empty().then_some(multicast::Body::Clocks { time, after, received })
 }
 
-fn pass(bytes: &[u8], packing: &mut Packing) -> Option<tokenring::Body> {
+fn pass(bytes: &[u8], cache: &mut DecodeCache) -> Option<tokenring::Body> {
     let mut fields = Fields { rest: bytes };
     let number = fields.number(1)?;
     let (2, lock) = fields.bytes()? else { return None };
@@ -157,12 +157,12 @@ fn pass(bytes: &[u8], packing: &mut Packing) -> Option<tokenring::Body> {
     if !fields.rest.is_empty() || !inner.rest.is_empty() || wanted.len() != served.len() {
         return None;
     }
-    let lock = packing.lock_name(std::str::from_utf8(lock).ok()?).ok()?;
+    let lock = cache.lock_name(std::str::from_utf8(lock).ok()?).ok()?;
     let token = Token { sequence, hops, wanted, served, fresh, kind, taken: Vec::new() };
     Some(tokenring::Body::Pass { number, lock, token })
 }
 
-fn request(bytes: &[u8], packing: &mut Packing) -> Option<tokenring::Body> {
+fn request(bytes: &[u8], cache: &mut DecodeCache) -> Option<tokenring::Body> {
     let mut fields = Fields { rest: bytes };
     let (1, lock) = fields.bytes()? else { return None };
     let (requester, number) = (fields.number(2)?, fields.number(3)?);
@@ -170,19 +170,19 @@ fn request(bytes: &[u8], packing: &mut Packing) -> Option<tokenring::Body> {
     if !fields.rest.is_empty() {
         return None;
     }
-    let lock = packing.lock_name(std::str::from_utf8(lock).ok()?).ok()?;
+    let lock = cache.lock_name(std::str::from_utf8(lock).ok()?).ok()?;
     let requester = to_position(u32::try_from(requester).ok()?).ok()?;
     Some(tokenring::Body::Request { lock, requester, number, hops })
 }
 
-fn rumor(bytes: &[u8], whole: &Bytes, packing: &mut Packing) -> Option<gossip::Rumor> {
+fn rumor(bytes: &[u8], whole: &Bytes, cache: &mut DecodeCache) -> Option<gossip::Rumor> {
     let mut fields = Fields { rest: bytes };
     let (1, from) = fields.bytes()? else { return None };
     let (sequence, hops) = (fields.number(2)?, fields.number(3)?);
     // Without a payload, the rumor has another kind of content.
     let (5, payload) = fields.bytes()? else { return None };
-    let topic = packing.topic(std::str::from_utf8(fields.last(6)?).ok()?).ok()?;
-    let payload = packing.pack(whole, payload);
+    let topic = cache.topic(std::str::from_utf8(fields.last(6)?).ok()?).ok()?;
+    let payload = cache.pack(whole, payload);
     let mut from = Fields { rest: from };
     let node = NodeId::from_raw(from.fixed64(1)?);
     let life = InstanceId(u128::from_be_bytes(from.last(2)?.try_into().ok()?));
@@ -191,10 +191,10 @@ fn rumor(bytes: &[u8], whole: &Bytes, packing: &mut Packing) -> Option<gossip::R
     Some(gossip::Rumor { origin, sequence, hops: u32::try_from(hops).ok()?, content })
 }
 
-fn delegated(bytes: &[u8], whole: &Bytes, packing: &mut Packing) -> Option<gossip::Message> {
+fn delegated(bytes: &[u8], whole: &Bytes, cache: &mut DecodeCache) -> Option<gossip::Message> {
     let mut fields = Fields { rest: bytes };
     let level = u8::try_from(fields.number(1)?).ok()?;
-    let rumor = rumor(fields.last(2)?, whole, packing)?;
+    let rumor = rumor(fields.last(2)?, whole, cache)?;
     Some(gossip::Message::Delegated { level, rumor })
 }
 
