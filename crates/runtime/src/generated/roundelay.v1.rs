@@ -28,7 +28,8 @@ pub struct Hello {
     /// The instance of the caller: 16 bytes.
     #[prost(bytes = "bytes", tag = "3")]
     pub life: ::prost::bytes::Bytes,
-    /// The name of the node that the caller looks for. Empty to ask which node is there.
+    /// The name of the node that the caller wants to reach. Empty for any node, in order to join its
+    /// network.
     #[prost(string, tag = "4")]
     pub callee: ::prost::alloc::string::String,
     /// The address of the caller, "host:port". An unspecified host stands for the address that the call comes from.
@@ -56,7 +57,7 @@ pub struct Group {
     /// The recovery epoch.
     #[prost(uint64, tag = "2")]
     pub lineage: u64,
-    /// The group with which its history began, or 0 if that is unknown.
+    /// The first group in the history of this one, or 0 if that is unknown.
     #[prost(fixed64, tag = "3")]
     pub origin: u64,
 }
@@ -71,10 +72,10 @@ pub struct Welcome {
     /// The instance of the called node: 16 bytes.
     #[prost(bytes = "bytes", tag = "3")]
     pub life: ::prost::bytes::Bytes,
-    /// Whether it supports reverse connections. Always true.
+    /// Whether the called node supports reverse connections. Always true.
     #[prost(bool, tag = "4")]
     pub borrows: bool,
-    /// Whether the connection is now a link.
+    /// Whether the connection stays open as a link.
     #[prost(bool, tag = "5")]
     pub stands: bool,
 }
@@ -153,7 +154,7 @@ pub struct Empty {}
 pub struct Jobs {
     #[prost(uint64, tag = "1")]
     pub view: u64,
-    /// The number of the exchange at the member that began it.
+    /// The number of the exchange, chosen by the member that began it.
     #[prost(uint64, tag = "2")]
     pub exchange: u64,
     #[prost(bool, tag = "3")]
@@ -268,6 +269,7 @@ pub mod founding {
         Active(super::Active),
     }
 }
+/// Ring discovery: it visits each member in the order of the ring.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Walk {
     /// The position of the bootstrap leader in the list.
@@ -280,7 +282,7 @@ pub struct Walk {
     pub digest: u64,
     #[prost(message, repeated, tag = "4")]
     pub path: ::prost::alloc::vec::Vec<Step>,
-    /// The members that are left out since they are not running, a bit for each position.
+    /// The members that are left out because they are not running: one bit per position.
     #[prost(fixed64, tag = "5")]
     pub absent: u64,
 }
@@ -469,7 +471,7 @@ pub struct Taken {
 pub struct Recall {
     #[prost(string, tag = "1")]
     pub lock: ::prost::alloc::string::String,
-    /// The fencing token up to which permits are recalled.
+    /// Permits up to this fencing token are recalled.
     #[prost(uint64, tag = "2")]
     pub fence: u64,
 }
@@ -548,7 +550,7 @@ pub mod order {
         Fetch(super::Fetch),
         #[prost(message, tag = "8")]
         Fetched(super::Fetched),
-        /// Catch-up: the first position that the sender lacks.
+        /// Catch-up: the first position that the sender is missing.
         #[prost(uint64, tag = "9")]
         Learn(u64),
         #[prost(message, tag = "10")]
@@ -627,9 +629,10 @@ pub struct Fetched {
     #[prost(message, optional, tag = "2")]
     pub data: ::core::option::Option<Data>,
 }
+/// A catch-up chunk.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Lesson {
-    /// Without gaps, oldest first.
+    /// Consecutive deliveries, oldest first.
     #[prost(message, repeated, tag = "1")]
     pub deliveries: ::prost::alloc::vec::Vec<Delivery>,
     /// The last position that the sender has delivered.
@@ -746,13 +749,13 @@ pub struct Claim {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Beat {
-    /// The members that the sender hears: one bit per position.
+    /// The members that the sender can reach: one bit per position.
     #[prost(fixed64, tag = "1")]
     pub hears: u64,
-    /// The ballot for which the sender is wedged.
+    /// The ballot that has wedged the sender.
     #[prost(message, optional, tag = "2")]
     pub wedged: ::core::option::Option<Ballot>,
-    /// The instances that ask to join, and that the sender hears.
+    /// The instances that ask to join, and that the sender can reach.
     #[prost(bytes = "bytes", repeated, tag = "3")]
     pub joiners: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
     /// The members that delay the total order for longer than the sender allows: one bit per position.
@@ -761,7 +764,7 @@ pub struct Beat {
     /// Changes while the sender makes progress with messages that it cannot acknowledge yet.
     #[prost(uint64, tag = "5")]
     pub underway: u64,
-    /// Whether the sender lacks messages from before the view.
+    /// Whether the sender is missing messages from before the view.
     #[prost(bool, tag = "6")]
     pub behind: bool,
 }
@@ -799,14 +802,14 @@ pub struct Join {
     /// The next member on the ring, if the joiner has chosen one.
     #[prost(string, optional, tag = "3")]
     pub next: ::core::option::Option<::prost::alloc::string::String>,
-    /// The members that the joiner hears.
+    /// The members that the joiner can reach.
     #[prost(fixed64, repeated, tag = "4")]
     pub hears: ::prost::alloc::vec::Vec<u64>,
     /// Whether the joiner supports permits. Always true.
     #[prost(bool, tag = "5")]
     pub shares: bool,
 }
-/// A joiner and a member that do not hear each other.
+/// A joiner and a member that cannot reach each other.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Unheard {
     #[prost(fixed64, tag = "1")]
@@ -814,7 +817,7 @@ pub struct Unheard {
     #[prost(fixed64, tag = "2")]
     pub by: u64,
 }
-/// The decision about the end of a view.
+/// The decided value that ends a view, and begins the next one.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Value {
     #[prost(message, optional, tag = "1")]
@@ -857,7 +860,7 @@ pub struct Report {
     pub order: ::core::option::Option<OrderReport>,
     #[prost(message, optional, tag = "4")]
     pub lock: ::core::option::Option<LockReport>,
-    /// The largest position that this member may have given.
+    /// An upper bound for the positions that this member has assigned to messages.
     #[prost(uint64, tag = "5")]
     pub ceiling: u64,
 }
@@ -869,7 +872,7 @@ pub struct OrderReport {
     #[prost(uint64, tag = "2")]
     pub clock: u64,
 }
-/// The border between the messages of two views.
+/// The boundary between the messages of two views.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Cut {
     /// Per position of the view that ends.
@@ -947,7 +950,7 @@ pub struct SentToken {
     #[prost(message, optional, tag = "3")]
     pub token: ::core::option::Option<KnownToken>,
 }
-/// The places of the tokens at the beginning of a view.
+/// The locations of the tokens at the beginning of a view.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Placement {
     #[prost(message, repeated, tag = "1")]
@@ -992,7 +995,7 @@ pub struct Record {
     /// The instances of this node that the group may know, oldest first.
     #[prost(bytes = "bytes", repeated, tag = "5")]
     pub lives: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
-    /// The largest position that this node may have given.
+    /// An upper bound for the positions that this node has assigned to messages.
     #[prost(uint64, tag = "6")]
     pub ceiling: u64,
     /// The state of the total order when the last member stopped properly.
@@ -1090,7 +1093,7 @@ pub struct Ping {
     #[prost(fixed64, tag = "2")]
     pub asker: u64,
 }
-/// Asks which nodes have a rumor. Passed on in the same way as the rumor.
+/// Asks which nodes have a rumor. It is forwarded along the same path as the rumor.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WhoHeard {
     #[prost(message, optional, tag = "1")]
@@ -1128,7 +1131,7 @@ pub struct Delegated {
     #[prost(message, optional, tag = "2")]
     pub rumor: ::core::option::Option<Rumor>,
 }
-/// News about members of the network. Passed on in the same way.
+/// Updates about members of the network. They are forwarded like a Delegated rumor.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Members {
     #[prost(uint32, tag = "1")]
@@ -1164,7 +1167,7 @@ pub struct Table {
     /// A hash of all rumors that the sender has, if rumors are compared, too.
     #[prost(fixed64, optional, tag = "3")]
     pub rumors: ::core::option::Option<u64>,
-    /// Whether the receiver monitors the sender, which then sends a sign of life every second.
+    /// Whether the receiver monitors the sender, which then sends a heartbeat every second.
     #[prost(bool, optional, tag = "4")]
     pub watch_me: ::core::option::Option<bool>,
 }
@@ -1218,7 +1221,7 @@ pub struct Rumor {
 pub mod rumor {
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Content {
-        /// The record of the origin, which has number 0: its name.
+        /// The name of the origin. This rumor always has the number 0.
         #[prost(string, tag = "4")]
         Record(::prost::alloc::string::String),
         #[prost(bytes, tag = "5")]
