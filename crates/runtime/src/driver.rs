@@ -195,8 +195,7 @@ impl Driver {
         Box::pin(self.close(shutdown)).await;
     }
 
-    /// Sleeps until the alarm fires, or a source wakes this task. All sources must have been
-    /// polled.
+    /// Sleeps until the alarm fires or a source wakes this task. Poll all sources first.
     async fn sleep(&mut self) {
         let mut woken = false;
         poll_fn(|_| match self.alarm.poll() {
@@ -221,28 +220,21 @@ impl Driver {
     }
 
     fn poll_source(&mut self, source: usize, cx: &mut task::Context<'_>) -> Option<Wakeup> {
-        let polled = match source {
-            0 => self.incoming.poll_request().map(Wakeup::Request),
+        match source {
+            0 => if_ready(self.incoming.poll_request()).map(Wakeup::Request),
             1 => {
                 let (is_ready, events) = &mut self.link_events;
-                let Poll::Ready(event) = is_ready.poll(|cx| events.poll_recv(cx)) else {
-                    return None;
-                };
-                return event.map(Wakeup::Link);
+                if_ready(is_ready.poll(|cx| events.poll_recv(cx)))?.map(Wakeup::Link)
             }
-            2 => self.links.poll_inbound().map(Wakeup::Peer),
-            3 if self.accepts_sends() => return self.incoming.sends.next().map(Wakeup::Submit),
+            2 => if_ready(self.links.poll_inbound()).map(Wakeup::Peer),
+            3 if self.accepts_sends() => self.incoming.sends.next().map(Wakeup::Submit),
             4 if self.node.accepts_rumors() => {
-                return self.incoming.publications.next().map(Wakeup::Publish);
+                self.incoming.publications.next().map(Wakeup::Publish)
             }
-            5 => return self.shared.unread.take_read().map(Wakeup::Read),
-            6 => self.data_dir.poll_appended(cx).map(Wakeup::Appended),
-            7 => self.poll_snapshot(cx).map(|(at, state)| Wakeup::Snapshot(at, state)),
-            _ => return None,
-        };
-        match polled {
-            Poll::Ready(wakeup) => Some(wakeup),
-            Poll::Pending => None,
+            5 => self.shared.unread.take_read().map(Wakeup::Read),
+            6 => if_ready(self.data_dir.poll_appended(cx)).map(Wakeup::Appended),
+            7 => if_ready(self.poll_snapshot(cx)).map(|(at, state)| Wakeup::Snapshot(at, state)),
+            _ => None,
         }
     }
 
@@ -319,10 +311,10 @@ impl Driver {
                 self.command(Command::Gossip(gossip::Command::Join { name, address }));
                 self.links.offered = None;
             }
-            LinkEvent::Missed { name, address } => {
+            LinkEvent::Mistaken { name, address } => {
                 self.emit(&Event::MissedBy { name: name.to_string(), address });
             }
-            LinkEvent::Line(line) => self.log(line),
+            LinkEvent::Log(line) => self.log(line),
         }
     }
 
@@ -368,6 +360,10 @@ impl Driver {
         }
         std::mem::take(&mut self.replies.has_answered) || wakeups.rumors || delivered
     }
+}
+
+fn if_ready<T>(poll: Poll<T>) -> Option<T> {
+    if let Poll::Ready(value) = poll { Some(value) } else { None }
 }
 
 /// Lets all other tasks that are ready run once.

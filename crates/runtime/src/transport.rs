@@ -72,9 +72,9 @@ pub(crate) enum LinkEvent {
     /// A node has answered at a join address. `link` is the connection, if that node keeps it open.
     Found { name: Name, address: String, link: Option<Link> },
     /// This peer mistakes the node for a member of its own group.
-    Missed { name: Name, address: String },
+    Mistaken { name: Name, address: String },
     /// A log line for operators.
-    Line(String),
+    Log(String),
 }
 
 /// A new incoming link.

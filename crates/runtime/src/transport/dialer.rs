@@ -364,7 +364,7 @@ impl Dialer {
                 return tracing::debug!(peer = %self.peer, %kind, "connection lost");
             }
         };
-        self.report(LinkEvent::Line(line)).await;
+        self.report(LinkEvent::Log(line)).await;
     }
 
     /// Reports why there is no link, but only once. A peer that is merely down causes no log line.
@@ -383,7 +383,7 @@ impl Dialer {
         if line != self.last_line {
             self.last_line.clone_from(&line);
             // If the driver is busy, the line is dropped.
-            let _ = self.connector.events.try_send(LinkEvent::Line(line));
+            let _ = self.connector.events.try_send(LinkEvent::Log(line));
         }
     }
 

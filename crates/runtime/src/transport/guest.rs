@@ -23,9 +23,9 @@ pub struct Guest {
 }
 
 impl Guest {
-    pub(super) fn with_tls(called: Unanswered, tls: &Tls) -> Self {
-        let (begun, stream) = PendingHandshake::new(called, tls);
-        Self { stream, tls: Some(Box::new(begun)) }
+    pub(super) fn with_tls(hello: Unanswered, tls: &Tls) -> Self {
+        let (pending, stream) = PendingHandshake::new(hello, tls);
+        Self { stream, tls: Some(Box::new(pending)) }
     }
 
     /// Returns the address of the client.

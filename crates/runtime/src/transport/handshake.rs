@@ -71,13 +71,13 @@ pub(super) async fn answer(
     io: GracefulStream,
     guests: bool,
 ) -> Result<CallerKind, HandshakeError> {
-    let called = LazyConfigAcceptor::new(Acceptor::default(), buffered(io)).await?;
+    let hello = LazyConfigAcceptor::new(Acceptor::default(), buffered(io)).await?;
     let is_peer =
-        called.client_hello().alpn().is_some_and(|mut protocols| protocols.any(|it| it == PEERS));
+        hello.client_hello().alpn().is_some_and(|mut protocols| protocols.any(|it| it == PEERS));
     if guests && !is_peer {
-        return Ok(CallerKind::Guest(Box::new(called)));
+        return Ok(CallerKind::Guest(Box::new(hello)));
     }
-    let answering = called.into_stream(tls.configs().peers.clone()).into_fallible();
+    let answering = hello.into_stream(tls.configs().peers.clone()).into_fallible();
     let answered = with_permit(&tls.turns, answering).await;
     Ok(CallerKind::Peer(Channel::secured(answered.map_err(|(error, _io)| error)?)))
 }
@@ -88,8 +88,8 @@ pub(super) fn admits(tls: &Tls, io: &Channel, name: &Name) -> bool {
 }
 
 impl PendingHandshake {
-    pub(super) fn new(called: Unanswered, tls: &Tls) -> (Self, TcpStream) {
-        let StartHandshake { accepted, io, .. } = called;
+    pub(super) fn new(hello: Unanswered, tls: &Tls) -> (Self, TcpStream) {
+        let StartHandshake { accepted, io, .. } = hello;
         let (config, turns) = (tls.configs().guests.clone(), Arc::clone(&tls.turns));
         // The client sends nothing else before the handshake is answered.
         (Self { accepted, config, turns }, io.into_inner().into_stream())

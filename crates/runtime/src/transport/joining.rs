@@ -70,7 +70,7 @@ impl Connector {
                         }
                         let admission = &self.me.admission;
                         let has_joined = admission.group().0.is_some() || !admission.has_no_links();
-                        LinkEvent::Line(if has_joined {
+                        LinkEvent::Log(if has_joined {
                             format!("no other members found at {address}: {reason}")
                         } else {
                             format!("waiting to join through {address}: {reason}")

@@ -173,8 +173,8 @@ impl Caller<'_> {
             (handshake::FIRST_BYTE, Some(tls)) => {
                 match handshake::answer(tls, io, has_guests).await {
                     Ok(CallerKind::Peer(io)) => io,
-                    Ok(CallerKind::Guest(called)) => {
-                        return self.hand_over(Guest::with_tls(*called, tls)).await;
+                    Ok(CallerKind::Guest(handshake)) => {
+                        return self.hand_over(Guest::with_tls(*handshake, tls)).await;
                     }
                     Err(HandshakeError::Gone(_)) => return,
                     Err(HandshakeError::Rejected(reason)) => return self.log_refusal(&reason),
@@ -219,10 +219,8 @@ impl Caller<'_> {
             }
             Err(HelloError::OtherProtocol(reason)) => {
                 self.listener.refusals.counts().refused += 1;
-                self.log(format!(
-                    "{} does not speak the Roundelay protocol: {reason}",
-                    self.remote
-                ));
+                let remote = self.remote;
+                self.log(format!("{remote} does not speak the Roundelay protocol: {reason}"));
                 io.end_with(refused(reason));
             }
         }
@@ -296,7 +294,7 @@ impl Caller<'_> {
         if let Some(address) = dial.filter(|_| self.me.admission.is_mistaken_for_member(hello)) {
             let (name, address) = (hello.name.clone(), address.to_owned());
             // If the driver is busy, it gets this report with the next call.
-            let _ = self.listener.events.try_send(LinkEvent::Missed { name, address });
+            let _ = self.listener.events.try_send(LinkEvent::Mistaken { name, address });
         }
         Some(reason)
     }
@@ -309,7 +307,7 @@ impl Caller<'_> {
 
     fn log(&self, line: String) {
         // If the driver is busy, the line is dropped.
-        let _ = self.listener.events.try_send(LinkEvent::Line(line));
+        let _ = self.listener.events.try_send(LinkEvent::Log(line));
     }
 }
 
