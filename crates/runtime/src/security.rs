@@ -28,7 +28,7 @@ use std::{
 const FILE_BYTES_MAX: u64 = 1 << 20;
 /// How much the clocks of two machines may differ. A certificate made from a group key is valid for this time
 /// before and after its creation, and replaced much earlier.
-const CLOCKS: Duration = Duration::from_hours(24);
+const CLOCK_SKEW: Duration = Duration::from_hours(24);
 
 /// The credentials of a node: a shared group key, or certificates of a private authority.
 /// [`Builder`](crate::Builder) has an example.
@@ -93,14 +93,16 @@ impl Credentials {
             }
             Source::Own { authority, certificate, key } => {
                 let mut roots = RootCertStore::empty();
-                for root in some::<CertificateDer<'static>>(authority, "contains no certificate")? {
+                for root in
+                    read_some::<CertificateDer<'static>>(authority, "contains no certificate")?
+                {
                     roots.add(root).map_err(|error| CredentialsError::Content {
                         path: authority.clone(),
                         problem: format!("contains an invalid certificate: {error}"),
                     })?;
                 }
-                let chain = some(certificate, "contains no certificate")?;
-                let key = some(key, "contains no private key")?.remove(0);
+                let chain = read_some(certificate, "contains no certificate")?;
+                let key = read_some(key, "contains no private key")?.remove(0);
                 Ok(Loaded { roots, chain, key, binds_names: true })
             }
         }
@@ -108,7 +110,7 @@ impl Credentials {
 
     /// Warns if other users of this machine can read the secret.
     #[cfg(unix)]
-    fn look_after(&self) {
+    fn warn_if_readable(&self) {
         use std::os::unix::fs::PermissionsExt as _;
         let (Source::GroupKey(path) | Source::Own { key: path, .. }) = &self.0;
         if path.metadata().is_ok_and(|file| file.permissions().mode() & 0o007 != 0) {
@@ -118,7 +120,7 @@ impl Credentials {
     }
 
     #[cfg(not(unix))]
-    fn look_after(&self) {}
+    fn warn_if_readable(&self) {}
 
     fn unusable(&self, error: &rustls::Error) -> CredentialsError {
         let (Source::GroupKey(path) | Source::Own { certificate: path, .. }) = &self.0;
@@ -201,7 +203,7 @@ fn issue(
         vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let now = date_time_ymd(1970, 1, 1) + since_epoch;
-    (params.not_before, params.not_after) = (now - CLOCKS, now + CLOCKS);
+    (params.not_before, params.not_after) = (now - CLOCK_SKEW, now + CLOCK_SKEW);
     let certificate = params.signed_by(&key, authority)?;
     let key = PrivatePkcs8KeyDer::from(key.serialize_der());
     Ok((certificate.der().clone(), key.into()))
@@ -214,7 +216,7 @@ fn common_name(name: &str) -> DistinguishedName {
 }
 
 /// Reads at least one item of a kind.
-fn some<T: PemObject>(path: &Path, missing: &str) -> Result<Vec<T>, CredentialsError> {
+fn read_some<T: PemObject>(path: &Path, missing: &str) -> Result<Vec<T>, CredentialsError> {
     let found = read(path)?;
     if found.is_empty() {
         let (path, problem) = (path.to_owned(), missing.to_owned());

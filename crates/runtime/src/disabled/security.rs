@@ -18,7 +18,7 @@ pub(crate) mod tls {
             match credentials {}
         }
 
-        pub(crate) async fn keep_up(self: Arc<Self>, _: watch::Receiver<()>) {
+        pub(crate) async fn reload_periodically(self: Arc<Self>, _: watch::Receiver<()>) {
             match *self {}
         }
     }

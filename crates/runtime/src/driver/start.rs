@@ -188,7 +188,7 @@ fn connect(
     let (listen, listening) = watch::channel(());
     let (connect, closing) = watch::channel(());
     if let Some(tls) = &me.tls {
-        tokio::spawn(Arc::clone(tls).keep_up(closing.clone()));
+        tokio::spawn(Arc::clone(tls).reload_periodically(closing.clone()));
     }
     let accepting = Listener {
         me: Arc::clone(&me),

@@ -46,7 +46,7 @@ pub(crate) struct Tls {
     name: Name,
     now: Mutex<Arc<Configs>>,
     /// Limits the computing time for callers.
-    pub(crate) turns: Arc<Semaphore>,
+    pub(crate) handshake_permits: Arc<Semaphore>,
 }
 
 /// The configurations for new connections.
@@ -62,9 +62,9 @@ impl Tls {
     /// Reads the credentials for the node with this name.
     pub(crate) fn open(credentials: Credentials, name: Name) -> Result<Self, CredentialsError> {
         let now = configs(&credentials, &name)?;
-        credentials.look_after();
-        let turns = Arc::new(Semaphore::new(ANSWERS_AT_ONCE));
-        Ok(Self { credentials, name, now: Mutex::new(Arc::new(now)), turns })
+        credentials.warn_if_readable();
+        let handshake_permits = Arc::new(Semaphore::new(ANSWERS_AT_ONCE));
+        Ok(Self { credentials, name, now: Mutex::new(Arc::new(now)), handshake_permits })
     }
 
     /// Returns the current configurations.
@@ -74,8 +74,8 @@ impl Tls {
 
     /// Reads the files again at intervals, until the node closes. If that fails, the node continues with the
     /// earlier credentials.
-    pub(crate) async fn keep_up(self: Arc<Self>, mut closing: watch::Receiver<()>) {
-        let mut said = String::new();
+    pub(crate) async fn reload_periodically(self: Arc<Self>, mut closing: watch::Receiver<()>) {
+        let mut reported = String::new();
         loop {
             tokio::select! {
                 () = sleep(RENEW) => {}
@@ -89,10 +89,10 @@ impl Tls {
                 Ok(Err(error)) => error.to_string(),
                 Err(failed) => failed.to_string(),
             };
-            if !problem.is_empty() && problem != said {
+            if !problem.is_empty() && problem != reported {
                 tracing::warn!("{problem}; the node keeps using its previous credentials");
             }
-            said = problem;
+            reported = problem;
         }
     }
 
@@ -155,13 +155,13 @@ impl Credentials {
 
 /// Returns when the certificate begins and ceases to be valid for others. Returns an error if it is not valid now.
 fn validity(loaded: &Loaded) -> Result<(SystemTime, SystemTime), Error> {
-    let anyone = AnyoneTrusted {
+    let verifier = AnyNameVerifier {
         roots: loaded.roots.clone(),
         algorithms: aws_lc_rs::default_provider().signature_verification_algorithms,
     };
     let name = ServerName::from(Ipv4Addr::LOCALHOST);
     let (shown, between) = (&loaded.chain[0], &loaded.chain[1..]);
-    let verify = |at| anyone.verify_server_cert(shown, between, &name, &[], at);
+    let verify = |at| verifier.verify_server_cert(shown, between, &name, &[], at);
     verify(UnixTime::now())?;
     // Verifying it at an impossible time returns an error with the limits.
     let (first, last) = (Duration::ZERO, Duration::from_secs(u64::MAX));
@@ -184,11 +184,11 @@ fn validity(loaded: &Loaded) -> Result<(SystemTime, SystemTime), Error> {
 fn client(loaded: &Loaded, protocol: &[u8]) -> Result<ClientConfig, Error> {
     let provider = Arc::new(aws_lc_rs::default_provider());
     let algorithms = provider.signature_verification_algorithms;
-    let anyone = AnyoneTrusted { roots: loaded.roots.clone(), algorithms };
+    let verifier = AnyNameVerifier { roots: loaded.roots.clone(), algorithms };
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&TLS13])?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(anyone))
+        .with_custom_certificate_verifier(Arc::new(verifier))
         .with_client_auth_cert(loaded.chain.clone(), loaded.key.clone_key())?;
     config.alpn_protocols = vec![protocol.to_vec()];
     // The peer does not need the server name.
@@ -217,12 +217,12 @@ fn server(loaded: &Loaded) -> Result<ServerConfig, Error> {
 /// Accepts all certificates of a trusted authority. The node learns the name of the peer only after the
 /// handshake, and checks it then ([`Configs::admits`]).
 #[derive(Debug)]
-struct AnyoneTrusted {
+struct AnyNameVerifier {
     roots: RootCertStore,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-impl ServerCertVerifier for AnyoneTrusted {
+impl ServerCertVerifier for AnyNameVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,

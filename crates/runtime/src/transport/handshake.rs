@@ -42,7 +42,7 @@ pub(super) type Unanswered = StartHandshake<Buffered>;
 pub(super) struct PendingHandshake {
     accepted: Accepted,
     config: Arc<ServerConfig>,
-    turns: Arc<Semaphore>,
+    handshake_permits: Arc<Semaphore>,
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -78,7 +78,7 @@ pub(super) async fn answer(
         return Ok(CallerKind::Guest(Box::new(hello)));
     }
     let answering = hello.into_stream(tls.configs().peers.clone()).into_fallible();
-    let answered = with_permit(&tls.turns, answering).await;
+    let answered = with_permit(&tls.handshake_permits, answering).await;
     Ok(CallerKind::Peer(Channel::secured(answered.map_err(|(error, _io)| error)?)))
 }
 
@@ -90,14 +90,15 @@ pub(super) fn admits(tls: &Tls, io: &Channel, name: &Name) -> bool {
 impl PendingHandshake {
     pub(super) fn new(hello: Unanswered, tls: &Tls) -> (Self, TcpStream) {
         let StartHandshake { accepted, io, .. } = hello;
-        let (config, turns) = (tls.configs().guests.clone(), Arc::clone(&tls.turns));
+        let (config, handshake_permits) =
+            (tls.configs().guests.clone(), Arc::clone(&tls.handshake_permits));
         // The client sends nothing else before the handshake is answered.
-        (Self { accepted, config, turns }, io.into_inner().into_stream())
+        (Self { accepted, config, handshake_permits }, io.into_inner().into_stream())
     }
 
     pub(super) async fn answer(self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
         let answering = StartHandshake::from_parts(self.accepted, stream).into_stream(self.config);
-        with_permit(&self.turns, answering).await.map_err(explained)
+        with_permit(&self.handshake_permits, answering).await.map_err(explained)
     }
 }
 
@@ -127,13 +128,13 @@ fn explained(error: io::Error) -> io::Error {
 
 /// Answers a handshake once a permit is free. The first poll does most of the computation, so the
 /// permit is released after it.
-async fn with_permit<T>(turns: &Semaphore, answering: impl Future<Output = T>) -> T {
+async fn with_permit<T>(handshake_permits: &Semaphore, answering: impl Future<Output = T>) -> T {
     let mut answering = Box::pin(answering);
-    let turn = turns.acquire().await;
+    let permit = handshake_permits.acquire().await;
     let first = poll_fn(|cx| Poll::Ready(answering.as_mut().poll(cx))).await;
     // Lets the driver run first.
     yield_now().await;
-    drop(turn);
+    drop(permit);
     match first {
         Poll::Ready(answered) => answered,
         Poll::Pending => answering.await,
