@@ -12,7 +12,6 @@ use roundelay::Time;
 use server::Server;
 use std::{
     io::{self, BufRead as _, BufWriter, Read as _, Write},
-    iter,
     process::ExitCode,
     sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel},
     thread,
@@ -21,10 +20,10 @@ use std::{
 
 /// The longest line in bytes: a frame with the largest messages.
 const LINE_BYTES_MAX: usize = 64 << 20;
-/// The number of lines in a batch, and the most lines that are read ahead.
+/// Maximum number of lines in a batch, and of lines that are read ahead.
 const BATCH: usize = 256;
-/// The timeout without any deadline.
-const IDLE: Duration = Duration::from_hours(1);
+/// How long to wait for input if no timer is set.
+const IDLE_TIMEOUT: Duration = Duration::from_hours(1);
 
 /// Runs a node until its input ends.
 pub fn run(args: Maelstrom) -> ExitCode {
@@ -75,19 +74,15 @@ fn serve(
     mut out: impl Write,
 ) -> anyhow::Result<()> {
     let start = Instant::now();
-    let now = || {
-        let nanos = u64::try_from(start.elapsed().as_nanos()).unwrap_or(u64::MAX);
-        Time::from_nanos(nanos)
-    };
+    let now = || Time::ZERO + start.elapsed();
     loop {
-        let wait = server.deadline().map_or(IDLE, |deadline| deadline.since(now()));
+        let wait = server.deadline().map_or(IDLE_TIMEOUT, |deadline| deadline.since(now()));
         let first = match lines.recv_timeout(wait) {
             Ok(line) => Some(line),
             Err(RecvTimeoutError::Timeout) => None,
             Err(RecvTimeoutError::Disconnected) => return Ok(()),
         };
-        let more = iter::from_fn(|| lines.try_recv().ok());
-        for line in first.into_iter().chain(more).take(BATCH) {
+        for line in first.into_iter().chain(lines.try_iter()).take(BATCH) {
             server.receive(now(), &line?)?;
         }
         for message in server.end_batch(now())? {

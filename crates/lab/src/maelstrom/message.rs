@@ -12,7 +12,6 @@ pub(super) struct Caller {
     pub(super) message: Option<u64>,
 }
 
-/// An incoming message.
 #[derive(Debug, Deserialize)]
 pub(super) struct Incoming {
     pub(super) src: String,
@@ -20,7 +19,6 @@ pub(super) struct Incoming {
     pub(super) body: Value,
 }
 
-/// An outgoing message.
 #[derive(Debug, PartialEq, Serialize)]
 pub(super) struct Outgoing {
     pub(super) src: String,
@@ -28,7 +26,6 @@ pub(super) struct Outgoing {
     pub(super) body: Body,
 }
 
-/// The body of an outgoing message.
 #[derive(Debug, PartialEq, Serialize)]
 pub(super) struct Body {
     /// The id of the request that this message answers.
@@ -43,49 +40,35 @@ pub(super) struct Body {
 #[serde(tag = "type", rename_all = "snake_case")]
 pub(super) enum Request {
     /// The first message that a node receives.
-    Init {
-        node_id: String,
-        node_ids: Vec<String>,
-    },
+    Init { node_id: String, node_ids: Vec<String> },
     /// The neighbors that the bench suggests. Ignored, since every node can reach all others.
     Topology,
     /// A frame of another node.
-    Frame {
-        frame: String,
-    },
-    Echo {
-        echo: Value,
-    },
+    Frame { frame: String },
+    /// `echo`: asks for the same value in return.
+    Echo { echo: Value },
+    /// `unique-ids`: asks for an id.
     Generate,
-    Broadcast {
-        message: Value,
-    },
-    Add {
-        element: Value,
-    },
+    /// `broadcast`: adds a value to the set.
+    Broadcast { message: Value },
+    /// `g-set`: adds a value to the set.
+    Add { element: Value },
     /// Values that another node received, to be published with the next batch.
-    Collect {
-        values: Vec<Value>,
-    },
+    Collect { values: Vec<Value> },
     /// Reads one key, or everything if there is none.
     Read {
         #[serde(default)]
         key: Value,
     },
-    Write {
-        key: Value,
-        value: Value,
-    },
-    Cas {
-        key: Value,
-        from: Value,
-        to: Value,
-    },
+    /// `lin-kv`: sets a key.
+    Write { key: Value, value: Value },
+    /// `lin-kv`: compares and sets a key.
+    Cas { key: Value, from: Value, to: Value },
     #[serde(other)]
     Unknown,
 }
 
-/// The contents of an outgoing message.
+/// The body of an outgoing message, without its `in_reply_to`.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub(super) enum Reply {

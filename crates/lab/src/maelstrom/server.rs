@@ -1,5 +1,4 @@
-//! A node as Maelstrom sees it: it takes and returns messages, and names the time of the next call.
-//! It reads no clock and no file.
+//! A Maelstrom node as a state machine over JSON messages. It reads no clock and no file.
 
 use super::{
     message::{Body, Caller, Code, Incoming, Outgoing, Reply, Request},
@@ -16,7 +15,6 @@ pub(super) struct Server {
     /// Set by the first message.
     member: Option<Member>,
     answers: Vec<(Caller, Reply)>,
-    /// The name of this node.
     name: String,
 }
 
@@ -32,7 +30,7 @@ impl Server {
         Self { args, member: None, answers: Vec::new(), name: String::new() }
     }
 
-    /// The latest time at which [`Self::end_batch`] must be called.
+    /// The deadline for the next call of [`Self::end_batch`].
     pub(super) fn deadline(&self) -> Option<Time> {
         let member = self.member.as_ref()?;
         member.engine.deadline().into_iter().chain(member.app.deadline()).min()
@@ -55,12 +53,10 @@ impl Server {
         }
         let caller = Caller { client: src, message: body["msg_id"].as_u64() };
         match serde_json::from_value(body) {
-            Ok(request) => self.on_request(now, caller, request),
-            Err(error) => {
-                self.answer(caller, Reply::error(Code::MalformedRequest, error.to_string()));
-                Ok(())
-            }
+            Ok(request) => return self.on_request(now, caller, request),
+            Err(error) => self.refuse(caller, Code::MalformedRequest, error.to_string()),
         }
+        Ok(())
     }
 
     fn on_request(&mut self, now: Time, caller: Caller, request: Request) -> anyhow::Result<()> {
@@ -78,20 +74,19 @@ impl Server {
                 }
             }
             Request::Unknown => {
-                let text = "this workload does not support the request";
-                self.answer(caller, Reply::error(Code::NotSupported, text));
+                self.refuse(
+                    caller,
+                    Code::NotSupported,
+                    "this workload does not support the request",
+                );
             }
-            request => {
-                if let Some(Member { engine, app, .. }) = &mut self.member {
-                    app.on_request(
-                        caller,
-                        request,
-                        &mut Context { now, engine, answers: &mut self.answers },
-                    );
-                } else {
-                    let text = "this node has not received an init message";
-                    self.answer(caller, Reply::error(Code::TemporarilyUnavailable, text));
-                }
+            request if let Some(Member { engine, app, .. }) = &mut self.member => {
+                let answers = &mut self.answers;
+                app.on_request(caller, request, &mut Context { now, engine, answers });
+            }
+            _ => {
+                let text = "this node has not received an init message";
+                self.refuse(caller, Code::TemporarilyUnavailable, text);
             }
         }
         self.handle_events(now)?;
@@ -101,13 +96,11 @@ impl Server {
     fn on_init(&mut self, now: Time, caller: Caller, name: String, names: &[String]) {
         if self.member.is_some() {
             let text = "this node has already been initialized";
-            return self.answer(caller, Reply::error(Code::MalformedRequest, text));
+            return self.refuse(caller, Code::MalformedRequest, text);
         }
         let mut engine = match workload::node(self.args, &name, names).engine() {
             Ok(engine) => engine,
-            Err(error) => {
-                return self.answer(caller, Reply::error(Code::NotSupported, error.to_string()));
-            }
+            Err(error) => return self.refuse(caller, Code::NotSupported, error.to_string()),
         };
         let others = names.iter().filter(|other| **other != name);
         let peers: BTreeMap<NodeId, String> =
@@ -146,8 +139,8 @@ impl Server {
         let is_wanted = |(caller, reply): &(Caller, Reply)| {
             caller.message.is_some() || matches!(reply, Reply::Collect { .. })
         };
-        let asked = self.answers.drain(..).filter(is_wanted);
-        messages.extend(asked.map(|(caller, reply)| Outgoing {
+        let answers = self.answers.drain(..).filter(is_wanted);
+        messages.extend(answers.map(|(caller, reply)| Outgoing {
             src: self.name.clone(),
             dest: caller.client,
             body: Body { in_reply_to: caller.message, reply },
@@ -176,10 +169,13 @@ impl Server {
     fn answer(&mut self, caller: Caller, reply: Reply) {
         self.answers.push((caller, reply));
     }
+
+    fn refuse(&mut self, caller: Caller, code: Code, text: impl Into<String>) {
+        self.answer(caller, Reply::error(code, text));
+    }
 }
 
 impl Member {
-    /// Handles a frame of another node.
     fn on_frame(&mut self, now: Time, from: &str, frame: &str) -> anyhow::Result<()> {
         let from = NodeId::from_name(from);
         anyhow::ensure!(self.peers.contains_key(&from), "not a node");

@@ -12,7 +12,7 @@ use roundelay::{
 };
 use std::{collections::VecDeque, time::Duration};
 
-/// The most requests that may wait for a group or for space in the total order.
+/// Maximum number of requests that wait for a group or for space in the total order.
 const WAITING_MAX: usize = 10_000;
 
 /// The expected time of a message and its answer. Maelstrom's networks are slow on purpose, and
@@ -39,15 +39,19 @@ impl Context<'_> {
 /// A workload on one node.
 pub(super) trait App {
     /// Handles a request of a client.
-    fn on_request(&mut self, caller: Caller, request: Request, cx: &mut Context<'_>);
+    fn on_request(&mut self, caller: Caller, _: Request, cx: &mut Context<'_>) {
+        cx.answer(caller, not_supported());
+    }
 
     /// Handles an event of the node. The node stops after an error.
-    fn on_event(&mut self, event: Event, cx: &mut Context<'_>) -> anyhow::Result<()>;
+    fn on_event(&mut self, _: Event, _: &mut Context<'_>) -> anyhow::Result<()> {
+        Ok(())
+    }
 
     /// Called at the deadline, and when the total order accepts messages again.
     fn on_batch(&mut self, _: &mut Context<'_>) {}
 
-    /// The next time at which [`Self::on_batch`] must be called.
+    /// The deadline for the next call of [`Self::on_batch`].
     fn deadline(&self) -> Option<Time> {
         None
     }
@@ -71,7 +75,7 @@ pub(super) fn node(args: Maelstrom, name: &str, names: &[String]) -> Builder {
             // Links never close here, and gossip does not use the failure detector.
             let heartbeat = Duration::from_hours(1);
             let mut limits = Limits { heartbeat, suspect_min: 2 * heartbeat, ..Limits::default() };
-            // A workload that collects messages tolerates late repairs, too.
+            // A workload that tolerates batching also tolerates late repairs.
             limits.anti_entropy = limits.anti_entropy.max(32 * args.batch);
             node.limits(limits).gossip(Gossip::all_links().strategy(Strategy::Direct))
         }
@@ -81,33 +85,24 @@ pub(super) fn node(args: Maelstrom, name: &str, names: &[String]) -> Builder {
 /// Creates the workload for the node of this name.
 pub(super) fn app(args: Maelstrom, name: &str, names: &[String]) -> Box<dyn App> {
     match args.workload {
-        // Answered earlier.
-        Workload::Echo => Box::new(Nothing),
+        Workload::Echo => Box::new(Echo),
         Workload::UniqueIds => Box::new(ids::Ids::default()),
         Workload::Broadcast | Workload::GSet => Box::new(rumors::Rumors::new(args, name, names)),
         Workload::LinKv => Box::new(map::Map::new(NodeId::from_name(name))),
     }
 }
 
-/// A workload without requests of its own.
-struct Nothing;
+/// The server answers `echo` in every workload, so nothing remains to do here.
+struct Echo;
 
-impl App for Nothing {
-    fn on_request(&mut self, caller: Caller, _: Request, cx: &mut Context<'_>) {
-        cx.answer(caller, not_supported());
-    }
-
-    fn on_event(&mut self, _: Event, _: &mut Context<'_>) -> anyhow::Result<()> {
-        Ok(())
-    }
-}
+impl App for Echo {}
 
 fn not_supported() -> Reply {
     Reply::error(Code::NotSupported, "this request belongs to a different workload")
 }
 
 /// Queues a request, or refuses it if the queue is full.
-fn wait<T>(queue: &mut VecDeque<(Caller, T)>, caller: Caller, request: T, cx: &mut Context<'_>) {
+fn enqueue<T>(queue: &mut VecDeque<(Caller, T)>, caller: Caller, request: T, cx: &mut Context<'_>) {
     if queue.len() < WAITING_MAX {
         queue.push_back((caller, request));
     } else {

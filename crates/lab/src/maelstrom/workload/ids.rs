@@ -1,7 +1,7 @@
 //! `unique-ids`: combines a fencing token, which no other node has, with a counter. After a node
 //! has held the lock once, it creates ids without communication, even while it is disconnected.
 
-use super::{App, Caller, Context, Reply, Request, not_supported, wait};
+use super::{App, Caller, Context, Reply, Request, enqueue, not_supported};
 use roundelay::{
     LockName,
     core::{
@@ -21,13 +21,13 @@ pub(super) struct Ids {
     /// The number of ids created with this fence.
     count: u64,
     /// Whether this node has requested the lock.
-    asked: bool,
+    requested: bool,
     waiting: VecDeque<(Caller, ())>,
 }
 
 impl Ids {
     /// Answers the waiting clients if there is a fence.
-    fn hand_out(&mut self, cx: &mut Context<'_>) {
+    fn answer_waiting(&mut self, cx: &mut Context<'_>) {
         let Some(fence) = self.fence else { return };
         for (caller, ()) in self.waiting.drain(..) {
             self.count += 1;
@@ -37,23 +37,23 @@ impl Ids {
 }
 
 fn lock() -> LockName {
-    LockName::new("ids").expect("a short name is one")
+    LockName::new("ids").expect("the name is valid")
 }
 
 impl App for Ids {
     fn on_request(&mut self, caller: Caller, request: Request, cx: &mut Context<'_>) {
         match request {
-            Request::Generate => wait(&mut self.waiting, caller, (), cx),
+            Request::Generate => enqueue(&mut self.waiting, caller, (), cx),
             _ => cx.answer(caller, not_supported()),
         }
-        self.hand_out(cx);
+        self.answer_waiting(cx);
     }
 
     fn on_event(&mut self, event: Event, cx: &mut Context<'_>) -> anyhow::Result<()> {
         use tokenring::Command::{Lock, Unlock};
         match event {
-            Event::View { .. } if self.fence.is_none() && !self.asked => {
-                self.asked = true;
+            Event::View { .. } if self.fence.is_none() && !self.requested => {
+                self.requested = true;
                 let (access, wait) = (Access::Exclusive, Wait::Queue);
                 let command = Lock { lock: lock(), ticket: TICKET, access, wait };
                 cx.command(Command::Lock(command));
@@ -62,10 +62,10 @@ impl App for Ids {
                 // Other nodes need the lock, too. No other grant will ever have this fence.
                 self.fence = Some(fence);
                 cx.command(Command::Lock(Unlock { lock: lock(), ticket }));
-                self.hand_out(cx);
+                self.answer_waiting(cx);
             }
             // Try again in the next view.
-            Event::Lock(tokenring::Event::Refused { .. }) => self.asked = false,
+            Event::Lock(tokenring::Event::Refused { .. }) => self.requested = false,
             _ => {}
         }
         Ok(())

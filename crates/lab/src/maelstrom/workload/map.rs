@@ -2,7 +2,7 @@
 //! operation takes effect at one point between its request and its answer, which makes the map
 //! linearizable.
 
-use super::{App, Caller, Context, Reply, Request, not_supported, wait};
+use super::{App, Caller, Context, Reply, Request, enqueue, not_supported};
 use crate::maelstrom::message::Code;
 use roundelay::{
     Delivery, NodeId, SNAPSHOT_BYTES_MAX,
@@ -26,11 +26,10 @@ pub(super) struct Map {
     /// Clients whose operations were sent and have no position yet.
     sent: BTreeMap<u64, Caller>,
     tickets: u64,
-    /// The position and the result of the last own operation.
+    /// The position and the result of the last operation that this node sent.
     last: Option<(u64, Reply)>,
 }
 
-/// An operation on the map.
 #[derive(Debug, Serialize, Deserialize)]
 enum Operation {
     Read { key: Value },
@@ -40,15 +39,8 @@ enum Operation {
 
 impl Map {
     pub(super) fn new(me: NodeId) -> Self {
-        Self {
-            me,
-            values: BTreeMap::new(),
-            is_member: false,
-            waiting: VecDeque::new(),
-            sent: BTreeMap::new(),
-            tickets: 0,
-            last: None,
-        }
+        let (values, waiting, sent) = Default::default();
+        Self { me, values, is_member: false, waiting, sent, tickets: 0, last: None }
     }
 
     /// Applies an operation. All nodes do so in the same order.
@@ -94,39 +86,39 @@ impl Map {
         if delivery.sender == self.me {
             self.last = Some((delivery.position, outcome));
         }
-        read(delivery.payload.len(), cx);
+        acknowledge(delivery.payload.len(), cx);
         Ok(())
     }
 
-    /// An own operation was delivered at its position.
+    /// Answers the client of an operation that was delivered at `position`.
     fn on_sent(&mut self, ticket: u64, position: u64, cx: &mut Context<'_>) {
         let outcome = self.last.take_if(|(at, _)| *at == position).map(|(_, outcome)| outcome);
-        let outcome = outcome.unwrap_or_else(unknown);
+        let outcome = outcome.unwrap_or_else(outcome_unknown);
         cx.answers.extend(self.sent.remove(&ticket).map(|caller| (caller, outcome)));
     }
 
     fn on_refused(&mut self, ticket: u64, reason: Refusal, cx: &mut Context<'_>) {
-        let why = match reason {
-            Refusal::Unknown => unknown(),
+        let reply = match reason {
+            Refusal::Unknown => outcome_unknown(),
             Refusal::TooLarge => Reply::error(Code::NotSupported, "the value is too large"),
             Refusal::NotStarted | Refusal::WindowFull | Refusal::Leaving => Reply::error(
                 Code::TemporarilyUnavailable,
                 "the group accepts no operations at the moment",
             ),
         };
-        cx.answers.extend(self.sent.remove(&ticket).map(|caller| (caller, why)));
+        cx.answers.extend(self.sent.remove(&ticket).map(|caller| (caller, reply)));
     }
 }
 
-fn unknown() -> Reply {
+fn outcome_unknown() -> Reply {
     Reply::error(
         Code::Crash,
         "this node was removed from the group; the operation may or may not have been executed",
     )
 }
 
-/// Releases the space of a delivered message.
-fn read(payload: usize, cx: &mut Context<'_>) {
+/// Tells the node that a delivery was consumed, which frees its space in the window.
+fn acknowledge(payload: usize, cx: &mut Context<'_>) {
     let bytes = payload + DELIVERY_OVERHEAD;
     cx.command(Command::Order(multicast::Command::Read { bytes }));
 }
@@ -139,7 +131,7 @@ impl App for Map {
             Request::Cas { key, from, to } => Operation::Cas { key, from, to },
             _ => return cx.answer(caller, not_supported()),
         };
-        wait(&mut self.waiting, caller, operation, cx);
+        enqueue(&mut self.waiting, caller, operation, cx);
         self.send(cx);
     }
 
@@ -149,12 +141,8 @@ impl App for Map {
             Event::View { .. } => self.is_member = true,
             Event::Out { .. } => self.is_member = false,
             Event::Order(Order::Delivered(delivery)) => self.on_delivery(&delivery, cx)?,
-            Event::Order(Order::Sent { ticket, position }) => {
-                self.on_sent(ticket, position, cx);
-            }
-            Event::Order(Order::Refused { ticket, reason }) => {
-                self.on_refused(ticket, reason, cx);
-            }
+            Event::Order(Order::Sent { ticket, position }) => self.on_sent(ticket, position, cx),
+            Event::Order(Order::Refused { ticket, reason }) => self.on_refused(ticket, reason, cx),
             Event::Order(Order::SnapshotWanted { position }) => {
                 let state = serde_json::to_vec(&self.values)?;
                 let state = (state.len() <= SNAPSHOT_BYTES_MAX).then(|| state.into());
@@ -163,7 +151,7 @@ impl App for Map {
             }
             Event::Order(Order::Restored { state, .. }) => {
                 self.values = serde_json::from_slice(&state)?;
-                read(state.len(), cx);
+                acknowledge(state.len(), cx);
             }
             Event::Order(Order::Missed { from, to }) => {
                 anyhow::bail!("the operations {from} to {to} are no longer available");

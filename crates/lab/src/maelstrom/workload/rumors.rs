@@ -1,7 +1,7 @@
 //! `broadcast` and `g-set`: a set that only grows, spread by gossip.
 //!
 //! Each rumor costs a message to every other node, so batches combine values. A node sends its new
-//! values to the first node, which publishes what it has collected. A value that does not return in
+//! values to the collector (the first node), which publishes them. A value that does not return in
 //! a rumor is sent once more and then published by its own node. A value may thus be published
 //! twice, which does not change the set. A missing rumor is detected when the next one of its
 //! origin arrives, so a few empty rumors follow the last one.
@@ -21,17 +21,17 @@ use roundelay::{
 use serde_json::Value;
 use std::{collections::BTreeMap, time::Duration};
 
-/// How often a value is sent to the first node before its own node publishes it.
+/// How often a value is sent to the collector before its own node publishes it.
 const ATTEMPTS: u32 = 2;
-/// The number of empty rumors after the last one.
-const STOPS: u32 = 2;
+/// The number of empty rumors that follow the last one, so that its loss is detected.
+const TRAILERS: u32 = 2;
 
 pub(super) struct Rumors {
     workload: Workload,
     /// The time for collecting values, or zero to publish them at once.
     batch: Duration,
     /// The node that collects values, unless it is this one.
-    first: Option<String>,
+    collector: Option<String>,
     /// All known values, by their JSON text.
     known: BTreeMap<String, Value>,
     /// Known values that have not arrived in a rumor.
@@ -40,12 +40,12 @@ pub(super) struct Rumors {
     publishing: BTreeMap<u64, Caller>,
     tickets: u64,
     /// The number of empty rumors that remain, and the time of the next one.
-    stops: Option<(u32, Time)>,
+    trailers: Option<(u32, Time)>,
 }
 
-/// A value that has yet to be published.
+/// A value that has not been published yet.
 struct Pending {
-    /// How often it was sent to the first node.
+    /// How often it was sent to the collector.
     attempts: u32,
     /// The time of the next attempt.
     due: Time,
@@ -56,12 +56,12 @@ impl Rumors {
         Self {
             workload: args.workload,
             batch: args.batch,
-            first: names.iter().min().filter(|first| *first != name).cloned(),
+            collector: names.iter().min().filter(|collector| *collector != name).cloned(),
             known: BTreeMap::new(),
             pending: BTreeMap::new(),
             publishing: BTreeMap::new(),
             tickets: 0,
-            stops: None,
+            trailers: None,
         }
     }
 
@@ -72,38 +72,34 @@ impl Rumors {
             self.publishing.insert(ticket, caller);
         } else {
             self.collect(cx.now, value);
-            cx.answer(caller, self.done());
+            cx.answer(caller, self.ack());
         }
     }
 
     /// Adds a value to the next batch if it is new.
     fn collect(&mut self, now: Time, value: Value) {
         let text = value.to_string();
-        let due = if self.first.is_none() { now + self.batch } else { now };
+        let due = if self.collector.is_none() { now + self.batch } else { now };
         if self.known.insert(text.clone(), value).is_none() {
             self.pending.insert(text, Pending { attempts: 0, due });
         }
     }
 
-    /// Publishes all open values, or sends those that are due to the first node.
+    /// Sends the values that are due to the collector, or publishes all pending values.
     fn forward(&mut self, cx: &mut Context<'_>) {
         let due = self.pending.values().filter(|pending| pending.due <= cx.now);
         let Some(attempts) = due.map(|pending| pending.attempts).max() else { return };
-        let first = self.first.clone().filter(|_| attempts < ATTEMPTS);
-        let (mut values, patience) = (Vec::new(), self.batch + ROUND_TRIP);
+        let collector = self.collector.clone().filter(|_| attempts < ATTEMPTS);
+        let (mut values, timeout) = (Vec::new(), self.batch + ROUND_TRIP);
         for (text, pending) in &mut self.pending {
-            if first.is_none() || pending.due <= cx.now {
-                (pending.attempts, pending.due) = (pending.attempts + 1, cx.now + patience);
+            if collector.is_none() || pending.due <= cx.now {
+                (pending.attempts, pending.due) = (pending.attempts + 1, cx.now + timeout);
                 values.push(self.known[text].clone());
             }
         }
-        match first {
-            Some(client) => {
-                cx.answer(Caller { client, message: None }, Reply::Collect { values });
-            }
-            None => {
-                self.publish(values, cx);
-            }
+        match collector {
+            Some(client) => cx.answer(Caller { client, message: None }, Reply::Collect { values }),
+            None => _ = self.publish(values, cx),
         }
     }
 
@@ -111,11 +107,14 @@ impl Rumors {
     fn publish(&mut self, values: Vec<Value>, cx: &mut Context<'_>) -> u64 {
         self.tickets += 1;
         let (ticket, topic) = (self.tickets, gossip::Topic::default());
-        let left =
-            if values.is_empty() { self.stops.map_or(0, |(left, _)| left - 1) } else { STOPS };
+        let left = if values.is_empty() {
+            self.trailers.map_or(0, |(left, _)| left - 1)
+        } else {
+            TRAILERS
+        };
         let is_followed = left > 0 && !self.batch.is_zero();
         // Under load, the next batch replaces the empty rumors.
-        self.stops = is_followed.then(|| (left, cx.now + 2 * self.batch));
+        self.trailers = is_followed.then(|| (left, cx.now + 2 * self.batch));
         let payload = Value::Array(values).to_string().into();
         cx.command(Command::Gossip(gossip::Command::Publish { ticket, topic, payload }));
         ticket
@@ -130,7 +129,7 @@ impl Rumors {
         }
     }
 
-    fn done(&self) -> Reply {
+    fn ack(&self) -> Reply {
         if self.workload == Workload::GSet { Reply::AddOk } else { Reply::BroadcastOk }
     }
 }
@@ -163,18 +162,18 @@ impl App for Rumors {
                 }
             }
             Event::Gossip(gossip::Event::Published { ticket, .. }) => {
-                let done = self.done();
-                cx.answers.extend(self.publishing.remove(&ticket).map(|caller| (caller, done)));
+                let ack = self.ack();
+                cx.answers.extend(self.publishing.remove(&ticket).map(|caller| (caller, ack)));
             }
             Event::Gossip(gossip::Event::Refused { ticket, reason }) => {
-                let why = match reason {
+                let reply = match reason {
                     Refusal::TooLarge => Reply::error(Code::NotSupported, "the value is too large"),
                     Refusal::Full => {
                         let text = "no node is known to have the earlier rumors";
                         Reply::error(Code::TemporarilyUnavailable, text)
                     }
                 };
-                cx.answers.extend(self.publishing.remove(&ticket).map(|caller| (caller, why)));
+                cx.answers.extend(self.publishing.remove(&ticket).map(|caller| (caller, reply)));
             }
             _ => {}
         }
@@ -183,13 +182,13 @@ impl App for Rumors {
 
     fn on_batch(&mut self, cx: &mut Context<'_>) {
         self.forward(cx);
-        if self.stops.is_some_and(|(_, due)| due <= cx.now) {
+        if self.trailers.is_some_and(|(_, due)| due <= cx.now) {
             self.publish(Vec::new(), cx);
         }
     }
 
     fn deadline(&self) -> Option<Time> {
         let due = self.pending.values().map(|pending| pending.due);
-        due.chain(self.stops.map(|(_, due)| due)).min()
+        due.chain(self.trailers.map(|(_, due)| due)).min()
     }
 }
