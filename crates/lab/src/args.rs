@@ -7,10 +7,9 @@ pub mod sim;
 
 pub(crate) use roundelay_agent::args::{Format, OutputArgs, duration, lease, security, time};
 
-/// A command line of the tests.
+/// Parses the flags of one subcommand.
 #[cfg(test)]
-#[derive(Debug, clap::Parser)]
-pub(crate) enum Line {
-    Sim(sim::Sim),
-    Bench(bench::Bench),
+pub(crate) fn parse<A: clap::Args>(flags: &str) -> A {
+    let command = A::augment_args(clap::Command::new("test")).no_binary_name(true);
+    A::from_arg_matches(&command.try_get_matches_from(flags.split(' ')).unwrap()).unwrap()
 }

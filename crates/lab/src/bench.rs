@@ -6,7 +6,7 @@
 #![allow(
     clippy::cast_precision_loss,
     clippy::cast_sign_loss,
-    reason = "figures for people, from counts far below 2^52 and clocks that are never negative"
+    reason = "measurements are positive and far below 2^52"
 )]
 
 mod agent;
@@ -14,33 +14,30 @@ pub(crate) mod assertion;
 mod fleet;
 mod gossip;
 mod lock;
-mod machine;
 mod member;
 mod multicast;
 mod progress;
 mod table;
 
 use crate::{
+    INTERRUPTED,
     args::{
         Format,
-        bench::{Bench, Judge, Workload},
+        bench::{Bench, ReportArgs, Workload},
     },
     output::print_line,
     shutdown::Shutdown,
 };
-pub use assertion::Assertion;
 use hdrhistogram::Histogram;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::process::ExitCode;
 use table::Table;
-
-/// The exit code after an interrupt.
-const INTERRUPTED: u8 = 130;
 
 /// Runs a benchmark. The exit code tells whether the guarantees and the assertions held.
 pub async fn run(args: Bench, shutdown: Shutdown) -> anyhow::Result<ExitCode> {
     let run = async {
-        match args.what {
+        match args.workload {
+            Workload::Lock(args) if args.relock => lock::relock::run(args).await,
             Workload::Lock(args) => lock::run(args).await,
             Workload::Multicast(args) => multicast::run(args).await,
             Workload::Gossip(args) => gossip::run(args).await,
@@ -54,27 +51,44 @@ pub async fn run(args: Bench, shutdown: Shutdown) -> anyhow::Result<ExitCode> {
     }
 }
 
-/// Prints the result as JSON or as a table, and checks the assertions.
+/// Prints the result as a table or as JSON. Fails if there are violations or an assertion is false.
 fn finish(
     result: &impl Serialize,
-    people: Option<&Table>,
-    broken: &[String],
-    judge: &Judge,
+    table: Option<Table>,
+    mut violations: Vec<String>,
+    args: &ReportArgs,
 ) -> anyhow::Result<ExitCode> {
     let fields = serde_json::to_value(result)?;
-    let mut wrong: Vec<String> = broken.to_vec();
-    for assertion in &judge.assertions {
-        wrong.extend(assertion.judge(&fields).err());
+    violations.extend(args.assertions.iter().filter_map(|it| it.check(&fields).err()));
+    if let (Some(table), Some(path)) = (&table, &args.html) {
+        table.page(&fields, &violations).write(path)?;
     }
-    if let (Some(people), Some(path)) = (people, &judge.html) {
-        people.page(&fields, &wrong).write(path)?;
-    }
-    match people {
-        Some(people) if judge.output.format == Format::Human => print_line(&people.text())?,
+    match table {
+        Some(table) if args.output.format == Format::Human => print_line(&table.text())?,
         _ => print_line(&serde_json::to_string(result)?)?,
     }
-    anyhow::ensure!(wrong.is_empty(), "{}", wrong.join("; "));
+    anyhow::ensure!(violations.is_empty(), "{}", violations.join("; "));
     Ok(ExitCode::SUCCESS)
+}
+
+/// The usual percentiles of a latency, in microseconds.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+struct Latency {
+    p50us: f64,
+    p99us: f64,
+    p999us: f64,
+}
+
+impl Latency {
+    const COLUMNS: &[&str] = &["p50", "p99", "p99.9"];
+
+    fn of(times: &Histogram<u64>) -> Self {
+        Self { p50us: micros(times, 0.5), p99us: micros(times, 0.99), p999us: micros(times, 0.999) }
+    }
+
+    fn row(self) -> [f64; 3] {
+        [self.p50us, self.p99us, self.p999us]
+    }
 }
 
 /// The longest time that the histograms can represent, in nanoseconds: one hour.
@@ -82,33 +96,34 @@ const TIME_MAX: u64 = 3_600_000_000_000;
 
 /// A histogram of times in nanoseconds with three significant digits and constant size.
 fn histogram() -> Histogram<u64> {
-    Histogram::new_with_bounds(1, TIME_MAX, 3).expect("bounds that were tried")
+    Histogram::new_with_bounds(1, TIME_MAX, 3).expect("the bounds are valid")
 }
 
-/// A quantile in microseconds, or 0 of an empty histogram.
+/// A quantile in microseconds, or 0 for an empty histogram.
 fn micros(times: &Histogram<u64>, quantile: f64) -> f64 {
     times.value_at_quantile(quantile) as f64 / 1e3
 }
 
-/// A ratio, or 0 if `of` is 0.
-fn per(amount: f64, of: f64) -> f64 {
-    if of > 0.0 { amount / of } else { 0.0 }
+/// Divides `amount` by `count`. Returns 0 if `count` is 0.
+fn per(amount: u64, count: f64) -> f64 {
+    if count > 0.0 { amount as f64 / count } else { 0.0 }
+}
+
+/// Mixes a value into a running hash that depends on the order of the values.
+fn mix(hash: u64, value: u64) -> u64 {
+    (hash.rotate_left(5) ^ value).wrapping_mul(0x517c_c1b7_2722_0a95)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::args::OutputArgs;
-    use serde_json::json;
 
     #[test]
     fn violations_fail_the_run() {
-        let output = OutputArgs { format: Format::Json };
-        let judge = Judge { assertions: Vec::new(), html: None, quiet: true, output };
-        let result = json!({ "rate": 1_000_000 });
-        assert!(finish(&result, None, &[], &judge).is_ok());
-        let broken = ["fence 7 was given twice".to_owned()];
-        let error = finish(&result, None, &broken, &judge).unwrap_err();
-        assert_eq!(error.to_string(), broken[0]);
+        let output = crate::args::OutputArgs { format: Format::Json };
+        let args = ReportArgs { assertions: Vec::new(), html: None, quiet: true, output };
+        let finish = |violations| finish(&Latency::default(), None, violations, &args);
+        assert!(finish(Vec::new()).is_ok());
+        assert_eq!(finish(vec!["overlap".into()]).unwrap_err().to_string(), "overlap");
     }
 }

@@ -11,17 +11,16 @@ use crate::{
     args::demo::Demo,
     dashboard,
     failure::Usage,
+    machine, node_name,
     output::{Output, QuorumState, Report},
     shutdown::Shutdown,
 };
-use anyhow::{Context, bail};
-use check::{Check, Grants, Order, Rumors};
-use children::{Children, Event, NodeEvent};
-use network::Network;
+use anyhow::{Context, anyhow, bail};
+use check::{Grants, Order, Rumors};
+use children::{Children, Event};
 use std::{
     collections::BTreeSet,
-    hash::{BuildHasher, RandomState},
-    io,
+    fs,
     ops::ControlFlow,
     os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
@@ -33,19 +32,18 @@ use tokio::{
     time::{Instant, MissedTickBehavior, interval, sleep_until},
 };
 
-/// The duration of the demo where nobody watches.
-const UNWATCHED: Duration = Duration::from_secs(10);
-/// The interval between progress reports.
-const PROGRESS: Duration = Duration::from_secs(2);
+/// The default duration without a terminal.
+const BATCH_DURATION: Duration = Duration::from_secs(10);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 /// The time limit for the processes to form a group.
-const BEGIN: Duration = Duration::from_secs(30);
+const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time limit for the last rumors and messages.
-const SETTLE: Duration = Duration::from_secs(20);
-/// The same limit after an early end. What is missing then is not a violation.
-const SETTLE_EARLY: Duration = Duration::from_secs(2);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(20);
+/// The shorter limit after an early end, when missing messages are not a violation.
+const EARLY_SETTLE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Another process may take a free port first, so the start is repeated.
-const ATTEMPTS: usize = 3;
-/// The most violations that are printed.
+const START_ATTEMPTS: usize = 3;
+/// Maximum number of violations to print.
 const SHOWN_MAX: u64 = 100;
 
 /// Runs the demo. The exit code tells whether all guarantees held.
@@ -53,91 +51,93 @@ pub async fn run(
     args: Demo,
     output: Output,
     shutdown: Shutdown,
-    watched: bool,
+    at_terminal: bool,
 ) -> anyhow::Result<ExitCode> {
     if let Some(dir) = &args.record {
-        let made = std::fs::create_dir_all(dir);
-        made.map_err(|error| Usage(format!("--record: cannot create {}: {error}", dir.display())))?;
-        for entry in std::fs::read_dir(dir).into_iter().flatten().flatten() {
-            // Recordings of an earlier run would seem to belong to this one.
-            if entry.path().extension().is_some_and(|extension| extension == "rec") {
-                crate::program::check_recording(&entry.path())?;
-            }
-        }
+        prepare_recordings(dir)?;
     }
     if args.tour && args.nodes < tour::NODES_MIN {
         let text = format!("--tour needs at least {} processes; raise --nodes", tour::NODES_MIN);
         return Err(Usage(text).into());
     }
     let scratch = Scratch::new()?;
-    let ledger =
-        UnixDatagram::bind(node::ledger(scratch.path())).context("cannot create a socket")?;
-    std::fs::write(node::counter(scratch.path()), "0 0").context("cannot write the counter")?;
-    let limit = args.duration.or((!watched && !args.tour).then_some(UNWATCHED));
+    let dir = &scratch.0;
+    let ledger = UnixDatagram::bind(node::ledger(dir)).context("cannot create a socket")?;
+    fs::write(node::counter(dir), "0 0").context("cannot write the counter")?;
+    let limit = args.duration.or((!at_terminal && !args.tour).then_some(BATCH_DURATION));
     // A user with an open dashboard wants to follow the events.
     let gently = args.open || args.tour || limit.is_none();
-    let Some(children) = begin(&args, gently, &scratch, &output, &shutdown).await? else {
+    let Some(children) = start(&args, gently, dir, &output, &shutdown).await? else {
         return Ok(ExitCode::SUCCESS);
     };
-    let page = children.page();
+    // Every node serves the dashboard.
+    let page = format!("http://{}/", children.addresses[0]);
     output.note(format!("open in a browser: {page}")).await;
     if args.open
         && let Err(why) = dashboard::open(&page)
     {
         output.aside(why).await;
     }
-    let names = children.names();
-    output.note(format!("{} processes: {}", names.len(), children.addresses().join(", "))).await;
+    let count = children.addresses.len();
+    let list: Vec<_> =
+        (0..count).map(|at| format!("{} {}", node_name(at), children.addresses[at])).collect();
+    output.note(format!("{count} processes: {}", list.join(", "))).await;
+    let view = (0..count).map(node_name).collect();
     let mut demo = Supervisor {
-        rumors: Rumors::new(&names),
-        order: Order::new(&names),
+        rumors: Rumors::new(count),
+        order: Order::new(count),
         grants: Grants::default(),
-        rested: vec![None; names.len()],
-        views: vec![names.iter().cloned().collect(); names.len()],
-        alone: vec![false; names.len()],
-        asked: (0, BTreeSet::new()),
+        nodes: vec![NodeState { view, lost_quorum: false, totals: None }; count],
+        question_position: 0,
+        question_receivers: BTreeSet::new(),
         violations: 0,
         ledger,
         children,
         output,
         since: Instant::now(),
     };
-    let early = demo.work(&args, limit, watched, &shutdown).await?;
+    let early = demo.work(&args, limit, at_terminal, &shutdown).await?;
     demo.settle(early).await;
     for violation in demo.children.leave().await {
         demo.violation(violation).await;
     }
-    demo.finish(early, scratch.path()).await
+    demo.finish(early, dir).await
+}
+
+/// Creates the directory of `--record`. Refuses recordings of an earlier run, which would seem to
+/// belong to this one.
+fn prepare_recordings(dir: &Path) -> Result<(), Usage> {
+    let failed = |error| Usage(format!("--record: cannot create {}: {error}", dir.display()));
+    fs::create_dir_all(dir).map_err(failed)?;
+    let paths = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
+    let mut recordings = paths.filter(|path| path.extension().is_some_and(|it| it == "rec"));
+    recordings.try_for_each(|path| crate::program::check_recording(&path))
 }
 
 /// Starts the processes and waits until they form a group. Returns `None` after an early end.
-async fn begin(
+async fn start(
     args: &Demo,
     gently: bool,
-    scratch: &Scratch,
+    dir: &Path,
     output: &Output,
     shutdown: &Shutdown,
 ) -> anyhow::Result<Option<Children>> {
     for attempt in 1.. {
-        let mut children = Children::start(args, scratch.path(), gently)?;
-        let begun = tokio::select! {
-            begun = children.installed() => begun,
+        let mut children = Children::start(args, dir, gently)?;
+        let started = tokio::select! {
+            started = children.installed() => started,
             () = shutdown.requested() => {
                 children.leave().await;
                 return Ok(None);
             }
-            () = tokio::time::sleep(BEGIN) => Err("they did not form a group in time".into()),
+            () = tokio::time::sleep(START_TIMEOUT) => Err(anyhow!("they did not form a group in time")),
         };
-        match begun {
-            Ok(()) => return Ok(Some(children)),
-            Err(reason) => {
-                children.leave().await;
-                if attempt == ATTEMPTS {
-                    bail!("cannot start the processes: {reason}");
-                }
-                output.aside(format!("starting again with other ports: {reason}")).await;
-            }
+        let Err(reason) = started else { return Ok(Some(children)) };
+        children.leave().await;
+        if attempt == START_ATTEMPTS {
+            bail!("cannot start the processes: {reason}");
         }
+        output.aside(format!("starting again with other ports: {reason}")).await;
     }
     unreachable!("the last attempt returns")
 }
@@ -150,21 +150,25 @@ struct Supervisor {
     grants: Grants,
     rumors: Rumors,
     order: Order,
-    /// The total numbers of rumors and messages of each node that has stopped working.
-    rested: Vec<Option<(u64, u64)>>,
-    /// The last view of each node, and the nodes that are disconnected from the majority.
-    views: Vec<BTreeSet<String>>,
-    alone: Vec<bool>,
-    /// The position of the question that the tour lets a node send, and the nodes that have
-    /// delivered it.
-    asked: (u64, BTreeSet<usize>),
+    nodes: Vec<NodeState>,
+    /// The position of [`tour::QUESTION`], and the nodes that have delivered it.
+    question_position: u64,
+    question_receivers: BTreeSet<usize>,
     violations: u64,
     since: Instant,
 }
 
+/// The latest reports of a node.
+#[derive(Clone)]
+struct NodeState {
+    view: BTreeSet<String>,
+    lost_quorum: bool,
+    /// The numbers of rumors and messages that the node has sent, once it has stopped working.
+    totals: Option<(u64, u64)>,
+}
+
 /// The result of waiting for a condition.
 enum Ended {
-    /// The condition holds.
     Reached,
     TimeOver,
     /// The user ended the demo, or a node exited.
@@ -177,25 +181,24 @@ impl Supervisor {
         &mut self,
         args: &Demo,
         limit: Option<Duration>,
-        watched: bool,
+        at_terminal: bool,
         shutdown: &Shutdown,
     ) -> anyhow::Result<bool> {
         self.children.command_all("work").await;
         self.since = Instant::now();
         let end = limit.and_then(|limit| self.since.checked_add(limit));
         if args.tour {
-            let asks = watched && limit.is_none();
-            if tour::run(self, end, shutdown, asks).await? {
+            let interactive = at_terminal && limit.is_none();
+            if tour::run(self, end, shutdown, interactive).await? {
                 return Ok(true);
             }
-            if !watched && limit.is_none() {
+            if !at_terminal && limit.is_none() {
                 return Ok(false);
             }
-            self.output
-                .note("\nEnd of the tour. The group keeps running; press Ctrl-C to stop it.")
-                .await;
+            let text = "\nEnd of the tour. The group keeps running; press Ctrl-C to stop it.";
+            self.output.note(text).await;
         }
-        let mut progress = interval(PROGRESS);
+        let mut progress = interval(PROGRESS_INTERVAL);
         progress.set_missed_tick_behavior(MissedTickBehavior::Delay);
         progress.tick().await;
         loop {
@@ -224,27 +227,23 @@ impl Supervisor {
     }
 
     /// Whether these nodes, and no others, form a view.
-    fn are_a_view(&self, nodes: &BTreeSet<usize>) -> bool {
-        let names = nodes.iter().map(|node| self.children.name(*node).to_owned()).collect();
-        nodes.iter().all(|node| self.views[*node] == names)
+    fn have_view(&self, nodes: &BTreeSet<usize>) -> bool {
+        let names = nodes.iter().map(|node| node_name(*node)).collect();
+        nodes.iter().all(|node| self.nodes[*node].view == names)
     }
 
-    /// The network of a tour.
-    fn network(&self) -> &Network {
-        self.children.network.as_ref().expect("a tour has one")
+    /// Whether these nodes have delivered all messages up to `position`.
+    fn have_delivered(&self, nodes: &BTreeSet<usize>, position: u64) -> bool {
+        nodes.iter().all(|node| self.order.at(*node) >= position)
     }
 
-    /// Lets the nodes rest and waits for the last rumors and messages.
+    /// Stops the workload and waits for the last rumors and messages.
     async fn settle(&mut self, early: bool) {
         self.children.command_all("rest").await;
-        let patience = if early { SETTLE_EARLY } else { SETTLE };
-        let end = Instant::now() + patience;
-        while !self.is_settled() {
-            tokio::select! {
-                seen = self.observe() => if !matches!(seen, Ok(ControlFlow::Continue(()))) { break },
-                () = sleep_until(end) => break,
-            }
-        }
+        let timeout = if early { EARLY_SETTLE_TIMEOUT } else { SETTLE_TIMEOUT };
+        // No signal ends this wait. After an error, the final check reports what is missing.
+        let end = Some(Instant::now() + timeout);
+        let _ = self.watch(Self::is_settled, end, &Shutdown::new()).await;
         // A node rests after its last release, so all grants have been reported.
         self.read_ledger().await;
     }
@@ -257,19 +256,22 @@ impl Supervisor {
         }
     }
 
+    /// The nodes that were not killed and are still working.
+    fn working(&self) -> impl Iterator<Item = usize> {
+        let is_working =
+            |node: &usize| self.nodes[*node].totals.is_none() && !self.children.is_killed(*node);
+        (0..self.nodes.len()).filter(is_working)
+    }
+
     fn is_settled(&self) -> bool {
-        let rests = |node: usize| self.rested[node].is_some() || self.children.is_killed(node);
-        (0..self.rested.len()).all(rests) && self.missing().is_empty()
+        self.working().next().is_none() && self.missing().is_empty()
     }
 
     /// Lists rumors and messages that have not reached all nodes.
     fn missing(&self) -> Vec<String> {
-        let done = |node: usize| match self.rested[node] {
-            None if !self.children.is_killed(node) => Some((0, 0)),
-            done => done,
-        };
-        let (published, sent): (Vec<_>, Vec<_>) =
-            (0..self.rested.len()).map(|node| done(node).unzip()).unzip();
+        let mut totals: Vec<_> = self.nodes.iter().map(|node| node.totals).collect();
+        self.working().for_each(|node| totals[node] = Some((0, 0)));
+        let (published, sent): (Vec<_>, Vec<_>) = totals.into_iter().map(Option::unzip).unzip();
         let mut missing = self.rumors.finish(&published);
         missing.extend(self.order.finish(&sent));
         missing
@@ -283,14 +285,17 @@ impl Supervisor {
                 let length = length.context("cannot read the ledger")?;
                 self.on_ledger(&line[..length]).await;
             }
-            event = self.children.next() => return Ok(self.on_event(event).await),
+            (node, event) = self.children.next() => match event {
+                Some(event) => self.on_event(node, event).await,
+                None => return Ok(self.on_exit(node).await),
+            },
         }
         Ok(ControlFlow::Continue(()))
     }
 
     /// Checks a reported grant or release.
     async fn on_ledger(&mut self, line: &[u8]) {
-        let text = String::from_utf8_lossy(line).into_owned();
+        let text = String::from_utf8_lossy(line);
         let words: Vec<&str> = text.split(' ').collect();
         let number = |at: usize| words.get(at).and_then(|word| word.parse::<u64>().ok());
         let check = match (words.get(1), number(2), number(3)) {
@@ -300,119 +305,98 @@ impl Supervisor {
             (Some(&"released"), Some(fence), Some(value)) => {
                 self.grants.released(words[0], fence, value)
             }
-            _ => Err(format!("the ledger has an invalid line: {text:?}")),
+            _ => Err(anyhow!("the ledger has an invalid line: {text:?}")),
         };
-        self.check(check).await;
-    }
-
-    async fn on_event(&mut self, NodeEvent { node, event }: NodeEvent) -> ControlFlow<()> {
-        let check = match event {
-            Some(Event::Rumor { origin, sequence, hops, text }) => {
-                self.rumors.heard(node, &origin, sequence, hops, &text)
-            }
-            Some(Event::Delivered { position, sender, sequence, text }) => {
-                if text == tour::QUESTION {
-                    self.asked.0 = position;
-                    self.asked.1.insert(node);
-                }
-                self.order.delivered(node, position, &sender, sequence, &text)
-            }
-            Some(Event::Rested { rumors, messages }) => {
-                self.rested[node] = Some((rumors, messages));
-                Ok(())
-            }
-            Some(Event::Violation { what }) => Err(what),
-            Some(Event::Error { message }) => {
-                Err(format!("{}: {message}", self.children.name(node)))
-            }
-            Some(Event::View { members }) => {
-                self.views[node] = members.into_iter().collect();
-                Ok(())
-            }
-            Some(Event::Quorum { state }) => {
-                self.alone[node] = state == QuorumState::Lost;
-                Ok(())
-            }
-            // The tour explains the effects of its faults itself.
-            Some(Event::Peer { name, state })
-                if state != "up" && self.children.network.is_none() =>
-            {
-                // Suspicions are allowed: no guarantee depends on them.
-                let from = self.children.name(node);
-                self.output.note(format!("{from} reports {name} as {state}")).await;
-                Ok(())
-            }
-            Some(Event::Peer { .. } | Event::Ready | Event::Other) => Ok(()),
-            None if self.children.is_killed(node) => {
-                // The node has exited, so everything that it reported can be read.
-                self.read_ledger().await;
-                self.grants.killed(self.children.name(node));
-                self.rumors.killed(node);
-                self.order.killed(node);
-                Ok(())
-            }
-            None => {
-                let name = self.children.name(node);
-                self.violation(format!("the process of {name} ended by itself")).await;
-                return ControlFlow::Break(());
-            }
-        };
-        self.check(check).await;
-        ControlFlow::Continue(())
-    }
-
-    async fn check(&mut self, check: Check) {
         if let Err(what) = check {
             self.violation(what).await;
         }
     }
 
+    async fn on_event(&mut self, node: usize, event: Event) {
+        let mut check = Ok(());
+        match event {
+            Event::Rumor { origin, sequence, hops, text } => {
+                check = self.rumors.received(node, &origin, sequence, hops, &text);
+            }
+            Event::Delivered { position, sender, sequence, text } => {
+                if text == tour::QUESTION {
+                    self.question_position = position;
+                    self.question_receivers.insert(node);
+                }
+                check = self.order.delivered(node, position, &sender, sequence, &text);
+            }
+            Event::Violation { what } => check = Err(anyhow!(what)),
+            Event::Error { message } => check = Err(anyhow!("{}: {message}", node_name(node))),
+            Event::Rested { rumors, messages } => {
+                self.nodes[node].totals = Some((rumors, messages));
+            }
+            Event::View { members } => self.nodes[node].view = members.into_iter().collect(),
+            Event::Quorum { state } => self.nodes[node].lost_quorum = state == QuorumState::Lost,
+            // A suspicion violates no guarantee. The tour explains those that it causes.
+            Event::Peer { name, state } if state != "up" && self.children.network.is_none() => {
+                self.output.note(format!("{} reports {name} as {state}", node_name(node))).await;
+            }
+            Event::Peer { .. } | Event::Other => {}
+        }
+        if let Err(what) = check {
+            self.violation(what).await;
+        }
+    }
+
+    async fn on_exit(&mut self, node: usize) -> ControlFlow<()> {
+        if !self.children.is_killed(node) {
+            self.violation(format!("the process of {} ended by itself", node_name(node))).await;
+            return ControlFlow::Break(());
+        }
+        // The node has exited, so all its ledger entries can be read.
+        self.read_ledger().await;
+        self.grants.killed(&node_name(node));
+        self.rumors.killed(node);
+        self.order.killed(node);
+        ControlFlow::Continue(())
+    }
+
     /// Counts a violation, and prints it unless there were too many.
-    async fn violation(&mut self, what: String) {
+    async fn violation(&mut self, what: impl ToString) {
         self.violations += 1;
         if self.violations <= SHOWN_MAX {
-            self.output.report(Report::Violation { what }).await;
+            self.output.report(Report::Violation { what: what.to_string() }).await;
         }
     }
 
     async fn progress(&mut self) {
-        let progress = Report::Progress {
-            seconds: self.since.elapsed().as_secs(),
-            grants: self.grants.count,
-            rumors: self.rumors.count,
-            messages: self.order.count(),
-            violations: self.violations,
-        };
-        self.output.report(progress).await;
+        let (seconds, violations) = (self.since.elapsed().as_secs(), self.violations);
+        let [grants, rumors, messages] = self.counts();
+        let report = Report::Progress { seconds, grants, rumors, messages, violations };
+        self.output.report(report).await;
     }
 
-    /// Evaluates the run.
+    fn counts(&self) -> [u64; 3] {
+        [self.grants.count, self.rumors.count(), self.order.count()]
+    }
+
+    /// Runs the final checks and prints the summary.
     async fn finish(mut self, early: bool, scratch: &Path) -> anyhow::Result<ExitCode> {
         // After an early end, missing messages are not a violation.
         if !early || self.is_settled() {
             let mut missing = self.missing();
-            let counter = std::fs::read_to_string(node::counter(scratch)).unwrap_or_default();
+            let counter = fs::read_to_string(node::counter(scratch)).unwrap_or_default();
             match node::parse_counter(&counter) {
-                Some((value, _)) => missing.extend(self.grants.finish(value).err()),
+                Some((value, _)) => {
+                    missing.extend(self.grants.finish(value).err().map(|it| it.to_string()));
+                }
                 None => missing.push(format!("the counter file is damaged: {counter:?}")),
             }
-            for (node, rested) in self.rested.clone().iter().enumerate() {
-                if rested.is_none() && !self.children.is_killed(node) {
-                    missing.push(format!("{} did not finish in time", self.children.name(node)));
-                }
-            }
+            let late =
+                self.working().map(|node| format!("{} did not finish in time", node_name(node)));
+            missing.extend(late);
             for what in missing {
                 self.violation(what).await;
             }
         }
-        let summary = Report::Summary {
-            nodes: self.children.names().len(),
-            grants: self.grants.count,
-            rumors: self.rumors.count,
-            messages: self.order.count(),
-            violations: self.violations,
-        };
-        self.output.report(summary).await;
+        let (nodes, violations) = (self.nodes.len(), self.violations);
+        let [grants, rumors, messages] = self.counts();
+        self.output.report(Report::Summary { nodes, grants, rumors, messages, violations }).await;
         Ok(if self.violations == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
     }
 }
@@ -428,22 +412,17 @@ async fn until(end: Option<Instant>) {
 struct Scratch(PathBuf);
 
 impl Scratch {
-    fn new() -> io::Result<Self> {
-        let random = RandomState::new().hash_one(std::process::id());
-        let path = std::env::temp_dir().join(format!("roundelay-demo-{random:016x}"));
+    fn new() -> anyhow::Result<Self> {
+        let path = machine::temp_path("demo");
         // No other user may write into it.
-        std::fs::DirBuilder::new().mode(0o700).create(&path)?;
+        fs::DirBuilder::new().mode(0o700).create(&path)?;
         Ok(Self(path))
-    }
-
-    fn path(&self) -> &Path {
-        &self.0
     }
 }
 
 impl Drop for Scratch {
     fn drop(&mut self) {
         // The system removes what remains.
-        let _ = std::fs::remove_dir_all(&self.0);
+        let _ = fs::remove_dir_all(&self.0);
     }
 }

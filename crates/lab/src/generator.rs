@@ -9,8 +9,8 @@ use std::{
 };
 use tokio::time::{Instant, sleep_until};
 
-/// After a longer delay, missed messages are not made up for.
-const BEHIND_MAX: Duration = Duration::from_secs(1);
+/// The generator catches up on at most this much delay.
+const LAG_MAX: Duration = Duration::from_secs(1);
 
 /// Creates texts at random times.
 #[derive(Debug)]
@@ -28,7 +28,7 @@ impl Generator {
         Self::seeded(RandomState::new().hash_one("generator"), rate)
     }
 
-    /// Replaces the texts.
+    /// Uses these texts instead of combinations of plain words.
     #[must_use]
     pub fn with_texts(self, texts: Texts) -> Self {
         Self { texts, ..self }
@@ -54,36 +54,24 @@ impl Generator {
         self.running.take().is_some()
     }
 
-    /// Waits for the next text, forever while stopped. Dropping the future loses nothing.
+    /// Waits for the next text, forever while stopped. Cancel safe.
     pub async fn next(&mut self) -> String {
         let Some((rate, due)) = self.running else {
             return std::future::pending().await;
         };
         sleep_until(due).await;
         // Counts from the due time, not from now: otherwise every delay would lower the rate.
-        let earliest = Instant::now().checked_sub(BEHIND_MAX).unwrap_or(due);
+        let earliest = Instant::now().checked_sub(LAG_MAX).unwrap_or(due);
         self.running = Some((rate, due.max(earliest) + self.gap(rate)));
-        let rng = &mut self.rng;
-        self.texts.choose(|bound| below(rng, bound))
+        self.texts.choose(|bound| ((u64::from(self.rng.next_u32()) * bound as u64) >> 32) as usize)
     }
 
     /// The time between two events of a Poisson process is exponentially distributed.
     fn gap(&mut self, rate: f64) -> Duration {
-        Duration::try_from_secs_f64(-(1.0 - unit(&mut self.rng)).ln() / rate)
-            .unwrap_or(Duration::MAX / 4)
-            .min(Duration::from_hours(24))
+        let uniform = f64::from(self.rng.next_u32()) / (f64::from(u32::MAX) + 1.0);
+        let gap = Duration::try_from_secs_f64(-(1.0 - uniform).ln() / rate);
+        gap.unwrap_or(Duration::MAX).min(Duration::from_hours(24))
     }
-}
-
-/// A random number in `0.0..1.0`.
-fn unit(rng: &mut ChaCha8Rng) -> f64 {
-    f64::from(rng.next_u32()) / (f64::from(u32::MAX) + 1.0)
-}
-
-/// A random number below `bound`.
-fn below(rng: &mut ChaCha8Rng, bound: usize) -> usize {
-    let bound = u64::try_from(bound).expect("a list of words is short");
-    ((u64::from(rng.next_u32()) * bound) >> 32) as usize
 }
 
 #[cfg(test)]

@@ -1,15 +1,23 @@
-//! The experiments of Roundelay: the simulator's reports and playground, benchmarks, the demo, and Maelstrom.
+//! Roundelay's experiments: simulations, benchmarks, the demo, and a node for Maelstrom.
 
 pub mod args;
 pub mod bench;
 pub mod demo;
 pub mod generator;
+mod machine;
 pub mod maelstrom;
 mod page;
-mod ports;
 pub mod sim;
 pub mod words;
 
 use roundelay_agent::{
     daemon as agent, dashboard, failure, files, key, log, output, program, shutdown,
 };
+
+/// The exit code after Ctrl-C.
+const INTERRUPTED: u8 = 130;
+
+/// Returns the name of a benchmark or demo node: `n1` for index 0.
+fn node_name(index: usize) -> String {
+    format!("n{}", index + 1)
+}

@@ -7,7 +7,7 @@ use crate::failure::Usage;
 use std::{fmt::Write as _, fs, path::Path};
 
 /// Colors that are easy to tell apart in light and dark mode.
-pub(crate) const COLORS: [&str; 7] =
+const COLORS: [&str; 7] =
     ["#0a7d5a", "#c2571a", "#3564b8", "#a23b8f", "#8a7a12", "#5b5b5b", "#c0392b"];
 /// The inner size of a chart.
 const WIDTH: f64 = 450.0;
@@ -43,17 +43,18 @@ figcaption{margin-bottom:.6rem}svg{max-width:100%;height:auto}svg text{fill:curr
 pub(crate) struct Page(String);
 
 impl Page {
-    /// Starts a page with a title, a description and the command that created it.
-    pub(crate) fn new(title: &str, about: &str, command: &str) -> Self {
-        let (title, about, command) = (escape(title), escape(about), escape(command));
-        Self(format!(
+    /// Starts a page with a title, a description and the command line of this process.
+    pub(crate) fn new(title: &str, about: &str) -> Self {
+        let (title, about) = (escape(title), escape(about));
+        let mut page = Self(format!(
             "<!doctype html>\n<html lang=\"en\"><meta charset=\"utf-8\">\n\
              <meta name=\"viewport\" content=\"width=device-width\">\n<title>{title}</title>\n\
-             <style>{STYLE}</style>\n<h1>{title}</h1>\n<p>{about}</p>\n<pre>{command}</pre>\n"
-        ))
+             <style>{STYLE}</style>\n<h1>{title}</h1>\n<p>{about}</p>\n"
+        ));
+        page.code(&command_line());
+        page
     }
 
-    /// Adds a heading.
     pub(crate) fn heading(&mut self, text: &str) {
         let _ = writeln!(self.0, "<h2>{}</h2>", escape(text));
     }
@@ -68,8 +69,13 @@ impl Page {
         let _ = writeln!(self.0, "<pre>{}</pre>", escape(text));
     }
 
-    /// Adds a table of numbers, whose rows have names, or of texts.
-    pub(crate) fn table(&mut self, numbers: bool, head: &[&str], rows: &[Vec<String>]) {
+    /// Adds a table. With `numbers`, all columns but the first are aligned to the right.
+    pub(crate) fn table(
+        &mut self,
+        numbers: bool,
+        head: &[&str],
+        rows: impl IntoIterator<Item = impl IntoIterator<Item = impl AsRef<str>>>,
+    ) {
         self.0.push_str(if numbers { "<table>" } else { "<table class=\"text\">" });
         for (at, cell) in head.iter().enumerate() {
             let _ = write!(self.0, "{}<th>{}", if at == 0 { "<tr>" } else { "" }, escape(cell));
@@ -77,7 +83,7 @@ impl Page {
         for row in rows {
             self.0.push_str("\n<tr>");
             for cell in row {
-                let _ = write!(self.0, "<td>{}", escape(cell));
+                let _ = write!(self.0, "<td>{}", escape(cell.as_ref()));
             }
         }
         self.0.push_str("\n</table>\n");
@@ -88,7 +94,6 @@ impl Page {
         let _ = writeln!(self.0, "<div class=\"charts\">\n{}</div>", charts.concat());
     }
 
-    /// Writes the page to a file.
     pub(crate) fn write(self, path: &Path) -> Result<(), Usage> {
         fs::write(path, self.0 + "</html>\n")
             .map_err(|error| Usage(format!("cannot write {}: {error}", path.display())))
@@ -96,11 +101,9 @@ impl Page {
 }
 
 /// The command line of this process, as typed in a shell.
-pub(crate) fn command_line() -> String {
+fn command_line() -> String {
     let arguments = std::env::args_os().skip(1);
-    arguments.fold("roundelay".into(), |line, argument| {
-        line + " " + &quoted(&argument.to_string_lossy())
-    })
+    arguments.fold("roundelay".into(), |line, word| line + " " + &quoted(&word.to_string_lossy()))
 }
 
 /// Quotes an argument for the shell if necessary.
@@ -127,31 +130,19 @@ pub(crate) fn curves(title: &str, x_unit: &str, y_unit: &str, lines: &[Line<'_>]
     for quarter in 0..=4 {
         let part = f64::from(quarter) / 4.0;
         let (x, y) = (50.0 + part * WIDTH, 20.0 + HEIGHT * (1.0 - part));
-        let _ = writeln!(
-            svg,
-            "<path d=\"M50 {y:.0}h{WIDTH}\" stroke=\"#8884\"/>\
-             <text x=\"44\" y=\"{:.0}\" text-anchor=\"end\">{:.0}</text>\
-             <text x=\"{x:.0}\" y=\"{:.0}\" text-anchor=\"middle\">{:.0}</text>",
-            y + 4.0,
-            part * y_max,
-            36.0 + HEIGHT,
-            part * x_max
-        );
+        let _ = writeln!(svg, "<path d=\"M50 {y:.0}h{WIDTH}\" stroke=\"#8884\"/>");
+        svg += &label(44.0, y + 4.0, "end", &format!("{:.0}", part * y_max));
+        svg += &label(x, 36.0 + HEIGHT, "middle", &format!("{:.0}", part * x_max));
     }
-    let _ = writeln!(
-        svg,
-        "<text x=\"50\" y=\"12\">{y_unit}</text><text x=\"{:.0}\" y=\"{:.0}\" \
-         text-anchor=\"end\">{x_unit}</text>",
-        50.0 + WIDTH,
-        50.0 + HEIGHT
-    );
+    svg += &label(50.0, 12.0, "start", y_unit);
+    svg += &label(50.0 + WIDTH, 50.0 + HEIGHT, "end", x_unit);
     for (at, line) in lines.iter().enumerate() {
         let mut path = String::new();
         for (x, y) in &line.points {
             let (x, y) = (50.0 + x / x_max * WIDTH, 20.0 + HEIGHT * (1.0 - y / y_max));
             let _ = write!(path, "{}{x:.1} {y:.1}", if path.is_empty() { 'M' } else { 'L' });
         }
-        let color = COLORS[at % COLORS.len()];
+        let color = color(at);
         let _ = writeln!(
             svg,
             "<path d=\"{path}\" fill=\"none\" stroke=\"{color}\" stroke-width=\"2\"/>"
@@ -161,7 +152,7 @@ pub(crate) fn curves(title: &str, x_unit: &str, y_unit: &str, lines: &[Line<'_>]
     svg + "</svg></figure>\n"
 }
 
-/// The end of an axis with this largest value, chosen so that a quarter of it is a round number.
+/// Returns an end of an axis that covers `largest` and whose quarters are round numbers.
 fn round_end(largest: f64) -> f64 {
     let quarter = (largest / 4.0).max(1.0);
     let power = 10_f64.powf(quarter.log10().floor());
@@ -171,20 +162,20 @@ fn round_end(largest: f64) -> f64 {
 }
 
 fn legend(at: usize, name: &str) -> String {
-    let (x, y) = (50 + 130 * (at % 4), 66.0 + HEIGHT + 16.0 * (at / 4) as f64);
-    let color = COLORS[at % COLORS.len()];
-    format!(
-        "<rect x=\"{x}\" y=\"{}\" width=\"10\" height=\"10\" fill=\"{color}\"/>\
-         <text x=\"{}\" y=\"{y}\">{}</text>\n",
-        y - 9.0,
-        x + 14,
-        escape(name)
-    )
+    let (x, y) = (50.0 + 130.0 * (at % 4) as f64, 57.0 + HEIGHT + 16.0 * (at / 4) as f64);
+    let color = color(at);
+    format!("<rect x=\"{x}\" y=\"{y}\" width=\"10\" height=\"10\" fill=\"{color}\"/>")
+        + &label(x + 14.0, y + 9.0, "start", name)
+}
+
+/// A text in a chart. `anchor` is its part at `x`: `start`, `middle` or `end`.
+fn label(x: f64, y: f64, anchor: &str, text: &str) -> String {
+    format!("<text x=\"{x:.1}\" y=\"{y:.1}\" text-anchor=\"{anchor}\">{}</text>\n", escape(text))
 }
 
 /// A bar of a chart.
-pub(crate) struct Bar<'a> {
-    pub(crate) name: &'a str,
+pub(crate) struct Bar {
+    pub(crate) name: String,
     /// The lengths of its parts. All but the first are pale.
     pub(crate) parts: Vec<f64>,
     /// The text to the right of the bar.
@@ -192,15 +183,13 @@ pub(crate) struct Bar<'a> {
 }
 
 /// Draws bars from 0, one below the other.
-pub(crate) fn bars(title: &str, bars: &[Bar<'_>]) -> String {
+pub(crate) fn bars(title: &str, bars: &[Bar]) -> String {
     let longest = bars.iter().map(|bar| bar.parts.iter().sum()).fold(f64::MIN_POSITIVE, f64::max);
     let scale = (WIDTH - LEFT - 30.0) / longest;
     let mut svg = frame(title, 24.0 + 26.0 * bars.len() as f64);
     for (at, bar) in bars.iter().enumerate() {
-        let (y, color) = (14 + 26 * at, COLORS[at % COLORS.len()]);
-        let (name, text) = (escape(bar.name), escape(&bar.text));
-        let _ = write!(svg, "<text x=\"0\" y=\"{}\">{name}</text>", y + 13);
-        let mut x = LEFT;
+        let (mut x, y, color) = (LEFT, 14.0 + 26.0 * at as f64, color(at));
+        svg += &label(0.0, y + 13.0, "start", &bar.name);
         for (index, part) in bar.parts.iter().enumerate() {
             let (width, opacity) = (part * scale, if index == 0 { "1" } else { ".4" });
             let _ = write!(
@@ -210,7 +199,7 @@ pub(crate) fn bars(title: &str, bars: &[Bar<'_>]) -> String {
             );
             x += width;
         }
-        let _ = writeln!(svg, "<text x=\"{:.1}\" y=\"{}\">{text}</text>", x + 6.0, y + 13);
+        svg += &label(x + 6.0, y + 13.0, "start", &bar.text);
     }
     svg + "</svg></figure>\n"
 }
@@ -232,20 +221,14 @@ pub(crate) fn spans(title: &str, spans: &[Span<'_>], unit: impl Fn(i32) -> Strin
     let mut svg = frame(title, height + 20.0);
     for power in first as i32..=last as i32 {
         let x = to_x(power.into());
-        let _ = write!(
-            svg,
-            "<path d=\"M{x:.0} 6V{height:.0}\" stroke=\"#8884\"/>\
-             <text x=\"{x:.0}\" y=\"{:.0}\" text-anchor=\"middle\">{}</text>",
-            height + 14.0,
-            escape(&unit(power))
-        );
+        let _ = write!(svg, "<path d=\"M{x:.0} 6V{height:.0}\" stroke=\"#8884\"/>");
+        svg += &label(x, height + 14.0, "middle", &unit(power));
     }
     for (at, span) in spans.iter().enumerate() {
-        let (y, color) = (34 + 50 * at, COLORS[at % COLORS.len()]);
-        let _ = write!(svg, "\n<text x=\"0\" y=\"{}\">{}</text>", y + 4, escape(span.name));
-        let ends = [span.points.first(), span.points.last()]
-            .map(|end| end.map(|(value, _)| to_x(value.log10())));
-        if let [Some(from), Some(to)] = ends {
+        let (y, color) = (34.0 + 50.0 * at as f64, color(at));
+        svg += &label(0.0, y + 4.0, "start", span.name);
+        if let (Some(first), Some(last)) = (span.points.first(), span.points.last()) {
+            let (from, to) = (to_x(first.0.log10()), to_x(last.0.log10()));
             let _ = write!(
                 svg,
                 "<path d=\"M{from:.1} {y}H{to:.1}\" stroke=\"{color}\" stroke-width=\"3\" opacity=\".4\"/>"
@@ -253,13 +236,9 @@ pub(crate) fn spans(title: &str, spans: &[Span<'_>], unit: impl Fn(i32) -> Strin
         }
         for (index, (value, text)) in span.points.iter().enumerate() {
             // Labels alternate between above and below, since points may be close together.
-            let (x, line) = (to_x(value.log10()), if index % 2 == 0 { y - 10 } else { y + 18 });
-            let _ = write!(
-                svg,
-                "<circle cx=\"{x:.1}\" cy=\"{y}\" r=\"5\" fill=\"{color}\"/>\
-                 <text x=\"{x:.1}\" y=\"{line}\" text-anchor=\"middle\">{}</text>",
-                escape(text)
-            );
+            let (x, offset) = (to_x(value.log10()), if index % 2 == 0 { -10.0 } else { 18.0 });
+            let _ = write!(svg, "<circle cx=\"{x:.1}\" cy=\"{y}\" r=\"5\" fill=\"{color}\"/>");
+            svg += &label(x, y + offset, "middle", text);
         }
     }
     svg + "</svg></figure>\n"
@@ -272,6 +251,11 @@ fn frame(title: &str, height: f64) -> String {
          <svg width=\"{width}\" height=\"{height}\" viewBox=\"0 0 {width} {height}\" role=\"img\" \
          aria-label=\"{title}\">\n"
     )
+}
+
+/// The color of a line, bar or node.
+pub(crate) fn color(index: usize) -> &'static str {
+    COLORS[index % COLORS.len()]
 }
 
 /// Escapes text for HTML, including attribute values.
@@ -296,9 +280,8 @@ mod tests {
 
     #[test]
     fn axes_end_at_round_numbers() {
-        for (largest, end) in
-            [(1.0, 4.0), (5.0, 8.0), (14.0, 16.0), (100.0, 100.0), (3922.0, 4000.0)]
-        {
+        let cases = [(1.0, 4.0), (5.0, 8.0), (14.0, 16.0), (100.0, 100.0), (3922.0, 4000.0)];
+        for (largest, end) in cases {
             assert!((round_end(largest) - end).abs() < 1e-6, "{largest}: {}", round_end(largest));
         }
     }
@@ -306,19 +289,20 @@ mod tests {
     #[test]
     fn texts_are_escaped() {
         let hostile = "<script>\"&";
-        let mut page = Page::new(hostile, hostile, hostile);
+        let mut page = Page::new(hostile, hostile);
+        page.code(hostile);
         page.heading(hostile);
         page.alarm(hostile);
-        page.table(true, &[hostile], &[vec![hostile.into()]]);
+        page.table(true, &[hostile], [[hostile]]);
         let (name, text) = (hostile, hostile.to_owned());
         page.charts(&[
             curves(hostile, "ms", "%", &[Line { name, points: vec![(0.0, 0.0), (2.0, 5.0)] }]),
-            bars(hostile, &[Bar { name, parts: vec![1.0, 2.0], text: text.clone() }]),
+            bars(hostile, &[Bar { name: text.clone(), parts: vec![1.0, 2.0], text: text.clone() }]),
             spans(hostile, &[Span { name, points: vec![(3.0, text)] }], |power| power.to_string()),
         ]);
-        assert!(!page.0.contains("<script"), "{}", page.0);
-        for foreign in ["http", "src=", "url(", "NaN", "inf"] {
-            assert!(!page.0.contains(foreign), "{foreign} in {}", page.0);
+        let html = page.0.replace(&escape(&command_line()), "");
+        for forbidden in ["<script", "http", "src=", "url(", "NaN", "inf"] {
+            assert!(!html.contains(forbidden), "{forbidden} in {html}");
         }
     }
 }

@@ -10,84 +10,46 @@ mod progress;
 mod replay;
 mod run;
 mod stdout;
-mod step;
 mod stories;
 mod sweep;
 
-use crate::{args::sim::SimCommand, shutdown::Shutdown};
+use crate::{INTERRUPTED, args::sim::SimCommand, shutdown::Shutdown};
 use roundelay_sim::{
     Scenario, Selection,
     scenario::{Protocols, ScenarioPart},
 };
-use std::{
-    collections::BTreeSet,
-    fmt::Write as _,
-    process::ExitCode,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::Duration,
-};
-use stdout::Stdout;
+use std::{collections::BTreeSet, fmt::Write as _, process::ExitCode, time::Duration};
+use tokio::task::spawn_blocking;
 
-/// The exit code after Ctrl-C.
-const INTERRUPTED: u8 = 130;
 /// The time limit for printing results after an interrupt, even if nobody reads them.
-const LAST_OUTPUT: Duration = Duration::from_secs(2);
+const GRACE_PERIOD: Duration = Duration::from_secs(2);
 
 /// Runs a command of the simulator, which ends soon after an interrupt.
 pub async fn run(command: SimCommand, shutdown: Shutdown) -> anyhow::Result<ExitCode> {
-    if let SimCommand::Play(args) = &command {
-        return play::run(args, shutdown).await;
-    }
-    let stop = Stop::default();
-    let stopper = stop.clone();
-    let patience = match command {
-        // These commands have no summary.
-        SimCommand::Run(_) | SimCommand::Story(_) => Duration::ZERO,
-        SimCommand::Sweep(_)
-        | SimCommand::Replay(_)
-        | SimCommand::Export(_)
-        | SimCommand::Gossip(_)
-        | SimCommand::Play(_) => LAST_OUTPUT,
+    let has_summary = !matches!(command, SimCommand::Run(_) | SimCommand::Story(_));
+    let stop = shutdown.clone();
+    // The simulator never yields, so it needs a thread of its own.
+    let simulation = match command {
+        SimCommand::Play(args) => return play::run(&args, shutdown).await,
+        SimCommand::Run(args) => spawn_blocking(move || run::run(&args)),
+        SimCommand::Story(args) => spawn_blocking(move || stories::run(&args)),
+        SimCommand::Sweep(args) => spawn_blocking(move || sweep::run(&args, &stop)),
+        SimCommand::Replay(args) => spawn_blocking(move || replay::run(&args, &stop)),
+        SimCommand::Export(args) => spawn_blocking(move || export::run(&args, &stop)),
+        SimCommand::Gossip(args) => spawn_blocking(move || gossip::run(&args, &stop)),
     };
-    let waiting = tokio::spawn(async move {
+    let interrupted = async {
         shutdown.requested().await;
-        stopper.request();
-        tokio::time::sleep(patience).await;
-        std::process::exit(INTERRUPTED.into());
-    });
-    // The simulator computes without waiting, so it needs a thread of its own.
-    let ended = tokio::task::spawn_blocking(move || {
-        let mut out = Stdout::new();
-        match command {
-            SimCommand::Run(args) => run::run(&args, &mut out),
-            SimCommand::Sweep(args) => sweep::run(&args, &mut out, &stop),
-            SimCommand::Replay(args) => replay::run(&args, &mut out, &stop),
-            SimCommand::Export(args) => export::run(&args, &mut out, &stop),
-            SimCommand::Gossip(args) => gossip::run(&args, &mut out, &stop),
-            SimCommand::Story(args) => stories::run(&args, &mut out),
-            SimCommand::Play(_) => unreachable!("it was served above"),
-        }
-    });
-    let ended = ended.await?;
-    waiting.abort();
-    ended
+        tokio::time::sleep(if has_summary { GRACE_PERIOD } else { Duration::ZERO }).await;
+    };
+    tokio::select! {
+        ended = simulation => ended?,
+        () = interrupted => std::process::exit(INTERRUPTED.into()),
+    }
 }
 
-/// The request to stop, for threads that compute.
-#[derive(Clone, Debug, Default)]
-struct Stop(Arc<AtomicBool>);
-
-impl Stop {
-    fn request(&self) {
-        self.0.store(true, Ordering::Relaxed);
-    }
-
-    fn is_requested(&self) -> bool {
-        self.0.load(Ordering::Relaxed)
-    }
+fn exit_code(success: bool) -> ExitCode {
+    if success { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 /// The scenario of a seed, possibly reduced, and the command that reproduces it.
@@ -95,11 +57,9 @@ impl Stop {
 struct Case {
     seed: u64,
     selection: Selection,
-    /// The complete scenario.
     whole: Scenario,
-    /// The parts that were removed.
     removed: BTreeSet<ScenarioPart>,
-    /// An earlier end of the faults.
+    /// Ends the faults early, after this time.
     storm: Option<Duration>,
 }
 
@@ -110,13 +70,17 @@ impl Case {
         Self { seed, selection, whole, removed: BTreeSet::new(), storm: None }
     }
 
-    /// The scenario to run.
     fn scenario(&self) -> Scenario {
         self.whole.without(&self.removed).with_fault_time(self.storm)
     }
 
-    /// The remaining parts.
-    fn left(&self) -> BTreeSet<ScenarioPart> {
+    /// The scenario with its original parts, whose names stay the same when others are removed.
+    fn unreduced(&self) -> Scenario {
+        self.whole.clone().with_fault_time(self.storm)
+    }
+
+    /// The parts that were not removed.
+    fn remaining(&self) -> BTreeSet<ScenarioPart> {
         self.whole.scenario_parts().difference(&self.removed).copied().collect()
     }
 
@@ -138,7 +102,7 @@ impl Case {
         }
         if !self.removed.is_empty() {
             let without = self.whole.spell(&self.removed);
-            let only = self.whole.spell(&self.left());
+            let only = self.whole.spell(&self.remaining());
             let _ = if only.is_empty() || without.len() <= only.len() {
                 write!(line, " --without {without}")
             } else {

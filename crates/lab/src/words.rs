@@ -1,6 +1,7 @@
 //! Random texts, made of plain words or read from a file.
 
 use crate::files::Wrong;
+
 /// Plain words. None is the plural of another.
 const WORDS: &str = "\
 acorn almond amber anchor apple april apron arrow autumn bacon badge baker bamboo banjo barley \
@@ -43,10 +44,12 @@ pub enum Texts {
 
 impl Texts {
     /// Chooses a text. `random` returns a number below its argument.
-    pub fn choose(&self, random: impl FnMut(usize) -> usize) -> String {
-        let mut random = random;
+    pub fn choose(&self, mut random: impl FnMut(usize) -> usize) -> String {
         match self {
-            Self::Plain => text(random),
+            Self::Plain => {
+                let words: Vec<&str> = WORDS.split(' ').collect();
+                [(); LENGTH].map(|()| words[random(words.len())]).join(" ")
+            }
             Self::Listed(texts) => texts[random(texts.len())].clone(),
         }
     }
@@ -71,11 +74,13 @@ pub fn parse(text: &str) -> Result<Texts, Wrong> {
     Ok(Texts::Listed(texts))
 }
 
-/// Combines words that `random` chooses.
-fn text(mut random: impl FnMut(usize) -> usize) -> String {
-    let words: Vec<&str> = WORDS.split(' ').collect();
-    let chosen: Vec<&str> = (0..LENGTH).map(|_| words[random(words.len())]).collect();
-    chosen.join(" ")
+/// Lists names as in a sentence: "p4", "p4 and p5", "p4, p5 and p6".
+pub fn join_with_and(names: impl IntoIterator<Item = impl ToString>) -> String {
+    let names: Vec<String> = names.into_iter().map(|name| name.to_string()).collect();
+    match names.split_last() {
+        Some((last, rest)) if !rest.is_empty() => format!("{} and {last}", rest.join(", ")),
+        _ => names.concat(),
+    }
 }
 
 #[cfg(test)]
@@ -95,7 +100,7 @@ mod tests {
     #[test]
     fn texts_combine_words() {
         let mut n = 0;
-        let text = text(|bound| {
+        let text = Texts::Plain.choose(|bound| {
             n += 1;
             (n * 7) % bound
         });
@@ -108,7 +113,7 @@ mod tests {
             |texts: &[&str]| Ok(Texts::Listed(texts.iter().map(|t| (*t).into()).collect()));
         assert_eq!(parse("apple\r\n\nred pear\r\n"), listed(&["apple", "red pear"]));
         assert_eq!(parse("2\napple\npear"), listed(&["apple", "pear"]));
-        assert_eq!(parse("100\napple\npear"), listed(&["apple", "pear"]), "a list that was cut");
+        assert_eq!(parse("100\napple\npear"), listed(&["apple", "pear"]), "truncated list");
         assert_eq!(parse("7\n8\n9"), listed(&["7", "8", "9"]));
         assert_eq!(parse("7"), listed(&["7"]));
         assert!(parse(" \n").unwrap_err().reason.contains("no texts"));

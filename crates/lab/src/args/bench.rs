@@ -5,7 +5,6 @@ use crate::bench::assertion::Assertion;
 use clap::{Args, Subcommand, ValueEnum};
 use std::{path::PathBuf, time::Duration};
 
-/// `roundelay bench`
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -28,10 +27,9 @@ Exit codes: 0 success; 1 a guarantee was violated or an assertion failed; 2 inva
 interrupted.")]
 pub struct Bench {
     #[command(subcommand)]
-    pub what: Workload,
+    pub workload: Workload,
 }
 
-/// What is measured.
 #[derive(Clone, Debug, Subcommand)]
 pub enum Workload {
     /// Measure how fast and how fairly a lock is passed on
@@ -80,9 +78,9 @@ pub struct Members {
     pub pin: Pin,
 }
 
-/// What is done with a result.
+/// Flags that check and report the result.
 #[derive(Clone, Debug, Args)]
-pub struct Judge {
+pub struct ReportArgs {
     /// Fail unless the result satisfies this condition, like 'p50<40us' or 'rate>100000'; can be repeated
     #[arg(long = "assert", value_name = "FIELD<VALUE")]
     pub assertions: Vec<Assertion>,
@@ -110,7 +108,6 @@ pub enum Pin {
     Own,
 }
 
-/// `roundelay bench lock`
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -137,7 +134,7 @@ pub struct BenchLock {
     pub clients: u16,
 
     /// How long a client holds the lock [default: not at all]
-    #[arg(long, value_name = "TIME", value_parser = moment)]
+    #[arg(long, value_name = "TIME", value_parser = hold_time)]
     pub hold: Option<Duration>,
 
     /// Measure a single client, at the node that already has the token
@@ -153,10 +150,9 @@ pub struct BenchLock {
     pub warmup: Duration,
 
     #[command(flatten)]
-    pub judge: Judge,
+    pub report: ReportArgs,
 }
 
-/// `roundelay bench multicast`
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -199,10 +195,10 @@ pub struct BenchMulticast {
     pub warmup: Option<u64>,
 
     #[command(flatten)]
-    pub judge: Judge,
+    pub report: ReportArgs,
 }
 
-/// How the nodes of the gossip are linked.
+/// The topology of the gossip benchmark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Graph {
     /// A random graph in which all nodes have the same number of neighbors
@@ -213,7 +209,6 @@ pub enum Graph {
     Join,
 }
 
-/// `roundelay bench gossip`
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -292,10 +287,9 @@ pub struct BenchGossip {
     pub burst: u32,
 
     #[command(flatten)]
-    pub judge: Judge,
+    pub report: ReportArgs,
 }
 
-/// `roundelay bench agent`
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -326,11 +320,11 @@ pub struct BenchAgent {
     pub calls: u32,
 
     #[command(flatten)]
-    pub judge: Judge,
+    pub report: ReportArgs,
 }
 
-/// Parses a time as elsewhere, or in microseconds.
-fn moment(text: &str) -> Result<Duration, String> {
+/// Parses a duration, which may also be given in microseconds.
+fn hold_time(text: &str) -> Result<Duration, String> {
     match text.strip_suffix("us").map(str::parse::<u32>) {
         Some(Ok(micros @ 1..)) => Ok(Duration::from_micros(micros.into())),
         _ => duration(text).map_err(|reason| reason.replace("500ms", "100us, 500ms")),
@@ -342,11 +336,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn short_times() {
-        assert_eq!(moment("100us"), Ok(Duration::from_micros(100)));
-        assert_eq!(moment("1.5ms"), Ok(Duration::from_micros(1500)));
+    fn microseconds_are_parsed() {
+        assert_eq!(hold_time("100us"), Ok(Duration::from_micros(100)));
+        assert_eq!(hold_time("1.5ms"), Ok(Duration::from_micros(1500)));
         for text in ["0us", "us", "-1us", "1.5us", "."] {
-            assert!(moment(text).is_err(), "{text}");
+            assert!(hold_time(text).is_err(), "{text}");
         }
     }
 }

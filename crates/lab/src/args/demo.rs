@@ -4,7 +4,6 @@ use super::{OutputArgs, duration, lease};
 use clap::Args;
 use std::{path::PathBuf, time::Duration};
 
-/// `roundelay demo`
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -44,7 +43,6 @@ pub struct Demo {
     pub output: OutputArgs,
 }
 
-/// `roundelay demo-node`
 #[derive(Debug, Args)]
 pub struct DemoNode {
     /// Name of this node

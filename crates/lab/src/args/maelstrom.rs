@@ -4,7 +4,6 @@ use super::time;
 use clap::{Args, ValueEnum};
 use std::time::Duration;
 
-/// `roundelay maelstrom`
 #[derive(Clone, Copy, Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -35,7 +34,6 @@ pub struct Maelstrom {
     pub batch: Duration,
 }
 
-/// What clients ask for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Workload {
     /// Send every message back

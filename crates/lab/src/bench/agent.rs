@@ -1,10 +1,10 @@
-//! `roundelay bench agent`: what a client of the gRPC API gets. It writes to one agent and reads at another.
+//! `roundelay bench agent`: measures a gRPC client that writes to one agent and reads from another.
 
 use super::{
-    finish, histogram, machine, micros, per,
+    finish, histogram, micros, per,
     table::{Table, number},
 };
-use crate::{args::bench::BenchAgent, ports::free_addresses};
+use crate::{args::bench::BenchAgent, machine};
 use anyhow::{Context as _, bail, ensure};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
@@ -26,15 +26,15 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-/// The longest time without progress.
-const STALLED: Duration = Duration::from_secs(30);
+/// The time limit for each answer or message.
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The limits of a batch.
 const BATCH: u32 = 512;
 const BATCH_BYTES: u32 = 256 << 10;
-/// The most batches that the reader may be behind.
+/// Maximum number of batches that the reader may lag behind the writer.
 const WINDOW: u64 = 16;
 
-type Calls = AgentClient<Connection>;
+type Client = AgentClient<Connection>;
 
 #[derive(Serialize)]
 struct Figures {
@@ -55,20 +55,20 @@ struct Figures {
 }
 
 pub(super) async fn run(args: BenchAgent) -> anyhow::Result<ExitCode> {
-    let addresses = free_addresses(args.nodes.into())?;
+    let addresses = machine::free_addresses(args.nodes.into())?;
     let mut agents = Vec::new();
     for index in 0..addresses.len() {
-        agents.push(soon("the start of an agent", Box::pin(start(&addresses, index))).await??);
+        agents.push(in_time("the start of an agent", Box::pin(start(&addresses, index))).await??);
     }
     let (mut writer, mut reader) = (agents[0].1.clone(), agents[agents.len() - 1].1.clone());
     let load = Load { count: args.count, size: args.size };
-    // The first message of a new group waits for a moment.
+    // The first message of a new group is delayed, so it is not measured.
     let single = v1::SendRequest { payload: load.payload(0) };
-    soon("the first message", writer.send(single.clone())).await??;
+    in_time("the first message", writer.send(single.clone())).await??;
 
     let send_rate = send(&mut writer, &mut reader, load).await.context("ordered messages")?;
     let publish_rate = publish(&mut writer, &mut reader, load).await.context("rumors")?;
-    let rss_kb = agents[0].0.id().map_or(0, machine::rss_kb_of);
+    let rss_kb = agents[0].0.id().and_then(|pid| machine::memory_kb(pid, "VmRSS")).unwrap_or(0);
 
     let rumor = v1::PublishRequest { payload: load.payload(0), ..Default::default() };
     let send = async || Ok(writer.send(single.clone()).await?.into_inner().position);
@@ -94,7 +94,7 @@ pub(super) async fn run(args: BenchAgent) -> anyhow::Result<ExitCode> {
         lock_p99us,
         rss_kb,
     };
-    finish(&figures, Some(&figures.table()), &[], &args.judge)
+    finish(&figures, Some(figures.table()), Vec::new(), &args.report)
 }
 
 impl Figures {
@@ -103,25 +103,20 @@ impl Figures {
         let rate = |rate| {
             format!("{} messages per second, until another agent has delivered them", number(rate))
         };
+        let memory = format!("{} MiB in the first agent after both streams", self.rss_kb >> 10);
         Table::new(format!("agent: {n} agents, {msgs} messages of {size} bytes"), &["p50", "p99"])
             .times("one send", &[self.send_p50us, self.send_p99us])
             .times("one publish", &[self.publish_p50us, self.publish_p99us])
             .times("lock and unlock", &[self.lock_p50us, self.lock_p99us])
             .note("send stream", rate(self.send_rate))
             .note("publish stream", rate(self.publish_rate))
-            .note(
-                "memory",
-                format!("{} MiB in the first agent after both streams", self.rss_kb >> 10),
-            )
-            .note(
-                "verified",
-                "each message arrived once, unchanged, in order and as answered".into(),
-            )
+            .note("memory", memory)
+            .note("verified", "each message arrived once, unchanged, in order and as answered")
     }
 }
 
 /// Starts an agent without the settings of this machine, and waits until it is in the group.
-async fn start(addresses: &[String], index: usize) -> anyhow::Result<(Child, Calls)> {
+async fn start(addresses: &[String], index: usize) -> anyhow::Result<(Child, Client)> {
     let (name, address) = (format!("p{}", index + 1), addresses[index].clone());
     let mut command = Command::new(env::current_exe()?);
     command.args(["agent", "--config", "/dev/null", "--name", &name, "--listen", &address]);
@@ -142,33 +137,33 @@ async fn start(addresses: &[String], index: usize) -> anyhow::Result<(Child, Cal
     bail!("the agent {name} has exited")
 }
 
-async fn send(writer: &mut Calls, reader: &mut Calls, load: Load) -> anyhow::Result<f64> {
+async fn send(writer: &mut Client, reader: &mut Client, load: Load) -> anyhow::Result<f64> {
     let order = reader.deliveries(v1::DeliveriesRequest { from: 2 }).await?.into_inner();
     let arrivals = order.map(|delivery| match delivery?.kind {
         Some(v1::delivery::Kind::Message(message)) => Ok(vec![(message.position, message.payload)]),
         _ => bail!("some messages are missing"),
     });
-    let (begun, arrived) = (Instant::now(), watch::Sender::new(0));
+    let (started, arrived) = (Instant::now(), watch::Sender::new(0));
     let batches = load.batches(arrived.subscribe()).map(|payloads| v1::SendBatch { payloads });
     let answers = writer.send_stream(batches).await?.into_inner();
     load.verify(answers.map(|it| Ok(it?.positions)), arrivals, &arrived).await?;
-    Ok(per(load.count as f64, begun.elapsed().as_secs_f64()))
+    Ok(per(load.count, started.elapsed().as_secs_f64()))
 }
 
-async fn publish(writer: &mut Calls, reader: &mut Calls, load: Load) -> anyhow::Result<f64> {
+async fn publish(writer: &mut Client, reader: &mut Client, load: Load) -> anyhow::Result<f64> {
     let request = v1::ListenRequest { fifo: true, batch: BATCH, ..Default::default() };
     let events = reader.listen(request).await?.into_inner();
     let arrivals =
         events.map(|it| Ok(it?.rumors.into_iter().map(|it| (it.sequence, it.payload)).collect()));
-    let (begun, arrived) = (Instant::now(), watch::Sender::new(0));
+    let (started, arrived) = (Instant::now(), watch::Sender::new(0));
     let batch = |payloads| v1::PublishBatch { topic: "bench".into(), payloads };
     let answers = writer.publish_stream(load.batches(arrived.subscribe()).map(batch)).await?;
     load.verify(answers.into_inner().map(|it| Ok(it?.sequences)), arrivals, &arrived).await?;
-    Ok(per(load.count as f64, begun.elapsed().as_secs_f64()))
+    Ok(per(load.count, started.elapsed().as_secs_f64()))
 }
 
 /// Acquires and releases a lock. Returns the fencing token.
-async fn lock(calls: &mut Calls) -> anyhow::Result<u64> {
+async fn lock(calls: &mut Client) -> anyhow::Result<u64> {
     let request = v1::LockRequest { lock: "bench".into(), ..Default::default() };
     let mut events = calls.lock(request).await?.into_inner();
     let mut fence = None;
@@ -181,7 +176,7 @@ async fn lock(calls: &mut Calls) -> anyhow::Result<u64> {
     fence.context("the lock was not granted")
 }
 
-/// The median and the 99th percentile of a call, each of whose results must exceed the one before.
+/// Measures the p50 and p99 latency of a call, and checks that its results strictly increase.
 async fn latency(
     what: &str,
     count: u32,
@@ -189,17 +184,20 @@ async fn latency(
 ) -> anyhow::Result<[f64; 2]> {
     let (mut times, mut last) = (histogram(), 0);
     for _ in 0..count {
-        let begun = Instant::now();
-        let result = soon("an answer", call()).await??;
-        times.saturating_record(begun.elapsed().as_nanos() as u64);
+        let started = Instant::now();
+        let result = in_time("an answer", call()).await??;
+        times.saturating_record(started.elapsed().as_nanos() as u64);
         ensure!(result > last, "the {what} {result} came after {last}");
         last = result;
     }
     Ok([0.5, 0.99].map(|quantile| micros(&times, quantile)))
 }
 
-async fn soon<F: Future>(what: &str, work: F) -> anyhow::Result<F::Output> {
-    timeout(STALLED, work).await.ok().with_context(|| format!("waited {STALLED:?} for {what}"))
+async fn in_time<F: Future>(what: &str, work: F) -> anyhow::Result<F::Output> {
+    timeout(STALL_TIMEOUT, work)
+        .await
+        .ok()
+        .with_context(|| format!("waited {STALL_TIMEOUT:?} for {what}"))
 }
 
 /// The messages of a stream.
@@ -226,7 +224,7 @@ impl Load {
         })
     }
 
-    /// Checks that all messages arrive in their order, with the numbers that the writer was told.
+    /// Checks that all messages arrive in order, with the numbers that the writer received.
     async fn verify(
         self,
         answers: impl Stream<Item = anyhow::Result<Vec<u64>>>,
@@ -236,13 +234,11 @@ impl Load {
         let read = async {
             let (mut arrivals, mut numbers) = (pin!(arrivals), Vec::new());
             while (numbers.len() as u64) < self.count {
-                let next = soon("the next message", arrivals.next()).await?;
+                let next = in_time("the next message", arrivals.next()).await?;
                 for (number, payload) in next.context("the agent has stopped")?? {
                     let index = numbers.len() as u64;
-                    ensure!(
-                        payload == self.payload(index),
-                        "message {index} is missing, altered or out of order"
-                    );
+                    let is_intact = payload == self.payload(index);
+                    ensure!(is_intact, "message {index} is missing, altered or out of order");
                     numbers.push(number);
                 }
                 arrived.send_replace(numbers.len() as u64);

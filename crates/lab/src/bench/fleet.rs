@@ -1,66 +1,58 @@
-//! Starts the members of a benchmark group: as processes, as threads of this process, or as this
-//! process itself.
+//! Runs the members of a benchmark group as processes or threads, and reports their result.
 
 use super::{
-    machine,
-    member::{self, Cost, Place, Work, name},
+    finish,
+    member::{self, Cost, Work},
 };
 use crate::{
     args::{
-        bench::{Judge, Members},
+        bench::{Members, ReportArgs},
         security::{Keys, Security},
     },
     failure::Usage,
-    key,
-    ports::free_addresses,
+    key, machine, node_name,
 };
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, anyhow, bail, ensure};
 use futures_util::future::try_join_all;
 use std::{
-    hash::{BuildHasher, RandomState},
     path::PathBuf,
-    process::Stdio,
-    thread,
+    process::{ExitCode, Stdio},
+    slice, thread,
 };
 use tokio::{process::Command, runtime, sync::oneshot};
 
-/// The figures of the members.
-pub(super) enum Ran<F> {
-    /// This process is a member of its own.
-    Alone(F),
-    /// The figures of all members, in their order.
-    All(Vec<F>),
-}
-
-/// Runs the members that this process has to start.
+/// Runs the whole group, or with `--node` a single member, and prints the result.
 pub(super) async fn run<W: Work>(
-    members: &Members,
-    judge: &Judge,
     work: &W,
-) -> anyhow::Result<Ran<W::Figures>> {
+    members: &Members,
+    args: &ReportArgs,
+) -> anyhow::Result<ExitCode> {
     machine::check_pin(members.pin)?;
     if let Some(number) = members.node {
-        if judge.html.is_some() {
-            return Err(Usage(
-                "--html cannot be used with --node, which measures only one member; omit it".into(),
-            )
-            .into());
-        }
+        let no_html = "--html cannot be used with --node, which measures only one member; omit it";
+        ensure!(args.html.is_none(), Usage(no_html.into()));
         check_group(number, &members.group)?;
-        let group = members.group.clone();
-        let figures = member::run(work, place(members, judge, number - 1, group)).await?;
-        return Ok(Ran::Alone(figures));
+        let figures = member::run(work, members, number - 1, !args.quiet).await?;
+        return finish(&figures, None, work.violations(slice::from_ref(&figures)), args);
     }
-    let group = free_addresses(members.nodes.into())?;
+    let group = machine::free_addresses(members.nodes.into())?;
     let key = members.tls.then(GroupKey::new).transpose()?;
     let security = key.as_ref().map_or_else(|| members.security.clone(), GroupKey::security);
-    let members = &Members { security, ..members.clone() };
-    let all = if members.in_process {
-        threads(members, judge, work, &group).await?
-    } else {
-        processes(members, judge, work, &group).await?
-    };
-    Ok(Ran::All(all))
+    let members = &Members { group, security, ..members.clone() };
+    // The members share a terminal, so only the first one shows its progress. The first error drops
+    // the futures of the others, which kills their processes.
+    let runs = (0..members.group.len()).map(|index| async move {
+        let show_progress = index == 0 && !args.quiet;
+        if members.in_process {
+            run_thread(work.clone(), members.clone(), index, show_progress).await
+        } else {
+            run_process(work, members, index, show_progress).await
+        }
+    });
+    let all = try_join_all(runs).await?;
+    let violations = work.violations(&all);
+    let outcome = work.outcome(members, &all, violations.len());
+    finish(&outcome, Some(W::table(&outcome)), violations, args)
 }
 
 /// The key file of one run. It is deleted at the end.
@@ -68,8 +60,7 @@ pub(super) struct GroupKey(PathBuf);
 
 impl GroupKey {
     pub(super) fn new() -> anyhow::Result<Self> {
-        let random = RandomState::new().hash_one(std::process::id());
-        let path = std::env::temp_dir().join(format!("roundelay-bench-{random:016x}.key"));
+        let path = machine::temp_path("bench").with_extension("key");
         key::generate(&path).with_context(|| format!("cannot write {}", path.display()))?;
         Ok(Self(path))
     }
@@ -82,12 +73,12 @@ impl GroupKey {
 
 impl Drop for GroupKey {
     fn drop(&mut self) {
-        // Nobody needs the file any more, and an error here has no remedy.
+        // A leftover key is harmless: no group uses it any more.
         let _ = std::fs::remove_file(&self.0);
     }
 }
 
-/// Adds up what the members used. Meaningful only if all of them ran on this machine.
+/// Adds up the costs of the members. Meaningful only if all of them ran on this machine.
 pub(super) fn total(members: &Members, costs: impl Iterator<Item = Cost>) -> Cost {
     costs.fold(Cost::default(), |sum, cost| Cost {
         // All threads share the clock of the process.
@@ -104,93 +95,54 @@ pub(super) fn total(members: &Members, costs: impl Iterator<Item = Cost>) -> Cos
     })
 }
 
-fn place(members: &Members, judge: &Judge, index: usize, group: Vec<String>) -> Place {
-    let Members { own_thread, pin, ref security, .. } = *members;
-    // Members that share a terminal print one line in total.
-    let shown = !judge.quiet && (index == 0 || members.node.is_some());
-    Place { index, group, security: security.clone(), own_thread, pin, shown }
-}
-
-/// Runs each member on a thread with its own runtime.
-async fn threads<W: Work>(
-    members: &Members,
-    judge: &Judge,
-    work: &W,
-    group: &[String],
-) -> anyhow::Result<Vec<W::Figures>> {
-    let start = |index: usize| {
-        let place = place(members, judge, index, group.to_vec());
-        let (work, (done, figures)) = (work.clone(), oneshot::channel());
-        let run = move || {
-            let runtime = runtime::Builder::new_current_thread().enable_all().build();
-            let ran = runtime.map_err(anyhow::Error::from).and_then(|runtime| {
-                let ran = runtime.block_on(member::run(&work, place));
-                runtime.shutdown_background();
-                ran
-            });
-            // If the receiver is gone, another member has failed already.
-            drop(done.send(ran));
-        };
-        thread::Builder::new().name(name(index)).spawn(run).context("cannot start a thread")?;
-        Ok(async move {
-            let ran = figures.await.unwrap_or_else(|_| Err(anyhow!("its thread ended")));
-            ran.with_context(|| name(index))
-        })
+/// Runs a member on a thread with its own runtime.
+async fn run_thread<W: Work>(
+    work: W,
+    members: Members,
+    index: usize,
+    show_progress: bool,
+) -> anyhow::Result<W::Figures> {
+    let (done, figures) = oneshot::channel();
+    let run = move || {
+        let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
+        let figures = runtime.block_on(member::run(&work, &members, index, show_progress));
+        runtime.shutdown_background();
+        figures
     };
-    let started = (0..group.len()).map(start).collect::<anyhow::Result<Vec<_>>>()?;
-    try_join_all(started).await
+    // If the receiver is gone, another member has failed already.
+    let thread = thread::Builder::new().name(node_name(index));
+    thread.spawn(move || drop(done.send(run()))).context("cannot start a thread")?;
+    figures.await.unwrap_or_else(|_| Err(anyhow!("its thread ended"))).context(node_name(index))
 }
 
-/// Runs each member as a process.
-async fn processes<W: Work>(
-    members: &Members,
-    judge: &Judge,
+/// Runs a member as a child process with `--node`.
+async fn run_process<W: Work>(
     work: &W,
-    group: &[String],
-) -> anyhow::Result<Vec<W::Figures>> {
-    let program = std::env::current_exe().context("cannot find this program")?;
-    let start = |index: usize| {
-        let mut command = Command::new(&program);
-        command.args(["bench"]).args(work.flags());
-        command.args(["--node", &(index + 1).to_string(), "--group", &group.join(",")]);
-        command.args(flags(members));
-        if !place(members, judge, index, Vec::new()).shown {
-            command.arg("--quiet");
-        }
-        command.stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true);
-        let child = command.spawn().context("cannot start a process")?;
-        Ok(async move {
-            let ended = child.wait_with_output().await.context("cannot wait for a process")?;
-            // A member reports the violations that it found in its figures.
-            let line = String::from_utf8_lossy(&ended.stdout);
-            match serde_json::from_str(&line) {
-                Ok(figures) => Ok(figures),
-                Err(_) if line.is_empty() => {
-                    bail!("{} ended without a result ({})", name(index), ended.status)
-                }
-                Err(error) => bail!("{} printed {line:?}: {error}", name(index)),
-            }
-        })
-    };
-    let started = (0..group.len()).map(start).collect::<anyhow::Result<Vec<_>>>()?;
-    // The first error drops the other members, which ends them.
-    try_join_all(started).await
-}
-
-/// The flags that all members share.
-fn flags(members: &Members) -> Vec<String> {
-    let pin = clap::ValueEnum::to_possible_value(&members.pin).expect("no way to pin is hidden");
-    let mut flags = vec!["--pin".into(), pin.get_name().into()];
-    if members.own_thread {
-        flags.push("--own-thread".into());
-    }
+    members: &Members,
+    index: usize,
+    show_progress: bool,
+) -> anyhow::Result<W::Figures> {
+    let pin = clap::ValueEnum::to_possible_value(&members.pin).expect("no variant is skipped");
+    let mut command = Command::new(std::env::current_exe().context("cannot find this program")?);
+    command.arg("bench").args(work.flags().split(' ')).args(["--pin", pin.get_name()]);
+    command.args(["--node", &(index + 1).to_string(), "--group", &members.group.join(",")]);
+    command.args(members.own_thread.then_some("--own-thread"));
+    command.args((!show_progress).then_some("--quiet"));
     if let Some(key) = &members.security.keys.group_key {
-        flags.extend(["--group-key".into(), key.display().to_string()]);
+        command.arg("--group-key").arg(key);
     }
-    flags
+    command.stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true);
+    let child = command.spawn().context("cannot start a process")?;
+    let output = child.wait_with_output().await.context("cannot wait for a process")?;
+    // The exit status is not checked: a member lists its violations in its figures.
+    let (name, line) = (node_name(index), String::from_utf8_lossy(&output.stdout));
+    if line.is_empty() {
+        bail!("{name} ended without a result ({})", output.status);
+    }
+    serde_json::from_str(&line).map_err(|error| anyhow!("{name} printed {line:?}: {error}"))
 }
 
-/// Refuses a list of addresses that cannot be a group with this node.
+/// Checks the values of `--node` and `--group`.
 fn check_group(number: usize, group: &[String]) -> Result<(), Usage> {
     let count = group.len();
     if !(1..=count).contains(&number) {
@@ -200,16 +152,15 @@ fn check_group(number: usize, group: &[String]) -> Result<(), Usage> {
     }
     for (index, address) in group.iter().enumerate() {
         let port = address.rsplit_once(':').filter(|(host, _)| !host.is_empty());
-        if port.and_then(|(_, port)| port.parse::<u16>().ok()).is_none_or(|port| port == 0) {
-            let text =
-                format!("--group: {address:?} is not an address; write it like 10.0.0.1:7900");
-            return Err(Usage(text));
-        }
-        if group[..index].contains(address) {
-            return Err(Usage(format!(
-                "--group: {address} is listed twice; each node needs its own"
-            )));
-        }
+        let port = port.and_then(|(_, port)| port.parse::<u16>().ok());
+        let problem = if port.is_none_or(|port| port == 0) {
+            format!("{address:?} is not an address; write it like 10.0.0.1:7900")
+        } else if group[..index].contains(address) {
+            format!("{address} is listed twice; each node needs its own")
+        } else {
+            continue;
+        };
+        return Err(Usage(format!("--group: {problem}")));
     }
     Ok(())
 }

@@ -1,22 +1,22 @@
 //! Measures a contended lock: each client requests it again as soon as it has released it.
 
 mod history;
-mod relock;
+pub(super) mod relock;
 
 use super::{
-    finish,
-    fleet::{self, Ran},
-    machine::now_ns,
+    Latency, fleet,
     member::{self, Cost, Member},
-    micros, per,
+    per,
     progress::Progress,
     table::{Table, number},
 };
 use crate::{
     args::bench::{BenchLock, Members},
     failure::Usage,
+    machine::now_ns,
+    node_name,
 };
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use bytes::Bytes;
 use history::{Grant, History, Measured};
 use roundelay::{LockName, Node};
@@ -24,14 +24,12 @@ use serde::{Deserialize, Serialize};
 use std::{ops::RangeInclusive, process::ExitCode, time::Duration};
 use tokio::task::JoinSet;
 
-/// The longest time for which a client may hold the lock.
+/// The maximum of `--hold`.
 const HOLD_MAX: Duration = Duration::from_secs(10);
-/// The number of grants in one message.
 const GRANTS_PER_MESSAGE: usize = 1000;
-/// The most violations that are listed.
-const BROKEN_MAX: usize = 20;
+/// Maximum number of violations that a member lists.
+const LISTED_MAX: usize = 20;
 
-/// The task of each member.
 #[derive(Clone, Debug)]
 struct Work {
     clients: u16,
@@ -41,25 +39,25 @@ struct Work {
 }
 
 /// The figures of a member. They cover the whole group, since the members exchange their grants.
-/// `docs/performance.md` defines the fields.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Figures {
     id: usize,
     /// The grants of the member's own clients.
     got: u64,
+    /// The number of violations that the member found.
     bad: usize,
     hash: String,
     #[serde(flatten)]
     group: Group,
     #[serde(flatten)]
     cost: Cost,
-    /// The violations that the member found.
+    /// The first of these violations.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     broken: Vec<String>,
 }
 
 /// The grants of all members.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Group {
     grants: u64,
     /// Includes the warm-up.
@@ -67,15 +65,13 @@ struct Group {
     rate: f64,
     fairness: f64,
     handoffs_pct: f64,
-    p50us: f64,
-    p99us: f64,
-    p999us: f64,
+    #[serde(flatten)]
+    handoff: Latency,
     wait_p50us: f64,
     wait_p99us: f64,
     wait_p999us: f64,
 }
 
-/// The result. `docs/performance.md` defines the fields.
 #[derive(Debug, Serialize)]
 struct Outcome {
     sys: &'static str,
@@ -92,72 +88,23 @@ struct Outcome {
     violations: usize,
 }
 
-/// Runs the benchmark.
 pub(super) async fn run(args: BenchLock) -> anyhow::Result<ExitCode> {
-    if args.relock {
-        return relock::run(args).await;
-    }
-    let (members, judge) = (&args.members, &args.judge);
-    if args.hold.is_some_and(|hold| hold > HOLD_MAX) {
-        let text = "--hold: the benchmark would take such a long hold for a stalled node";
-        return Err(Usage(format!("{text}; use {} s or less", HOLD_MAX.as_secs())).into());
-    }
-    let work = Work {
-        clients: args.clients,
-        hold: args.hold.unwrap_or_default(),
-        warmup: args.warmup,
-        duration: args.duration,
-    };
-    match fleet::run(members, judge, &work).await? {
-        Ran::Alone(figures) => {
-            let broken = broken(std::slice::from_ref(&figures));
-            finish(&figures, None, &broken, judge)
-        }
-        Ran::All(all) => {
-            let broken = broken(&all);
-            let outcome = work.outcome(members, &all, broken.len());
-            finish(&outcome, Some(&outcome.for_people()), &broken, judge)
-        }
-    }
-}
-
-impl Work {
-    /// The time for which the clients work.
-    fn span(&self) -> Duration {
-        self.warmup + self.duration
-    }
-
-    /// Combines the figures of the members.
-    fn outcome(&self, members: &Members, all: &[Figures], violations: usize) -> Outcome {
-        let cost = fleet::total(members, all.iter().map(|one| one.cost));
-        let group = all[0].group.clone();
-        let grants = group.all_grants as f64;
-        Outcome {
-            sys: "roundelay",
-            what: "lock",
-            n: all.len(),
-            clients: usize::from(self.clients) * all.len(),
-            hold_us: self.hold.as_secs_f64() * 1e6,
-            secs: self.duration.as_secs_f64(),
-            group,
-            messages_per_grant: per(cost.lock_messages as f64, grants),
-            packets_per_grant: per(cost.packets as f64, grants),
-            cpu_us_per_grant: per(cost.cpu_us as f64, grants),
-            violations,
-        }
-    }
+    let BenchLock { clients, warmup, duration, .. } = args;
+    let hold = args.hold.unwrap_or_default();
+    let too_long = "--hold: the benchmark would take such a long hold for a stalled node";
+    ensure!(hold <= HOLD_MAX, Usage(format!("{too_long}; use {} s or less", HOLD_MAX.as_secs())));
+    fleet::run(&Work { clients, hold, warmup, duration }, &args.members, &args.report).await
 }
 
 impl member::Work for Work {
     type Figures = Figures;
+    type Outcome = Outcome;
 
-    fn flags(&self) -> Vec<String> {
-        let mut flags = vec!["lock".to_owned(), "--clients".into(), self.clients.to_string()];
-        flags.extend(times(self.warmup, self.duration));
-        if !self.hold.is_zero() {
-            flags.extend(["--hold".into(), seconds(self.hold)]);
-        }
-        flags
+    fn flags(&self) -> String {
+        let [warmup, duration, hold] =
+            [self.warmup, self.duration, self.hold].map(|time| time.as_secs_f64());
+        let hold = if self.hold.is_zero() { String::new() } else { format!(" --hold {hold}s") };
+        format!("lock --clients {} --warmup {warmup}s --for {duration}s{hold}", self.clients)
     }
 
     fn goal(&self) -> (&'static str, Option<u64>) {
@@ -165,67 +112,113 @@ impl member::Work for Work {
     }
 
     async fn run(&self, member: &mut Member) -> anyhow::Result<Figures> {
-        member.meet().await?;
-        let (begin, before) = (now_ns(), member.spent());
+        member.barrier().await?;
+        let (begin, before) = (now_ns(), member.cost());
+        let span = nanos(self.warmup + self.duration);
         let mut clients = JoinSet::new();
         for client in 0..self.clients {
-            let end = begin + nanos(self.span());
             let (node, progress) = (member.node.clone(), member.progress.clone());
-            clients.spawn(lock_until(node, progress, client, self.hold, end));
+            clients.spawn(lock_until(node, progress, client, self.hold, begin + span));
         }
         let mut own = Vec::new();
         while let Some(grants) = clients.join_next().await {
             own.extend(grants??);
         }
-        let mut cost = member.spent().since(before);
+        let mut cost = member.cost().since(before);
         let (mut history, begins) = exchange(member, begin, &own).await?;
-        // Until no client waits any more: the last passes of the token serve other members.
-        cost.lock_messages = member.spent().since(before).lock_messages;
-        // The time during which all members worked. It is the same for all members, so that all
-        // find the same figures.
-        let counted = begins.end() + nanos(self.warmup)..begins.start() + nanos(self.span());
+        // Counted after the exchange: the last hand-offs of this member serve other members.
+        cost.lock_messages = member.cost().since(before).lock_messages;
+        // All members measure the interval in which all of them worked, so their figures agree.
+        let counted = begins.end() + nanos(self.warmup)..begins.start() + span;
         let seconds = counted.end.saturating_sub(counted.start) as f64 / 1e9;
         let late = Duration::from_nanos(begins.end() - begins.start());
-        anyhow::ensure!(
+        ensure!(
             counted.start < counted.end,
             "the last node started {late:?} after the first; measure for longer with --for"
         );
         // On another thread, because this takes a while and the node may share the current one.
         let measure = move || (history.measure(&counted), history);
         let (measured, mut history) = tokio::task::spawn_blocking(measure).await?;
-        let bad = history.broken.len();
-        history.broken.truncate(BROKEN_MAX);
-        Ok(Figures {
-            id: member.index + 1,
-            got: own.len() as u64,
-            bad,
-            hash: format!("{:016x}", history.hash()),
-            group: group(&history, &measured, seconds),
-            cost,
-            broken: history.broken,
-        })
+        let bad = history.violations.len();
+        history.violations.truncate(LISTED_MAX);
+        let (id, got, hash) = (member.index + 1, own.len() as u64, history.hash());
+        let group = group(&history, &measured, seconds);
+        Ok(Figures { id, got, bad, hash, group, cost, broken: history.violations })
+    }
+
+    fn violations(&self, all: &[Figures]) -> Vec<String> {
+        let mut violations = Vec::new();
+        for one in all {
+            let name = node_name(one.id - 1);
+            let new = one.broken.iter().filter(|text| !violations.contains(*text));
+            violations.extend(new.cloned().collect::<Vec<_>>());
+            if one.bad > one.broken.len() {
+                violations.push(format!("{name} reports {} more", one.bad - one.broken.len()));
+            }
+            if one.hash != all[0].hash {
+                violations.push(format!("{name} and {} saw different grants", node_name(0)));
+            }
+        }
+        violations
+    }
+
+    fn outcome(&self, members: &Members, all: &[Figures], violations: usize) -> Outcome {
+        let cost = fleet::total(members, all.iter().map(|one| one.cost));
+        let grants = all[0].group.all_grants as f64;
+        Outcome {
+            sys: "roundelay",
+            what: "lock",
+            n: all.len(),
+            clients: usize::from(self.clients) * all.len(),
+            hold_us: self.hold.as_secs_f64() * 1e6,
+            secs: self.duration.as_secs_f64(),
+            group: all[0].group.clone(),
+            messages_per_grant: per(cost.lock_messages, grants),
+            packets_per_grant: per(cost.packets, grants),
+            cpu_us_per_grant: per(cost.cpu_us, grants),
+            violations,
+        }
+    }
+
+    fn table(outcome: &Outcome) -> Table {
+        let Outcome { n, clients, secs, group, .. } = outcome;
+        let (rate, handoffs) = (number(group.rate), group.handoffs_pct);
+        let [messages, packets] =
+            [outcome.messages_per_grant, outcome.packets_per_grant].map(number);
+        let [cpu, all] = [outcome.cpu_us_per_grant, group.all_grants as f64].map(number);
+        let cost = format!("{messages} messages, {packets} packets, {cpu} us of CPU time");
+        let verified = match outcome.violations {
+            0 => format!("mutual exclusion and fencing tokens of {all} grants"),
+            violations => format!("{violations} VIOLATIONS in {all} grants"),
+        };
+        Table::new(format!("lock: {n} nodes, {clients} clients, {secs:.1} s"), Latency::COLUMNS)
+            .times("hand-off", &group.handoff.row())
+            .times("wait", &[group.wait_p50us, group.wait_p99us, group.wait_p999us])
+            .note("rate", format!("{rate} grants/s, {handoffs:.0} % of them hand-offs"))
+            .note("fairness", format!("{:.3} (fewest grants of any client / most)", group.fairness))
+            .note("per grant", cost)
+            .note("verified", verified)
     }
 }
 
 /// The figures that all members must agree on.
 fn group(history: &History, measured: &Measured, seconds: f64) -> Group {
     let Measured { waits, handoffs, fairness } = measured;
+    let [wait_p50us, wait_p99us, wait_p999us] = Latency::of(waits).row();
     Group {
         grants: waits.len(),
         all_grants: history.grants.len() as u64,
         rate: waits.len() as f64 / seconds,
         fairness: *fairness,
-        handoffs_pct: 100.0 * per(handoffs.len() as f64, waits.len() as f64),
-        p50us: micros(handoffs, 0.5),
-        p99us: micros(handoffs, 0.99),
-        p999us: micros(handoffs, 0.999),
-        wait_p50us: micros(waits, 0.5),
-        wait_p99us: micros(waits, 0.99),
-        wait_p999us: micros(waits, 0.999),
+        handoffs_pct: 100.0 * per(handoffs.len(), waits.len() as f64),
+        handoff: Latency::of(handoffs),
+        wait_p50us,
+        wait_p99us,
+        wait_p999us,
     }
 }
 
-/// Runs one client for the given time.
+/// Runs one client until the monotonic clock reaches `end`.
 async fn lock_until(
     node: Node,
     progress: Progress,
@@ -235,8 +228,8 @@ async fn lock_until(
 ) -> anyhow::Result<Vec<Grant>> {
     let mut grants = Vec::new();
     loop {
-        let asked = now_ns();
-        if asked >= end {
+        let requested = now_ns();
+        if requested >= end {
             return Ok(grants);
         }
         let guard = node.lock(LockName::default_lock()).await?;
@@ -248,13 +241,13 @@ async fn lock_until(
         let released = now_ns();
         // The next request travels with the token.
         drop(guard);
-        grants.push(Grant { fence, client, asked, granted, released });
+        grants.push(Grant { fence, client, requested, granted, released });
         progress.add();
     }
 }
 
 /// Exchanges the grants of all members by totally ordered messages: first the start time, then the
-/// grants in pieces, then an empty message. Returns all grants, and the first and last start time.
+/// grants in chunks, then an empty message. Returns all grants, and the first and last start time.
 async fn exchange(
     member: &mut Member,
     begin: u64,
@@ -262,19 +255,16 @@ async fn exchange(
 ) -> anyhow::Result<(History, RangeInclusive<u64>)> {
     let multicast = member.node.multicast();
     let first = Bytes::copy_from_slice(&begin.to_le_bytes());
-    let pieces: Vec<Bytes> = own.chunks(GRANTS_PER_MESSAGE).map(history::encode).collect();
-    let progress = member.progress.clone();
+    let chunks: Vec<Bytes> = own.chunks(GRANTS_PER_MESSAGE).map(history::encode).collect();
     // Concurrently with reading, since a member that does not read holds up all others.
-    let tell = async {
-        for piece in std::iter::once(first).chain(pieces).chain([Bytes::new()]) {
-            multicast.submit(piece).await?;
+    let send = async {
+        for chunk in std::iter::once(first).chain(chunks).chain([Bytes::new()]) {
+            multicast.submit(chunk).await?;
         }
         anyhow::Ok(())
     };
-    let deliveries = &mut member.deliveries;
-    let names = &member.names;
-    let node = &member.node;
-    let hear = async {
+    let Member { deliveries, names, node, progress, .. } = member;
+    let receive = async {
         let (mut history, mut begins, mut done) = (History::default(), begin..=begin, 0);
         while done < names.len() {
             let delivery =
@@ -284,8 +274,7 @@ async fn exchange(
             let index = index.context("the group has an unknown member")?;
             match delivery.payload.as_ref() {
                 [] => done += 1,
-                bytes if bytes.len() == 8 => {
-                    let bytes = bytes.try_into().expect("it has this length");
+                bytes if let Ok(bytes) = bytes.try_into() => {
                     let begin = u64::from_le_bytes(bytes);
                     begins = begin.min(*begins.start())..=begin.max(*begins.end());
                 }
@@ -295,59 +284,8 @@ async fn exchange(
         }
         Ok((history, begins))
     };
-    let ((), heard) = tokio::try_join!(tell, hear)?;
-    Ok(heard)
-}
-
-/// Lists the guarantees that the grants violate.
-fn broken(all: &[Figures]) -> Vec<String> {
-    let mut broken: Vec<String> = Vec::new();
-    for one in all {
-        let new: Vec<_> = one.broken.iter().filter(|text| !broken.contains(text)).collect();
-        let more = one.bad.saturating_sub(one.broken.len());
-        let text = (more > 0).then(|| format!("{} reports {more} more", member::name(one.id - 1)));
-        broken = [broken.clone(), new.into_iter().cloned().collect()].concat();
-        broken.extend(text);
-        if one.hash != all[0].hash {
-            let (name, first) = (member::name(one.id - 1), member::name(0));
-            broken.push(format!("{name} and {first} saw different grants"));
-        }
-    }
-    broken
-}
-
-impl Outcome {
-    fn for_people(&self) -> Table {
-        let Self { n, clients, secs, group, .. } = self;
-        let title = format!("lock: {n} nodes, {clients} clients, {secs:.1} s");
-        let (rate, handoffs) = (number(group.rate), group.handoffs_pct);
-        let (messages, packets) = (number(self.messages_per_grant), number(self.packets_per_grant));
-        let cpu = number(self.cpu_us_per_grant);
-        let all = number(group.all_grants as f64);
-        let verified = match self.violations {
-            0 => format!("mutual exclusion and fencing tokens of {all} grants"),
-            violations => format!("{violations} VIOLATIONS in {all} grants"),
-        };
-        Table::new(title, &["p50", "p99", "p99.9"])
-            .times("hand-off", &[group.p50us, group.p99us, group.p999us])
-            .times("wait", &[group.wait_p50us, group.wait_p99us, group.wait_p999us])
-            .note("rate", format!("{rate} grants/s, {handoffs:.0} % of them hand-offs"))
-            .note("fairness", format!("{:.3} (fewest grants of any client / most)", group.fairness))
-            .note(
-                "per grant",
-                format!("{messages} messages, {packets} packets, {cpu} us of CPU time"),
-            )
-            .note("verified", verified)
-    }
-}
-
-/// The flags for these times.
-fn times(warmup: Duration, duration: Duration) -> [String; 4] {
-    ["--warmup".into(), seconds(warmup), "--for".into(), seconds(duration)]
-}
-
-fn seconds(time: Duration) -> String {
-    format!("{}s", time.as_secs_f64())
+    let ((), received) = tokio::try_join!(send, receive)?;
+    Ok(received)
 }
 
 fn nanos(span: Duration) -> u64 {
@@ -357,28 +295,21 @@ fn nanos(span: Duration) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn figures(id: usize) -> Figures {
-        let mut history = History::default();
-        let grant = Grant { fence: 1, client: 0, asked: 1, granted: 2, released: 3 };
-        history.add(0, vec![grant]);
-        let measured = history.measure(&(0..10));
-        let group = group(&history, &measured, 1.0);
-        let (cost, hash) = (Cost::default(), "0".into());
-        Figures { id, got: 1, bad: 0, hash, group, cost, broken: Vec::new() }
-    }
+    use crate::bench::member::Work as _;
 
     #[test]
     fn violations_are_reported_once() {
-        let mut all = [figures(1), figures(2)];
-        assert!(broken(&all).is_empty());
+        let time = Duration::ZERO;
+        let work = Work { clients: 1, hold: time, warmup: time, duration: time };
+        let mut all = [1, 2].map(|id| Figures { id, ..Figures::default() });
+        assert!(work.violations(&all).is_empty());
         for one in &mut all {
             (one.bad, one.broken) = (1, vec!["bad".into()]);
         }
-        assert_eq!(broken(&all), ["bad"]);
+        assert_eq!(work.violations(&all), ["bad"]);
         all[1].bad = 3;
-        assert_eq!(broken(&all), ["bad", "n2 reports 2 more"]);
+        assert_eq!(work.violations(&all), ["bad", "n2 reports 2 more"]);
         all[1].hash = "1".into();
-        assert!(broken(&all)[2].contains("n2 and n1 saw different grants"));
+        assert!(work.violations(&all)[2].contains("n2 and n1 saw different grants"));
     }
 }

@@ -1,48 +1,43 @@
 //! One member of a measured group: a process or a thread.
 
-use super::{
-    machine::{self, Devices, Sent},
-    progress::Progress,
-};
+use super::{progress::Progress, table::Table};
 use crate::{
-    args::{bench::Pin, security::Security},
+    args::bench::Members,
     failure::Usage,
+    machine::{self, Devices, Sent},
+    node_name,
 };
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
-use roundelay::{Delivered, Deliveries, Group, Limits, Node, PeerState, StartError, Traffic};
+use roundelay::{Delivered, Deliveries, Group, Limits, Node, PeerState, StartError};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use std::{io, time::Duration};
+use std::{io::ErrorKind, time::Duration};
 use tokio::time::timeout;
 
-/// The time limit for the members to find one another.
-const GATHER: Duration = Duration::from_mins(1);
+/// The time limit for the members to form a group.
+const START_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// The work that the members measure.
+/// A benchmark that every member of a group runs. `docs/performance.md` defines the JSON fields of
+/// its results.
 pub(super) trait Work: Clone + Send + 'static {
     /// The result of one member.
     type Figures: Serialize + DeserializeOwned + Send + 'static;
+    /// The result of the group.
+    type Outcome: Serialize;
 
-    /// The flags that make a process do this work.
-    fn flags(&self) -> Vec<String>;
+    /// The subcommand and flags that make a child process run this benchmark.
+    fn flags(&self) -> String;
     /// The unit and the total of the progress display.
     fn goal(&self) -> (&'static str, Option<u64>);
-    /// Does the work.
+    /// Runs the benchmark at one member.
     async fn run(&self, member: &mut Member) -> anyhow::Result<Self::Figures>;
-}
-
-/// The identity and the group of a member.
-#[derive(Clone, Debug)]
-pub(super) struct Place {
-    /// The index in the group, from 0.
-    pub(super) index: usize,
-    /// The addresses of all members.
-    pub(super) group: Vec<String>,
-    pub(super) security: Security,
-    pub(super) own_thread: bool,
-    pub(super) pin: Pin,
-    /// Whether to display the progress.
-    pub(super) shown: bool,
+    /// Lists the guarantees that these members have violated.
+    fn violations(&self, all: &[Self::Figures]) -> Vec<String>;
+    /// Combines the figures of all members.
+    fn outcome(&self, members: &Members, all: &[Self::Figures], violations: usize)
+    -> Self::Outcome;
+    /// Formats the outcome for a terminal.
+    fn table(outcome: &Self::Outcome) -> Table;
 }
 
 /// A member that has joined its group.
@@ -52,7 +47,6 @@ pub(super) struct Member {
     pub(super) progress: Progress,
     /// The index in the group, from 0.
     pub(super) index: usize,
-    /// The names of all members.
     pub(super) names: Vec<String>,
     devices: Devices,
 }
@@ -65,72 +59,68 @@ pub(super) struct Cost {
     /// The packets that the devices of the network namespace sent.
     pub(super) packets: u64,
     pub(super) bytes: u64,
-    /// The lock messages that this member sent, see [`Traffic`].
+    /// The lock messages that this member sent.
     pub(super) lock_messages: u64,
     pub(super) clock_messages: u64,
 }
 
-/// The name of a member.
-pub(super) fn name(index: usize) -> String {
-    format!("n{}", index + 1)
-}
-
-/// Joins the group, does the work, and leaves.
-pub(super) async fn run<W: Work>(work: &W, place: Place) -> anyhow::Result<W::Figures> {
-    machine::pin(place.pin, place.index)?;
-    let shown = place.shown;
-    let mut member = Member::join(place).await?;
-    let (what, all) = work.goal();
-    let shown = shown.then(|| member.progress.show(what, all));
+/// Joins the group as member `index`, runs the benchmark, and leaves.
+pub(super) async fn run<W: Work>(
+    work: &W,
+    members: &Members,
+    index: usize,
+    show_progress: bool,
+) -> anyhow::Result<W::Figures> {
+    machine::pin(members.pin, index)?;
+    let mut member = Member::join(members, index).await?;
+    let (unit, total) = work.goal();
+    let display = show_progress.then(|| member.progress.show(unit, total));
     let (node, progress) = (member.node.clone(), member.progress.clone());
     // On a task of its own, so that the check does not wake the work.
-    let watched = tokio::spawn(async move { progress.stalled().await });
+    let stalled = tokio::spawn(async move { progress.stalled().await });
     let figures = tokio::select! {
         biased;
         figures = work.run(&mut member) => figures?,
-        _ = watched => bail!("the benchmark makes no progress{}", waits_for(&node).await),
+        _ = stalled => bail!("the benchmark makes no progress{}", describe_blocker(&node).await),
     };
     // On another thread: the node may share the current one, and a terminal may be slow.
-    tokio::task::spawn_blocking(move || drop(shown)).await?;
+    tokio::task::spawn_blocking(move || drop(display)).await?;
     node.leave().await;
     Ok(figures)
 }
 
 impl Member {
-    async fn join(place: Place) -> anyhow::Result<Self> {
-        let names: Vec<String> = (0..place.group.len()).map(name).collect();
-        let address = &place.group[place.index];
-        let mut builder = Node::builder(names[place.index].as_str()).listen(address.as_str());
-        for (name, address) in names.iter().zip(&place.group) {
+    async fn join(members: &Members, index: usize) -> anyhow::Result<Self> {
+        let Members { group, security, own_thread, .. } = members;
+        let names: Vec<String> = (0..group.len()).map(node_name).collect();
+        let mut builder = Node::builder(names[index].as_str()).listen(group[index].as_str());
+        for (name, address) in names.iter().zip(group) {
             builder = builder.peer(name.as_str(), address.as_str());
         }
         // Deliveries are read once, so no history is kept.
         let limits = Limits { history_messages_max: 0, history_bytes_max: 0, ..Limits::default() };
-        let builder = builder.group(Group::of(names.iter().map(String::as_str))).limits(limits);
-        let builder = place.security.apply(builder);
-        let started = if place.own_thread { builder.start().await } else { builder.spawn().await };
-        let node = started.map_err(explained)?;
+        let builder = security.apply(builder.group(Group::of(&names)).limits(limits));
+        let started = if *own_thread { builder.start().await } else { builder.spawn().await };
+        let node = started.map_err(with_remedy)?;
         let deliveries = node.deliveries();
-        if timeout(GATHER, node.wait_installed()).await.is_err() {
-            let absent = absent(&node, &names, &place.group).await;
-            bail!("the group did not start within {} s: {absent}", GATHER.as_secs());
+        if timeout(START_TIMEOUT, node.wait_installed()).await.is_err() {
+            let absent = describe_absent(&node, group).await;
+            bail!("the group did not start within {} s: {absent}", START_TIMEOUT.as_secs());
         }
-        let (index, devices) = (place.index, Devices::of(address));
-        Ok(Self { node, deliveries, progress: Progress::new(), index, names, devices })
+        let devices = Devices::of(&group[index]);
+        Ok(Self { node, deliveries, progress: Progress::default(), index, names, devices })
     }
 
-    /// Waits until all members have called this. The total order serves as a barrier: each member
-    /// sends an empty message. After receiving all of them, no earlier message is under way.
-    pub(super) async fn meet(&mut self) -> anyhow::Result<()> {
+    /// Waits until all members have called this. Each member sends an empty ordered message; once all
+    /// of them are delivered, no earlier message is in flight.
+    pub(super) async fn barrier(&mut self) -> anyhow::Result<()> {
         self.node.multicast().submit(Bytes::new()).await?;
         let mut missing = self.names.len();
         while missing > 0 {
             match self.deliveries.next().await.context("the node stopped unexpectedly")? {
                 Delivered::Message(delivery) => {
-                    anyhow::ensure!(
-                        delivery.payload.is_empty(),
-                        "a message was delivered at the wrong position"
-                    );
+                    let is_barrier = delivery.payload.is_empty();
+                    ensure!(is_barrier, "a message was delivered at the wrong position");
                     missing -= 1;
                 }
                 Delivered::Missed { .. } => bail!(
@@ -143,66 +133,54 @@ impl Member {
         Ok(())
     }
 
-    /// What this member has used until now.
-    pub(super) fn spent(&self) -> Cost {
+    /// Reads the resources that this member has used so far.
+    pub(super) fn cost(&self) -> Cost {
         let Sent { bytes, packets } = self.devices.sent();
-        let Traffic { lock, order_clocks, .. } = self.node.traffic();
-        Cost {
-            cpu_us: machine::cpu_us(),
-            packets,
-            bytes,
-            lock_messages: lock,
-            clock_messages: order_clocks,
-        }
+        let (traffic, cpu_us) = (self.node.traffic(), machine::cpu_time().as_micros() as u64);
+        let (lock_messages, clock_messages) = (traffic.lock, traffic.order_clocks);
+        Cost { cpu_us, packets, bytes, lock_messages, clock_messages }
     }
 }
 
 impl Cost {
     /// The difference to an earlier reading.
     pub(super) fn since(self, before: Self) -> Self {
-        let sent = |cost: Self| Sent { bytes: cost.bytes, packets: cost.packets };
-        let Sent { bytes, packets } = sent(self).since(sent(before));
         Self {
             cpu_us: self.cpu_us - before.cpu_us,
-            packets,
-            bytes,
+            packets: self.packets.saturating_sub(before.packets),
+            bytes: self.bytes.saturating_sub(before.bytes),
             lock_messages: self.lock_messages - before.lock_messages,
             clock_messages: self.clock_messages - before.clock_messages,
         }
     }
 }
 
-/// Lists the members that are missing.
-async fn absent(node: &Node, names: &[String], group: &[String]) -> String {
+/// Lists the members that are not connected.
+async fn describe_absent(node: &Node, group: &[String]) -> String {
     let peers = node.status().await.peers;
-    let up = |name: &String| {
-        let state = peers.iter().find(|(peer, _)| node.name_of(*peer) == *name);
-        name == node.name().as_str() || state.is_some_and(|(_, state)| *state == PeerState::Up)
-    };
-    let absent = names.iter().zip(group).enumerate().filter(|(_, (name, _))| !up(name));
-    let list: Vec<String> = absent
-        .map(|(index, (_, address))| format!("node {} at {address} is missing", index + 1))
-        .collect();
+    let up = peers.iter().filter(|(_, state)| *state == PeerState::Up);
+    let up: Vec<_> = up.map(|(id, _)| node.name_of(*id)).chain([node.name().to_string()]).collect();
+    let absent = (0..group.len()).filter(|index| !up.contains(&node_name(*index)));
+    let list: Vec<_> =
+        absent.map(|index| format!("node {} at {} is missing", index + 1, group[index])).collect();
     if list.is_empty() { "the group is still starting".into() } else { list.join(", ") }
 }
 
-/// Lists the members that hold up the total order.
-async fn waits_for(node: &Node) -> String {
+/// Names the member that the total order is waiting for, if any.
+async fn describe_blocker(node: &Node) -> String {
     let order = node.status().await.order.and_then(|order| order.waiting_for);
     order.map_or(String::new(), |(peer, _)| format!(": waiting for {}", node.name_of(peer)))
 }
 
 /// Explains why a node did not start, with a remedy.
-fn explained(error: StartError) -> anyhow::Error {
-    let todo = match &error {
+fn with_remedy(error: StartError) -> anyhow::Error {
+    let remedy = match &error {
         StartError::NotLoopback(_) => {
             "add --group-key FILE, or --insecure on a network that you trust"
         }
         StartError::Listen { source, .. } => match source.kind() {
-            io::ErrorKind::AddrInUse => {
-                "stop the program that uses the port, or choose another port"
-            }
-            io::ErrorKind::AddrNotAvailable => {
+            ErrorKind::AddrInUse => "stop the program that uses the port, or choose another port",
+            ErrorKind::AddrNotAvailable => {
                 "run this --node on the machine or in the network namespace that has this address"
             }
             _ => "use another address in --group",
@@ -210,5 +188,5 @@ fn explained(error: StartError) -> anyhow::Error {
         StartError::Resolve { .. } => "correct --group",
         _ => return error.into(),
     };
-    Usage(format!("{error}; {todo}")).into()
+    Usage(format!("{error}; {remedy}")).into()
 }

@@ -2,7 +2,7 @@
 
 use crate::{
     output::grouped,
-    page::{Page, Span, command_line, spans},
+    page::{Page, Span, spans},
 };
 use serde_json::Value;
 use std::fmt::Write as _;
@@ -12,7 +12,6 @@ use std::fmt::Write as _;
 pub(super) struct Table {
     title: String,
     head: Vec<&'static str>,
-    /// Times are in microseconds.
     rows: Vec<(&'static str, Vec<f64>)>,
     notes: Vec<(&'static str, String)>,
 }
@@ -29,8 +28,8 @@ impl Table {
     }
 
     /// Adds a line of text below the columns.
-    pub(super) fn note(mut self, label: &'static str, text: String) -> Self {
-        self.notes.push((label, text));
+    pub(super) fn note(mut self, label: &'static str, text: impl Into<String>) -> Self {
+        self.notes.push((label, text.into()));
         self
     }
 
@@ -38,11 +37,9 @@ impl Table {
     pub(super) fn text(&self) -> String {
         let head = self.head.iter().map(|cell| (*cell).to_owned()).collect();
         let mut rows: Vec<(&str, Vec<String>)> = vec![("", head)];
-        rows.extend(
-            self.rows
-                .iter()
-                .map(|(label, times)| (*label, times.iter().copied().map(micros).collect())),
-        );
+        for (label, times) in &self.rows {
+            rows.push((label, times.iter().copied().map(format_time).collect()));
+        }
         let labels = rows.iter().map(|(label, _)| *label);
         let labels = labels.chain(self.notes.iter().map(|(label, _)| *label));
         let label_width = labels.map(str::len).max().unwrap_or(0);
@@ -66,44 +63,37 @@ impl Table {
     }
 
     /// The same figures as a page, with all fields of the result and the violations.
-    pub(super) fn page(&self, fields: &Value, wrong: &[String]) -> Page {
+    pub(super) fn page(&self, fields: &Value, violations: &[String]) -> Page {
         let about = "Measured on one machine. The guarantees were checked in the same run.";
-        let mut page = Page::new(&self.title, about, &command_line());
-        for what in wrong {
+        let mut page = Page::new(&self.title, about);
+        for what in violations {
             page.alarm(what);
         }
-        let point = |(time, name): (&f64, &&str)| (*time, format!("{name} {}", micros(*time)));
-        let span = |&(name, ref times): &(&'static str, Vec<f64>)| Span {
-            name,
+        let mut latencies = Vec::new();
+        for (name, times) in &self.rows {
             // A time of zero was not measured.
-            points: times
-                .iter()
-                .zip(&self.head)
-                .filter(|(time, _)| **time > 0.0)
-                .map(point)
-                .collect(),
-        };
-        let times: Vec<_> =
-            self.rows.iter().map(span).filter(|span| !span.points.is_empty()).collect();
-        if !times.is_empty() {
-            page.charts(&[spans("Latency", &times, |power| micros(10_f64.powi(power)))]);
+            let times = times.iter().zip(&self.head).filter(|(time, _)| **time > 0.0);
+            let points = times.map(|(&time, head)| (time, format!("{head} {}", format_time(time))));
+            latencies.push(Span { name, points: points.collect() });
         }
-        let notes = self.notes.iter().map(|(label, text)| vec![(*label).to_owned(), text.clone()]);
-        page.table(false, &[], &notes.collect::<Vec<_>>());
+        latencies.retain(|span| !span.points.is_empty());
+        if !latencies.is_empty() {
+            page.charts(&[spans("Latency", &latencies, |power| format_time(10_f64.powi(power)))]);
+        }
+        page.table(false, &[], self.notes.iter().map(|(label, text)| [*label, text]));
         page.heading("All figures (docs/performance.md defines the fields)");
-        let fields = fields.as_object().into_iter().flatten();
-        let shown = |value: &Value| match value.as_f64() {
-            Some(number) if value.is_f64() => format!("{number:.3}"),
-            _ => value.to_string(),
-        };
-        let fields = fields.map(|(name, value)| vec![name.clone(), shown(value)]);
-        page.table(false, &["field", "value"], &fields.collect::<Vec<_>>());
+        let fields =
+            fields.as_object().into_iter().flatten().map(|(name, value)| match value.as_f64() {
+                Some(number) if value.is_f64() => [name.clone(), format!("{number:.3}")],
+                _ => [name.clone(), value.to_string()],
+            });
+        page.table(false, &["field", "value"], fields);
         page
     }
 }
 
 /// Formats a time in microseconds with a suitable unit.
-fn micros(time: f64) -> String {
+fn format_time(time: f64) -> String {
     match time {
         time if time < 1000.0 => format!("{time:.1} us"),
         time if time < 1e6 => format!("{:.2} ms", time / 1e3),
@@ -113,10 +103,7 @@ fn micros(time: f64) -> String {
 
 /// Formats a number with thousands separators and without insignificant digits.
 pub(super) fn number(value: f64) -> String {
-    if value < 100.0 {
-        return format!("{value:.2}");
-    }
-    grouped(value.round() as u64)
+    if value < 100.0 { format!("{value:.2}") } else { grouped(value.round() as u64) }
 }
 
 #[cfg(test)]

@@ -9,18 +9,9 @@ pub(super) use grants::Grants;
 pub(super) use order::Order;
 pub(super) use rumors::Rumors;
 
-/// An error describes the violated guarantee.
-pub(super) type Check = Result<(), String>;
-
-/// The node names of the tests.
+/// Asserts that a check fails with a message that contains `what`.
 #[cfg(test)]
-fn nodes() -> Vec<String> {
-    vec!["n1".into(), "n2".into()]
-}
-
-/// Requires that a history is rejected with this message.
-#[cfg(test)]
-fn broken(check: Check, what: &str) {
-    let reason = check.expect_err(what);
+fn rejects(check: anyhow::Result<()>, what: &str) {
+    let reason = check.expect_err(what).to_string();
     assert!(reason.contains(what), "{reason}");
 }

@@ -13,57 +13,48 @@ use tokio::{
     task::JoinSet,
 };
 
-/// The most bytes that a relay forwards at a time.
-const PIECE_BYTES: usize = 64 << 10;
+/// The buffer size of a relay.
+const CHUNK_BYTES: usize = 64 << 10;
 
 /// The relays. They stop when this value is dropped.
 pub(super) struct Network {
-    /// For each node, the addresses at which it reaches the others.
-    addresses: Vec<Vec<String>>,
+    /// `addresses[from][to]` is the address that node `from` dials to reach node `to`.
+    pub(super) addresses: Vec<Vec<String>>,
     /// The nodes that are disconnected from the others.
-    island: watch::Sender<BTreeSet<usize>>,
+    isolated: watch::Sender<BTreeSet<usize>>,
     _relays: JoinSet<()>,
 }
 
 impl Network {
     /// Starts relays between nodes that will listen at these addresses.
     pub(super) fn start(nodes: &[String]) -> anyhow::Result<Self> {
-        let island = watch::Sender::default();
+        let isolated = watch::Sender::default();
         let mut relays = JoinSet::new();
         let mut addresses = Vec::new();
         for from in 0..nodes.len() {
-            let mut seen = Vec::new();
+            let mut routes = Vec::new();
             for (to, target) in nodes.iter().enumerate() {
                 if from == to {
-                    seen.push(target.clone());
+                    routes.push(target.clone());
                     continue;
                 }
                 let listener = std::net::TcpListener::bind("127.0.0.1:0")
                     .and_then(|listener| listener.set_nonblocking(true).map(|()| listener))
                     .and_then(TcpListener::from_std)
                     .context("there are no free ports")?;
-                seen.push(listener.local_addr()?.to_string());
-                let gate = Gate { ends: [from, to], island: island.subscribe() };
+                routes.push(listener.local_addr()?.to_string());
+                let gate = Gate { ends: [from, to], isolated: isolated.subscribe() };
                 relays.spawn(relay(listener, target.clone(), gate));
             }
-            addresses.push(seen);
+            addresses.push(routes);
         }
-        Ok(Self { addresses, island, _relays: relays })
+        Ok(Self { addresses, isolated, _relays: relays })
     }
 
-    /// The addresses at which a node reaches all others.
-    pub(super) fn seen_by(&self, node: usize) -> &[String] {
-        &self.addresses[node]
-    }
-
-    /// Blocks all traffic between these nodes and the others.
-    pub(super) fn cut_off(&self, nodes: BTreeSet<usize>) {
-        self.island.send_replace(nodes);
-    }
-
-    /// Lets all traffic pass again, including what has waited.
-    pub(super) fn heal(&self) {
-        self.cut_off(BTreeSet::new());
+    /// Blocks all traffic between these nodes and the others. An empty set heals the network, and
+    /// the data that has waited passes.
+    pub(super) fn isolate(&self, nodes: BTreeSet<usize>) {
+        self.isolated.send_replace(nodes);
     }
 }
 
@@ -71,14 +62,17 @@ impl Network {
 #[derive(Clone)]
 struct Gate {
     ends: [usize; 2],
-    island: watch::Receiver<BTreeSet<usize>>,
+    isolated: watch::Receiver<BTreeSet<usize>>,
 }
 
 impl Gate {
     async fn pass(&mut self) {
         let [from, to] = self.ends;
         // An error means that the network was dropped, and its relays with it.
-        let _ = self.island.wait_for(|island| island.contains(&from) == island.contains(&to)).await;
+        let _ = self
+            .isolated
+            .wait_for(|isolated| isolated.contains(&from) == isolated.contains(&to))
+            .await;
     }
 }
 
@@ -104,10 +98,10 @@ async fn serve(caller: TcpStream, target: String, mut gate: Gate) {
 
 /// Copies data until the end of the stream, and forwards the end.
 async fn copy(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut gate: Gate) {
-    let mut piece = vec![0; PIECE_BYTES];
-    while let Ok(length @ 1..) = from.read(&mut piece).await {
+    let mut chunk = vec![0; CHUNK_BYTES];
+    while let Ok(length @ 1..) = from.read(&mut chunk).await {
         gate.pass().await;
-        if to.write_all(&piece[..length]).await.is_err() {
+        if to.write_all(&chunk[..length]).await.is_err() {
             break;
         }
     }

@@ -13,8 +13,7 @@ use crate::{
 use anyhow::Context as _;
 use roundelay::{
     Delivered, Deliveries, Delivery, Event, Events, Gossip, Group, Guard, Guest, LockName, Name,
-    Node, Rumors, Topic,
-    core::{bootstrap, id::NameError},
+    Node, Rumors, Topic, core::bootstrap,
 };
 use std::{
     path::{Path, PathBuf},
@@ -27,6 +26,8 @@ use tokio::{
     task::JoinSet,
     time::sleep,
 };
+
+const STOPPED: &str = "the node stopped unexpectedly";
 
 /// The workload of a node.
 #[derive(Clone, Copy, Debug)]
@@ -45,7 +46,8 @@ const BUSY: Pace =
 const GENTLE: Pace =
     Pace { hold: Duration::from_millis(800), think: Duration::from_secs(4), rate: 0.2 };
 
-/// The socket on which the demo learns of grants and releases in their actual order.
+/// The socket that reports grants and releases to the demo. All nodes share it, so it receives
+/// them in their real order.
 pub(super) fn ledger(dir: &Path) -> PathBuf {
     dir.join("ledger")
 }
@@ -57,36 +59,37 @@ pub(super) fn counter(dir: &Path) -> PathBuf {
 
 /// The work that a node has done.
 #[derive(Clone, Copy, Debug, Default)]
-struct Done {
+struct Totals {
     grants: u64,
     rumors: u64,
     messages: u64,
 }
 
-/// Runs the node. `commands` yields the lines of its input. The end of the input stops the node.
+/// Runs the node. `commands` yields the lines of its input, whose end stops the node.
 pub async fn run(
     args: DemoNode,
     context: Context,
     commands: impl AsyncFnMut() -> Option<String>,
 ) -> anyhow::Result<()> {
-    let book = parse_group(&args.group)?;
-    let reach = args.reach.as_deref().map_or(Ok(book.clone()), parse_group)?;
-    let names: Vec<&str> = book.iter().map(|(name, _)| *name).collect();
-    let listed: Result<Vec<_>, _> =
-        book.iter().map(|(name, address)| Ok((Name::new(name)?, (*address).to_owned()))).collect();
-    let listed = listed.map_err(|error: NameError| Usage(format!("--group: {error}")))?;
+    let group = parse_group(&args.group)?;
+    let routes = args.reach.as_deref().map_or(Ok(group.clone()), parse_group)?;
+    let names: Vec<&str> = group.iter().map(|(name, _)| *name).collect();
+    let mut listed = Vec::new();
+    for &(name, address) in &group {
+        let name = Name::new(name).map_err(|error| Usage(format!("--group: {error}")))?;
+        listed.push((name, address.to_owned()));
+    }
     let own = names.iter().position(|name| *name == args.name);
     let own = own.ok_or_else(|| Usage(format!("{} is not in its group", args.name)))?;
-    let mut builder = Node::builder(args.name.as_str()).listen(book[own].1);
-    for (name, address) in &reach {
-        builder = builder.peer(*name, *address);
+    let mut builder = Node::builder(args.name.as_str()).listen(group[own].1);
+    for (name, address) in routes {
+        builder = builder.peer(name, address);
     }
-    // The next two nodes on a ring: rumors take several hops, and one lost link disconnects no
-    // node.
+    // The next two nodes on a ring: rumors take several hops, and survive one lost link.
     let neighbors = [1, 2].map(|distance| names[(own + distance) % names.len()]);
     let neighbors = neighbors.into_iter().filter(|name| *name != args.name);
     let gossip = Gossip::with_neighbors(neighbors);
-    let (guests, callers) = mpsc::channel(GUESTS);
+    let (guests, incoming) = mpsc::channel(GUESTS);
     let mut builder =
         builder.group(Group::of(names).lease(args.lease)).gossip(gossip).guests(guests);
     if let Some(path) = args.record {
@@ -97,20 +100,20 @@ pub async fn run(
     let streams = (events, rumors, node.deliveries());
     let ready = Report::Ready { node: args.name, listen: node.listen_addr().to_string() };
     context.output.report(ready).await;
-    let (rest, resting) = watch::channel(false);
+    let resting = watch::Sender::new(false);
     let options = Options { listed, ..Options::default() };
     let state = Arc::new(AgentState::new(&node, options, &context.shutdown));
     let mut tasks = JoinSet::new();
-    tasks.spawn(serve(callers, Arc::clone(&state), resting));
+    tasks.spawn(serve(incoming, Arc::clone(&state), resting.subscribe()));
     let pace = if args.gently { GENTLE } else { BUSY };
     let keep = watch::Sender::new(false);
-    let mut worker = Worker { node, context, dir: args.dir, pace, state, rest, keep, tasks };
+    let mut worker = Worker { node, context, dir: args.dir, pace, state, resting, keep, tasks };
     worker.run(streams, commands).await?;
-    worker.rest.send_replace(true);
+    worker.resting.send_replace(true);
     worker.tasks.shutdown().await;
     // Leaving earlier would release a lock that a client still relies on.
-    let given_back = worker.state.end_locks().await;
-    anyhow::ensure!(given_back, "a command does not give its lock back");
+    let released = worker.state.end_locks().await;
+    anyhow::ensure!(released, "a command does not give its lock back");
     worker.context.output.hurry();
     worker.context.leave(&worker.node).await
 }
@@ -128,10 +131,10 @@ struct Worker {
     pace: Pace,
     state: Arc<AgentState>,
     /// Whether all tasks should stop working.
-    rest: watch::Sender<bool>,
-    /// Whether the lock is kept.
+    resting: watch::Sender<bool>,
+    /// Whether the next holder at this node keeps the lock instead of releasing it.
     keep: watch::Sender<bool>,
-    tasks: JoinSet<anyhow::Result<Done>>,
+    tasks: JoinSet<anyhow::Result<Totals>>,
 }
 
 impl Worker {
@@ -140,54 +143,27 @@ impl Worker {
         (mut events, mut rumors, mut deliveries): (Events, Rumors, Deliveries),
         mut commands: impl AsyncFnMut() -> Option<String>,
     ) -> anyhow::Result<()> {
-        let mut done = Done::default();
-        let shutdown = self.context.shutdown.clone();
+        let mut totals = Totals::default();
         loop {
             tokio::select! {
-                () = shutdown.requested() => return Ok(()),
+                () = self.context.shutdown.requested() => return Ok(()),
                 command = commands() => match command {
-                    Some(line) => match line.as_str() {
-                        "work" => self.work()?,
-                        "keep" => {
-                            self.keep.send_replace(true);
-                        }
-                        "rest" => {
-                            self.keep.send_replace(false);
-                            self.rest.send_replace(true);
-                        }
-                        other => self.on_text(other).await?,
-                    },
+                    Some(line) => self.on_command(&line).await?,
                     None => return Ok(()),
                 },
-                event = events.next() => match event {
-                    Some(event) => show_event(event, &self.state, &self.context.output).await,
-                    None => anyhow::bail!("the node stopped unexpectedly"),
-                },
+                event = events.next() => self.on_event(event.context(STOPPED)?).await,
                 rumor = rumors.next() => {
-                    let rumor = rumor.context("the node stopped unexpectedly")?;
-                    let rumor = rumor.context("too slow to receive rumors")?.into();
-                    self.context.output.report(Report::Rumor(rumor)).await;
+                    let rumor = rumor.context(STOPPED)?.context("too slow to receive rumors")?;
+                    self.context.output.report(Report::Rumor(rumor.into())).await;
                 }
-                delivery = deliveries.next() => match delivery {
-                    Some(Delivered::Message(delivery)) => {
-                        self.show_delivery(&delivery).await;
-                        self.state.note_delivered(Delivered::Message(delivery));
-                    }
-                    Some(view @ Delivered::View(_)) => drop(self.state.note_delivered(view)),
-                    // These occur only with snapshots.
-                    Some(Delivered::Restored { .. } | Delivered::Snapshot(_)) => {}
-                    Some(Delivered::Missed { from, to }) => {
-                        anyhow::bail!("messages {from} to {to} were missed");
-                    }
-                    None => anyhow::bail!("the node stopped unexpectedly"),
-                },
+                delivered = deliveries.next() => self.on_delivered(delivered.context(STOPPED)?).await?,
                 Some(task) = self.tasks.join_next() => {
                     let part = task.context("a task of the node failed")??;
-                    done.grants += part.grants;
-                    done.rumors += part.rumors;
-                    done.messages += part.messages;
+                    totals.grants += part.grants;
+                    totals.rumors += part.rumors;
+                    totals.messages += part.messages;
                     if self.tasks.is_empty() {
-                        let Done { grants, rumors, messages } = done;
+                        let Totals { grants, rumors, messages } = totals;
                         self.context.output.report(Report::Rested { grants, rumors, messages }).await;
                     }
                 }
@@ -199,8 +175,8 @@ impl Worker {
     fn work(&mut self) -> anyhow::Result<()> {
         let socket = UnixDatagram::unbound().context("cannot create a socket")?;
         socket.connect(ledger(&self.dir)).context("cannot reach the demo")?;
-        let rest = || self.rest.subscribe();
-        let counting = Counting {
+        let resting = || self.resting.subscribe();
+        let incrementer = Incrementer {
             node: self.node.clone(),
             counter: counter(&self.dir),
             ledger: socket,
@@ -208,58 +184,71 @@ impl Worker {
             pace: self.pace,
             keep: self.keep.clone(),
         };
-        self.tasks.spawn(counting.run(rest()));
-        self.tasks.spawn(publish(self.node.clone(), self.pace.rate, rest()));
-        self.tasks.spawn(send(self.node.clone(), self.pace.rate, rest()));
+        self.tasks.spawn(incrementer.run(resting()));
+        for kind in [Kind::Rumor, Kind::Message] {
+            self.tasks.spawn(generate(self.node.clone(), kind, self.pace.rate, resting()));
+        }
         Ok(())
     }
 
-    /// Executes a command that sends a text.
-    async fn on_text(&self, line: &str) -> anyhow::Result<()> {
-        match line.split_once(' ') {
-            Some(("send", text)) => self.state.submit(text.to_owned().into()).await?,
-            Some(("story", story)) => self.state.tell(serde_json::from_str(story)?),
+    async fn on_command(&mut self, line: &str) -> anyhow::Result<()> {
+        match line.split_once(' ').unwrap_or((line, "")) {
+            ("work", "") => self.work()?,
+            ("keep", "") => _ = self.keep.send_replace(true),
+            ("rest", "") => {
+                self.keep.send_replace(false);
+                self.resting.send_replace(true);
+            }
+            ("send", text) => self.state.submit(text.to_owned().into()).await?,
+            ("story", story) => self.state.tell(serde_json::from_str(story)?),
             _ => anyhow::bail!("unknown command {line:?}"),
         }
         Ok(())
     }
 
-    async fn show_delivery(&self, delivery: &Delivery) {
-        let message = Message {
-            position: delivery.position,
-            time: delivery.time,
-            sender: self.node.name_of(delivery.sender),
-            sequence: delivery.sequence,
-            text: String::from_utf8_lossy(&delivery.payload).into_owned(),
-        };
-        self.context.output.report(Report::Delivered(message)).await;
+    async fn on_delivered(&self, delivered: Delivered) -> anyhow::Result<()> {
+        match &delivered {
+            Delivered::Message(delivery) => {
+                let &Delivery { position, time, sequence, .. } = delivery;
+                let sender = self.node.name_of(delivery.sender);
+                let text = String::from_utf8_lossy(&delivery.payload).into_owned();
+                let message = Message { position, time, sender, sequence, text };
+                self.context.output.report(Report::Delivered(message)).await;
+            }
+            Delivered::View(_) => {}
+            // The demo uses no snapshots.
+            Delivered::Restored { .. } | Delivered::Snapshot(_) => return Ok(()),
+            Delivered::Missed { from, to } => anyhow::bail!("messages {from} to {to} were missed"),
+        }
+        self.state.note_delivered(delivered);
+        Ok(())
     }
-}
 
-async fn show_event(event: Event, state: &AgentState, output: &Output) {
-    match event {
-        Event::Peer { name, state, .. } => {
-            output.report(Report::Peer { name, state: state.into() }).await;
-        }
-        Event::Quorum { regained } => {
-            let state = if regained { QuorumState::Regained } else { QuorumState::Lost };
-            output.report(Report::Quorum { state, unheard: Vec::new(), force: "" }).await;
-        }
-        Event::View(installed) => {
-            state.note_view(&installed.view);
-            let (members, shown) = (member_names(&installed.view), String::new());
-            output.report(Report::View { number: installed.view.number, members, shown }).await;
-        }
-        Event::Founding(bootstrap::Event::Refused(error)) => {
-            output.error(format!("cannot start the group: {error:?}")).await;
-        }
-        Event::RecordingEnded(why) => output.aside(why).await,
-        _ => {}
+    async fn on_event(&self, event: Event) {
+        let output = &self.context.output;
+        let report = match event {
+            Event::Peer { name, state, .. } => Report::Peer { name, state: state.into() },
+            Event::Quorum { regained } => {
+                let state = if regained { QuorumState::Regained } else { QuorumState::Lost };
+                Report::Quorum { state, unheard: Vec::new(), force: "" }
+            }
+            Event::View(installed) => {
+                self.state.note_view(&installed.view);
+                let (number, members) = (installed.view.number, member_names(&installed.view));
+                Report::View { number, members, shown: String::new() }
+            }
+            Event::Founding(bootstrap::Event::Refused(error)) => {
+                return output.error(format!("cannot start the group: {error:?}")).await;
+            }
+            Event::RecordingEnded(why) => return output.aside(why).await,
+            _ => return,
+        };
+        output.report(report).await;
     }
 }
 
 /// Increments the counter under the lock.
-struct Counting {
+struct Incrementer {
     node: Node,
     counter: PathBuf,
     ledger: UnixDatagram,
@@ -268,32 +257,32 @@ struct Counting {
     keep: watch::Sender<bool>,
 }
 
-impl Counting {
-    async fn run(self, mut rest: watch::Receiver<bool>) -> anyhow::Result<Done> {
+impl Incrementer {
+    async fn run(self, mut resting: watch::Receiver<bool>) -> anyhow::Result<Totals> {
         // Only the times of the generator are used.
         let mut pace = Generator::new(Some(1.0 / self.pace.think.as_secs_f64()));
         let mut grants = 0;
-        while !*rest.borrow() {
+        while !*resting.borrow() {
             let guard = tokio::select! {
                 guard = self.node.lock(LockName::default_lock()) => guard?,
-                _ = rest.wait_for(|rest| *rest) => break,
+                _ = resting.wait_for(|resting| *resting) => break,
             };
             let fence = guard.fence();
-            self.note(&format!("{} acquired {fence}", self.node.name())).await?;
+            self.log(format!("acquired {fence}")).await?;
             match self.increment(&guard).await? {
                 Some(value) => {
-                    self.note(&format!("{} released {fence} {value}", self.node.name())).await?;
+                    self.log(format!("released {fence} {value}")).await?;
                     guard.release().await;
                 }
-                None => self.note(&format!("{} lost {fence}", self.node.name())).await?,
+                None => self.log(format!("lost {fence}")).await?,
             }
             grants += 1;
             tokio::select! {
                 _ = pace.next() => {}
-                _ = rest.wait_for(|rest| *rest) => break,
+                _ = resting.wait_for(|resting| *resting) => break,
             }
         }
-        Ok(Done { grants, ..Done::default() })
+        Ok(Totals { grants, ..Totals::default() })
     }
 
     /// Reads the counter, waits and writes it, which is correct only under a lock. Does not write
@@ -307,7 +296,7 @@ impl Counting {
             _ = guard.lost() => {}
         }
         if *keep.borrow_and_update() {
-            self.note(&format!("{} keeps {fence}", self.node.name())).await?;
+            self.log(format!("keeps {fence}")).await?;
             tokio::select! {
                 _ = keep.wait_for(|keep| !keep) => {}
                 _ = guard.lost() => {}
@@ -319,13 +308,13 @@ impl Counting {
         }
         let Some((value, last)) = parse_counter(&before) else {
             let what = format!("the counter was {before:?}: another process was writing it");
-            self.broken(what).await;
+            self.output.report(Report::Violation { what }).await;
             return Ok(Some(0));
         };
         if last >= fence {
             let what =
                 format!("the fence {fence} is not above {last}, which wrote the counter before");
-            self.broken(what).await;
+            self.output.report(Report::Violation { what }).await;
         }
         // Replaces the file atomically, because this process may be killed at any moment.
         let new = self.counter.with_extension(self.node.name().as_str());
@@ -335,13 +324,10 @@ impl Counting {
         Ok(Some(value + 1))
     }
 
-    async fn broken(&self, what: String) {
-        self.output.report(Report::Violation { what }).await;
-    }
-
     /// Reports a grant or release to the demo.
-    async fn note(&self, text: &str) -> anyhow::Result<()> {
-        self.ledger.send(text.as_bytes()).await.context("the demo has ended")?;
+    async fn log(&self, entry: String) -> anyhow::Result<()> {
+        let line = format!("{} {entry}", self.node.name());
+        self.ledger.send(line.as_bytes()).await.context("the demo has ended")?;
         Ok(())
     }
 }
@@ -354,46 +340,50 @@ pub(super) fn parse_counter(text: &str) -> Option<(u64, u64)> {
 
 /// Serves the dashboard and commands. Their messages count as the work of this node.
 async fn serve(
-    callers: mpsc::Receiver<Guest>,
+    incoming: mpsc::Receiver<Guest>,
     state: Arc<AgentState>,
-    mut rest: watch::Receiver<bool>,
-) -> anyhow::Result<Done> {
+    mut resting: watch::Receiver<bool>,
+) -> anyhow::Result<Totals> {
     let end = async {
         // An error means that the node leaves without resting.
-        let _ = rest.wait_for(|rest| *rest).await;
+        let _ = resting.wait_for(|resting| *resting).await;
         state.end_locks().await;
         state.close();
     };
-    tokio::join!(state.serve(callers), end);
+    tokio::join!(state.serve(incoming), end);
     let (rumors, messages) = state.message_counts();
-    Ok(Done { grants: 0, rumors, messages })
+    Ok(Totals { grants: 0, rumors, messages })
 }
 
-/// Publishes rumors.
-async fn publish(node: Node, rate: f64, mut rest: watch::Receiver<bool>) -> anyhow::Result<Done> {
-    let mut generator = Generator::new(Some(rate));
-    let mut rumors = 0;
+#[derive(Clone, Copy)]
+enum Kind {
+    Rumor,
+    Message,
+}
+
+/// Publishes rumors or sends ordered messages at random times, until the node rests.
+async fn generate(
+    node: Node,
+    kind: Kind,
+    rate: f64,
+    mut resting: watch::Receiver<bool>,
+) -> anyhow::Result<Totals> {
+    let (mut generator, mut totals) = (Generator::new(Some(rate)), Totals::default());
     loop {
         let text = tokio::select! {
             text = generator.next() => text,
-            _ = rest.wait_for(|rest| *rest) => return Ok(Done { rumors, ..Done::default() }),
+            _ = resting.wait_for(|resting| *resting) => return Ok(totals),
         };
-        node.publish(Topic::default(), text).await?;
-        rumors += 1;
-    }
-}
-
-/// Sends totally ordered messages.
-async fn send(node: Node, rate: f64, mut rest: watch::Receiver<bool>) -> anyhow::Result<Done> {
-    let mut generator = Generator::new(Some(rate));
-    let mut messages = 0;
-    loop {
-        let text = tokio::select! {
-            text = generator.next() => text,
-            _ = rest.wait_for(|rest| *rest) => return Ok(Done { messages, ..Done::default() }),
-        };
-        node.multicast().submit(text).await?;
-        messages += 1;
+        match kind {
+            Kind::Rumor => {
+                node.publish(Topic::default(), text).await?;
+                totals.rumors += 1;
+            }
+            Kind::Message => {
+                node.multicast().submit(text).await?;
+                totals.messages += 1;
+            }
+        }
     }
 }
 

@@ -7,11 +7,11 @@ use crate::{
 use roundelay_sim::{Fault, fault::Tally, goal::Counts};
 use serde::{Serialize, Serializer};
 
-/// A number with its name, which is also its JSON field.
-pub(super) type Count = (String, u64);
+/// Named counters. They are serialized as a JSON object.
+pub(super) struct Counters(Vec<(String, u64)>);
 
 /// The work that was done.
-pub(super) fn table(counts: &Counts) -> Vec<Count> {
+pub(super) fn work(counts: &Counts) -> Counters {
     let table = [
         ("grants", counts.grants),
         ("hand_offs", counts.hand_offs),
@@ -29,16 +29,22 @@ pub(super) fn table(counts: &Counts) -> Vec<Count> {
         ("regenerated", counts.regenerated),
         ("stuck", counts.stuck),
     ];
-    table.map(|(name, count)| (name.to_owned(), count)).into()
+    Counters(table.map(|(name, count)| (name.to_owned(), count)).into())
 }
 
 /// The faults that were injected.
-pub(super) fn injected(faults: &Tally) -> Vec<Count> {
-    Fault::ALL.iter().map(|fault| (snake(&format!("{fault:?}")), faults.of(*fault))).collect()
+pub(super) fn faults(tally: &Tally) -> Counters {
+    let count = |fault: &Fault| (snake_case(&format!("{fault:?}")), tally.of(*fault));
+    Counters(Fault::ALL.iter().map(count).collect())
+}
+
+/// Bar charts of the work and the faults.
+pub(super) fn charts(counts: &Counts, tally: &Tally) -> [String; 2] {
+    [work(counts).chart("Work done"), faults(tally).chart("Injected faults")]
 }
 
 /// Turns `FailedSave` into `failed_save`.
-fn snake(name: &str) -> String {
+fn snake_case(name: &str) -> String {
     let mut text = String::new();
     for c in name.chars() {
         if c.is_ascii_uppercase() && !text.is_empty() {
@@ -49,35 +55,30 @@ fn snake(name: &str) -> String {
     text
 }
 
-/// Counters as a JSON object.
-pub(super) struct Numbers<'a>(pub(super) &'a [Count]);
-
-impl Serialize for Numbers<'_> {
+impl Serialize for Counters {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_map(self.0.iter().map(|(name, count)| (name, count)))
     }
 }
 
-/// Counters as text. Zeros are omitted.
-pub(super) fn text(counts: &[Count]) -> String {
-    let happened = counts.iter().filter(|(_, count)| *count > 0);
-    let texts: Vec<String> = happened
-        .map(|(name, count)| format!("{} {}", grouped(*count), name.replace('_', " ")))
-        .collect();
-    if texts.is_empty() { "none".into() } else { texts.join(", ") }
-}
+impl Counters {
+    /// The counters that are not zero, with spaces in their names.
+    fn nonzero(&self) -> impl Iterator<Item = (String, u64)> {
+        let nonzero = self.0.iter().filter(|(_, count)| *count > 0);
+        nonzero.map(|(name, count)| (name.replace('_', " "), *count))
+    }
 
-/// Counters as a bar chart.
-#[expect(clippy::cast_precision_loss, reason = "lengths in a drawing")]
-pub(super) fn chart(title: &str, counts: &[Count]) -> String {
-    let names: Vec<String> = counts.iter().map(|(name, _)| name.replace('_', " ")).collect();
-    let all = names.iter().zip(counts).filter(|(_, (_, count))| *count > 0);
-    let all = all.map(|(name, (_, count))| Bar {
-        name,
-        parts: vec![*count as f64],
-        text: grouped(*count),
-    });
-    bars(title, &all.collect::<Vec<_>>())
+    pub(super) fn text(&self) -> String {
+        let texts: Vec<_> =
+            self.nonzero().map(|(name, n)| format!("{} {name}", grouped(n))).collect();
+        if texts.is_empty() { "none".into() } else { texts.join(", ") }
+    }
+
+    #[expect(clippy::cast_precision_loss, reason = "lengths in a drawing")]
+    fn chart(&self, title: &str) -> String {
+        let bar = |(name, count)| Bar { name, parts: vec![count as f64], text: grouped(count) };
+        bars(title, &self.nonzero().map(bar).collect::<Vec<_>>())
+    }
 }
 
 #[cfg(test)]
@@ -86,13 +87,13 @@ mod tests {
 
     #[test]
     fn zeros_are_omitted() {
-        let counts = table(&Counts { grants: 3, hand_offs: 2, ..Counts::default() });
-        assert_eq!(text(&counts), "3 grants, 2 hand offs");
-        let json = serde_json::to_string(&Numbers(&counts)).unwrap();
+        let counts = work(&Counts { grants: 3, hand_offs: 2, ..Counts::default() });
+        assert_eq!(counts.text(), "3 grants, 2 hand offs");
+        let json = serde_json::to_string(&counts).unwrap();
         assert!(json.starts_with("{\"grants\":3,\"hand_offs\":2,\"busy\":0,"), "{json}");
-        let mut faults = Tally::default();
-        assert_eq!(text(&injected(&faults)), "none");
-        faults.count(Fault::FailedSave);
-        assert_eq!(text(&injected(&faults)), "1 failed save");
+        let mut tally = Tally::default();
+        assert_eq!(faults(&tally).text(), "none");
+        tally.count(Fault::FailedSave);
+        assert_eq!(faults(&tally).text(), "1 failed save");
     }
 }

@@ -4,8 +4,12 @@
 //! `ShiViz` needs a vector clock for each event (Fidge 1988, Mattern 1989): the number of events of
 //! each node that happened before it. The clocks are computed from the recorded messages.
 
-use super::{INTERRUPTED, Stdout, Stop, replay};
-use crate::args::sim::Export;
+use super::{replay, stdout::Stdout};
+use crate::{
+    INTERRUPTED,
+    args::{Format, sim::Export},
+    shutdown::Shutdown,
+};
 use roundelay_core::{
     id::NodeId,
     node::{Message, Node},
@@ -24,43 +28,37 @@ use std::{
 const FORMAT: &str = r"(?<event>.*)\n(?<host>\S*) (?<clock>\{.*\})";
 
 /// Exports the joint history of several recordings.
-pub(super) fn run(args: &Export, out: &mut Stdout, stop: &Stop) -> anyhow::Result<ExitCode> {
+pub(super) fn run(args: &Export, stop: &Shutdown) -> anyhow::Result<ExitCode> {
     let (names, mut history) = replay::open_all(&args.files)?;
+    let mut out = Stdout::new(Format::Human);
     out.line(FORMAT);
     out.line("");
     let mut clocks = Clocks::default();
-    loop {
-        let taken = history.advance(&mut |step| {
-            if let Some(clock) = clocks.count(step) {
-                event(&names, step, clock, out);
-            }
-        });
-        match taken {
-            Ok(true) if stop.is_requested() => return Ok(ExitCode::from(INTERRUPTED)),
-            Ok(true) => {}
-            Ok(false) => return Ok(ExitCode::SUCCESS),
-            Err(failure) => {
-                let file = args.files[failure.recording].display();
-                anyhow::bail!(
-                    "cannot replay {file} beyond input {}; the events before it are written, and \
-                     `roundelay sim replay` shows what is wrong",
-                    failure.number
-                );
-            }
-        }
+    let finished = replay::run_to_end(&mut history, stop, &mut |step| {
+        // An event has two lines: its description, then its node and clock.
+        let Some(clock) = clocks.tick(step) else { return };
+        let clock: BTreeMap<_, _> = clock.iter().map(|(node, n)| (names.name(*node), n)).collect();
+        let clock = serde_json::to_string(&clock).expect("plain data is JSON");
+        out.line(describe(&names, step));
+        out.line(format_args!("{} {clock}", names.name(step.node)));
+    });
+    match finished {
+        Ok(true) => Ok(ExitCode::SUCCESS),
+        Ok(false) => Ok(ExitCode::from(INTERRUPTED)),
+        Err(failure) => anyhow::bail!(
+            "cannot replay {} beyond input {}; the events before it are written, and \
+             `roundelay sim replay` shows what is wrong",
+            args.files[failure.recording].display(),
+            failure.number
+        ),
     }
 }
 
-/// Writes an event as two lines: its description, then its node and clock.
-fn event(names: &dyn NodeNames, step: &Step<'_, Node>, clock: &Clock, out: &mut Stdout) {
-    let told = trace::tell(names, step);
-    let effects = told.effects.join(" · ");
-    let arrow = if effects.is_empty() { "" } else { " → " };
-    out.line(&format!("{}{arrow}{effects}", told.input));
-    let clock: BTreeMap<String, u64> =
-        clock.iter().map(|(node, count)| (names.name(*node), *count)).collect();
-    let clock = serde_json::to_string(&clock).expect("plain data is JSON");
-    out.line(&format!("{} {clock}", names.name(step.node)));
+/// Describes the input of a step and its effects in one line.
+pub(super) fn describe(names: &dyn NodeNames, step: &Step<'_, Node>) -> String {
+    let step = trace::tell(names, step);
+    let arrow = if step.effects.is_empty() { "" } else { " → " };
+    format!("{}{arrow}{}", step.input, step.effects.join(" · "))
 }
 
 /// For each node, the number of its events that happened before.
@@ -70,22 +68,22 @@ type Clock = BTreeMap<NodeId, u64>;
 #[derive(Default)]
 struct Clocks {
     nodes: BTreeMap<NodeId, Clock>,
-    /// The clocks of messages under way, by a hash of sender, receiver and contents.
+    /// The clocks of messages in flight, by a hash of sender, receiver and contents.
     sent: HashMap<u64, VecDeque<Clock>>,
 }
 
 impl Clocks {
     /// Advances the clock of a node if it sends or receives in this step.
-    fn count(&mut self, step: &Step<'_, Node>) -> Option<&Clock> {
-        let says =
+    fn tick(&mut self, step: &Step<'_, Node>) -> Option<&Clock> {
+        let is_visible =
             |effect: &Effect<_, _, _>| matches!(effect, Effect::Send { .. } | Effect::Emit(_));
-        let heard = match &step.input {
+        let received = match &step.input {
             Input::Message { from, message } => self.take(*from, step.node, message),
-            _ if !step.effects.iter().any(says) => return None,
+            _ if !step.effects.iter().any(is_visible) => return None,
             _ => Clock::new(),
         };
         let own = self.nodes.entry(step.node).or_default();
-        for (node, count) in heard {
+        for (node, count) in received {
             let known = own.entry(node).or_default();
             *known = count.max(*known);
         }

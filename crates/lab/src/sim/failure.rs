@@ -1,62 +1,38 @@
-//! Reports violated guarantees.
+//! Describes violated guarantees, as text or as JSON.
 
-use super::{Case, Stdout};
-use crate::args::Format;
+use super::{Case, stdout::Event};
 use roundelay_sim::{run::Failure, shrink::Shrunk};
-use serde::Serialize;
 
-/// Prints the violated guarantee and the command that reproduces it.
-pub(super) fn print(case: &Case, failure: &Failure, format: Format, out: &mut Stdout) {
+/// Describes the violated guarantee and the command that reproduces it.
+pub(super) fn describe(case: &Case, failure: &Failure, is_json: bool) -> String {
     let (promise, source, what) = (failure.promise(), failure.source(), failure.to_string());
     let (seed, reproduction) = (case.seed, case.reproduction());
-    if format == Format::Json {
-        return out.object(&Violation { seed, promise, source, what, reproduction });
+    if is_json {
+        let event = Event::new("violation").with("seed", seed).with("promise", promise);
+        let event = event.with("source", source).with("what", what);
+        return event.with("reproduction", reproduction).to_string();
     }
-    out.line(&format!("seed {seed} violates a guarantee: {promise}"));
-    out.line(&format!("  what       {what}"));
-    out.line(&format!("  defined    {source}"));
-    out.line(&format!("  reproduce  {reproduction}"));
+    format!(
+        "seed {seed} violates a guarantee: {promise}\n  what       {what}\n  \
+         defined    {source}\n  reproduce  {reproduction}"
+    )
 }
 
-/// Prints the smallest scenario found that still fails.
-pub(super) fn print_shrunk(whole: Case, shrunk: Shrunk, format: Format, out: &mut Stdout) {
+/// Describes the smallest scenario found that still fails.
+pub(super) fn describe_shrunk(whole: Case, shrunk: Shrunk, is_json: bool) -> String {
     let Shrunk { removed, fault_time: storm, failure, runs } = shrunk;
     let case = Case { removed, storm, ..whole };
-    let ingredients = case.whole.scenario_parts().len();
-    let left = ingredients - case.removed.len();
-    let (promise, what, reproduction) =
-        (failure.promise(), failure.to_string(), case.reproduction());
-    if format == Format::Json {
-        let seed = case.seed;
-        return out.object(&Smaller { seed, promise, what, ingredients, left, runs, reproduction });
+    let (parts, left) = (case.whole.scenario_parts().len(), case.remaining().len());
+    let (what, reproduction) = (failure.to_string(), case.reproduction());
+    if is_json {
+        let event = Event::new("shrunk").with("seed", case.seed).with("promise", failure.promise());
+        let event = event.with("what", what).with("ingredients", parts).with("left", left);
+        return event.with("runs", runs).with("reproduction", reproduction).to_string();
     }
-    out.line(&format!(
-        "reduced: {left} of {ingredients} faults and tasks are enough (tried {runs} runs)"
-    ));
-    out.line(&format!("  what       {what}"));
-    out.line(&format!("  reproduce  {reproduction}"));
-}
-
-#[derive(Serialize)]
-#[serde(tag = "event", rename = "violation")]
-struct Violation<'a> {
-    seed: u64,
-    promise: &'a str,
-    source: &'a str,
-    what: String,
-    reproduction: String,
-}
-
-#[derive(Serialize)]
-#[serde(tag = "event", rename = "shrunk")]
-struct Smaller<'a> {
-    seed: u64,
-    promise: &'a str,
-    what: String,
-    ingredients: usize,
-    left: usize,
-    runs: usize,
-    reproduction: String,
+    format!(
+        "reduced: {left} of {parts} faults and tasks are enough (tried {runs} runs)\n  \
+         what       {what}\n  reproduce  {reproduction}"
+    )
 }
 
 #[cfg(test)]
@@ -64,22 +40,19 @@ mod tests {
     use super::*;
     use roundelay_sim::Selection;
 
-    fn said(format: Format) -> String {
-        let (mut out, said) = Stdout::captured();
+    fn described(is_json: bool) -> String {
         let case = Case::new(11, Selection::ALL);
         let failure = Failure::Panic { place: "here:1:2".into(), message: "a < b".into() };
-        print(&case, &failure, format, &mut out);
+        let first = describe(&case, &failure, is_json);
         let mut removed = case.whole.scenario_parts();
         removed.pop_last();
         let shrunk = Shrunk { removed, fault_time: None, failure, runs: 7 };
-        print_shrunk(case, shrunk, format, &mut out);
-        drop(out);
-        String::from_utf8(said.iter().flatten().collect()).unwrap()
+        format!("{first}\n{}", describe_shrunk(case, shrunk, is_json))
     }
 
     #[test]
     fn failure_is_explained_as_text() {
-        let text = said(Format::Human);
+        let text = described(false);
         for line in [
             "seed 11 violates a guarantee: no_panic\n",
             "  what       panics at here:1:2: a < b\n",
@@ -94,7 +67,7 @@ mod tests {
 
     #[test]
     fn failure_is_explained_as_json() {
-        let text = said(Format::Json);
+        let text = described(true);
         let lines: Vec<serde_json::Value> =
             text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
         assert_eq!(lines[0]["event"], "violation");

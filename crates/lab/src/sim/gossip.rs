@@ -5,23 +5,22 @@
 
 mod page;
 
-use super::{INTERRUPTED, Stdout, Stop, progress::Meter};
+use super::{
+    progress::Meter,
+    stdout::{Event, Stdout},
+};
 use crate::{
-    args::{Format, sim::Gossip},
-    failure::Usage,
-    output::grouped,
+    INTERRUPTED, args::sim::Gossip, failure::Usage, machine, output::grouped, shutdown::Shutdown,
 };
 use roundelay_sim::gossip::{self, Progress, Report};
-use serde::Serialize;
 use std::{
-    ffi::OsString,
     fs,
     process::ExitCode,
     time::{Duration, Instant},
 };
 
 /// The number of arguments before those of this command: `roundelay sim gossip`.
-const OWN_ARGUMENTS: usize = 3;
+const COMMAND_WORDS: usize = 3;
 
 /// The result and the cost of a run.
 struct Outcome {
@@ -31,13 +30,13 @@ struct Outcome {
 }
 
 /// Runs one strategy after the other and compares them.
-pub(super) fn run(args: &Gossip, out: &mut Stdout, stop: &Stop) -> anyhow::Result<ExitCode> {
+pub(super) fn run(args: &Gossip, stop: &Shutdown) -> anyhow::Result<ExitCode> {
     let args = &with_scenario(args)?;
     for strategy in &args.strategy.0 {
         args.options(strategy).check().map_err(Usage)?;
     }
-    let mut outcomes = Vec::new();
-    if args.output.format == Format::Human {
+    let (mut out, mut outcomes) = (Stdout::new(args.output.format), Vec::new());
+    if !out.is_json {
         out.line(HEADING);
     }
     for strategy in &args.strategy.0 {
@@ -46,34 +45,35 @@ pub(super) fn run(args: &Gossip, out: &mut Stdout, stop: &Stop) -> anyhow::Resul
             return Ok(ExitCode::from(INTERRUPTED));
         };
         let outcome = Outcome { strategy: strategy.clone(), report, took: since.elapsed() };
-        print(&outcome, args, out);
+        if out.is_json {
+            out.line(outcome.event(args));
+        } else {
+            out.line(outcome.text());
+        }
         out.flush();
         outcomes.push(outcome);
     }
     if let Some(path) = &args.html {
         page::page(args, &outcomes).write(path)?;
     }
-    if args.output.format == Format::Human {
-        let memory = memory()
+    if !out.is_json {
+        let peak_memory = peak_memory()
             .map_or(String::new(), |bytes| format!(", peak memory {} MiB", grouped(bytes >> 20)));
         let took: Duration = outcomes.iter().map(|outcome| outcome.took).sum();
-        out.line(&format!("\n{} nodes, {took:.1?}{memory}", grouped(args.nodes.into())));
+        out.line(format!("\n{} nodes, {took:.1?}{peak_memory}", grouped(args.nodes.into())));
     }
-    let is_ours = |outcome: &&Outcome| matches!(&*outcome.strategy, "tree" | "prefix" | "rumor");
-    let mut ours = outcomes.iter().filter(is_ours);
-    Ok(if ours.all(|outcome| outcome.report.is_complete()) {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
-    })
+    // The other strategies only serve for comparison and promise nothing.
+    let mut ours =
+        outcomes.iter().filter(|it| matches!(&*it.strategy, "tree" | "prefix" | "rumor"));
+    Ok(super::exit_code(ours.all(|outcome| outcome.report.is_complete())))
 }
 
 /// Runs one strategy and shows its progress. Returns `None` after an interrupt.
-fn simulate(args: &Gossip, strategy: &str, stop: &Stop) -> Option<Report> {
+fn simulate(args: &Gossip, strategy: &str, stop: &Shutdown) -> Option<Report> {
     let template = "{prefix:<10} {bar:30} {human_pos} of {human_len} {msg}, {eta} left";
     let meter = Meter::new(template, Duration::from_secs(30));
     meter.bar.set_prefix(strategy.to_owned());
-    let report = gossip::run(&args.options(strategy), &mut |progress| {
+    gossip::run(&args.options(strategy), &mut |progress| {
         let (done, all, what) = match progress {
             Progress::Linking { done, all } => (done.into(), all.into(), "nodes connected"),
             Progress::Spreading { deliveries, expected } => (deliveries, expected, "deliveries"),
@@ -87,15 +87,13 @@ fn simulate(args: &Gossip, strategy: &str, stop: &Stop) -> Option<Report> {
         meter.bar.set_position(done);
         meter.line(|| format!("{strategy}: {done} of {all} {what}"));
         !stop.is_requested()
-    });
-    meter.finish();
-    report
+    })
 }
 
 /// Combines the command line with the options of the scenario file.
 fn with_scenario(args: &Gossip) -> Result<Gossip, Usage> {
     let Some(path) = &args.scenario else { return Ok(args.clone()) };
-    let own: Vec<OsString> = std::env::args_os().skip(OWN_ARGUMENTS).collect();
+    let own = std::env::args_os().skip(COMMAND_WORDS).collect();
     let file = fs::read_to_string(path)
         .map_err(|error| Usage(format!("cannot read {}: {error}", path.display())))?;
     Gossip::with_file(&file, own).map_err(|error| Usage(format!("{}: {error}", path.display())))
@@ -104,50 +102,63 @@ fn with_scenario(args: &Gossip) -> Result<Gossip, Usage> {
 const HEADING: &str = "\
 strategy    coverage  to all: p50      p99   copies  control  last hop  bytes/node  hash";
 
-fn print(outcome: &Outcome, args: &Gossip, out: &mut Stdout) {
-    let Outcome { strategy, report, took } = outcome;
-    let bytes_per_node = report.bytes / u64::from(report.living);
-    if args.output.format == Format::Json {
-        let millis = |time: Option<Duration>| time.map(|time| time.as_secs_f64() * 1000.0);
-        return out.object(&Figures {
-            strategy,
-            nodes: args.nodes,
-            living: report.living,
-            settled_ms: millis(report.settled()),
-            rumors: args.rumors,
-            seed: args.seed,
-            expected: report.expected,
-            deliveries: report.deliveries,
-            coverage: report.coverage(),
-            to_all_p50_ms: millis(report.time_to_all(50)),
-            to_all_p99_ms: millis(report.time_to_all(99)),
-            copies_per_delivery: report.copies_per_delivery(),
-            control_per_delivery: report.control_per_delivery(),
-            last_hop: report.last_hop(),
-            bytes_per_node,
-            mistaken_deaths: report.mistaken,
-            events: report.events,
-            virtual_seconds: report.time.as_secs_f64(),
-            wall_seconds: took.as_secs_f64(),
-            memory_bytes: memory(),
-            hash: format!("{:016x}", report.hash),
-        });
+impl Outcome {
+    fn bytes_per_node(&self) -> u64 {
+        self.report.bytes / u64::from(self.report.living)
     }
-    let time = |percent| report.time_to_all(percent).map_or("never".into(), millis);
-    out.line(&format!(
-        "{strategy:<10}  {:>8}  {:>11}  {:>7}  {:>7.3}  {:>7.3}  {:>8}  {:>10}  {:016x}",
-        percent(report.coverage()),
-        time(50),
-        time(99),
-        report.copies_per_delivery(),
-        report.control_per_delivery(),
-        report.last_hop(),
-        grouped(bytes_per_node),
-        report.hash,
-    ));
-    if let Some(settled) = report.settled {
-        let known = settled.map_or("never".into(), |time| format!("after {}", millis(time)));
-        out.line(&format!("{:10}  every node knew all members: {known}", ""));
+
+    /// The columns of the table, in the terminal and on the page.
+    fn cells(&self) -> [String; 8] {
+        let report = &self.report;
+        [
+            self.strategy.clone(),
+            percent(report.coverage()),
+            report.time_to_all(50).map_or("never".into(), millis),
+            report.time_to_all(99).map_or("never".into(), millis),
+            format!("{:.3}", report.copies_per_delivery()),
+            format!("{:.3}", report.control_per_delivery()),
+            report.last_hop().to_string(),
+            grouped(self.bytes_per_node()),
+        ]
+    }
+
+    fn text(&self) -> String {
+        let [strategy, coverage, p50, p99, copies, control, hop, bytes] = self.cells();
+        let row = format!(
+            "{strategy:<10}  {coverage:>8}  {p50:>11}  {p99:>7}  {copies:>7}  {control:>7}  \
+             {hop:>8}  {bytes:>10}  {:016x}",
+            self.report.hash
+        );
+        let Some(settled) = self.report.settled else { return row };
+        let when = settled.map_or("never".into(), |time| format!("after {}", millis(time)));
+        format!("{row}\n{:10}  every node knew all members: {when}", "")
+    }
+
+    fn event(&self, args: &Gossip) -> Event {
+        let report = &self.report;
+        let millis = |time: Option<Duration>| time.map(|time| time.as_secs_f64() * 1000.0);
+        Event::new("result")
+            .with("strategy", &self.strategy)
+            .with("nodes", args.nodes)
+            .with("living", report.living)
+            .with("settled_ms", millis(report.settled()))
+            .with("rumors", args.rumors)
+            .with("seed", args.seed)
+            .with("expected", report.expected)
+            .with("deliveries", report.deliveries)
+            .with("coverage", report.coverage())
+            .with("to_all_p50_ms", millis(report.time_to_all(50)))
+            .with("to_all_p99_ms", millis(report.time_to_all(99)))
+            .with("copies_per_delivery", report.copies_per_delivery())
+            .with("control_per_delivery", report.control_per_delivery())
+            .with("last_hop", report.last_hop())
+            .with("bytes_per_node", self.bytes_per_node())
+            .with("mistaken_deaths", report.mistaken)
+            .with("events", report.events)
+            .with("virtual_seconds", report.time.as_secs_f64())
+            .with("wall_seconds", self.took.as_secs_f64())
+            .with("memory_bytes", peak_memory())
+            .with("hash", format!("{:016x}", report.hash))
     }
 }
 
@@ -160,39 +171,9 @@ fn percent(part: f64) -> String {
     if part >= 1.0 { "100 %".into() } else { format!("{:.3} %", (part * 1e5).floor() / 1e3) }
 }
 
-/// The peak memory of this process, if the system reports it.
-fn memory() -> Option<u64> {
-    let status = fs::read_to_string("/proc/self/status").ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
-    let kibibytes: u64 = line.trim().strip_suffix(" kB")?.parse().ok()?;
-    Some(kibibytes << 10)
-}
-
-/// A result as JSON.
-#[derive(Serialize)]
-#[serde(tag = "event", rename = "result")]
-struct Figures<'a> {
-    strategy: &'a str,
-    nodes: u32,
-    living: u32,
-    settled_ms: Option<f64>,
-    rumors: u32,
-    seed: u64,
-    expected: u64,
-    deliveries: u64,
-    coverage: f64,
-    to_all_p50_ms: Option<f64>,
-    to_all_p99_ms: Option<f64>,
-    copies_per_delivery: f64,
-    control_per_delivery: f64,
-    last_hop: u32,
-    bytes_per_node: u64,
-    mistaken_deaths: u64,
-    events: u64,
-    virtual_seconds: f64,
-    wall_seconds: f64,
-    memory_bytes: Option<u64>,
-    hash: String,
+/// The peak memory of this process in bytes, if the system reports it.
+fn peak_memory() -> Option<u64> {
+    machine::memory_kb("self", "VmHWM").map(|kb| kb << 10)
 }
 
 #[cfg(test)]

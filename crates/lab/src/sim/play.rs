@@ -29,26 +29,26 @@ use hyper_util::{
 };
 use roundelay_core::mutation::Mutation;
 use roundelay_sim::story::{self, KNOWN};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
+use serde_json::{Value, json};
 use std::{net::Ipv4Addr, process::ExitCode, sync::Arc, time::Duration};
 use tokio::{
     net::{TcpListener, TcpStream},
-    sync::Semaphore,
+    sync::{OwnedSemaphorePermit, Semaphore},
 };
 
 /// The longest script in bytes.
 const SCRIPT_BYTES_MAX: usize = 64 << 10;
 /// The number of concurrent simulations. Other requests wait.
-const RUNS: usize = 2;
-/// The most open connections.
+const RUNS_MAX: usize = 2;
 const CONNECTIONS_MAX: usize = 64;
 /// The time limit for the request header.
-const HEADER: Duration = Duration::from_secs(10);
-/// The most members of a random story.
+const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum number of members in a random story.
 const NODES_MAX: usize = 9;
 
 /// The state of the server.
-struct Theatre {
+struct Playground {
     /// The script that the page shows first.
     first: String,
     runs: Semaphore,
@@ -70,42 +70,37 @@ pub(super) async fn run(args: &Play, shutdown: Shutdown) -> anyhow::Result<ExitC
     {
         print_line(&escape(&why))?;
     }
-    let theatre = Arc::new(Theatre { first, runs: Semaphore::new(RUNS) });
-    let routes = routes(theatre);
+    let routes = routes(Arc::new(Playground { first, runs: Semaphore::new(RUNS_MAX) }));
     let connections = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
-        let permit = Arc::clone(&connections).acquire_owned().await;
+        let permit = Arc::clone(&connections).acquire_owned().await?;
         let stream = tokio::select! {
             accepted = listener.accept() => accepted,
             () = shutdown.requested() => return Ok(ExitCode::SUCCESS),
         };
         // An error means that the client has disconnected.
         let Ok((stream, _)) = stream else { continue };
-        let routes = routes.clone();
-        tokio::spawn(async move {
-            serve(stream, routes).await;
-            drop(permit);
-        });
+        tokio::spawn(serve(stream, routes.clone(), permit));
     }
 }
 
-async fn serve(stream: TcpStream, routes: Router) {
+async fn serve(stream: TcpStream, routes: Router, _permit: OwnedSemaphorePermit) {
     let mut builder = Builder::new(TokioExecutor::new());
-    builder.http1().timer(TokioTimer::new()).header_read_timeout(HEADER);
+    builder.http1().timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT);
     let service = TowerToHyperService::new(routes);
     if let Err(error) = builder.serve_connection(TokioIo::new(stream), service).await {
         tracing::debug!(target: "roundelay::sim", %error, "a browser closed its connection");
     }
 }
 
-fn routes(theatre: Arc<Theatre>) -> Router {
+fn routes(playground: Arc<Playground>) -> Router {
     let routes = Router::new()
-        .route("/api/stories", get(programme))
+        .route("/api/stories", get(catalog))
         .route("/api/draw", post(draw))
-        .route("/api/run", post(perform))
+        .route("/api/run", post(simulate))
         .fallback(get(page))
         .layer(DefaultBodyLimit::max(SCRIPT_BYTES_MAX))
-        .with_state(theatre);
+        .with_state(playground);
     guarded(routes)
 }
 
@@ -116,61 +111,35 @@ async fn page(address: Uri) -> Response {
     }
 }
 
-/// The available stories, and the rules that can be left out.
-#[derive(Serialize)]
-struct Programme<'a> {
-    first: &'a str,
-    stories: Vec<Listed>,
-    rules: Vec<Rule>,
-}
-
-/// A story that the user can select.
-#[derive(Serialize)]
-struct Listed {
-    name: &'static str,
-    subject: &'static str,
-    script: &'static str,
-    /// The rules whose effect this story shows best.
-    rules: Vec<String>,
-}
-
-#[derive(Serialize)]
-struct Rule {
-    name: String,
-    text: &'static str,
-}
-
-async fn programme(State(theatre): State<Arc<Theatre>>) -> Response {
+/// Lists the stories, each with the rules whose effect it shows best, and all rules that can be
+/// left out.
+async fn catalog(State(playground): State<Arc<Playground>>) -> Json<Value> {
     let name = |mutation: &Mutation| format!("{mutation:?}");
-    let rules = Mutation::ALL
-        .iter()
-        .map(|mutation| Rule { name: name(mutation), text: mutation.rule().trim() });
-    let stories = KNOWN.iter().map(|known| Listed {
-        name: known.name,
-        subject: known.subject,
-        script: known.script(),
-        rules: known.rules.iter().map(|(mutation, _)| name(mutation)).collect(),
+    let rules =
+        Mutation::ALL.iter().map(|it| json!({ "name": name(it), "text": it.rule().trim() }));
+    let stories = KNOWN.iter().map(|it| {
+        let rules: Value = it.rules.iter().map(|(mutation, _)| name(mutation)).collect();
+        json!({ "name": it.name, "subject": it.subject, "script": it.script(), "rules": rules })
     });
-    Json(Programme { first: &theatre.first, stories: stories.collect(), rules: rules.collect() })
-        .into_response()
+    let (stories, rules): (Value, Value) = (stories.collect(), rules.collect());
+    Json(json!({ "first": playground.first, "stories": stories, "rules": rules }))
 }
 
 /// The parameters of a random story.
 #[derive(Deserialize)]
-struct Wish {
+struct RandomStory {
     seed: u64,
     nodes: usize,
     trouble: bool,
 }
 
-async fn draw(Json(Wish { seed, nodes, trouble }): Json<Wish>) -> String {
+async fn draw(Json(RandomStory { seed, nodes, trouble }): Json<RandomStory>) -> String {
     story::draw(seed, nodes.clamp(2, NODES_MAX), trouble)
 }
 
-async fn perform(State(theatre): State<Arc<Theatre>>, script: String) -> Response {
-    let _permit = theatre.runs.acquire().await;
-    let run = tokio::task::spawn_blocking(move || frames::run(&script)).await;
-    match run {
+async fn simulate(State(playground): State<Arc<Playground>>, script: String) -> Response {
+    let _permit = playground.runs.acquire().await;
+    match tokio::task::spawn_blocking(move || frames::run(&script)).await {
         Ok(Ok(run)) => Json(run).into_response(),
         Ok(Err(why)) => (StatusCode::BAD_REQUEST, why).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),

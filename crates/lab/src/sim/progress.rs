@@ -1,14 +1,14 @@
 //! The progress of long simulations: a bar on a terminal, or a line from time to time. It goes to
 //! stderr, since the results go to stdout.
 
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use std::{
     cell::Cell,
     io::{self, IsTerminal, Write},
     time::{Duration, Instant},
 };
 
-/// The progress display of a run.
+/// The progress display of a run. Dropping it removes the bar.
 pub(super) struct Meter {
     pub(super) bar: ProgressBar,
     /// The interval between lines without a terminal.
@@ -21,10 +21,9 @@ impl Meter {
     /// Creates a display with this template of `indicatif`.
     pub(super) fn new(template: &str, every: Duration) -> Self {
         let terminal = io::stderr().is_terminal();
-        let target =
-            if terminal { ProgressDrawTarget::stderr() } else { ProgressDrawTarget::hidden() };
-        let bar = ProgressBar::with_draw_target(None, target);
-        bar.set_style(ProgressStyle::with_template(template).expect("a template that was tried"));
+        // indicatif hides the bar if stderr is not a terminal.
+        let bar = ProgressBar::no_length().with_finish(ProgressFinish::AndClear);
+        bar.set_style(ProgressStyle::with_template(template).expect("the template is valid"));
         let line_at = Cell::new((!terminal).then(|| Instant::now() + every));
         Self { bar, every, line_at }
     }
@@ -37,10 +36,5 @@ impl Meter {
             // A closed stderr is ignored.
             let _ = writeln!(io::stderr(), "{}", line());
         }
-    }
-
-    /// Removes the bar.
-    pub(super) fn finish(&self) {
-        self.bar.finish_and_clear();
     }
 }

@@ -3,49 +3,40 @@
 mod page;
 
 use super::{
-    Case, Stdout,
-    counts::{self, Numbers},
-    failure,
-    step::print_step,
+    Case, counts, failure,
+    stdout::{Event, Stdout},
 };
-use crate::{
-    args::{Format, sim::Run},
-    failure::Usage,
-};
+use crate::{args::sim::Run, failure::Usage, output::grouped};
 use page::Recorder;
 use roundelay_sim::{attempt, run::Report, trace};
-use serde::Serialize;
 use std::{collections::BTreeSet, process::ExitCode};
 
 /// Runs one scenario and prints its events.
-pub(super) fn run(args: &Run, out: &mut Stdout) -> anyhow::Result<ExitCode> {
+pub(super) fn run(args: &Run) -> anyhow::Result<ExitCode> {
     let case = case(args)?;
-    let scenario = case.scenario();
-    let format = args.output.format;
-    let told = !args.quiet;
-    if told {
-        print_heading(&case, format, out);
+    let (scenario, out) = (case.scenario(), &mut Stdout::new(args.output.format));
+    if !args.quiet {
+        print_heading(&case, out);
     }
     let mut recorder = args.html.is_some().then(|| Recorder::new(&case, &scenario));
     let ended = attempt(&scenario, &mut |step| {
-        if told {
-            print_step(&scenario, step, format, out);
+        if !args.quiet {
+            out.step(&scenario, step);
         }
         if let Some(recorder) = &mut recorder {
-            recorder.note(step);
+            recorder.record(step);
         }
     });
     match &ended {
-        Ok(report) => print(report, format, out),
-        Err(broken) => failure::print(&case, broken, format, out),
+        Ok(report) => print(report, out),
+        Err(failure) => out.line(failure::describe(&case, failure, out.is_json)),
     }
     if let (Some(path), Some(recorder)) = (&args.html, recorder) {
         recorder.page(&case, &ended).write(path)?;
     }
-    Ok(if ended.is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(super::exit_code(ended.is_ok()))
 }
 
-/// The requested scenario.
 fn case(args: &Run) -> Result<Case, Usage> {
     let whole = Case::new(args.seed, args.selection.selection());
     let find = |flag, names: &String| {
@@ -53,86 +44,52 @@ fn case(args: &Run) -> Result<Case, Usage> {
     };
     let removed = match (&args.without, &args.only) {
         (Some(names), _) => find("--without", names)?,
-        (None, Some(names)) => {
-            let left = find("--only", names)?;
-            whole.whole.scenario_parts().difference(&left).copied().collect()
-        }
+        (None, Some(names)) => &whole.remaining() - &find("--only", names)?,
         (None, None) => BTreeSet::new(),
     };
     Ok(Case { removed, storm: args.storm, ..whole })
 }
 
-fn print_heading(case: &Case, format: Format, out: &mut Stdout) {
-    if format == Format::Human {
-        return out
-            .line(&trace::heading(&case.whole.clone().with_fault_time(case.storm), &case.left()));
+fn print_heading(case: &Case, out: &mut Stdout) {
+    if !out.is_json {
+        return out.line(trace::heading(&case.unreduced(), &case.remaining()));
     }
-    out.object(&Begin {
-        seed: case.seed,
-        nodes: case.whole.nodes.iter().map(|node| node.config.name.as_str()).collect(),
-        ingredients: case.left().iter().map(|one| case.whole.spell(&[*one].into())).collect(),
-    });
+    let nodes: Vec<_> = case.whole.nodes.iter().map(|node| node.config.name.as_str()).collect();
+    let parts: Vec<_> = case.remaining().iter().map(|it| case.whole.spell(&[*it].into())).collect();
+    out.line(
+        Event::new("run").with("seed", case.seed).with("nodes", nodes).with("ingredients", parts),
+    );
 }
 
-fn print(report: &Report, format: Format, out: &mut Stdout) {
+fn print(report: &Report, out: &mut Stdout) {
     let Report { hash, steps, time, healing, counts, faults } = report;
-    if format == Format::Json {
-        return out.object(&Outcome {
-            hash: format!("{hash:016x}"),
-            steps: *steps,
-            seconds: time.as_secs_f64(),
-            healing_seconds: healing.as_secs_f64(),
-            counts: Numbers(&counts::table(counts)),
-            faults: Numbers(&counts::injected(faults)),
-        });
+    let (hash, work, faults) =
+        (format!("{hash:016x}"), counts::work(counts), counts::faults(faults));
+    if out.is_json {
+        let event = Event::new("result")
+            .with("hash", hash)
+            .with("steps", steps)
+            .with("seconds", time.as_secs_f64())
+            .with("healing_seconds", healing.as_secs_f64());
+        return out.line(event.with("counts", work).with("faults", faults));
     }
-    out.line("");
-    out.line("all guarantees held");
-    out.line(&format!("  hash       {hash:016x}"));
-    out.line(&format!("  simulated  {} steps in {time:.1?}", crate::output::grouped(*steps)));
-    out.line(&format!("  recovered  {healing:.1?} after the last fault and all work"));
-    out.line(&format!("  done       {}", counts::text(&counts::table(counts))));
-    out.line(&format!("  faults     {}", counts::text(&counts::injected(faults))));
-}
-
-/// The result of a run without violations.
-#[derive(Serialize)]
-#[serde(tag = "event", rename = "result")]
-struct Outcome<'a> {
-    hash: String,
-    steps: u64,
-    seconds: f64,
-    healing_seconds: f64,
-    counts: Numbers<'a>,
-    faults: Numbers<'a>,
-}
-
-/// The description of a run.
-#[derive(Serialize)]
-#[serde(tag = "event", rename = "run")]
-struct Begin<'a> {
-    seed: u64,
-    nodes: Vec<&'a str>,
-    ingredients: Vec<String>,
+    out.line("\nall guarantees held");
+    out.row("hash", hash);
+    out.row("simulated", format!("{} steps in {time:.1?}", grouped(*steps)));
+    out.row("recovered", format!("{healing:.1?} after the last fault and all work"));
+    out.row("done", work.text());
+    out.row("faults", faults.text());
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::args::{Line, sim::SimCommand};
-    use clap::Parser;
     use roundelay_sim::{Selection, scenario::Protocols};
     use std::time::Duration;
 
     /// Parses a printed command.
     fn parsed(line: &str) -> Case {
-        match Line::try_parse_from(line.split(' ')).unwrap() {
-            Line::Sim(sim) => match sim.command {
-                SimCommand::Run(args) => case(&args).unwrap(),
-                other => panic!("{other:?}"),
-            },
-            Line::Bench(bench) => panic!("{bench:?}"),
-        }
+        case(&crate::args::parse(line.strip_prefix("roundelay sim run ").unwrap())).unwrap()
     }
 
     #[test]

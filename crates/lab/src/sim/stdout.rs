@@ -1,65 +1,59 @@
-//! Buffered standard output.
+//! The output of the simulator: lines of text or JSON on a buffered stdout.
 
-use crate::output::note_failure;
+use crate::{args::Format, output::note_failure};
+use roundelay_core::{node::Node, time::Time};
+use roundelay_sim::{NodeNames, Step, trace};
 use serde::Serialize;
-use std::io::{self, BufWriter, Write};
+use std::{
+    fmt::{self, Display},
+    io::{self, BufWriter, StdoutLock, Write},
+};
 
 /// Standard output. After it is closed (`| head`), output is discarded and the exit code remains
 /// correct.
 pub(super) struct Stdout {
-    to: BufWriter<Box<dyn Write>>,
-    lost: bool,
+    pub(super) is_json: bool,
+    writer: BufWriter<StdoutLock<'static>>,
+    is_closed: bool,
 }
 
 impl Stdout {
-    pub(super) fn new() -> Self {
-        Self::to(io::stdout().lock())
+    pub(super) fn new(format: Format) -> Self {
+        let writer = BufWriter::new(io::stdout().lock());
+        Self { is_json: format == Format::Json, writer, is_closed: false }
     }
 
-    fn to(writer: impl Write + 'static) -> Self {
-        Self { to: BufWriter::new(Box::new(writer)), lost: false }
-    }
-
-    /// Collects the output for a test.
-    #[cfg(test)]
-    pub(super) fn captured() -> (Self, std::sync::mpsc::Receiver<Vec<u8>>) {
-        struct Tell(std::sync::mpsc::Sender<Vec<u8>>);
-        impl Write for Tell {
-            fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-                self.0.send(bytes.into()).map_err(io::Error::other)?;
-                Ok(bytes.len())
-            }
-            fn flush(&mut self) -> io::Result<()> {
-                Ok(())
-            }
-        }
-        let (tell, said) = std::sync::mpsc::channel();
-        (Self::to(Tell(tell)), said)
-    }
-
-    /// Writes one or several lines.
-    pub(super) fn line(&mut self, text: &str) {
-        if !self.lost {
-            let written = writeln!(self.to, "{text}");
-            self.note(written);
+    pub(super) fn line(&mut self, text: impl Display) {
+        if !self.is_closed {
+            let written = writeln!(self.writer, "{text}");
+            self.check(written);
         }
     }
 
-    /// Writes a JSON object on a line.
-    pub(super) fn object(&mut self, object: &impl Serialize) {
-        let text = serde_json::to_string(object).expect("plain data is JSON");
-        self.line(&text);
+    /// Writes an indented line whose text is aligned with those of other rows.
+    pub(super) fn row(&mut self, label: &str, text: impl Display) {
+        self.line(format_args!("  {label:<10} {text}"));
     }
 
-    /// Writes the buffer.
+    /// Writes the input of a node and its effects.
+    pub(super) fn step(&mut self, names: &dyn NodeNames, step: &Step<'_, Node>) {
+        let step = trace::tell(names, step);
+        if !self.is_json {
+            return self.line(step);
+        }
+        let event = Event::new("step").with("seconds", step.time.since(Time::ZERO).as_secs_f64());
+        let event = event.with("node", step.node.trim_end());
+        self.line(event.with("input", step.input).with("effects", step.effects));
+    }
+
     pub(super) fn flush(&mut self) {
-        let written = self.to.flush();
-        self.note(written);
+        let written = self.writer.flush();
+        self.check(written);
     }
 
-    fn note(&mut self, written: io::Result<()>) {
+    fn check(&mut self, written: io::Result<()>) {
         if let Err(error) = written {
-            self.lost = true;
+            self.is_closed = true;
             note_failure(&error);
         }
     }
@@ -68,5 +62,27 @@ impl Stdout {
 impl Drop for Stdout {
     fn drop(&mut self) {
         self.flush();
+    }
+}
+
+/// A JSON object with an `event` field. Unlike `serde_json::Value`, it keeps its fields in order.
+pub(super) struct Event(Vec<u8>);
+
+impl Event {
+    pub(super) fn new(kind: &'static str) -> Self {
+        Self(format!(r#""event":"{kind}""#).into())
+    }
+
+    /// Appends a field. Its name must need no escaping.
+    pub(super) fn with(mut self, name: &'static str, value: impl Serialize) -> Self {
+        let _ = write!(self.0, r#","{name}":"#);
+        serde_json::to_writer(&mut self.0, &value).expect("plain data is JSON");
+        self
+    }
+}
+
+impl Display for Event {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{{{}}}", String::from_utf8_lossy(&self.0))
     }
 }

@@ -1,14 +1,12 @@
 //! `roundelay sim story`: plays a script. Some scripts are built in.
 
-mod page;
-
-use super::Stdout;
-use crate::{
-    args::{Format, sim::Story},
-    failure::Usage,
+use super::{
+    diagram::diagram,
+    stdout::{Event, Stdout},
 };
+use crate::{args::sim::Story, failure::Usage, page::Page};
+use roundelay_core::id::Name;
 use roundelay_sim::story::{self, KNOWN, Script, Told, play};
-use serde::Serialize;
 use std::{fs, process::ExitCode};
 
 /// The built-in script of this name, or the script in this file.
@@ -25,9 +23,10 @@ pub(super) fn find(name: &str) -> Result<String, Usage> {
 }
 
 /// Plays a story and prints its events.
-pub(super) fn run(args: &Story, out: &mut Stdout) -> anyhow::Result<ExitCode> {
+pub(super) fn run(args: &Story) -> anyhow::Result<ExitCode> {
+    let out = &mut Stdout::new(args.output.format);
     let Some(name) = &args.name else {
-        list(args.output.format, out);
+        list(out);
         return Ok(ExitCode::SUCCESS);
     };
     let text = find(name)?;
@@ -35,77 +34,57 @@ pub(super) fn run(args: &Story, out: &mut Stdout) -> anyhow::Result<ExitCode> {
     if let Some(rule) = &args.without {
         script = script.without(rule).map_err(Usage)?;
     }
-    let told = play(&script, &mut |_| ()).map_err(Usage)?;
-    if args.output.format == Format::Json {
-        print_json(&told, out);
+    let outcome = play(&script, &mut |_| ()).map_err(Usage)?;
+    if out.is_json {
+        print_json(&outcome, out);
     } else {
-        out.line(&format!("{}\n\n{told}", story::comment_of(&text)));
+        out.line(format!("{}\n\n{outcome}", story::comment_of(&text)));
     }
     if let Some(path) = &args.html {
-        page::page(name, &text, script.nodes(), &told).write(path)?;
+        page(name, &text, script.nodes(), &outcome).write(path)?;
     }
-    Ok(if told.failure.is_some() { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+    Ok(super::exit_code(outcome.failure.is_none()))
 }
 
-/// Lists the built-in stories.
-fn list(format: Format, out: &mut Stdout) {
+fn list(out: &mut Stdout) {
     let mut subject = "";
     for known in KNOWN {
         let summary = known.summary();
-        if format == Format::Json {
-            let (name, subject) = (known.name, known.subject);
-            out.object(&Listed { name, subject, summary });
+        if out.is_json {
+            let event = Event::new("story").with("name", known.name).with("subject", known.subject);
+            out.line(event.with("summary", summary));
             continue;
         }
         if subject != known.subject {
             subject = known.subject;
-            out.line(&format!("{subject}:"));
+            out.line(format!("{subject}:"));
         }
-        out.line(&format!("  {:<22} {summary}", known.name));
+        out.line(format!("  {:<22} {summary}", known.name));
     }
 }
 
-fn print_json(told: &Told, out: &mut Stdout) {
-    for line in told.transcript.lines() {
+fn print_json(outcome: &Told, out: &mut Stdout) {
+    for line in outcome.transcript.lines() {
         let (seconds, text) = line.split_once("s ").unwrap_or_default();
-        out.object(&Line { seconds: seconds.parse().unwrap_or_default(), text });
+        let seconds: f64 = seconds.parse().unwrap_or_default();
+        out.line(Event::new("line").with("seconds", seconds).with("text", text));
     }
-    if let Some(failure) = &told.failure {
-        let (promise, source, what) = (failure.promise(), failure.source(), failure.to_string());
-        out.object(&Violation { promise, source, what });
+    if let Some(failure) = &outcome.failure {
+        let event = Event::new("violation").with("promise", failure.promise());
+        out.line(event.with("source", failure.source()).with("what", failure.to_string()));
     }
-    out.object(&Outcome { violations: told.failure.iter().count() });
+    out.line(Event::new("result").with("violations", outcome.failure.iter().count()));
 }
 
-/// A story in the list.
-#[derive(Serialize)]
-#[serde(tag = "event", rename = "story")]
-struct Listed<'a> {
-    name: &'a str,
-    subject: &'a str,
-    summary: String,
-}
-
-/// An event.
-#[derive(Serialize)]
-#[serde(tag = "event", rename = "line")]
-struct Line<'a> {
-    seconds: f64,
-    text: &'a str,
-}
-
-/// A violated guarantee.
-#[derive(Serialize)]
-#[serde(tag = "event", rename = "violation")]
-struct Violation<'a> {
-    promise: &'a str,
-    source: &'a str,
-    what: String,
-}
-
-/// The end of the story.
-#[derive(Serialize)]
-#[serde(tag = "event", rename = "result")]
-struct Outcome {
-    violations: usize,
+/// Creates a page with the description, the diagram and the script of a story.
+fn page(name: &str, script: &str, nodes: &[Name], outcome: &Told) -> Page {
+    let comment = script.lines().map_while(|line| line.strip_prefix('#'));
+    let mut page = Page::new(name, &comment.map(str::trim).collect::<Vec<_>>().join(" "));
+    if let Some(failure) = &outcome.failure {
+        page.alarm(&format!("A guarantee is violated: {failure}"));
+    }
+    page.charts(&[diagram(nodes, outcome)]);
+    page.heading("Script");
+    page.code(script.trim_end());
+    page
 }

@@ -1,25 +1,23 @@
 //! `roundelay sim sweep`: simulates one run per seed, on all cores, until a guarantee is violated.
 
-mod page;
-mod totals;
-
 use super::{
-    Case, INTERRUPTED, Stdout, Stop,
-    counts::{self, Numbers},
-    failure,
+    Case, counts, failure,
     progress::Meter,
+    stdout::{Event, Stdout},
 };
 use crate::{
-    args::{Format, sim::Sweep},
-    output::grouped,
+    INTERRUPTED, args::sim::Sweep, machine::cpu_time, output::grouped, page::Page,
+    shutdown::Shutdown,
 };
+use roundelay_core::id::mix64;
 use roundelay_sim::{
-    Scenario, attempt,
+    Scenario, Selection, attempt,
+    fault::Tally,
+    goal::Counts,
+    invariant::Invariants,
     run::{Failure, Report},
     shrink::shrink,
 };
-use rustix::time::{ClockId, clock_gettime};
-use serde::Serialize;
 use std::{
     iter,
     ops::Range,
@@ -31,20 +29,18 @@ use std::{
     thread,
     time::{Duration, Instant},
 };
-use totals::Totals;
 
-/// The most runs for reducing a failing scenario.
+/// Maximum number of runs for shrinking a failing scenario.
 const SHRINK_RUNS_MAX: usize = 400;
 
-/// Runs one scenario per seed.
-pub(super) fn run(args: &Sweep, out: &mut Stdout, stop: &Stop) -> anyhow::Result<ExitCode> {
+pub(super) fn run(args: &Sweep, stop: &Shutdown) -> anyhow::Result<ExitCode> {
     let selection = args.selection.selection();
     let jobs = match args.jobs {
         Some(jobs) => usize::from(jobs),
         None => thread::available_parallelism()?.get(),
     };
-    let format = args.output.format;
-    let (since, processor) = (Instant::now(), processor_time());
+    let out = &mut Stdout::new(args.output.format);
+    let (since, cpu) = (Instant::now(), cpu_time());
     let count = args.seeds.end - args.seeds.start;
     let template = "{bar:30} {human_pos} of {human_len} seeds, {msg} seeds/s, {eta} left";
     let meter = Meter::new(template, Duration::from_secs(10));
@@ -57,34 +53,33 @@ pub(super) fn run(args: &Sweep, out: &mut Stdout, stop: &Stop) -> anyhow::Result
         meter.line(|| format!("{done} of {count} seeds, {rate} per second, {left} s left"));
     };
     let try_seed = |seed| attempt(&Scenario::with(seed, selection), &mut |_| ());
-    let swept = sweep(&args.seeds, jobs, stop, progress, try_seed);
-    meter.finish();
-    if let Some((seed, broken)) = &swept.failure {
+    let outcome = sweep(&args.seeds, jobs, stop, progress, try_seed);
+    drop(meter);
+    if let Some((seed, failure)) = &outcome.failure {
         let case = Case::new(*seed, selection);
-        failure::print(&case, broken, format, out);
+        out.line(failure::describe(&case, failure, out.is_json));
         // Reducing the scenario takes a while, so the failure is printed first.
         out.flush();
         let stopped = || stop.is_requested();
-        let shrunk = shrink(&case.whole, broken.clone(), SHRINK_RUNS_MAX, &stopped);
+        let shrunk = shrink(&case.whole, failure.clone(), SHRINK_RUNS_MAX, &stopped);
         if !shrunk.removed.is_empty() || shrunk.fault_time.is_some() {
-            failure::print_shrunk(case, shrunk, format, out);
+            out.line(failure::describe_shrunk(case, shrunk, out.is_json));
         }
     }
-    let processor = processor_time().saturating_sub(processor);
-    print(&swept, since.elapsed(), processor, jobs, format, out);
+    let cpu = cpu_time().saturating_sub(cpu);
+    print(&outcome, since.elapsed(), cpu, jobs, out);
     if let Some(path) = &args.html {
-        page::page(&swept, selection).write(path)?;
+        page(&outcome, selection).write(path)?;
     }
-    Ok(match swept.failure {
+    Ok(match outcome.failure {
         Some(_) => ExitCode::FAILURE,
-        None if swept.seeds.end < args.seeds.end => ExitCode::from(INTERRUPTED),
+        None if outcome.seeds.end < args.seeds.end => ExitCode::from(INTERRUPTED),
         None => ExitCode::SUCCESS,
     })
 }
 
-/// The result of a sweep.
 #[derive(Debug)]
-struct Swept {
+struct Outcome {
     /// The seeds up to the first failure, or as many as there was time for.
     seeds: Range<u64>,
     totals: Totals,
@@ -99,12 +94,12 @@ struct Swept {
 fn sweep(
     seeds: &Range<u64>,
     jobs: usize,
-    stop: &Stop,
+    stop: &Shutdown,
     progress: impl Fn(u64),
     try_seed: impl Fn(u64) -> Result<Report, Failure> + Sync,
-) -> Swept {
+) -> Outcome {
     let count = seeds.end - seeds.start;
-    let (next, failed) = (AtomicU64::new(0), Stop::default());
+    let (next, failed) = (AtomicU64::new(0), Shutdown::new());
     let (mut totals, mut failures) = (Totals::default(), Vec::new());
     let try_next = || {
         // Checked before taking a seed, because a seed that was taken must be finished.
@@ -131,87 +126,87 @@ fn sweep(
     let failure = failures.into_iter().min_by_key(|(seed, _)| *seed);
     let tried = seeds.start + next.into_inner().min(count);
     let end = failure.as_ref().map_or(tried, |(seed, _)| *seed);
-    Swept { seeds: seeds.start..end, totals, failure }
+    Outcome { seeds: seeds.start..end, totals, failure }
 }
 
-/// The processor time of all threads of this process.
-fn processor_time() -> Duration {
-    let spent = clock_gettime(ClockId::ProcessCPUTime);
-    spent.try_into().unwrap_or_default()
+/// The sum of many runs. It does not depend on their order.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Totals {
+    seeds: u64,
+    steps: u64,
+    virtual_time: Duration,
+    counts: Counts,
+    faults: Tally,
+    hash: u64,
 }
 
-/// Prints the result.
-fn print(
-    swept: &Swept,
-    wall: Duration,
-    processor: Duration,
-    jobs: usize,
-    format: Format,
-    out: &mut Stdout,
-) {
-    let Swept { seeds, totals, failure } = swept;
-    let tried = seeds.end - seeds.start;
-    let (done, injected) = (counts::table(&totals.counts), counts::injected(&totals.faults));
-    if format == Format::Json {
-        // The runs above a failed seed depend on timing, so they do not count.
-        let held = failure.is_none().then(|| Held {
-            hash: totals.hash(),
-            steps: totals.steps,
-            virtual_seconds: totals.time.as_secs_f64(),
-            processor_seconds: processor.as_secs_f64(),
-            wall_seconds: wall.as_secs_f64(),
-            seeds_per_second: per_second(totals.seeds, wall),
-            counts: Numbers(&done),
-            faults: Numbers(&injected),
-        });
-        let violations = u8::from(failure.is_some());
-        let (from, to) = (seeds.start, seeds.end);
-        return out.object(&Summary { from, to, seeds: tried, violations, held });
+impl Totals {
+    fn add_run(&mut self, seed: u64, report: &Report) {
+        self.seeds += 1;
+        self.steps += report.steps;
+        self.virtual_time += report.time;
+        self.counts.add(&report.counts);
+        self.faults.add(&report.faults);
+        // Mixing in the seed makes the sum depend on which seed gave which run.
+        self.hash = self.hash.wrapping_add(mix64(report.hash ^ mix64(seed.wrapping_add(1))));
+    }
+}
+
+fn print(outcome: &Outcome, wall: Duration, cpu: Duration, jobs: usize, out: &mut Stdout) {
+    let Outcome { seeds: Range { start, end }, totals, failure } = outcome;
+    let (tried, hash) = (end - start, format!("{:016x}", totals.hash));
+    let (work, faults) = (counts::work(&totals.counts), counts::faults(&totals.faults));
+    if out.is_json {
+        let event = Event::new("summary").with("from", start).with("to", end).with("seeds", tried);
+        let mut event = event.with("violations", u8::from(failure.is_some()));
+        // After a failure, the totals include later seeds and so depend on timing.
+        if failure.is_none() {
+            event = event
+                .with("hash", hash)
+                .with("steps", totals.steps)
+                .with("virtual_seconds", totals.virtual_time.as_secs_f64())
+                .with("processor_seconds", cpu.as_secs_f64())
+                .with("wall_seconds", wall.as_secs_f64())
+                .with("seeds_per_second", per_second(totals.seeds, wall))
+                .with("counts", work)
+                .with("faults", faults);
+        }
+        return out.line(event);
     }
     if failure.is_some() {
-        return out.line(&format!("{} seeds before this one passed", grouped(tried)));
+        return out.line(format!("{} seeds before this one passed", grouped(tried)));
     }
-    let (steps, time) = (grouped(totals.steps), grouped(totals.time.as_secs()));
-    let seeds_rate = grouped(per_second(totals.seeds, wall));
-    let time_rate = grouped(per_second(totals.time.as_secs(), processor));
-    let jobs = if jobs == 1 { "one at a time".into() } else { format!("{jobs} at a time") };
-    out.line(&format!(
-        "{} seeds, {}..{}: all guarantees held",
-        grouped(tried),
-        seeds.start,
-        seeds.end
-    ));
-    out.line(&format!("  hash       {}", totals.hash()));
-    out.line(&format!("  rate       {seeds_rate} seeds/s, {jobs}; {wall:.1?} in total"));
-    out.line(&format!("  simulated  {steps} steps in {time} s of virtual time,"));
-    out.line(&format!("             {time_rate} s per second of CPU time"));
-    out.line(&format!("  done       {}", counts::text(&done)));
-    out.line(&format!("  faults     {}", counts::text(&injected)));
+    let (steps, seconds) = (grouped(totals.steps), totals.virtual_time.as_secs());
+    let rate = grouped(per_second(totals.seeds, wall));
+    let jobs = if jobs == 1 { "one".into() } else { jobs.to_string() };
+    out.line(format!("{} seeds, {start}..{end}: all guarantees held", grouped(tried)));
+    out.row("hash", hash);
+    out.row("rate", format!("{rate} seeds/s, {jobs} at a time; {wall:.1?} in total"));
+    out.row("simulated", format!("{steps} steps in {} s of virtual time,", grouped(seconds)));
+    out.row("", format!("{} s per second of CPU time", grouped(per_second(seconds, cpu))));
+    out.row("done", work.text());
+    out.row("faults", faults.text());
 }
 
-/// The result as JSON.
-#[derive(Serialize)]
-#[serde(tag = "event", rename = "summary")]
-struct Summary<'a> {
-    from: u64,
-    to: u64,
-    seeds: u64,
-    violations: u8,
-    #[serde(flatten)]
-    held: Option<Held<'a>>,
-}
-
-/// The totals of a sweep without violations.
-#[derive(Serialize)]
-struct Held<'a> {
-    hash: String,
-    steps: u64,
-    virtual_seconds: f64,
-    processor_seconds: f64,
-    wall_seconds: f64,
-    seeds_per_second: u64,
-    counts: Numbers<'a>,
-    faults: Numbers<'a>,
+fn page(Outcome { seeds, totals, failure }: &Outcome, selection: Selection) -> Page {
+    let [passed, steps, seconds] =
+        [seeds.end - seeds.start, totals.steps, totals.virtual_time.as_secs()].map(grouped);
+    let about = format!(
+        "{passed} groups, each with its own work and faults, generated from the seeds {seeds:?}. \
+         All guarantees were checked after each of {steps} steps, in {seconds} s of virtual time. \
+         The same command gives the same result on every machine."
+    );
+    let mut page = Page::new("Simulator sweep", &about);
+    if let Some((seed, failure)) = failure {
+        page.alarm(&format!("Seed {seed} violates {}: {failure}", failure.promise()));
+        page.table(false, &[], [["reproduce", &Case::new(*seed, selection).reproduction()]]);
+    } else {
+        page.table(false, &[], [["all guarantees held", &format!("hash {:016x}", totals.hash)]]);
+    }
+    page.charts(&counts::charts(&totals.counts, &totals.faults));
+    page.heading("Checked guarantees");
+    page.table(false, &["guarantee", "defined in", "paper"], Invariants::properties());
+    page
 }
 
 fn per_second(count: u64, span: Duration) -> u64 {
@@ -222,7 +217,6 @@ fn per_second(count: u64, span: Duration) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use roundelay_sim::{fault::Tally, goal::Counts};
 
     fn report(seed: u64) -> Report {
         let counts = Counts { grants: seed, ..Counts::default() };
@@ -231,8 +225,8 @@ mod tests {
         Report { hash: seed * 7, steps: 2, time, healing, counts, faults }
     }
 
-    fn swept(jobs: usize, fails: &[u64]) -> Swept {
-        sweep(&(10..500), jobs, &Stop::default(), drop, |seed| {
+    fn outcome(jobs: usize, fails: &[u64]) -> Outcome {
+        sweep(&(10..500), jobs, &Shutdown::new(), drop, |seed| {
             // The first failures are the slowest, so that later seeds finish earlier.
             thread::sleep(Duration::from_micros(if seed % 50 == 0 { 3000 } else { 10 }));
             if fails.contains(&seed) { Err(Failure::Busy) } else { Ok(report(seed)) }
@@ -241,7 +235,7 @@ mod tests {
 
     #[test]
     fn result_is_independent_of_jobs() {
-        let [one, three] = [1, 3].map(|jobs| swept(jobs, &[]));
+        let [one, three] = [1, 3].map(|jobs| outcome(jobs, &[]));
         assert_eq!(one.totals, three.totals);
         assert_eq!(one.seeds, 10..500);
         assert_eq!(one.totals.seeds, 490);
@@ -249,25 +243,25 @@ mod tests {
     }
 
     #[test]
-    fn the_smallest_failing_seed_is_found() {
+    fn first_failing_seed_is_found() {
         for jobs in [1, 2, 8] {
-            let swept = swept(jobs, &[150, 151, 152, 300]);
-            assert_eq!(swept.failure, Some((150, Failure::Busy)), "{jobs}");
-            assert_eq!(swept.seeds, 10..150);
+            let outcome = outcome(jobs, &[150, 151, 152, 300]);
+            assert_eq!(outcome.failure, Some((150, Failure::Busy)), "{jobs}");
+            assert_eq!(outcome.seeds, 10..150);
         }
     }
 
     #[test]
     fn started_seeds_are_finished() {
-        let stop = Stop::default();
-        let swept = sweep(&(0..1_000_000), 2, &stop, drop, |seed| {
+        let stop = Shutdown::new();
+        let outcome = sweep(&(0..1_000_000), 2, &stop, drop, |seed| {
             if seed == 100 {
                 stop.request();
             }
             Ok(report(seed))
         });
-        assert!((101..1_000_000).contains(&swept.seeds.end));
-        assert_eq!(swept.totals.seeds, swept.seeds.end);
-        assert_eq!(swept.totals.counts.grants, swept.seeds.sum::<u64>());
+        assert!((101..1_000_000).contains(&outcome.seeds.end));
+        assert_eq!(outcome.totals.seeds, outcome.seeds.end);
+        assert_eq!(outcome.totals.counts.grants, outcome.seeds.sum::<u64>());
     }
 }

@@ -3,9 +3,8 @@
 use crate::args::{OutputArgs, duration};
 use clap::{Args, Parser};
 use roundelay_sim::gossip::{Links, NODES_MAX, Options, Strategy};
-use std::{ffi::OsString, fmt, ops::RangeInclusive, path::PathBuf, str::FromStr, time::Duration};
+use std::{ffi::OsString, ops::RangeInclusive, path::PathBuf, str::FromStr, time::Duration};
 
-/// `roundelay sim gossip`
 #[derive(Clone, Debug, Args)]
 #[command(args_override_self = true)]
 #[command(after_help = "\
@@ -76,7 +75,7 @@ pub struct Gossip {
     pub latency: RangeInclusive<Duration>,
 
     /// Share of messages that are lost, like 5%
-    #[arg(long, value_name = "PART", default_value = "0%", value_parser = part)]
+    #[arg(long, value_name = "PART", default_value = "0%", value_parser = fraction)]
     pub loss: u32,
 
     /// Do not repeat lost messages, as with UDP
@@ -84,7 +83,7 @@ pub struct Gossip {
     pub datagrams: bool,
 
     /// Share of nodes that die just before the first rumor, like 50%
-    #[arg(long, value_name = "PART", default_value = "0%", value_parser = part)]
+    #[arg(long, value_name = "PART", default_value = "0%", value_parser = fraction)]
     pub kill: u32,
 
     /// Let other nodes notice a death only after this time, instead of at once by the closed connection
@@ -100,7 +99,7 @@ pub struct Gossip {
     pub standstill: Option<Duration>,
 
     /// Share of links that deliver nothing in one direction although they are up, like 1%
-    #[arg(long, value_name = "PART", default_value = "0%", value_parser = part)]
+    #[arg(long, value_name = "PART", default_value = "0%", value_parser = fraction)]
     pub deaf: u32,
 
     /// Number of nodes that join just before the first rumor, all at once and through the same node
@@ -109,7 +108,7 @@ pub struct Gossip {
 
     /// Share of nodes that leave or die each second while rumors are published, like 1%; as many new ones
     /// join
-    #[arg(long, value_name = "PART", default_value = "0%", value_parser = part)]
+    #[arg(long, value_name = "PART", default_value = "0%", value_parser = fraction)]
     pub churn: u32,
 
     /// Time that the last rumor has to reach every node
@@ -133,12 +132,12 @@ pub struct Gossip {
 }
 
 impl Gossip {
-    /// The run that they ask for.
+    /// The options of the simulation with this strategy.
     pub fn options(&self, strategy: &str) -> Options {
         Options {
             seed: self.seed,
             nodes: self.nodes,
-            strategy: named(strategy, self.k).expect("the names were checked"),
+            strategy: strategy_named(strategy, self.k).expect("the names were checked"),
             rumors: self.rumors,
             every: self.every,
             senders: self.senders.unwrap_or(self.rumors),
@@ -158,8 +157,8 @@ impl Gossip {
         }
     }
 
-    /// The options of a file, and then those of the command line, which count.
-    pub fn with_file(file: &str, own: Vec<OsString>) -> Result<Self, String> {
+    /// Parses a scenario file together with the command line, which takes precedence.
+    pub fn with_file(file: &str, flags: Vec<OsString>) -> Result<Self, String> {
         #[derive(Parser)]
         #[command(no_binary_name = true, disable_help_flag = true)]
         struct Line {
@@ -176,13 +175,13 @@ impl Gossip {
                 other => format!("--{name}={other}"),
             }));
         }
-        let parsed = Line::try_parse_from(line.into_iter().chain(own));
+        let parsed = Line::try_parse_from(line.into_iter().chain(flags));
         parsed.map(|line| line.gossip).map_err(|error| {
-            // What is wrong and what may have been meant, in one line, without the usage.
+            // Keeps clap's message and suggestion, on one line and without the usage.
             let text = error.to_string();
             let lines = text.trim_start_matches("error: ").lines().map(str::trim);
-            let said = lines.take_while(|line| !line.starts_with("Usage:"));
-            said.filter(|line| !line.is_empty()).collect::<Vec<_>>().join("; ")
+            let message = lines.take_while(|line| !line.starts_with("Usage:"));
+            message.filter(|line| !line.is_empty()).collect::<Vec<_>>().join("; ")
         })
     }
 }
@@ -193,7 +192,7 @@ pub struct Strategies(pub Vec<String>);
 
 const NAMES: [&str; 7] = ["tree", "rumor", "flood", "push-pull", "coin", "counter", "hyparview"];
 
-fn named(name: &str, k: u32) -> Option<Strategy> {
+fn strategy_named(name: &str, k: u32) -> Option<Strategy> {
     Some(match name {
         "tree" | "prefix" => Strategy::Tree,
         "rumor" => Strategy::Rumor { k },
@@ -214,18 +213,12 @@ impl FromStr for Strategies {
             return Ok(Self(NAMES.map(str::to_owned).into()));
         }
         let names: Vec<String> = text.split(',').map(str::to_owned).collect();
-        match names.iter().find(|name| named(name, 1).is_none()) {
+        match names.iter().find(|name| strategy_named(name, 1).is_none()) {
             Some(name) => {
                 Err(format!("unknown strategy {name:?}; use one of {}, or all", NAMES.join(", ")))
             }
             None => Ok(Self(names)),
         }
-    }
-}
-
-impl fmt::Display for Strategies {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.join(","))
     }
 }
 
@@ -236,9 +229,9 @@ fn nodes(text: &str) -> Result<u32, String> {
     nodes.ok_or_else(|| format!("{text:?} is not a number of nodes from 2 to {NODES_MAX}"))
 }
 
-/// Parses a part like `5%` or `0.05`, in millionths.
+/// Parses a fraction like `5%` or `0.05`, in millionths.
 #[expect(clippy::cast_sign_loss, reason = "it is at least zero")]
-fn part(text: &str) -> Result<u32, String> {
+fn fraction(text: &str) -> Result<u32, String> {
     let (number, millionths) = text.strip_suffix('%').map_or((text, 1e6), |text| (text, 1e4));
     let part = number.parse::<f64>().ok().map(|number| (number * millionths).round());
     part.filter(|part| (0.0..1e6).contains(part))
@@ -246,7 +239,7 @@ fn part(text: &str) -> Result<u32, String> {
         .ok_or_else(|| format!("{text:?} is not a percentage below 100%; write it like 5%"))
 }
 
-/// Parses times like `10..50ms`, or one time.
+/// Parses a range like `10..50ms`, or a single duration.
 fn latency(text: &str) -> Result<RangeInclusive<Duration>, String> {
     let Some((low, high)) = text.split_once("..") else {
         return duration(text).map(|time| time..=time);
@@ -266,10 +259,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parts_and_latencies() {
-        assert_eq!((part("5%"), part("0.5")), (Ok(50_000), Ok(500_000)));
+    fn fractions_and_ranges_are_parsed() {
+        assert_eq!((fraction("5%"), fraction("0.5")), (Ok(50_000), Ok(500_000)));
         for text in ["", "100%", "1", "-1%", "half", "NaN", "%"] {
-            assert!(part(text).is_err(), "{text}");
+            assert!(fraction(text).is_err(), "{text}");
         }
         let [ten, fifty] = [10, 50].map(Duration::from_millis);
         assert_eq!(latency("10..50ms"), Ok(ten..=fifty));
@@ -281,13 +274,13 @@ mod tests {
     }
 
     #[test]
-    fn flags_count_before_the_file() {
+    fn flags_override_the_file() {
         let file = "nodes = 500\nkill = \"30%\"\ndatagrams = true\nstrategy = \"tree,flood\"";
-        let own = ["--nodes", "1_000"].map(OsString::from).to_vec();
-        let both = Gossip::with_file(file, own).unwrap();
+        let flags = ["--nodes", "1_000"].map(OsString::from).to_vec();
+        let both = Gossip::with_file(file, flags).unwrap();
         assert_eq!((both.nodes, both.kill, both.datagrams), (1000, 300_000, true));
-        assert_eq!(both.strategy.to_string(), "tree,flood");
-        let wrong = Gossip::with_file("nods = 5", Vec::new()).unwrap_err();
-        assert!(wrong.contains("--nods") && wrong.contains("--nodes"), "{wrong}");
+        assert_eq!(both.strategy.0, ["tree", "flood"]);
+        let error = Gossip::with_file("nods = 5", Vec::new()).unwrap_err();
+        assert!(error.contains("--nods") && error.contains("--nodes"), "{error}");
     }
 }

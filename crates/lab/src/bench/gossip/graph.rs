@@ -18,7 +18,7 @@ pub(super) fn neighbors(
                 format!("--degree {degree}: a regular graph consists of rings, and each ring");
             return Err(Usage(format!("{text} gives a node two neighbors; use an even number")));
         }
-        Graph::Regular => circles(nodes, degree / 2, seed),
+        Graph::Regular => rings(nodes, degree / 2, seed),
         Graph::Tree => tree(nodes, degree),
         Graph::Join => Vec::new(),
     };
@@ -31,7 +31,7 @@ pub(super) fn neighbors(
 }
 
 /// Rings through all nodes, each in another random order, so any two nodes are few hops apart.
-fn circles(nodes: usize, count: usize, seed: u64) -> Vec<(usize, usize)> {
+fn rings(nodes: usize, count: usize, seed: u64) -> Vec<(usize, usize)> {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let mut links = Vec::with_capacity(nodes * count);
     for _ in 0..count {
@@ -45,7 +45,7 @@ fn circles(nodes: usize, count: usize, seed: u64) -> Vec<(usize, usize)> {
     links
 }
 
-/// A tree in which every node has at most `degree - 1` children.
+/// Builds a tree with at most `degree - 1` children per node.
 fn tree(nodes: usize, degree: usize) -> Vec<(usize, usize)> {
     (1..nodes).map(|node| (node, (node - 1) / (degree - 1))).collect()
 }
@@ -80,9 +80,9 @@ mod tests {
 
     #[test]
     fn seed_determines_the_graph() {
-        let drawn = |seed| neighbors(Graph::Regular, 32, 4, seed).unwrap();
-        assert_eq!(drawn(1), drawn(1));
-        assert_ne!(drawn(1), drawn(2));
+        let graph_of = |seed| neighbors(Graph::Regular, 32, 4, seed).unwrap();
+        assert_eq!(graph_of(1), graph_of(1));
+        assert_ne!(graph_of(1), graph_of(2));
         assert!(neighbors(Graph::Regular, 32, 3, 1).is_err());
         let links: usize = neighbors(Graph::Tree, 32, 3, 1).unwrap().iter().map(Vec::len).sum();
         assert_eq!(links, 31 * 2);

@@ -1,215 +1,173 @@
 //! Checks the guarantees of gossip.
 
-use super::Check;
+use crate::node_name;
+use anyhow::{Result, ensure};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Checks that each rumor reaches every node exactly once and unchanged.
 #[derive(Debug)]
-pub(in crate::demo) struct Rumors {
-    nodes: Vec<String>,
-    /// Killed nodes, which need not receive anything more.
-    killed: BTreeSet<usize>,
+pub(crate) struct Rumors {
+    /// The nodes that were not killed. A rumor is complete when it has reached all of them.
+    alive: BTreeSet<usize>,
     streams: BTreeMap<String, Stream>,
-    /// The number of rumors that reached all nodes.
-    pub(in crate::demo) count: u64,
 }
 
 /// The rumors of one origin.
 #[derive(Debug, Default)]
 struct Stream {
-    /// The rumors that reached all nodes: every number up to this one, and some later ones.
+    /// All rumors up to this sequence number are complete, and no longer stored.
     up_to: u64,
-    beyond: BTreeSet<u64>,
-    open: BTreeMap<u64, Open>,
+    later: BTreeMap<u64, Rumor>,
 }
 
 #[derive(Debug)]
-struct Open {
+struct Rumor {
     text: String,
-    heard_by: BTreeSet<usize>,
+    receivers: BTreeSet<usize>,
 }
 
 impl Stream {
-    /// Closes the rumors that have reached all nodes except the killed ones, and returns their
-    /// number.
-    fn close(&mut self, nodes: usize, killed: &BTreeSet<usize>) -> u64 {
-        let before = self.open.len();
-        self.open.retain(|sequence, open| {
-            let lacks =
-                (0..nodes).any(|node| !open.heard_by.contains(&node) && !killed.contains(&node));
-            if !lacks {
-                self.beyond.insert(*sequence);
-            }
-            lacks
-        });
-        while self.beyond.remove(&(self.up_to + 1)) {
+    /// Drops the complete rumors at the start of the stream.
+    fn trim(&mut self, alive: &BTreeSet<usize>) {
+        while self.later.get(&(self.up_to + 1)).is_some_and(|it| alive.is_subset(&it.receivers)) {
             self.up_to += 1;
+            self.later.remove(&self.up_to);
         }
-        (before - self.open.len()) as u64
-    }
-
-    /// The highest number that any node received.
-    fn last(&self) -> u64 {
-        let open = self.open.keys().next_back().copied();
-        self.up_to.max(self.beyond.last().copied().max(open).unwrap_or(0))
     }
 }
 
 impl Rumors {
-    /// Starts without rumors.
-    pub(in crate::demo) fn new(nodes: &[String]) -> Self {
-        let (killed, streams) = (BTreeSet::new(), BTreeMap::new());
-        Self { nodes: nodes.to_vec(), killed, streams, count: 0 }
+    pub(crate) fn new(nodes: usize) -> Self {
+        Self { alive: (0..nodes).collect(), streams: BTreeMap::new() }
     }
 
-    /// Records a rumor that the node with this index received.
-    pub(in crate::demo) fn heard(
+    /// Records a rumor that a node received.
+    pub(crate) fn received(
         &mut self,
         node: usize,
         origin: &str,
         sequence: u64,
         hops: u32,
         text: &str,
-    ) -> Check {
-        let name = &self.nodes[node];
+    ) -> Result<()> {
+        let (name, id) = (node_name(node), format!("rumor {sequence} of {origin}"));
         let stream = self.streams.entry(origin.to_owned()).or_default();
-        let twice = || format!("{name} received rumor {sequence} of {origin} twice");
-        if sequence <= stream.up_to || stream.beyond.contains(&sequence) {
-            return Err(twice());
-        }
-        let new = || Open { text: text.to_owned(), heard_by: BTreeSet::new() };
-        let open = stream.open.entry(sequence).or_insert_with(new);
-        if !open.heard_by.insert(node) {
-            return Err(twice());
-        }
-        let said = &open.text;
-        let changed =
-            format!("{name} received {text:?} as rumor {sequence} of {origin}, not {said:?}");
-        let changed = (said != text).then_some(changed);
-        self.count += stream.close(self.nodes.len(), &self.killed);
-        match changed {
-            Some(changed) => Err(changed),
-            None if (hops == 0) != (name == origin) => {
-                Err(format!("{name} received rumor {sequence} of {origin} after {hops} hops"))
-            }
-            None => Ok(()),
-        }
+        ensure!(sequence > stream.up_to, "{name} received {id} twice");
+        let new = || Rumor { text: text.to_owned(), receivers: BTreeSet::new() };
+        let rumor = stream.later.entry(sequence).or_insert_with(new);
+        ensure!(rumor.receivers.insert(node), "{name} received {id} twice");
+        let original = rumor.text.clone();
+        stream.trim(&self.alive);
+        ensure!(text == original, "{name} received {text:?} as {id}, not {original:?}");
+        ensure!((hops == 0) == (name == origin), "{name} received {id} after {hops} hops");
+        Ok(())
     }
 
-    /// Records that the node with this index was killed.
-    pub(in crate::demo) fn killed(&mut self, node: usize) {
-        self.killed.insert(node);
+    /// Records that a node was killed.
+    pub(crate) fn killed(&mut self, node: usize) {
+        self.alive.remove(&node);
         for stream in self.streams.values_mut() {
             // A rumor that only killed nodes received is lost with them.
-            stream.open.retain(|_, open| !open.heard_by.is_subset(&self.killed));
-            self.count += stream.close(self.nodes.len(), &self.killed);
+            stream.later.retain(|_, rumor| !rumor.receivers.is_disjoint(&self.alive));
+            stream.trim(&self.alive);
         }
     }
 
-    /// Lists the rumors that did not reach all nodes. `said` is the number that each node
-    /// published, or `None` for a killed node, whose rumors count if any node received them.
-    pub(in crate::demo) fn finish(&self, said: &[Option<u64>]) -> Vec<String> {
-        let none = Stream::default();
-        let mut broken = Vec::new();
-        for (origin, said) in self.nodes.iter().zip(said) {
-            let stream = self.streams.get(origin).unwrap_or(&none);
-            let said = &said.unwrap_or_else(|| stream.last());
-            for sequence in stream.up_to + 1..=*said {
-                if stream.beyond.contains(&sequence) {
-                    continue;
+    /// The number of complete rumors.
+    pub(crate) fn count(&self) -> u64 {
+        let later = self.streams.values().flat_map(|stream| stream.later.values());
+        let complete = later.filter(|rumor| self.alive.is_subset(&rumor.receivers)).count();
+        complete as u64 + self.streams.values().map(|stream| stream.up_to).sum::<u64>()
+    }
+
+    /// Lists incomplete and invented rumors. `published` has the number of rumors of each node, or
+    /// `None` for a killed node, whose rumors count up to the last one that any node received.
+    pub(crate) fn finish(&self, published: &[Option<u64>]) -> Vec<String> {
+        let (empty, mut found) = (Stream::default(), Vec::new());
+        for (node, published) in published.iter().enumerate() {
+            let origin = node_name(node);
+            let Stream { up_to, later } = self.streams.get(&origin).unwrap_or(&empty);
+            let last = later.keys().next_back().copied().unwrap_or(*up_to);
+            let published = published.unwrap_or(last);
+            for sequence in up_to + 1..=published {
+                let receivers = later.get(&sequence).map(|it| it.receivers.clone());
+                let missing = &self.alive - &receivers.unwrap_or_default();
+                let names = missing.into_iter().map(node_name).collect::<Vec<_>>().join(", ");
+                if !names.is_empty() {
+                    found.push(format!("rumor {sequence} of {origin} never reached {names}"));
                 }
-                let heard = stream.open.get(&sequence).map(|open| &open.heard_by);
-                let lack = |node: &usize| {
-                    !self.killed.contains(node) && heard.is_none_or(|heard| !heard.contains(node))
-                };
-                let missing = (0..self.nodes.len()).filter(lack).map(|node| &*self.nodes[node]);
-                let missing: Vec<&str> = missing.collect();
-                broken.push(format!(
-                    "rumor {sequence} of {origin} never reached {}",
-                    missing.join(", ")
-                ));
             }
-            let unsaid = stream.open.keys().chain(&stream.beyond).find(|number| *number > said);
-            let unsaid = unsaid.copied().or((stream.up_to > *said).then_some(stream.up_to));
-            if let Some(sequence) = unsaid {
-                broken.push(format!("rumor {sequence} of {origin} was received, but never sent"));
+            if last > published {
+                found.push(format!("rumor {last} of {origin} was received, but never sent"));
             }
         }
-        broken
+        found
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{
-        super::{broken, nodes},
-        *,
-    };
+    use super::{super::rejects, *};
 
     #[test]
     fn correct_rumors_pass() {
-        let mut rumors = Rumors::new(&nodes());
+        let mut rumors = Rumors::new(2);
         for (node, sequence, hops) in [(0, 1, 0), (0, 2, 0), (1, 2, 1), (1, 1, 3)] {
-            assert_eq!(rumors.heard(node, "n1", sequence, hops, "x"), Ok(()));
+            rumors.received(node, "n1", sequence, hops, "x").unwrap();
         }
         assert_eq!(rumors.finish(&[Some(2), Some(0)]), Vec::<String>::new());
-        assert_eq!(rumors.count, 2);
+        assert_eq!(rumors.count(), 2);
     }
 
     #[test]
     fn duplicate_rumors_are_found() {
-        let mut rumors = Rumors::new(&nodes());
-        rumors.heard(0, "n1", 1, 0, "x").unwrap();
-        broken(rumors.heard(0, "n1", 1, 0, "x"), "n1 received rumor 1 of n1 twice");
-        rumors.heard(1, "n1", 1, 1, "x").unwrap();
-        broken(rumors.heard(1, "n1", 1, 2, "x"), "n2 received rumor 1 of n1 twice");
-        // The same while an earlier rumor is still open.
+        let mut rumors = Rumors::new(2);
+        rumors.received(0, "n1", 1, 0, "x").unwrap();
+        rejects(rumors.received(0, "n1", 1, 0, "x"), "n1 received rumor 1 of n1 twice");
+        rumors.received(1, "n1", 1, 1, "x").unwrap();
+        rejects(rumors.received(1, "n1", 1, 2, "x"), "n2 received rumor 1 of n1 twice");
+        // The same while an earlier rumor is still incomplete.
         for node in [0, 1] {
-            rumors.heard(node, "n1", 3, u32::try_from(node).unwrap(), "x").unwrap();
+            rumors.received(node, "n1", 3, u32::try_from(node).unwrap(), "x").unwrap();
         }
-        broken(rumors.heard(1, "n1", 3, 1, "x"), "n2 received rumor 3 of n1 twice");
+        rejects(rumors.received(1, "n1", 3, 1, "x"), "n2 received rumor 3 of n1 twice");
     }
 
     #[test]
     fn modified_rumors_are_found() {
-        let mut rumors = Rumors::new(&nodes());
-        rumors.heard(0, "n1", 1, 0, "x").unwrap();
-        broken(rumors.heard(1, "n1", 1, 1, "y"), "not \"x\"");
-        broken(rumors.heard(0, "n1", 2, 1, "x"), "after 1 hops");
-        broken(rumors.heard(1, "n1", 2, 0, "x"), "after 0 hops");
+        let mut rumors = Rumors::new(2);
+        rumors.received(0, "n1", 1, 0, "x").unwrap();
+        rejects(rumors.received(1, "n1", 1, 1, "y"), "not \"x\"");
+        rejects(rumors.received(0, "n1", 2, 1, "x"), "after 1 hops");
+        rejects(rumors.received(1, "n1", 2, 0, "x"), "after 0 hops");
     }
 
     #[test]
-    fn missing_and_invented_rumors_are_found() {
-        let mut rumors = Rumors::new(&nodes());
-        rumors.heard(0, "n1", 1, 0, "x").unwrap();
+    fn lost_and_invented_are_found() {
+        let mut rumors = Rumors::new(2);
+        rumors.received(0, "n1", 1, 0, "x").unwrap();
         assert_eq!(rumors.finish(&[Some(1), Some(0)]), ["rumor 1 of n1 never reached n2"]);
         let all = ["rumor 1 of n1 never reached n2", "rumor 2 of n1 never reached n1, n2"];
         assert_eq!(rumors.finish(&[Some(2), Some(0)]), all);
-        assert_eq!(
-            rumors.finish(&[Some(0), Some(0)]),
-            ["rumor 1 of n1 was received, but never sent"]
-        );
-        rumors.heard(1, "n1", 1, 1, "x").unwrap();
-        assert_eq!(
-            rumors.finish(&[Some(0), Some(0)]),
-            ["rumor 1 of n1 was received, but never sent"]
-        );
+        let invented = ["rumor 1 of n1 was received, but never sent"];
+        assert_eq!(rumors.finish(&[Some(0), Some(0)]), invented);
+        rumors.received(1, "n1", 1, 1, "x").unwrap();
+        assert_eq!(rumors.finish(&[Some(0), Some(0)]), invented);
         assert_eq!(rumors.finish(&[Some(1), Some(0)]), Vec::<String>::new());
     }
 
     #[test]
     fn killed_node_may_miss_rumors() {
-        let mut rumors = Rumors::new(&["n1".into(), "n2".into(), "n3".into()]);
+        let mut rumors = Rumors::new(3);
         for (node, sequence) in [(0, 1), (1, 1), (2, 2), (1, 2), (2, 3)] {
             let hops = u32::from(node != 2);
-            assert_eq!(rumors.heard(node, "n3", sequence, hops, "x"), Ok(()));
+            rumors.received(node, "n3", sequence, hops, "x").unwrap();
         }
         rumors.killed(2);
-        assert_eq!(rumors.count, 1);
-        let said = [Some(0), Some(0), None];
-        assert_eq!(rumors.finish(&said), ["rumor 2 of n3 never reached n1"]);
-        rumors.heard(0, "n3", 2, 2, "x").unwrap();
-        assert_eq!(rumors.finish(&said), Vec::<String>::new());
+        assert_eq!(rumors.count(), 1);
+        let published = [Some(0), Some(0), None];
+        assert_eq!(rumors.finish(&published), ["rumor 2 of n3 never reached n1"]);
+        rumors.received(0, "n3", 2, 2, "x").unwrap();
+        assert_eq!(rumors.finish(&published), Vec::<String>::new());
     }
 }

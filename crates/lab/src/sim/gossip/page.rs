@@ -1,12 +1,13 @@
 //! The HTML report of a gossip simulation.
 
-use super::{Outcome, grouped, millis, percent};
+use super::{Outcome, grouped, millis};
 use crate::{
     args::sim::Gossip,
-    page::{Bar, Line, Page, bars, command_line, curves},
+    page::{Bar, Line, Page, bars, curves},
 };
+use roundelay_sim::gossip::Report;
+use std::collections::BTreeMap;
 
-/// Creates the report.
 pub(super) fn page(args: &Gossip, outcomes: &[Outcome]) -> Page {
     let about = format!(
         "{} nodes, {} rumors, seed {}. The same command gives the same figures on every machine.",
@@ -14,7 +15,7 @@ pub(super) fn page(args: &Gossip, outcomes: &[Outcome]) -> Page {
         args.rumors,
         args.seed
     );
-    let mut page = Page::new("Gossip simulation", &about, &command_line());
+    let mut page = Page::new("Gossip simulation", &about);
     let head = [
         "strategy",
         "coverage",
@@ -28,17 +29,20 @@ pub(super) fn page(args: &Gossip, outcomes: &[Outcome]) -> Page {
     ];
     // The last column is meaningful only if nodes join or leave.
     let shown = head.len() - usize::from(outcomes.iter().all(|one| one.report.settled.is_none()));
-    let rows = outcomes.iter().map(|outcome| row(outcome)[..shown].to_vec());
-    page.table(true, &head[..shown], &rows.collect::<Vec<_>>());
-    let lines = |points: &dyn Fn(&Outcome) -> Vec<(f64, f64)>| -> Vec<Line<'_>> {
-        let line = |outcome| (outcome, points(outcome));
-        let lines = outcomes.iter().map(line);
-        lines.map(|(outcome, points)| Line { name: &outcome.strategy, points }).collect()
+    let rows = outcomes.iter().map(|outcome| {
+        let settled = outcome.report.settled().map_or("never".into(), millis);
+        outcome.cells().into_iter().chain([settled]).take(shown)
+    });
+    page.table(true, &head[..shown], rows);
+    let lines = |points: fn(&Report) -> Vec<(f64, f64)>| -> Vec<_> {
+        outcomes.iter().map(|it| Line { name: &it.strategy, points: points(&it.report) }).collect()
     };
+    let (coverage, hops) =
+        (lines(|it| cumulative(it, &it.delays)), lines(|it| cumulative(it, &it.hops)));
     page.charts(&[
-        curves("Coverage over time", "ms", "% of deliveries", &lines(&coverage)),
-        curves("Hops", "links", "% of deliveries", &lines(&hops)),
-        curves("Messages sent per node", "% of nodes", "messages", &lines(&load)),
+        curves("Coverage over time", "ms", "% of deliveries", &coverage),
+        curves("Hops", "links", "% of deliveries", &hops),
+        curves("Messages sent per node", "% of nodes", "messages", &lines(load)),
         bars(
             "Messages per delivery: copies of rumors, and control messages (pale)",
             &outcomes.iter().map(cost).collect::<Vec<_>>(),
@@ -47,53 +51,27 @@ pub(super) fn page(args: &Gossip, outcomes: &[Outcome]) -> Page {
     page
 }
 
-fn row(Outcome { strategy, report, .. }: &Outcome) -> Vec<String> {
-    let time = |percent| report.time_to_all(percent).map_or("never".into(), millis);
-    vec![
-        strategy.clone(),
-        percent(report.coverage()),
-        time(50),
-        time(99),
-        format!("{:.3}", report.copies_per_delivery()),
-        format!("{:.3}", report.control_per_delivery()),
-        report.last_hop().to_string(),
-        grouped(report.bytes / u64::from(report.living)),
-        report.settled().map_or("never".into(), millis),
-    ]
-}
-
 /// The cost of a delivery: copies of rumors, and other messages.
-fn cost(outcome: &Outcome) -> Bar<'_> {
+fn cost(outcome: &Outcome) -> Bar {
     let copies = outcome.report.copies_per_delivery();
     let control = outcome.report.control_per_delivery();
     let text = format!("{copies:.2} + {control:.2}");
-    Bar { name: &outcome.strategy, parts: vec![copies, control], text }
+    Bar { name: outcome.strategy.clone(), parts: vec![copies, control], text }
 }
 
-/// The share of deliveries over time.
-fn coverage(outcome: &Outcome) -> Vec<(f64, f64)> {
-    cumulated(outcome, outcome.report.delays.iter())
-}
-
-fn hops(outcome: &Outcome) -> Vec<(f64, f64)> {
-    cumulated(outcome, outcome.report.hops.iter())
-}
-
-fn cumulated<'a>(
-    outcome: &Outcome,
-    counts: impl Iterator<Item = (&'a u32, &'a u64)>,
-) -> Vec<(f64, f64)> {
+/// Turns a histogram of deliveries into their cumulative percentage.
+fn cumulative(report: &Report, counts: &BTreeMap<u32, u64>) -> Vec<(f64, f64)> {
     let (mut sum, mut points) = (0, vec![(0.0, 0.0)]);
     for (at, count) in counts {
         sum += count;
-        points.push((f64::from(*at), 100.0 * sum as f64 / outcome.report.expected.max(1) as f64));
+        points.push((f64::from(*at), 100.0 * sum as f64 / report.expected.max(1) as f64));
     }
     thin(points)
 }
 
 /// The number of messages per node, in ascending order.
-fn load(outcome: &Outcome) -> Vec<(f64, f64)> {
-    let sent = &outcome.report.sent;
+fn load(report: &Report) -> Vec<(f64, f64)> {
+    let sent = &report.sent;
     let last = sent.len().saturating_sub(1);
     let at = |percent: usize| (percent as f64, f64::from(sent[last * percent / 100]));
     (0..=100).map(at).collect()

@@ -28,25 +28,24 @@ pub(super) struct Run {
     /// The start of the transcript, and the end of the run.
     begin: f64,
     until: f64,
-    frames: Vec<(f64, Piece)>,
+    frames: Vec<(f64, Frame)>,
     transcript: String,
     /// The number of steps, and the guarantees that were checked after each.
     steps: u64,
     promises: Vec<&'static str>,
-    broken: Option<Broken>,
+    broken: Option<Violation>,
 }
 
 /// An update of the page, in the format of an agent.
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
-enum Piece {
+enum Frame {
     Update(Box<Update>),
     Unseen { node: String, unseen: &'static str },
 }
 
-/// A violated guarantee.
 #[derive(Debug, Serialize)]
-struct Broken {
+struct Violation {
     at: f64,
     promise: String,
     source: String,
@@ -56,19 +55,13 @@ struct Broken {
 /// Runs a script. An error describes a mistake in the script.
 pub(super) fn run(text: &str) -> Result<Run, String> {
     let script = Script::parse(text)?;
-    let mut camera = Camera {
-        names: script.nodes(),
-        last: BTreeMap::new(),
-        frames: Vec::new(),
-        steps: 0,
-        now: 0.0,
-    };
-    let Told { transcript, failure, .. } = play(&script, &mut |moment| camera.take(moment))?;
-    let Camera { frames, steps, now, .. } = camera;
+    let mut recorder = Recorder { names: script.nodes(), ..Recorder::default() };
+    let Told { transcript, failure, .. } = play(&script, &mut |moment| recorder.record(moment))?;
+    let Recorder { frames, steps, now, .. } = recorder;
     if frames.len() > FRAMES_MAX {
         return Err("the run is too long to show; use fewer nodes, or an earlier end".into());
     }
-    let broken = failure.map(|failure| Broken {
+    let broken = failure.map(|failure| Violation {
         at: now,
         promise: failure.promise().to_owned(),
         source: failure.source().to_owned(),
@@ -89,65 +82,65 @@ pub(super) fn run(text: &str) -> Result<Run, String> {
     })
 }
 
-struct Camera<'a> {
+#[derive(Default)]
+struct Recorder<'a> {
     names: &'a [Name],
     last: BTreeMap<NodeId, State>,
-    frames: Vec<(f64, Piece)>,
+    frames: Vec<(f64, Frame)>,
     steps: u64,
     now: f64,
 }
 
-impl Camera<'_> {
+impl Recorder<'_> {
     fn name(&self, node: NodeId) -> String {
         let name = self.names.iter().find(|name| name.id() == node);
         name.map_or_else(|| "nobody".into(), ToString::to_string)
     }
 
-    fn take(&mut self, moment: Moment<'_>) {
+    fn record(&mut self, moment: Moment<'_>) {
         match moment {
-            Moment::Step(step) => self.take_step(step),
+            Moment::Step(step) => self.record_step(step),
             Moment::End { time, node } => {
                 self.last.remove(&node);
-                let unseen =
-                    Piece::Unseen { node: self.name(node), unseen: "this node is not running" };
-                self.push(time, unseen);
+                let (node, unseen) = (self.name(node), "this node is not running");
+                self.push(time, Frame::Unseen { node, unseen });
             }
         }
     }
 
-    fn take_step(&mut self, step: &Step<'_, Node>) {
+    fn record_step(&mut self, step: &Step<'_, Node>) {
         self.steps += 1;
         self.now = millis(step.time);
         if step.effects.is_empty() && matches!(step.input, Input::Timer(_)) {
             return;
         }
-        let mut new = Update { node: self.name(step.node), ..Update::default() };
+        let mut update = Update { node: self.name(step.node), ..Update::default() };
         for effect in step.effects {
             if let Effect::Emit(event) = effect {
-                self.note(event, step.machine, &mut new);
+                self.add_event(event, step.machine, &mut update);
             }
         }
         let state = State::new(step.machine.status(), step.machine.view(), |id| self.name(*id));
         if self.last.get(&step.node) != Some(&state) {
             self.last.insert(step.node, state.clone());
-            new.state = Some(state);
+            update.state = Some(state);
         }
-        if !new.is_empty() {
-            self.push(step.time, Piece::Update(new.into()));
+        if !update.is_empty() {
+            self.push(step.time, Frame::Update(update.into()));
         }
     }
 
-    /// Adds an update. The recording stops at the limit and says so.
-    fn push(&mut self, time: Time, piece: Piece) {
+    /// Adds a frame. One frame beyond the limit is kept, so that [`run`] detects the overflow.
+    fn push(&mut self, time: Time, frame: Frame) {
         if self.frames.len() <= FRAMES_MAX {
-            self.frames.push((millis(time), piece));
+            self.frames.push((millis(time), frame));
         }
     }
 
-    fn note(&self, event: &node::Event, machine: &Node, new: &mut Update) {
+    fn add_event(&self, event: &node::Event, machine: &Node, update: &mut Update) {
         match event {
             node::Event::Order(multicast::Event::Delivered(delivery)) => {
-                new.delivered.push(Delivered {
+                update.delivered.push(Delivered {
                     position: delivery.position.to_string(),
                     time: delivery.time.to_string(),
                     sender: self.name(delivery.sender),
@@ -158,7 +151,7 @@ impl Camera<'_> {
             node::Event::Gossip(gossip::Event::Heard(heard)) => {
                 let gossip::Heard { origin, name, sequence, hops, topic, payload } = heard;
                 let from = machine.gossip().and_then(|it| it.brought_by(*origin, *sequence));
-                new.rumors.push(Rumor {
+                update.rumors.push(Rumor {
                     origin: name.to_string(),
                     life: origin.life.0.to_string(),
                     sequence: sequence.to_string(),
@@ -169,19 +162,22 @@ impl Camera<'_> {
                 });
             }
             node::Event::Order(multicast::Event::Missed { from, to }) => {
-                new.happened.push(Happened::Missed { from: from.to_string(), to: to.to_string() });
+                update
+                    .happened
+                    .push(Happened::Missed { from: from.to_string(), to: to.to_string() });
             }
             node::Event::View { loss: true, position, .. } => {
-                new.happened.push(Happened::Loss { after: position.to_string() });
+                update.happened.push(Happened::Loss { after: position.to_string() });
             }
             node::Event::Peer { peer, state } => {
-                new.happened
+                update
+                    .happened
                     .push(Happened::Peer { name: self.name(*peer), state: (*state).into() });
             }
             node::Event::Change(change::Event::Quorum { regained }) => {
-                new.happened.push(Happened::Quorum { regained: *regained });
+                update.happened.push(Happened::Quorum { regained: *regained });
             }
-            node::Event::Lock(event) => new.happened.extend(Happened::to_lock(event)),
+            node::Event::Lock(event) => update.happened.extend(Happened::to_lock(event)),
             _ => {}
         }
     }

@@ -1,62 +1,80 @@
-//! Reads the clock, processor time, memory and network counters of the machine, and pins threads to
-//! cores.
+//! The resources of this machine: clocks, memory, ports, network counters and cores.
 
 use crate::{args::bench::Pin, failure::Usage};
+use anyhow::Context as _;
 use rustix::time::{ClockId, clock_gettime};
-use std::net::IpAddr;
+use std::{
+    fs,
+    hash::{BuildHasher, RandomState},
+    io,
+    net::{IpAddr, Ipv4Addr, TcpListener, TcpStream},
+    path::PathBuf,
+    time::Duration,
+};
 
 /// The machine's monotonic clock in nanoseconds. All processes and network namespaces share it.
-pub(super) fn now_ns() -> u64 {
+pub(crate) fn now_ns() -> u64 {
     let now = clock_gettime(ClockId::Monotonic);
-    now.tv_sec as u64 * 1_000_000_000 + now.tv_nsec as u64
+    now.tv_sec.cast_unsigned() * 1_000_000_000 + now.tv_nsec.cast_unsigned()
 }
 
-/// The processor time of this process, in microseconds.
-pub(super) fn cpu_us() -> u64 {
-    let used = clock_gettime(ClockId::ProcessCPUTime);
-    used.tv_sec as u64 * 1_000_000 + used.tv_nsec as u64 / 1000
+/// The CPU time of all threads of this process.
+pub(crate) fn cpu_time() -> Duration {
+    clock_gettime(ClockId::ProcessCPUTime).try_into().unwrap_or_default()
 }
 
-/// The resident memory of this process in kB, or 0 if the system does not report it.
-pub(super) fn rss_kb() -> u64 {
-    rss_kb_of(std::process::id())
+/// Reads a field of `/proc/PID/status` in kB: `VmRSS` is the resident memory, `VmHWM` its peak.
+pub(crate) fn memory_kb(pid: impl std::fmt::Display, field: &str) -> Option<u64> {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    let line = status.lines().find(|line| line.starts_with(field))?;
+    line.split_whitespace().nth(1)?.parse().ok()
 }
 
-/// The same of any process.
-pub(super) fn rss_kb_of(pid: u32) -> u64 {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-    line.and_then(|line| line.split_whitespace().next()?.parse().ok()).unwrap_or(0)
+/// Returns an unpredictable path in the temporary directory.
+pub(crate) fn temp_path(prefix: &str) -> PathBuf {
+    let random = RandomState::new().hash_one(std::process::id());
+    std::env::temp_dir().join(format!("roundelay-{prefix}-{random:016x}"))
+}
+
+/// Finds free loopback addresses, and reserves them for about a minute. A reserved port is in the
+/// state `TIME_WAIT`, so the system gives it only to a program that asks for it by number.
+pub(crate) fn free_addresses(count: usize) -> anyhow::Result<Vec<String>> {
+    let reserve = |_| {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+        let address = listener.local_addr()?;
+        let _client = TcpStream::connect(address)?;
+        drop(listener.accept()?);
+        Ok(address.to_string())
+    };
+    (0..count).map(reserve).collect::<io::Result<_>>().context("there are no free ports")
 }
 
 /// The network devices that carry the packets of an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Devices {
-    /// The loopback device.
+pub(crate) enum Devices {
     Loopback,
-    /// All devices but the loopback device.
     Others,
 }
 
 /// The number of packets and bytes that devices have sent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Sent {
-    pub(super) bytes: u64,
-    pub(super) packets: u64,
+pub(crate) struct Sent {
+    pub(crate) bytes: u64,
+    pub(crate) packets: u64,
 }
 
 impl Devices {
     /// The devices for `HOST:PORT`.
-    pub(super) fn of(address: &str) -> Self {
+    pub(crate) fn of(address: &str) -> Self {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         let ip = host.trim_matches(['[', ']']).parse::<IpAddr>();
         let local = ip.map_or(host == "localhost", |ip| ip.is_loopback());
         if local { Self::Loopback } else { Self::Others }
     }
 
-    /// What these devices have sent until now, or zeros if the system does not report it.
-    pub(super) fn sent(self) -> Sent {
-        self.sum(&std::fs::read_to_string("/proc/self/net/dev").unwrap_or_default())
+    /// Reads the counters of these devices. Returns zeros if the system does not report them.
+    pub(crate) fn sent(self) -> Sent {
+        self.sum(&fs::read_to_string("/proc/self/net/dev").unwrap_or_default())
     }
 
     fn sum(self, table: &str) -> Sent {
@@ -75,21 +93,13 @@ impl Devices {
     }
 }
 
-impl Sent {
-    /// The difference to an earlier reading.
-    pub(super) fn since(self, before: Self) -> Self {
-        let bytes = self.bytes.saturating_sub(before.bytes);
-        Self { bytes, packets: self.packets.saturating_sub(before.packets) }
-    }
-}
-
 /// The number of cores that this process may use.
-pub(super) fn cores() -> usize {
+pub(crate) fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
 /// Refuses a pinning that this machine cannot provide.
-pub(super) fn check_pin(pin: Pin) -> Result<(), Usage> {
+pub(crate) fn check_pin(pin: Pin) -> Result<(), Usage> {
     if !cfg!(target_os = "linux") && pin != Pin::Any {
         return Err(Usage("--pin works only on Linux; omit it".into()));
     }
@@ -102,8 +112,7 @@ pub(super) fn check_pin(pin: Pin) -> Result<(), Usage> {
 
 /// Pins this thread, and the threads that it starts later, to the core of node `index`.
 #[cfg(target_os = "linux")]
-pub(super) fn pin(pin: Pin, index: usize) -> anyhow::Result<()> {
-    use anyhow::Context as _;
+pub(crate) fn pin(pin: Pin, index: usize) -> anyhow::Result<()> {
     use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 
     let nth = match pin {
@@ -119,7 +128,7 @@ pub(super) fn pin(pin: Pin, index: usize) -> anyhow::Result<()> {
 }
 
 #[cfg(not(target_os = "linux"))]
-pub(super) fn pin(_: Pin, _: usize) -> anyhow::Result<()> {
+pub(crate) fn pin(_: Pin, _: usize) -> anyhow::Result<()> {
     Ok(())
 }
 
@@ -141,7 +150,6 @@ Inter-|   Receive                                                |  Transmit
         assert_eq!(Devices::Loopback.sum(TABLE), sent(300, 4));
         assert_eq!(Devices::Others.sum(TABLE), sent(3005, 46));
         assert_eq!(Devices::Others.sum(""), sent(0, 0));
-        assert_eq!(sent(5, 7).since(sent(3, 9)), sent(2, 0));
         for local in ["127.0.0.1:1", "127.7.0.1:1", "[::1]:1", "localhost:1"] {
             assert_eq!(Devices::of(local), Devices::Loopback, "{local}");
         }
@@ -153,10 +161,10 @@ Inter-|   Receive                                                |  Transmit
     #[cfg(target_os = "linux")]
     #[test]
     fn thread_is_pinned() {
-        let kept = std::thread::spawn(|| {
+        let pinned = std::thread::spawn(|| {
             pin(Pin::Own, 1).unwrap();
             std::thread::spawn(cores).join().unwrap()
         });
-        assert_eq!(kept.join().unwrap(), 1);
+        assert_eq!(pinned.join().unwrap(), 1);
     }
 }
