@@ -1,10 +1,8 @@
 //! The command line.
 
 pub(crate) mod client;
-pub(crate) mod config;
-pub(crate) mod manual;
 pub(crate) mod receive;
-pub(crate) mod screen;
+pub(crate) mod tools;
 
 pub(crate) use roundelay_agent::args::{
     Format, OutputArgs, Shared, agent, duration, lease, security,
@@ -18,10 +16,10 @@ pub(crate) use roundelay_lab::args::{
 use clap::{Args, Parser, Subcommand, ValueEnum, builder::ArgPredicate};
 use std::{num::ParseFloatError, path::PathBuf, time::Duration};
 
-/// The shortest time after which a slow node can be removed: two heartbeats.
+/// The minimum of `--evict-slow`: two heartbeat intervals.
 const EVICT_SLOW_MIN: Duration = Duration::from_secs(2);
-/// Help lists the programs that work without an agent below all others.
-const CLASSIC: usize = 100;
+/// The display order that lists a command below all others in the help.
+const LISTED_LAST: usize = 100;
 /// The highest rate of generated messages per node and second.
 const RATE_MAX: f64 = 100_000.0;
 
@@ -50,7 +48,6 @@ pub(crate) struct Cli {
     pub(crate) command: Command,
 }
 
-/// All commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     #[command(flatten)]
@@ -58,27 +55,29 @@ pub(crate) enum Command {
     #[command(flatten)]
     Client(client::Client),
     /// Chat with the group in the terminal
-    Chat(screen::Chat),
+    Chat(tools::Chat),
     /// Watch members, locks and messages, updated every second
-    Top(screen::Top),
+    Top(tools::Top),
     /// Run five processes on this machine and check the guarantees
     Demo(Demo),
     /// Test the protocols in a simulator that injects faults
     Sim(sim::Sim),
     /// Export recordings of the protocols as space-time diagrams
-    Trace(sim::Trace),
+    #[command(subcommand)]
+    Trace(sim::TraceCommand),
     /// Measure throughput and latency on this machine
     Bench(bench::Bench),
     /// Create the key that the members of a group share
     Key(security::Key),
     /// Show the agent's settings and where each one comes from
-    Config(config::Config),
+    #[command(subcommand)]
+    Config(tools::Config),
     /// Print a completion script for a shell
-    Completions(manual::Completions),
+    Completions(tools::Completions),
     /// Print a man page, or install all of them
-    Man(manual::Manual),
+    Man(tools::Manual),
     /// Test the protocols with the Maelstrom workbench
-    #[command(display_order = CLASSIC)]
+    #[command(display_order = LISTED_LAST)]
     Maelstrom(maelstrom::Maelstrom),
 }
 
@@ -88,20 +87,19 @@ pub(crate) enum Program {
     /// Run the agent that makes this machine part of a group
     Agent(agent::Agent),
     /// Teaching program: a token ring, where the node with the token holds the lock
-    #[command(display_order = CLASSIC)]
+    #[command(display_order = LISTED_LAST)]
     Tokenring(Tokenring),
     /// Teaching program: a gossip network, where each message reaches every node
-    #[command(visible_alias = "gossiping", display_order = CLASSIC)]
+    #[command(visible_alias = "gossiping", display_order = LISTED_LAST)]
     Gossip(Gossip),
     /// Teaching program: a multicast, where all nodes print the same sequence
-    #[command(display_order = CLASSIC)]
+    #[command(display_order = LISTED_LAST)]
     Multicast(Multicast),
     /// Run one node of the demo, controlled by `demo` over stdin
     #[command(hide = true)]
     DemoNode(DemoNode),
 }
 
-/// How the token moves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum ModeArg {
     /// The token always moves around the ring, and every hop is shown
@@ -110,7 +108,6 @@ pub(crate) enum ModeArg {
     Rest,
 }
 
-/// How messages spread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum StrategyArg {
     /// Send along a spanning tree that forms as the first messages spread
@@ -120,7 +117,28 @@ pub(crate) enum StrategyArg {
     Rumor,
 }
 
-/// `roundelay tokenring`
+/// The file that lists the nodes, and the name of this node in it.
+#[derive(Debug, Args)]
+pub(crate) struct Identity {
+    /// Name of this node in the file, as with --name
+    #[arg(value_name = "NAME", conflicts_with = "name")]
+    node: Option<String>,
+
+    /// File that lists all nodes
+    #[arg(long, value_name = "FILE", default_value = "machines.txt")]
+    pub(crate) machines: PathBuf,
+
+    /// Name of this node in the file [default: ask for it]
+    #[arg(long)]
+    name: Option<String>,
+}
+
+impl Identity {
+    pub(crate) fn name(&self) -> Option<&str> {
+        self.name.as_deref().or(self.node.as_deref())
+    }
+}
+
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Type these commands while it runs:
@@ -147,17 +165,8 @@ and CSV work, too.
 If a node dies or leaves, the ring closes around it. If it held the lock, the next node gets it when \
 the lease has expired. Without a majority of its members the ring waits.")]
 pub(crate) struct Tokenring {
-    /// Name of this node in the file, as with --name
-    #[arg(value_name = "NAME", conflicts_with = "name")]
-    pub(crate) node: Option<String>,
-
-    /// File that lists all nodes
-    #[arg(long, value_name = "FILE", default_value = "machines.txt")]
-    pub(crate) machines: PathBuf,
-
-    /// Name of this node in the file [default: ask for it]
-    #[arg(long)]
-    pub(crate) name: Option<String>,
+    #[command(flatten)]
+    pub(crate) identity: Identity,
 
     /// Node that gets the token after this one [default: ask for it]
     #[arg(long, value_name = "NAME")]
@@ -183,7 +192,6 @@ pub(crate) struct Tokenring {
     pub(crate) shared: Shared,
 }
 
-/// `roundelay gossip`
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Type a text to send it to every node, or one of these commands:
@@ -206,17 +214,8 @@ Examples:
 Links work both ways, so only one of two neighbors has to name the other. With --join, nodes find \
 their neighbors themselves and replace those that die. Use --join on all nodes or on none.")]
 pub(crate) struct Gossip {
-    /// Name of this node in the file, as with --name
-    #[arg(value_name = "NAME", conflicts_with = "name")]
-    pub(crate) node: Option<String>,
-
-    /// File that lists all nodes
-    #[arg(long, value_name = "FILE", default_value = "machines.txt")]
-    pub(crate) machines: PathBuf,
-
-    /// Name of this node in the file [default: ask for it]
-    #[arg(long)]
-    pub(crate) name: Option<String>,
+    #[command(flatten)]
+    pub(crate) identity: Identity,
 
     /// Neighbors of this node, separated by commas; empty for none [default: ask for it]
     #[arg(long, value_name = "A,B", num_args = 1)]
@@ -247,7 +246,6 @@ pub(crate) struct Gossip {
     pub(crate) shared: Shared,
 }
 
-/// `roundelay multicast`
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Type a text to send it to all nodes, or one of these commands:
@@ -315,25 +313,17 @@ pub(crate) struct Multicast {
     pub(crate) shared: Shared,
 }
 
-/// Parses the time after which a slow node is removed.
+/// Parses the value of `--evict-slow`.
 fn evict_slow(text: &str) -> Result<Duration, String> {
-    match duration(text)? {
-        after if after >= EVICT_SLOW_MIN => Ok(after),
-        _ => {
-            Err("this must be at least 2s, because nodes report their progress once a second"
-                .into())
-        }
-    }
+    let too_short = "this must be at least 2s, because nodes report their progress once a second";
+    let after = duration(text)?;
+    if after >= EVICT_SLOW_MIN { Ok(after) } else { Err(too_short.into()) }
 }
 
 /// Parses a rate in messages per second: `5`, `0.5`, `0,5` or `1/30`.
 pub(crate) fn rate(text: &str) -> Result<f64, String> {
-    let rate = match text.split_once('/') {
-        Some((count, seconds)) => {
-            number(count).and_then(|count| number(seconds).map(|seconds| count / seconds))
-        }
-        None => number(text),
-    };
+    let (count, seconds) = text.split_once('/').unwrap_or((text, "1"));
+    let rate = number(count).and_then(|count| Ok(count / number(seconds)?));
     match rate {
         Ok(rate) if rate > 0.0 && rate <= RATE_MAX => Ok(rate),
         _ => Err(format!(
@@ -369,9 +359,9 @@ mod tests {
         let mut all = vec![Cli::command()];
         while let Some(command) = all.pop() {
             let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
-            let broken =
+            let too_long =
                 help.lines().find(|line| line.starts_with(' ') && line.chars().count() > 80);
-            assert_eq!(broken, None, "{}", command.get_name());
+            assert_eq!(too_long, None, "{}", command.get_name());
             all.extend(command.get_subcommands().cloned());
         }
     }

@@ -8,7 +8,7 @@ mod page;
 mod plain;
 
 use crate::{
-    args::screen::Chat,
+    args::tools::Chat,
     client::Agent,
     output::{self, Output},
     screen::Screen,
@@ -21,8 +21,8 @@ use std::{
     process::ExitCode,
 };
 
-/// The most events that are handled before the screen is drawn again.
-const NEWS_MAX: usize = 1024;
+/// Maximum number of updates between two redraws.
+const UPDATES_MAX: usize = 1024;
 
 /// Runs the chat until the user leaves.
 pub(crate) async fn run(args: Chat) -> anyhow::Result<ExitCode> {
@@ -55,15 +55,15 @@ async fn on_screen(mut link: Link, shutdown: &Shutdown) -> anyhow::Result<ExitCo
                     break;
                 }
             }
-            news = link.news.recv() => match news {
-                Some(news) => page.on_news(news),
+            update = link.updates.recv() => match update {
+                Some(update) => page.on_update(update),
                 None => anyhow::bail!("lost the connection to the agent"),
             },
             () = shutdown.requested() => break,
         }
-        for _ in 0..NEWS_MAX {
-            let Ok(news) = link.news.try_recv() else { break };
-            page.on_news(news);
+        for _ in 0..UPDATES_MAX {
+            let Ok(update) = link.updates.try_recv() else { break };
+            page.on_update(update);
         }
     }
     drop(screen);
@@ -75,7 +75,7 @@ async fn on_screen(mut link: Link, shutdown: &Shutdown) -> anyhow::Result<ExitCo
     Ok(ExitCode::SUCCESS)
 }
 
-/// Reports messages that had no position when the chat ended.
+/// The warning about messages that had no position when the chat ended.
 fn not_delivered(count: usize) -> String {
     format!("{count} of your messages were not delivered yet; they may still be")
 }

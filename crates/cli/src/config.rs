@@ -4,7 +4,7 @@ use crate::{
     args::{
         Cli,
         client::Lock,
-        config::{Config, ConfigCommand, Show},
+        tools::{Config, Show},
     },
     failure::Usage,
     output::Output,
@@ -20,14 +20,12 @@ pub(crate) fn command_line() -> Result<Vec<OsString>, Usage> {
     settings::command_line(&if is_lock { Lock::program() } else { Cli::command() })
 }
 
-/// Runs `roundelay config`.
-pub(crate) async fn run(args: Config) -> anyhow::Result<ExitCode> {
-    let ConfigCommand::Show(Show { config, output }) = args.what;
+pub(crate) async fn run(Config::Show(Show { config, output }): Config) -> anyhow::Result<ExitCode> {
     let output = Output::start(output.format, None, Shutdown::new());
     let ended = match show(&Cli::command(), config) {
-        Ok((report, flaw)) => {
+        Ok((report, invalid)) => {
             output.report(report).await;
-            flaw.map_or(Ok(ExitCode::SUCCESS), |flaw| Err(flaw.into()))
+            invalid.map_or(Ok(ExitCode::SUCCESS), |invalid| Err(invalid.into()))
         }
         Err(error) => Err(error.into()),
     };

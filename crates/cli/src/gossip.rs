@@ -1,11 +1,10 @@
 //! `roundelay gossip`: rumors among the nodes of `machines.txt`, or in a network that is joined.
 
-mod count;
+mod census;
 mod setup;
 
 use crate::{
     args::Gossip,
-    failure::Usage,
     files::{
         Peers,
         address::{Address, DEFAULT_PORT},
@@ -14,10 +13,9 @@ use crate::{
     input::Command,
     outbox::{HINT, Outbox, Sent},
     output::{PeerState, Report, Rumor, RumorStatus},
-    program::{Console, Listings, Monitor, Program, Timer, no_command, split_command},
-    words,
+    program::{Console, Listings, Monitor, Program, Timer, find, split_command, unknown_command},
 };
-use count::Count;
+use census::Census;
 use roundelay::{Builder, Event, Lagged, MemberState, Name, Node, NodeId, Rumors, Topic};
 use setup::{Setup, Topology};
 use std::{collections::VecDeque, ops::ControlFlow, time::Duration};
@@ -38,18 +36,15 @@ The words help, ?, quit and exit work without a slash, too.";
 
 /// How many rumors `/rumors` shows.
 const RUMORS_MAX: usize = 100;
-/// After the end of the input, the interval at which neighbors are asked whether they have the last rumors.
-const CONFIRM: Duration = Duration::from_millis(100);
+/// How often an exiting program checks whether a neighbor has confirmed its last rumors.
+const CONFIRM_INTERVAL: Duration = Duration::from_millis(100);
 /// How long neighbors may take to confirm the last rumors.
-const LAST_ANSWERS: Duration = Duration::from_millis(500);
+const CONFIRM_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Runs the program until the user ends it.
-pub(crate) async fn run(mut args: Gossip, mut console: Console) -> anyhow::Result<()> {
-    args.name = args.name.or(args.node.take());
+pub(crate) async fn run(args: Gossip, mut console: Console) -> anyhow::Result<()> {
     let Some(setup) = setup::find(&args, &mut console).await? else { return Ok(()) };
-    let Some(texts) = words::find(args.words.as_deref(), &mut console).await? else {
-        return Ok(());
-    };
+    let Some(texts) = console.ask_texts(args.words.as_deref()).await? else { return Ok(()) };
     let Setup { peers, name, gossip, topology } = setup;
     let own = peers.named(&name)?;
     let configure = |builder: Builder| builder.gossip(gossip);
@@ -68,11 +63,11 @@ pub(crate) async fn run(mut args: Gossip, mut console: Console) -> anyhow::Resul
         topology,
         outbox,
         rumors,
-        count: Count::new(node.clone()),
+        census: Census::new(node.clone()),
         node,
         console,
         shown: 0,
-        reached: false,
+        had_neighbor: false,
         received: 0,
         last: VecDeque::new(),
         confirm: Timer::default(),
@@ -81,26 +76,23 @@ pub(crate) async fn run(mut args: Gossip, mut console: Console) -> anyhow::Resul
     program.leave().await.and(ended)
 }
 
-/// The running program.
 struct Gossiper {
     console: Console,
     node: Node,
     monitor: Monitor,
-    /// The nodes of the file.
     peers: Peers,
     listings: Listings,
     topology: Topology,
     outbox: Outbox,
-    count: Count,
+    census: Census,
     rumors: Rumors,
-    /// How many of the own rumors have been shown.
+    /// The number of rumors from this node that have been printed.
     shown: u64,
-    /// Whether a neighbor was connected after the last own rumor.
-    reached: bool,
+    /// Whether a neighbor has been connected since this node published its last rumor.
+    had_neighbor: bool,
     received: u64,
-    /// The last rumors.
     last: VecDeque<Rumor>,
-    /// After the end of the input: when neighbors are asked again.
+    /// Runs after the end of the input, until the next check for confirmations.
     confirm: Timer,
 }
 
@@ -130,7 +122,7 @@ impl Program for Gossiper {
         if self.unconfirmed().await == 0 {
             return true;
         }
-        self.confirm = Timer::after(CONFIRM);
+        self.confirm = Timer::after(CONFIRM_INTERVAL);
         false
     }
 
@@ -139,7 +131,7 @@ impl Program for Gossiper {
         Some(tokio::select! {
             rumor = self.rumors.next() => Step::Rumor(rumor?),
             sent = self.outbox.sent() => Step::Sent(sent),
-            text = self.count.counted() => Step::Counted(text),
+            text = self.census.result() => Step::Counted(text),
             () = self.confirm.expired() => Step::Confirm,
             command = self.console.input.command("/quit", full) => Step::Command(command),
         })
@@ -150,7 +142,7 @@ impl Program for Gossiper {
             Step::Rumor(rumor) => self.on_rumor(rumor).await,
             Step::Sent(sent) => {
                 if sent.is_ok() {
-                    self.reached = self.monitor.book.is_any_up();
+                    self.had_neighbor = self.monitor.book.is_any_up();
                 }
                 self.outbox.on_sent(sent, &self.console.output).await;
             }
@@ -160,7 +152,7 @@ impl Program for Gossiper {
                 if let Some(line) = self.outbox.on_command(command, &self.console).await? {
                     self.on_command(&line).await;
                 }
-                self.console.answered().await;
+                self.console.flush().await;
             }
         }
         ControlFlow::Continue(())
@@ -179,13 +171,13 @@ impl Program for Gossiper {
             Event::Peer { .. } if matches!(self.topology, Topology::Network { .. }) => {}
             event => self.monitor.show_event(event).await,
         }
-        self.reached |= self.monitor.book.is_any_up();
+        self.had_neighbor |= self.monitor.book.is_any_up();
     }
 
     /// Reports absent neighbors.
     async fn on_patience(&mut self) {
         let Topology::Neighbors(neighbors) = &self.topology else { return };
-        // Scripts rely on the numbers of their rumors, which would grow by one.
+        // The listing takes a sequence number, and scripts rely on the numbers of their rumors.
         if self.console.output.is_human() {
             self.listings.publish();
         }
@@ -198,22 +190,19 @@ impl Program for Gossiper {
 }
 
 impl Gossiper {
-    /// How many own rumors have probably reached no other node, although there are others.
+    /// The number of our rumors that have probably reached no other node. 0 if there are no others.
     async fn unconfirmed(&self) -> usize {
         let alone = match &self.topology {
             Topology::Neighbors(neighbors) => neighbors.is_empty(),
             Topology::Network { first } => *first && !self.monitor.book.is_any_up(),
         };
-        // A neighbor that has left since has probably received them, but cannot confirm it any more.
-        let gone = self.reached && !self.monitor.book.is_any_up();
+        // A neighbor that has since left probably received them, but can no longer confirm it.
+        let gone = self.had_neighbor && !self.monitor.book.is_any_up();
         if self.outbox.accepted == 0 || alone || gone {
             return 0;
         }
-        // The program also publishes rumors of its own.
-        self.node
-            .unconfirmed()
-            .await
-            .min(usize::try_from(self.outbox.accepted).unwrap_or(usize::MAX))
+        // The node also counts listings and `/nodes` messages, which are not the user's.
+        self.node.unconfirmed().await.min(self.outbox.accepted as usize)
     }
 
     async fn on_command(&mut self, line: &str) {
@@ -223,14 +212,14 @@ impl Gossiper {
                 self.console.output.answer(answer).await;
             }
             ("/peers", "") => self.on_peers().await,
-            ("/nodes", "") => self.count.ask(),
+            ("/nodes", "") => self.census.ask(),
             ("/rumors", "") => {
                 let rumors = self.last.iter().cloned().collect();
                 self.console.output.report(Report::Rumors { rumors }).await;
             }
             ("/status", "") => self.on_status().await,
             ("/help", "") => self.console.output.line(HELP).await,
-            _ => self.console.output.error(no_command(line, HELP)).await,
+            _ => self.console.output.error(unknown_command(line, HELP)).await,
         }
     }
 
@@ -241,7 +230,7 @@ impl Gossiper {
                         with --join, too"
                 .into());
         };
-        let (peer, address) = registered(node, self.node.name().as_str(), &self.peers)?;
+        let (peer, address) = parse_neighbor(node, self.node.name().as_str(), &self.peers)?;
         if neighbors.contains(&peer.id()) {
             return Err(format!("{peer} is already a neighbor"));
         }
@@ -266,7 +255,7 @@ impl Gossiper {
             }
             return;
         }
-        if self.count.note(&rumor) {
+        if self.census.on_rumor(&rumor) {
             return;
         }
         let rumor = Rumor::from(rumor);
@@ -318,13 +307,13 @@ impl Gossiper {
         let accepted = self.outbox.accepted;
         self.outbox.flush(&self.console.output).await;
         if self.outbox.accepted > accepted {
-            self.reached = self.monitor.book.is_any_up();
+            self.had_neighbor = self.monitor.book.is_any_up();
         }
         self.outbox.report_unsent(&self.console.output).await;
         // Connected neighbors answer within this time.
-        let _ = timeout(LAST_ANSWERS, async {
+        let _ = timeout(CONFIRM_TIMEOUT, async {
             while self.monitor.book.is_any_up() && self.unconfirmed().await > 0 {
-                sleep(CONFIRM).await;
+                sleep(CONFIRM_INTERVAL).await;
             }
         })
         .await;
@@ -338,8 +327,8 @@ impl Gossiper {
     }
 }
 
-/// Reads the node that `/register` names: `NAME`, `NAME HOST:PORT` or `NAME HOST PORT`.
-fn registered(text: &str, own: &str, peers: &Peers) -> Result<(Name, Address), String> {
+/// Parses the node that `/register` names: `NAME`, `NAME HOST:PORT` or `NAME HOST PORT`.
+fn parse_neighbor(text: &str, own: &str, peers: &Peers) -> Result<(Name, Address), String> {
     let words: Vec<&str> = text.split_whitespace().collect();
     let [name, address @ ..] = &*words else {
         return Err("/register needs a name: /register NAME, or /register NAME HOST:PORT".into());
@@ -350,10 +339,8 @@ fn registered(text: &str, own: &str, peers: &Peers) -> Result<(Name, Address), S
     let name = Name::new(name).map_err(|error| format!("{name:?} is not a name: {error}"))?;
     let address = match address {
         [] => {
-            let peer = peers.named(name.as_str()).map_err(|Usage(reason)| {
-                format!("{reason}; add its address: /register {name} HOST:PORT")
-            })?;
-            peer.address.clone()
+            let remedy = |reason| format!("{reason}; add its address: /register {name} HOST:PORT");
+            find(peers, name.as_str()).map_err(remedy)?.address.clone()
         }
         [address] => Address::parse(address, DEFAULT_PORT)?,
         [host, port] => Address::parse(&format!("{host}:{port}"), DEFAULT_PORT)?,
@@ -367,10 +354,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn registered_nodes_need_an_address() {
+    fn new_neighbors_need_an_address() {
         let peers = crate::program::listing::peers("a h 1\nb h 2");
-        let read =
-            |text| registered(text, "a", &peers).map(|(name, address)| format!("{name} {address}"));
+        let read = |text| {
+            parse_neighbor(text, "a", &peers).map(|(name, address)| format!("{name} {address}"))
+        };
         assert_eq!(read(" b "), Ok("b h:2".into()));
         for text in ["d h:3", "d h 3"] {
             assert_eq!(read(text), Ok("d h:3".into()));

@@ -22,16 +22,14 @@ use tokio::sync::mpsc;
 const LINE_BYTES_MAX: u64 = 1 << 20;
 /// How many lines are read ahead while a command of a script is pending.
 const AHEAD_MAX: usize = 1024;
-/// Lines that arrive within this time were written together.
-const TOGETHER: Duration = Duration::from_millis(100);
+/// Lines that arrive within this time of each other count as one write.
+const SAME_WRITE: Duration = Duration::from_millis(100);
 
-/// These words end every program, besides its own command.
-const QUITS: [&str; 4] = ["quit", "exit", "/quit", "/exit"];
+/// At a terminal, these words end every program.
+const QUIT_WORDS: [&str; 4] = ["quit", "exit", "/quit", "/exit"];
 
-/// The prompt at a terminal.
 const PROMPT: &str = "> ";
 
-/// Reads lines.
 #[derive(Debug)]
 pub(crate) struct Input {
     kind: Kind,
@@ -45,15 +43,15 @@ pub(crate) struct Input {
 
 #[derive(Debug)]
 enum Kind {
-    /// A person with a line editor, which reads one line per prompt.
+    /// A terminal with a line editor, which reads one line for each prompt that it is sent.
     Editor { ask: blocking::Sender<String>, asked: bool },
-    /// A person without a line editor.
-    Typist,
-    /// A script.
+    /// A terminal without a line editor.
+    Plain,
+    /// A pipe or a file.
     Script,
 }
 
-/// What the reading thread sends.
+/// A message from the reading thread.
 #[derive(Debug)]
 enum Received {
     Line(Line),
@@ -68,7 +66,7 @@ struct Line {
     at: Instant,
 }
 
-/// Why input is not a line.
+/// The reason for rejecting a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Flaw {
     #[error("the line is longer than 1 MiB")]
@@ -80,48 +78,47 @@ pub(crate) enum Flaw {
 /// A command, or the end of the input.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Command {
-    /// A line.
     Line(String),
-    /// Input that is not a line.
+    /// A rejected line.
     Flawed(Flaw),
     /// The program should end, immediately or after pending commands.
-    Quit { at_once: bool },
-    /// The input has ended.
+    Quit {
+        at_once: bool,
+    },
     End,
 }
 
 impl Input {
-    /// Detects the kind of standard input and starts to read it. A line editor comes with a printer that can print
-    /// while a person types.
+    /// Starts to read standard input. With a line editor, also returns a printer that writes above
+    /// the line being edited.
     pub(crate) fn start(format: Format, terminal: &Terminal) -> (Self, Option<Printer>) {
         let (read, lines) = mpsc::channel(64);
-        let new = |kind| Self { kind, lines, ahead: VecDeque::new(), last: None, ended: false };
-        if !io::stdin().is_terminal() {
-            spawn(move || read_lines(&read));
-            return (new(Kind::Script), None);
-        }
-        let edits = format == Format::Human && io::stdout().is_terminal();
+        let is_terminal = io::stdin().is_terminal();
+        let edits = is_terminal && format == Format::Human && io::stdout().is_terminal();
         if let Some((editor, printer)) = edits.then(|| terminal.editor()).flatten() {
             let (ask, asked) = blocking::channel();
             spawn(move || edit_lines(editor, &asked, &read));
-            return (new(Kind::Editor { ask, asked: false }), Some(printer));
+            return (Self::new(Kind::Editor { ask, asked: false }, lines), Some(printer));
         }
         spawn(move || read_lines(&read));
-        (new(Kind::Typist), None)
+        (Self::new(if is_terminal { Kind::Plain } else { Kind::Script }, lines), None)
     }
 
     /// An empty input.
     pub(crate) fn none() -> Self {
-        let (_, lines) = mpsc::channel(1);
-        Self { kind: Kind::Script, lines, ahead: VecDeque::new(), last: None, ended: true }
+        Self { ended: true, ..Self::new(Kind::Script, mpsc::channel(1).1) }
     }
 
-    /// Whether the input is a script. Scripts get no prompts, and their commands run one after the other.
+    fn new(kind: Kind, lines: mpsc::Receiver<Received>) -> Self {
+        Self { kind, lines, ahead: VecDeque::new(), last: None, ended: false }
+    }
+
+    /// Whether the input is a script, which gets no prompts and runs one command at a time.
     pub(crate) fn is_script(&self) -> bool {
         matches!(self.kind, Kind::Script)
     }
 
-    /// Asks a question until the answer is valid. A script has one try. None if the user ends the program instead.
+    /// Asks until the answer is valid; a script has one try. Returns `None` if the user quits.
     pub(crate) async fn answer<T>(
         &mut self,
         question: &str,
@@ -134,7 +131,7 @@ impl Input {
                     // If the thread is gone, the code below reads the end of the input.
                     let _ = ask.send(format!("{question}: "));
                 }
-                Kind::Typist => output.aside(format!("{question}:")).await,
+                Kind::Plain => output.aside(format!("{question}:")).await,
                 Kind::Script => {}
             }
             let text = match self.lines.recv().await {
@@ -161,10 +158,10 @@ impl Input {
         }
     }
 
-    /// The next command. After the last one, this waits forever. While a command is `pending`, a script has to wait.
-    /// Only a `quit` that was written separately counts, since its writer does not want to wait any longer.
+    /// Returns the next command, and waits forever after the last one. Cancel safe.
     ///
-    /// Nothing is lost if the caller stops waiting.
+    /// While a command is `pending`, the lines of a script are held back. The exception is a `quit`
+    /// in a write of its own, which means that the writer wants to stop waiting.
     pub(crate) async fn command(&mut self, quit: &str, pending: bool) -> Command {
         loop {
             let hold = pending && self.is_script();
@@ -191,8 +188,8 @@ impl Input {
                 }
                 Received::Line(line) => {
                     let before = self.last.replace(line.at);
-                    let alone = before.is_none_or(|before| line.at - before > TOGETHER);
-                    let at_once = alone || !self.is_script();
+                    let is_separate = before.is_none_or(|before| line.at - before > SAME_WRITE);
+                    let at_once = is_separate || !self.is_script();
                     if hold && !(at_once && line.is_quit(quit, self.is_script())) {
                         self.ahead.push_back(line);
                     } else {
@@ -219,9 +216,9 @@ impl Input {
 }
 
 impl Line {
-    /// In a script, any word may be a text, so only the command of the program counts.
+    /// In a script, any word may be a text to send, so only the program's own `quit` counts.
     fn is_quit(&self, quit: &str, is_script: bool) -> bool {
-        let is_quit = |text: &str| text == quit || (!is_script && QUITS.contains(&text));
+        let is_quit = |text: &str| text == quit || (!is_script && QUIT_WORDS.contains(&text));
         self.text.as_deref().is_ok_and(|text| is_quit(text.trim()))
     }
 
@@ -234,13 +231,9 @@ impl Line {
 }
 
 fn spawn(read: impl FnOnce() + Send + 'static) {
-    thread::Builder::new()
-        .name("input".into())
-        .spawn(read)
-        .expect("the system has room for one more thread");
+    thread::Builder::new().name("input".into()).spawn(read).expect("the system can start a thread");
 }
 
-/// Reads standard input line by line.
 fn read_lines(read: &mpsc::Sender<Received>) {
     let mut stdin = io::stdin().lock();
     // Input that cannot be read has ended.
@@ -253,7 +246,7 @@ fn read_lines(read: &mpsc::Sender<Received>) {
     let _ = read.blocking_send(Received::End);
 }
 
-/// Reads one line without its end. None at the end of the input.
+/// Reads one line without its terminator. Returns `None` at the end of the input.
 fn read_line(input: &mut impl BufRead) -> io::Result<Option<Result<String, Flaw>>> {
     let mut bytes = Vec::new();
     if input.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut bytes)? == 0 {
@@ -295,15 +288,15 @@ fn edit_lines(
     }
 }
 
-/// The prompt after invalid text. The editor has given up within a line, and would take its rest for the next one.
-const NO_TEXT: &str =
+/// The prompt after invalid UTF-8. The editor stops mid-line, so the rest must be discarded.
+const INVALID_PROMPT: &str =
     "the line is not UTF-8 and was ignored; set the terminal to UTF-8, and press Enter: ";
 
 /// Reads the next valid line.
 fn edit_line(editor: &mut DefaultEditor, prompt: &str) -> Result<String, ReadlineError> {
     let mut is_broken = false;
     loop {
-        match editor.readline(if is_broken { NO_TEXT } else { prompt }) {
+        match editor.readline(if is_broken { INVALID_PROMPT } else { prompt }) {
             Err(ReadlineError::Io(error)) if error.kind() == io::ErrorKind::InvalidData => {
                 is_broken = true;
             }
@@ -320,8 +313,7 @@ mod tests {
 
     fn script() -> (Input, mpsc::Sender<Received>) {
         let (read, lines) = mpsc::channel(64);
-        let kind = Kind::Script;
-        (Input { kind, lines, ahead: VecDeque::new(), last: None, ended: false }, read)
+        (Input::new(Kind::Script, lines), read)
     }
 
     async fn write(read: &mpsc::Sender<Received>, text: &str, at: Instant) {
@@ -329,7 +321,7 @@ mod tests {
         read.send(Received::Line(line)).await.unwrap();
     }
 
-    async fn nothing(input: &mut Input, pending: bool) {
+    async fn assert_waits(input: &mut Input, pending: bool) {
         let wait = Duration::from_millis(20);
         let command = tokio::time::timeout(wait, input.command("quit", pending)).await;
         assert!(command.is_err(), "{command:?}");
@@ -350,11 +342,11 @@ mod tests {
         assert_eq!(input.command("quit", false).await, line("lock"));
         // The end is reported, for the caller to remember. The commands wait.
         assert_eq!(input.command("quit", true).await, Command::End);
-        nothing(&mut input, true).await;
+        assert_waits(&mut input, true).await;
         assert!(input.has_commands());
         assert_eq!(input.command("quit", false).await, line("unlock"));
         assert_eq!(input.command("quit", false).await, Command::Quit { at_once: false });
-        nothing(&mut input, false).await;
+        assert_waits(&mut input, false).await;
     }
 
     #[test]
@@ -375,7 +367,7 @@ mod tests {
         write(&read, "lock", now).await;
         assert_eq!(input.command("quit", false).await, line("lock"));
         write(&read, "unlock", now + Duration::from_secs(1)).await;
-        nothing(&mut input, true).await;
+        assert_waits(&mut input, true).await;
         write(&read, "quit", now + Duration::from_secs(2)).await;
         assert_eq!(input.command("quit", true).await, Command::Quit { at_once: true });
     }
@@ -390,9 +382,9 @@ mod tests {
             }
         });
         while input.ahead.len() < AHEAD_MAX {
-            nothing(&mut input, true).await;
+            assert_waits(&mut input, true).await;
         }
-        nothing(&mut input, true).await;
+        assert_waits(&mut input, true).await;
         assert_eq!(input.ahead.len(), AHEAD_MAX);
         for n in 0..2 * AHEAD_MAX {
             assert_eq!(input.command("quit", false).await, line(&n.to_string()));

@@ -5,7 +5,7 @@ mod details;
 use crate::{
     args::{
         Cli,
-        manual::{Completions, Manual},
+        tools::{Completions, Manual},
     },
     failure::Usage,
     output::note_failure,
@@ -49,13 +49,11 @@ pub(crate) fn run(args: &Manual) -> anyhow::Result<ExitCode> {
     let mut found = &command;
     for word in &args.command {
         found = found.find_subcommand(word).ok_or_else(|| {
-            Usage(format!(
-                "unknown command {:?}; `roundelay help` lists all commands",
-                args.command.join(" ")
-            ))
+            let name = args.command.join(" ");
+            Usage(format!("unknown command {name:?}; `roundelay help` lists all commands"))
         })?;
     }
-    Ok(print(&page(found)))
+    Ok(print(&page(found)?))
 }
 
 /// Adds details to the man page of a command.
@@ -67,20 +65,16 @@ fn extend(command: Command, details: &str) -> Command {
 /// Writes the man pages of a command and its subcommands.
 fn write_all(command: &Command, dir: &Path) -> io::Result<()> {
     fs::create_dir_all(dir)?;
-    for below in command.get_subcommands().filter(|command| !command.is_hide_set()) {
-        write_all(below, dir)?;
+    for subcommand in command.get_subcommands().filter(|command| !command.is_hide_set()) {
+        write_all(subcommand, dir)?;
     }
     let name = Man::new(command.clone()).get_filename();
-    fs::write(dir.join(name), page(command))
+    fs::write(dir.join(name), page(command)?)
 }
 
-fn page(command: &Command) -> Vec<u8> {
-    let mut page = Vec::new();
-    render(command, &mut page).expect("a vector accepts all writes");
-    page
-}
-
-fn render(command: &Command, page: &mut Vec<u8>) -> io::Result<()> {
+fn page(command: &Command) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let page = &mut bytes;
     let man = Man::new(command.clone());
     man.render_title(page)?;
     man.render_name_section(page)?;
@@ -93,7 +87,8 @@ fn render(command: &Command, page: &mut Vec<u8>) -> io::Result<()> {
     if let Some(help) = command.get_after_long_help().or(command.get_after_help()) {
         page.extend(notes(&help.to_string()).into_bytes());
     }
-    man.render_version_section(page)
+    man.render_version_section(page)?;
+    Ok(bytes)
 }
 
 /// Converts the text below the options for roff. Indented lines are examples and keep their line
@@ -136,18 +131,8 @@ mod tests {
     #[test]
     fn notes_keep_the_lines_of_examples() {
         let help = "Two\nlines.\n\nExample:\n  a --b 'c'\n  .d\nEnd";
-        let roff = [
-            ".SH NOTES",
-            "\\&Two",
-            "\\&lines.",
-            ".PP",
-            "\\&Example:",
-            ".nf",
-            "\\&  a \\-\\-b \\(aqc\\(aq",
-            "\\&  .d",
-            ".fi",
-            "\\&End",
-        ];
-        assert_eq!(notes(help).lines().collect::<Vec<_>>(), roff);
+        let prose = ".SH NOTES\n\\&Two\n\\&lines.\n.PP\n\\&Example:\n";
+        let example = ".nf\n\\&  a \\-\\-b \\(aqc\\(aq\n\\&  .d\n.fi\n";
+        assert_eq!(notes(help), format!("{prose}{example}\\&End\n"));
     }
 }

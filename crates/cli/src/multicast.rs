@@ -1,20 +1,18 @@
-//! `roundelay multicast`: totally ordered messages for the peers of `peers.json`. Browsers and `roundelay chat` can
-//! connect to the port of a peer and take part.
+//! `roundelay multicast`: totally ordered messages among the peers of `peers.json`. Browsers and
+//! `roundelay chat` can connect to the port of a peer and take part.
 
 use crate::{
     agent::{AgentState, GUESTS, Options, accept},
     args::{self, Multicast},
-    failure::Usage,
     files::Peers,
     generator::Generator,
-    input::{Command, Input},
+    input::Command,
     outbox::{HINT, Outbox, Sent},
-    output::{Clock, HeadWait, MemberClock, Message, Output, Queue, Queued, Report},
+    output::{Clock, HeadWait, MemberClock, Message, Queue, Queued, Report},
     program::{
-        Console, Forced, Listings, Monitor, Program, ask_name, check_name, force, introduce, keep,
-        maybe, member_names, no_command, on_forced, split_command,
+        Console, Listings, Monitor, Program, Recovery, check_name, force, keep, maybe,
+        member_names, report_recovery, split_command, unknown_command,
     },
-    words,
 };
 use roundelay::{
     Builder, Delivered, Deliveries, Delivery, Event, ForceError, Gossip, Group, Guest, Installed,
@@ -47,26 +45,29 @@ pub(crate) async fn run(args: Multicast, mut console: Console) -> anyhow::Result
     let peers = Peers::read(&args.peers, args.name.as_deref())?;
     peers.check_group()?;
     check_name(&peers, args.name.as_deref(), &args.shared)?;
-    let Some((name, rate)) =
-        console.ask(async |input, output| questions(&args, &peers, input, output).await).await?
-    else {
+    if args.name.is_none() {
+        console.introduce(&peers).await;
+    }
+    let Some(name) = console.ask_name(&peers, args.name.as_deref(), "name").await? else {
         return Ok(());
     };
-    let Some(texts) = words::find(args.words.as_deref(), &mut console).await? else {
-        return Ok(());
+    let rate = if args.generate.is_some() || args.no_generate {
+        Some(args.generate)
+    } else {
+        console.ask("generate messages? (y, n, or how many per second)", generate_answer).await?
     };
+    let Some(rate) = rate else { return Ok(()) };
+    let Some(texts) = console.ask_texts(args.words.as_deref()).await? else { return Ok(()) };
     let own = peers.named(&name)?;
     let members = peers.list().iter().map(|peer| peer.name.as_str());
     let group = Group::of(members).trigger(Trigger::FirstOfList).lease(args.lease).lock(false);
-    let (guests, callers) = mpsc::channel(GUESTS);
-    let handed = guests.clone();
+    let (guests, incoming) = mpsc::channel(GUESTS);
     let configure = |builder: Builder| {
-        let builder = builder.group(group).durable(args.durable);
-        let builder = match args.evict_slow {
-            Some(after) => builder.evict_slow(after),
-            None => builder,
-        };
-        keep(builder.gossip(Gossip::all_links()).guests(handed), args.data_dir)
+        let mut builder = builder.group(group).durable(args.durable);
+        if let Some(after) = args.evict_slow {
+            builder = builder.evict_slow(after);
+        }
+        keep(builder.gossip(Gossip::all_links()).guests(guests.clone()), args.data_dir)
     };
     let (node, events, rumors) = console.start(&peers, own, &args.shared, configure).await?;
     console.hint(HINT).await;
@@ -76,10 +77,8 @@ pub(crate) async fn run(args: Multicast, mut console: Console) -> anyhow::Result
     let (listed, security) = (addresses.collect(), args.shared.security.clone());
     let options = Options { listed, security, ..Options::default() };
     let state = Arc::new(AgentState::new(&node, options, &console.shutdown));
-    let serving = tokio::spawn({
-        let state = Arc::clone(&state);
-        async move { state.serve(callers).await }
-    });
+    let server = Arc::clone(&state);
+    let serving = tokio::spawn(async move { server.serve(incoming).await });
     let mut order = Order {
         listings: Listings::new(&node, &peers),
         rumors,
@@ -91,10 +90,10 @@ pub(crate) async fn run(args: Multicast, mut console: Console) -> anyhow::Result
         state: Arc::clone(&state),
         console,
         early: Vec::new(),
-        joined: 0,
+        incarnation: 0,
         delivered: 0,
-        reached: 0,
-        forcing: None,
+        position: 0,
+        recovery: None,
     };
     let ended = order.run(events, order.console.shutdown.clone()).await;
     let left = order.leave().await;
@@ -110,14 +109,14 @@ fn outbox(node: &Node, stay: bool, generator: Generator) -> Outbox {
     Outbox::new("message", stay, generator, move |text| {
         let node = node.clone();
         async move {
-            // Texts that wait for absent peers stay in the outbox, which can report them if the program ends.
+            // Until the group starts, texts stay in the outbox, which reports them if we exit.
             node.wait_installed().await;
             Ok(node.multicast().submit(text).await?)
         }
     })
 }
 
-/// Opens the port for browsers and chats on this machine. If another peer uses it there, the group works without it.
+/// Opens the loopback port for browsers and chats. The group works even if that port is taken.
 async fn open_port(node: &Node, guests: mpsc::Sender<Guest>, console: &Console) {
     let address = node.listen_addr();
     if let Err(error) = accept(address, guests).await {
@@ -125,27 +124,6 @@ async fn open_port(node: &Node, guests: mpsc::Sender<Guest>, console: &Console) 
         let text = format!("browsers and `roundelay chat` cannot connect at {local}: {error}");
         console.output.note(text).await;
     }
-}
-
-/// Asks for what no flag gave: the name, and the rate of random messages.
-async fn questions(
-    args: &Multicast,
-    peers: &Peers,
-    input: &mut Input,
-    output: &Output,
-) -> Result<Option<(String, Option<f64>)>, Usage> {
-    if args.name.is_none() {
-        introduce(peers, input, output).await;
-    }
-    let Some(name) = ask_name(peers, args.name.clone(), "name", input, output).await? else {
-        return Ok(None);
-    };
-    if args.generate.is_some() || args.no_generate {
-        return Ok(Some((name, args.generate)));
-    }
-    let question = "generate messages? (y, n, or how many per second)";
-    let rate = input.answer(question, output, generate_answer).await?;
-    Ok(rate.map(|rate| (name, rate)))
 }
 
 /// Parses the answer to "generate messages?".
@@ -159,7 +137,6 @@ fn generate_answer(text: &str) -> Result<Option<f64>, String> {
     }
 }
 
-/// The running program.
 struct Order {
     console: Console,
     node: Node,
@@ -173,22 +150,22 @@ struct Order {
     rumors: Rumors,
     deliveries: Deliveries,
     outbox: Outbox,
-    /// What was delivered before the first view was shown.
+    /// Deliveries that arrived before the first view, and are printed after it.
     early: Vec<Delivered>,
-    /// The incarnation of this process in the group. Messages with earlier ones are from former processes.
-    joined: u64,
-    /// How many own messages were delivered.
+    /// The incarnation of this instance. Messages with a lower one are from earlier instances.
+    incarnation: u64,
+    /// The number of delivered messages that this instance has sent.
     delivered: u64,
     /// The last position that was delivered, or is known to be missed.
-    reached: u64,
-    forcing: Option<Forced>,
+    position: u64,
+    recovery: Option<Recovery>,
 }
 
 enum Step {
     Delivered(Delivered),
     Sent(Sent),
     Rumor(Result<Rumor, Lagged>),
-    Forced(Result<View, ForceError>),
+    Recovered(Result<View, ForceError>),
     Command(Command),
 }
 
@@ -201,7 +178,7 @@ impl Program for Order {
 
     /// Whether all texts have their positions.
     async fn is_done(&mut self) -> bool {
-        self.outbox.is_done(&self.console) && self.undelivered() == 0 && self.forcing.is_none()
+        self.outbox.is_done(&self.console) && self.undelivered() == 0 && self.recovery.is_none()
     }
 
     async fn next(&mut self) -> Option<Step> {
@@ -210,7 +187,7 @@ impl Program for Order {
             delivered = self.deliveries.next() => Step::Delivered(delivered?),
             sent = self.outbox.sent() => Step::Sent(sent),
             Some(rumor) = self.rumors.next() => Step::Rumor(rumor),
-            result = maybe(&mut self.forcing) => Step::Forced(result),
+            result = maybe(&mut self.recovery) => Step::Recovered(result),
             command = self.console.input.command("/quit", full) => Step::Command(command),
         })
     }
@@ -218,17 +195,17 @@ impl Program for Order {
     async fn on_step(&mut self, step: Step) -> ControlFlow<()> {
         match step {
             Step::Delivered(delivered) => {
-                self.note(&delivered);
+                self.forward(&delivered);
                 self.on_delivered(delivered).await;
             }
             Step::Sent(sent) => self.outbox.on_sent(sent, &self.console.output).await,
             Step::Rumor(rumor) => self.on_rumor(rumor).await,
-            Step::Forced(result) => on_forced(result, &self.console.output).await,
+            Step::Recovered(result) => report_recovery(result, &self.console.output).await,
             Step::Command(command) => {
                 if let Some(line) = self.outbox.on_command(command, &self.console).await? {
                     self.on_command(&line).await;
                 }
-                self.console.answered().await;
+                self.console.flush().await;
             }
         }
         ControlFlow::Continue(())
@@ -239,10 +216,8 @@ impl Program for Order {
             Event::Out { left: false, slow: true } => self.monitor.show_outside(TOO_SLOW).await,
             Event::NotSent(error) => {
                 self.outbox.accepted = self.outbox.accepted.saturating_sub(1);
-                self.console
-                    .output
-                    .error(format!("one of your messages was not delivered: {error}"))
-                    .await;
+                let text = format!("one of your messages was not delivered: {error}");
+                self.console.output.error(text).await;
             }
             Event::Founding(bootstrap::Event::Refused(error)) => {
                 if let Some(reason) = refusal(&error) {
@@ -271,14 +246,14 @@ impl Program for Order {
 }
 
 impl Order {
-    /// How many typed or generated messages have no position yet. Messages of browsers and chats count as delivered,
-    /// too, so this can be too low. It is never too high, since the program would not end then.
+    /// A lower bound on the typed or generated messages that have no position yet: messages from
+    /// browsers and chats count as delivered, too. Too high a number would keep us from exiting.
     fn undelivered(&self) -> u64 {
         self.outbox.accepted.saturating_sub(self.delivered)
     }
 
     fn is_own(&self, delivery: &Delivery) -> bool {
-        delivery.sender == self.node.name().id() && delivery.incarnation >= self.joined
+        delivery.sender == self.node.name().id() && delivery.incarnation >= self.incarnation
     }
 
     async fn on_command(&mut self, line: &str) {
@@ -291,15 +266,15 @@ impl Order {
             ("/queue", "") => self.on_queue().await,
             ("/history", "") => self.on_history().await,
             ("/force", names) => match force(&self.node, names) {
-                Ok(forced) => self.forcing = Some(forced),
+                Ok(recovery) => self.recovery = Some(recovery),
                 Err(reason) => self.console.output.error(reason).await,
             },
             ("/help", "") => self.console.output.line(HELP).await,
-            _ => self.console.output.error(no_command(line, HELP)).await,
+            _ => self.console.output.error(unknown_command(line, HELP)).await,
         }
     }
 
-    /// Compares the file of another node with the own one, as long as the group has not started.
+    /// Until the group has started, compares the file of another node with the local one.
     async fn on_rumor(&mut self, rumor: Result<Rumor, Lagged>) {
         if self.monitor.view.is_none()
             && let Ok(rumor) = rumor
@@ -311,7 +286,7 @@ impl Order {
     }
 
     /// Passes a delivery on to browsers and chats.
-    fn note(&self, delivered: &Delivered) {
+    fn forward(&self, delivered: &Delivered) {
         let copy = match delivered {
             Delivered::View(installed) => {
                 self.state.note_view(&installed.view);
@@ -331,7 +306,7 @@ impl Order {
             delivered if self.monitor.view.is_none() => self.early.push(delivered),
             Delivered::Message(delivery) => self.on_message(&delivery).await,
             Delivered::Missed { from, to } => {
-                self.reached = to;
+                self.position = to;
                 self.console.output.report(Report::Missed { from, to }).await;
             }
             // This program uses no snapshots.
@@ -341,7 +316,7 @@ impl Order {
 
     async fn on_message(&mut self, delivery: &Delivery) {
         self.delivered += u64::from(self.is_own(delivery));
-        self.reached = delivery.position;
+        self.position = delivery.position;
         let message = self.message(delivery);
         self.console.output.report(Report::Delivered(message)).await;
     }
@@ -357,13 +332,12 @@ impl Order {
         };
         let before = self.monitor.show_view(view, shown).await;
         if *loss {
-            // The new view begins far beyond all earlier positions (V5). Messages that were delivered here stay
-            // valid.
-            self.console.output.report(Report::Loss { after: self.reached }).await;
+            // The new view begins far beyond all earlier positions (V5), which stay valid.
+            self.console.output.report(Report::Loss { after: self.position }).await;
         }
         if before.is_none() {
             let own = view.position(self.node.name().id());
-            self.joined = own.map_or(0, |own| view.members[own].incarnation);
+            self.incarnation = own.map_or(0, |own| view.members[own].incarnation);
             for delivered in std::mem::take(&mut self.early) {
                 Box::pin(self.on_delivered(delivered)).await;
             }
@@ -371,23 +345,16 @@ impl Order {
     }
 
     fn message(&self, delivery: &Delivery) -> Message {
-        Message {
-            position: delivery.position,
-            time: delivery.time,
-            sender: self.monitor.name(delivery.sender),
-            sequence: delivery.sequence,
-            text: String::from_utf8_lossy(&delivery.payload).into_owned(),
-        }
+        let &Delivery { position, time, sender, sequence, .. } = delivery;
+        let text = String::from_utf8_lossy(&delivery.payload).into_owned();
+        Message { position, time, sender: self.monitor.name(sender), sequence, text }
     }
 
     async fn on_clock(&self) {
         let status = self.node.status().await.order.unwrap_or_default();
-        let members = status
-            .clocks
-            .iter()
-            .map(|(id, time)| MemberClock { name: self.monitor.name(*id), time: *time });
-        let clock =
-            Clock { time: status.clock, position: status.position, members: members.collect() };
+        let member = |&(id, time)| MemberClock { name: self.monitor.name(id), time };
+        let members = status.clocks.iter().map(member).collect();
+        let clock = Clock { time: status.clock, position: status.position, members };
         self.console.output.report(Report::Clock(clock)).await;
     }
 
@@ -453,17 +420,16 @@ impl Order {
     }
 }
 
-/// Why the group did not start, and what to do. None if the next event tells more.
-fn refusal(error: &bootstrap::StartError) -> Option<String> {
+/// Explains why the group did not start, with a remedy.
+fn refusal(error: &bootstrap::StartError) -> Option<&'static str> {
     use bootstrap::StartError as Error;
     match error {
         Error::OtherList => Some(
             "the nodes have different peers.json files; list the same names in the same order on \
-             every node, then restart them"
-                .into(),
+             every node, then restart them",
         ),
         Error::SharedSuccessor(..) | Error::LeftOut(_) => {
-            Some("a node uses a different order than the file; restart all nodes".into())
+            Some("a node uses a different order than the file; restart all nodes")
         }
         // The next event shows whether this peer takes part.
         Error::AlreadyStarted(_) | Error::GaveWay(_) | Error::Starting | Error::NoGroup => None,
@@ -475,7 +441,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_to_generate() {
+    fn generate_answers_are_parsed() {
         for text in ["", "n", "No"] {
             assert_eq!(generate_answer(text), Ok(None));
         }

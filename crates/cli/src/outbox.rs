@@ -1,21 +1,23 @@
-//! The texts that `gossip` and `multicast` send, and the commands that both programs have for them.
-
-mod queue;
+//! Sends the typed and generated texts of `gossip` and `multicast`, one at a time.
 
 use crate::{
+    args,
     generator::Generator,
     input::Command,
     output::Output,
-    program::{Console, split_command},
+    program::{Console, maybe, split_command},
 };
-use queue::Queue;
-use std::{ops::ControlFlow, time::Duration};
+use futures_util::future::{BoxFuture, FutureExt};
+use std::{collections::VecDeque, ops::ControlFlow, time::Duration};
 use tokio::time::timeout;
 
-/// How long typed texts may take to be sent when the program ends.
-const LAST_TEXTS: Duration = Duration::from_millis(300);
+/// Maximum number of queued texts.
+const QUEUED_MAX: usize = 1024;
+/// The generator pauses at this queue length, to leave room for typed texts.
+const GENERATED_MAX: usize = 256;
+/// The time limit for sending the queued texts when the program exits.
+const FLUSH_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// The first line that a person reads after the start.
 pub(crate) const HINT: &str = "type a text to send it to all nodes; help lists the commands";
 
 /// The result of sending a text.
@@ -25,34 +27,37 @@ pub(crate) type Sent = anyhow::Result<()>;
 pub(crate) struct Outbox {
     /// The number of texts that the node has accepted.
     pub(crate) accepted: u64,
-    queue: Queue<Sent>,
+    send: Box<dyn Fn(String) -> BoxFuture<'static, Sent>>,
+    sending: Option<BoxFuture<'static, Sent>>,
+    queue: VecDeque<String>,
+    generator: Generator,
     /// The word for a text: "rumor" or "message".
     noun: &'static str,
     /// Whether the program continues after the end of its input.
     stay: bool,
-    /// Whether the input has ended, or a script has said `/quit`.
+    /// Whether the input has ended, or a script has sent `/quit`.
     ended: bool,
 }
 
 impl Outbox {
-    /// Creates an outbox that passes its texts to `send`, one at a time.
+    /// Creates an outbox that passes its texts to `send`.
     pub(crate) fn new<F: Future<Output = Sent> + Send + 'static>(
         noun: &'static str,
         stay: bool,
         generator: Generator,
         send: impl Fn(String) -> F + 'static,
     ) -> Self {
-        Self { accepted: 0, queue: Queue::new(generator, send), noun, stay, ended: false }
+        let (send, queue) = (Box::new(move |text| send(text).boxed()), VecDeque::new());
+        Self { accepted: 0, send, sending: None, queue, generator, noun, stay, ended: false }
     }
 
     /// The number of unsent texts.
     pub(crate) fn waiting(&self) -> usize {
-        self.queue.waiting()
+        self.queue.len() + usize::from(self.sending.is_some())
     }
 
-    /// Whether a script has to wait with its next line.
     pub(crate) fn is_full(&self) -> bool {
-        self.queue.is_full()
+        self.queue.len() >= QUEUED_MAX
     }
 
     /// Whether the input has ended, and all its texts have been sent.
@@ -62,7 +67,16 @@ impl Outbox {
 
     /// Sends the next text, and returns the result for [`Self::on_sent`]. Cancel safe.
     pub(crate) async fn sent(&mut self) -> Sent {
-        self.queue.sent().await
+        loop {
+            if self.sending.is_none() {
+                self.sending = self.queue.pop_front().map(&self.send);
+            }
+            let has_room = self.queue.len() < GENERATED_MAX;
+            tokio::select! {
+                sent = maybe(&mut self.sending) => return sent,
+                text = self.generator.next(), if has_room => self.queue.push_back(text),
+            }
+        }
     }
 
     /// Counts a sent text, or reports why it was not sent.
@@ -73,8 +87,8 @@ impl Outbox {
         }
     }
 
-    /// Handles texts and shared commands. Returns any other command for the program to handle, or `Break` if the
-    /// program should exit now.
+    /// Handles texts and the commands that both programs have. Returns any other command, or
+    /// `Break` if the program should exit now.
     pub(crate) async fn on_command(
         &mut self,
         command: Command,
@@ -92,7 +106,7 @@ impl Outbox {
             // At a terminal, Ctrl-D means quit.
             Command::End if !console.input.is_script() => return ControlFlow::Break(()),
             Command::End | Command::Quit { at_once: false } => {
-                self.queue.end();
+                self.generator.stop();
                 self.ended = true;
             }
         }
@@ -101,8 +115,8 @@ impl Outbox {
 
     /// Sends the remaining texts for a short time, because the program exits.
     pub(crate) async fn flush(&mut self, output: &Output) {
-        self.queue.end();
-        let _ = timeout(LAST_TEXTS, async {
+        self.generator.stop();
+        let _ = timeout(FLUSH_TIMEOUT, async {
             while self.waiting() > 0 {
                 let sent = self.sent().await;
                 self.on_sent(sent, output).await;
@@ -115,9 +129,8 @@ impl Outbox {
     pub(crate) async fn report_unsent(&self, output: &Output) {
         let (lost, noun) = (self.waiting(), self.noun);
         if lost > 0 {
-            output
-                .error(format!("the program ended before {lost} of your {noun}s were sent"))
-                .await;
+            let text = format!("the program ended before {lost} of your {noun}s were sent");
+            output.error(text).await;
         }
     }
 
@@ -126,19 +139,79 @@ impl Outbox {
         match split_command(line) {
             ("", _) => {}
             ("/send", "") => output.error("/send needs a text: /send TEXT").await,
-            ("/send", text) => self.push(text.trim(), output).await,
-            ("/generate", rate) => output.answer(self.queue.generate(rate.trim())).await,
-            ("/stop", "") => output.answer(self.queue.stop()).await,
+            ("/generate", rate) => output.answer(self.generate(rate.trim())).await,
+            ("/stop", "") => output.answer(self.stop()).await,
             ("help" | "?" | "/?", "") if !console.input.is_script() => return Some("/help".into()),
-            (word, _) if word.starts_with('/') => return Some(line.into()),
-            _ => self.push(line, output).await,
+            (word, _) if word.starts_with('/') && word != "/send" => return Some(line.into()),
+            (word, rest) => {
+                if let Err(reason) = self.push(if word == "/send" { rest.trim() } else { line }) {
+                    output.error(reason).await;
+                }
+            }
         }
         None
     }
 
-    async fn push(&mut self, text: &str, output: &Output) {
-        if let Err(reason) = self.queue.push(text) {
-            output.error(reason).await;
+    fn push(&mut self, text: &str) -> Result<(), String> {
+        if self.is_full() {
+            let remedy = "wait until the other nodes are connected";
+            return Err(format!("{QUEUED_MAX} texts are already waiting; {remedy}"));
         }
+        self.queue.push_back(text.to_owned());
+        Ok(())
+    }
+
+    /// Handles `/generate RATE` and returns the answer.
+    fn generate(&mut self, rate: &str) -> Result<String, String> {
+        if rate.is_empty() {
+            return Err("/generate needs a rate, in messages per second: /generate 5".into());
+        }
+        let number = args::rate(rate).map_err(|reason| format!("/generate: {reason}"))?;
+        self.generator.start(number);
+        // `1/30` is easier to read than `0.03333`.
+        let shown = if rate.contains('/') { rate.to_owned() } else { number.to_string() };
+        Ok(format!("generating {shown} per second; /stop ends it"))
+    }
+
+    /// Handles `/stop` and returns the answer.
+    fn stop(&mut self) -> Result<String, String> {
+        let idle = "nothing is being generated; /generate RATE starts it";
+        if self.generator.stop() { Ok("stopped generating".into()) } else { Err(idle.into()) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn texts_are_sent_in_order() {
+        // The error returns the text.
+        let mut outbox = Outbox::new("rumor", false, Generator::new(None), async |text| {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            anyhow::bail!(text)
+        });
+        outbox.queue.extend(["a", "b", "c"].map(String::from));
+        for (text, waiting) in [("a", 3), ("b", 2), ("c", 1)] {
+            // Cancelling loses nothing.
+            assert!(timeout(Duration::from_millis(500), outbox.sent()).await.is_err());
+            assert_eq!(outbox.waiting(), waiting);
+            assert_eq!(outbox.sent().await.unwrap_err().to_string(), text);
+        }
+        assert_eq!(outbox.waiting(), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn generator_leaves_room_for_typing() {
+        let generator = Generator::new(Some(1000.0));
+        let mut outbox = Outbox::new("rumor", false, generator, |_| std::future::pending());
+        assert!(timeout(Duration::from_secs(10), outbox.sent()).await.is_err());
+        assert_eq!(outbox.waiting(), GENERATED_MAX + 1);
+        for _ in GENERATED_MAX..QUEUED_MAX {
+            outbox.push("typed").unwrap();
+        }
+        assert!(outbox.push("typed").is_err());
+        assert!(outbox.stop().is_ok() && outbox.stop().is_err());
+        assert!(outbox.generate("0").is_err() && outbox.generate("2").is_ok());
     }
 }

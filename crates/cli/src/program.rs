@@ -5,31 +5,31 @@ pub(crate) mod listing;
 use crate::{
     args::Shared,
     failure::Usage,
-    files::{Peer, Peers, address::Host},
+    files::{self, Peer, Peers, address::Host},
     input::Input,
     output::Output,
     shutdown::Shutdown,
 };
 use futures_util::future::{BoxFuture, FutureExt};
 pub(crate) use listing::{Listing, Listings, names_difference};
-use roundelay::{Builder, Events, FailedLink, ForceError, Name, Node, Rumors, View};
+use roundelay::{Builder, Events, FailedLink, ForceError, Name, Node, Rumors, Topic, View};
 pub(crate) use roundelay_agent::program::{
     Context, Monitor, Program, Timer, answering, keep, maybe, member_names, own_program,
 };
-use std::time::Duration;
+use roundelay_lab::words::{self, Texts};
+use std::{path::Path, time::Duration};
 use tokio::time::timeout;
 
-/// How long the next prompt waits for the answer to the last command.
-const ANSWER: Duration = Duration::from_millis(200);
+/// How long a prompt waits for earlier output to be written.
+const FLUSH_TIMEOUT: Duration = Duration::from_millis(200);
+/// A prompt offers this file as the source of random texts, if it exists.
+const WORDS_FILE: &str = "words.txt";
 
 /// Input, output and shutdown of a program.
 #[derive(Debug)]
 pub(crate) struct Console {
-    /// Answers and commands.
     pub(crate) input: Input,
-    /// Everything that the program prints.
     pub(crate) output: Output,
-    /// The request to end.
     pub(crate) shutdown: Shutdown,
 }
 
@@ -39,24 +39,62 @@ impl Console {
         Context { output: self.output.clone(), shutdown: self.shutdown.clone() }
     }
 
-    /// Waits for the answers to `questions`. None if the program should end.
+    /// Asks a question until `parse` accepts the answer. Returns `None` if the user quits instead.
     pub(crate) async fn ask<T>(
         &mut self,
-        questions: impl AsyncFnOnce(&mut Input, &Output) -> Result<Option<T>, Usage>,
+        question: &str,
+        parse: impl Fn(&str) -> Result<T, String>,
     ) -> Result<Option<T>, Usage> {
-        let Self { input, output, shutdown } = self;
         tokio::select! {
-            answers = questions(input, output) => answers,
-            () = shutdown.requested() => Ok(None),
+            answer = self.input.answer(question, &self.output, parse) => answer,
+            () = self.shutdown.requested() => Ok(None),
         }
     }
 
-    /// Waits until the answer to a command of a person has been shown. Answers then stand below their commands, even
-    /// if those were typed ahead.
-    pub(crate) async fn answered(&self) {
+    /// Returns the name from a flag, or asks for one of the names in `peers`.
+    pub(crate) async fn ask_name(
+        &mut self,
+        peers: &Peers,
+        given: Option<&str>,
+        question: &str,
+    ) -> Result<Option<String>, Usage> {
+        match given {
+            Some(name) => Ok(Some(name.to_owned())),
+            None => self.ask(question, |text| Ok(find(peers, text)?.name.to_string())).await,
+        }
+    }
+
+    /// Reads the texts of `--words`. Without that flag, offers [`WORDS_FILE`] at a terminal.
+    pub(crate) async fn ask_texts(&mut self, given: Option<&Path>) -> Result<Option<Texts>, Usage> {
+        let (read, file) = (|path| files::read(path, words::parse), Path::new(WORDS_FILE));
+        if let Some(path) = given {
+            return read(path).map(Some);
+        }
+        if self.input.is_script() || !file.is_file() {
+            return Ok(Some(Texts::Plain));
+        }
+        let parse = |text: &str| match text.to_ascii_lowercase().as_str() {
+            "" | "y" | "yes" => read(file).map_err(|Usage(reason)| reason),
+            "n" | "no" => Ok(Texts::Plain),
+            _ => Err(format!("{text:?} is not an answer; type y or n")),
+        };
+        self.ask(&format!("take random texts from {WORDS_FILE}? (y, n)"), parse).await
+    }
+
+    /// At a terminal, shows the names in `peers` before the first question.
+    pub(crate) async fn introduce(&self, peers: &Peers) {
         if !self.input.is_script() {
-            // The wait has a limit: a line that the editor already has appears with its next prompt.
-            let _ = timeout(ANSWER, self.output.flush()).await;
+            self.output.line(format!("{} lists {}", peers.file(), peers.names())).await;
+            self.flush().await;
+        }
+    }
+
+    /// At a terminal, writes pending output before the next prompt, so that each answer appears
+    /// below its command even if the user types ahead.
+    pub(crate) async fn flush(&self) {
+        if !self.input.is_script() {
+            // The line editor may hold a line back until its next prompt, hence the limit.
+            let _ = timeout(FLUSH_TIMEOUT, self.output.flush()).await;
         }
     }
 
@@ -86,41 +124,24 @@ impl Console {
         Ok((node, events, rumors.expect("a node that has started was configured")))
     }
 
-    /// Leaves in order. It is an error if the node had stopped before.
+    /// Leaves gracefully. Fails if the node has already stopped.
     pub(crate) async fn leave(&self, node: &Node) -> anyhow::Result<()> {
         self.context().leave(node).await
     }
 }
 
-/// Shows the listed names to a person before the first question.
-pub(crate) async fn introduce(peers: &Peers, input: &Input, output: &Output) {
-    if !input.is_script() {
-        let text = format!("{} lists {}", peers.file(), peers.names());
-        output.line(text).await;
-        // The line editor shows its first prompt below. It may hold the line back until then.
-        let _ = timeout(ANSWER, output.flush()).await;
-    }
+/// Looks up a name that the user has typed.
+pub(crate) fn find<'a>(peers: &'a Peers, name: &str) -> Result<&'a Peer, String> {
+    peers.named(name).map_err(|Usage(reason)| reason)
 }
 
-/// The name from a flag, or the answer of the user.
-pub(crate) async fn ask_name(
-    peers: &Peers,
-    given: Option<String>,
-    question: &str,
-    input: &mut Input,
-    output: &Output,
-) -> Result<Option<String>, Usage> {
-    let check = |text: &str| match peers.named(text) {
-        Ok(peer) => Ok(peer.name.to_string()),
-        Err(Usage(reason)) => Err(reason),
-    };
-    match given {
-        Some(name) => Ok(Some(name)),
-        None => input.answer(question, output, check).await,
-    }
+/// Publishes a rumor in the background. A failure is ignored: these rumors only serve as hints.
+pub(crate) fn publish_hint(node: &Node, topic: &str, text: String) {
+    let (node, topic) = (node.clone(), Topic::new(topic).expect("the topic is short"));
+    tokio::spawn(async move { node.publish(topic, text).await });
 }
 
-/// Checks the name, or without one, whether the program could start at all.
+/// Checks that `name` is listed. Without a name, checks the security flags before any question.
 pub(crate) fn check_name(peers: &Peers, name: Option<&str>, shared: &Shared) -> Result<(), Usage> {
     match name {
         Some(name) => peers.named(name).map(drop),
@@ -128,8 +149,7 @@ pub(crate) fn check_name(peers: &Peers, name: Option<&str>, shared: &Shared) -> 
     }
 }
 
-/// Refuses network addresses without a key before the first question. With `--listen`, and for host names, the start
-/// checks this.
+/// Refuses network addresses without a key. The node itself checks host names and `--listen`.
 fn check_security(peers: &Peers, shared: &Shared) -> Result<(), Usage> {
     let is_open = |peer: &Peer| match &peer.address.host {
         Host::Ip(ip) => !ip.to_canonical().is_loopback(),
@@ -146,11 +166,11 @@ fn check_security(peers: &Peers, shared: &Shared) -> Result<(), Usage> {
     )))
 }
 
-/// A recovery without quorum that is under way.
-pub(crate) type Forced = BoxFuture<'static, Result<View, ForceError>>;
+/// A recovery without quorum in progress.
+pub(crate) type Recovery = BoxFuture<'static, Result<View, ForceError>>;
 
 /// Starts a recovery without these nodes. Commas or blanks separate the names.
-pub(crate) fn force(node: &Node, names: &str) -> Result<Forced, String> {
+pub(crate) fn force(node: &Node, names: &str) -> Result<Recovery, String> {
     let names = names.split([',', ' ', '\t']).filter(|name| !name.is_empty());
     let names =
         names.map(|name| Name::new(name).map_err(|_| format!("{name:?} is not a valid name")));
@@ -169,8 +189,8 @@ pub(crate) fn force(node: &Node, names: &str) -> Result<Forced, String> {
 pub(crate) const FORCED: &str = "the group continues without the nodes that you named. If one of them is still \
     running, there are now two groups, until they meet and one gives way";
 
-/// Reports the result. The view is reported by its event.
-pub(crate) async fn on_forced(result: Result<View, ForceError>, output: &Output) {
+/// Reports the result of a recovery. The new view is reported by its own event.
+pub(crate) async fn report_recovery(result: Result<View, ForceError>, output: &Output) {
     match result {
         Ok(_) => output.note(FORCED).await,
         Err(error) => output.error(format!("force refused: {error}")).await,
@@ -182,52 +202,39 @@ pub(crate) fn split_command(line: &str) -> (&str, &str) {
     line.split_once(char::is_whitespace).unwrap_or((line, ""))
 }
 
-/// Why a line is none of the commands that `help` lists.
-pub(crate) fn no_command(line: &str, help: &str) -> String {
+/// The error message for a line that matches no command in `help`.
+pub(crate) fn unknown_command(line: &str, help: &str) -> String {
     let word = line.split_whitespace().next().unwrap_or_default();
     let is_known = help.lines().any(|known| known.split(' ').next() == Some(word));
     if is_known {
         return format!("{word} takes no arguments");
     }
     let shown: String = word.chars().take(40).collect();
-    let slash = if word.starts_with('/') { "/" } else { "" };
-    let say =
-        if slash.is_empty() { "" } else { "; to send this text as it is, put /send before it" };
-    format!("unknown command {shown:?}; type {slash}help for the list{say}")
+    let remedy = if word.starts_with('/') {
+        "/help for the list; to send this text as it is, put /send before it"
+    } else {
+        "help for the list"
+    };
+    format!("unknown command {shown:?}; type {remedy}")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        args::security::Security,
-        files::address::{Address, DEFAULT_PORT},
-    };
+    use crate::args::{Format, OutputArgs, security::Security};
 
     #[test]
     fn missing_key_is_reported_first() {
         let check = |first, insecure| {
-            let peer = |(name, address)| Peer {
-                name: Name::new(name).unwrap(),
-                address: Address::parse(address, DEFAULT_PORT).unwrap(),
-            };
-            let peers = Peers::of([("p1", first), ("p2", "10.0.0.5")].map(peer).into());
+            let peers = listing::peers(&format!("p1 {first}\np2 10.0.0.5"));
             let security = Security { insecure, ..Security::default() };
-            check_security(&peers, &Shared { security, ..shared() })
+            let output = OutputArgs { format: Format::Human };
+            let shared = Shared { listen: None, security, output, stay: false, record: None };
+            check_security(&peers, &shared)
         };
         let refused = check("10.0.0.4", false).unwrap_err();
         assert!(refused.0.contains("--group-key") && refused.0.contains("--insecure"));
         assert_eq!(check("10.0.0.4", true), Ok(()));
         assert_eq!(check("127.0.0.1:1", false), Ok(()));
-    }
-
-    fn shared() -> Shared {
-        Shared {
-            listen: None,
-            security: Security::default(),
-            output: crate::args::OutputArgs { format: crate::args::Format::Human },
-            stay: false,
-            record: None,
-        }
     }
 }

@@ -24,7 +24,7 @@ impl Terminal {
 
     /// Creates a line editor, with a printer that prints above the edited line. Returns `None` if
     /// the terminal lacks the necessary features.
-    #[expect(clippy::unused_self, reason = "only who can give it back may change it")]
+    #[expect(clippy::unused_self, reason = "only a caller that can restore the settings may edit")]
     pub(crate) fn editor(&self) -> Option<(DefaultEditor, Printer)> {
         // Pasted lines are separate commands.
         let config = Config::builder().bracketed_paste(false).build();
@@ -34,7 +34,6 @@ impl Terminal {
         Some((editor, Box::new(print)))
     }
 
-    /// Restores the settings.
     pub(crate) fn restore(&self) {
         let Some(found) = &self.found else { return };
         let now = termios::tcgetattr(io::stdin());

@@ -9,17 +9,21 @@ use crate::{
     input::Command,
     output::{PeerState, Report, RingStatus},
     program::{
-        Console, Forced, Listing, Monitor, Program, force, maybe, no_command, on_forced,
-        split_command,
+        Console, Listing, Monitor, Program, Recovery, force, maybe, report_recovery, split_command,
+        unknown_command,
     },
 };
 use absent::Absent;
-use announcements::{Announcements, News, Use, difference};
+use announcements::{Announcements, FileDifference, LockState};
 use futures_util::future::{BoxFuture, FutureExt};
 use roundelay::{
     Event, ForceError, Guard, LockError, LockName, Loss, Name, Node, View,
-    core::{bootstrap, tokenring},
+    core::{
+        bootstrap::{self, StartError},
+        tokenring,
+    },
 };
+use roundelay_lab::words::join_with_and;
 use setup::Setup;
 use std::{
     collections::BTreeSet,
@@ -43,12 +47,11 @@ fence: the number of a grant; it always grows, so a server can refuse a node tha
 
 const HINT: &str = "type start at one node when all are ready, then lock; help lists the commands";
 
-/// How long the release of the own lock may delay leaving.
-const RELEASE: Duration = Duration::from_millis(300);
+/// How long an exiting program waits for the release of its lock.
+const RELEASE_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Runs the program until the user ends it.
-pub(crate) async fn run(mut args: Tokenring, mut console: Console) -> anyhow::Result<()> {
-    args.name = args.name.or(args.node.take());
+pub(crate) async fn run(args: Tokenring, mut console: Console) -> anyhow::Result<()> {
     let Some(setup) = Setup::ask(&args, &mut console).await? else { return Ok(()) };
     let (node, events, rumors) = setup.start(&args, &console).await?;
     if args.data_dir.is_none() {
@@ -57,8 +60,7 @@ pub(crate) async fn run(mut args: Tokenring, mut console: Console) -> anyhow::Re
     console.hint(HINT).await;
     let mut ring = Ring {
         monitor: Monitor::new(&node, &setup.peers, &console.output).with_group("force"),
-        others: Announcements::new(&node, rumors, &Listing::of(&setup.peers)),
-        file: Listing::of(&setup.peers),
+        announcements: Announcements::new(&node, rumors, Listing::of(&setup.peers)),
         differences: BTreeSet::new(),
         setup,
         node,
@@ -66,7 +68,7 @@ pub(crate) async fn run(mut args: Tokenring, mut console: Console) -> anyhow::Re
         shown_waiting: Vec::new(),
         absent: Absent::default(),
         starting: None,
-        forcing: None,
+        recovery: None,
         lock: Lock::Free,
         fence: (0, String::new()),
         ended: false,
@@ -76,25 +78,22 @@ pub(crate) async fn run(mut args: Tokenring, mut console: Console) -> anyhow::Re
     ring.leave().await.and(ended)
 }
 
-/// The running program.
 struct Ring {
     console: Console,
     node: Node,
     monitor: Monitor,
-    /// Announcements of the other nodes.
-    others: Announcements,
-    file: Listing,
-    /// The differences between files that were reported, without the name of the node.
+    announcements: Announcements,
+    /// The differences between files that were reported. Each is reported for one node only.
     differences: BTreeSet<String>,
     setup: Setup,
     args: Tokenring,
     /// The nodes that the last "waiting for" named.
     shown_waiting: Vec<roundelay::NodeId>,
     absent: Absent,
-    starting: Option<BoxFuture<'static, Result<View, bootstrap::StartError>>>,
-    forcing: Option<Forced>,
+    starting: Option<BoxFuture<'static, Result<View, StartError>>>,
+    recovery: Option<Recovery>,
     lock: Lock,
-    /// The last fence of this node, and how people read it.
+    /// The last fence that this node was granted, and its description for users.
     fence: (u64, String),
     /// Whether the program exits after the remaining commands.
     ended: bool,
@@ -108,10 +107,10 @@ enum Lock {
 }
 
 enum Step {
-    Announced(News),
-    Started(Result<View, bootstrap::StartError>),
-    Forced(Result<View, ForceError>),
-    /// The start has waited for absent nodes for a while.
+    OtherFile(FileDifference),
+    Started(Result<View, StartError>),
+    Recovered(Result<View, ForceError>),
+    /// `start` has waited long enough for absent nodes.
     Absent,
     Granted(Result<Guard, LockError>, Instant),
     Lost,
@@ -135,9 +134,9 @@ impl Program for Ring {
         let started = self.monitor.view.is_some() && !self.monitor.is_outside;
         Some(tokio::select! {
             biased;
-            news = self.others.next() => Step::Announced(news?),
+            difference = self.announcements.next() => Step::OtherFile(difference?),
             result = maybe(&mut self.starting) => Step::Started(result),
-            result = maybe(&mut self.forcing) => Step::Forced(result),
+            result = maybe(&mut self.recovery) => Step::Recovered(result),
             () = self.absent.due.expired() => Step::Absent,
             step = self.lock.changed(started) => step,
             command = self.console.input.command("quit", pending) => Step::Command(command),
@@ -148,16 +147,20 @@ impl Program for Ring {
         self.check_lock().await;
         let output = &self.console.output;
         match step {
-            Step::Announced(news) => self.on_file(&news).await,
-            // The view reports a start, and the check above a loss.
+            Step::OtherFile((sender, what)) => {
+                if self.monitor.view.is_none() && self.differences.insert(what.clone()) {
+                    output.line(format!("{sender} has a different file: {what}")).await;
+                }
+            }
+            // The view event reports the start, and `check_lock` has reported the loss.
             Step::Started(Ok(_)) | Step::Lost => {}
             Step::Started(Err(error)) => output.error(refusal(&error)).await,
-            Step::Forced(result) => on_forced(result, output).await,
+            Step::Recovered(result) => report_recovery(result, output).await,
             Step::Absent => self.on_absent().await,
             Step::Granted(grant, since) => self.on_grant(grant, since).await,
             Step::Command(Command::Line(line)) => {
                 self.on_command(line.trim()).await;
-                self.console.answered().await;
+                self.console.flush().await;
             }
             Step::Command(Command::Flawed(flaw)) => {
                 output.error(format!("command ignored: {flaw}")).await;
@@ -178,7 +181,7 @@ impl Program for Ring {
                 if state == PeerState::Left
                     || (state == PeerState::Down && self.monitor.view.is_none())
                 {
-                    self.others.forget(&name);
+                    self.announcements.forget(&name);
                 }
                 self.monitor.book.note(peer, &name, state, &self.console.output).await;
             }
@@ -201,7 +204,7 @@ impl Ring {
     /// Whether a command is pending that a script waits for.
     fn is_pending(&self) -> bool {
         self.starting.is_some()
-            || self.forcing.is_some()
+            || self.recovery.is_some()
             || matches!(self.lock, Lock::Waiting { .. })
     }
 
@@ -214,9 +217,8 @@ impl Ring {
         match split_command(line) {
             ("", _) => {}
             ("start", "") => self.on_start().await,
-            ("start", names) if names.starts_with("without") => {
-                match absent::named(&names["without".len()..], &self.setup.name, &self.setup.peers)
-                {
+            ("start", rest) if let Some(names) = rest.strip_prefix("without") => {
+                match absent::parse(names, &self.setup.name, &self.setup.peers) {
                     Ok(names) => self.start_without(names),
                     Err(reason) => self.console.output.error(reason).await,
                 }
@@ -226,29 +228,17 @@ impl Ring {
             ("status", "") => self.on_status().await,
             ("ring", "") => self.on_ring().await,
             ("force", names) => match force(&self.node, names) {
-                Ok(forced) => self.forcing = Some(forced),
+                Ok(recovery) => self.recovery = Some(recovery),
                 Err(reason) => self.console.output.error(reason).await,
             },
             ("help" | "?" | "/help", "") => self.console.output.line(HELP).await,
-            _ => self.console.output.error(no_command(line, HELP)).await,
-        }
-    }
-
-    /// Compares the file of another node with the own one. If several nodes have the same difference, only the first
-    /// is reported.
-    async fn on_file(&mut self, news: &News) {
-        if self.monitor.view.is_none()
-            && let Some(text) = difference(&self.file, news)
-            && let Some((_, what)) = text.split_once(' ')
-            && self.differences.insert(what.to_owned())
-        {
-            self.console.output.line(text).await;
+            _ => self.console.output.error(unknown_command(line, HELP)).await,
         }
     }
 
     async fn on_start(&mut self) {
         if self.starting.is_some() {
-            self.console.output.error(refusal(&bootstrap::StartError::Starting)).await;
+            self.console.output.error(refusal(&StartError::Starting)).await;
         } else {
             let node = self.node.clone();
             self.starting = Some(async move { node.start_group().await }.boxed());
@@ -265,15 +255,14 @@ impl Ring {
     }
 
     async fn on_answer(&mut self, absent: Vec<Name>) {
-        let text = if absent.is_empty() {
-            "still waiting for them; the ring starts when they are there"
-        } else {
-            &format!("starting without {}…", absent::list(&absent))
-        };
-        self.console.output.note(text).await;
-        if !absent.is_empty() {
-            self.start_without(absent);
+        let output = &self.console.output;
+        if absent.is_empty() {
+            return output
+                .note("still waiting for them; the ring starts when they are there")
+                .await;
         }
+        output.note(format!("starting without {}…", join_with_and(&absent))).await;
+        self.start_without(absent);
     }
 
     fn start_without(&mut self, absent: Vec<Name>) {
@@ -286,9 +275,8 @@ impl Ring {
         match &self.lock {
             Lock::Held(guard) => {
                 let fence = self.shown_fence(guard.fence());
-                output
-                    .error(format!("you already have the lock ({fence}); unlock releases it"))
-                    .await;
+                let text = format!("you already have the lock ({fence}); unlock releases it");
+                output.error(text).await;
             }
             Lock::Waiting { .. } => {
                 output.error("you are already waiting for the lock; unlock stops waiting").await;
@@ -297,9 +285,9 @@ impl Ring {
                 if self.monitor.view.is_none() {
                     output.note("waiting for the ring to start; type start at any one node…").await;
                 } else {
-                    self.console.hint(&self.others.lock()).await;
+                    self.console.hint(&self.announcements.describe_lock()).await;
                 }
-                self.others.announce(Use::Waits);
+                self.announcements.announce(LockState::Waits);
                 let grant = self.node.lock(LockName::default_lock()).boxed();
                 self.lock = Lock::Waiting { grant, since: Instant::now() };
             }
@@ -312,24 +300,21 @@ impl Ring {
                 let fence = guard.fence();
                 let view = self.node.view().or_else(|| self.monitor.view.clone());
                 self.fence = (fence, describe_fence(view.as_ref(), fence));
-                let acquired = Report::Acquired {
-                    lock: guard.lock().to_string(),
-                    fence,
-                    waited_ms: since.elapsed().as_secs_f64() * 1000.0,
-                };
-                self.report_fence(acquired, fence).await;
-                self.others.announce(Use::Holds);
+                let (lock, waited_ms) =
+                    (guard.lock().to_string(), since.elapsed().as_secs_f64() * 1e3);
+                self.report_fence(Report::Acquired { lock, fence, waited_ms }, fence).await;
+                self.announcements.announce(LockState::Holds);
                 Lock::Held(guard)
             }
             Err(error) => {
                 self.console.output.error(format!("cannot get the lock: {error}")).await;
-                self.others.announce(Use::Nothing);
+                self.announcements.announce(LockState::Idle);
                 Lock::Free
             }
         };
     }
 
-    /// Reports the loss of the lock. After a pause of this process, that comes before all other output.
+    /// Reports a lost lock. Runs first in each step, so that a resumed process reports it at once.
     async fn check_lock(&mut self) {
         if let Lock::Held(guard) = &self.lock
             && !guard.is_valid()
@@ -338,29 +323,25 @@ impl Ring {
             let (lock, fence) = (guard.lock().to_string(), guard.fence());
             // The guard is dropped after the report.
             let _held = std::mem::replace(&mut self.lock, Lock::Free);
-            self.others.announce(Use::Nothing);
+            self.announcements.announce(LockState::Idle);
             self.report_fence(Report::Lost { lock, fence, reason }, fence).await;
         }
     }
 
     async fn on_unlock(&mut self) {
         if !matches!(self.lock, Lock::Free) {
-            self.others.announce(Use::Nothing);
+            self.announcements.announce(LockState::Idle);
         }
+        let output = &self.console.output;
         match std::mem::replace(&mut self.lock, Lock::Free) {
             Lock::Held(guard) => self.release(guard).await,
-            // Dropping the wait withdraws the request.
-            Lock::Waiting { .. } => self.console.output.note("stopped waiting for the lock").await,
-            Lock::Free => {
-                self.console
-                    .output
-                    .error("you do not have the lock; type lock to request it")
-                    .await;
-            }
+            // Dropping the future withdraws the request.
+            Lock::Waiting { .. } => output.note("stopped waiting for the lock").await,
+            Lock::Free => output.error("you do not have the lock; type lock to request it").await,
         }
     }
 
-    /// A fence as people read it.
+    /// Describes a fence for users.
     fn shown_fence(&self, fence: u64) -> String {
         if self.fence.0 == fence { self.fence.1.clone() } else { format!("fence {fence}") }
     }
@@ -369,7 +350,7 @@ impl Ring {
         self.console.output.report_fence(report, fence, &self.shown_fence(fence)).await;
     }
 
-    /// Reports the release before the lock is released, so that nobody reads of the next grant first.
+    /// Prints the release before performing it, so that no node prints the next grant earlier.
     async fn release(&self, guard: Guard) {
         let (lock, fence) = (guard.lock().to_string(), guard.fence());
         self.report_fence(Report::Released { lock, fence }, fence).await;
@@ -377,7 +358,7 @@ impl Ring {
         guard.release().await;
     }
 
-    /// The token was lost and has been replaced. For scripts, its hops begin at 0, also with `--mode rest`.
+    /// Reports a regenerated token. Scripts see it as hop 0, even with `--mode rest`.
     async fn on_regenerated(&self) {
         let output = &self.console.output;
         if output.is_human() {
@@ -396,7 +377,7 @@ impl Ring {
             self.monitor.show_waiting(&ids).await;
             self.shown_waiting = ids;
         }
-        self.absent.note(names);
+        self.absent.update(names);
     }
 
     async fn on_view(&mut self, view: &View) {
@@ -404,7 +385,7 @@ impl Ring {
         let shown = change.unwrap_or_else(|| format!("the ring is {}", circle(&order(view))));
         if let Some(before) = self.monitor.show_view(view, shown).await {
             let gone = before.members.iter().filter(|member| view.position(member.id).is_none());
-            gone.for_each(|member| self.others.forget(member.name.as_str()));
+            gone.for_each(|member| self.announcements.forget(member.name.as_str()));
         } else if view.lease != self.args.lease {
             let text = format!(
                 "this ring uses a lease of {:?}, from the node that started it; this node's --lease {:?} has no effect",
@@ -432,25 +413,20 @@ impl Ring {
             },
             waiting: matches!(self.lock, Lock::Waiting { .. }),
             hop: lock.map_or(0, |lock| lock.hops),
-            wanted_by: lock
-                .map(|lock| lock.wanted_by.iter().copied().map(name).collect())
-                .unwrap_or_default(),
+            wanted_by: lock.iter().flat_map(|lock| &lock.wanted_by).copied().map(name).collect(),
             passed_to: lock.and_then(|lock| lock.passed_to).map(name),
             waiting_for: status.waiting_for.map(name),
         };
-        // First what is the same at every node.
+        // The state of the whole ring comes before that of this node.
         if self.monitor.view.is_some() {
-            self.console.hint(&self.others.lock()).await;
+            self.console.hint(&self.announcements.describe_lock()).await;
         }
         self.report_fence(Report::RingStatus(report), self.fence.0).await;
     }
 
     async fn on_ring(&self) {
         let started = self.monitor.view.is_some();
-        let members = match &self.monitor.view {
-            None => self.setup.members.clone(),
-            Some(view) => order(view),
-        };
+        let members = self.monitor.view.as_ref().map_or_else(|| self.setup.members(), order);
         let next = self.setup.next.clone();
         self.console.output.report(Report::Ring { members, started, next }).await;
     }
@@ -458,9 +434,9 @@ impl Ring {
     /// Releases the lock and leaves the ring.
     async fn leave(mut self) -> anyhow::Result<()> {
         self.console.output.hurry();
-        (self.starting, self.forcing) = (None, None);
+        (self.starting, self.recovery) = (None, None);
         if let Lock::Held(guard) = std::mem::replace(&mut self.lock, Lock::Free)
-            && timeout(RELEASE, self.release(guard)).await.is_err()
+            && timeout(RELEASE_TIMEOUT, self.release(guard)).await.is_err()
         {
             tracing::warn!("left before the lock was released");
         }
@@ -482,12 +458,12 @@ impl Lock {
     }
 }
 
-/// The names of a view, in the order in which the token moves.
+/// The names of a view's members in ring order.
 fn order(view: &View) -> Vec<String> {
     view.ring.iter().map(|position| view.members[usize::from(*position)].name.to_string()).collect()
 }
 
-/// A fence for people, beside the number for programs. In view 1, that number is short.
+/// Describes a fence. After view 1 it is a long number, so its view and grant number are added.
 fn describe_fence(view: Option<&View>, fence: u64) -> String {
     match view.map(|view| (view.number, tokenring::grant_number(view, fence))) {
         Some((view @ 2.., Some(number))) => format!("view {view}, no. {number}: fence {fence}"),
@@ -500,19 +476,16 @@ fn circle(names: &[String]) -> String {
     format!("{} → {first}", names.join(" → "))
 }
 
-/// Why a start was refused, and what to do.
-fn refusal(error: &bootstrap::StartError) -> String {
-    use bootstrap::StartError;
+/// Explains why `start` was refused, with a remedy.
+fn refusal(error: &StartError) -> String {
     match error {
         StartError::Starting => "the ring is already starting; wait for it".into(),
         StartError::AlreadyStarted(by) => {
             format!("the ring was already started, by {by}; nothing to do")
         }
-        StartError::GaveWay(to) => {
-            format!(
-                "{to} started the ring at the same time; its start counts, and there is nothing to do"
-            )
-        }
+        StartError::GaveWay(to) => format!(
+            "{to} started the ring at the same time; its start counts, and there is nothing to do"
+        ),
         StartError::OtherList => {
             "cannot start the ring: the nodes have different machines.txt files; \
              list the same names in the same order at every node, then restart them"
@@ -540,7 +513,6 @@ mod tests {
 
     #[test]
     fn refusals_have_cause_and_remedy() {
-        use bootstrap::StartError;
         let name = |text| Name::new(text).unwrap();
         let [a, b, c] = ["p1", "p2", "p3"].map(name);
         let shared = refusal(&StartError::SharedSuccessor(a.clone(), b.clone(), c));
@@ -551,7 +523,7 @@ mod tests {
     }
 
     #[test]
-    fn ring_returns_to_its_start() {
+    fn circle_ends_with_first_name() {
         assert_eq!(circle(&["a".into(), "b".into()]), "a → b → a");
     }
 }

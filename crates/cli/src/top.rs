@@ -1,23 +1,23 @@
 //! `roundelay top`: a live overview of members, locks and messages.
 
 mod draw;
-mod look;
+mod snapshot;
 
 use crate::{
-    args::{agent::Whom, screen::Top},
+    args::{agent::Whom, tools::Top},
     client::Agent,
     output::{Output, Report},
     screen::Screen,
     shutdown::Shutdown,
 };
+use anyhow::Context as _;
 use crossterm::event::{Event, KeyCode, KeyEventKind, KeyModifiers};
 use draw::Page;
-use look::{Look, Watch};
+use snapshot::Snapshot;
 use std::{process::ExitCode, time::Duration};
 use tokio::{sync::mpsc, time::sleep};
 
-/// The interval between updates.
-const REFRESH: Duration = Duration::from_secs(1);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Shows the overview until the user leaves, or prints it once.
 pub(crate) async fn run(args: Top) -> anyhow::Result<ExitCode> {
@@ -27,18 +27,17 @@ pub(crate) async fn run(args: Top) -> anyhow::Result<ExitCode> {
         // Log messages would destroy the screen, so there are none.
         shutdown.on_signals(true)?;
         let agent = Agent::reach(&ask.whom).await?;
-        return on_screen(Watch::new(ask.whom, agent), &shutdown).await;
+        return on_screen(ask.whom, agent, &shutdown).await;
     }
     crate::log::start(None, None)?;
     let output = Output::start(ask.output.format, None, shutdown.clone());
-    let ended = tell(&ask.whom, &output).await;
+    let ended = print_once(&ask.whom, &output).await;
     crate::tell(ended, &output).await
 }
 
-/// Prints the state as text.
-async fn tell(whom: &Whom, output: &Output) -> anyhow::Result<ExitCode> {
+async fn print_once(whom: &Whom, output: &Output) -> anyhow::Result<ExitCode> {
     let agent = Agent::reach(whom).await?;
-    let Look { status, members, locks, .. } = Look::at(&agent).await?;
+    let Snapshot { status, members, locks, .. } = Snapshot::take(&agent).await?;
     let view = status.view.unwrap_or_default();
     output.report(Report::AgentStatus(status)).await;
     output.report(Report::Members { view, members }).await;
@@ -46,15 +45,15 @@ async fn tell(whom: &Whom, output: &Output) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-async fn on_screen(mut watch: Watch, shutdown: &Shutdown) -> anyhow::Result<ExitCode> {
-    let mut page = Page::default();
-    page.add(Ok(watch.look().await?));
-    let (show, mut looks) = mpsc::channel(1);
+async fn on_screen(whom: Whom, agent: Agent, shutdown: &Shutdown) -> anyhow::Result<ExitCode> {
+    let mut page = Page::new(Snapshot::take(&agent).await?);
+    let (sender, mut snapshots) = mpsc::channel(1);
+    // On a task of its own, so that the user can quit while the agent does not answer.
     tokio::spawn(async move {
-        // The user can leave even while the agent does not answer.
-        while !show.is_closed() {
-            sleep(REFRESH).await;
-            let _ = show.send(watch.look().await).await;
+        let mut agent = Some(agent);
+        while !sender.is_closed() {
+            sleep(REFRESH_INTERVAL).await;
+            let _ = sender.send(poll(&whom, &mut agent).await).await;
         }
     });
     let mut screen = Screen::open()?;
@@ -62,22 +61,27 @@ async fn on_screen(mut watch: Watch, shutdown: &Shutdown) -> anyhow::Result<Exit
         screen.draw(|frame| draw::draw(&page, frame))?;
         tokio::select! {
             events = screen.events() => {
-                if events.is_empty() || events.iter().any(ends) {
+                if events.is_empty() || events.iter().any(is_quit) {
                     break;
                 }
             }
-            look = looks.recv() => match look {
-                Some(look) => page.add(look),
-                None => anyhow::bail!("the display stopped updating"),
-            },
+            snapshot = snapshots.recv() => page.update(snapshot.context("the display stopped updating")?),
             () = shutdown.requested() => break,
         }
     }
     Ok(ExitCode::SUCCESS)
 }
 
-/// Whether this event ends the program.
-fn ends(event: &Event) -> bool {
+/// Takes a snapshot. After a failure, the next call reconnects.
+async fn poll(whom: &Whom, connection: &mut Option<Agent>) -> anyhow::Result<Snapshot> {
+    let agent = match connection.take() {
+        Some(agent) => agent,
+        None => Agent::reach(whom).await?,
+    };
+    Snapshot::take(&agent).await.inspect(|_| *connection = Some(agent))
+}
+
+fn is_quit(event: &Event) -> bool {
     let Event::Key(key) = event else { return false };
     let control = key.modifiers.contains(KeyModifiers::CONTROL);
     key.kind != KeyEventKind::Release

@@ -11,7 +11,6 @@ use roundelay::{LockName, Topic, core::tokenring::PERMITS_MAX};
 use roundelay_agent::args::{period, time};
 use std::{ffi::OsString, path::PathBuf, time::Duration};
 
-/// The most permits of a lock.
 const PERMITS: i64 = PERMITS_MAX as i64;
 
 const DOCTOR: &str = "\
@@ -49,7 +48,6 @@ Examples:
 The command prints the position of the message when a majority of the members has it. `roundelay \
 deliveries` prints the messages.";
 
-/// The commands that talk to an agent.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Client {
     /// Run a command while holding a lock that is exclusive across the group
@@ -84,7 +82,6 @@ pub(crate) enum Client {
     Leave(Leave),
 }
 
-/// `roundelay lock`
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -164,19 +161,18 @@ pub(crate) struct Lock {
 }
 
 impl Lock {
-    /// The program with this command alone. Building all commands would take longer than acquiring a lock.
+    /// A parser for this command alone: building all commands takes longer than acquiring a lock.
     pub(crate) fn program() -> Command {
         Command::new("roundelay").subcommand(Self::augment_args(Command::new("lock")))
     }
 
-    /// Parses a command line. Returns None for a mistake, a request for help, or another command.
+    /// Parses a command line. Returns `None` for an error, for `--help`, or for another command.
     pub(crate) fn parse(line: &[OsString]) -> Option<Self> {
         let matches = Self::program().try_get_matches_from(line).ok()?;
         Self::from_arg_matches(matches.subcommand_matches("lock")?).ok()
     }
 }
 
-/// `roundelay jobs`
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -196,7 +192,6 @@ pub(crate) struct Jobs {
     pub(crate) look: Look,
 }
 
-/// `roundelay leave`
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -237,7 +232,6 @@ pub(crate) struct Call {
     pub(crate) ask: Ask,
 }
 
-/// `roundelay publish`
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -264,7 +258,6 @@ pub(crate) struct Publish {
     pub(crate) wait: Option<u64>,
 }
 
-/// `roundelay subscribe`
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -312,7 +305,6 @@ pub(crate) struct Subscribe {
     pub(crate) call: Call,
 }
 
-/// `roundelay members`
 #[derive(Debug, Args)]
 #[command(mut_arg("exec", |exec| exec.requires("watch")))]
 pub(crate) struct Members {
@@ -323,7 +315,7 @@ pub(crate) struct Members {
     pub(crate) handle: Handle,
 }
 
-/// `roundelay status`, and a part of `roundelay members` and `roundelay locks`
+/// The flags of `status`, which `members`, `locks` and `jobs` share.
 #[derive(Debug, Args)]
 pub(crate) struct Look {
     /// Keep running, and print again after each change
@@ -334,7 +326,6 @@ pub(crate) struct Look {
     pub(crate) call: Call,
 }
 
-/// `roundelay locks`
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -363,7 +354,6 @@ pub(crate) struct Say {
     pub(crate) call: Call,
 }
 
-/// `roundelay deliveries`
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -392,7 +382,6 @@ pub(crate) struct Deliveries {
     pub(crate) call: Call,
 }
 
-/// `roundelay force`
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Use this only if the --dead members are switched off for good. If they still run somewhere, there will \
@@ -417,7 +406,6 @@ pub(crate) struct Force {
     pub(crate) call: Call,
 }
 
-/// `roundelay forget`
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Example:

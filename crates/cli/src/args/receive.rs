@@ -1,4 +1,4 @@
-//! The flags that say what a command does with the messages that it receives.
+//! Flags that control how a command handles the messages that it receives.
 
 use super::duration;
 use clap::Args;

@@ -4,23 +4,23 @@ use super::{
     item::{Item, Message, Tick, pending_rows},
     link::NEW_GROUP,
 };
-use crate::{api::v1, screen::harmless};
+use crate::{api::v1, screen::sanitize};
 use ratatui::text::Line;
 use std::{
     collections::{BTreeMap, VecDeque},
     mem,
 };
 
-/// The most items that are kept. This exceeds the history of an agent, so that known messages are
+/// Maximum number of items. It exceeds the history of an agent, so that known messages are
 /// recognized when the history is read again.
 const ITEMS_MAX: usize = 12_000;
 
 /// A text that was sent from this chat.
 #[derive(Clone, Debug)]
-struct Own {
+struct Outgoing {
     text: String,
-    /// The position of a message with the same text, if it arrived before the confirmation.
-    seen: Option<u64>,
+    /// The position of a delivered message with the same text, if it preceded the confirmation.
+    delivered_at: Option<u64>,
     /// The confirmed position.
     position: Option<u64>,
 }
@@ -41,17 +41,17 @@ pub(super) struct Conversation {
     /// The item number of each position.
     numbers: BTreeMap<u64, u64>,
     /// Texts sent from here that have no position yet.
-    own: VecDeque<Own>,
-    /// Items sent from here that some members may still lack.
+    own: VecDeque<Outgoing>,
+    /// Items sent from here that some members may not have yet.
     unstable: Vec<u64>,
     /// All members have the messages up to this position.
     stable: u64,
     /// The last position received.
     last: u64,
-    /// The last position after which messages may have been lost.
-    loss: Option<u64>,
-    /// The last position before this chat started, until that position is reached.
-    joins: Option<u64>,
+    /// The position of the last reported loss. Later messages may be missing.
+    loss_after: Option<u64>,
+    /// The last position before this chat started. Cleared when its marker has been added.
+    join_position: Option<u64>,
     /// The last visible row, or `None` to follow the end.
     bottom: Option<Row>,
     /// The item that the last search found.
@@ -61,8 +61,8 @@ pub(super) struct Conversation {
 impl Conversation {
     /// Messages up to this position were sent before this chat started.
     pub(super) fn join(&mut self, position: u64) {
-        self.joins = Some(position);
-        self.pass_joined();
+        self.join_position = Some(position);
+        self.mark_join();
     }
 
     /// The chat reconnected, perhaps to another agent. Confirmations arrive with the messages.
@@ -82,13 +82,15 @@ impl Conversation {
                     "missed messages {from} to {to}: this agent does not store them any longer"
                 ));
             }
-            Kind::Loss(v1::Loss { after, .. }) if self.loss.is_none_or(|loss| after > loss) => {
-                self.loss = Some(after);
+            Kind::Loss(v1::Loss { after, .. })
+                if self.loss_after.is_none_or(|loss_after| after > loss_after) =>
+            {
+                self.loss_after = Some(after);
                 self.note(format!("messages after {after} may be lost: too few members have them"));
             }
             Kind::Missed(_) | Kind::Loss(_) => {}
         }
-        self.pass_joined();
+        self.mark_join();
     }
 
     /// The next messages belong to another group.
@@ -96,13 +98,13 @@ impl Conversation {
         self.note(NEW_GROUP);
         self.numbers.clear();
         self.unstable.clear();
-        (self.last, self.stable, self.loss) = (0, 0, None);
+        (self.last, self.stable, self.loss_after) = (0, 0, None);
     }
 
     fn on_message(&mut self, message: v1::Message, node: &str) {
         let v1::Message { position, time, sender, payload, .. } = message;
-        let text = harmless(&String::from_utf8_lossy(&payload));
-        let (here, sender) = (sender == node, harmless(&sender));
+        let text = sanitize(&String::from_utf8_lossy(&payload));
+        let (here, sender) = (sender == node, sanitize(&sender));
         if position <= self.last {
             let Some(known) = self.message(position) else { return };
             if (known.time, &known.sender, &known.text) == (time, &sender, &text) {
@@ -117,7 +119,7 @@ impl Conversation {
             && let Some(own) = self.own.iter_mut().find(|own| own.position.is_none())
             && own.text == text
         {
-            own.seen = Some(position);
+            own.delivered_at = Some(position);
         }
         self.last = position;
         let tick = Tick::None;
@@ -130,7 +132,7 @@ impl Conversation {
 
     /// Adds a text that is being sent.
     pub(super) fn submit(&mut self, text: &str) {
-        self.own.push_back(Own { text: harmless(text), seen: None, position: None });
+        self.own.push_back(Outgoing { text: sanitize(text), delivered_at: None, position: None });
         self.bottom = None;
     }
 
@@ -138,7 +140,7 @@ impl Conversation {
     pub(super) fn sent(&mut self, sent: Result<u64, String>) {
         let Some(index) = self.own.iter().position(|own| own.position.is_none()) else { return };
         let own = &self.own[index];
-        match (sent, own.seen) {
+        match (sent, own.delivered_at) {
             // Another text at this position belongs to an earlier group.
             (Ok(position), _) if self.message(position).is_none_or(|at| at.text != own.text) => {
                 self.own[index].position = Some(position);
@@ -148,12 +150,12 @@ impl Conversation {
             (Err(reason), None) => {
                 let text = own.text.clone();
                 self.own.remove(index);
-                self.note(format!("not sent: {text} ({})", harmless(&reason)));
+                self.note(format!("not sent: {text} ({})", sanitize(&reason)));
             }
         }
     }
 
-    /// Marks a text as ordered at this position.
+    /// Removes an outgoing text, and marks its message at this position as ours.
     fn tick(&mut self, index: usize, position: u64) {
         self.own.remove(index);
         if let Some(number) = self.numbers.get(&position).copied() {
@@ -162,14 +164,14 @@ impl Conversation {
     }
 
     /// All members have the messages up to this position.
-    pub(super) fn settle(&mut self, position: u64) {
+    pub(super) fn set_stable(&mut self, position: u64) {
         self.stable = position;
         for number in mem::take(&mut self.unstable) {
             self.mark(number);
         }
     }
 
-    /// Updates the state of a text that was sent from here.
+    /// Updates the tick of an item that was sent from this chat.
     fn mark(&mut self, number: u64) {
         let index = number.checked_sub(self.first).map(|index| index as usize);
         let item = index.and_then(|index| self.items.get_mut(index));
@@ -184,17 +186,16 @@ impl Conversation {
 
     /// The number of texts that have no position yet.
     pub(super) fn pending(&self) -> usize {
-        self.own.iter().filter(|own| own.seen.is_none() && own.position.is_none()).count()
+        self.own.iter().filter(|own| own.delivered_at.is_none() && own.position.is_none()).count()
     }
 
-    /// Adds a note.
     pub(super) fn note(&mut self, text: impl Into<String>) {
         self.push(Item::Note(text.into()));
     }
 
-    fn pass_joined(&mut self) {
-        if self.joins.is_some_and(|joins| joins <= self.last) {
-            self.joins = None;
+    fn mark_join(&mut self) {
+        if self.join_position.is_some_and(|join_position| join_position <= self.last) {
+            self.join_position = None;
             self.push(Item::Joined);
         }
     }
@@ -246,7 +247,7 @@ impl Conversation {
         self.down(height.saturating_sub(1) - shown, width);
     }
 
-    /// The row this far above another one, or the first row, and the distance.
+    /// Moves up by `rows`, but not beyond the first row. Returns the new row and the distance.
     fn above(&self, from: Row, rows: usize, width: usize) -> (Row, usize) {
         let mut row = Row { item: from.item.max(self.first), below: from.below };
         let mut left = rows;
@@ -297,17 +298,12 @@ impl Conversation {
     ) -> Option<u64> {
         let text = text.to_lowercase();
         let before = self.found.filter(|_| again).unwrap_or(self.end());
-        let numbers = (self.first..before).rev();
-        let (number, position) = numbers
-            .zip(self.items.range(..before.saturating_sub(self.first) as usize).rev())
-            .find_map(|(number, item)| match item {
-                Item::Message(message) => {
-                    let is_it = message.text.to_lowercase().contains(&text)
-                        || message.sender.to_lowercase() == text;
-                    is_it.then_some((number, message.position))
-                }
-                _ => None,
-            })?;
+        let (number, position) = (self.first..before).rev().find_map(|number| {
+            let Item::Message(message) = self.item(number)? else { return None };
+            let matches = message.text.to_lowercase().contains(&text)
+                || message.sender.to_lowercase() == text;
+            matches.then_some((number, message.position))
+        })?;
         self.found = Some(number);
         self.bottom = Some(Row { item: number, below: 0 });
         self.down(height / 2, width);
@@ -315,9 +311,9 @@ impl Conversation {
         Some(position)
     }
 
-    /// Clears the search result.
-    pub(super) fn forget_found(&mut self) {
-        self.found = None;
+    /// Clears the search result, and follows the end.
+    pub(super) fn reset_view(&mut self) {
+        (self.found, self.bottom) = (None, None);
     }
 
     /// The visible rows, at most `height`.
@@ -326,7 +322,7 @@ impl Conversation {
         let mut rows = Vec::new();
         let mut bottom = self.bottom;
         if bottom.is_none() {
-            for own in self.own.iter().rev().filter(|own| own.seen.is_none()) {
+            for own in self.own.iter().rev().filter(|own| own.delivered_at.is_none()) {
                 if rows.len() >= height {
                     break;
                 }
@@ -334,8 +330,7 @@ impl Conversation {
             }
             bottom = self.end().checked_sub(1).map(|item| Row { item, below: 0 });
         }
-        if let Some(Row { item, below }) = bottom {
-            let mut below = below;
+        if let Some(Row { item, mut below }) = bottom {
             for number in (self.first..=item.max(self.first)).rev() {
                 if rows.len() >= height {
                     break;
@@ -366,13 +361,8 @@ mod tests {
     const WIDTH: usize = 40;
 
     fn message(position: u64, sender: &str, text: &str) -> Kind {
-        Kind::Message(v1::Message {
-            position,
-            time: position,
-            sender: sender.into(),
-            sequence: position,
-            payload: text.to_owned().into(),
-        })
+        let (sender, payload, time) = (sender.into(), text.to_owned().into(), position);
+        Kind::Message(v1::Message { position, time, sender, sequence: position, payload })
     }
 
     /// The visible text for this height.
@@ -381,7 +371,7 @@ mod tests {
         rows.iter().map(|row| row.to_string().trim_end().to_owned()).collect()
     }
 
-    fn of(count: u64) -> Conversation {
+    fn with_messages(count: u64) -> Conversation {
         let mut conversation = Conversation::default();
         (1..=count).for_each(|n| conversation.deliver(message(n, "b", &format!("no {n}")), "a"));
         conversation
@@ -413,7 +403,7 @@ mod tests {
 
     #[test]
     fn second_tick_means_all_members() {
-        let mut conversation = of(2);
+        let mut conversation = with_messages(2);
         let submit = |conversation: &mut Conversation, position| {
             conversation.submit("x");
             conversation.sent(Ok(position));
@@ -421,12 +411,12 @@ mod tests {
         };
         submit(&mut conversation, 3);
         submit(&mut conversation, 4);
-        conversation.settle(3);
+        conversation.set_stable(3);
         assert_eq!(shown(&conversation, 3), ["    2   b: no 2", "    3✓✓ a: x", "    4✓  a: x"]);
-        // The agent does not know at the moment, but what was known stays true.
-        conversation.settle(0);
+        // An unknown stable position removes no ticks.
+        conversation.set_stable(0);
         assert_eq!(shown(&conversation, 2), ["    3✓✓ a: x", "    4✓  a: x"]);
-        conversation.settle(5);
+        conversation.set_stable(5);
         submit(&mut conversation, 5);
         assert_eq!(shown(&conversation, 2), ["    4✓✓ a: x", "    5✓✓ a: x"]);
         // The positions of the former group say nothing about this one.
@@ -449,18 +439,13 @@ mod tests {
 
     #[test]
     fn scrolled_view_stays_in_place() {
-        let mut conversation = of(20);
+        let mut conversation = with_messages(20);
         // This text takes two rows.
         conversation.deliver(message(21, "b", "a text that is longer than its row"), "a");
-        assert_eq!(
-            shown(&conversation, 2),
-            ["   21   b: a text that is longer than", "        its row"]
-        );
+        let first_row = "   21   b: a text that is longer than";
+        assert_eq!(shown(&conversation, 2), [first_row, "        its row"]);
         conversation.up(1, WIDTH, 2);
-        assert_eq!(
-            shown(&conversation, 2),
-            ["   20   b: no 20", "   21   b: a text that is longer than"]
-        );
+        assert_eq!(shown(&conversation, 2), ["   20   b: no 20", first_row]);
         conversation.up(3, WIDTH, 2);
         let there = ["   17   b: no 17", "   18   b: no 18"];
         assert_eq!(shown(&conversation, 2), there);
@@ -491,7 +476,7 @@ mod tests {
 
     #[test]
     fn search_moves_backwards() {
-        let mut conversation = of(30);
+        let mut conversation = with_messages(30);
         let mut search = |again| conversation.search("NO 1", again, WIDTH, 4);
         assert_eq!(search(false), Some(19));
         assert_eq!(search(true), Some(18));
@@ -502,7 +487,7 @@ mod tests {
 
     #[test]
     fn repeated_history_is_ignored() {
-        let mut conversation = of(3);
+        let mut conversation = with_messages(3);
         (1..=4).for_each(|n| conversation.deliver(message(n, "b", &format!("no {n}")), "a"));
         assert_eq!(shown(&conversation, 9).len(), 4);
         conversation.deliver(Kind::Loss(v1::Loss { after: 4, to: 6 }), "a");
@@ -512,15 +497,13 @@ mod tests {
         conversation.deliver(message(1, "c", "new"), "a");
         conversation.deliver(message(2, "c", "newer"), "a");
         let rows = shown(&conversation, 4).join("\n");
-        assert!(
-            rows.contains("numbering starts again") && rows.ends_with("    2   c: newer"),
-            "{rows}"
-        );
+        assert!(rows.contains("numbering starts again"), "{rows}");
+        assert!(rows.ends_with("    2   c: newer"), "{rows}");
     }
 
     #[test]
     fn text_is_confirmed_in_new_group() {
-        let mut conversation = of(3);
+        let mut conversation = with_messages(3);
         conversation.submit("first");
         conversation.rejoin();
         conversation.sent(Ok(1));
@@ -530,7 +513,7 @@ mod tests {
 
     #[test]
     fn history_is_limited() {
-        let mut conversation = of(10);
+        let mut conversation = with_messages(10);
         conversation.up(5, WIDTH, 3);
         let more = ITEMS_MAX as u64 + 50;
         (11..=more).for_each(|n| conversation.deliver(message(n, "b", "x"), "a"));

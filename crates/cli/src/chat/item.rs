@@ -9,13 +9,11 @@ use ratatui::{
 const COLORS: [Color; 6] =
     [Color::Cyan, Color::Yellow, Color::Magenta, Color::Blue, Color::LightRed, Color::LightCyan];
 
-/// An item of the conversation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Item {
     Message(Message),
     /// Separates the messages that were sent before this chat started.
     Joined,
-    /// A note about the conversation.
     Note(String),
 }
 
@@ -39,29 +37,23 @@ pub(super) enum Tick {
     Stable,
 }
 
-impl Tick {
-    fn mark(self) -> &'static str {
-        match self {
-            Self::None => "",
-            Self::Ordered => "✓",
-            Self::Stable => "✓✓",
-        }
-    }
-}
-
 impl Item {
     /// The rows of the item, at least one. A message that a search has `found` is highlighted.
     pub(super) fn rows(&self, width: usize, found: bool) -> Vec<Line<'static>> {
         match self {
             Self::Message(message) => {
-                let margin = format!("{:>5}{:<2} ", message.position, message.tick.mark());
+                let tick = match message.tick {
+                    Tick::None => "",
+                    Tick::Ordered => "✓",
+                    Tick::Stable => "✓✓",
+                };
+                let margin = format!("{:>5}{tick:<2} ", message.position);
                 let rows = rows(&margin, &message.sender, &message.text, width);
                 if found { styled(rows, Style::new().reversed()) } else { rows }
             }
             Self::Joined => {
                 let text = "── you joined here ";
-                let rest = width.saturating_sub(text.chars().count());
-                vec![Line::from(format!("{text}{}", "─".repeat(rest))).dim()]
+                vec![Line::from(format!("{text:─<width$}")).dim()]
             }
             Self::Note(text) => styled(rows("    -   ", "", text, width), Style::new().italic()),
         }
@@ -73,19 +65,16 @@ pub(super) fn pending_rows(text: &str, width: usize) -> Vec<Line<'static>> {
     styled(rows("    …   ", "", text, width), Style::new().dim())
 }
 
-fn styled(mut rows: Vec<Line<'static>>, style: Style) -> Vec<Line<'static>> {
-    for row in &mut rows {
-        row.style = style;
-    }
-    rows
+fn styled(rows: Vec<Line<'static>>, style: Style) -> Vec<Line<'static>> {
+    rows.into_iter().map(|row| row.style(style)).collect()
 }
 
 /// Wraps a text behind a margin into at least one row.
 fn rows(margin: &str, name: &str, text: &str, width: usize) -> Vec<Line<'static>> {
     let line = if name.is_empty() { text.to_owned() } else { format!("{name}: {text}") };
     let indent = margin.chars().count();
-    let broken = textwrap::wrap(&line, width.saturating_sub(indent).max(1));
-    let mut rows: Vec<Line> = broken
+    let wrapped = textwrap::wrap(&line, width.saturating_sub(indent).max(1));
+    let mut rows: Vec<Line> = wrapped
         .into_iter()
         .map(|row| Line::from(vec![Span::raw(" ".repeat(indent)), Span::raw(row.into_owned())]))
         .collect();

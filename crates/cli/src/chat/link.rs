@@ -8,6 +8,7 @@ use crate::{
     failure::NoAgent,
     output::MemberLine,
 };
+use anyhow::bail;
 use std::{convert::Infallible, time::Duration};
 use tokio::{
     sync::{
@@ -16,32 +17,31 @@ use tokio::{
     },
     time::{sleep, timeout},
 };
-use tonic::Code;
+use tonic::{Code, Response, Streaming};
 
-/// The number of events that may wait to be displayed. Then the agent waits.
-const NEWS: usize = 1024;
+/// The capacity of the update queue. When it is full, the agent has to wait.
+const UPDATES_MAX: usize = 1024;
 /// The number of texts that may wait to be sent.
-pub(super) const TEXTS: usize = 1024;
+const TEXTS_MAX: usize = 1024;
 /// The interval between requests for the status.
-const POLL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval while a text has a position but some members still lack it.
-const POLL_FAST: Duration = Duration::from_millis(100);
+const FAST_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The time within which a working agent answers.
-const ANSWER: Duration = Duration::from_secs(5);
-/// The interval between attempts to reconnect.
-const RECONNECT: Duration = Duration::from_millis(500);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+const RECONNECT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Displayed when the messages of another group begin.
 pub(super) const NEW_GROUP: &str = "the whole group was restarted; numbering starts again";
+pub(super) const QUEUE_FULL: &str =
+    "not sent: too many messages are waiting for delivery; try again in a moment";
 
 /// An event for the chat.
 #[derive(Clone, Debug)]
-pub(super) enum News {
-    /// The chat is connected to an agent.
-    Reached {
-        /// The name of the agent.
+pub(super) enum Update {
+    /// The chat is connected to the agent `node`, which has delivered up to `position`.
+    Connected {
         node: String,
-        /// The last position that it had delivered.
         position: u64,
     },
     Delivered(v1::delivery::Kind),
@@ -51,7 +51,7 @@ pub(super) enum News {
     /// The result for the oldest unconfirmed text: its position, or the reason for the failure.
     Sent(Result<u64, String>),
     /// The chat is disconnected, for this reason.
-    Gone(String),
+    Disconnected(String),
 }
 
 /// The status of the group according to the agent.
@@ -70,168 +70,152 @@ pub(super) struct State {
 #[derive(Debug)]
 pub(super) struct Link {
     pub(super) texts: Sender<String>,
-    pub(super) news: Receiver<News>,
+    pub(super) updates: Receiver<Update>,
 }
 
 impl Link {
-    /// Connects to this agent, and reconnects when it exits. Reads the total order from position
-    /// `from`, or only new messages if that is 0.
+    /// Uses this agent, and reconnects when it exits. Reads the total order from position `from`, or
+    /// only new messages if that is 0.
     pub(super) fn start(whom: Whom, agent: Agent, from: u64) -> Self {
-        let (texts, outgoing) = mpsc::channel(TEXTS);
-        let (incoming, news) = mpsc::channel(NEWS);
-        let connection = Connection { from, texts: outgoing, news: incoming };
-        tokio::spawn(connection.run(whom, agent));
-        Self { texts, news }
+        let (texts, outgoing) = mpsc::channel(TEXTS_MAX);
+        let (incoming, updates) = mpsc::channel(UPDATES_MAX);
+        tokio::spawn(stay_connected(whom, agent, from, outgoing, incoming));
+        Self { texts, updates }
     }
 }
 
-/// The connection's ends of the queues.
-struct Connection {
+/// Runs one session after the other, until the user leaves and `updates` is closed.
+async fn stay_connected(
+    whom: Whom,
+    first: Agent,
     from: u64,
-    texts: Receiver<String>,
-    news: Sender<News>,
+    mut texts: Receiver<String>,
+    updates: Sender<Update>,
+) {
+    let mut connected = Ok(first);
+    loop {
+        let Err(reason) = match connected {
+            Ok(agent) => {
+                let (updates, last_sent) = (updates.clone(), watch::Sender::new(0));
+                Session { agent, updates, last_sent }.run(from, &mut texts).await
+            }
+            Err(reason) => Err(reason),
+        };
+        if updates.send(Update::Disconnected(format!("{reason:#}"))).await.is_err() {
+            return;
+        }
+        sleep(RECONNECT_INTERVAL).await;
+        connected = Agent::reach(&whom).await;
+    }
 }
 
-impl Connection {
-    async fn run(mut self, whom: Whom, first: Agent) {
-        let mut reached = Ok(first);
+/// One connection to an agent. It only ends with an error.
+struct Session {
+    agent: Agent,
+    updates: Sender<Update>,
+    /// The position of the last text that was sent, or 0.
+    last_sent: watch::Sender<u64>,
+}
+
+impl Session {
+    async fn run(self, from: u64, texts: &mut Receiver<String>) -> anyhow::Result<Infallible> {
+        let mut calls = self.agent.calls.clone();
+        let status = self.call(calls.status(v1::StatusRequest {})).await?;
+        self.update(Update::Connected { node: status.node, position: status.position }).await;
+        // Subscribes before sending anything, so that none of our messages is missed.
+        let order = self.call(calls.deliveries(v1::DeliveriesRequest { from })).await?;
+        let mut is_sending = false;
+        let ended = tokio::select! {
+            ended = self.receive(order) => ended,
+            ended = self.poll_status() => ended,
+            ended = self.submit(texts, &mut is_sending) => ended,
+        };
+        if is_sending {
+            let unknown = "the agent stopped; the message may or may not have been sent";
+            self.update(Update::Sent(Err(unknown.into()))).await;
+        }
+        ended
+    }
+
+    async fn receive(&self, mut order: Streaming<v1::Delivery>) -> anyhow::Result<Infallible> {
         loop {
-            let reason = match reached {
-                Ok(agent) => {
-                    let mut pending = false;
-                    let Err(reason) = self.talk(&agent, &mut pending).await;
-                    if pending {
-                        let unknown =
-                            "the agent stopped; the message may or may not have been sent";
-                        self.tell(News::Sent(Err(unknown.into()))).await;
-                    }
-                    reason
+            match order.message().await {
+                Ok(Some(v1::Delivery { kind: Some(kind) })) => {
+                    self.update(Update::Delivered(kind)).await;
                 }
-                Err(reason) => reason,
-            };
-            self.tell(News::Gone(format!("{reason:#}"))).await;
-            if self.news.is_closed() {
-                return;
-            }
-            sleep(RECONNECT).await;
-            reached = Agent::reach(&whom).await;
-        }
-    }
-
-    /// Talks to an agent until an error occurs. `pending` then tells whether a text was being sent.
-    async fn talk(&mut self, agent: &Agent, pending: &mut bool) -> anyhow::Result<Infallible> {
-        let mut calls = agent.calls.clone();
-        let status = soon(agent, calls.status(v1::StatusRequest {})).await?;
-        let news = News::Reached { node: status.node, position: status.position };
-        self.tell(news).await;
-        // Subscribes before sending anything, so that no own message is missed.
-        let request = v1::DeliveriesRequest { from: self.from };
-        let order = soon(agent, calls.deliveries(request)).await?;
-        let Self { texts, news, .. } = self;
-        let last_sent = watch::Sender::new(0);
-        tokio::select! {
-            ended = receive(agent, order, news, &last_sent) => ended,
-            ended = poll_status(agent, news, last_sent.subscribe()) => ended,
-            ended = submit(agent, texts, news, &last_sent, pending) => ended,
-        }
-    }
-
-    async fn tell(&self, news: News) {
-        // An error means that the user has left.
-        let _ = self.news.send(news).await;
-    }
-}
-
-/// Waits for a call that a working agent answers at once.
-async fn soon<T>(
-    agent: &Agent,
-    call: impl Future<Output = Result<tonic::Response<T>, tonic::Status>>,
-) -> anyhow::Result<T> {
-    let silent = || NoAgent(format!("the agent at {} does not answer", agent.address));
-    let answer = timeout(ANSWER, call).await.map_err(|_| silent())?;
-    Ok(answer.map_err(|status| agent.explain(&status))?.into_inner())
-}
-
-/// Receives the total order. `last_sent` is reset when another group begins.
-async fn receive(
-    agent: &Agent,
-    mut order: tonic::Streaming<v1::Delivery>,
-    news: &Sender<News>,
-    last_sent: &watch::Sender<u64>,
-) -> anyhow::Result<Infallible> {
-    loop {
-        match order.message().await {
-            Ok(Some(delivery)) => {
                 // An event of a newer agent, which this version cannot interpret.
-                if let Some(kind) = delivery.kind {
-                    let _ = news.send(News::Delivered(kind)).await;
+                Ok(Some(_)) => {}
+                Ok(None) => {
+                    bail!(NoAgent(format!("the agent at {} has stopped", self.agent.address)))
                 }
+                Err(status) if status.code() == Code::Aborted => {
+                    self.last_sent.send_replace(0);
+                    self.update(Update::NewGroup).await;
+                    let all = v1::DeliveriesRequest { from: 1 };
+                    order = self.call(self.agent.calls.clone().deliveries(all)).await?;
+                }
+                Err(status) => return Err(self.agent.explain(&status)),
             }
-            Ok(None) => {
-                return Err(NoAgent(format!("the agent at {} has stopped", agent.address)).into());
-            }
-            Err(status) if status.code() == Code::Aborted => {
-                last_sent.send_replace(0);
-                let _ = news.send(News::NewGroup).await;
-                let all = v1::DeliveriesRequest { from: 1 };
-                order = soon(agent, agent.calls.clone().deliveries(all)).await?;
-            }
-            Err(status) => return Err(agent.explain(&status)),
         }
     }
-}
 
-/// Requests the status repeatedly, more often until all members have the message at `last_sent`.
-async fn poll_status(
-    agent: &Agent,
-    news: &Sender<News>,
-    mut last_sent: watch::Receiver<u64>,
-) -> anyhow::Result<Infallible> {
-    let mut calls = agent.calls.clone();
-    loop {
-        let last = *last_sent.borrow_and_update();
-        let status = soon(agent, calls.status(v1::StatusRequest {})).await?;
-        let members = soon(agent, calls.members(v1::MembersRequest {})).await?.members;
-        let state = State {
-            view: status.view,
-            quorum: status.quorum,
-            stable: status.stable,
-            waiting_for: status.waiting_for,
-            members: members.into_iter().map(MemberLine::from).collect(),
-        };
-        let _ = news.send(News::State(state)).await;
-        let pause = if (1..last).contains(&status.stable) { POLL_FAST } else { POLL };
-        if timeout(pause, last_sent.changed()).await.is_ok() {
-            sleep(POLL_FAST).await; // By then it is at all members, mostly.
-        }
-    }
-}
-
-/// Sends the texts one at a time to keep their order, with no time limit for an answer.
-async fn submit(
-    agent: &Agent,
-    texts: &mut Receiver<String>,
-    news: &Sender<News>,
-    last_sent: &watch::Sender<u64>,
-    pending: &mut bool,
-) -> anyhow::Result<Infallible> {
-    let mut calls = agent.calls.clone();
-    while let Some(text) = texts.recv().await {
-        *pending = true;
-        let answer = calls.send(v1::SendRequest { payload: text.into() }).await;
-        let sent = match answer {
-            Ok(answer) => Ok(answer.into_inner().position),
-            Err(status) if status.metadata().contains_key(OUTCOME) => {
-                Err(status.message().to_owned())
+    /// Polls the status, and more often until all members have the last text that was sent.
+    async fn poll_status(&self) -> anyhow::Result<Infallible> {
+        let (mut calls, mut last_sent) = (self.agent.calls.clone(), self.last_sent.subscribe());
+        loop {
+            let last = *last_sent.borrow_and_update();
+            let status = self.call(calls.status(v1::StatusRequest {})).await?;
+            let members = self.call(calls.members(v1::MembersRequest {})).await?.members;
+            let members = members.into_iter().map(MemberLine::from).collect();
+            let (view, quorum, stable) = (status.view, status.quorum, status.stable);
+            let state = State { view, quorum, stable, waiting_for: status.waiting_for, members };
+            self.update(Update::State(state)).await;
+            let pause =
+                if (1..last).contains(&stable) { FAST_POLL_INTERVAL } else { POLL_INTERVAL };
+            if timeout(pause, last_sent.changed()).await.is_ok() {
+                sleep(FAST_POLL_INTERVAL).await; // Usually enough to reach all members.
             }
-            Err(status) => return Err(agent.explain(&status)),
-        };
-        *pending = false;
-        if let Ok(position) = sent {
-            last_sent.send_replace(position);
         }
-        let _ = news.send(News::Sent(sent)).await;
     }
-    // No more texts will come, but receiving continues.
-    std::future::pending().await
+
+    /// Sends the texts one at a time to keep their order, with no time limit for an answer.
+    async fn submit(
+        &self,
+        texts: &mut Receiver<String>,
+        is_sending: &mut bool,
+    ) -> anyhow::Result<Infallible> {
+        let mut calls = self.agent.calls.clone();
+        while let Some(text) = texts.recv().await {
+            *is_sending = true;
+            let sent = match calls.send(v1::SendRequest { payload: text.into() }).await {
+                Ok(answer) => Ok(answer.into_inner().position),
+                Err(status) if status.metadata().contains_key(OUTCOME) => {
+                    Err(status.message().into())
+                }
+                Err(status) => return Err(self.agent.explain(&status)),
+            };
+            *is_sending = false;
+            if let Ok(position) = sent {
+                self.last_sent.send_replace(position);
+            }
+            self.update(Update::Sent(sent)).await;
+        }
+        // No more texts will come, but receiving continues.
+        std::future::pending().await
+    }
+
+    /// Waits for a call that a working agent answers at once.
+    async fn call<T>(
+        &self,
+        call: impl Future<Output = tonic::Result<Response<T>>>,
+    ) -> anyhow::Result<T> {
+        let silent = || NoAgent(format!("the agent at {} does not answer", self.agent.address));
+        let answer = timeout(ANSWER_TIMEOUT, call).await.map_err(|_| silent())?;
+        Ok(answer.map_err(|status| self.agent.explain(&status))?.into_inner())
+    }
+
+    async fn update(&self, update: Update) {
+        // An error means that the user has left.
+        let _ = self.updates.send(update).await;
+    }
 }

@@ -2,11 +2,11 @@
 
 use super::{
     conversation::Conversation,
-    link::{News, State},
+    link::{QUEUE_FULL, State, Update},
 };
 use crate::{
-    output::{PeerState, Role, escape},
-    screen::harmless,
+    output::{MemberLine, PeerState, Role, escape},
+    screen::{self, sanitize},
 };
 use crossterm::event::{Event, KeyCode, KeyEvent, KeyEventKind, KeyModifiers};
 use std::{collections::VecDeque, ops::ControlFlow};
@@ -16,7 +16,7 @@ use tui_input::{Input, InputRequest as Edit};
 /// The longest line in bytes.
 const LINE_BYTES_MAX: usize = 16 << 10;
 /// The number of lines in the input history.
-const TYPED_MAX: usize = 100;
+const HISTORY_MAX: usize = 100;
 
 const HELP: &str = "\
 /search TEXT      find the last message that contains TEXT, or whose sender does
@@ -34,20 +34,20 @@ const COMMANDS: [&str; 3] = ["/help", "/quit", "/search"];
 pub(super) struct Page {
     pub(super) conversation: Conversation,
     /// The name of the agent.
-    pub(super) node: String,
-    pub(super) state: Option<State>,
+    node: String,
+    state: Option<State>,
     /// The reason if the chat is disconnected.
-    gone: Option<String>,
+    disconnected: Option<String>,
     texts: Sender<String>,
     pub(super) input: Input,
-    typed: VecDeque<String>,
+    history: VecDeque<String>,
     /// The position in the input history, counted from the last line, or 0 for a new line.
     recalled: usize,
     /// Pasted lines that need a confirmation.
     pasted: Vec<String>,
-    /// The answer to the last input.
+    /// Feedback on the last input, shown in the hint line.
     answer: Option<String>,
-    searched: String,
+    query: String,
     /// The width and height of the conversation when it was last drawn.
     pub(super) size: (usize, usize),
 }
@@ -58,97 +58,90 @@ impl Page {
             conversation: Conversation::default(),
             node: String::new(),
             state: None,
-            gone: None,
+            disconnected: None,
             texts,
             input: Input::default(),
-            typed: VecDeque::new(),
+            history: VecDeque::new(),
             recalled: 0,
             pasted: Vec::new(),
             answer: None,
-            searched: String::new(),
+            query: String::new(),
             size: (80, 21),
         }
     }
 
-    pub(super) fn on_news(&mut self, news: News) {
-        match news {
-            News::Reached { node, position } => {
+    pub(super) fn on_update(&mut self, update: Update) {
+        match update {
+            Update::Connected { node, position } => {
                 if self.node.is_empty() {
                     self.conversation.join(position);
                 } else {
                     self.conversation.rejoin();
                 }
                 self.node = node;
-                self.gone = None;
+                self.disconnected = None;
             }
-            News::Delivered(kind) => self.conversation.deliver(kind, &self.node),
-            News::NewGroup => {
+            Update::Delivered(kind) => self.conversation.deliver(kind, &self.node),
+            Update::NewGroup => {
                 self.conversation.rejoin();
                 self.conversation.switch_group();
             }
-            News::State(state) => {
-                self.conversation.settle(state.stable);
+            Update::State(state) => {
+                self.conversation.set_stable(state.stable);
                 self.state = Some(state);
             }
-            News::Sent(sent) => self.conversation.sent(sent),
-            News::Gone(reason) => self.gone = Some(reason),
+            Update::Sent(sent) => self.conversation.sent(sent),
+            Update::Disconnected(reason) => self.disconnected = Some(reason),
         }
     }
 
-    /// Handles a key. Breaks if the user leaves.
+    /// Handles a key. Returns `Break` if the user quits.
     pub(super) fn on_event(&mut self, event: Event) -> ControlFlow<()> {
         match event {
-            Event::Key(key) if key.kind != KeyEventKind::Release => self.on_key(key),
-            Event::Paste(text) => {
-                self.on_paste(&text);
-                ControlFlow::Continue(())
-            }
-            // A new size takes effect with the next drawing.
-            _ => ControlFlow::Continue(()),
+            Event::Key(key) if key.kind != KeyEventKind::Release => return self.on_key(key),
+            Event::Paste(text) => self.on_paste(&text),
+            // A new size takes effect with the next redraw.
+            _ => {}
         }
+        ControlFlow::Continue(())
     }
 
     fn on_key(&mut self, key: KeyEvent) -> ControlFlow<()> {
         let control = key.modifiers.contains(KeyModifiers::CONTROL);
-        let at_end = self.input.cursor() == self.input.value().chars().count();
+
         match key.code {
             KeyCode::Char('c') if control => return ControlFlow::Break(()),
             // As in a shell, Ctrl-D deletes a character if there is one.
             KeyCode::Char('d') if control && self.input.value().is_empty() => {
                 return ControlFlow::Break(());
             }
-            _ if !self.pasted.is_empty() => self.on_decision(key.code),
+            _ if !self.pasted.is_empty() => self.on_confirmation(key.code),
             KeyCode::Enter => return self.on_enter(),
             // Enter arrives as Ctrl-J if it was pressed before the terminal changed its mode.
             KeyCode::Char('j') if control => return self.on_enter(),
-            _ => {
-                self.answer = None;
-                let (width, height) = self.size;
-                let page = height.saturating_sub(2).max(1);
-                match key.code {
-                    KeyCode::PageUp => self.conversation.up(page, width, height),
-                    KeyCode::PageDown => self.conversation.down(page, width),
-                    KeyCode::End if at_end => self.conversation.follow(),
-                    KeyCode::Esc => {
-                        self.conversation.follow();
-                        self.conversation.forget_found();
-                    }
-                    KeyCode::Up => self.recall(self.recalled + 1),
-                    KeyCode::Down => self.recall(self.recalled.saturating_sub(1)),
-                    KeyCode::Tab => self.complete(),
-                    _ => self.edit(key),
-                }
-            }
+            _ => self.on_editing_key(key),
         }
         ControlFlow::Continue(())
     }
 
-    fn edit(&mut self, key: KeyEvent) {
-        let Some(request) = edit_request(key) else { return };
-        if let Edit::InsertChar(c) = request {
-            self.insert(c.encode_utf8(&mut [0; 4]));
-        } else {
-            self.input.handle(request);
+    fn on_editing_key(&mut self, key: KeyEvent) {
+        self.answer = None;
+        let at_end = self.input.cursor() == self.input.value().chars().count();
+        let (width, height) = self.size;
+        let page = height.saturating_sub(2).max(1);
+        match key.code {
+            KeyCode::PageUp => self.conversation.up(page, width, height),
+            KeyCode::PageDown => self.conversation.down(page, width),
+            KeyCode::End if at_end => self.conversation.follow(),
+            KeyCode::Esc => self.conversation.reset_view(),
+            KeyCode::Up => self.recall(self.recalled + 1),
+            KeyCode::Down => self.recall(self.recalled.saturating_sub(1)),
+            KeyCode::Tab => self.complete(),
+            _ => match edit_request(key) {
+                Some(Edit::InsertChar(c)) => self.insert(c.encode_utf8(&mut [0; 4])),
+                Some(request) => _ = self.input.handle(request),
+                None => {}
+            },
         }
     }
 
@@ -165,20 +158,17 @@ impl Page {
         let known: Vec<String> = if is_command {
             COMMANDS.map(str::to_owned).into()
         } else {
-            known.map(|line| harmless(&line.name)).collect()
+            known.map(|line| sanitize(&line.name)).collect()
         };
-        let fits: Vec<&String> = known.iter().filter(|one| one.starts_with(&word)).collect();
-        let Some(first) = fits.first() else { return };
+        let matches: Vec<String> = known.into_iter().filter(|one| one.starts_with(&word)).collect();
+        let Some(first) = matches.first() else { return };
         let common =
-            |one: &&String| first.chars().zip(one.chars()).take_while(|(a, b)| a == b).count();
-        let len = fits.iter().map(common).min().unwrap_or_default();
+            |one: &String| first.chars().zip(one.chars()).take_while(|(a, b)| a == b).count();
+        let len = matches.iter().map(common).min().unwrap_or_default();
         let rest: String = first.chars().take(len).skip(word.chars().count()).collect();
-        match fits.len() {
+        match matches.len() {
             1 => self.insert(&format!("{rest} ")),
-            _ if rest.is_empty() => {
-                let all = fits.iter().map(|one| one.as_str()).collect::<Vec<_>>().join("  ");
-                self.answer = Some(all);
-            }
+            _ if rest.is_empty() => self.answer = Some(matches.join("  ")),
             _ => self.insert(&rest),
         }
     }
@@ -186,8 +176,8 @@ impl Page {
     /// Inserts a text at the cursor, without control characters.
     fn insert(&mut self, text: &str) {
         let text = text.replace('\t', " ");
-        let harmless = |c: &char| escape(c.encode_utf8(&mut [0; 4])).chars().eq([*c]);
-        let text: String = text.chars().filter(harmless).collect();
+        let is_safe = |c: &char| escape(c.encode_utf8(&mut [0; 4])).chars().eq([*c]);
+        let text: String = text.chars().filter(is_safe).collect();
         let (value, cursor) = (self.input.value(), self.input.cursor());
         if value.len() + text.len() > LINE_BYTES_MAX {
             let max = LINE_BYTES_MAX >> 10;
@@ -200,7 +190,7 @@ impl Page {
         let (before, after) = value.split_at(at);
         let cursor = cursor + text.chars().count();
         let value = format!("{before}{text}{after}");
-        // Keeps the text that was cut.
+        // Reuses the input, so that Ctrl-Y can still paste the text that was last deleted.
         self.input = std::mem::take(&mut self.input).with_value(value);
         self.input.handle(Edit::SetCursor(cursor));
     }
@@ -217,7 +207,7 @@ impl Page {
     }
 
     /// Handles a key while pasted lines need a confirmation.
-    fn on_decision(&mut self, key: KeyCode) {
+    fn on_confirmation(&mut self, key: KeyCode) {
         match key {
             KeyCode::Char('y' | 'Y') => {
                 let lines = std::mem::take(&mut self.pasted);
@@ -252,67 +242,61 @@ impl Page {
             }
             ("/search", text) => self.search(text),
             _ if word.starts_with('/') => {
-                let word = harmless(word);
+                let word = sanitize(word);
                 self.answer = Some(format!("unknown command {word}; /help lists the commands"));
                 return ControlFlow::Continue(());
             }
-            _ => {
-                // Unmodified, because spaces may be significant.
-                if !self.submit(self.input.value().to_owned()) {
-                    return ControlFlow::Continue(());
-                }
-            }
+            // Sent untrimmed, because spaces may be significant.
+            _ if self.submit(self.input.value().to_owned()) => {}
+            _ => return ControlFlow::Continue(()),
         }
         self.input.reset();
-        if self.typed.back() != Some(&line) {
-            self.typed.push_back(line);
+        if self.history.back() != Some(&line) {
+            self.history.push_back(line);
         }
-        if self.typed.len() > TYPED_MAX {
-            self.typed.pop_front();
+        if self.history.len() > HISTORY_MAX {
+            self.history.pop_front();
         }
         ControlFlow::Continue(())
     }
 
     /// Sends a line unless too many are waiting.
     fn submit(&mut self, line: String) -> bool {
-        let shown = line.clone();
-        let sent = self.texts.try_send(line).is_ok();
+        let sent = self.texts.try_send(line.clone()).is_ok();
         if sent {
-            self.conversation.submit(&shown);
+            self.conversation.submit(&line);
         } else {
-            let reason =
-                "not sent: too many messages are waiting for delivery; try again in a moment";
-            self.answer = Some(reason.into());
+            self.answer = Some(QUEUE_FULL.into());
         }
         sent
     }
 
     fn search(&mut self, text: &str) {
-        let again = text.is_empty() || text == self.searched;
+        let again = text.is_empty() || text == self.query;
         if !text.is_empty() {
-            text.clone_into(&mut self.searched);
+            text.clone_into(&mut self.query);
         }
-        if self.searched.is_empty() {
+        if self.query.is_empty() {
             self.answer = Some("/search needs a text the first time: /search TEXT".into());
             return;
         }
         let (width, height) = self.size;
-        let found = self.conversation.search(&self.searched, again, width, height);
-        let searched = harmless(&self.searched);
+        let found = self.conversation.search(&self.query, again, width, height);
+        let query = sanitize(&self.query);
         self.answer = Some(match found {
             Some(position) => format!(
                 "found at {position}; /search finds the match before, Esc returns to the end"
             ),
-            None if again => format!("no earlier message contains {searched}"),
-            None => format!("no message contains {searched}"),
+            None if again => format!("no earlier message contains {query}"),
+            None => format!("no message contains {query}"),
         });
     }
 
     /// Shows a line of the input history.
     fn recall(&mut self, back: usize) {
-        self.recalled = back.min(self.typed.len());
+        self.recalled = back.min(self.history.len());
         let back = self.recalled.checked_sub(1);
-        let line = back.and_then(|back| self.typed.iter().rev().nth(back));
+        let line = back.and_then(|back| self.history.iter().rev().nth(back));
         let line = line.cloned().unwrap_or_default();
         self.input = std::mem::take(&mut self.input).with_value(line);
     }
@@ -320,15 +304,12 @@ impl Page {
     /// The text between conversation and input, and whether it is important.
     pub(super) fn hint(&self) -> (bool, String) {
         if let Some(first) = self.pasted.first() {
-            let first: String = harmless(first).chars().take(20).collect();
+            let first: String = sanitize(first).chars().take(20).collect();
             let count = self.pasted.len();
             return (true, format!("send {count} lines as {count} messages ({first}…)? y or n"));
         }
-        if let Some(answer) = &self.answer {
-            return (true, answer.clone());
-        }
-        if let Some(waits) = self.waits() {
-            return (true, waits);
+        if let Some(text) = self.answer.clone().or_else(|| self.delay()) {
+            return (true, text);
         }
         match self.conversation.below() {
             0 => (false, "/help lists commands and keys".into()),
@@ -338,16 +319,16 @@ impl Page {
         }
     }
 
-    /// The reason for a delay.
-    fn waits(&self) -> Option<String> {
-        if let Some(reason) = &self.gone {
-            return Some(format!("reconnecting: {}", harmless(reason)));
+    /// Explains why messages are not being delivered, if that is the case.
+    fn delay(&self) -> Option<String> {
+        if let Some(reason) = &self.disconnected {
+            return Some(format!("reconnecting: {}", sanitize(reason)));
         }
         let state = self.state.as_ref()?;
-        let silent = names(state, |member, state| member && state != PeerState::Up);
+        let silent = state.names(|it| it.role == Role::Member && it.state != PeerState::Up);
         if state.view == 0 && !state.waiting_for.is_empty() {
-            let names: Vec<String> = state.waiting_for.iter().map(|name| harmless(name)).collect();
-            return Some(format!("the group starts once these have joined: {}", names.join(", ")));
+            let names = screen::list(&state.waiting_for);
+            return Some(format!("the group starts once these have joined: {names}"));
         }
         if state.view == 0 {
             return Some("this agent is not in the group at the moment; it is rejoining".into());
@@ -360,20 +341,21 @@ impl Page {
 
     /// Lists the members that are online and offline.
     pub(super) fn presence(&self) -> String {
-        let node = harmless(&self.node);
+        let node = sanitize(&self.node);
         let Some(state) = &self.state else { return node };
-        let here = names(state, |_, state| state == PeerState::Up);
-        let absent = names(state, |_, state| state != PeerState::Up);
+        let here = state.names(|it| it.state == PeerState::Up);
+        let absent = state.names(|it| it.state != PeerState::Up);
         // The longer list comes last, because it may be cut off.
         let absent = if absent.is_empty() { absent } else { format!(" · offline: {absent}") };
         format!("{node}{absent} · online: {here}")
     }
 }
 
-/// The names of the members that `wanted` accepts by membership and state.
-fn names(state: &State, wanted: impl Fn(bool, PeerState) -> bool) -> String {
-    let wanted = state.members.iter().filter(|line| wanted(line.role == Role::Member, line.state));
-    wanted.map(|line| harmless(&line.name)).collect::<Vec<_>>().join(", ")
+impl State {
+    /// Lists the members that match a predicate.
+    fn names(&self, matches: fn(&MemberLine) -> bool) -> String {
+        screen::list(self.members.iter().filter(|line| matches(line)).map(|line| &line.name))
+    }
 }
 
 /// The common editing keys.

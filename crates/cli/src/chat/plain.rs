@@ -1,7 +1,7 @@
 //! The chat without a full screen, for pipes, scripts and screen readers.
 
 use super::{
-    link::{Link, NEW_GROUP, News},
+    link::{Link, NEW_GROUP, QUEUE_FULL, Update},
     not_delivered,
 };
 use crate::{
@@ -26,73 +26,60 @@ pub(super) async fn run(
 ) -> anyhow::Result<ExitCode> {
     // Without a line editor: a screen reader would read out every redrawn line.
     let (mut input, _) = Input::start(Format::Json, &Terminal::find());
-    let mut ended = false;
-    let mut refused = 0_u64;
+    let (mut ended, mut failed) = (false, false);
+    let mut fail = async |reason: &str| {
+        failed = true;
+        output.error(reason).await;
+    };
     // The number of unconfirmed texts, the last position to wait for, and the last one delivered.
     let (mut pending, mut awaited, mut last) = (0_usize, 0, 0);
-    loop {
-        if ended && pending == 0 && !input.has_commands() && last >= awaited {
-            break;
-        }
+    while !ended || pending > 0 || input.has_commands() || last < awaited {
         tokio::select! {
             command = input.command("/quit", pending > 0) => match command {
                 Command::Line(text) if text.trim().is_empty() => {}
                 Command::Line(text) if text.trim() == "/help" => output.line(HELP).await,
                 Command::Line(text) if text.starts_with('/') => {
-                    let reason = "unknown command; with --plain, the only command is /quit";
-                    output.error(reason).await;
-                    refused += 1;
+                    fail("unknown command; with --plain, the only command is /quit").await;
                 }
-                Command::Line(text) => {
-                    if link.texts.try_send(text).is_ok() {
-                        pending += 1;
-                    } else {
-                        output.error("not sent: too many messages are waiting for delivery; try again in a moment").await;
-                        refused += 1;
-                    }
-                }
-                Command::Flawed(flaw) => {
-                    output.error(format!("not sent: {flaw}")).await;
-                    refused += 1;
-                }
+                Command::Line(text) => match link.texts.try_send(text) {
+                    Ok(()) => pending += 1,
+                    Err(_) => fail(QUEUE_FULL).await,
+                },
+                Command::Flawed(flaw) => fail(&format!("not sent: {flaw}")).await,
                 Command::Quit { at_once: true } => break,
                 Command::Quit { at_once: false } | Command::End => ended = true,
             },
-            news = link.news.recv() => match news {
-                Some(News::Delivered(kind)) => {
+            update = link.updates.recv() => match update {
+                Some(Update::Delivered(kind)) => {
                     last = client::reached(&kind).max(last);
                     output.report(client::delivered(kind)).await;
                 }
-                Some(News::NewGroup) => {
+                Some(Update::NewGroup) => {
                     // The expected positions belonged to the former group.
                     (last, awaited) = (0, 0);
                     output.note(NEW_GROUP).await;
                 }
-                Some(News::Sent(sent)) => {
+                Some(Update::Sent(sent)) => {
                     pending -= 1;
                     match sent {
                         Ok(position) => awaited = position,
-                        Err(reason) => {
-                            output.error(format!("not sent: {reason}")).await;
-                            refused += 1;
-                        }
+                        Err(reason) => fail(&format!("not sent: {reason}")).await,
                     }
                 }
-                Some(News::Gone(reason)) => {
+                Some(Update::Disconnected(reason)) => {
                     report_pending(pending, output).await;
                     return Err(NoAgent(reason).into());
                 }
-                Some(News::Reached { .. } | News::State(_)) => {}
+                Some(Update::Connected { .. } | Update::State(_)) => {}
                 None => anyhow::bail!("lost the connection to the agent"),
             },
             () = shutdown.requested() => break,
         }
     }
     report_pending(pending, output).await;
-    Ok(if refused == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    Ok(if failed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 
-/// Reports messages that had no position when the chat ended.
 async fn report_pending(pending: usize, output: &Output) {
     if pending > 0 {
         output.error(not_delivered(pending)).await;

@@ -7,20 +7,16 @@ use crate::{
         Peer, Peers,
         address::{Address, DEFAULT_PORT},
     },
-    input::Input,
-    output::Output,
-    program::{Console, ask_name, check_name, introduce},
+    program::{self, Console, check_name},
 };
 use roundelay::{Name, NodeId, Strategy};
 
-/// The default k of the rumor strategy.
-const K: f64 = 3.0;
+const K_DEFAULT: f64 = 3.0;
 
 /// The settings that a node starts with.
 pub(super) struct Setup {
     /// The nodes with known addresses, including this one.
     pub(super) peers: Peers,
-    /// The name of this node.
     pub(super) name: String,
     pub(super) gossip: roundelay::Gossip,
     pub(super) topology: Topology,
@@ -28,30 +24,25 @@ pub(super) struct Setup {
 
 /// The peers of this node.
 pub(super) enum Topology {
-    /// Listed neighbors.
     Neighbors(Vec<NodeId>),
-    /// The members of a network.
-    Network { first: bool },
+    /// The members of a joined network. The `first` node is the one that the others join.
+    Network {
+        first: bool,
+    },
 }
 
-/// Determines the setup from the flags and by asking. None if the program should end.
+/// Determines the setup from the flags and by asking. Returns `None` if the user quits.
 pub(super) async fn find(args: &Gossip, console: &mut Console) -> Result<Option<Setup>, Usage> {
     let strategy = strategy(args)?;
     if let Some(target) = &args.join {
         return joining(args, target, strategy, console).await;
     }
-    let peers = Peers::read(&args.machines, args.name.as_deref())?;
-    check_name(&peers, args.name.as_deref(), &args.shared)?;
-    let asked = console.ask(async |input, output| questions(args, &peers, input, output).await);
-    let Some((name, neighbors)) = asked.await? else { return Ok(None) };
-    Ok(Some(Setup {
-        peers,
-        name,
-        topology: Topology::Neighbors(
-            neighbors.iter().map(|name| NodeId::from_name(name)).collect(),
-        ),
-        gossip: roundelay::Gossip::with_neighbors(neighbors).strategy(strategy),
-    }))
+    let peers = Peers::read(&args.identity.machines, args.identity.name())?;
+    check_name(&peers, args.identity.name(), &args.shared)?;
+    let Some((name, neighbors)) = ask(args, &peers, console).await? else { return Ok(None) };
+    let topology = Topology::Neighbors(neighbors.iter().map(|it| NodeId::from_name(it)).collect());
+    let gossip = roundelay::Gossip::with_neighbors(neighbors).strategy(strategy);
+    Ok(Some(Setup { peers, name, gossip, topology }))
 }
 
 fn strategy(args: &Gossip) -> Result<Strategy, Usage> {
@@ -60,7 +51,7 @@ fn strategy(args: &Gossip) -> Result<Strategy, Usage> {
         (StrategyArg::Tree, Some(_)) => {
             Err(Usage("--k belongs to --strategy rumor; leave one of the two out".into()))
         }
-        (StrategyArg::Rumor, k) => Ok(Strategy::rumor(k.unwrap_or(K))),
+        (StrategyArg::Rumor, k) => Ok(Strategy::rumor(k.unwrap_or(K_DEFAULT))),
     }
 }
 
@@ -73,8 +64,9 @@ async fn joining(
 ) -> Result<Option<Setup>, Usage> {
     let listen = args.shared.listen.as_deref();
     // With both addresses given, the file is not needed.
-    let peers = if listen.is_none() || !Address::has_port(target) || args.machines.exists() {
-        let read = Peers::read(&args.machines, args.name.as_deref());
+    let peers = if listen.is_none() || !Address::has_port(target) || args.identity.machines.exists()
+    {
+        let read = Peers::read(&args.identity.machines, args.identity.name());
         read.map_err(|Usage(reason)| {
             Usage(format!("{reason}; or do without: --listen HOST:PORT --join HOST:PORT"))
         })?
@@ -82,23 +74,17 @@ async fn joining(
         Peers::of(Vec::new())
     };
     let target = if Address::has_port(target) {
-        Address::parse(target, DEFAULT_PORT).map_err(|reason| Usage(format!("--join: {reason}")))?
+        Address::parse(target, DEFAULT_PORT)
     } else {
-        peers
-            .named(target)
-            .map_err(|Usage(reason)| Usage(format!("--join: {reason}")))?
-            .address
-            .clone()
+        program::find(&peers, target).map(|peer| peer.address.clone())
     };
-    let own = |name: &str| own_entry(name, &peers, listen);
-    let own = if let Some(name) = &args.name {
-        own(name).map_err(Usage)?
-    } else {
-        let question =
-            async |input: &mut Input, output: &Output| input.answer("node name", output, own).await;
-        let Some(own) = console.ask(question).await? else { return Ok(None) };
-        own
+    let target = target.map_err(|reason| Usage(format!("--join: {reason}")))?;
+    let parse = |name: &str| own_entry(name, &peers, listen);
+    let own = match args.identity.name() {
+        Some(name) => Some(parse(name).map_err(Usage)?),
+        None => console.ask("node name", parse).await?,
     };
+    let Some(own) = own else { return Ok(None) };
     Ok(Some(Setup {
         name: own.name.to_string(),
         topology: Topology::Network { first: own.address == target },
@@ -108,14 +94,14 @@ async fn joining(
     }))
 }
 
-/// Where the node called `name` listens: in the file, or where `--listen` says.
+/// The entry of this node: from the file, or else with the address of `--listen`.
 fn own_entry(name: &str, peers: &Peers, listen: Option<&str>) -> Result<Peer, String> {
-    if let Some(peer) = peers.list().iter().find(|peer| peer.name.as_str() == name) {
-        return Ok(peer.clone());
-    }
-    let Some(listen) = listen else {
-        let Err(Usage(reason)) = peers.named(name) else { unreachable!("it was just looked for") };
-        return Err(format!("{reason}; write it there, or add --listen HOST:PORT"));
+    let listen = match (program::find(peers, name), listen) {
+        (Ok(peer), _) => return Ok(peer.clone()),
+        (Err(_), Some(listen)) => listen,
+        (Err(why), None) => {
+            return Err(format!("{why}; write it there, or add --listen HOST:PORT"));
+        }
     };
     let name = Name::new(name).map_err(|error| format!("{name:?} is not a name: {error}"))?;
     let address = Address::parse(listen, DEFAULT_PORT);
@@ -123,30 +109,26 @@ fn own_entry(name: &str, peers: &Peers, listen: Option<&str>) -> Result<Peer, St
 }
 
 /// Asks for what no flag gave: the name, the number of neighbors, and their names.
-async fn questions(
+async fn ask(
     args: &Gossip,
     peers: &Peers,
-    input: &mut Input,
-    output: &Output,
+    console: &mut Console,
 ) -> Result<Option<(String, Vec<String>)>, Usage> {
     // Flags are checked before the first question.
-    let given: Option<Vec<&str>> = args
-        .neighbors
-        .as_deref()
-        .map(|list| list.split(',').map(str::trim).filter(|name| !name.is_empty()).collect());
-    for name in given.iter().flatten() {
+    let names = args.neighbors.iter().flat_map(|list| list.split(','));
+    let given: Vec<&str> = names.map(str::trim).filter(|name| !name.is_empty()).collect();
+    for name in &given {
         peers.named(name)?;
     }
-    if args.name.is_none() || given.is_none() {
-        introduce(peers, input, output).await;
+    let name = args.identity.name();
+    if name.is_none() || args.neighbors.is_none() {
+        console.introduce(peers).await;
     }
-    let Some(name) = ask_name(peers, args.name.clone(), "node name", input, output).await? else {
-        return Ok(None);
-    };
+    let Some(name) = console.ask_name(peers, name, "node name").await? else { return Ok(None) };
     let mut neighbors: Vec<String> = Vec::new();
-    if let Some(given) = given {
+    if args.neighbors.is_some() {
         for neighbor in given {
-            let checked = neighbor_answer(neighbor, &name, &neighbors, peers);
+            let checked = check_neighbor(neighbor, &name, &neighbors, peers);
             neighbors.push(checked.map_err(|reason| Usage(format!("--neighbors: {reason}")))?);
         }
         return Ok(Some((name, neighbors)));
@@ -156,28 +138,25 @@ async fn questions(
         Ok(count) if count <= most => Ok(count),
         _ => Err(format!("{text:?} is not a number from 0 to {most}")),
     };
-    let Some(count) = input.answer("number of neighbours", output, count).await? else {
+    let Some(count) = console.ask("number of neighbours", count).await? else {
         return Ok(None);
     };
     while neighbors.len() < count {
         let question = format!("name of neighbour {}", neighbors.len() + 1);
-        let check = |text: &str| neighbor_answer(text, &name, &neighbors, peers);
-        match input.answer(&question, output, check).await? {
-            Some(neighbor) => neighbors.push(neighbor),
-            None => return Ok(None),
-        }
+        let check = |text: &str| check_neighbor(text, &name, &neighbors, peers);
+        let Some(neighbor) = console.ask(&question, check).await? else { return Ok(None) };
+        neighbors.push(neighbor);
     }
     Ok(Some((name, neighbors)))
 }
 
-/// Checks the name of a neighbor.
-fn neighbor_answer(
+fn check_neighbor(
     text: &str,
     own: &str,
     before: &[String],
     peers: &Peers,
 ) -> Result<String, String> {
-    let peer = peers.named(text).map_err(|Usage(reason)| reason)?;
+    let peer = program::find(peers, text)?;
     if text == own {
         return Err(format!("{text} is this node itself; name a different one"));
     }
@@ -194,7 +173,7 @@ mod tests {
     #[test]
     fn neighbors_are_distinct() {
         let peers = crate::program::listing::peers("a h 1\nb h 2\nc h 3");
-        let answer = |text| neighbor_answer(text, "a", &["b".into()], &peers);
+        let answer = |text| check_neighbor(text, "a", &["b".into()], &peers);
         assert_eq!(answer("c"), Ok("c".into()));
         assert!(answer("a").unwrap_err().contains("itself"));
         assert!(answer("b").unwrap_err().contains("listed twice"));

@@ -1,17 +1,16 @@
-//! What the files of the nodes list. Each node tells the others, so that people learn where two files differ.
+//! Nodes publish the contents of their peer files, so that users learn where two files differ.
 
 use crate::files::{
     Peers,
     address::{Address, DEFAULT_PORT, Host},
 };
-use roundelay::{Node, Rumor, Topic};
+use roundelay::{Node, Rumor};
 use serde::{Deserialize, Serialize};
 
-/// The topic of the listings.
 const TOPIC: &str = "roundelay.file";
-/// Differences that one node reports.
+/// Maximum number of differing files that a node reports.
 const REPORTED_MAX: usize = 8;
-/// Addresses that one message names.
+/// Maximum number of differing addresses in one message.
 const SHOWN_MAX: usize = 3;
 
 /// Names and addresses, in the order of a file.
@@ -19,7 +18,6 @@ const SHOWN_MAX: usize = 3;
 pub(crate) struct Listing(Vec<(String, String)>);
 
 impl Listing {
-    /// The content of the own file.
     pub(crate) fn of(peers: &Peers) -> Self {
         let peers = peers.list().iter();
         Self(peers.map(|peer| (peer.name.to_string(), peer.address.to_string())).collect())
@@ -43,13 +41,13 @@ impl Listing {
         lines.map(node).collect::<Option<_>>().map(Self)
     }
 
-    /// How another file differs from this one: in names, or else in addresses.
+    /// Describes how the names in another file differ, or else how its addresses differ.
     fn difference(&self, theirs: &Self) -> Option<String> {
-        names_difference(&self.names(), &theirs.names()).or_else(|| self.moved(theirs))
+        names_difference(&self.names(), &theirs.names()).or_else(|| self.address_difference(theirs))
     }
 
-    /// Which nodes have another address in the other file.
-    pub(crate) fn moved(&self, theirs: &Self) -> Option<String> {
+    /// Describes the nodes that have a different address in the other file.
+    pub(crate) fn address_difference(&self, theirs: &Self) -> Option<String> {
         let mut moved = Vec::new();
         for (name, there) in &theirs.0 {
             if let Some((_, here)) = self.0.iter().find(|(own, _)| own == name)
@@ -67,7 +65,7 @@ impl Listing {
     }
 }
 
-/// How the names of another file differ from those of this one.
+/// Describes how the names in another file differ from those in the local one.
 pub(crate) fn names_difference(own: &[String], theirs: &[String]) -> Option<String> {
     let missing = |these: &[String], those: &[String]| {
         let missing = those.iter().filter(|name| !these.contains(name));
@@ -83,7 +81,7 @@ pub(crate) fn names_difference(own: &[String], theirs: &[String]) -> Option<Stri
     })
 }
 
-/// Whether two addresses cannot be the same place. A host name may stand for any IP address.
+/// Whether two addresses certainly differ. A host name may resolve to any IP address.
 fn differ(here: &str, there: &str) -> bool {
     let parse = |text| Address::parse(text, DEFAULT_PORT).ok();
     let (Some(here), Some(there)) = (parse(here), parse(there)) else { return here != there };
@@ -91,7 +89,7 @@ fn differ(here: &str, there: &str) -> bool {
     here.port != there.port || (is_ip(&here) == is_ip(&there) && here.host != there.host)
 }
 
-/// Tells the others what the own file lists, and compares theirs.
+/// Publishes the local listing, and compares it with those of other nodes.
 pub(crate) struct Listings {
     node: Node,
     own: Listing,
@@ -105,23 +103,20 @@ impl Listings {
         Self { node: node.clone(), own, is_published: false, reported: Vec::new() }
     }
 
-    /// Tells the others, once.
+    /// Publishes the local listing, unless that has been done before.
     pub(crate) fn publish(&mut self) {
         if !std::mem::replace(&mut self.is_published, true) {
-            let (node, text) = (self.node.clone(), self.own.text());
-            let topic = Topic::new(TOPIC).expect("the topic is short");
-            // Without it, people only miss a hint.
-            tokio::spawn(async move { node.publish(topic, text).await });
+            super::publish_hint(&self.node, TOPIC, self.own.text());
         }
     }
 
-    /// Whether a rumor is a listing, and no text for people.
+    /// Whether a rumor is a listing rather than a user's text.
     pub(crate) fn is_listing(rumor: &Rumor) -> bool {
         rumor.topic.as_str() == TOPIC
     }
 
-    /// What to tell people about the listing of another node. Each different file is reported once, and answered
-    /// with the own listing, so that the people there read of the difference, too.
+    /// Describes how the listing of another node differs, once per distinct file. Also publishes the
+    /// local listing, so that the other node reports the difference, too.
     pub(crate) fn compare(&mut self, rumor: &Rumor) -> Option<String> {
         let theirs = Listing::parse(&rumor.payload).filter(|_| Self::is_listing(rumor))?;
         let difference = self.own.difference(&theirs)?;
@@ -134,7 +129,7 @@ impl Listings {
     }
 }
 
-/// The nodes of a text with one `name host port` per line.
+/// Parses one `name host port` per line.
 #[cfg(test)]
 pub(crate) fn peers(text: &str) -> Peers {
     let peer = |line: &str| {

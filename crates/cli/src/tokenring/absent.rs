@@ -1,13 +1,17 @@
-//! Starting the ring without absent nodes: a question to the person who has typed `start`.
+//! Asks the user who typed `start` whether to start the ring without absent nodes.
 
-use crate::{files::Peers, program::Timer};
+use crate::{
+    files::Peers,
+    program::{Timer, find},
+};
 use roundelay::Name;
+use roundelay_lab::words::join_with_and;
 use std::time::Duration;
 
-/// How long nodes may take to connect before anybody is asked to do without them.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// How long nodes may take to connect before the user is asked.
+const GRACE_PERIOD: Duration = Duration::from_secs(2);
 
-/// The nodes that a start of this node waits for.
+/// The nodes that `start` is waiting for.
 #[derive(Default)]
 pub(super) struct Absent {
     names: Vec<Name>,
@@ -17,25 +21,24 @@ pub(super) struct Absent {
 }
 
 impl Absent {
-    /// Notes the absent nodes. The question follows if they stay away.
-    pub(super) fn note(&mut self, names: Vec<Name>) {
-        *self = Self { names, due: Timer::after(PATIENCE), is_asked: false };
+    /// Replaces the absent nodes. The question becomes due if they stay away.
+    pub(super) fn update(&mut self, names: Vec<Name>) {
+        *self = Self { names, due: Timer::after(GRACE_PERIOD), is_asked: false };
     }
 
-    /// The question, or why there is none.
+    /// Returns the question, or explains why the ring cannot start without these nodes.
     pub(super) fn question(&mut self, peers: &Peers, may_start: bool) -> String {
-        let absent = list(&self.names);
+        let absent = join_with_and(&self.names);
         let are = if self.names.len() == 1 { "is" } else { "are" };
-        let remove = format!(
-            "remove {absent} from {} on every machine, and restart the programs",
-            peers.file()
-        );
+        let file = peers.file();
+        let remove =
+            format!("remove {absent} from {file} on every machine, and restart the programs");
         if !may_start {
             return format!(
                 "{absent} {are} absent, and with --data-dir the ring starts only with all nodes; start them, or {remove}"
             );
         }
-        if let Err(reason) = check(&self.names, peers) {
+        if let Err(reason) = check_majority(&self.names, peers) {
             return format!("{absent} {are} absent; {reason}, or {remove}");
         }
         self.is_asked = true;
@@ -44,7 +47,7 @@ impl Absent {
         )
     }
 
-    /// The nodes to do without, if a line answers the question. An empty list says no.
+    /// If `line` answers the question, returns the nodes to start without: none for "no".
     pub(super) fn answer(&mut self, line: &str) -> Option<Vec<Name>> {
         let is_yes = match line.to_ascii_lowercase().as_str() {
             "y" | "yes" => true,
@@ -56,12 +59,12 @@ impl Absent {
     }
 }
 
-/// The names after `start without`.
-pub(super) fn named(text: &str, own: &str, peers: &Peers) -> Result<Vec<Name>, String> {
+/// Parses the names after `start without`.
+pub(super) fn parse(text: &str, own: &str, peers: &Peers) -> Result<Vec<Name>, String> {
     let words = text.split([',', ' ', '\t']).filter(|word| !word.is_empty());
     let mut names = Vec::new();
     for word in words {
-        let peer = peers.named(word).map_err(|error| error.0)?;
+        let peer = find(peers, word)?;
         if word == own {
             return Err(format!("{own} is this node itself; name nodes that are not running"));
         }
@@ -72,26 +75,17 @@ pub(super) fn named(text: &str, own: &str, peers: &Peers) -> Result<Vec<Name>, S
     if names.is_empty() {
         return Err("name the nodes that are not running: start without p4,p5".into());
     }
-    check(&names, peers).map(|()| names)
+    check_majority(&names, peers).map(|()| names)
 }
 
-/// Two groups can never both have more than half of the nodes.
-fn check(absent: &[Name], peers: &Peers) -> Result<(), String> {
+/// Requires a majority of the nodes, so that two rings cannot both start.
+fn check_majority(absent: &[Name], peers: &Peers) -> Result<(), String> {
     let all = peers.list().len();
     if 2 * (all - absent.len()) > all {
         return Ok(());
     }
     let least = all / 2 + 1;
     Err(format!("the ring needs at least {least} of the {all} nodes to start; start more of them"))
-}
-
-/// Names in a sentence: "p4", "p4 and p5", "p4, p5 and p6".
-pub(super) fn list(names: &[Name]) -> String {
-    let names: Vec<&str> = names.iter().map(Name::as_str).collect();
-    match &*names {
-        [first @ .., last] if !first.is_empty() => format!("{} and {last}", first.join(", ")),
-        _ => names.concat(),
-    }
 }
 
 #[cfg(test)]
@@ -107,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn the_question_names_absent_nodes_and_its_condition() {
+    fn question_names_absent_nodes() {
         let mut absent = Absent { names: names("d e"), ..Absent::default() };
         assert_eq!(absent.answer("y"), None, "nothing was asked");
         let question = absent.question(&peers(), true);
@@ -131,12 +125,12 @@ mod tests {
     }
 
     #[test]
-    fn start_without_takes_names_of_the_file() {
-        assert_eq!(named("d, e d", "a", &peers()), Ok(names("d e")));
+    fn start_without_checks_names() {
+        assert_eq!(parse("d, e d", "a", &peers()), Ok(names("d e")));
         for (text, reason) in
             [("", "start without"), ("a", "itself"), ("x", "is not in"), ("b c d", "at least 3")]
         {
-            assert!(named(text, "a", &peers()).unwrap_err().contains(reason), "{text}");
+            assert!(parse(text, "a", &peers()).unwrap_err().contains(reason), "{text}");
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Announcements among the nodes of a ring, beside its protocol: the names in their files, and their use of
-//! the lock. The lock itself does not depend on them.
+//! Rumors that tell the other nodes of a ring about this node's file and its use of the lock. They
+//! only inform users; the lock does not depend on them.
 
 use crate::program::{Listing, maybe, names_difference};
 use futures_util::future::{BoxFuture, FutureExt};
@@ -11,65 +11,60 @@ use std::{
 };
 use tokio::time::sleep;
 
-/// The topic of the announcements.
 const TOPIC: &str = "roundelay.ring";
-/// The pause after each announcement: scripts use the lock faster than anybody can read.
+/// The pause after each announcement. It limits the traffic when a script locks rapidly.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// What a node tells all others.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Announcement {
     /// The names in the file of the sender, in their order.
     File(Vec<String>),
-    /// What the sender does with the lock.
-    Lock(Use),
+    Lock(LockState),
     /// The names and addresses in the file of the sender.
     Addresses(Listing),
 }
 
-/// What another node has said about its file.
-pub(super) enum News {
-    Names { sender: String, names: Vec<String> },
-    Addresses { sender: String, listing: Listing },
-}
+/// The name of another node, and how its file differs from the local one.
+pub(super) type FileDifference = (String, String);
 
-/// What a node does with the lock.
+/// A node's use of the lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Use {
-    Nothing,
+pub(super) enum LockState {
+    #[serde(rename = "nothing")]
+    Idle,
     Waits,
     Holds,
 }
 
-/// The announcements of this node, and what is known from those of others.
+/// Sends the announcements of this node, and tracks those of the others.
 pub(super) struct Announcements {
     node: Node,
     rumors: Rumors,
-    /// What each node does with the lock, and the number of that announcement: they may overtake each other.
-    locks: BTreeMap<String, (u64, Use)>,
+    file: Listing,
+    /// Each node's latest state, with its sequence number because rumors may be reordered.
+    locks: BTreeMap<String, (u64, LockState)>,
     waiting: VecDeque<Announcement>,
     sending: Option<BoxFuture<'static, ()>>,
 }
 
 impl Announcements {
-    pub(super) fn new(node: &Node, rumors: Rumors, file: &Listing) -> Self {
-        // The names first, on their own: that is all that older versions understand.
+    pub(super) fn new(node: &Node, rumors: Rumors, file: Listing) -> Self {
+        // The names are sent separately, because older versions do not understand addresses.
         let waiting = [Announcement::File(file.names()), Announcement::Addresses(file.clone())];
-        let waiting = VecDeque::from(waiting);
-        Self { node: node.clone(), rumors, locks: BTreeMap::new(), waiting, sending: None }
+        let (node, waiting) = (node.clone(), waiting.into());
+        Self { node, rumors, file, locks: BTreeMap::new(), waiting, sending: None }
     }
 
-    /// Tells the others what this node does with the lock, unless that changes again at once.
-    pub(super) fn announce(&mut self, lock: Use) {
+    /// Queues an announcement of the lock state, replacing one that has not been sent yet.
+    pub(super) fn announce(&mut self, lock: LockState) {
         self.waiting.retain(|other| !matches!(other, Announcement::Lock(_)));
         self.waiting.push_back(Announcement::Lock(lock));
     }
 
-    /// Waits until another node says what its file lists. Meanwhile, this notes and sends all other announcements.
-    /// Cancel safe.
-    pub(super) async fn next(&mut self) -> Option<News> {
+    /// Sends and receives announcements until another node reports a different file. Cancel safe.
+    pub(super) async fn next(&mut self) -> Option<FileDifference> {
         loop {
             if self.sending.is_none()
                 && let Some(announcement) = self.waiting.pop_front()
@@ -80,19 +75,22 @@ impl Announcements {
                 rumor = self.rumors.next() => rumor?,
                 () = maybe(&mut self.sending) => continue,
             };
-            if let Some(file) = self.note(rumor) {
-                return Some(file);
+            if let Some(difference) = self.on_rumor(rumor) {
+                return Some(difference);
             }
         }
     }
 
-    fn note(&mut self, rumor: Result<Rumor, Lagged>) -> Option<News> {
+    fn on_rumor(&mut self, rumor: Result<Rumor, Lagged>) -> Option<FileDifference> {
         let rumor = rumor.ok().filter(|rumor| rumor.topic.as_str() == TOPIC)?;
-        // Another version may say more.
+        // Ignores announcements of newer versions.
         match serde_json::from_slice(&rumor.payload).ok()? {
-            Announcement::File(names) => Some(News::Names { sender: rumor.origin, names }),
-            Announcement::Addresses(listing) => {
-                Some(News::Addresses { sender: rumor.origin, listing })
+            Announcement::File(names) => {
+                let what = names_difference(&self.file.names(), &names)?;
+                Some((rumor.origin, what + ". The ring starts only if all files are the same"))
+            }
+            Announcement::Addresses(file) => {
+                Some((rumor.origin, self.file.address_difference(&file)?))
             }
             Announcement::Lock(lock) => {
                 let known = self.locks.entry(rumor.origin).or_insert((rumor.sequence, lock));
@@ -109,23 +107,16 @@ impl Announcements {
         self.locks.remove(name);
     }
 
-    /// The holder of the lock, and the nodes that wait for it.
-    pub(super) fn lock(&self) -> String {
-        let who = |wanted: Use| {
+    /// Names the holder of the lock and the nodes that wait for it.
+    pub(super) fn describe_lock(&self) -> String {
+        let nodes_in = |wanted: LockState| {
             let doing = self.locks.iter().filter(|(_, (_, lock))| *lock == wanted);
             doing.map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", ")
         };
-        let (holder, waiting) = (who(Use::Holds), who(Use::Waits));
-        let holder = if holder.is_empty() {
-            "nobody has the lock"
-        } else {
-            &format!("{holder} has the lock")
-        };
-        if waiting.is_empty() {
-            holder.into()
-        } else {
-            format!("{holder}; waiting for it: {waiting}")
-        }
+        let (holder, waiting) = (nodes_in(LockState::Holds), nodes_in(LockState::Waits));
+        let holder = if holder.is_empty() { "nobody" } else { &holder };
+        let separator = if waiting.is_empty() { "" } else { "; waiting for it: " };
+        format!("{holder} has the lock{separator}{waiting}")
     }
 }
 
@@ -135,20 +126,4 @@ async fn send(node: Node, announcement: Announcement) {
     // If this fails, the next announcement replaces it.
     let _ = node.publish(topic, payload).await;
     sleep(PAUSE).await;
-}
-
-/// The difference between the own file and that of another node, and what follows from it.
-pub(super) fn difference(own: &Listing, news: &News) -> Option<String> {
-    match news {
-        News::Names { sender, names } => {
-            let difference = names_difference(&own.names(), names)?;
-            Some(format!(
-                "{sender} has a different file: {difference}. The ring starts only if all files are the same"
-            ))
-        }
-        News::Addresses { sender, listing } => {
-            let difference = own.moved(listing)?;
-            Some(format!("{sender} has a different file: {difference}"))
-        }
-    }
 }

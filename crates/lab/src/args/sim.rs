@@ -8,7 +8,6 @@ pub use gossip::Gossip;
 use roundelay_sim::{Selection, scenario::Protocols};
 use std::{ops::Range, path::PathBuf, time::Duration};
 
-/// `roundelay sim`
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -34,7 +33,6 @@ pub struct Sim {
     pub command: SimCommand,
 }
 
-/// What the simulator can do.
 #[derive(Clone, Debug, Subcommand)]
 pub enum SimCommand {
     /// Simulate one random run with faults, and print every event
@@ -54,21 +52,12 @@ pub enum SimCommand {
     Export(Export),
 }
 
-/// `roundelay trace`
-#[derive(Debug, Args)]
-pub struct Trace {
-    #[command(subcommand)]
-    pub command: TraceCommand,
-}
-
-/// What can be done with recorded runs, besides `sim replay`.
 #[derive(Clone, Debug, Subcommand)]
 pub enum TraceCommand {
     /// Convert recorded runs to a log with vector clocks, for space-time diagrams
     Export(Export),
 }
 
-/// `roundelay trace export`
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -85,7 +74,6 @@ pub struct Export {
     pub files: Vec<PathBuf>,
 }
 
-/// `roundelay sim story`
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -130,7 +118,6 @@ pub struct Story {
     pub output: OutputArgs,
 }
 
-/// `roundelay sim play`
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -164,7 +151,6 @@ pub struct Play {
     pub open: bool,
 }
 
-/// `roundelay sim run`
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -210,7 +196,6 @@ pub struct Run {
     pub output: OutputArgs,
 }
 
-/// `roundelay sim sweep`
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -243,7 +228,6 @@ pub struct Sweep {
     pub output: OutputArgs,
 }
 
-/// `roundelay sim replay`
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -272,7 +256,7 @@ pub struct Replay {
     pub output: OutputArgs,
 }
 
-/// Which runs are drawn.
+/// Flags that restrict the random scenarios.
 #[derive(Clone, Debug, Args)]
 pub struct SelectionArgs {
     /// Protocols to simulate; each seed uses some of them
@@ -284,7 +268,6 @@ pub struct SelectionArgs {
     pub nodes: Option<u16>,
 }
 
-/// A protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum ProtocolArg {
     /// Locks, by a token on a ring
@@ -298,7 +281,7 @@ pub enum ProtocolArg {
 }
 
 impl SelectionArgs {
-    /// What they say.
+    /// Converts the flags for the simulator.
     pub fn selection(&self) -> Selection {
         let has = |name| self.protocol.iter().any(|p| *p == name || *p == ProtocolArg::All);
         let protocols = Protocols {
@@ -312,9 +295,9 @@ impl SelectionArgs {
 
 /// Parses a range like `0..1000`.
 fn seeds(text: &str) -> Result<Range<u64>, String> {
-    let wrong = || format!("{text:?} is not a range of seeds; write it like 0..10000");
-    let (start, end) = text.split_once("..").ok_or_else(wrong)?;
-    let number = |text: &str| text.parse::<u64>().map_err(|_| wrong());
+    let invalid = || format!("{text:?} is not a range of seeds; write it like 0..10000");
+    let (start, end) = text.split_once("..").ok_or_else(invalid)?;
+    let number = |text: &str| text.parse::<u64>().map_err(|_| invalid());
     match number(start)?..number(end)? {
         range if range.is_empty() => {
             Err(format!("{text} contains no seed; write it like 0..10000"))
@@ -328,7 +311,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ranges_of_seeds() {
+    fn seed_ranges_are_parsed() {
         assert_eq!(seeds("0..10"), Ok(0..10));
         assert_eq!(seeds("7..8"), Ok(7..8));
         for text in ["", "7", "..", "1..", "..9", "9..1", "5..5", "a..b", "0..=9", "-1..3", "1...4"]

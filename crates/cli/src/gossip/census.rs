@@ -1,7 +1,7 @@
-//! `/nodes`: a count of the nodes that hear this one, over any number of hops.
+//! `/nodes`: counts the nodes that rumors of this node reach, over any number of hops.
 
-use crate::program::Timer;
-use roundelay::{Node, Rumor, Topic};
+use crate::program::{Timer, publish_hint};
+use roundelay::{Node, Rumor};
 use std::{
     collections::BTreeSet,
     hash::{BuildHasher, RandomState},
@@ -11,14 +11,14 @@ use std::{
 /// The topic of questions and answers.
 const TOPIC: &str = "roundelay.nodes";
 /// How long answers may take.
-const WAIT: Duration = Duration::from_millis(1500);
+const ANSWER_TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// Programs without `/nodes` show these as rumors, so people can read them.
+/// Encoded as readable text, because older versions print these messages like any rumor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Message {
-    /// Who is there? The number tells the questions apart.
+    /// Asks all nodes to answer. The number identifies the question.
     Ask(u64),
-    /// The sender, for the question with this number.
+    /// Answers the question with this number.
     Here(u64),
 }
 
@@ -40,18 +40,17 @@ impl Message {
     }
 }
 
-/// Counts nodes, and answers others that do.
-pub(super) struct Count {
+/// Counts nodes, and answers the questions of other nodes.
+pub(super) struct Census {
     node: Node,
     question: Option<u64>,
     names: BTreeSet<String>,
-    /// The end of the wait for answers.
-    done: Timer,
+    deadline: Timer,
 }
 
-impl Count {
+impl Census {
     pub(super) fn new(node: Node) -> Self {
-        Self { node, question: None, names: BTreeSet::new(), done: Timer::default() }
+        Self { node, question: None, names: BTreeSet::new(), deadline: Timer::default() }
     }
 
     /// Asks all nodes.
@@ -59,12 +58,12 @@ impl Count {
         let question = RandomState::new().hash_one("question") % 1_000_000;
         self.question = Some(question);
         self.names = BTreeSet::from([self.node.name().to_string()]);
-        self.done = Timer::after(WAIT);
+        self.deadline = Timer::after(ANSWER_TIMEOUT);
         self.publish(Message::Ask(question));
     }
 
-    /// Whether a rumor belongs to a count, and is no text for people.
-    pub(super) fn note(&mut self, rumor: &Rumor) -> bool {
+    /// Handles a question or an answer. Returns false for any other rumor.
+    pub(super) fn on_rumor(&mut self, rumor: &Rumor) -> bool {
         if rumor.topic.as_str() != TOPIC {
             return false;
         }
@@ -78,19 +77,16 @@ impl Count {
         true
     }
 
-    /// Waits for the answers, and says who has answered. Cancel safe.
-    pub(super) async fn counted(&mut self) -> String {
-        self.done.expired().await;
+    /// Waits for the answers, and lists the nodes that answered. Cancel safe.
+    pub(super) async fn result(&mut self) -> String {
+        self.deadline.expired().await;
         let names: Vec<&str> = self.names.iter().map(String::as_str).collect();
         let nodes = if names.len() == 1 { "node" } else { "nodes" };
         format!("{} {nodes} answered: {}", names.len(), names.join(", "))
     }
 
     fn publish(&self, message: Message) {
-        let node = self.node.clone();
-        let topic = Topic::new(TOPIC).expect("the topic is short");
-        // Without an answer the asker counts one node less.
-        tokio::spawn(async move { node.publish(topic, message.text()).await });
+        publish_hint(&self.node, TOPIC, message.text());
     }
 }
 
@@ -99,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_are_readable_and_read() {
+    fn messages_round_trip_as_text() {
         for message in [Message::Ask(u64::MAX), Message::Here(7)] {
             assert_eq!(Message::parse(message.text().as_bytes()), Some(message));
         }

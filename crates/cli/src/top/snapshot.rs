@@ -1,8 +1,7 @@
-//! Requests the state of the group once a second, and computes rates from the changes.
+//! Snapshots of the group's state, and the rates that follow from their differences.
 
 use crate::{
     api::v1,
-    args::agent::Whom,
     client::Agent,
     failure::NoAgent,
     output::{AgentStatus, LockLine, MemberLine},
@@ -14,23 +13,23 @@ use std::{
 use tokio::time::timeout;
 
 /// The time within which a working agent answers.
-const ANSWER: Duration = Duration::from_secs(5);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The number of bits below the view number in a fence.
 const FENCE_SEQUENCE_BITS: u32 = 40;
 
 /// The state of the group at one moment.
 #[derive(Clone, Debug)]
-pub(super) struct Look {
+pub(super) struct Snapshot {
     pub(super) at: Instant,
     pub(super) status: AgentStatus,
     pub(super) members: Vec<MemberLine>,
     pub(super) locks: Vec<LockLine>,
 }
 
-impl Look {
+impl Snapshot {
     /// Requests the state from an agent.
-    pub(super) async fn at(agent: &Agent) -> anyhow::Result<Self> {
-        let look = async {
+    pub(super) async fn take(agent: &Agent) -> anyhow::Result<Self> {
+        let snapshot = async {
             let mut calls = agent.calls.clone();
             let status = calls.status(v1::StatusRequest {}).await?.into_inner();
             let members = calls.members(v1::MembersRequest {}).await?.into_inner().members;
@@ -43,31 +42,8 @@ impl Look {
             })
         };
         let silent = || NoAgent(format!("the agent at {} does not respond", agent.address));
-        let looked = timeout(ANSWER, look).await.map_err(|_| silent())?;
-        looked.map_err(|status| agent.explain(&status))
-    }
-}
-
-/// Requests the state on demand, and reconnects when the agent exits.
-#[derive(Debug)]
-pub(super) struct Watch {
-    whom: Whom,
-    agent: Option<Agent>,
-}
-
-impl Watch {
-    pub(super) fn new(whom: Whom, agent: Agent) -> Self {
-        Self { whom, agent: Some(agent) }
-    }
-
-    pub(super) async fn look(&mut self) -> anyhow::Result<Look> {
-        let agent = match self.agent.take() {
-            Some(agent) => agent,
-            None => Agent::reach(&self.whom).await?,
-        };
-        let look = Look::at(&agent).await?;
-        self.agent = Some(agent);
-        Ok(look)
+        let answer = timeout(ANSWER_TIMEOUT, snapshot).await.map_err(|_| silent())?;
+        answer.map_err(|status| agent.explain(&status))
     }
 }
 
@@ -84,24 +60,24 @@ pub(super) struct Rates {
 }
 
 impl Rates {
-    /// Updates the rates.
-    pub(super) fn add(&mut self, look: &Look) {
-        let position = look.status.position;
-        let before = self.position.replace((look.at, position));
+    pub(super) fn add(&mut self, snapshot: &Snapshot) {
+        let position = snapshot.status.position;
+        let before = self.position.replace((snapshot.at, position));
         self.deliveries = before.and_then(|(at, before)| {
-            Some(per_second(position.checked_sub(before)?, look.at.duration_since(at)))
+            Some(per_second(position.checked_sub(before)?, snapshot.at.duration_since(at)))
         });
         // A lock that the agent has dropped needs no rate.
-        let known = |name: &String| look.locks.iter().any(|lock| lock.lock == *name);
+        let known = |name: &String| snapshot.locks.iter().any(|lock| lock.lock == *name);
         self.fences.retain(|name, _| known(name));
         self.grants.retain(|name, _| known(name));
-        for lock in &look.locks {
+        for lock in &snapshot.locks {
             let Some(fence) = lock.fence else { continue };
-            let Some((at, before)) = self.fences.insert(lock.lock.clone(), (look.at, fence)) else {
+            let Some((at, before)) = self.fences.insert(lock.lock.clone(), (snapshot.at, fence))
+            else {
                 continue;
             };
             if fence >> FENCE_SEQUENCE_BITS == before >> FENCE_SEQUENCE_BITS && fence >= before {
-                let rate = per_second(fence - before, look.at.duration_since(at));
+                let rate = per_second(fence - before, snapshot.at.duration_since(at));
                 self.grants.insert(lock.lock.clone(), rate);
             } else {
                 // Fences start again in a new view.
@@ -111,9 +87,7 @@ impl Rates {
     }
 }
 
+#[expect(clippy::cast_precision_loss, reason = "the counts are small")]
 fn per_second(count: u64, span: Duration) -> f64 {
-    // The interval is about one second.
-    #[expect(clippy::cast_precision_loss, reason = "rates are for people")]
-    let count = count as f64;
-    count / span.as_secs_f64().max(0.001)
+    count as f64 / span.as_secs_f64().max(0.001)
 }

@@ -1,0 +1,124 @@
+//! The command lines of `chat`, `top`, `config`, `completions` and `man`.
+
+use super::{OutputArgs, client::Ask};
+use clap::{Args, Subcommand};
+use clap_complete::Shell;
+use std::path::PathBuf;
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+In a terminal, PageUp shows earlier messages, Tab completes commands and names, and /help lists the \
+commands. Ctrl-C, Ctrl-D or /quit exits.
+
+With --plain, or without a terminal, each line of stdin is a message, and messages from others go to \
+stdout. The command exits when stdin has ended and its messages are delivered; exit code 1 means that \
+one was not sent.
+
+Examples:
+  roundelay chat
+  roundelay chat --agent 127.0.0.1:7465
+      use another agent on this machine, or a node of `roundelay multicast`
+  uptime | roundelay chat
+  roundelay deliveries --once
+      save the conversation")]
+pub(crate) struct Chat {
+    /// Read and print plain lines in a terminal, too, for example for a screen reader
+    #[arg(long)]
+    pub(crate) plain: bool,
+
+    #[command(flatten)]
+    pub(crate) ask: Ask,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+The screen shows what the local agent knows, updated every second. Press q to exit.
+
+LOCKS are those that a member holds or held last. GRANTS/S is `-` until two updates have seen the lock \
+held.
+
+Examples:
+  roundelay top
+  roundelay top --once
+      print the current state and exit; needs no terminal
+  roundelay top --once --output json")]
+pub(crate) struct Top {
+    /// Print the current state and exit
+    #[arg(long)]
+    pub(crate) once: bool,
+
+    #[command(flatten)]
+    pub(crate) ask: Ask,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Config {
+    /// Print every setting of the agent, its value, and where the value comes from
+    Show(Show),
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Every flag of `roundelay agent` is a setting. A flag on the command line overrides the environment, \
+which overrides the file:
+
+  --data-dir /var/lib/roundelay      ROUNDELAY_DATA_DIR=/var/lib/roundelay
+
+  # roundelay.toml
+  name = \"web1\"
+  join = [\"web2\", \"web3\"]
+  data-dir = \"/var/lib/roundelay\"
+
+The agent reads the file that --config or ROUNDELAY_CONFIG names, or else roundelay.toml in its working \
+directory, or else /etc/roundelay/roundelay.toml. Paths in the file are relative to its directory.
+
+Commands that talk to an agent read `agent` and the keys from the same file, but ignore a roundelay.toml \
+in the working directory.
+
+Exit code 2 means that a setting is invalid. For a file, the error names the line and column.
+
+Examples:
+  roundelay config show
+  roundelay config show --config new.toml      check new.toml before you use it")]
+pub(crate) struct Show {
+    /// File to read instead of the default one
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: Option<PathBuf>,
+
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  source <(roundelay completions bash)            in ~/.bashrc
+  source <(roundelay completions zsh)             in ~/.zshrc, after compinit
+  roundelay completions fish | source             in ~/.config/fish/config.fish
+
+To install them for all users:
+  roundelay completions bash > /usr/share/bash-completion/completions/roundelay
+  roundelay completions zsh > /usr/share/zsh/site-functions/_roundelay
+  roundelay completions fish > /etc/fish/completions/roundelay.fish")]
+pub(crate) struct Completions {
+    /// Shell to print the script for
+    #[arg(value_enum, value_name = "SHELL")]
+    pub(crate) shell: Shell,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Examples:
+  roundelay man lock | man -l -
+      read the page of `roundelay lock`
+  roundelay man --dir /usr/local/share/man/man1
+      install the pages of all commands")]
+pub(crate) struct Manual {
+    /// Command to print the page of [default: roundelay itself]
+    #[arg(value_name = "COMMAND", conflicts_with = "dir")]
+    pub(crate) command: Vec<String>,
+
+    /// Write the pages of all commands to this directory, which is created if needed
+    #[arg(long, value_name = "DIR")]
+    pub(crate) dir: Option<PathBuf>,
+}
