@@ -74,8 +74,8 @@ pub(super) struct Link {
 }
 
 impl Link {
-    /// Uses this agent, and reconnects when it exits. Reads the total order from position `from`, or
-    /// only new messages if that is 0.
+    /// Uses this agent, and reconnects when it exits. Reads the total order from position `from`,
+    /// or only new messages if that is 0.
     pub(super) fn start(whom: Whom, agent: Agent, from: u64) -> Self {
         let (texts, outgoing) = mpsc::channel(TEXTS_MAX);
         let (incoming, updates) = mpsc::channel(UPDATES_MAX);

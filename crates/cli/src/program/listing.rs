@@ -115,8 +115,8 @@ impl Listings {
         rumor.topic.as_str() == TOPIC
     }
 
-    /// Describes how the listing of another node differs, once per distinct file. Also publishes the
-    /// local listing, so that the other node reports the difference, too.
+    /// Describes how the listing of another node differs, once per distinct file. Also publishes
+    /// the local listing, so that the other node reports the difference, too.
     pub(crate) fn compare(&mut self, rumor: &Rumor) -> Option<String> {
         let theirs = Listing::parse(&rumor.payload).filter(|_| Self::is_listing(rumor))?;
         let difference = self.own.difference(&theirs)?;

@@ -111,8 +111,8 @@ impl Member {
         Ok(Self { node, deliveries, progress: Progress::default(), index, names, devices })
     }
 
-    /// Waits until all members have called this. Each member sends an empty ordered message; once all
-    /// of them are delivered, no earlier message is in flight.
+    /// Waits until all members have called this. Each member sends an empty ordered message; once
+    /// all of them are delivered, no earlier message is in flight.
     pub(super) async fn barrier(&mut self) -> anyhow::Result<()> {
         self.node.multicast().submit(Bytes::new()).await?;
         let mut missing = self.names.len();
