@@ -2,7 +2,7 @@
 
 use crate::{
     api::{ANSWER_BYTES_MAX, MESSAGE_BYTES_MAX, OUTCOME, v1::agent_client::AgentClient},
-    args::agent::Whom,
+    args::agent::AgentTarget,
     failure::{NoAgent, Usage},
     files::address::{Address, is_loopback},
     log::TARGET,
@@ -52,8 +52,8 @@ pub struct Agent {
 
 impl Agent {
     /// Connects to an agent.
-    pub async fn reach(whom: &Whom) -> anyhow::Result<Self> {
-        let address = Address::of_flag("--agent", &whom.address)?;
+    pub async fn reach(target: &AgentTarget) -> anyhow::Result<Self> {
+        let address = Address::of_flag("--agent", &target.address)?;
         let absent = |error: io::Error| {
             NoAgent(format!(
                 "no agent at {address} ({error}); start one with `roundelay agent --name NAME`, or name another \
@@ -69,7 +69,7 @@ impl Agent {
         let calls = if is_here {
             handshake(stream, None).await.map_err(absent)?
         } else {
-            let credentials = whom.keys.credentials().ok_or_else(|| {
+            let credentials = target.keys.credentials().ok_or_else(|| {
                 Usage(format!(
                     "an agent on another machine ({address}) requires the key of its group; add --group-key FILE"
                 ))

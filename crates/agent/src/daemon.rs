@@ -260,7 +260,7 @@ impl Program for Daemon<'_> {
     }
 
     /// Reports absent members, or the probable problem if all are running.
-    async fn on_patience(&mut self) {
+    async fn on_absence(&mut self) {
         let status = self.node.status().await;
         let Some(bootstrap) = status.founding else { return };
         // The monitor does not know the peers from the data directory.
@@ -269,13 +269,13 @@ impl Program for Daemon<'_> {
         if !bootstrap.absent.is_empty() {
             self.monitor.show_waiting(&bootstrap.absent).await;
         } else if self.monitor.first_view.is_running() {
-            self.monitor.patience = Timer::after(BOOTSTRAP_TIMEOUT);
+            self.monitor.absence_timer = Timer::after(BOOTSTRAP_TIMEOUT);
         } else if let Some(change) = status.change.filter(|change| !change.unheard.is_empty()) {
             // The previous group of this agent needs them.
             self.monitor.show_waiting(&change.unheard).await;
         } else if is_any_up && age < BOOTSTRAP_TIMEOUT {
             // A returning agent can join once the group has removed its earlier instance.
-            self.monitor.patience = Timer::after(BOOTSTRAP_TIMEOUT);
+            self.monitor.absence_timer = Timer::after(BOOTSTRAP_TIMEOUT);
         } else if self.is_listed {
             let text = "all members in the file are running, but this agent is not in a group with them; list \
                         the same names in the same order on every machine, then restart the agents";
@@ -329,7 +329,7 @@ impl Daemon<'_> {
         } else if !installed.joins && number >= first_view_above(JSON_EXACT) {
             let text = "warning: the fencing tokens are above 2^53; programs that read JSON numbers as floating \
                         point round them";
-            self.context.output.aside(text).await;
+            self.context.output.stderr_line(text).await;
         }
     }
 

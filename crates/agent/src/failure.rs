@@ -19,7 +19,7 @@ pub struct NoAgent(pub String);
 pub struct TimedOut(pub String);
 
 /// The message of an error, without error codes of the system.
-pub fn in_words(error: &anyhow::Error) -> String {
+pub fn error_text(error: &anyhow::Error) -> String {
     without_codes(format!("{error:#}"))
 }
 
@@ -52,6 +52,6 @@ mod tests {
     fn os_error_codes_are_removed() {
         let refused = std::io::Error::from_raw_os_error(2);
         let error = anyhow::Error::from(refused).context("it failed (again)");
-        assert_eq!(in_words(&error), "it failed (again): No such file or directory");
+        assert_eq!(error_text(&error), "it failed (again): No such file or directory");
     }
 }

@@ -33,7 +33,7 @@ pub struct Peers {
 /// An error at a position in a file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{line}:{column}: {reason}")]
-pub struct Wrong {
+pub struct ParseError {
     /// Counted from 1.
     pub line: usize,
     /// Counted from 1, in characters.
@@ -102,12 +102,12 @@ impl Peers {
 
 /// Parses a list without knowing the name of this node.
 #[cfg(test)]
-pub fn parse(text: &str) -> Result<Vec<Peer>, Wrong> {
+pub fn parse(text: &str) -> Result<Vec<Peer>, ParseError> {
     parse_for(text, None)
 }
 
 /// The nodes that a text lists: as JSON, or one per line.
-fn parse_for(text: &str, own: Option<&str>) -> Result<Vec<Peer>, Wrong> {
+fn parse_for(text: &str, own: Option<&str>) -> Result<Vec<Peer>, ParseError> {
     let mut lines = text.lines().filter(|line| !is_comment(line)).map(str::trim_start);
     let start = lines.find(|line| !line.is_empty()).unwrap_or_default();
     let is_ipv6 = start.strip_prefix('[').and_then(|rest| rest.split(']').next());
@@ -125,7 +125,7 @@ fn is_comment(line: &str) -> bool {
 }
 
 /// Reads a text file and parses it.
-pub fn read<T>(path: &Path, parse: impl FnOnce(&str) -> Result<T, Wrong>) -> Result<T, Usage> {
+pub fn read<T>(path: &Path, parse: impl FnOnce(&str) -> Result<T, ParseError>) -> Result<T, Usage> {
     let file = path.display();
     let bytes = std::fs::read(path).map_err(|error| {
         Usage(format!("cannot read {file}: {error}; fix the file, or name another one"))
@@ -134,9 +134,13 @@ pub fn read<T>(path: &Path, parse: impl FnOnce(&str) -> Result<T, Wrong>) -> Res
 }
 
 /// The text of a file, without a byte order mark. Windows also saves UTF-16.
-fn text(bytes: &[u8]) -> Result<Cow<'_, str>, Wrong> {
+fn text(bytes: &[u8]) -> Result<Cow<'_, str>, ParseError> {
     if bytes.len() > FILE_BYTES_MAX {
-        return Err(Wrong::new(1, 1, format!("the file is larger than {FILE_BYTES_MAX} bytes")));
+        return Err(ParseError::new(
+            1,
+            1,
+            format!("the file is larger than {FILE_BYTES_MAX} bytes"),
+        ));
     }
     let utf16: Option<fn([u8; 2]) -> u16> = match bytes {
         [0xff, 0xfe, ..] => Some(u16::from_le_bytes),
@@ -148,11 +152,11 @@ fn text(bytes: &[u8]) -> Result<Cow<'_, str>, Wrong> {
         let text: Result<String, _> = char::decode_utf16(units).collect();
         return text
             .map(Cow::Owned)
-            .map_err(|_| Wrong::new(1, 1, "the file is damaged UTF-16; save it as UTF-8"));
+            .map_err(|_| ParseError::new(1, 1, "the file is damaged UTF-16; save it as UTF-8"));
     }
     let text = std::str::from_utf8(bytes).map_err(|error| {
         let valid = String::from_utf8_lossy(&bytes[..error.valid_up_to()]);
-        Wrong::at(&valid, valid.len(), "this is not UTF-8; save the file as UTF-8")
+        ParseError::at(&valid, valid.len(), "this is not UTF-8; save the file as UTF-8")
     })?;
     Ok(Cow::Borrowed(text.strip_prefix('\u{feff}').unwrap_or(text)))
 }
@@ -186,7 +190,7 @@ fn without_duplicates<P>(entries: Vec<Entry<P>>) -> Result<Vec<Peer>, (P, String
     Ok(peers)
 }
 
-impl Wrong {
+impl ParseError {
     /// An error at this line and column.
     fn new(line: usize, column: usize, reason: impl Into<String>) -> Self {
         Self { line, column, reason: reason.into() }
@@ -203,7 +207,7 @@ impl Wrong {
 
 /// The result of a parser as `name address, …`.
 #[cfg(test)]
-fn shown(parsed: Result<Vec<Peer>, Wrong>) -> String {
+fn shown(parsed: Result<Vec<Peer>, ParseError>) -> String {
     let peers = parsed.unwrap().into_iter().map(|peer| format!("{} {}", peer.name, peer.address));
     peers.collect::<Vec<_>>().join(", ")
 }
@@ -214,7 +218,7 @@ mod tests {
 
     #[test]
     fn invalid_text_has_a_position() {
-        let wrong = Wrong::new(2, 3, "this is not UTF-8; save the file as UTF-8");
+        let wrong = ParseError::new(2, 3, "this is not UTF-8; save the file as UTF-8");
         assert_eq!(text(b"p1 h\n\xc3\xa4 \xff"), Err(wrong));
         assert!(text(b"\xff\xfe\0\xd8").is_err());
         assert!(text(&vec![b'#'; FILE_BYTES_MAX + 1]).is_err());

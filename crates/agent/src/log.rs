@@ -45,7 +45,7 @@ pub fn note(text: &str) -> String {
 }
 
 /// Prints an error message on stderr.
-pub fn complain(text: &str) {
+pub fn print_error(text: &str) {
     // A closed stderr is ignored.
     let _ = writeln!(io::stderr(), "{}", error(text));
 }

@@ -47,7 +47,7 @@ static HAS_FAILED: AtomicBool = AtomicBool::new(false);
 pub fn note_failure(error: &io::Error) {
     let is_unread = matches!(error.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::Other);
     if !is_unread && !HAS_FAILED.swap(true, Ordering::Relaxed) {
-        log::complain(&format!("cannot write the output: {error}"));
+        log::print_error(&format!("cannot write the output: {error}"));
     }
 }
 
@@ -145,7 +145,7 @@ impl Output {
     /// Prints a report. The text for people goes to stderr, because stdout has other content.
     pub async fn report_aside(&self, report: Report) {
         match self.render(&report) {
-            Line::Out(text) if self.is_human() => self.aside(text).await,
+            Line::Out(text) if self.is_human() => self.stderr_line(text).await,
             line => self.send(line).await,
         }
     }
@@ -186,7 +186,7 @@ impl Output {
     }
 
     /// Prints a line on stderr, such as a warning.
-    pub async fn aside(&self, text: impl AsRef<str>) {
+    pub async fn stderr_line(&self, text: impl AsRef<str>) {
         self.send(Line::Err(log::note(text.as_ref()))).await;
     }
 
@@ -195,7 +195,7 @@ impl Output {
         if self.is_human() {
             self.note(text).await;
         } else {
-            self.aside(text).await;
+            self.stderr_line(text).await;
         }
     }
 

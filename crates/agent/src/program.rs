@@ -17,7 +17,7 @@ use crate::{
     shutdown::Shutdown,
 };
 pub use event_loop::Program;
-pub use monitor::{Monitor, answering};
+pub use monitor::{Monitor, refusing_link};
 pub use peers::{PeerBook, member_names};
 use roundelay::{Builder, Events, Node, StartError, StorageError};
 use std::{
@@ -85,7 +85,7 @@ impl Context {
         let (name, address) = (node.name().as_str(), node.listen_addr());
         if security.insecure && !is_loopback(address.ip()) {
             let warning = "warning: --insecure: anyone who can connect to";
-            self.output.aside(format!("{warning} {address} can join the group")).await;
+            self.output.stderr_line(format!("{warning} {address} can join the group")).await;
         }
         let ready = Report::Ready { node: name.into(), listen: address.to_string() };
         self.output.report(ready).await;
@@ -95,7 +95,7 @@ impl Context {
             let output = self.output.clone();
             tokio::spawn(async move {
                 if let Some(warning) = unreachable_warning(&name, &others).await {
-                    output.aside(warning).await;
+                    output.stderr_line(warning).await;
                 }
             });
         }
@@ -122,7 +122,7 @@ impl Context {
 }
 
 /// Adds the data directory, if one was given.
-pub fn keep(builder: Builder, dir: Option<PathBuf>) -> Builder {
+pub fn with_data_dir(builder: Builder, dir: Option<PathBuf>) -> Builder {
     match dir {
         Some(dir) => builder.data_dir(dir),
         None => builder,

@@ -26,21 +26,21 @@ const UPDATES_MAX: usize = 1024;
 
 /// Runs the chat until the user leaves.
 pub(crate) async fn run(args: Chat) -> anyhow::Result<ExitCode> {
-    let Chat { plain, ask } = args;
+    let Chat { plain, client } = args;
     let shutdown = Shutdown::new();
     shutdown.on_signals(true)?;
-    if !plain && Screen::is_wanted(ask.output.format) {
+    if !plain && Screen::is_wanted(client.output.format) {
         // Log messages would destroy the screen, so there are none.
-        let agent = Agent::reach(&ask.whom).await?;
-        return on_screen(Link::start(ask.whom, agent, 1), &shutdown).await;
+        let agent = Agent::reach(&client.target).await?;
+        return on_screen(Link::start(client.target, agent, 1), &shutdown).await;
     }
     crate::log::start(None, None)?;
-    let output = Output::start(ask.output.format, None, shutdown.clone());
-    let ended = match Agent::reach(&ask.whom).await {
-        Ok(agent) => plain::run(Link::start(ask.whom, agent, 0), &output, &shutdown).await,
+    let output = Output::start(client.output.format, None, shutdown.clone());
+    let ended = match Agent::reach(&client.target).await {
+        Ok(agent) => plain::run(Link::start(client.target, agent, 0), &output, &shutdown).await,
         Err(error) => Err(error),
     };
-    crate::tell(ended, &output).await
+    crate::finish(ended, &output).await
 }
 
 async fn on_screen(mut link: Link, shutdown: &Shutdown) -> anyhow::Result<ExitCode> {

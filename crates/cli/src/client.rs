@@ -14,7 +14,7 @@ mod texts;
 
 pub(crate) use front::is_keeper;
 pub(crate) use incoming::{delivered, reached};
-pub(crate) use lock::keep;
+pub(crate) use lock::run_keeper;
 pub(crate) use roundelay_agent::connection::Agent;
 
 use crate::args::client::Client;
@@ -29,7 +29,7 @@ pub(crate) async fn run(command: Client) -> anyhow::Result<ExitCode> {
         Client::Subscribe(args) => incoming::subscribe(args).await,
         Client::Deliveries(args) => incoming::deliveries(args).await,
         Client::Members(args) if args.handle.exec.is_some() => incoming::members(args).await,
-        Client::Members(args) => admin::members(args.look).await,
+        Client::Members(args) => admin::members(args.display).await,
         Client::Status(args) => admin::status(args).await,
         Client::Locks(args) => admin::locks(args).await,
         Client::Jobs(args) => admin::jobs(args).await,

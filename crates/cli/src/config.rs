@@ -29,5 +29,5 @@ pub(crate) async fn run(Config::Show(Show { config, output }): Config) -> anyhow
         }
         Err(error) => Err(error.into()),
     };
-    crate::tell(ended, &output).await
+    crate::finish(ended, &output).await
 }

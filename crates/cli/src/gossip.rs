@@ -175,7 +175,7 @@ impl Program for Gossiper {
     }
 
     /// Reports absent neighbors.
-    async fn on_patience(&mut self) {
+    async fn on_absence(&mut self) {
         let Topology::Neighbors(neighbors) = &self.topology else { return };
         // The listing takes a sequence number, and scripts rely on the numbers of their rumors.
         if self.console.output.is_human() {

@@ -62,13 +62,13 @@ enum Received {
 
 #[derive(Debug)]
 struct Line {
-    text: Result<String, Flaw>,
+    text: Result<String, InvalidLine>,
     at: Instant,
 }
 
 /// The reason for rejecting a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Flaw {
+pub(crate) enum InvalidLine {
     #[error("the line is longer than 1 MiB")]
     TooLong,
     #[error("the line is not UTF-8")]
@@ -80,7 +80,7 @@ pub(crate) enum Flaw {
 pub(crate) enum Command {
     Line(String),
     /// A rejected line.
-    Flawed(Flaw),
+    Invalid(InvalidLine),
     /// The program should end, immediately or after pending commands.
     Quit {
         at_once: bool,
@@ -131,7 +131,7 @@ impl Input {
                     // If the thread is gone, the code below reads the end of the input.
                     let _ = ask.send(format!("{question}: "));
                 }
-                Kind::Plain => output.aside(format!("{question}:")).await,
+                Kind::Plain => output.stderr_line(format!("{question}:")).await,
                 Kind::Script => {}
             }
             let text = match self.lines.recv().await {
@@ -203,7 +203,7 @@ impl Input {
     /// The next line, whatever it contains.
     pub(crate) async fn line(&mut self) -> Command {
         match self.lines.recv().await {
-            Some(Received::Line(line)) => line.text.map_or_else(Command::Flawed, Command::Line),
+            Some(Received::Line(line)) => line.text.map_or_else(Command::Invalid, Command::Line),
             Some(Received::Interrupted) => Command::Quit { at_once: true },
             Some(Received::End) | None => Command::End,
         }
@@ -226,7 +226,7 @@ impl Line {
         if self.is_quit(quit, is_script) {
             return Command::Quit { at_once };
         }
-        self.text.map_or_else(Command::Flawed, Command::Line)
+        self.text.map_or_else(Command::Invalid, Command::Line)
     }
 }
 
@@ -247,7 +247,7 @@ fn read_lines(read: &mpsc::Sender<Received>) {
 }
 
 /// Reads one line without its terminator. Returns `None` at the end of the input.
-fn read_line(input: &mut impl BufRead) -> io::Result<Option<Result<String, Flaw>>> {
+fn read_line(input: &mut impl BufRead) -> io::Result<Option<Result<String, InvalidLine>>> {
     let mut bytes = Vec::new();
     if input.by_ref().take(LINE_BYTES_MAX).read_until(b'\n', &mut bytes)? == 0 {
         return Ok(None);
@@ -259,9 +259,9 @@ fn read_line(input: &mut impl BufRead) -> io::Result<Option<Result<String, Flaw>
         }
     } else if bytes.len() as u64 == LINE_BYTES_MAX {
         input.skip_until(b'\n')?;
-        return Ok(Some(Err(Flaw::TooLong)));
+        return Ok(Some(Err(InvalidLine::TooLong)));
     }
-    Ok(Some(String::from_utf8(bytes).map_err(|_| Flaw::NotUtf8)))
+    Ok(Some(String::from_utf8(bytes).map_err(|_| InvalidLine::NotUtf8)))
 }
 
 /// Reads a line with the editor for each prompt.
@@ -414,10 +414,10 @@ mod tests {
         let mut input = io::Cursor::new([b"a\r\n".as_slice(), &long].concat());
         let mut next = || read_line(&mut input).unwrap();
         assert_eq!(next(), Some(Ok("a".into())));
-        assert_eq!(next(), Some(Err(Flaw::TooLong)));
+        assert_eq!(next(), Some(Err(InvalidLine::TooLong)));
         assert_eq!(next(), Some(Ok("b".into())));
         assert_eq!(next(), Some(Ok(String::new())));
-        assert_eq!(next(), Some(Err(Flaw::NotUtf8)));
+        assert_eq!(next(), Some(Err(InvalidLine::NotUtf8)));
         assert_eq!(next(), None);
     }
 }

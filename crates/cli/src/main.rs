@@ -40,7 +40,7 @@ fn main() -> ExitCode {
         Ok(_) if output::has_failed() => ExitCode::FAILURE,
         Ok(code) => code,
         Err(error) => {
-            log::complain(&failure::in_words(&error));
+            log::print_error(&failure::error_text(&error));
             failure::exit_code(&error)
         }
     }
@@ -49,7 +49,7 @@ fn main() -> ExitCode {
 /// Parses the command line and runs the command.
 fn start() -> anyhow::Result<ExitCode> {
     if client::is_keeper() {
-        return block_on(client::keep());
+        return block_on(client::run_keeper());
     }
     let line = config::command_line()?;
     let command = match Lock::parse(&line) {
@@ -111,7 +111,7 @@ async fn run(command: Command, terminal: &Terminal) -> anyhow::Result<ExitCode> 
             let shutdown = prepare()?;
             let output = Output::start(args.output.format, None, shutdown.clone());
             let at_terminal = terminal.exists() && io::stdout().is_terminal();
-            tell(demo::run(args, output.clone(), shutdown, at_terminal).await, &output).await
+            finish(demo::run(args, output.clone(), shutdown, at_terminal).await, &output).await
         }
     }
 }
@@ -149,11 +149,11 @@ async fn run_program(program: Program, terminal: &Terminal) -> anyhow::Result<Ex
             demo::node::run(args, context, next).await
         }
     };
-    tell(ended.map(|()| ExitCode::SUCCESS), &output).await
+    finish(ended.map(|()| ExitCode::SUCCESS), &output).await
 }
 
 /// Flushes the output. In JSON mode, it first adds the error, for programs that read only stdout.
-async fn tell(ended: anyhow::Result<ExitCode>, output: &Output) -> anyhow::Result<ExitCode> {
+async fn finish(ended: anyhow::Result<ExitCode>, output: &Output) -> anyhow::Result<ExitCode> {
     if let Err(error) = &ended
         && !output.is_human()
     {

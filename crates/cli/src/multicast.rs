@@ -10,8 +10,8 @@ use crate::{
     outbox::{HINT, Outbox, Sent},
     output::{Clock, HeadWait, MemberClock, Message, Queue, Queued, Report},
     program::{
-        Console, Listings, Monitor, Program, Recovery, check_name, force, keep, maybe,
-        member_names, report_recovery, split_command, unknown_command,
+        Console, Listings, Monitor, Program, Recovery, check_name, force, maybe, member_names,
+        report_recovery, split_command, unknown_command, with_data_dir,
     },
 };
 use roundelay::{
@@ -67,7 +67,7 @@ pub(crate) async fn run(args: Multicast, mut console: Console) -> anyhow::Result
         if let Some(after) = args.evict_slow {
             builder = builder.evict_slow(after);
         }
-        keep(builder.gossip(Gossip::all_links()).guests(guests.clone()), args.data_dir)
+        with_data_dir(builder.gossip(Gossip::all_links()).guests(guests.clone()), args.data_dir)
     };
     let (node, events, rumors) = console.start(&peers, own, &args.shared, configure).await?;
     console.hint(HINT).await;
@@ -229,7 +229,7 @@ impl Program for Order {
     }
 
     /// Reports absent peers.
-    async fn on_patience(&mut self) {
+    async fn on_absence(&mut self) {
         self.listings.publish();
         let absent = self.node.status().await.founding.map(|bootstrap| bootstrap.absent);
         if let Some(absent) = absent.filter(|absent| !absent.is_empty()) {

@@ -98,7 +98,7 @@ impl Outbox {
             Command::Line(line) => {
                 return ControlFlow::Continue(self.on_line(line.trim(), console).await);
             }
-            Command::Flawed(flaw) => {
+            Command::Invalid(flaw) => {
                 console.output.error(format!("{} not sent: {flaw}", self.noun)).await;
             }
             Command::Quit { at_once: true } => return ControlFlow::Break(()),

@@ -14,7 +14,8 @@ use futures_util::future::{BoxFuture, FutureExt};
 pub(crate) use listing::{Listing, Listings, names_difference};
 use roundelay::{Builder, Events, FailedLink, ForceError, Name, Node, Rumors, Topic, View};
 pub(crate) use roundelay_agent::program::{
-    Context, Monitor, Program, Timer, answering, keep, maybe, member_names, own_program,
+    Context, Monitor, Program, Timer, maybe, member_names, own_program, refusing_link,
+    with_data_dir,
 };
 use roundelay_lab::words::{self, Texts};
 use std::{path::Path, time::Duration};
@@ -178,7 +179,7 @@ pub(crate) fn force(node: &Node, names: &str) -> Result<Recovery, String> {
     if dead.is_empty() {
         return Err("name the nodes that are switched off for good, separated by commas".into());
     }
-    if let Some(FailedLink { address, reason, .. }) = answering(node, &dead) {
+    if let Some(FailedLink { address, reason, .. }) = refusing_link(node, &dead) {
         return Err(format!("force refused: {address} still answers, but {reason}"));
     }
     let node = node.clone();
@@ -186,13 +187,13 @@ pub(crate) fn force(node: &Node, names: &str) -> Result<Recovery, String> {
 }
 
 /// The message after a recovery without quorum.
-pub(crate) const FORCED: &str = "the group continues without the nodes that you named. If one of them is still \
+pub(crate) const RECOVERED: &str = "the group continues without the nodes that you named. If one of them is still \
     running, there are now two groups, until they meet and one gives way";
 
 /// Reports the result of a recovery. The new view is reported by its own event.
 pub(crate) async fn report_recovery(result: Result<View, ForceError>, output: &Output) {
     match result {
-        Ok(_) => output.note(FORCED).await,
+        Ok(_) => output.note(RECOVERED).await,
         Err(error) => output.error(format!("force refused: {error}")).await,
     }
 }

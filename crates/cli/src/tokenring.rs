@@ -162,7 +162,7 @@ impl Program for Ring {
                 self.on_command(line.trim()).await;
                 self.console.flush().await;
             }
-            Step::Command(Command::Flawed(flaw)) => {
+            Step::Command(Command::Invalid(flaw)) => {
                 output.error(format!("command ignored: {flaw}")).await;
             }
             Step::Command(Command::End) if self.args.shared.stay => {}

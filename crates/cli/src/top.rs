@@ -4,7 +4,7 @@ mod draw;
 mod snapshot;
 
 use crate::{
-    args::{agent::Whom, tools::Top},
+    args::{agent::AgentTarget, tools::Top},
     client::Agent,
     output::{Output, Report},
     screen::Screen,
@@ -21,22 +21,22 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Shows the overview until the user leaves, or prints it once.
 pub(crate) async fn run(args: Top) -> anyhow::Result<ExitCode> {
-    let Top { once, ask } = args;
+    let Top { once, client } = args;
     let shutdown = Shutdown::new();
-    if !once && Screen::is_wanted(ask.output.format) {
+    if !once && Screen::is_wanted(client.output.format) {
         // Log messages would destroy the screen, so there are none.
         shutdown.on_signals(true)?;
-        let agent = Agent::reach(&ask.whom).await?;
-        return on_screen(ask.whom, agent, &shutdown).await;
+        let agent = Agent::reach(&client.target).await?;
+        return on_screen(client.target, agent, &shutdown).await;
     }
     crate::log::start(None, None)?;
-    let output = Output::start(ask.output.format, None, shutdown.clone());
-    let ended = print_once(&ask.whom, &output).await;
-    crate::tell(ended, &output).await
+    let output = Output::start(client.output.format, None, shutdown.clone());
+    let ended = print_once(&client.target, &output).await;
+    crate::finish(ended, &output).await
 }
 
-async fn print_once(whom: &Whom, output: &Output) -> anyhow::Result<ExitCode> {
-    let agent = Agent::reach(whom).await?;
+async fn print_once(target: &AgentTarget, output: &Output) -> anyhow::Result<ExitCode> {
+    let agent = Agent::reach(target).await?;
     let Snapshot { status, members, locks, .. } = Snapshot::take(&agent).await?;
     let view = status.view.unwrap_or_default();
     output.report(Report::AgentStatus(status)).await;
@@ -45,7 +45,11 @@ async fn print_once(whom: &Whom, output: &Output) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-async fn on_screen(whom: Whom, agent: Agent, shutdown: &Shutdown) -> anyhow::Result<ExitCode> {
+async fn on_screen(
+    target: AgentTarget,
+    agent: Agent,
+    shutdown: &Shutdown,
+) -> anyhow::Result<ExitCode> {
     let mut page = Page::new(Snapshot::take(&agent).await?);
     let (sender, mut snapshots) = mpsc::channel(1);
     // On a task of its own, so that the user can quit while the agent does not answer.
@@ -53,7 +57,7 @@ async fn on_screen(whom: Whom, agent: Agent, shutdown: &Shutdown) -> anyhow::Res
         let mut agent = Some(agent);
         while !sender.is_closed() {
             sleep(REFRESH_INTERVAL).await;
-            let _ = sender.send(poll(&whom, &mut agent).await).await;
+            let _ = sender.send(poll(&target, &mut agent).await).await;
         }
     });
     let mut screen = Screen::open()?;
@@ -73,10 +77,10 @@ async fn on_screen(whom: Whom, agent: Agent, shutdown: &Shutdown) -> anyhow::Res
 }
 
 /// Takes a snapshot. After a failure, the next call reconnects.
-async fn poll(whom: &Whom, connection: &mut Option<Agent>) -> anyhow::Result<Snapshot> {
+async fn poll(target: &AgentTarget, connection: &mut Option<Agent>) -> anyhow::Result<Snapshot> {
     let agent = match connection.take() {
         Some(agent) => agent,
-        None => Agent::reach(whom).await?,
+        None => Agent::reach(target).await?,
     };
     Snapshot::take(&agent).await.inspect(|_| *connection = Some(agent))
 }

@@ -76,7 +76,7 @@ pub async fn run(
     if args.open
         && let Err(why) = dashboard::open(&page)
     {
-        output.aside(why).await;
+        output.stderr_line(why).await;
     }
     let count = children.addresses.len();
     let list: Vec<_> =
@@ -137,7 +137,7 @@ async fn start(
         if attempt == START_ATTEMPTS {
             bail!("cannot start the processes: {reason}");
         }
-        output.aside(format!("starting again with other ports: {reason}")).await;
+        output.stderr_line(format!("starting again with other ports: {reason}")).await;
     }
     unreachable!("the last attempt returns")
 }

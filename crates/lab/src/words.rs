@@ -1,6 +1,6 @@
 //! Random texts, made of plain words or read from a file.
 
-use crate::files::Wrong;
+use crate::files::ParseError;
 
 /// Plain words. None is the plural of another.
 const WORDS: &str = "\
@@ -57,7 +57,7 @@ impl Texts {
 
 /// Parses one text per line. The first line may contain the number of texts, as some programs
 /// require.
-pub fn parse(text: &str) -> Result<Texts, Wrong> {
+pub fn parse(text: &str) -> Result<Texts, ParseError> {
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
     let mut texts: Vec<String> = lines.map(str::to_owned).collect();
     let is_number = |text: &String| text.parse::<usize>().is_ok();
@@ -69,7 +69,7 @@ pub fn parse(text: &str) -> Result<Texts, Wrong> {
         texts.remove(0);
     }
     if texts.is_empty() {
-        return Err(Wrong::at(text, 0, "the file has no texts; write one per line"));
+        return Err(ParseError::at(text, 0, "the file has no texts; write one per line"));
     }
     Ok(Texts::Listed(texts))
 }

@@ -118,7 +118,7 @@ pub struct Agent {
 
 /// The agent that a command talks to.
 #[derive(Clone, Debug, Args)]
-pub struct Whom {
+pub struct AgentTarget {
     #[arg(long = "agent", value_name = "HOST:PORT", default_value = "127.0.0.1:7464")]
     #[arg(help = "Agent to use [env: ROUNDELAY_AGENT]")]
     pub address: String,

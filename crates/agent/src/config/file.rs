@@ -2,7 +2,7 @@
 
 use crate::{
     failure::Usage,
-    files::{self, Wrong},
+    files::{self, ParseError},
 };
 use std::{
     collections::BTreeMap,
@@ -73,22 +73,26 @@ impl File {
     }
 }
 
-fn parse(text: &str, name: &str) -> Result<Vec<Line>, Wrong> {
+fn parse(text: &str, name: &str) -> Result<Vec<Line>, ParseError> {
     let table = DeTable::parse(text).map_err(|error| {
         let at = error.span().map_or(0, |span| span.start);
-        Wrong::at(text, at, error.message().replace('\n', "; "))
+        ParseError::at(text, at, error.message().replace('\n', "; "))
     })?;
     let mut lines = BTreeMap::new();
     for (key, value) in table.get_ref() {
         let place = |at: usize| {
-            let Wrong { line, column, .. } = Wrong::at(text, at, "");
+            let ParseError { line, column, .. } = ParseError::at(text, at, "");
             format!("{name}:{line}:{column}")
         };
         let (key_at, value_at) = (key.span().start, value.span().start);
         let key = key.get_ref().to_string();
         let Some(values) = values(value.get_ref()) else {
             let kinds = "a string, a whole number, true, false, or a list of strings";
-            return Err(Wrong::at(text, value_at, format!("the value of {key} must be {kinds}")));
+            return Err(ParseError::at(
+                text,
+                value_at,
+                format!("the value of {key} must be {kinds}"),
+            ));
         };
         let line = Line { key, values, key_at: place(key_at), value_at: place(value_at) };
         lines.insert(key_at, line);

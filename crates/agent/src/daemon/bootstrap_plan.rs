@@ -15,7 +15,7 @@ use crate::{
         Peer, Peers,
         address::{Address, is_loopback},
     },
-    program::{Context, keep},
+    program::{Context, with_data_dir},
 };
 use roundelay::{
     Builder, Events, Gossip, Group, Guest, Name, Node, Rumors, Trigger, remembers_group,
@@ -96,7 +96,7 @@ impl Plan {
                 builder = builder.advertise(address.to_string());
             }
             let builder = builder.gossip(Gossip::join(self.contacts.clone())).guests(guests);
-            keep(builder.durable(args.durable), args.data_dir.clone())
+            with_data_dir(builder.durable(args.durable), args.data_dir.clone())
         };
         let (listen, security) = (args.listen.clone(), args.security.clone());
         let shared = Shared { listen, security, output: args.output, stay: true, record: None };

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     api::v1,
-    args::{agent::Whom, security::Keys},
+    args::{agent::AgentTarget, security::Keys},
     connection::Agent,
     dashboard::update::waits_for_lease,
 };
@@ -100,9 +100,10 @@ impl LockTable {
         let members = view.iter().flat_map(|view| view.members.iter());
         let others = members.map(|member| member.name.to_string()).filter(|name| *name != me);
         let asked = join_all(others.map(async |name| {
-            let whom =
-                addresses.get(&name).map(|at| Whom { address: at.clone(), keys: keys.clone() });
-            (name, timeout(ANSWER_TIMEOUT, ask(whom, request)).await.ok().flatten())
+            let target = addresses
+                .get(&name)
+                .map(|at| AgentTarget { address: at.clone(), keys: keys.clone() });
+            (name, timeout(ANSWER_TIMEOUT, ask(target, request)).await.ok().flatten())
         }));
         let (own, asked) = tokio::join!(self.own(request), asked);
         let (mut pages, mut silent) = (vec![(me, own)], Vec::new());
@@ -188,8 +189,8 @@ fn keep_page(answer: &mut v1::LocksResponse, after: &str) {
     answer.locks.truncate(kept);
 }
 
-async fn ask(whom: Option<Whom>, request: &v1::LocksRequest) -> Option<v1::LocksResponse> {
-    let Agent { mut calls, .. } = Agent::reach(&whom?).await.ok()?;
+async fn ask(target: Option<AgentTarget>, request: &v1::LocksRequest) -> Option<v1::LocksResponse> {
+    let Agent { mut calls, .. } = Agent::reach(&target?).await.ok()?;
     let request = v1::LocksRequest { own: true, ..request.clone() };
     Some(calls.locks(request).await.ok()?.into_inner())
 }

@@ -9,7 +9,7 @@ use crate::{
         outcome::{unavailable, unknown},
         v1,
     },
-    args::{agent::Whom, security::Keys},
+    args::{agent::AgentTarget, security::Keys},
     connection::{Agent, Client},
     log::TARGET,
     output::{Output, Report},
@@ -46,7 +46,7 @@ pub(super) struct Upstream {
 #[derive(Clone, Debug)]
 pub(super) struct UpstreamMember {
     /// Its address and the credentials.
-    pub(super) whom: Whom,
+    pub(super) target: AgentTarget,
     pub(super) calls: Client,
     /// Its last known status.
     pub(super) status: v1::StatusResponse,
@@ -63,13 +63,16 @@ impl Upstream {
     }
 
     /// The member to ask for a lock: the current one, or all in turn while that drains.
-    pub(super) async fn member_for_locks(&self, turn: usize) -> Option<Whom> {
-        let UpstreamMember { whom, status, .. } = self.current()?;
+    pub(super) async fn member_for_locks(&self, turn: usize) -> Option<AgentTarget> {
+        let UpstreamMember { target, status, .. } = self.current()?;
         if status.draining.is_none() {
-            return Some(whom);
+            return Some(target);
         }
         let mut members = self.members().await;
-        Some(Whom { address: members.swap_remove(turn.checked_rem(members.len())?), ..whom })
+        Some(AgentTarget {
+            address: members.swap_remove(turn.checked_rem(members.len())?),
+            ..target
+        })
     }
 
     /// A client for the current member.
@@ -94,13 +97,13 @@ impl Upstream {
             if !members.is_empty() {
                 turn = turn.wrapping_add(1);
                 let address = members[turn % members.len()].clone();
-                let whom = Whom { address, keys: self.keys.clone() };
-                let ended = Box::pin(self.follow_member(&whom, &mut group, output)).await;
+                let target = AgentTarget { address, keys: self.keys.clone() };
+                let ended = Box::pin(self.follow_member(&target, &mut group, output)).await;
                 if self.current.send_replace(None).is_some() {
                     failures = 0;
                 }
                 if let Err(error) = ended {
-                    tracing::debug!(target: TARGET, %error, member = %whom.address, "cannot follow the ordered messages of this member");
+                    tracing::debug!(target: TARGET, %error, member = %target.address, "cannot follow the ordered messages of this member");
                 }
             }
             if failures == REPORT_AFTER_FAILURES {
@@ -113,11 +116,11 @@ impl Upstream {
     /// Copies the ordered messages of one member from the last known position, until it fails.
     async fn follow_member(
         &self,
-        whom: &Whom,
+        target: &AgentTarget,
         group: &mut GroupId,
         output: &Output,
     ) -> anyhow::Result<()> {
-        let Agent { mut calls, .. } = timeout(ANSWER_TIMEOUT, Agent::reach(whom)).await??;
+        let Agent { mut calls, .. } = timeout(ANSWER_TIMEOUT, Agent::reach(target)).await??;
         let status = usable_status(&mut calls).await?;
         // Members of an older version do not report their group.
         let now = GroupId { run: status.group, epoch: status.view / EPOCH_VIEWS };
@@ -134,7 +137,7 @@ impl Upstream {
         let mut order = timeout(ANSWER_TIMEOUT, order).await??.into_inner();
         output.line(format!("observing the group through {}", status.node)).await;
         let member = |calls: &Client, status| {
-            Some(UpstreamMember { whom: whom.clone(), calls: calls.clone(), status })
+            Some(UpstreamMember { target: target.clone(), calls: calls.clone(), status })
         };
         self.current.send_replace(member(&calls, status));
         let mut pause = Box::pin(sleep(STATUS_INTERVAL));

@@ -14,7 +14,7 @@ use crate::{
         outcome::{unavailable, unknown},
         v1::{self, lock_event::Kind},
     },
-    args::agent::Whom,
+    args::agent::AgentTarget,
     boot,
     connection::{Agent, Client},
     log::TARGET,
@@ -87,7 +87,10 @@ impl RelayedLock {
     }
 
     /// An error without an outcome means that the member is gone, or drains.
-    async fn attempt(member: Option<Whom>, request: v1::LockRequest) -> Result<Self, NotGranted> {
+    async fn attempt(
+        member: Option<AgentTarget>,
+        request: v1::LockRequest,
+    ) -> Result<Self, NotGranted> {
         let member = member.ok_or_else(|| Status::unavailable("no member is reachable"))?;
         // Each lock has its own connection, because a shared one would run out of streams.
         let reached = Agent::reach(&member).await;

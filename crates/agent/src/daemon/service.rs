@@ -21,7 +21,7 @@ use crate::{
         outcome::{invalid, refused, unavailable, unknown},
         v1,
     },
-    program::answering,
+    program::refusing_link,
     shutdown::Shutdown,
 };
 use futures_util::{StreamExt as _, TryStreamExt as _, stream::BoxStream};
@@ -209,7 +209,7 @@ impl v1::agent_server::Agent for Service {
         let dead: Result<Vec<_>, _> = dead.iter().map(|name| Name::new(name)).collect();
         let dead = dead.map_err(invalid)?;
         if let Some(FailedLink { address, reason, .. }) =
-            answering(&self.calls.node, &dead).filter(|_| !anyway)
+            refusing_link(&self.calls.node, &dead).filter(|_| !anyway)
         {
             let reason = format!(
                 "a member to be declared dead may be alive: something answers at {address}, but {reason}; fix that \

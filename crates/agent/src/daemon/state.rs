@@ -179,7 +179,7 @@ impl AgentState {
     }
 
     /// Shows this story on the dashboard from now on.
-    pub fn tell(&self, story: Story) {
+    pub fn show_story(&self, story: Story) {
         self.feed.story.send_replace(Some(story));
     }
 

@@ -2,7 +2,7 @@
 //! Either may be nested in another object.
 
 use super::{
-    Peer, Wrong,
+    ParseError, Peer,
     address::{Address, DEFAULT_PORT, Host, parse_port, without_scheme},
     columns::Columns,
     repair::{QUOTES, repaired},
@@ -52,7 +52,7 @@ struct Source<'a> {
 }
 
 /// Parses JSON that lists nodes.
-pub(super) fn parse(text: &str) -> Result<Vec<Peer>, Wrong> {
+pub(super) fn parse(text: &str) -> Result<Vec<Peer>, ParseError> {
     let json = repaired(text);
     let source = Source { original: text, json: &json };
     let whole: &RawValue = serde_json::from_str(&json).map_err(|error| source.syntax(&error))?;
@@ -60,12 +60,12 @@ pub(super) fn parse(text: &str) -> Result<Vec<Peer>, Wrong> {
     if entries.is_empty() {
         return Err(source.wrong(whole, format!("the file lists no nodes; {SHAPES}")));
     }
-    without_duplicates(entries).map_err(|(offset, reason)| Wrong::at(text, offset, reason))
+    without_duplicates(entries).map_err(|(offset, reason)| ParseError::at(text, offset, reason))
 }
 
 impl<'a> Source<'a> {
     /// The value that lists the nodes: the whole document, or one of its fields.
-    fn list(&self, whole: &'a RawValue) -> Result<&'a RawValue, Wrong> {
+    fn list(&self, whole: &'a RawValue) -> Result<&'a RawValue, ParseError> {
         let Shape::Object(fields) = self.shape(whole)? else { return Ok(whole) };
         let mut lists = Vec::new();
         for (key, value) in fields {
@@ -89,7 +89,7 @@ impl<'a> Source<'a> {
     }
 
     /// Whether a field is the address of a node.
-    fn is_address(&self, value: &'a RawValue) -> Result<bool, Wrong> {
+    fn is_address(&self, value: &'a RawValue) -> Result<bool, ParseError> {
         Ok(match self.shape(value)? {
             Shape::Text => Address::is_complete(without_scheme(&self.text(value, "text")?)),
             Shape::List(items) => {
@@ -101,7 +101,7 @@ impl<'a> Source<'a> {
     }
 
     /// Whether a field holds nodes, and not the address of one.
-    fn is_list(&self, value: &'a RawValue) -> Result<bool, Wrong> {
+    fn is_list(&self, value: &'a RawValue) -> Result<bool, ParseError> {
         let is_number = |item: &&RawValue| item.get().starts_with(|c: char| c.is_ascii_digit());
         Ok(match self.shape(value)? {
             // ["127.0.0.1", 7001] is an address.
@@ -114,7 +114,7 @@ impl<'a> Source<'a> {
         })
     }
 
-    fn entries(&self, list: &'a RawValue) -> Result<Vec<Entry>, Wrong> {
+    fn entries(&self, list: &'a RawValue) -> Result<Vec<Entry>, ParseError> {
         match self.shape(list)? {
             Shape::List(items) => items.into_iter().map(|item| self.list_entry(item)).collect(),
             Shape::Object(fields) => fields.into_iter().map(|it| self.map_entry(it)).collect(),
@@ -123,7 +123,7 @@ impl<'a> Source<'a> {
     }
 
     /// An entry of a list: an object, an address, or `[name, host, port]`.
-    fn list_entry(&self, item: &'a RawValue) -> Result<Entry, Wrong> {
+    fn list_entry(&self, item: &'a RawValue) -> Result<Entry, ParseError> {
         let (name, host, port) = match self.shape(item)? {
             Shape::Text => (None, item, None),
             Shape::List(items) => match *items {
@@ -154,7 +154,7 @@ impl<'a> Source<'a> {
     }
 
     /// An entry of a map: a name, and `"host:port"`, `{"host", "port"}` or `["host", port]`.
-    fn map_entry(&self, (key, value): Field<'a>) -> Result<Entry, Wrong> {
+    fn map_entry(&self, (key, value): Field<'a>) -> Result<Entry, ParseError> {
         let name = self.name(key)?;
         let (host, port) = match self.shape(value)? {
             Shape::Text => (value, None),
@@ -173,7 +173,7 @@ impl<'a> Source<'a> {
         Ok(Entry { peer, name_at: self.offset(key), address_at: self.offset(value) })
     }
 
-    fn shape(&self, value: &'a RawValue) -> Result<Shape<'a>, Wrong> {
+    fn shape(&self, value: &'a RawValue) -> Result<Shape<'a>, ParseError> {
         Ok(match value.get().as_bytes()[0] {
             b'"' => Shape::Text,
             b'[' => Shape::List(self.decode(value, "a list")?),
@@ -183,7 +183,7 @@ impl<'a> Source<'a> {
     }
 
     /// Finds the fields of a node by their labels, and ignores all others.
-    fn parts(&self, fields: &[Field<'a>]) -> Result<Parts<'a>, Wrong> {
+    fn parts(&self, fields: &[Field<'a>]) -> Result<Parts<'a>, ParseError> {
         let mut labels: Vec<String> = Vec::new();
         for (key, _) in fields {
             let label: String = self.decode(key, "text")?;
@@ -197,12 +197,12 @@ impl<'a> Source<'a> {
         Ok(Parts { name: value(name), host: value(address), port: value(port) })
     }
 
-    fn missing(&self, object: &'a RawValue, field: &str) -> Wrong {
+    fn missing(&self, object: &'a RawValue, field: &str) -> ParseError {
         self.wrong(object, format!("{field:?} is missing; {SHAPES}"))
     }
 
     /// Parses a name, which may also be a number.
-    fn name(&self, value: &'a RawValue) -> Result<Name, Wrong> {
+    fn name(&self, value: &'a RawValue) -> Result<Name, ParseError> {
         let text = if value.get().bytes().all(|offset| offset.is_ascii_digit()) {
             value.get().to_owned()
         } else {
@@ -221,7 +221,7 @@ impl<'a> Source<'a> {
         node: &'a RawValue,
         host: &'a RawValue,
         port: Option<&'a RawValue>,
-    ) -> Result<Address, Wrong> {
+    ) -> Result<Address, ParseError> {
         let text = self.text(host, "the host")?;
         let place = without_scheme(&text);
         let Some(port) = port else {
@@ -243,7 +243,7 @@ impl<'a> Source<'a> {
         Ok(Address { host, port: parse_port(unquoted(port)).map_err(invalid)? })
     }
 
-    fn text(&self, value: &'a RawValue, what: &str) -> Result<String, Wrong> {
+    fn text(&self, value: &'a RawValue, what: &str) -> Result<String, ParseError> {
         if value.get().starts_with('"') {
             self.decode(value, "text")
         } else {
@@ -252,7 +252,7 @@ impl<'a> Source<'a> {
     }
 
     /// Decodes a value. Its syntax is valid, so only a bad escape or too much nesting fails.
-    fn decode<T: Deserialize<'a>>(&self, value: &'a RawValue, what: &str) -> Result<T, Wrong> {
+    fn decode<T: Deserialize<'a>>(&self, value: &'a RawValue, what: &str) -> Result<T, ParseError> {
         serde_json::from_str(value.get())
             .map_err(|error| self.wrong(value, format!("this is not {what}: {error}")))
     }
@@ -262,23 +262,27 @@ impl<'a> Source<'a> {
         value.get().as_ptr() as usize - self.json.as_ptr() as usize
     }
 
-    fn wrong(&self, value: &RawValue, reason: impl Into<String>) -> Wrong {
-        Wrong::at(self.original, self.offset(value), reason)
+    fn wrong(&self, value: &RawValue, reason: impl Into<String>) -> ParseError {
+        ParseError::at(self.original, self.offset(value), reason)
     }
 
     /// Converts a syntax error. The parser counts columns in bytes, and may report column 0.
-    fn syntax(&self, error: &serde_json::Error) -> Wrong {
+    fn syntax(&self, error: &serde_json::Error) -> ParseError {
         let text = error.to_string();
-        // `Wrong` prints the position itself.
+        // `ParseError` prints the position itself.
         let reason = text.split(" at line ").next().unwrap_or(&text);
         let before = self.json.split_inclusive('\n').take(error.line().saturating_sub(1));
         let start: usize = before.map(str::len).sum();
         let line = self.json[start..].lines().next().unwrap_or_default();
         let offset = start + error.column().saturating_sub(1).min(line.len());
         if self.json[offset..].starts_with(QUOTES) {
-            return Wrong::at(self.original, offset, "the closing quote is missing in this line");
+            return ParseError::at(
+                self.original,
+                offset,
+                "the closing quote is missing in this line",
+            );
         }
-        Wrong::at(self.original, offset, format!("this is not JSON: {reason}"))
+        ParseError::at(self.original, offset, format!("this is not JSON: {reason}"))
     }
 }
 

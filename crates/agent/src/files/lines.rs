@@ -2,7 +2,7 @@
 //! accepts other orders and separators, such as those of spreadsheets and `/etc/hosts`.
 
 use super::{
-    Peer, Wrong,
+    ParseError, Peer,
     address::{Address, DEFAULT_PORT, Host, parse_port, without_scheme},
     columns::Columns,
     is_comment, without_duplicates,
@@ -38,8 +38,8 @@ struct Line<'a> {
 type Entry = super::Entry<(usize, usize)>;
 
 impl Line<'_> {
-    fn wrong(&self, word: &Word<'_>, reason: String) -> Wrong {
-        Wrong::new(self.number, word.column, reason)
+    fn wrong(&self, word: &Word<'_>, reason: String) -> ParseError {
+        ParseError::new(self.number, word.column, reason)
     }
 
     fn entry(&self, peer: Peer, name: &Word<'_>, host: &Word<'_>) -> Entry {
@@ -48,7 +48,7 @@ impl Line<'_> {
 }
 
 /// Parses a text with one node per line. `own` is the name of this node, if it is known.
-pub(super) fn parse(text: &str, own: Option<&str>) -> Result<Vec<Peer>, Wrong> {
+pub(super) fn parse(text: &str, own: Option<&str>) -> Result<Vec<Peer>, ParseError> {
     // Spreadsheets on old Macs end lines with `\r` alone; `lines` takes the `\r` of `\r\n` off.
     let text = if text.contains('\n') { text } else { &text.replace('\r', "\n") };
     let lines = text.lines().enumerate().map(|(index, line)| Line {
@@ -65,7 +65,7 @@ pub(super) fn parse(text: &str, own: Option<&str>) -> Result<Vec<Peer>, Wrong> {
     if lines.is_empty() {
         let reason = "the file lists no nodes; write one \"name host port\" per line, such as \
                       p1 127.0.0.1 7001";
-        return Err(Wrong::new(1, 1, reason));
+        return Err(ParseError::new(1, 1, reason));
     }
     let is_legacy = keeps_legacy_names(lines, own);
     let entries = lines.iter().map(|line| match &header {
@@ -73,7 +73,7 @@ pub(super) fn parse(text: &str, own: Option<&str>) -> Result<Vec<Peer>, Wrong> {
         None => read(line, is_legacy),
     });
     without_duplicates(entries.collect::<Result<_, _>>()?)
-        .map_err(|((line, column), reason)| Wrong::new(line, column, reason))
+        .map_err(|((line, column), reason)| ParseError::new(line, column, reason))
 }
 
 /// A line with the labels of the columns.
@@ -124,7 +124,7 @@ fn split_header<'a, 'b>(
 
 impl Header<'_> {
     /// Reads a line by the columns of the header.
-    fn read(&self, line: &Line<'_>, is_legacy: bool) -> Result<Entry, Wrong> {
+    fn read(&self, line: &Line<'_>, is_legacy: bool) -> Result<Entry, ParseError> {
         let cells = cells(line.content, self.separator);
         let cell = |column: Option<usize>| {
             column.and_then(|column| cells.get(column)).filter(|cell| !cell.text.is_empty())
@@ -147,7 +147,7 @@ impl Header<'_> {
         &self,
         line: &Line<'_>,
         cells: &[Word<'a>],
-    ) -> Result<Option<Word<'a>>, Wrong> {
+    ) -> Result<Option<Word<'a>>, ParseError> {
         for (column, cell) in cells.iter().enumerate() {
             let label = self.labels.get(column).map_or("", |label| label.text);
             // Numbered nodes have an `id` beside their name.
@@ -170,7 +170,7 @@ impl Header<'_> {
 }
 
 /// Reads a line without a header. It begins with the name, or with the address as in `/etc/hosts`.
-fn read(line: &Line<'_>, is_legacy: bool) -> Result<Entry, Wrong> {
+fn read(line: &Line<'_>, is_legacy: bool) -> Result<Entry, ParseError> {
     if let Some(entry) = read_legacy(line).filter(|_| is_legacy) {
         return Ok(entry);
     }
@@ -194,7 +194,7 @@ fn read(line: &Line<'_>, is_legacy: bool) -> Result<Entry, Wrong> {
         [name] => {
             let (name, end) = (name.text, line.content.trim_end().chars().count() + 1);
             let reason = format!("the host of {name} is missing; write {name} 127.0.0.1 7001");
-            Err(Wrong::new(line.number, end, reason))
+            Err(ParseError::new(line.number, end, reason))
         }
         [name, rest @ ..] => match rest.iter().position(is_address) {
             Some(at @ 1..) => Err(long_name(line, &words, at + 1)),
@@ -237,7 +237,7 @@ fn read_legacy(line: &Line<'_>) -> Option<Entry> {
 }
 
 /// Reads what follows a name: a host, perhaps a port, and further fields, which are ignored.
-fn named(line: &Line<'_>, name: Word<'_>, rest: &[Word<'_>]) -> Result<Entry, Wrong> {
+fn named(line: &Line<'_>, name: Word<'_>, rest: &[Word<'_>]) -> Result<Entry, ParseError> {
     let host = rest[0];
     let has_port = Address::has_port(without_scheme(host.text));
     let further = if has_port { &rest[1..] } else { rest.get(2..).unwrap_or_default() };
@@ -254,7 +254,7 @@ fn named(line: &Line<'_>, name: Word<'_>, rest: &[Word<'_>]) -> Result<Entry, Wr
 }
 
 /// The error for several words before the address.
-fn long_name(line: &Line<'_>, words: &[Word<'_>], host: usize) -> Wrong {
+fn long_name(line: &Line<'_>, words: &[Word<'_>], host: usize) -> ParseError {
     let text = |words: &[Word<'_>], blank| {
         words.iter().map(|word| word.text).collect::<Vec<_>>().join(blank)
     };
@@ -270,7 +270,7 @@ fn entry(
     name: Option<Word<'_>>,
     host: Word<'_>,
     port_word: Option<Word<'_>>,
-) -> Result<Entry, Wrong> {
+) -> Result<Entry, ParseError> {
     let example = name.map_or("", |name| name.text);
     let place = without_scheme(host.text);
     let address = match port_word {

@@ -31,7 +31,7 @@ pub trait Program {
     async fn on_event(&mut self, event: Event);
 
     /// Reports absent peers, when [`Monitor::patience`] expires.
-    async fn on_patience(&mut self) {}
+    async fn on_absence(&mut self) {}
 
     /// Runs the program until it is done or `shutdown` is requested. Fails if the node stops first.
     async fn run(&mut self, events: Events, shutdown: Shutdown) -> anyhow::Result<()> {
@@ -46,14 +46,15 @@ pub trait Program {
 async fn dispatch(program: &mut (impl Program + ?Sized), mut events: Events) -> anyhow::Result<()> {
     while !program.is_done().await {
         let monitor = program.monitor();
-        let (mut first_view, mut patience) = (monitor.first_view.clone(), monitor.patience.clone());
+        let (mut first_view, mut patience) =
+            (monitor.first_view.clone(), monitor.absence_timer.clone());
         tokio::select! {
             // Events come first, so that a token is shown before the grant that it causes.
             biased;
             event = events.next() => program.on_event(event.context(STOPPED)?).await,
             () = patience.expired() => {
-                program.monitor().patience.stop();
-                program.on_patience().await;
+                program.monitor().absence_timer.stop();
+                program.on_absence().await;
             }
             () = first_view.expired() => program.monitor().on_no_view().await,
             step = program.next() => {

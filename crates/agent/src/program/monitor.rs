@@ -29,7 +29,7 @@ pub struct Monitor {
     /// The last view that was shown.
     pub view: Option<View>,
     /// Expires when absent peers should be reported. It stops once the node has found a group.
-    pub patience: Timer,
+    pub absence_timer: Timer,
     /// Ends the wait for a first view, after which peers are shown without one.
     pub first_view: Timer,
     /// Whether the group runs without this node.
@@ -46,7 +46,7 @@ impl Monitor {
         Self {
             book: PeerBook::new(peers, node.name().as_str()),
             view: None,
-            patience: Timer::after(ABSENCE_NOTICE),
+            absence_timer: Timer::after(ABSENCE_NOTICE),
             first_view: Timer::default(),
             is_outside: false,
             node: node.clone(),
@@ -68,7 +68,7 @@ impl Monitor {
 
     /// Gives a new peer time to connect before it is reported as absent.
     pub fn expect_peer(&mut self) {
-        self.patience = Timer::after(ABSENCE_NOTICE);
+        self.absence_timer = Timer::after(ABSENCE_NOTICE);
     }
 
     /// The name of a node.
@@ -105,7 +105,7 @@ impl Monitor {
     pub async fn show_outside(&mut self, text: &str) {
         self.output.note(text).await;
         self.is_outside = true;
-        self.patience.stop();
+        self.absence_timer.stop();
         if self.first_view.is_running() {
             self.first_view = Timer::after(JOIN_TIMEOUT);
         }
@@ -121,7 +121,7 @@ impl Monitor {
         let (number, members) = (view.number, member_names(view));
         self.output.report(Report::View { number, members, shown }).await;
         self.is_outside = false;
-        self.patience.stop();
+        self.absence_timer.stop();
         self.first_view.stop();
         self.book.release(&self.output).await;
         self.view.replace(view.clone())
@@ -139,7 +139,7 @@ impl Monitor {
         let unreachable = change.into_iter().flat_map(|change| change.unheard);
         let unheard: Vec<String> = unreachable.map(|id| self.name(id)).collect();
         let names: Vec<Name> = unheard.iter().filter_map(|name| Name::new(name).ok()).collect();
-        let force = if answering(&self.node, &names).is_some() { "" } else { self.force };
+        let force = if refusing_link(&self.node, &names).is_some() { "" } else { self.force };
         self.output.report(Report::Quorum { state, unheard, force }).await;
     }
 
@@ -156,7 +156,7 @@ impl Monitor {
 }
 
 /// The first of these nodes that refuses our connections, as with a wrong key, and so is alive.
-pub fn answering(node: &Node, dead: &[Name]) -> Option<FailedLink> {
+pub fn refusing_link(node: &Node, dead: &[Name]) -> Option<FailedLink> {
     let is_dead = |peer: &str| dead.iter().any(|name| name.as_str() == peer);
     let links = node.failed_links().into_iter();
     links.filter(|link| link.is_refused).find(|link| link.peer.as_deref().is_some_and(is_dead))

@@ -2,7 +2,7 @@
 
 use super::{
     Format, OutputArgs,
-    agent::{Whom, topic},
+    agent::{AgentTarget, topic},
     duration,
     receive::{Handle, Receive},
 };
@@ -61,17 +61,17 @@ pub(crate) enum Client {
     Members(Members),
     /// Show the state of the local agent
     #[command(after_help = STATUS)]
-    Status(Look),
+    Status(WatchArgs),
     /// Check members, clocks, certificate and disk, and suggest fixes
     #[command(after_help = DOCTOR)]
-    Doctor(Ask),
+    Doctor(AgentArgs),
     /// Publish a message on a topic to every machine, in no particular order
     Publish(Publish),
     /// Print messages published on a topic as they arrive
     Subscribe(Subscribe),
     /// Send a message that every member receives in the same order
     #[command(after_help = SEND)]
-    Send(Say),
+    Send(MessageArgs),
     /// Print the messages of `send` in the order that all members share
     Deliveries(Deliveries),
     /// Recover the group after a majority of its members is lost for good
@@ -153,7 +153,7 @@ pub(crate) struct Lock {
     pub(crate) format: Format,
 
     #[command(flatten)]
-    pub(crate) whom: Whom,
+    pub(crate) target: AgentTarget,
 
     /// Command to run, with its arguments
     #[arg(value_name = "COMMAND", last = true, required = true)]
@@ -189,7 +189,7 @@ pub(crate) struct Jobs {
     pub(crate) forget: bool,
 
     #[command(flatten)]
-    pub(crate) look: Look,
+    pub(crate) display: WatchArgs,
 }
 
 #[derive(Debug, Args)]
@@ -213,9 +213,9 @@ pub(crate) struct Leave {
 
 /// The agent to use, and the output format.
 #[derive(Debug, Args)]
-pub(crate) struct Ask {
+pub(crate) struct AgentArgs {
     #[command(flatten)]
-    pub(crate) whom: Whom,
+    pub(crate) target: AgentTarget,
 
     #[command(flatten)]
     pub(crate) output: OutputArgs,
@@ -229,7 +229,7 @@ pub(crate) struct Call {
     pub(crate) timeout: Option<Duration>,
 
     #[command(flatten)]
-    pub(crate) ask: Ask,
+    pub(crate) client: AgentArgs,
 }
 
 #[derive(Debug, Args)]
@@ -251,7 +251,7 @@ pub(crate) struct Publish {
     pub(crate) topic: Topic,
 
     #[command(flatten)]
-    pub(crate) say: Say,
+    pub(crate) message: MessageArgs,
 
     /// Wait until N nodes have the message, this one included, or all live nodes
     #[arg(long, value_name = "N|all", value_parser = audience)]
@@ -309,7 +309,7 @@ pub(crate) struct Subscribe {
 #[command(mut_arg("exec", |exec| exec.requires("watch")))]
 pub(crate) struct Members {
     #[command(flatten)]
-    pub(crate) look: Look,
+    pub(crate) display: WatchArgs,
 
     #[command(flatten)]
     pub(crate) handle: Handle,
@@ -317,7 +317,7 @@ pub(crate) struct Members {
 
 /// The flags of `status`, which `members`, `locks` and `jobs` share.
 #[derive(Debug, Args)]
-pub(crate) struct Look {
+pub(crate) struct WatchArgs {
     /// Keep running, and print again after each change
     #[arg(long)]
     pub(crate) watch: bool,
@@ -337,12 +337,12 @@ pub(crate) struct Locks {
     pub(crate) name: Option<LockName>,
 
     #[command(flatten)]
-    pub(crate) look: Look,
+    pub(crate) display: WatchArgs,
 }
 
 /// `roundelay send`, and the arguments that `roundelay publish` shares with it.
 #[derive(Debug, Args)]
-pub(crate) struct Say {
+pub(crate) struct MessageArgs {
     /// Text to send [default: each line of stdin is a message]
     pub(crate) text: Option<String>,
 

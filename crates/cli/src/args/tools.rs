@@ -1,6 +1,6 @@
 //! The command lines of `chat`, `top`, `config`, `completions` and `man`.
 
-use super::{OutputArgs, client::Ask};
+use super::{OutputArgs, client::AgentArgs};
 use clap::{Args, Subcommand};
 use clap_complete::Shell;
 use std::path::PathBuf;
@@ -27,7 +27,7 @@ pub(crate) struct Chat {
     pub(crate) plain: bool,
 
     #[command(flatten)]
-    pub(crate) ask: Ask,
+    pub(crate) client: AgentArgs,
 }
 
 #[derive(Debug, Args)]
@@ -48,7 +48,7 @@ pub(crate) struct Top {
     pub(crate) once: bool,
 
     #[command(flatten)]
-    pub(crate) ask: Ask,
+    pub(crate) client: AgentArgs,
 }
 
 #[derive(Debug, Subcommand)]

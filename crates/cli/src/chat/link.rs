@@ -3,7 +3,7 @@
 
 use crate::{
     api::{OUTCOME, v1},
-    args::agent::Whom,
+    args::agent::AgentTarget,
     client::Agent,
     failure::NoAgent,
     output::MemberLine,
@@ -76,17 +76,17 @@ pub(super) struct Link {
 impl Link {
     /// Uses this agent, and reconnects when it exits. Reads the total order from position `from`,
     /// or only new messages if that is 0.
-    pub(super) fn start(whom: Whom, agent: Agent, from: u64) -> Self {
+    pub(super) fn start(target: AgentTarget, agent: Agent, from: u64) -> Self {
         let (texts, outgoing) = mpsc::channel(TEXTS_MAX);
         let (incoming, updates) = mpsc::channel(UPDATES_MAX);
-        tokio::spawn(stay_connected(whom, agent, from, outgoing, incoming));
+        tokio::spawn(stay_connected(target, agent, from, outgoing, incoming));
         Self { texts, updates }
     }
 }
 
 /// Runs one session after the other, until the user leaves and `updates` is closed.
 async fn stay_connected(
-    whom: Whom,
+    target: AgentTarget,
     first: Agent,
     from: u64,
     mut texts: Receiver<String>,
@@ -105,7 +105,7 @@ async fn stay_connected(
             return;
         }
         sleep(RECONNECT_INTERVAL).await;
-        connected = Agent::reach(&whom).await;
+        connected = Agent::reach(&target).await;
     }
 }
 

@@ -3,9 +3,9 @@
 use super::calls::{self, POLL, response, soon, with_agent};
 use crate::{
     api::v1,
-    args::client::{Force, Forget, Jobs, Leave, Locks, Look},
+    args::client::{Force, Forget, Jobs, Leave, Locks, WatchArgs},
     output::{JobLine, LockLine, MemberLine, Report},
-    program::FORCED,
+    program::RECOVERED,
 };
 use anyhow::Context as _;
 use roundelay::LockName;
@@ -13,12 +13,12 @@ use roundelay_agent::connection::Agent;
 use std::{collections::BTreeSet, process::ExitCode};
 use tokio::time::sleep;
 
-pub(super) async fn status(look: Look) -> anyhow::Result<ExitCode> {
-    show(&look, async |agent| Ok(Report::AgentStatus(calls::status(agent).await?.into()))).await
+pub(super) async fn status(display: WatchArgs) -> anyhow::Result<ExitCode> {
+    show(&display, async |agent| Ok(Report::AgentStatus(calls::status(agent).await?.into()))).await
 }
 
-pub(super) async fn members(look: Look) -> anyhow::Result<ExitCode> {
-    show(&look, async |agent| {
+pub(super) async fn members(display: WatchArgs) -> anyhow::Result<ExitCode> {
+    show(&display, async |agent| {
         let v1::MembersResponse { view, members } = calls::members(agent).await?;
         Ok(Report::Members { view, members: members.into_iter().map(MemberLine::from).collect() })
     })
@@ -26,8 +26,8 @@ pub(super) async fn members(look: Look) -> anyhow::Result<ExitCode> {
 }
 
 /// Shows one lock, or all of them, which it reads page by page.
-pub(super) async fn locks(Locks { name, look }: Locks) -> anyhow::Result<ExitCode> {
-    show(&look, async |agent| {
+pub(super) async fn locks(Locks { name, display }: Locks) -> anyhow::Result<ExitCode> {
+    show(&display, async |agent| {
         let (mut calls, lock) = (agent.calls.clone(), name.as_ref().map(LockName::to_string));
         let (mut locks, mut silent) = (Vec::<LockLine>::new(), BTreeSet::new());
         let draining = loop {
@@ -52,10 +52,10 @@ pub(super) async fn locks(Locks { name, look }: Locks) -> anyhow::Result<ExitCod
     .await
 }
 
-pub(super) async fn jobs(Jobs { name, forget, look }: Jobs) -> anyhow::Result<ExitCode> {
+pub(super) async fn jobs(Jobs { name, forget, display }: Jobs) -> anyhow::Result<ExitCode> {
     let name = name.as_ref().map(LockName::as_str);
     if let Some(name) = name.filter(|_| forget) {
-        return with_agent(&look.call.ask, look.call.timeout, async |agent, output| {
+        return with_agent(&display.call.client, display.call.timeout, async |agent, output| {
             let request = v1::ForgetJobRequest { lock: name.into() };
             let reply = agent.calls.clone().forget_job(request).await;
             response(agent, reply).with_context(|| format!("cannot forget {name}"))?;
@@ -64,12 +64,12 @@ pub(super) async fn jobs(Jobs { name, forget, look }: Jobs) -> anyhow::Result<Ex
         })
         .await;
     }
-    show(&look, async |agent| {
+    show(&display, async |agent| {
         let reply = soon(agent, agent.calls.clone().jobs(v1::JobsRequest {})).await?;
         let mut jobs = response(agent, reply)?.jobs;
         if let Some(name) = name {
             jobs.retain(|job| job.lock == name);
-            let is_found = look.watch || !jobs.is_empty();
+            let is_found = display.watch || !jobs.is_empty();
             anyhow::ensure!(is_found, "there is no job {name}; `roundelay jobs` lists them");
         }
         Ok(Report::Jobs { jobs: jobs.into_iter().map(JobLine::from).collect() })
@@ -78,7 +78,7 @@ pub(super) async fn jobs(Jobs { name, forget, look }: Jobs) -> anyhow::Result<Ex
 }
 
 pub(super) async fn leave(Leave { drain, call }: Leave) -> anyhow::Result<ExitCode> {
-    with_agent(&call.ask, call.timeout, async |agent, output| {
+    with_agent(&call.client, call.timeout, async |agent, output| {
         let mut calls = agent.calls.clone();
         if let Some(limit) = drain {
             let request = v1::DrainRequest { limit_ms: limit.as_millis() as u64 };
@@ -96,17 +96,17 @@ pub(super) async fn leave(Leave { drain, call }: Leave) -> anyhow::Result<ExitCo
 }
 
 pub(super) async fn force(Force { dead, anyway, call }: Force) -> anyhow::Result<ExitCode> {
-    with_agent(&call.ask, call.timeout, async |agent, output| {
+    with_agent(&call.client, call.timeout, async |agent, output| {
         let reply = agent.calls.clone().force(v1::ForceRequest { dead, anyway }).await;
         let view = response(agent, reply)?.view;
-        output.note(format!("{FORCED}. The new group starts with view {view}")).await;
+        output.note(format!("{RECOVERED}. The new group starts with view {view}")).await;
         Ok(())
     })
     .await
 }
 
 pub(super) async fn forget(Forget { member, call }: Forget) -> anyhow::Result<ExitCode> {
-    with_agent(&call.ask, call.timeout, async |agent, output| {
+    with_agent(&call.client, call.timeout, async |agent, output| {
         let request = v1::ForgetRequest { member: member.clone() };
         response(agent, agent.calls.clone().forget(request).await)?;
         output.note(format!("{member} is removed from the member list")).await;
@@ -117,10 +117,10 @@ pub(super) async fn forget(Forget { member, call }: Forget) -> anyhow::Result<Ex
 
 /// Prints a report. With `--watch`, prints it again after each change.
 async fn show(
-    Look { watch, call }: &Look,
+    WatchArgs { watch, call }: &WatchArgs,
     read: impl AsyncFn(&Agent) -> anyhow::Result<Report>,
 ) -> anyhow::Result<ExitCode> {
-    with_agent(&call.ask, call.timeout, async |agent, output| {
+    with_agent(&call.client, call.timeout, async |agent, output| {
         if !watch {
             output.report(read(agent).await?).await;
             return Ok(());

@@ -2,7 +2,7 @@
 
 use crate::{
     api::v1,
-    args::client::Ask,
+    args::client::AgentArgs,
     failure::{NoAgent, TimedOut},
     output::Output,
     shutdown::Shutdown,
@@ -26,18 +26,18 @@ const CHECK_DELAY_MAX: Duration = Duration::from_mins(1);
 
 /// Connects to the agent and runs `work`, until the time limit expires or stdout is closed.
 pub(super) async fn with_agent<T: Termination>(
-    ask: &Ask,
+    client: &AgentArgs,
     limit: Option<Duration>,
     work: impl AsyncFnOnce(&Agent, &Output) -> anyhow::Result<T>,
 ) -> anyhow::Result<ExitCode> {
     let closed = Shutdown::new();
-    let output = Output::start(ask.output.format, None, closed.clone());
-    let work = Box::pin(async { work(&Agent::reach(&ask.whom).await?, &output).await });
+    let output = Output::start(client.output.format, None, closed.clone());
+    let work = Box::pin(async { work(&Agent::reach(&client.target).await?, &output).await });
     let ended = tokio::select! {
         ended = within(limit, work) => ended.map(T::report),
         () = closed.requested() => Ok(ExitCode::SUCCESS),
     };
-    crate::tell(ended, &output).await
+    crate::finish(ended, &output).await
 }
 
 /// Fails if `work` exceeds the time limit, if there is one.

@@ -3,7 +3,7 @@
 use super::calls::{self, response, with_agent};
 use crate::{
     api::v1,
-    args::client::Ask,
+    args::client::AgentArgs,
     failure::without_codes,
     output::{Check, DrainLine, Finding, Output, Report, grouped},
     web,
@@ -31,8 +31,8 @@ const FREE_BYTES_MIN: u64 = 64 << 20;
 const CERTIFICATE_SHARE: u32 = 10;
 
 /// Runs all checks and prints the results.
-pub(super) async fn run(ask: Ask) -> anyhow::Result<ExitCode> {
-    with_agent(&ask, None, check_all).await
+pub(super) async fn run(client: AgentArgs) -> anyhow::Result<ExitCode> {
+    with_agent(&client, None, check_all).await
 }
 
 async fn check_all(agent: &Agent, output: &Output) -> anyhow::Result<ExitCode> {

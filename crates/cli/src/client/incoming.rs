@@ -60,9 +60,9 @@ pub(super) async fn deliveries(args: Deliveries) -> anyhow::Result<ExitCode> {
     command.run(async |link, saved, batches| order::read(&args, link, saved, batches).await).await
 }
 
-pub(super) async fn members(Members { look, handle }: Members) -> anyhow::Result<ExitCode> {
+pub(super) async fn members(Members { display, handle }: Members) -> anyhow::Result<ExitCode> {
     let receive = Receive { handle, ..Receive::default() };
-    let command = Command { ahead: CHANGES_MAX, ..Command::new(&look.call, &receive) };
+    let command = Command { ahead: CHANGES_MAX, ..Command::new(&display.call, &receive) };
     command.run(async |link, _, batches| members::read(link, batches).await).await
 }
 
@@ -91,7 +91,7 @@ impl<'a> Command<'a> {
         source: impl AsyncFnOnce(Link, Option<Position>, Sender<Batch>) -> anyhow::Result<()>,
     ) -> anyhow::Result<ExitCode> {
         // A reader that wants no more lines, such as `head`, ends the command.
-        let output = Output::start(self.call.ask.output.format, None, self.stop.clone());
+        let output = Output::start(self.call.client.output.format, None, self.stop.clone());
         let mut work = Box::pin(self.work(source, &output));
         let ended = tokio::select! {
             // A service manager signals the handlers, too. Their end must not count as a failure.
@@ -106,7 +106,7 @@ impl<'a> Command<'a> {
             ended = &mut work => ended,
         };
         drop(work);
-        crate::tell(ended.map(|()| ExitCode::SUCCESS), &output).await
+        crate::finish(ended.map(|()| ExitCode::SUCCESS), &output).await
     }
 
     async fn work(
@@ -143,13 +143,15 @@ impl<'a> Command<'a> {
     /// Connects to the agent, and opens the place of a named subscription.
     async fn open(&self, output: &Output) -> anyhow::Result<(Link, Option<Place>)> {
         let Receive { name, state_dir, .. } = self.receive;
-        let mut link = Link::open(&self.call.ask.whom, name.is_some(), output).await?;
+        let mut link = Link::open(&self.call.client.target, name.is_some(), output).await?;
         let Some(name) = name else { return Ok((link, None)) };
         let agent = link.with_reconnect(async |link| link.status().await).await?.node;
         let place = Place::open(state_dir.as_deref(), &agent, name, &self.subject)?;
         if place.saved.is_none() {
             let path = place.path.display();
-            output.aside(format!("new subscription {name}; its place is kept in {path}")).await;
+            output
+                .stderr_line(format!("new subscription {name}; its place is kept in {path}"))
+                .await;
         }
         Ok((link, Some(place)))
     }
@@ -171,7 +173,7 @@ impl<'a> Command<'a> {
     async fn stop_timeout(&self, output: &Output) -> anyhow::Result<()> {
         sleep(GRACE).await;
         if self.receive.handle.exec.is_some() {
-            let notice = output.aside("waiting for the running handlers; Ctrl-C kills them");
+            let notice = output.stderr_line("waiting for the running handlers; Ctrl-C kills them");
             tokio::join!(biased; next_signal(), notice).0?;
         } else if self.receive.name.is_some() {
             sleep(LAST_BATCH_TIMEOUT).await;

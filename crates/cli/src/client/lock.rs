@@ -13,7 +13,7 @@ use crate::{
     api::v1::{self, lock_event::Kind},
     args::{Format, client::Lock},
     boot,
-    failure::{exit_code, in_words},
+    failure::{error_text, exit_code},
     log,
     output::Report,
 };
@@ -58,7 +58,7 @@ const CANNOT_STOP: &str = "the command runs as another user, so roundelay cannot
                        roundelay as that user instead: `sudo roundelay lock …`";
 
 /// Waits for the lock and runs the command of the front.
-pub(crate) async fn keep() -> anyhow::Result<ExitCode> {
+pub(crate) async fn run_keeper() -> anyhow::Result<ExitCode> {
     log::set_format(None)?;
     log::start(None, None)?;
     let (mut front, args, streams) = Front::connect()?;
@@ -76,7 +76,7 @@ pub(crate) async fn keep() -> anyhow::Result<ExitCode> {
             Ok(ExitCode::from(args.skipped_exit_code))
         }
         Err(error) if reporter.format == Format::Json => {
-            reporter.error(&in_words(&error));
+            reporter.error(&error_text(&error));
             Ok(exit_code(&error))
         }
         ended => ended,
@@ -109,7 +109,7 @@ async fn run_locked(
             Err(error) => {
                 // The same exit codes as in a shell.
                 let code = if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 };
-                let (program, reason) = (args.command[0].display(), in_words(&error.into()));
+                let (program, reason) = (args.command[0].display(), error_text(&error.into()));
                 reporter.error(&format!("cannot run {program}: {reason}"));
                 code
             }

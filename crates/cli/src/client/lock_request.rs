@@ -262,7 +262,7 @@ fn stopped(agent: &Agent) -> anyhow::Error {
 
 /// Connects to the agent. It has to be on this machine, because deadlines refer to its clock.
 async fn local_agent(args: &Lock) -> anyhow::Result<Agent> {
-    let agent = Agent::reach(&args.whom).await?;
+    let agent = Agent::reach(&args.target).await?;
     if !agent.is_here {
         let text = "`roundelay lock` needs an agent on the machine where the command runs; start one here, and omit \
                     --agent";

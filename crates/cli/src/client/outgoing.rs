@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     api::v1,
-    args::client::{Publish, Say},
+    args::client::{MessageArgs, Publish},
     failure::{NoAgent, TimedOut, Usage},
     output::{Output, Reach, Report},
 };
@@ -30,22 +30,26 @@ const BATCH_BYTES: usize = 64 << 10;
 /// The sequence numbers or positions of the messages in a stream.
 type Answers = BoxStream<'static, Result<Vec<u64>, Status>>;
 
-pub(super) async fn publish(Publish { topic, say, wait }: Publish) -> anyhow::Result<ExitCode> {
-    let within_ms = say.call.timeout.map(|limit| limit.as_millis() as u64);
+pub(super) async fn publish(Publish { topic, message, wait }: Publish) -> anyhow::Result<ExitCode> {
+    let within_ms = message.call.timeout.map(|limit| limit.as_millis() as u64);
     let audience = wait.map(|nodes| v1::Audience { nodes, within_ms });
     // With `--wait`, the agent enforces the time limit, and then reports the coverage.
     let margin = if wait.is_some() { ANSWER_TIMEOUT } else { Duration::ZERO };
-    with_agent(&say.call.ask, say.call.timeout.map(|it| it + margin), async |agent, output| {
-        let sender = Sender { agent, output, topic: Some(topic), audience };
-        sender.run(&say, Limits::default().rumor_bytes_max).await
-    })
+    with_agent(
+        &message.call.client,
+        message.call.timeout.map(|it| it + margin),
+        async |agent, output| {
+            let sender = Sender { agent, output, topic: Some(topic), audience };
+            sender.run(&message, Limits::default().rumor_bytes_max).await
+        },
+    )
     .await
 }
 
-pub(super) async fn send(say: Say) -> anyhow::Result<ExitCode> {
-    with_agent(&say.call.ask, say.call.timeout, async |agent, output| {
+pub(super) async fn send(message: MessageArgs) -> anyhow::Result<ExitCode> {
+    with_agent(&message.call.client, message.call.timeout, async |agent, output| {
         let sender = Sender { agent, output, topic: None, audience: None };
-        sender.run(&say, Limits::default().message_bytes_max).await
+        sender.run(&message, Limits::default().message_bytes_max).await
     })
     .await
 }
@@ -67,8 +71,8 @@ struct Progress {
 }
 
 impl Sender<'_> {
-    async fn run(&self, say: &Say, bytes_max: usize) -> anyhow::Result<()> {
-        let ended = match (say.text.clone(), say.file.clone()) {
+    async fn run(&self, message: &MessageArgs, bytes_max: usize) -> anyhow::Result<()> {
+        let ended = match (message.text.clone(), message.file.clone()) {
             (Some(text), _) => self.send_one(text.into()).await,
             (None, Some(path)) => self.send_one(read_file(path, bytes_max).await?).await,
             (None, None) => self.send_lines(Lines::start(self.output).await).await,

@@ -27,7 +27,7 @@ impl Lines {
         // Without a line editor, which would interfere with the printed output.
         let (input, _) = Input::start(Format::Json, &Terminal::find());
         if !input.is_script() {
-            output.aside("type one message per line; Ctrl-D ends the input").await;
+            output.stderr_line("type one message per line; Ctrl-D ends the input").await;
         }
         Self { input, read: 0 }
     }
@@ -39,7 +39,7 @@ impl Lines {
                 self.read += 1;
                 Ok(Some(text.into()))
             }
-            Command::Flawed(flaw) => Err(Usage(format!(
+            Command::Invalid(flaw) => Err(Usage(format!(
                 "line {}: {flaw}; this line and the following ones were not sent. `--file -` sends any input as \
                  one message",
                 self.read + 1

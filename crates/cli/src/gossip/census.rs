@@ -17,7 +17,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_millis(1500);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Message {
     /// Asks all nodes to answer. The number identifies the question.
-    Ask(u64),
+    AgentArgs(u64),
     /// Answers the question with this number.
     Here(u64),
 }
@@ -28,7 +28,7 @@ const HERE: &str = "this node is there #";
 impl Message {
     fn text(self) -> String {
         match self {
-            Self::Ask(question) => format!("{ASK}{question}"),
+            Self::AgentArgs(question) => format!("{ASK}{question}"),
             Self::Here(question) => format!("{HERE}{question}"),
         }
     }
@@ -36,7 +36,7 @@ impl Message {
     fn parse(payload: &[u8]) -> Option<Self> {
         let text = std::str::from_utf8(payload).ok()?;
         let number = |start| text.strip_prefix(start)?.parse().ok();
-        number(ASK).map(Self::Ask).or_else(|| number(HERE).map(Self::Here))
+        number(ASK).map(Self::AgentArgs).or_else(|| number(HERE).map(Self::Here))
     }
 }
 
@@ -59,7 +59,7 @@ impl Census {
         self.question = Some(question);
         self.names = BTreeSet::from([self.node.name().to_string()]);
         self.deadline = Timer::after(ANSWER_TIMEOUT);
-        self.publish(Message::Ask(question));
+        self.publish(Message::AgentArgs(question));
     }
 
     /// Handles a question or an answer. Returns false for any other rumor.
@@ -68,7 +68,9 @@ impl Census {
             return false;
         }
         match Message::parse(&rumor.payload) {
-            Some(Message::Ask(question)) if rumor.hops > 0 => self.publish(Message::Here(question)),
+            Some(Message::AgentArgs(question)) if rumor.hops > 0 => {
+                self.publish(Message::Here(question));
+            }
             Some(Message::Here(question)) if self.question == Some(question) => {
                 self.names.insert(rumor.origin.clone());
             }
@@ -96,7 +98,7 @@ mod tests {
 
     #[test]
     fn messages_round_trip_as_text() {
-        for message in [Message::Ask(u64::MAX), Message::Here(7)] {
+        for message in [Message::AgentArgs(u64::MAX), Message::Here(7)] {
             assert_eq!(Message::parse(message.text().as_bytes()), Some(message));
         }
         assert_eq!(Message::Here(7).text(), "this node is there #7");

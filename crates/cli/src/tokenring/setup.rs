@@ -4,7 +4,7 @@ use crate::{
     args::{ModeArg, Tokenring},
     failure::Usage,
     files::Peers,
-    program::{Console, check_name, find, keep},
+    program::{Console, check_name, find, with_data_dir},
 };
 use roundelay::{Builder, Events, Gossip, Group, Mode, Node, Rumors, Trigger};
 
@@ -59,7 +59,7 @@ impl Setup {
         let group = Group::of(self.members()).next(&*self.next).trigger(Trigger::Command);
         let group = group.mode(mode).hold(args.hold).lease(args.lease).order(false);
         let configure = |builder: Builder| {
-            keep(builder.group(group).gossip(Gossip::all_links()), args.data_dir.clone())
+            with_data_dir(builder.group(group).gossip(Gossip::all_links()), args.data_dir.clone())
         };
         console.start(&self.peers, self.peers.named(&self.name)?, &args.shared, configure).await
     }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use roundelay_agent::{
     api::v1::{self, agent_client::AgentClient},
-    args::{agent::Whom, security::Keys},
+    args::{agent::AgentTarget, security::Keys},
     connection::{Agent, Connection},
 };
 use serde::Serialize;
@@ -125,9 +125,9 @@ async fn start(addresses: &[String], index: usize) -> anyhow::Result<(Child, Cli
     }
     command.env_clear().stdin(Stdio::null()).stdout(Stdio::null()).kill_on_drop(true);
     let mut child = command.spawn().context("cannot start an agent")?;
-    let whom = Whom { address, keys: Keys::default() };
+    let target = AgentTarget { address, keys: Keys::default() };
     while child.try_wait()?.is_none() {
-        if let Ok(Agent { mut calls, .. }) = Agent::reach(&whom).await
+        if let Ok(Agent { mut calls, .. }) = Agent::reach(&target).await
             && calls.status(v1::StatusRequest {}).await?.into_inner().view > 0
         {
             return Ok((child, calls));

@@ -200,7 +200,7 @@ impl Worker {
                 self.resting.send_replace(true);
             }
             ("send", text) => self.state.submit(text.to_owned().into()).await?,
-            ("story", story) => self.state.tell(serde_json::from_str(story)?),
+            ("story", story) => self.state.show_story(serde_json::from_str(story)?),
             _ => anyhow::bail!("unknown command {line:?}"),
         }
         Ok(())
@@ -240,7 +240,7 @@ impl Worker {
             Event::Founding(bootstrap::Event::Refused(error)) => {
                 return output.error(format!("cannot start the group: {error:?}")).await;
             }
-            Event::RecordingEnded(why) => return output.aside(why).await,
+            Event::RecordingEnded(why) => return output.stderr_line(why).await,
             _ => return,
         };
         output.report(report).await;

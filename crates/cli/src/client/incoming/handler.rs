@@ -85,7 +85,7 @@ impl<'a> Handler<'a> {
             if !ok && !retries && !is_stopping {
                 self.failures.update(|count| count + 1);
                 let text = format!("{}: skipped, because no --retries are left", subject(item));
-                self.output.aside(text).await;
+                self.output.stderr_line(text).await;
             }
             if !retries {
                 return Ok(ok || !is_stopping);

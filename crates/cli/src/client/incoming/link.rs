@@ -1,6 +1,8 @@
 //! A connection to the agent that survives its restart.
 
-use crate::{api::v1, args::agent::Whom, client::calls::soon, failure::NoAgent, output::Output};
+use crate::{
+    api::v1, args::agent::AgentTarget, client::calls::soon, failure::NoAgent, output::Output,
+};
 use roundelay_agent::connection::{Agent, is_unreachable};
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
@@ -12,7 +14,7 @@ pub(super) const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 pub(super) struct Link {
     pub(super) agent: Agent,
-    whom: Whom,
+    target: AgentTarget,
     output: Output,
     waits_forever: bool,
     lost_at: Option<Instant>,
@@ -23,24 +25,24 @@ pub(super) struct Link {
 impl Link {
     /// Connects to the agent. With `waits_forever`, the command may start before the agent does.
     pub(super) async fn open(
-        whom: &Whom,
+        target: &AgentTarget,
         waits_forever: bool,
         output: &Output,
     ) -> anyhow::Result<Self> {
         let mut lost_at = None;
         let agent = loop {
-            match Agent::reach(whom).await {
+            match Agent::reach(target).await {
                 Err(error) if waits_forever && error.is::<NoAgent>() => {
                     if lost_at.replace(Instant::now()).is_none() {
-                        output.aside(format!("waiting: {error}")).await;
+                        output.stderr_line(format!("waiting: {error}")).await;
                     }
                     sleep(RETRY_DELAY).await;
                 }
                 reached => break reached?,
             }
         };
-        let (whom, output) = (whom.clone(), output.clone());
-        Ok(Self { agent, whom, output, waits_forever, lost_at, is_final: false })
+        let (target, output) = (target.clone(), output.clone());
+        Ok(Self { agent, target, output, waits_forever, lost_at, is_final: false })
     }
 
     /// Runs `work`, and runs it again on a new connection whenever it loses the agent.
@@ -61,7 +63,9 @@ impl Link {
     /// Reports the end of an outage, after a call has succeeded.
     pub(super) async fn confirm(&mut self) {
         if self.lost_at.take().is_some() {
-            self.output.aside(format!("connected to the agent at {}", self.agent.address)).await;
+            self.output
+                .stderr_line(format!("connected to the agent at {}", self.agent.address))
+                .await;
         }
     }
 
@@ -92,12 +96,12 @@ impl Link {
     async fn reconnect(&mut self, cause: anyhow::Error) -> anyhow::Result<()> {
         if self.lost_at.is_none() {
             let address = &self.agent.address;
-            self.output.aside(format!("lost the agent at {address}; waiting for it")).await;
+            self.output.stderr_line(format!("lost the agent at {address}; waiting for it")).await;
         }
         let lost_at = *self.lost_at.get_or_insert_with(Instant::now);
         while self.waits_forever || lost_at.elapsed() < AGENT_RESTART_MAX {
             sleep(RETRY_DELAY).await;
-            if let Ok(agent) = Agent::reach(&self.whom).await {
+            if let Ok(agent) = Agent::reach(&self.target).await {
                 self.agent = agent;
                 return Ok(());
             }

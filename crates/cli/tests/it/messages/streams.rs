@@ -5,7 +5,7 @@ use crate::process::{Dir, run};
 use futures_util::{StreamExt as _, stream};
 use roundelay_agent::{
     api::{OUTCOME, REFUSED, v1},
-    args::{agent::Whom, security::Keys},
+    args::{agent::AgentTarget, security::Keys},
     connection::Agent,
 };
 
@@ -33,7 +33,7 @@ fn bad_line_ends_the_stream_after_earlier_answers() {
 #[tokio::test]
 async fn refusal_applies_to_all_unanswered_messages() {
     let fleet = Fleet::new(1, 0);
-    let whom = Whom { address: fleet.at(0), keys: Keys::default() };
+    let whom = AgentTarget { address: fleet.at(0), keys: Keys::default() };
     let mut calls = Agent::reach(&whom).await.unwrap().calls;
     let batch = |topic: &str| v1::PublishBatch { topic: topic.into(), payloads: vec!["x".into()] };
     let call = calls.publish_stream(stream::iter(["good", "bad\n", "good"].map(batch))).await;
