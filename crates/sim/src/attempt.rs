@@ -8,7 +8,7 @@ use crate::{
 use roundelay_core::node::Node;
 use std::{
     cell::{Cell, RefCell},
-    panic::{self, AssertUnwindSafe, PanicHookInfo},
+    panic::{self, AssertUnwindSafe},
     sync::Once,
 };
 
@@ -33,7 +33,7 @@ pub fn attempt(
     guard(|| run::run(scenario, watch))
 }
 
-/// Runs a closure in this way.
+/// Runs a closure, and turns a panic into [`Failure::Panic`].
 pub(crate) fn guard<T>(run: impl FnOnce() -> Result<T, Failure>) -> Result<T, Failure> {
     install_hook();
     let before = ATTEMPTING.replace(true);
@@ -41,7 +41,7 @@ pub(crate) fn guard<T>(run: impl FnOnce() -> Result<T, Failure>) -> Result<T, Fa
     let ended = panic::catch_unwind(AssertUnwindSafe(run));
     ATTEMPTING.set(before);
     ended.unwrap_or_else(|_| {
-        let (place, message) = PANIC.take().expect("the hook has been here before");
+        let (place, message) = PANIC.take().expect("the hook has recorded the panic");
         Err(Failure::Panic { place, message })
     })
 }
@@ -49,19 +49,15 @@ pub(crate) fn guard<T>(run: impl FnOnce() -> Result<T, Failure>) -> Result<T, Fa
 fn install_hook() {
     static INSTALLED: Once = Once::new();
     INSTALLED.call_once(|| {
-        let others = panic::take_hook();
-        panic::set_hook(Box::new(
-            move |panic| {
-                if ATTEMPTING.get() { note(panic) } else { others(panic) }
-            },
-        ));
+        let previous = panic::take_hook();
+        panic::set_hook(Box::new(move |panic| {
+            if !ATTEMPTING.get() {
+                return previous(panic);
+            }
+            let place = panic.location().map_or("an unknown place".into(), ToString::to_string);
+            PANIC.set(Some((place, panic.payload_as_str().unwrap_or("no message").into())));
+        }));
     });
-}
-
-fn note(panic: &PanicHookInfo<'_>) {
-    let place = panic.location().map_or_else(|| "an unknown place".into(), ToString::to_string);
-    let message = panic.payload_as_str().unwrap_or("no message").into();
-    PANIC.set(Some((place, message)));
 }
 
 #[cfg(test)]
@@ -69,20 +65,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_panic_is_a_failure_with_its_place() {
+    fn panic_is_reported_with_its_place() {
         let scenario = Scenario::new(1);
-        let mut steps = 0;
-        let failure = attempt(&scenario, &mut |_| {
-            steps += 1;
-            assert!(steps < 10, "enough of it");
-        });
-        match failure {
-            Err(Failure::Panic { place, message }) => {
-                assert!(place.contains("attempt.rs"), "{place}");
-                assert_eq!(message, "enough of it");
-            }
-            other => panic!("{other:?}"),
-        }
+        let failure = attempt(&scenario, &mut |_| panic!("on purpose"));
+        let Err(Failure::Panic { place, message }) = failure else { panic!("{failure:?}") };
+        assert!(place.contains("attempt.rs"), "{place}");
+        assert_eq!(message, "on purpose");
         assert!(attempt(&scenario, &mut |_| ()).is_ok());
     }
 }

@@ -3,7 +3,7 @@
 use core::time::Duration;
 use roundelay_core::{
     Name,
-    jobs::{self, Answer, Call, Outcome},
+    jobs::{self, Answer, Call, Event::Answered, Outcome},
     node::{Command, Event},
     time::Time,
     tokenring::{self, Access, LockName, Ticket, Wait},
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 /// The period of the job: several fit into a run, and a change of the view fits into one.
 const PERIOD_MS: u64 = 4000;
 
-/// The calls of one application that have not ended, each with its time and the duration of its work.
+/// The unfinished calls of one application, each with its time and the duration of its work.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Cron(BTreeMap<Ticket, (Time, Duration)>);
 
@@ -37,32 +37,22 @@ impl Cron {
                 let (time, _) = *self.0.get(&ticket)?;
                 let (machine, time_ms) = (Name::new(machine).ok()?, time.as_nanos() / 1_000_000);
                 let call = Box::new(Call { machine, time_ms, period_ms: PERIOD_MS });
-                let begin = jobs::Command::Begin {
-                    ticket,
-                    lock: lock(),
-                    fence,
-                    call,
-                    waited: now.since(time),
-                };
+                let (lock, waited) = (lock(), now.since(time));
+                let begin = jobs::Command::Begin { ticket, lock, fence, call, waited };
                 Some((Duration::ZERO, Command::Jobs(begin)))
             }
-            Event::Jobs(jobs::Event::Answered {
-                ticket,
-                answer: Answer::Started { ref run, .. },
-            }) => {
+            Event::Jobs(Answered { ticket, answer: Answer::Started { ref run, .. } }) => {
                 let (_, work) = *self.0.get(&ticket)?;
                 let (mut run, duration_ms) = (run.clone(), work.as_millis() as u64);
                 // A quarter of the runs fail.
-                run.outcome =
-                    Some(Outcome { duration_ms, exit_code: u32::from(duration_ms % 4 == 1) });
+                let exit_code = u32::from(duration_ms % 4 == 1);
+                run.outcome = Some(Outcome { duration_ms, exit_code });
                 Some((work, Command::Jobs(jobs::Command::Finish { ticket, lock: lock(), run })))
             }
-            Event::Jobs(jobs::Event::Answered { ticket, .. }) => {
+            Event::Jobs(Answered { ticket, .. }) => {
                 self.0.remove(&ticket)?;
-                Some((
-                    Duration::ZERO,
-                    Command::Lock(tokenring::Command::Unlock { lock: lock(), ticket }),
-                ))
+                let unlock = tokenring::Command::Unlock { lock: lock(), ticket };
+                Some((Duration::ZERO, Command::Lock(unlock)))
             }
             _ => None,
         }

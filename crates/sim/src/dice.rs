@@ -62,6 +62,11 @@ impl Dice {
         Duration::from_nanos(self.between(nanos(low), nanos(high)))
     }
 
+    /// Returns a duration from zero to `high`, inclusive.
+    pub fn up_to(&mut self, high: Duration) -> Duration {
+        self.span(Duration::ZERO, high)
+    }
+
     /// Returns true with a probability of `per_mille` / 1000.
     pub fn chance(&mut self, per_mille: u32) -> bool {
         self.below(1000) < u64::from(per_mille)
@@ -83,6 +88,17 @@ impl Dice {
             items.swap(last, self.index(last + 1));
         }
     }
+
+    /// Returns the items in a random order.
+    pub fn shuffled<T>(&mut self, items: impl IntoIterator<Item = T>) -> Vec<T> {
+        let mut items: Vec<T> = items.into_iter().collect();
+        self.shuffle(&mut items);
+        items
+    }
+}
+
+pub(crate) const fn ms(count: u64) -> Duration {
+    Duration::from_millis(count)
 }
 
 /// Returns a duration in nanoseconds. Simulated durations are far below the 584 years that fit.
@@ -95,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_seed_gives_the_same_choices() {
+    fn same_seed_gives_same_numbers() {
         let draw = |seed| {
             let mut dice = Dice::new(seed);
             (0..20).map(|_| dice.between(3, 9)).collect::<Vec<_>>()
@@ -106,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn streams_of_other_names_are_other_streams() {
+    fn named_streams_are_independent() {
         let mut dice = Dice::new(7);
         let mut named = [dice.named(1), dice.named(2), dice.named(1), dice.split(), dice];
         let [a, b, again, split, rest] = named.each_mut().map(Dice::number);
@@ -115,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shuffle_loses_nothing() {
+    fn shuffle_keeps_all_items() {
         let mut items: Vec<u32> = (0..50).collect();
         Dice::new(1).shuffle(&mut items);
         assert_ne!(items, (0..50).collect::<Vec<_>>());

@@ -93,8 +93,8 @@ impl Tally {
 
 impl fmt::Debug for Tally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let thrown = Fault::ALL.iter().filter(|fault| self.of(**fault) > 0);
-        f.debug_map().entries(thrown.map(|fault| (fault, self.of(*fault)))).finish()
+        let injected = Fault::ALL.iter().filter(|fault| self.of(**fault) > 0);
+        f.debug_map().entries(injected.map(|fault| (fault, self.of(*fault)))).finish()
     }
 }
 
@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_kind_has_a_place_of_its_own() {
+    fn each_kind_has_its_own_counter() {
         assert!(Fault::ALL.iter().enumerate().all(|(at, fault)| *fault as usize == at));
         let mut tally = Tally::default();
         tally.count(Fault::Jam);

@@ -1,7 +1,7 @@
 //! Liveness: the goals that a run must reach once the faults are over.
 
 use crate::{
-    invariant::{Seen, Who},
+    invariant::{Instance, Seen},
     scenario::Scenario,
 };
 use roundelay_core::{
@@ -9,46 +9,47 @@ use roundelay_core::{
     gossip::{self, Origin},
     id::{NodeId, mix64},
     multicast, node,
-    protocol::{Effect, Input},
+    protocol::Input,
     rules,
     tokenring::{self, LockName, Mode},
-    view::{self, Record, View},
+    view::{Record, View},
 };
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Tracks what the applications still wait for. It observes a run like an invariant, and
-/// [`open`](Self::open) lists the goals that are not reached yet.
+/// [`unmet`](Self::unmet) lists the goals that are not reached yet.
 #[derive(Debug, Default)]
-pub struct Goals {
+pub(crate) struct Goals {
     /// The view of each instance.
-    views: BTreeMap<Who, u64>,
+    views: BTreeMap<Instance, u64>,
     newest: Option<View>,
     /// All views that are known to be decided.
     decided: BTreeMap<u64, View>,
     /// The last position before each view.
     bases: BTreeMap<u64, u64>,
     /// Requested bootstraps without an answer.
-    starting: BTreeMap<Who, u32>,
-    waiting: BTreeMap<(Who, u64), LockName>,
-    held: BTreeMap<(Who, u64), LockName>,
-    unsent: BTreeSet<(Who, u64)>,
+    starting: BTreeMap<Instance, u32>,
+    /// Lock requests without an answer, by ticket.
+    waiting: BTreeMap<(Instance, u64), LockName>,
+    held: BTreeMap<(Instance, u64), LockName>,
+    unsent: BTreeSet<(Instance, u64)>,
     /// Whether any member has sent a totally ordered message.
-    spoken: bool,
+    has_messages: bool,
     /// The last position that each instance has delivered.
-    delivered: BTreeMap<Who, u64>,
-    heard: BTreeMap<Who, BTreeMap<Origin, Heard>>,
+    delivered: BTreeMap<Instance, u64>,
+    heard: BTreeMap<Instance, BTreeMap<Origin, Heard>>,
     /// Instances that asked for rumors in order, and their progress with each origin.
-    in_order: BTreeMap<Who, BTreeMap<Origin, Turns>>,
-    unpublished: BTreeSet<(Who, u64)>,
+    in_order: BTreeMap<Instance, BTreeMap<Origin, Progress>>,
+    unpublished: BTreeSet<(Instance, u64)>,
     /// Rumors whose publishers wait until all nodes have them.
-    followed: BTreeSet<(Who, u64)>,
-    leaving: BTreeSet<Who>,
-    left: BTreeSet<Who>,
-    last_grant: Option<Who>,
-    counts: Counts,
+    followed: BTreeSet<(Instance, u64)>,
+    leaving: BTreeSet<Instance>,
+    left: BTreeSet<Instance>,
+    last_grant: Option<Instance>,
+    pub(crate) counts: Counts,
 }
 
-/// Something that must be reached.
+/// A liveness property.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Goal {
     /// The name of the goal.
@@ -57,18 +58,18 @@ pub struct Goal {
     pub source: &'static str,
 }
 
-/// A goal that is not reached.
+/// A goal that a run has not reached.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Open {
+pub struct Unmet {
     /// The goal.
     pub goal: Goal,
-    /// The node concerned, and what it lacks.
+    /// The node concerned, and what it waits for.
     pub what: String,
 }
 
 impl Goal {
-    pub(crate) fn open(self, what: String) -> Open {
-        Open { goal: self, what }
+    pub(crate) fn unmet(self, what: String) -> Unmet {
+        Unmet { goal: self, what }
     }
 }
 
@@ -79,7 +80,7 @@ const fn goal(name: &'static str, source: &'static str) -> Goal {
 /// After all work, buffers must be empty.
 pub(crate) const EMPTIED: Goal = goal("buffers_emptied", "crates/core/src/protocol.rs, 6: bounded");
 const ANSWERED_START: Goal = goal("start_answered", "docs/protocols/token-ring.md, founding");
-const FOUNDED: Goal = goal("group_founded", "docs/protocols/token-ring.md, founding");
+const BOOTSTRAPPED: Goal = goal("group_founded", "docs/protocols/token-ring.md, founding");
 const ONE_VIEW: Goal = goal("one_view", "crates/core/src/change.rs: liveness");
 const LEFT: Goal = goal("leave_done", "docs/protocols/token-ring.md, leaving");
 pub(crate) const REUNITED: Goal = goal("branches_reunite", "docs/protocols/views.md: branches");
@@ -90,7 +91,7 @@ const SENT: Goal = goal("send_answered", "docs/protocols/multicast.md: validity"
 const DELIVERED: Goal = goal("all_delivered", "docs/protocols/multicast.md: uniform agreement");
 const PUBLISHED: Goal = goal("publish_answered", "docs/protocols/gossip.md: everybody");
 const FOLLOWED: Goal = goal("followed_to_all", "docs/protocols/gossip.md: followed rumors");
-const TOLD: Goal = goal("rumors_told_in_order", "docs/protocols/gossip.md: in order");
+const IN_ORDER: Goal = goal("rumors_told_in_order", "docs/protocols/gossip.md: in order");
 const SPREAD: Goal = goal("rumors_spread", "docs/protocols/gossip.md: everybody");
 /// All nodes must agree on the member list.
 pub(crate) const JOINED: Goal = goal("members_agree", "docs/protocols/gossip.md: members");
@@ -163,34 +164,28 @@ struct Heard {
 
 /// The progress of ordered delivery for one origin: the last delivered rumor, and those that wait.
 #[derive(Clone, Debug, Default)]
-struct Turns {
-    told: u64,
+struct Progress {
+    delivered: u64,
     waiting: BTreeSet<u64>,
 }
 
 impl Goals {
-    /// Returns the counts of this run.
-    pub fn counts(&self) -> &Counts {
-        &self.counts
-    }
-
-    /// Observes one input or effect of an instance.
-    pub fn see(&mut self, who: Who, seen: &Seen<'_>) {
+    pub(crate) fn see(&mut self, who: Instance, seen: Seen<'_>) {
         match seen {
-            Seen::Effect(Effect::Send { message: node::Message::Change(message), .. }) => {
+            Seen::Sent(_, node::Message::Change(message)) => {
                 if let change::Body::Decided { value } = &message.body {
                     self.on_decided(&value.view);
                 }
             }
-            Seen::Effect(Effect::Send { message: node::Message::Order(message), .. }) => {
-                self.spoken |= matches!(message.body, multicast::Body::Data { .. });
+            Seen::Sent(_, node::Message::Order(message)) => {
+                self.has_messages |= matches!(message.body, multicast::Body::Data { .. });
             }
-            Seen::Effect(Effect::Save(record)) if !record.is_blank() => {
+            Seen::Saved(record) => {
                 let view = &record.installed.view;
                 self.decided.entry(view.number).or_insert_with(|| view.clone());
             }
             Seen::Input(Input::Command(command)) => self.on_command(who, command),
-            Seen::Effect(Effect::Emit(event)) => match event {
+            Seen::Emitted(event) => match event {
                 node::Event::View { view, joins, position, .. } => {
                     self.bases.insert(view.number, *position);
                     self.on_view(who, view, *joins);
@@ -208,194 +203,176 @@ impl Goals {
                     self.leaving.remove(&who);
                     self.left.insert(who);
                 }
-                node::Event::Peer { .. }
-                | node::Event::Change(_)
-                | node::Event::Jobs(_)
-                | node::Event::Holders(..) => {}
+                _ => {}
             },
             _ => {}
         }
     }
 
     /// Lists the goals that the running instances have not reached.
-    pub fn open(&self, scenario: &Scenario, running: &[Who]) -> Vec<Open> {
-        let mut open = Vec::new();
-        for Who { node, .. } in self.starting.keys() {
-            open.push(
-                ANSWERED_START.open(format!(
-                    "{} does not know what became of its start",
-                    scenario.name(*node)
-                )),
+    pub(crate) fn unmet(&self, scenario: &Scenario, running: &[Instance]) -> Vec<Unmet> {
+        let mut unmet = Vec::new();
+        for who in self.starting.keys() {
+            let name = scenario.name(who.node);
+            unmet.push(
+                ANSWERED_START.unmet(format!("{name} does not know what became of its start")),
             );
         }
-        if scenario.group_prospers() {
-            self.open_group(scenario, running, &mut open);
+        if scenario.group_can_start() {
+            self.check_group(scenario, running, &mut unmet);
         }
         if scenario.protocols.gossip {
-            self.open_rumors(scenario, running, &mut open);
+            self.check_rumors(scenario, running, &mut unmet);
         }
-        open
+        unmet
     }
 
     /// Whether the group can never continue. That is the case if the members that could decide the
     /// view after the newest one are gone, together with their memory (V5, V6). A group that never
     /// sent an ordered message had nothing to remember.
-    pub fn is_stuck<'a>(
+    pub(crate) fn is_stuck<'a>(
         &self,
-        running: &[Who],
+        running: &[Instance],
         record: impl Fn(NodeId) -> Option<&'a Record>,
     ) -> bool {
-        let number = |who: &Who| record(who.node).map(|record| record.installed.view.number);
-        let kept = running.iter().filter_map(number);
-        let used = running.iter().filter_map(|who| self.views.get(who).copied());
-        let newest = kept.chain(used).max().unwrap_or(0);
+        let number = |who: &Instance| record(who.node).map(|record| record.installed.view.number);
+        let saved = running.iter().filter_map(number);
+        let installed = running.iter().filter_map(|who| self.views.get(who).copied());
+        let newest = saved.chain(installed).max().unwrap_or(0);
         let Some(view) = self.decided.get(&newest) else { return false };
-        let stays = |who: Who| running.contains(&who) && !self.left.contains(&who);
+        let stays = |who: Instance| running.contains(&who) && !self.left.contains(&who);
         // A member with its disk can take part in decisions, even if it does not remember the
         // order.
-        let restarted = |who: Who| {
+        let restarted = |who: Instance| {
             let now = running.iter().find(|now| now.node == who.node);
             now.is_some_and(|now| !self.left.contains(now))
-                && record(who.node).is_some_and(|record| record.lives.contains(&who.life))
+                && record(who.node).is_some_and(|record| record.lives.contains(&who.id))
         };
-        let whos = view.members.iter().map(|member| Who { node: member.id, life: member.life });
-        let decides = |who: &Who| stays(*who) || restarted(*who);
-        let all = whos.clone().filter(decides).count() == view.len();
-        let deciding = whos.enumerate().filter(|(_, who)| decides(who));
-        let quorum = deciding.fold(0, |all, (at, _)| all | 1 << at);
-        let knows = |member: &view::Member| rules::known_to(member.life) >= 1;
-        let is_silent = !self.spoken && view.members.iter().all(knows);
-        !(view.is_quorum(quorum) && (all || is_silent || self.is_remembered(view, stays)))
-    }
-
-    /// Whether the remaining members remember every message that the view may have delivered (V5).
-    /// A member that has not caught up has delivered nothing in the view (V4).
-    fn is_remembered(&self, view: &View, stays: impl Fn(Who) -> bool) -> bool {
-        let base = self.bases.get(&view.number).copied().unwrap_or(0);
-        let whos = view.members.iter().map(|member| Who { node: member.id, life: member.life });
-        let knows = |who: &Who| self.delivered.get(who).copied().unwrap_or(0) >= base;
-        let (intact, mute): (Vec<Who>, Vec<Who>) = whos.filter(|who| stays(*who)).partition(knows);
-        !intact.is_empty() && intact.len() + mute.len() >= view.len().div_ceil(2)
+        let members = || view.members.iter().map(Instance::of);
+        let decides = |who: Instance| stays(who) || restarted(who);
+        let proves_silence = |who: Instance| rules::known_to(who.id) >= 1;
+        let is_silent = !self.has_messages && members().all(proves_silence);
+        // The remaining members must remember every message that the view may have delivered (V5).
+        // A member that has not caught up has delivered nothing in the view (V4).
+        let is_remembered = self.count_caught_up(view, stays) > 0
+            && members().filter(|who| stays(*who)).count() >= view.len().div_ceil(2);
+        !(is_quorum(view, decides) && (members().all(decides) || is_silent || is_remembered))
     }
 
     /// Whether these members can decide on the next view: they must be a quorum, and enough of them
     /// must remember the order. Recent joiners do not (V4).
-    pub fn can_decide(&self, view: &View, stays: impl Fn(Who) -> bool) -> bool {
-        let whos = view.members.iter().map(|member| Who { node: member.id, life: member.life });
-        let staying: Vec<(usize, Who)> = whos.enumerate().filter(|(_, who)| stays(*who)).collect();
+    pub(crate) fn can_decide(&self, view: &View, stays: impl Fn(Instance) -> bool) -> bool {
+        is_quorum(view, &stays) && self.count_caught_up(view, &stays) >= view.len().div_ceil(2)
+    }
+
+    /// Counts the remaining members that have delivered all messages from before the view.
+    fn count_caught_up(&self, view: &View, stays: impl Fn(Instance) -> bool) -> usize {
         let base = self.bases.get(&view.number).copied().unwrap_or(0);
-        let knows = |who: &Who| self.delivered.get(who).copied().unwrap_or(0) >= base;
-        let intact = staying.iter().filter(|(_, who)| knows(who)).count();
-        let quorum = staying.iter().fold(0, |all, (at, _)| all | 1 << at);
-        view.is_quorum(quorum) && intact >= view.len().div_ceil(2)
+        let members = view.members.iter().map(Instance::of);
+        members.filter(|who| stays(*who) && self.delivered(*who) >= base).count()
+    }
+
+    fn delivered(&self, who: Instance) -> u64 {
+        self.delivered.get(&who).copied().unwrap_or(0)
     }
 
     /// Whether all members of the newest view have left, while other nodes still run.
-    pub fn is_abandoned(&self) -> bool {
-        let has_left =
-            |member: &view::Member| self.left.contains(&Who { node: member.id, life: member.life });
+    pub(crate) fn is_abandoned(&self) -> bool {
+        let has_left = |member| self.left.contains(&Instance::of(member));
         self.newest.as_ref().is_some_and(|view| view.members.iter().all(has_left))
     }
 
-    /// Counts a group that has stopped for good.
-    pub(crate) fn count_stuck(&mut self) {
-        self.counts.stuck += 1;
-    }
-
-    fn open_group(&self, scenario: &Scenario, running: &[Who], open: &mut Vec<Open>) {
-        for Who { node, .. } in &self.leaving {
-            open.push(LEFT.open(format!("{} has not left", scenario.name(*node))));
+    fn check_group(&self, scenario: &Scenario, running: &[Instance], unmet: &mut Vec<Unmet>) {
+        for Instance { node, .. } in &self.leaving {
+            unmet.push(LEFT.unmet(format!("{} has not left", scenario.name(*node))));
         }
-        self.open_view(scenario, running, open);
+        self.check_view(scenario, running, unmet);
         // These goals include nodes that have left: they had to answer before.
-        for ((Who { node, .. }, ticket), lock) in &self.waiting {
-            let name = scenario.name(*node);
-            let what = format!("{name} waits for lock {lock} (ticket {ticket})");
-            open.push(GRANTED.open(what));
+        for ((who, ticket), lock) in &self.waiting {
+            let name = scenario.name(who.node);
+            unmet.push(GRANTED.unmet(format!("{name} waits for lock {lock} (ticket {ticket})")));
         }
-        for ((Who { node, .. }, ticket), lock) in &self.held {
-            let name = scenario.name(*node);
+        for ((who, ticket), lock) in &self.held {
+            let name = scenario.name(who.node);
             let what = format!("{name} has not released lock {lock} (ticket {ticket})");
-            open.push(RELEASED.open(what));
+            unmet.push(RELEASED.unmet(what));
         }
-        for (Who { node, .. }, ticket) in &self.unsent {
-            let name = scenario.name(*node);
+        for (who, ticket) in &self.unsent {
+            let name = scenario.name(who.node);
             let what = format!("{name} does not know what became of message {ticket}");
-            open.push(SENT.open(what));
+            unmet.push(SENT.unmet(what));
         }
     }
 
     /// All running nodes must be in one view, and have delivered the same messages.
-    fn open_view(&self, scenario: &Scenario, running: &[Who], open: &mut Vec<Open>) {
-        let stay = |who: &&Who| !self.left.contains(who);
-        if !running.iter().any(|who| stay(&who)) {
-            return; // With the last member the group has ended.
-        }
-        let Some(newest) = self.newest.as_ref() else {
-            if let Some(Who { node, .. }) = running.iter().find(stay) {
-                open.push(FOUNDED.open(format!("{} is in no group", scenario.name(*node))));
-            }
-            return;
+    fn check_view(&self, scenario: &Scenario, running: &[Instance], unmet: &mut Vec<Unmet>) {
+        let staying = running.iter().filter(|who| !self.left.contains(who));
+        // The group ends with its last member.
+        let Some(first) = staying.clone().next() else { return };
+        let Some(View { number, members, .. }) = &self.newest else {
+            return unmet
+                .push(BOOTSTRAPPED.unmet(format!("{} is in no group", scenario.name(first.node))));
         };
-        let delivered = |who: &Who| self.delivered.get(who).copied().unwrap_or(0);
-        let most = running.iter().filter(stay).map(delivered).max().unwrap_or(0);
-        for who in running.iter().filter(stay) {
-            let (name, number) = (scenario.name(who.node), newest.number);
+        let most = staying.clone().map(|who| self.delivered(*who)).max().unwrap_or(0);
+        for who in staying {
+            let (name, all) = (scenario.name(who.node), self.delivered(*who));
             match self.views.get(who) {
-                Some(view) if *view == number => {}
+                Some(view) if view == number => {}
                 Some(view) => {
-                    open.push(ONE_VIEW.open(format!("{name} is in view {view}, not {number}")));
+                    unmet.push(ONE_VIEW.unmet(format!("{name} is in view {view}, not {number}")));
                 }
-                None => open.push(ONE_VIEW.open(format!("{name} is in no view, not in {number}"))),
+                None => {
+                    unmet.push(ONE_VIEW.unmet(format!("{name} is in no view, not in {number}")));
+                }
             }
-            let all = delivered(who);
             if scenario.protocols.order && all < most {
-                open.push(DELIVERED.open(format!("{name} has delivered {all} of {most} messages")));
+                unmet.push(
+                    DELIVERED.unmet(format!("{name} has delivered {all} of {most} messages")),
+                );
             }
         }
-        let whos = newest.members.iter().map(|member| Who { node: member.id, life: member.life });
-        for who in whos.filter(|who| !running.contains(who) || self.left.contains(who)) {
-            let name = scenario.name(who.node);
-            let number = newest.number;
-            open.push(ONE_VIEW.open(format!("{name} is gone, but is in view {number}")));
+        for who in members.iter().map(Instance::of) {
+            if !running.contains(&who) || self.left.contains(&who) {
+                let name = scenario.name(who.node);
+                unmet.push(ONE_VIEW.unmet(format!("{name} is gone, but is in view {number}")));
+            }
         }
     }
 
-    fn open_rumors(&self, scenario: &Scenario, running: &[Who], open: &mut Vec<Open>) {
+    fn check_rumors(&self, scenario: &Scenario, running: &[Instance], unmet: &mut Vec<Unmet>) {
         for (who, ticket) in &self.unpublished {
             let name = scenario.name(who.node);
             let what = format!("{name} does not know what became of rumor {ticket}");
-            open.push(PUBLISHED.open(what));
+            unmet.push(PUBLISHED.unmet(what));
         }
-        for (Who { node, .. }, streams) in &self.in_order {
-            let waiting =
-                |(origin, turns): (&Origin, &Turns)| Some((*origin, *turns.waiting.first()?));
-            for (origin, first) in streams.iter().filter_map(waiting) {
-                let (name, of) = (scenario.name(*node), scenario.name(origin.node));
-                open.push(TOLD.open(format!("{name} waits for the turn of rumor {first} of {of}")));
+        for (who, streams) in &self.in_order {
+            for (origin, progress) in streams {
+                let Some(first) = progress.waiting.first() else { continue };
+                let (name, of) = (scenario.name(who.node), scenario.name(origin.node));
+                unmet.push(
+                    IN_ORDER.unmet(format!("{name} waits for the turn of rumor {first} of {of}")),
+                );
             }
         }
         if !scenario.gossip_retains() {
             return;
         }
         // A node that is left alone may miss the others' goodbye, and goes on waiting for them.
-        let has_company = |who: &Who| {
+        let has_peers = |who: &Instance| {
             running.iter().any(|other| other.node != who.node && !self.left.contains(other))
         };
-        for (who, sequence) in self.followed.iter().filter(|(who, _)| has_company(who)) {
+        for (who, sequence) in self.followed.iter().filter(|(who, _)| has_peers(who)) {
             let name = scenario.name(who.node);
             let what = format!("{name} has not been told that all have heard its rumor {sequence}");
-            open.push(FOLLOWED.open(what));
+            unmet.push(FOLLOWED.unmet(what));
         }
         // A rumor that one connected node has received must reach all of them.
         for part in scenario.connected(running) {
             let mut all: BTreeMap<Origin, Heard> = BTreeMap::new();
-            for who in &part {
-                for (origin, heard) in self.heard.get(who).into_iter().flatten() {
-                    let most = all.entry(*origin).or_default();
-                    if heard.count >= most.count {
-                        *most = *heard;
-                    }
+            for (origin, heard) in part.iter().filter_map(|who| self.heard.get(who)).flatten() {
+                let most = all.entry(*origin).or_default();
+                if heard.count >= most.count {
+                    *most = *heard;
                 }
             }
             for who in &part {
@@ -403,24 +380,21 @@ impl Goals {
                     let heard = self.heard.get(who).and_then(|all| all.get(origin)).copied();
                     if heard != Some(*most) {
                         let (name, of) = (scenario.name(who.node), scenario.name(origin.node));
-                        let count = heard.unwrap_or_default().count;
-                        let all = most.count;
+                        let (count, all) = (heard.unwrap_or_default().count, most.count);
                         let what = format!("{name} has heard {count} of {all} rumors of {of}");
-                        open.push(SPREAD.open(what));
+                        unmet.push(SPREAD.unmet(what));
                     }
                 }
             }
         }
     }
 
-    fn on_command(&mut self, who: Who, command: &node::Command) {
+    fn on_command(&mut self, who: Instance, command: &node::Command) {
         match command {
             node::Command::Lock(
                 tokenring::Command::Lock { lock, ticket, .. }
                 | tokenring::Command::Relock { lock, next: ticket, .. },
-            ) => {
-                self.waiting.insert((who, *ticket), lock.clone());
-            }
+            ) => _ = self.waiting.insert((who, *ticket), lock.clone()),
             node::Command::Order(multicast::Command::Send { ticket, .. }) => {
                 self.unsent.insert((who, *ticket));
             }
@@ -434,14 +408,12 @@ impl Goals {
                 self.in_order.entry(who).or_default();
             }
             node::Command::Start => *self.starting.entry(who).or_default() += 1,
-            node::Command::Leave => {
-                self.leaving.insert(who);
-            }
+            node::Command::Leave => _ = self.leaving.insert(who),
             _ => {}
         }
     }
 
-    fn on_view(&mut self, who: Who, view: &View, joins: bool) {
+    fn on_view(&mut self, who: Instance, view: &View, joins: bool) {
         self.starting.remove(&who);
         self.views.insert(who, view.number);
         self.on_decided(view);
@@ -455,7 +427,7 @@ impl Goals {
         }
     }
 
-    fn on_bootstrap(&mut self, who: Who, event: &bootstrap::Event) {
+    fn on_bootstrap(&mut self, who: Instance, event: &bootstrap::Event) {
         if let bootstrap::Event::Refused(_) = event {
             self.counts.refused_starts += 1;
             if let Some(asked) = self.starting.get_mut(&who) {
@@ -467,7 +439,7 @@ impl Goals {
         }
     }
 
-    fn on_lock(&mut self, who: Who, event: &tokenring::Event) {
+    fn on_lock(&mut self, who: Instance, event: &tokenring::Event) {
         match event {
             tokenring::Event::Granted { lock, ticket, .. } => {
                 self.counts.grants += 1;
@@ -477,9 +449,7 @@ impl Goals {
                 self.waiting.remove(&(who, *ticket));
                 self.held.insert((who, *ticket), lock.clone());
             }
-            tokenring::Event::Released { ticket, .. } => {
-                self.held.remove(&(who, *ticket));
-            }
+            tokenring::Event::Released { ticket, .. } => _ = self.held.remove(&(who, *ticket)),
             tokenring::Event::Lost { ticket, .. } => {
                 self.counts.lost += 1;
                 self.held.remove(&(who, *ticket));
@@ -499,7 +469,7 @@ impl Goals {
         }
     }
 
-    fn on_order(&mut self, who: Who, event: &multicast::Event) {
+    fn on_order(&mut self, who: Instance, event: &multicast::Event) {
         match event {
             multicast::Event::Delivered(delivery) => {
                 self.counts.deliveries += 1;
@@ -516,7 +486,7 @@ impl Goals {
         }
     }
 
-    fn on_gossip(&mut self, who: Who, event: &gossip::Event) {
+    fn on_gossip(&mut self, who: Instance, event: &gossip::Event) {
         match event {
             gossip::Event::Heard(gossip::Heard { origin, sequence, .. }) => {
                 self.counts.rumors += 1;
@@ -524,18 +494,18 @@ impl Goals {
                 heard.count += 1;
                 heard.sum = heard.sum.wrapping_add(mix64(*sequence));
                 if let Some(streams) = self.in_order.get_mut(&who) {
-                    let turns = streams.entry(*origin).or_default();
+                    let progress = streams.entry(*origin).or_default();
                     // A rumor before the last delivered one comes too late, and is dropped.
-                    if *sequence > turns.told {
-                        turns.waiting.insert(*sequence);
+                    if *sequence > progress.delivered {
+                        progress.waiting.insert(*sequence);
                     }
                 }
             }
             gossip::Event::InOrder { heard, .. } => {
                 let streams = self.in_order.entry(who).or_default();
-                let turns = streams.entry(heard.origin).or_default();
-                turns.told = heard.sequence;
-                turns.waiting = turns.waiting.split_off(&(heard.sequence + 1));
+                let progress = streams.entry(heard.origin).or_default();
+                progress.delivered = heard.sequence;
+                progress.waiting = progress.waiting.split_off(&(heard.sequence + 1));
             }
             gossip::Event::Published { ticket, .. } | gossip::Event::Refused { ticket, .. } => {
                 self.unpublished.remove(&(who, *ticket));
@@ -549,7 +519,7 @@ impl Goals {
     }
 
     /// Drops the requests of an instance that has ended.
-    pub fn on_end_of_life(&mut self, who: Who) {
+    pub(crate) fn on_end(&mut self, who: Instance) {
         self.unpublished.retain(|(asked, _)| *asked != who);
         self.in_order.remove(&who);
         self.followed.retain(|(asked, _)| *asked != who);
@@ -562,22 +532,26 @@ impl Goals {
     }
 }
 
+/// Whether the members of a view that `takes_part` selects are a quorum.
+fn is_quorum(view: &View, takes_part: impl Fn(Instance) -> bool) -> bool {
+    let positions = (0..view.len()).filter(|at| takes_part(Instance::of(&view.members[*at])));
+    view.is_quorum(positions.fold(0, |all, at| all | 1 << at))
+}
+
 /// Whether an idle group may send this message. Heartbeats, periodic comparisons and circulating
 /// tokens are allowed. A group that cannot continue may also repeat its attempts.
 pub fn is_background(message: &node::Message, scenario: &Scenario, stuck: bool) -> bool {
-    let hopeless = scenario.group && (stuck || !scenario.group_prospers());
+    use gossip::Message as G;
+    let cannot_continue = scenario.group && (stuck || !scenario.group_can_start());
     match message {
         node::Message::Detector(_) => true,
-        node::Message::Gossip(
-            gossip::Message::Hash(_)
-            | gossip::Message::Table { .. }
-            | gossip::Message::Ping { .. }
-            | gossip::Message::Ack { .. },
-        ) => true,
-        node::Message::Change(change::Message {
-            body: change::Body::Beat { .. } | change::Body::Claim(_),
-            ..
-        }) => true,
+        node::Message::Gossip(G::Hash(_) | G::Table { .. } | G::Ping { .. } | G::Ack { .. }) => {
+            true
+        }
+        node::Message::Change(message) => {
+            cannot_continue
+                || matches!(message.body, change::Body::Beat { .. } | change::Body::Claim(_))
+        }
         node::Message::Lock(message) => {
             let circulates = match &message.body {
                 tokenring::Body::Stamp { .. } => return true,
@@ -585,16 +559,13 @@ pub fn is_background(message: &node::Message, scenario: &Scenario, stuck: bool) 
                 tokenring::Body::PassAck(_) => true,
                 _ => false,
             };
-            hopeless || scenario.mode == Mode::Circulate && circulates
+            cannot_continue || scenario.mode == Mode::Circulate && circulates
         }
-        node::Message::Bootstrap(_)
-        | node::Message::Change(_)
-        | node::Message::Order(_)
-        | node::Message::Jobs(_) => hopeless,
+        node::Message::Bootstrap(_) | node::Message::Order(_) | node::Message::Jobs(_) => {
+            cannot_continue
+        }
         // Where rumors may be dropped, a publisher may wait forever until all nodes have one.
-        node::Message::Gossip(
-            gossip::Message::WhoHeard { .. } | gossip::Message::Hearers { .. },
-        ) => !scenario.gossip_retains(),
+        node::Message::Gossip(G::WhoHeard { .. } | G::Hearers { .. }) => !scenario.gossip_retains(),
         node::Message::Gossip(_) | node::Message::Holders(_) => false,
     }
 }

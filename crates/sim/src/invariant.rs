@@ -3,6 +3,16 @@
 //! Each file has one property, its source, and histories that violate it. An invariant observes
 //! each step once and keeps only the state that it needs, so checking takes linear time.
 
+/// Returns an error with the formatted message unless the condition holds.
+macro_rules! ensure {
+    ($condition:expr, $($message:tt)+) => {
+        let holds: bool = $condition;
+        if !holds {
+            return Err(format!($($message)+));
+        }
+    };
+}
+
 mod active_majority;
 mod answers;
 mod arrivals;
@@ -38,102 +48,155 @@ mod view_synchrony;
 mod views;
 mod whole_snapshots;
 
-pub use active_majority::ActiveMajority;
-pub use answers::Answers;
-pub use bounded_turns::BoundedTurns;
-pub use causal_order::CausalOrder;
-pub use circulation::Circulation;
-pub use consent::Consent;
-use core::fmt;
-pub use durability::Durability;
-pub use exclusion::Exclusion;
-pub use fences::Fences;
-pub use integrity::Integrity;
-pub use kept_clocks::KeptClocks;
-pub use kept_rumors::KeptRumors;
-pub use no_duplicate_rumors::NoDuplicateRumors;
-pub use once_per_period::OncePerPeriod;
-pub use one_chain::OneChain;
-pub use one_group::OneGroup;
-pub use one_order::OneOrder;
-pub use one_token::OneToken;
-pub use peer_states::PeerStates;
-pub use recorded::Recorded;
-pub use ring_order::RingOrder;
-pub use rumors_in_order::RumorsInOrder;
-pub use true_digests::TrueDigests;
-pub use true_reach::TrueReach;
-pub use true_receipts::TrueReceipts;
-pub use uniformity::Uniformity;
-pub use view_synchrony::ViewSynchrony;
-pub use whole_snapshots::WholeSnapshots;
-
 use crate::{sim::Step, system::SystemUnderTest};
 use roundelay_core::{
+    gossip::Origin,
     id::{InstanceId, NodeId},
-    node,
-    protocol::{Effect, EffectOf, Input, InputOf},
+    multicast::LogEntry,
+    node::{self, Node},
+    protocol::{Effect, EffectOf, Input, InputOf, To},
     time::Time,
     tokenring::LockName,
+    view::{Member, Record},
 };
 
-/// One observation of a node.
-#[derive(Debug)]
-pub enum Seen<'a> {
-    /// An input: the first observation of each step.
-    Input(&'a InputOf<node::Node>),
-    /// An effect that other nodes or the application can notice, in order. Timers, saved records
-    /// and heartbeats are left out: they are half of all effects, and no property depends on them.
-    Effect(&'a EffectOf<node::Node>),
-    /// The state after a step, if the step may have changed the lock or the order. It is the last
-    /// observation of the step.
+/// One observation of a node: an input, an effect, or the end of a step.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Seen<'a> {
+    /// The first observation of each step.
+    Input(&'a InputOf<Node>),
+    Sent(&'a To, &'a node::Message),
+    Emitted(&'a node::Event),
+    Saved(&'a Record),
+    Appended(&'a LogEntry),
+    /// The last observation of each step that may have changed the lock or the order.
     End(&'a End<'a>),
+}
+
+impl<'a> Seen<'a> {
+    /// Returns `None` for effects on which no property depends. Timers and heartbeats alone are
+    /// half of all effects.
+    pub(crate) fn of(effect: &'a EffectOf<Node>) -> Option<Self> {
+        match effect {
+            Effect::Send { message: node::Message::Detector(_), .. } => None,
+            Effect::Send { to, message } => Some(Self::Sent(to, message)),
+            Effect::Emit(event) => Some(Self::Emitted(event)),
+            // A blank record says that the node is in no view.
+            Effect::Save(record) => (!record.is_blank()).then_some(Self::Saved(record)),
+            Effect::Append(entry) => Some(Self::Appended(entry)),
+            Effect::SetTimer { .. } | Effect::CancelTimer(_) | Effect::Trim(_) => None,
+        }
+    }
+
+    /// Whether this concerns only gossip, and so cannot change the lock or the order.
+    fn is_gossip(self) -> bool {
+        matches!(
+            self,
+            Self::Input(
+                Input::Message { message: node::Message::Gossip(_), .. }
+                    | Input::Timer(node::Timer::Gossip(_))
+            ) | Self::Sent(_, node::Message::Gossip(_))
+                | Self::Emitted(node::Event::Gossip(_))
+        )
+    }
 }
 
 /// The state of a node after a step.
 #[derive(Debug)]
-pub struct End<'a> {
+pub(crate) struct End<'a> {
     /// The true time.
-    pub time: Time,
+    time: Time,
     /// The locks whose tokens the node has.
-    pub tokens: &'a [LockName],
+    tokens: &'a [LockName],
     /// The locks that the node remembers.
-    pub known: &'a [LockName],
-    /// The true time until which guards of this node are valid, as far as it knows.
-    pub lease_until: Time,
-    /// Whether the instance ended within the step.
-    pub ended: bool,
+    known: &'a [LockName],
+    /// The true time until which the node considers its guards valid.
+    lease_until: Time,
+    /// Whether the instance crashed within the step.
+    crashed: bool,
 }
 
-/// One instance of a node.
+/// One run of a node's process. A restart creates another instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Who {
+pub struct Instance {
     /// The node.
     pub node: NodeId,
-    /// The instance.
-    pub life: InstanceId,
+    /// Distinguishes the instances of the node.
+    pub id: InstanceId,
 }
 
-/// A property that must hold in every run.
-pub trait Invariant: fmt::Debug {
-    /// The name of the property.
-    fn name(&self) -> &'static str;
-
-    /// The document that promises the property.
-    fn source(&self) -> &'static str;
-
-    /// The paper that defines the property.
-    fn paper(&self) -> &'static str;
-
-    /// Whether the property can be checked in an incomplete history. Such a history has all inputs
-    /// of some nodes from the start, but other nodes may have acted, too.
-    fn allows_gaps(&self) -> bool {
-        false
+impl Instance {
+    pub(crate) fn of(member: &Member) -> Self {
+        Self { node: member.id, id: member.life }
     }
 
-    /// Observes one input, effect or end of a step, and returns an error if the property is
-    /// violated.
-    fn check(&mut self, who: Who, seen: &Seen<'_>) -> Result<(), String>;
+    pub(crate) fn with(config: &node::Config) -> Self {
+        Self { node: config.name.id(), id: config.life }
+    }
+
+    fn origin(self) -> Origin {
+        Origin { node: self.node, life: self.id }
+    }
+}
+
+/// The result of a check. An error describes the violation.
+type Checked = Result<(), String>;
+
+/// A property that must hold in every run.
+trait Invariant {
+    const NAME: &str;
+    /// The document that promises the property.
+    const SOURCE: &str;
+    /// The paper that defines the property.
+    const PAPER: &str;
+    /// Whether the property can be checked in an incomplete history. Such a history has all inputs
+    /// of some nodes from the start, but other nodes may have acted, too.
+    const ALLOWS_GAPS: bool = false;
+
+    /// Checks one observation of the instance `who`. The `facts` already include it.
+    fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked;
+}
+
+/// The `dyn`-compatible form of [`Invariant`].
+trait AnyInvariant {
+    /// Returns the name, the source and the paper.
+    fn describe(&self) -> [&'static str; 3];
+    fn applies(&self, facts: &Facts) -> bool;
+    fn see(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked;
+}
+
+impl<I: Invariant> AnyInvariant for I {
+    fn describe(&self) -> [&'static str; 3] {
+        [I::NAME, I::SOURCE, I::PAPER]
+    }
+
+    fn applies(&self, facts: &Facts) -> bool {
+        I::ALLOWS_GAPS || !facts.has_gaps
+    }
+
+    fn see(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
+        if self.applies(facts) { self.check(who, seen, facts) } else { Ok(()) }
+    }
+}
+
+/// Facts about the history so far that several invariants need.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+struct Facts {
+    /// Whether the history may be incomplete. Only `views` is kept up to date then.
+    has_gaps: bool,
+    views: views::Views,
+    reach: reach::Reach,
+    arrivals: arrivals::Arrivals,
+}
+
+impl Facts {
+    fn see(&mut self, who: Instance, seen: Seen<'_>) {
+        self.views.see(who, seen);
+        if !self.has_gaps {
+            self.reach.see(who, seen);
+            self.arrivals.see(who, seen, &self.views);
+        }
+    }
 }
 
 /// A violated property.
@@ -151,43 +214,12 @@ pub struct Violation {
     pub what: String,
 }
 
-/// The number of invariants that gossip cannot violate.
-const NOT_OF_GOSSIP: usize = 21;
-
 /// All invariants, with the state that they need. The model checker treats that as a part of its
 /// own states, so it can be cloned, compared and hashed.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Invariants {
-    peer_states: PeerStates,
-    one_chain: OneChain,
-    one_group: OneGroup,
-    consent: Consent,
-    active_majority: ActiveMajority,
-    one_token: OneToken,
-    answers: Answers,
-    exclusion: Exclusion,
-    fences: Fences,
-    once_per_period: OncePerPeriod,
-    recorded: Recorded,
-    ring_order: RingOrder,
-    bounded_turns: BoundedTurns,
-    circulation: Circulation,
-    one_order: OneOrder,
-    integrity: Integrity,
-    causal_order: CausalOrder,
-    kept_clocks: KeptClocks,
-    true_receipts: TrueReceipts,
-    uniformity: Uniformity,
-    view_synchrony: ViewSynchrony,
-    whole_snapshots: WholeSnapshots,
-    durability: Durability,
-    no_duplicate_rumors: NoDuplicateRumors,
-    true_digests: TrueDigests,
-    kept_rumors: KeptRumors,
-    true_reach: TrueReach,
-    rumors_in_order: RumorsInOrder,
-    /// Whether the history may be incomplete.
-    gaps: bool,
+    facts: Facts,
+    table: Table,
 }
 
 impl Invariants {
@@ -195,66 +227,121 @@ impl Invariants {
     /// in the list of nodes; it is `None` if the pointers do not form a ring. `turn` is the number
     /// of grants in one turn.
     pub fn new(ring: Option<Vec<u16>>, turn: usize) -> Self {
-        Self {
-            peer_states: PeerStates::default(),
-            one_chain: OneChain::default(),
-            one_group: OneGroup::new(ring),
-            consent: Consent::default(),
-            active_majority: ActiveMajority::default(),
-            one_token: OneToken::default(),
-            answers: Answers::default(),
-            exclusion: Exclusion::default(),
-            fences: Fences::default(),
-            once_per_period: OncePerPeriod::default(),
-            recorded: Recorded::default(),
-            ring_order: RingOrder::default(),
-            bounded_turns: BoundedTurns::new(turn),
-            circulation: Circulation::default(),
-            one_order: OneOrder::default(),
-            integrity: Integrity::default(),
-            causal_order: CausalOrder::default(),
-            kept_clocks: KeptClocks::default(),
-            true_receipts: TrueReceipts::default(),
-            uniformity: Uniformity::default(),
-            view_synchrony: ViewSynchrony::default(),
-            whole_snapshots: WholeSnapshots::default(),
-            durability: Durability::default(),
-            no_duplicate_rumors: NoDuplicateRumors::default(),
-            true_digests: TrueDigests::default(),
-            kept_rumors: KeptRumors::default(),
-            true_reach: TrueReach::default(),
-            rumors_in_order: RumorsInOrder::default(),
-            gaps: false,
-        }
+        let mut all = Self::of_any_ring(turn);
+        all.table.one_group = one_group::OneGroup::new(ring);
+        all
     }
 
     /// Creates the invariants for nodes whose next pointers are not all known.
-    pub fn of_any_ring(turn: usize) -> Self {
-        Self { one_group: OneGroup::of_any_ring(), ..Self::new(None, turn) }
+    pub(crate) fn of_any_ring(turn: usize) -> Self {
+        let mut all = Self::default();
+        all.table.bounded_turns = bounded_turns::BoundedTurns::new(turn);
+        all
     }
 
     /// From now on, checks only properties that also hold in an incomplete history.
-    pub fn expect_gaps(&mut self) {
-        self.gaps = true;
-        self.kept_clocks.has_gaps = true;
+    pub(crate) fn expect_gaps(&mut self) {
+        self.facts.has_gaps = true;
     }
 
     /// Returns the names of the invariants that are checked.
-    pub fn checked(&mut self) -> Vec<&'static str> {
-        let gaps = self.gaps;
-        let table = self.table().into_iter().filter(|invariant| !gaps || invariant.allows_gaps());
-        table.map(|invariant| invariant.name()).collect()
+    pub(crate) fn checked(&mut self) -> Vec<&'static str> {
+        let checked = self.table.all().into_iter().filter(|one| one.applies(&self.facts));
+        checked.map(|one| one.describe()[0]).collect()
     }
 
     /// Returns the name, the source and the paper of each invariant.
     pub fn properties() -> Vec<[&'static str; 3]> {
-        let mut all = Self::new(None, 1);
-        let property = |one: &mut dyn Invariant| [one.name(), one.source(), one.paper()];
-        all.table().into_iter().map(property).collect()
+        Table::default().all().map(|one| one.describe()).into()
     }
 
-    /// Returns all invariants, those about gossip last.
-    fn table(&mut self) -> [&mut dyn Invariant; 28] {
+    /// Checks one step of the instance `who`.
+    pub fn check<P: SystemUnderTest>(
+        &mut self,
+        who: Instance,
+        step: &Step<'_, P>,
+    ) -> Result<(), Violation> {
+        let (time, input) = (step.time, Seen::Input(&step.input));
+        let effects = step.effects.iter().filter_map(Seen::of);
+        // Skipping pure gossip saves time: inspecting a node costs more than most inputs. The
+        // effects count too: a gossip message shows that its sender is up, which affects the lock.
+        let only_gossip = input.is_gossip() && effects.clone().all(Seen::is_gossip);
+        self.see(who, time, input, only_gossip)?;
+        for effect in effects {
+            self.see(who, time, effect, effect.is_gossip())?;
+        }
+        if only_gossip {
+            return Ok(());
+        }
+        let lock = step.machine.node().lock();
+        let tokens: Vec<LockName> =
+            lock.iter().flat_map(|lock| lock.tokens()).map(|(lock, _)| lock.clone()).collect();
+        let known: Vec<LockName> = lock.iter().flat_map(|lock| lock.known()).cloned().collect();
+        let lease = lock.map_or(Time::ZERO, |lock| lock.lease_until(step.clock.shows));
+        let lease_until = step.clock.when(time, lease);
+        let crashed = step.ended.is_some();
+        let end = End { time, tokens: &tokens, known: &known, lease_until, crashed };
+        self.see(who, time, Seen::End(&end), false)
+    }
+
+    /// Passes an observation to the invariants that it can affect.
+    fn see(
+        &mut self,
+        who: Instance,
+        time: Time,
+        seen: Seen<'_>,
+        only_gossip: bool,
+    ) -> Result<(), Violation> {
+        self.facts.see(who, seen);
+        let skipped = if only_gossip { Table::UNAFFECTED_BY_GOSSIP } else { 0 };
+        for one in self.table.all().into_iter().skip(skipped) {
+            if let Err(what) = one.see(who, seen, &self.facts) {
+                let [invariant, source, _] = one.describe();
+                return Err(Violation { invariant, source, time, node: who.node, what });
+            }
+        }
+        Ok(())
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+struct Table {
+    peer_states: peer_states::PeerStates,
+    one_chain: one_chain::OneChain,
+    one_group: one_group::OneGroup,
+    consent: consent::Consent,
+    active_majority: active_majority::ActiveMajority,
+    one_token: one_token::OneToken,
+    answers: answers::Answers,
+    exclusion: exclusion::Exclusion,
+    fences: fences::Fences,
+    once_per_period: once_per_period::OncePerPeriod,
+    recorded: recorded::Recorded,
+    ring_order: ring_order::RingOrder,
+    bounded_turns: bounded_turns::BoundedTurns,
+    circulation: circulation::Circulation,
+    one_order: one_order::OneOrder,
+    integrity: integrity::Integrity,
+    causal_order: causal_order::CausalOrder,
+    kept_clocks: kept_clocks::KeptClocks,
+    true_receipts: true_receipts::TrueReceipts,
+    uniformity: uniformity::Uniformity,
+    view_synchrony: view_synchrony::ViewSynchrony,
+    whole_snapshots: whole_snapshots::WholeSnapshots,
+    durability: durability::Durability,
+    no_duplicate_rumors: no_duplicate_rumors::NoDuplicateRumors,
+    true_digests: true_digests::TrueDigests,
+    kept_rumors: kept_rumors::KeptRumors,
+    true_reach: true_reach::TrueReach,
+    rumors_in_order: rumors_in_order::RumorsInOrder,
+}
+
+impl Table {
+    /// The number of invariants at the front of [`all`](Self::all) that gossip cannot violate.
+    const UNAFFECTED_BY_GOSSIP: usize = 21;
+
+    /// Returns the invariants in the order in which they are checked.
+    fn all(&mut self) -> [&mut dyn AnyInvariant; 28] {
         [
             &mut self.one_chain,
             &mut self.one_group,
@@ -285,91 +372,5 @@ impl Invariants {
             &mut self.true_reach,
             &mut self.rumors_in_order,
         ]
-    }
-
-    /// Checks one step of a node.
-    pub fn check<P: SystemUnderTest>(
-        &mut self,
-        who: Who,
-        step: &Step<'_, P>,
-    ) -> Result<(), Violation> {
-        let noticed = || step.effects.iter().filter(|effect| is_noticed(effect));
-        // A gossip message also shows that its sender is up, which matters to the lock.
-        let of_group = touches_group(&step.input) || !noticed().all(is_gossip);
-        self.see(who, step.time, &Seen::Input(&step.input), of_group)?;
-        for effect in noticed() {
-            self.see(who, step.time, &Seen::Effect(effect), !is_gossip(effect))?;
-        }
-        if of_group {
-            let (time, ended) = (step.time, step.ended.is_some());
-            let lock = step.machine.node().lock();
-            let tokens: Vec<LockName> =
-                lock.iter().flat_map(|lock| lock.tokens()).map(|(lock, _)| lock.clone()).collect();
-            let known: Vec<LockName> = lock.iter().flat_map(|lock| lock.known()).cloned().collect();
-            let lease = lock.map_or(Time::ZERO, |lock| lock.lease_until(step.clock.shows));
-            let lease_until = step.clock.when(time, lease);
-            let end = End { time, tokens: &tokens, known: &known, lease_until, ended };
-            self.see(who, time, &Seen::End(&end), true)?;
-        }
-        Ok(())
-    }
-
-    /// Passes an observation to the invariants that it can affect.
-    fn see(
-        &mut self,
-        who: Who,
-        time: Time,
-        seen: &Seen<'_>,
-        of_group: bool,
-    ) -> Result<(), Violation> {
-        let gaps = self.gaps;
-        let first = if of_group { 0 } else { NOT_OF_GOSSIP };
-        for invariant in self.table().into_iter().skip(first) {
-            if gaps && !invariant.allows_gaps() {
-                continue;
-            }
-            invariant.check(who, seen).map_err(|what| Violation {
-                invariant: invariant.name(),
-                source: invariant.source(),
-                time,
-                node: who.node,
-                what,
-            })?;
-        }
-        Ok(())
-    }
-}
-
-/// Whether an effect concerns only gossip.
-fn is_gossip(effect: &EffectOf<node::Node>) -> bool {
-    matches!(
-        effect,
-        Effect::Send { message: node::Message::Gossip(_), .. }
-            | Effect::Emit(node::Event::Gossip(_))
-    )
-}
-
-/// Whether any property depends on this effect.
-fn is_noticed(effect: &EffectOf<node::Node>) -> bool {
-    match effect {
-        Effect::Send { message, .. } => !matches!(message, node::Message::Detector(_)),
-        Effect::Emit(_) | Effect::Append(_) => true,
-        // A blank record says that the node is in no view.
-        Effect::Save(record) => !record.is_blank(),
-        Effect::SetTimer { .. } | Effect::CancelTimer(_) | Effect::Trim(_) => false,
-    }
-}
-
-/// Whether an input can change the state of the lock or the order. Gossip cannot, and skipping it
-/// saves time: inspecting a node costs more than most inputs.
-fn touches_group(input: &InputOf<node::Node>) -> bool {
-    match input {
-        Input::Message { message, .. } => !matches!(message, node::Message::Gossip(_)),
-        Input::Timer(timer) => !matches!(timer, node::Timer::Gossip(_)),
-        Input::Command(_)
-        | Input::Start(_)
-        | Input::LinkUp(_)
-        | Input::LinkDown(_)
-        | Input::Appended(_) => true,
     }
 }

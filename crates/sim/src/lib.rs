@@ -1,11 +1,12 @@
 //! A deterministic simulator for Roundelay's protocols, with the properties that they must keep.
 //!
-//! * [`sim`] runs nodes in virtual time, from one queue of events.
-//! * [`network`] is a list of rules that decide what happens to each message.
+//! * [`sim`] runs nodes in virtual time, from one queue of events. `network` decides what happens
+//!   to each message.
 //! * [`fault`] lists the kinds of faults, and counts them.
-//! * [`scenario`] draws a group, its faults and its workload from a seed.
+//! * [`scenario`] draws a group, its faults and its workload from a seed. [`work`] simulates the
+//!   applications.
 //! * [`invariant`] has the safety properties, which are checked after every step. [`goal`] has the
-//!   liveness properties, which must hold once the faults are over. [`limits`] has the bounds of a
+//!   liveness properties, which must hold once the faults are over. `limits` has the bounds of a
 //!   node's memory.
 //! * [`run`] runs a scenario, and returns a report or the first violation.
 //! * [`replay`] repeats the recorded runs of real nodes, and checks them in the same way.
@@ -27,24 +28,23 @@ pub mod fault;
 pub mod goal;
 pub mod gossip;
 pub mod invariant;
-pub mod limits;
-pub mod network;
+mod limits;
+mod network;
 pub mod replay;
 pub mod run;
 pub mod scenario;
 pub mod shrink;
 pub mod sim;
 pub mod story;
-pub mod system;
+mod system;
 pub mod trace;
-pub mod words;
+mod words;
 pub mod work;
 
 pub use attempt::attempt;
 pub use dice::Dice;
 pub use fault::Fault;
-pub use network::{Network, Packet, Rule, Verdict};
 pub use scenario::{Scenario, Selection};
-pub use sim::{CrashPoint, Simulator, Step};
+pub use sim::{CrashPoint, Step};
 pub use system::SystemUnderTest;
 pub use words::NodeNames;

@@ -1,46 +1,46 @@
 //! Bounds: a node never keeps more than its settings allow, and its buffers are empty in the end.
 
-use crate::{invariant::Violation, scenario::Scenario};
+use crate::scenario::Scenario;
 use roundelay_core::{
     gossip,
     id::NodeId,
     multicast,
     node::{Config, Status},
-    time::Time,
     tokenring::{LockStatus, Mode},
 };
 
 /// The memory that a retained rumor needs beside its payload.
 const RUMOR_COST: usize = 64;
 
-/// Checks a node's buffers against its settings. `unread` is the number of bytes that the
-/// application had not read when the view began, since the cut of a view is always delivered.
-/// `fewest` is the smallest number of members so far: messages sent with larger shares keep their
-/// place.
-pub fn check(
-    node: NodeId,
-    time: Time,
-    config: &Config,
-    status: &Status,
-    (cut, members): (usize, usize),
-) -> Result<(), Violation> {
+/// The largest amounts that a node's views excuse.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Allowance {
+    /// The bytes that the application had not read when the view began. They may exceed the limit,
+    /// because the cut of a view is always delivered.
+    pub(crate) unread: usize,
+    /// The size of the node's smallest view. Messages that it sent then had a larger share.
+    pub(crate) members: usize,
+}
+
+/// Checks a node's buffers against its settings.
+pub(crate) fn check(config: &Config, status: &Status, allowance: Allowance) -> Result<(), String> {
     let order = config.group.as_ref().and_then(|group| group.order.as_ref());
     // A node that restarted with its log has all messages of the view in it.
     let mute = status.change.as_ref().is_some_and(|change| change.mute);
-    let order = order
-        .zip(status.order.as_ref().filter(|_| !mute))
-        .map(|(config, status)| of_order(config, status, cut, members));
+    if let Some((config, status)) = order.zip(status.order.as_ref()).filter(|_| !mute) {
+        check_order(config, status, allowance)?;
+    }
     let gossip = config.gossip.as_ref().zip(status.gossip.as_ref());
-    let gossip = gossip.map(|(config, status)| of_gossip(config, status));
-    let broken = [order, gossip].into_iter().flatten().find_map(Result::err);
-    broken.map_or(Ok(()), |what| {
-        let (invariant, source) = ("limits", "crates/core/src/protocol.rs, 6: bounded");
-        Err(Violation { invariant, source, time, node, what })
-    })
+    gossip.map_or(Ok(()), |(config, status)| check_gossip(config, status))
 }
 
 /// Lists what a node still keeps after all work is done. `calm` says that no node has restarted.
-pub fn leftovers(scenario: &Scenario, node: NodeId, status: &Status, calm: bool) -> Vec<String> {
+pub(crate) fn leftovers(
+    scenario: &Scenario,
+    node: NodeId,
+    status: &Status,
+    calm: bool,
+) -> Vec<String> {
     let mut left = Vec::new();
     let name = scenario.name(node);
     if let Some(lock) = status.lock.as_ref().filter(|_| scenario.forgets_locks()) {
@@ -50,7 +50,7 @@ pub fn leftovers(scenario: &Scenario, node: NodeId, status: &Status, calm: bool)
             left.push(format!("{name} still stores the lock {}", lock.lock));
         }
     }
-    if let Some(order) = status.order.as_ref().filter(|_| scenario.order_prospers()) {
+    if let Some(order) = status.order.as_ref().filter(|_| scenario.order_can_start()) {
         if order.unstable_bytes > 0 || !order.queue.is_empty() {
             let (bytes, queue) = (order.unstable_bytes, order.queue.len());
             left.push(format!(
@@ -77,11 +77,10 @@ fn at_most(kept: usize, limit: usize, what: &str) -> Result<(), String> {
     if kept <= limit { Ok(()) } else { Err(format!("{kept} {what} exceed the limit of {limit}")) }
 }
 
-fn of_order(
+fn check_order(
     config: &multicast::Config,
     status: &multicast::Status,
-    cut: usize,
-    members: usize,
+    allowance: Allowance,
 ) -> Result<(), String> {
     if status.clocks.is_empty() {
         return Ok(()); // There is no view yet.
@@ -90,9 +89,9 @@ fn of_order(
     // A message that is larger than a member's share is sent alone.
     let share = (config.unstable_bytes_max / status.clocks.len()).max(message);
     let unread = config.unread_bytes_max + message + multicast::DELIVERY_OVERHEAD;
-    let largest = (config.unstable_bytes_max / members.max(1)).max(message);
+    let largest = (config.unstable_bytes_max / allowance.members.max(1)).max(message);
     at_most(status.unstable_bytes, largest, "unstable bytes")?;
-    at_most(status.unread_bytes, unread.max(cut), "unread bytes")?;
+    at_most(status.unread_bytes, unread.max(allowance.unread), "unread bytes")?;
     for (sender, _) in &status.clocks {
         let of_sender = status.queue.iter().filter(|waiting| waiting.sender == *sender);
         let bytes = of_sender.map(|waiting| waiting.payload.len()).sum();
@@ -102,11 +101,11 @@ fn of_order(
     Ok(())
 }
 
-fn of_gossip(config: &gossip::Config, status: &gossip::Status) -> Result<(), String> {
+fn check_gossip(config: &gossip::Config, status: &gossip::Status) -> Result<(), String> {
     // Own rumors may use up to a half, retained ones a quarter and incomplete ones a half. The last
     // one of each kind may exceed that.
-    let pieces = config.rumor_bytes_max.div_ceil(config.piece_bytes) + 1;
-    let bytes = config.retention_bytes * 5 / 4 + 3 * pieces * (config.piece_bytes + RUMOR_COST);
+    let chunks = config.rumor_bytes_max.div_ceil(config.piece_bytes) + 1;
+    let bytes = config.retention_bytes * 5 / 4 + 3 * chunks * (config.piece_bytes + RUMOR_COST);
     at_most(status.retained_bytes, bytes, "retained bytes")?;
     at_most(status.origins, config.origins_max, "origins")
 }
@@ -115,44 +114,35 @@ fn of_gossip(config: &gossip::Config, status: &gossip::Status) -> Result<(), Str
 mod tests {
     use super::*;
     use bytes::Bytes;
-    use roundelay_core::multicast::Waiting;
+    use roundelay_core::{multicast::Waiting, node::Node};
 
     fn scenario() -> Scenario {
-        let prospers =
-            |s: &Scenario| s.order_prospers() && s.protocols.gossip && s.gossip_retains();
+        let has_both =
+            |s: &Scenario| s.order_can_start() && s.protocols.gossip && s.gossip_retains();
         let small = |config: &Config| {
             let order = config.group.as_ref().and_then(|group| group.order.as_ref());
             order.is_some_and(|order| order.unstable_bytes_max < 1 << 25)
         };
         let mut all = (0..999).map(Scenario::new);
-        all.find(|s| prospers(s) && small(&s.nodes[0].config)).expect("one of them")
+        all.find(|s| has_both(s) && small(&s.nodes[0].config)).unwrap()
     }
 
-    fn status(scenario: &Scenario) -> Status {
-        let mut status = roundelay_core::node::Node::new(scenario.nodes[0].config.clone()).status();
-        let order = status.order.as_mut().expect("it has the order");
-        order.clocks = scenario.nodes.iter().map(|node| (node.id(), 0)).collect();
-        status
-    }
-
+    /// Returns whether a changed status is within the limits, and its number of leftovers.
     fn judge(change: impl Fn(&mut multicast::Status, &mut gossip::Status)) -> (bool, usize) {
         let scenario = scenario();
-        let node = scenario.nodes[0].id();
-        let mut status = status(&scenario);
-        let (order, gossip) = (status.order.as_mut().unwrap(), status.gossip.as_mut().unwrap());
-        change(order, gossip);
         let config = &scenario.nodes[0].config;
-        let within = check(node, Time::ZERO, config, &status, (0, scenario.nodes.len())).is_ok();
-        (within, leftovers(&scenario, node, &status, true).len())
+        let mut status = Node::new(config.clone()).status();
+        let (order, gossip) = (status.order.as_mut().unwrap(), status.gossip.as_mut().unwrap());
+        order.clocks = scenario.ids().map(|node| (node, 0)).collect();
+        change(order, gossip);
+        let allowance = Allowance { unread: 0, members: scenario.nodes.len() };
+        let left = leftovers(&scenario, config.name.id(), &status, true);
+        (check(config, &status, allowance).is_ok(), left.len())
     }
 
     #[test]
-    fn a_node_that_keeps_little_is_fine() {
+    fn exceeded_limits_are_detected() {
         assert_eq!(judge(|_, _| ()), (true, 0));
-    }
-
-    #[test]
-    fn too_much_of_anything_is_found() {
         let large = Bytes::from(vec![0; 1 << 20]);
         let sender = scenario().nodes[0].id();
         let waiting = Waiting { time: 1, sender, sequence: 1, payload: large };
@@ -164,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn leftovers_are_found() {
+    fn leftovers_are_detected() {
         assert_eq!(judge(|order, _| order.unstable_bytes = 1), (true, 1));
         assert_eq!(judge(|order, _| order.ignored = 1), (true, 1));
         assert_eq!(judge(|_, gossip| gossip.missing = 1), (true, 1));

@@ -1,166 +1,72 @@
 //! The network: a list of rules that judge each message.
 //!
-//! *Ground* rules, such as latency, stay forever. *Fault* rules end when the network heals. The
-//! network guarantees neither order nor delivery: the protocols have to provide that.
+//! The network guarantees neither order nor delivery: the protocols have to provide that.
 
 mod rules;
 
-use crate::{
-    dice::Dice,
-    fault::{Fault, Tally},
-};
-use core::{fmt, ops::Range, time::Duration};
-use roundelay_core::{id::NodeId, time::Time};
-pub use rules::{
-    BurstLoss, Bursts, Cut, Duplication, Jam, Latency, Loss, Partition, Path, Shape, Slowness,
-    Straggling,
-};
+use crate::{dice::Dice, fault::Tally};
+use core::time::Duration;
+use roundelay_core::id::NodeId;
+pub(crate) use rules::{Bursts, Cut, Jam, Packet, Partition, Path, Rule, Shape, Slowness, Verdict};
 use std::collections::BTreeMap;
 
-/// The verdict of a rule on one copy of a message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
-    /// The rule does not apply; ask the next one.
-    Pass,
-    /// Delay the message by this duration, and ask the next rule.
-    DeliverAfter(Duration),
-    /// Do not deliver the message before this time, and ask the next rule.
-    HoldUntil(Time),
-    /// Lose the message.
-    Drop,
-    /// Deliver the message twice; the next rules judge each copy separately.
-    Duplicate,
-}
-
-/// A message that is being sent.
-#[derive(Debug)]
-pub struct Packet<'a, M> {
-    /// The sender.
-    pub from: NodeId,
-    /// The receiver.
-    pub to: NodeId,
-    /// The time of sending.
-    pub sent: Time,
-    /// The message.
-    pub message: &'a M,
-}
-
-/// A rule that decides what happens to messages. Closures are rules, too.
-pub trait Rule<M> {
-    /// Judges one copy of a message.
-    fn judge(&mut self, packet: &Packet<'_, M>, dice: &mut Dice) -> Verdict;
-
-    /// The rule applies only to messages that are sent in this period.
-    fn span(&self) -> Range<Time> {
-        Time::ZERO..Time::MAX
-    }
-
-    /// The fault to count when the rule does not pass a message.
-    fn fault(&self) -> Option<Fault> {
-        None
-    }
-}
-
-impl<M, F: FnMut(&Packet<'_, M>, &mut Dice) -> Verdict> Rule<M> for F {
-    fn judge(&mut self, packet: &Packet<'_, M>, dice: &mut Dice) -> Verdict {
-        self(packet, dice)
-    }
-}
-
 /// The rules of a network, and the faults that they have caused.
-pub struct Network<M> {
-    ground: Vec<Named<M>>,
-    faults: Vec<Named<M>>,
+pub(crate) struct Network<M> {
+    /// The shortest and the longest delay of a message without faults.
+    pub(crate) latency: (Duration, Duration),
+    /// Each rule with the name of its random stream.
+    rules: Vec<(u64, Rule<M>)>,
     dice: Dice,
     /// Each link has its own random stream, and each message gets a part of it.
     links: BTreeMap<(NodeId, NodeId), Dice>,
-    tally: Tally,
-}
-
-/// A rule with the name of its random stream.
-struct Named<M> {
-    name: u64,
-    span: Range<Time>,
-    rule: Box<dyn Rule<M>>,
-}
-
-impl<M> Named<M> {
-    /// The name counts only rules of the same kind, so it does not change when a rule of another
-    /// kind is removed.
-    fn new<'a>(rule: impl Rule<M> + 'static, others: impl Iterator<Item = &'a Self>) -> Self
-    where
-        M: 'a,
-    {
-        let kind = rule.fault();
-        let number = others.filter(|other| other.rule.fault() == kind).count() as u64;
-        let kind = kind.map_or(0, |fault| fault as u64 + 1);
-        Self { name: kind << 32 | number, span: rule.span(), rule: Box::new(rule) }
-    }
+    pub(crate) tally: Tally,
 }
 
 impl<M> Network<M> {
     /// Creates a network that delivers every message once and without delay.
-    pub fn new(dice: Dice) -> Self {
-        Self {
-            ground: Vec::new(),
-            faults: Vec::new(),
-            dice,
-            links: BTreeMap::new(),
-            tally: Tally::default(),
+    pub(crate) fn new(dice: Dice) -> Self {
+        let (latency, tally) = Default::default();
+        Self { latency, rules: Vec::new(), dice, links: BTreeMap::new(), tally }
+    }
+
+    /// Adds rules, which last until the network heals.
+    pub(crate) fn add(&mut self, rules: impl IntoIterator<Item = Rule<M>>) {
+        for rule in rules {
+            // The name counts only rules of the same kind, so it does not change when a rule of
+            // another kind is removed.
+            let number = self.rules.iter().filter(|(_, other)| other.fault == rule.fault).count();
+            let kind = rule.fault.map_or(0, |fault| fault as u64 + 1);
+            self.rules.push((kind << 32 | number as u64, rule));
         }
     }
 
-    /// Adds a rule that stays when the network heals.
-    pub fn ground(&mut self, rule: impl Rule<M> + 'static) {
-        let rule = Named::new(rule, self.rules());
-        self.ground.push(rule);
-    }
-
-    /// Adds a rule that ends when the network heals.
-    pub fn fault(&mut self, rule: impl Rule<M> + 'static) {
-        let rule = Named::new(rule, self.rules());
-        self.faults.push(rule);
-    }
-
-    fn rules(&self) -> impl Iterator<Item = &Named<M>> {
-        self.ground.iter().chain(&self.faults)
-    }
-
-    /// Removes all faults.
-    pub fn heal(&mut self) {
-        self.faults.clear();
-    }
-
-    /// Returns how often each kind of fault took effect.
-    pub fn tally(&self) -> &Tally {
-        &self.tally
+    /// Removes all rules. The latency stays.
+    pub(crate) fn heal(&mut self) {
+        self.rules.clear();
     }
 
     /// Fills `delays` with the delay of each copy of the message that will arrive.
-    pub fn judge(&mut self, packet: &Packet<'_, M>, delays: &mut Vec<Duration>) {
-        delays.clear();
-        delays.push(Duration::ZERO);
+    pub(crate) fn judge(&mut self, packet: &Packet<'_, M>, delays: &mut Vec<Duration>) {
         let (from, to) = (packet.from, packet.to);
         let link = self.links.entry((from, to));
         let link = link.or_insert_with(|| self.dice.named(from.raw()).named(to.raw()));
         let message = link.split();
-        let rules = self.ground.iter_mut().chain(&mut self.faults);
-        for Named { name, rule, .. } in rules.filter(|rule| rule.span.contains(&packet.sent)) {
+        delays.clear();
+        delays.push(message.named(0).span(self.latency.0, self.latency.1));
+        for (name, rule) in self.rules.iter_mut().filter(|(_, it)| it.span.contains(&packet.sent)) {
             let mut dice = message.named(*name);
             // Going backwards, a rule judges no copy twice.
             for copy in (0..delays.len()).rev() {
-                match rule.judge(packet, &mut dice) {
+                match (rule.judge)(packet, &mut dice) {
                     Verdict::Pass => continue,
                     Verdict::DeliverAfter(delay) => delays[copy] += delay,
                     Verdict::HoldUntil(time) => {
                         delays[copy] = delays[copy].max(time.since(packet.sent));
                     }
-                    Verdict::Drop => {
-                        delays.swap_remove(copy);
-                    }
+                    Verdict::Drop => _ = delays.swap_remove(copy),
                     Verdict::Duplicate => delays.push(delays[copy]),
                 }
-                if let Some(fault) = rule.fault() {
+                if let Some(fault) = rule.fault {
                     self.tally.count(fault);
                 }
             }
@@ -168,76 +74,132 @@ impl<M> Network<M> {
     }
 }
 
-impl<M> fmt::Debug for Network<M> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Network")
-            .field("ground", &self.ground.len())
-            .field("faults", &self.faults.len())
-            .finish_non_exhaustive()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{Fault, dice::ms};
+    use roundelay_core::time::Time;
 
-    fn judge(network: &mut Network<u8>, from: u64, to: u64, at: u64) -> Vec<Duration> {
+    fn id(n: u64) -> NodeId {
+        NodeId::from_raw(n)
+    }
+
+    fn at(millis: u64) -> Time {
+        Time::ZERO + ms(millis)
+    }
+
+    fn network(rules: impl IntoIterator<Item = Rule<()>>) -> Network<()> {
+        let mut network = Network::new(Dice::new(1));
+        network.add(rules);
+        network
+    }
+
+    /// Returns the delays of the copies that arrive.
+    fn send(network: &mut Network<()>, from: u64, to: u64, millis: u64) -> Vec<Duration> {
         let mut delays = Vec::new();
-        let packet = Packet {
-            from: NodeId::from_raw(from),
-            to: NodeId::from_raw(to),
-            sent: Time::from_nanos(at),
-            message: &0,
-        };
+        let packet = Packet { from: id(from), to: id(to), sent: at(millis), message: &() };
         network.judge(&packet, &mut delays);
         delays
     }
 
-    #[test]
-    fn rules_add_up() {
-        let mut network = Network::new(Dice::new(1));
-        let ms = Duration::from_millis;
-        network.ground(Latency { min: ms(2), max: ms(2) });
-        network.fault(Duplication { per_mille: 1000 });
-        network.fault(move |_: &Packet<'_, u8>, _: &mut Dice| Verdict::DeliverAfter(ms(3)));
-        assert_eq!(judge(&mut network, 1, 2, 0), [ms(5), ms(5)]);
-        network.heal();
-        assert_eq!(judge(&mut network, 1, 2, 0), [ms(2)]);
+    /// Returns for each message whether it arrives once and at once.
+    fn passes<const N: usize>(rule: Rule<()>, messages: [(u64, u64, u64); N]) -> [bool; N] {
+        let mut network = network([rule]);
+        messages.map(|(from, to, millis)| send(&mut network, from, to, millis) == [ms(0)])
     }
 
     #[test]
-    fn each_copy_may_be_lost_by_itself() {
-        let mut network = Network::new(Dice::new(1));
-        network.fault(Duplication { per_mille: 1000 });
-        network.fault(Loss { per_mille: 500 });
-        let copies: Vec<usize> = (0..100).map(|_| judge(&mut network, 1, 2, 0).len()).collect();
+    fn rules_add_up_until_healed() {
+        let delay = Rule::new(None, |_, _| Verdict::DeliverAfter(ms(3)));
+        let mut network = network([Rule::duplication(1000), delay]);
+        network.latency = (ms(2), ms(2));
+        assert_eq!(send(&mut network, 1, 2, 0), [ms(5), ms(5)]);
+        network.heal();
+        assert_eq!(send(&mut network, 1, 2, 0), [ms(2)]);
+        assert_eq!(network.tally.of(Fault::Duplication), 1);
+    }
+
+    #[test]
+    fn each_copy_is_lost_and_counted_alone() {
+        let mut network = network([Rule::duplication(1000), Rule::loss(500)]);
+        let copies: Vec<usize> = (0..100).map(|_| send(&mut network, 1, 2, 0).len()).collect();
         assert!((0..=2).all(|count| copies.contains(&count)));
         assert_eq!(copies.iter().max(), Some(&2));
+        assert_eq!(network.tally.of(Fault::Duplication), 100);
+        assert_eq!(network.tally.of(Fault::Loss) as usize + copies.iter().sum::<usize>(), 200);
     }
 
     #[test]
-    fn what_is_held_may_come_later_but_not_earlier() {
-        let mut network = Network::new(Dice::new(1));
-        let ms = Duration::from_millis;
-        network.ground(Latency { min: ms(5), max: ms(5) });
-        let until = Time::ZERO + ms(8);
-        network.fault(move |_: &Packet<'_, u8>, _: &mut Dice| Verdict::HoldUntil(until));
-        assert_eq!(judge(&mut network, 1, 2, 1_000_000), [ms(7)]);
-        assert_eq!(judge(&mut network, 1, 2, 6_000_000), [ms(5)]);
-        assert_eq!(judge(&mut network, 1, 2, 9_000_000), [ms(5)]);
+    fn cut_has_a_direction_and_an_end() {
+        let cut = Rule::cut(Cut { from: id(1), to: id(2), since: at(10), until: at(20) });
+        let messages = [(1, 2, 9), (1, 2, 10), (2, 1, 10), (1, 2, 19), (1, 2, 20)];
+        assert_eq!(passes(cut, messages), [true, false, true, false, true]);
     }
 
     #[test]
-    fn faults_are_counted_when_they_are_thrown() {
-        let mut network = Network::new(Dice::new(1));
-        network.ground(Latency { min: Duration::ZERO, max: Duration::ZERO });
-        network.fault(Duplication { per_mille: 1000 });
-        network.fault(Loss { per_mille: 500 });
-        let arrived: usize = (0..100).map(|_| judge(&mut network, 1, 2, 0).len()).sum();
-        let lost = network.tally().of(Fault::Loss);
-        network.heal();
-        judge(&mut network, 1, 2, 0);
-        assert_eq!(network.tally().of(Fault::Duplication), 100);
-        assert_eq!(lost + arrived as u64, 200);
+    fn islands_are_separated() {
+        let shape = Shape::Islands(vec![vec![id(1), id(2)], vec![id(3), id(4)]]);
+        for (from, to) in [(1, 2), (3, 4), (2, 3), (4, 1), (5, 1), (1, 5)] {
+            let rule =
+                Rule::partition(Partition { shape: shape.clone(), since: at(10), until: at(20) });
+            let is_same = [(1, 2), (3, 4)].contains(&(from, to));
+            assert_eq!(passes(rule, [9, 15, 20].map(|at| (from, to, at))), [true, is_same, true]);
+        }
+    }
+
+    #[test]
+    fn circle_connects_only_neighbors() {
+        let nodes = [3, 1, 4, 5, 2].map(id);
+        let shape = Shape::Circle(nodes.into());
+        for (at, node) in nodes.iter().enumerate() {
+            let separated = [1, 2, 3, 4].map(|far| shape.separates(nodes[(at + far) % 5], *node));
+            assert_eq!(separated, [false, true, true, false]);
+        }
+    }
+
+    #[test]
+    fn losses_come_in_bursts() {
+        let mut network = network([Rule::bursts(Bursts { begin: 20, end: 100, loss: 1000 })]);
+        // The messages on another link do not end a burst.
+        let mut is_lost = || [2, 3].map(|to| send(&mut network, 1, to, 0).is_empty())[0];
+        let lost: Vec<bool> = (0..20_000).map(|_| is_lost()).collect();
+        // The link is bad for a share of begin/(begin + end), and each time for 1/end messages.
+        let all = lost.iter().filter(|lost| **lost).count();
+        let bursts = lost.windows(2).filter(|pair| !pair[0] && pair[1]).count();
+        assert!((2_700..4_000).contains(&all), "{all} lost");
+        assert!((8..13).contains(&(all / bursts)), "{all} lost in {bursts} bursts");
+    }
+
+    #[test]
+    fn bad_link_may_pass_some_messages() {
+        let rule = Rule::bursts(Bursts { begin: 1000, end: 0, loss: 500 });
+        let passed = passes(rule, [(1, 2, 0); 100]);
+        assert!(passed.contains(&true) && passed.contains(&false));
+    }
+
+    #[test]
+    fn slowness_has_a_direction_and_an_end() {
+        let (path, min, max) = (Path { from: None, to: Some(id(2)) }, ms(5), ms(7));
+        let slow = || Rule::slowness(Slowness { path, min, max, since: at(10), until: at(20) });
+        for from in [1, 3] {
+            assert!((min..=max).contains(&send(&mut network([slow()]), from, 2, 15)[0]));
+        }
+        assert_eq!(passes(slow(), [(2, 1, 15), (1, 2, 20)]), [true; 2]);
+    }
+
+    #[test]
+    fn jam_releases_everything_at_its_end() {
+        let path = Path { from: Some(id(1)), to: Some(id(2)) };
+        let jam = |shuffled| Rule::jam(Jam { path, shuffled, since: at(10), until: at(20) });
+        assert_eq!(passes(jam(false), [(1, 2, 9), (1, 2, 20), (2, 1, 15), (1, 3, 15)]), [true; 4]);
+        let arrivals = |shuffled, latency| {
+            let mut network = network([jam(shuffled)]);
+            network.latency = (latency, latency);
+            [10, 12, 14, 16, 18, 19].map(|sent| at(sent) + send(&mut network, 1, 2, sent)[0])
+        };
+        assert_eq!(arrivals(false, ms(5)), [20, 20, 20, 21, 23, 24].map(at));
+        let shuffled = arrivals(true, ms(0));
+        assert!(shuffled.iter().all(|time| (at(20)..=at(20) + rules::AT_ONCE).contains(time)));
+        assert!(!shuffled.is_sorted());
     }
 }

@@ -9,25 +9,24 @@ mod operator;
 mod outcome;
 
 use crate::{
-    dice::Dice,
+    dice::{Dice, ms},
     fault::Fault,
-    goal::{EMPTIED, Goals, Open, is_background},
-    invariant::{Invariants, Seen, Violation, Who},
-    limits,
+    goal::{EMPTIED, Goals, Unmet, is_background},
+    invariant::{Instance, Invariants, Seen, Violation},
+    limits::{self, Allowance},
     network::Partition,
     scenario::{NodePlan, Outage, Scenario, Split},
     sim::{Simulator, Step},
     system::SystemUnderTest,
-    work::{Agenda, Application},
+    work::Application,
 };
 use core::time::Duration;
 use links::Links;
 use operator::Operator;
 pub use outcome::{Failure, Report};
 use roundelay_core::{
-    gossip,
-    id::{InstanceId, NodeId},
-    multicast::{Command, Multicast},
+    id::NodeId,
+    multicast::Command,
     node,
     protocol::{Effect, Input},
     time::Time,
@@ -37,20 +36,20 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// A run with more steps does not end by itself.
 const STEPS_MAX: u64 = 2_000_000;
-/// The largest group with this limit. In larger ones, all nodes talk to each other, so the limit
-/// grows with the square of their number.
+/// The largest group to which [`STEPS_MAX`] applies. All nodes talk to each other, so the limit of
+/// larger groups grows with the square of their size.
 const STEPS_MAX_NODES: u64 = 7;
 /// A node's buffers are measured after this number of steps. That costs more than a step.
-const MEASURE: u64 = 64;
+const MEASURE_EVERY: u64 = 64;
 /// The goals are checked at this interval.
-const LOOK: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// After all goals are reached, a group may go on sending for at least this time, by its slowest
 /// clock.
 const SETTLE: Duration = Duration::from_secs(8);
 /// Gossip gives up missing rumors after this number of comparisons, with a reserve of one.
 const COMPARISONS: u32 = 7;
-/// The same if gossip drops rumors: then each node gives up the missing ones separately.
-const FORGET: Duration = Duration::from_secs(45);
+/// The settling time if gossip drops rumors: each node then gives up the missing ones separately.
+const SETTLE_WITH_DROPS: Duration = Duration::from_secs(45);
 /// The length of the idle period.
 const QUIET: Duration = Duration::from_secs(5);
 
@@ -63,25 +62,23 @@ pub fn run<P: SystemUnderTest>(
     let healed = Time::ZERO + scenario.fault_time;
     run.advance(healed, watch)?;
     run.sim.heal();
-    let (calm, healing) = run.reach(watch)?;
+    let (calm, healing) = run.reach_goals(watch)?;
     let settled = calm + settling_time(scenario);
     run.advance(settled, watch)?;
     run.quiet = true;
     run.advance(settled + QUIET, watch)?;
     run.expect_nothing_left()?;
-    run.say_once_more(watch)?;
-    if scenario.has_operator()
-        && !run.stuck
-        && !Operator::new(scenario, &mut run.sim, watch).run()?
-    {
-        run.goals.count_stuck();
+    run.expect_one_copy_each(watch)?;
+    let has_operator = scenario.has_operator() && !run.stuck;
+    if has_operator && !Operator::new(scenario, &mut run.sim, watch).run()? {
+        run.goals.counts.stuck += 1;
     }
     Ok(Report {
         hash: run.sim.trace_hash(),
         steps: run.sim.steps(),
         time: run.sim.now().since(Time::ZERO),
         healing,
-        counts: *run.goals.counts(),
+        counts: run.goals.counts,
         faults: run.sim.tally(),
     })
 }
@@ -93,12 +90,11 @@ pub fn run<P: SystemUnderTest>(
 /// slow.
 fn settling_time(scenario: &Scenario) -> Duration {
     let limit = |node: &NodePlan| {
-        let period =
-            node.config.gossip.as_ref().map_or(Duration::ZERO, |gossip| gossip.anti_entropy);
-        node.clock.true_span((period * COMPARISONS).max(SETTLE))
+        let period = node.config.gossip.as_ref().map(|gossip| gossip.anti_entropy * COMPARISONS);
+        node.clock.true_span(period.unwrap_or_default().max(SETTLE))
     };
     let longest = scenario.nodes.iter().map(limit).max().unwrap_or(SETTLE);
-    if scenario.gossip_retains() { longest } else { longest.max(FORGET) }
+    if scenario.gossip_retains() { longest } else { longest.max(SETTLE_WITH_DROPS) }
 }
 
 struct Run<'a, P: SystemUnderTest> {
@@ -109,9 +105,9 @@ struct Run<'a, P: SystemUnderTest> {
     invariants: Invariants,
     goals: Goals,
     applications: BTreeMap<NodeId, Application>,
-    instances: BTreeMap<NodeId, InstanceId>,
+    instances: BTreeMap<NodeId, Instance>,
     /// Nodes that have restarted.
-    came_back: BTreeSet<NodeId>,
+    restarted: BTreeSet<NodeId>,
     /// Planned events, ordered by their time, then by their number.
     controls: BTreeMap<(Time, u64), Control>,
     controls_made: u64,
@@ -124,17 +120,12 @@ struct Run<'a, P: SystemUnderTest> {
     /// Nodes that will crash at the next opportunity.
     crashing: BTreeSet<NodeId>,
     /// Instances that were asked to leave.
-    leavers: BTreeSet<Who>,
+    leavers: BTreeSet<Instance>,
     /// The number of nodes that crashed before the group existed.
     crashed_early: usize,
-    /// The number of steps since a node was measured.
-    unmeasured: u64,
-    /// For each node, the unread bytes at the beginning of its last view, and its smallest view so
-    /// far.
-    views: BTreeMap<NodeId, (usize, usize)>,
+    meter: Meter,
     /// The links of nodes that join a gossip network.
     links: Links,
-    /// The limit for the steps of this run.
     steps_max: u64,
 }
 
@@ -142,9 +133,9 @@ struct Run<'a, P: SystemUnderTest> {
 #[derive(Clone, Copy, Debug)]
 enum Control {
     /// The application of this instance leaves the group.
-    Leave(Who),
+    Leave(Instance),
     /// The process of this instance ends.
-    Stop(Who),
+    Stop(Instance),
     /// A node crashes, now or at the next opportunity.
     Crash(Outage),
     /// All nodes lose power; this is the index of the power cut.
@@ -159,21 +150,11 @@ enum Control {
     Break { from: NodeId, to: NodeId },
 }
 
-/// The consequences of a step, which follow after it.
-#[derive(Default)]
-struct Aftermath {
-    agenda: Agenda,
-    /// Events about the links of gossip.
-    links: Vec<gossip::Event>,
-    has_started: bool,
-    has_left: bool,
-}
-
 impl<'a, P: SystemUnderTest> Run<'a, P> {
     fn new(scenario: &'a Scenario) -> Self {
         let mut dice = Dice::new(!scenario.seed);
         let mut sim = Simulator::new(dice.split(), scenario.settings);
-        scenario.fault_plan.apply(sim.network());
+        scenario.fault_plan.apply(&mut sim.network);
         for node in &scenario.nodes {
             sim.add(node.id(), P::new(node.config.clone()), node.clock, node.start);
         }
@@ -184,12 +165,12 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
         let mut run = Self {
             scenario,
             sim,
-            dice: scenario.nodes.iter().map(|node| (node.id(), dice.split())).collect(),
+            dice: scenario.ids().map(|node| (node, dice.split())).collect(),
             invariants: Invariants::new(scenario.ring.clone(), scenario.turn()),
             goals: Goals::default(),
             applications: scenario.nodes.iter().map(application).collect(),
-            instances: scenario.nodes.iter().map(|n| (n.id(), n.config.life)).collect(),
-            came_back: BTreeSet::new(),
+            instances: scenario.nodes.iter().map(|node| (node.id(), node.who())).collect(),
+            restarted: BTreeSet::new(),
             controls: BTreeMap::new(),
             controls_made: 0,
             planned_until: Time::ZERO + scenario.fault_time,
@@ -198,8 +179,7 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
             crashing: BTreeSet::new(),
             leavers: BTreeSet::new(),
             crashed_early: 0,
-            unmeasured: 0,
-            views: BTreeMap::new(),
+            meter: Meter::default(),
             links: Links::default(),
             steps_max: STEPS_MAX * (pairs / STEPS_MAX_NODES.pow(2)).max(1),
         };
@@ -210,15 +190,15 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
     fn plan_faults(&mut self) {
         let fault_plan = &self.scenario.fault_plan;
         for blackout in &fault_plan.blackouts {
-            if let Some(at) = blackout.told_down {
-                self.hint(at, blackout.cut.from, Input::LinkDown(blackout.cut.to));
+            if let Some(at) = blackout.reported_down {
+                self.report_link(at, blackout.cut.from, Input::LinkDown(blackout.cut.to));
             }
-            if let Some(at) = blackout.told_up {
-                self.hint(at, blackout.cut.from, Input::LinkUp(blackout.cut.to));
+            if let Some(at) = blackout.reported_up {
+                self.report_link(at, blackout.cut.from, Input::LinkUp(blackout.cut.to));
             }
         }
         for split in &fault_plan.splits {
-            self.plan_hints(split);
+            self.report_partition(split);
         }
         for pause in &fault_plan.pauses {
             self.planned_until = self.planned_until.max(pause.at + pause.span);
@@ -233,78 +213,83 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
     }
 
     /// Plans the reports about links that a partition interrupts.
-    fn plan_hints(&mut self, split: &Split) {
-        let Some(lag) = split.told else { return };
+    fn report_partition(&mut self, split: &Split) {
+        let Some(lag) = split.report_delay else { return };
         let Partition { shape, since, until } = &split.partition;
-        let nodes = self.scenario.nodes.iter().map(NodePlan::id);
+        let nodes = self.scenario.ids();
         for (from, to) in nodes.clone().flat_map(|from| nodes.clone().map(move |to| (from, to))) {
             if from != to && shape.separates(from, to) {
-                self.hint(*since + lag, from, Input::LinkDown(to));
-                self.hint(*until + lag, from, Input::LinkUp(to));
+                self.report_link(*since + lag, from, Input::LinkDown(to));
+                self.report_link(*until + lag, from, Input::LinkUp(to));
             }
         }
     }
 
     /// Plans a report about a link. In a gossip network with joining, the link breaks instead, and
     /// is dialled again.
-    fn hint(&mut self, at: Time, node: NodeId, hint: roundelay_core::InputOf<P>) {
+    fn report_link(&mut self, at: Time, node: NodeId, report: roundelay_core::InputOf<P>) {
         if self.scenario.joined {
-            if let Input::LinkDown(peer) = hint {
+            if let Input::LinkDown(peer) = report {
                 self.control(at, Control::Break { from: node, to: peer });
             }
             return;
         }
         self.planned_until = self.planned_until.max(at);
-        self.sim.input_at(at, node, hint);
+        self.sim.input_at(at, node, report);
     }
 
     fn control(&mut self, at: Time, control: Control) {
         self.planned_until = self.planned_until.max(at);
-        self.control_in_vain(at, control);
+        self.control_unawaited(at, control);
     }
 
     /// Plans an event that the run does not wait for, because it may repeat forever.
-    fn control_in_vain(&mut self, at: Time, control: Control) {
+    fn control_unawaited(&mut self, at: Time, control: Control) {
         self.controls_made += 1;
         self.controls.insert((at, self.controls_made), control);
     }
 
     /// Runs until all goals are reached. Returns the time, and the duration since the last planned
     /// event.
-    fn reach(&mut self, watch: &mut dyn FnMut(&Step<'_, P>)) -> Result<(Time, Duration), Failure> {
+    fn reach_goals(
+        &mut self,
+        watch: &mut dyn FnMut(&Step<'_, P>),
+    ) -> Result<(Time, Duration), Failure> {
         loop {
             let now = self.sim.now();
             if now >= self.planned_until {
-                let mut open = self.goals.open(self.scenario, &self.running());
-                if open.is_empty() {
-                    open = self.open_members();
+                let mut unmet = self.goals.unmet(self.scenario, &self.running());
+                if unmet.is_empty() {
+                    unmet = self.unmet_members();
                 }
-                if open.is_empty() {
-                    return Ok((now, now.since(self.planned_until)));
+                let waited = now.since(self.planned_until);
+                if unmet.is_empty() {
+                    return Ok((now, waited));
                 }
-                if now.since(self.planned_until) > self.scenario.patience {
+                if waited > self.scenario.patience {
                     let record = |node| self.sim.disk(node).record();
-                    let stuck = self.goals.is_stuck(&self.running(), record);
-                    self.stuck = stuck && self.may_stand_still();
-                    if self.stuck {
-                        self.goals.count_stuck();
-                        return Ok((now, now.since(self.planned_until)));
-                    }
-                    return Err(Failure::Unreached(open));
+                    self.stuck =
+                        self.goals.is_stuck(&self.running(), record) && self.may_be_stuck();
+                    self.goals.counts.stuck += u64::from(self.stuck);
+                    return if self.stuck {
+                        Ok((now, waited))
+                    } else {
+                        Err(Failure::Unreached(unmet))
+                    };
                 }
             }
-            self.advance(now + LOOK, watch)?;
+            self.advance(now + POLL_INTERVAL, watch)?;
         }
     }
 
     /// Whether the group may have stopped for good. That requires a lost disk, or that the last
     /// member left while the others were cut off.
-    fn may_stand_still(&self) -> bool {
+    fn may_be_stuck(&self) -> bool {
         self.sim.tally().of(Fault::RestartWithoutDisk) > 0 || self.goals.is_abandoned()
     }
 
-    fn running(&self) -> Vec<Who> {
-        self.sim.running().map(|(node, _)| Who { node, life: self.instances[&node] }).collect()
+    fn running(&self) -> Vec<Instance> {
+        self.sim.running().map(|(node, _)| self.instances[&node]).collect()
     }
 
     /// Checks that idle nodes have empty buffers.
@@ -312,12 +297,12 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
         if self.stuck {
             return Ok(());
         }
-        let calm = self.came_back.is_empty();
+        let calm = self.restarted.is_empty();
         let left = |(id, machine): (_, &P)| {
             limits::leftovers(self.scenario, id, &machine.node().status(), calm)
         };
-        let left = self.sim.running().flat_map(left).map(|what| EMPTIED.open(what));
-        let left: Vec<Open> = left.collect();
+        let left = self.sim.running().flat_map(left).map(|what| EMPTIED.unmet(what));
+        let left: Vec<Unmet> = left.collect();
         if left.is_empty() { Ok(()) } else { Err(Failure::Unreached(left)) }
     }
 
@@ -343,120 +328,96 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
     ) -> Result<bool, Failure> {
         let Some(step) = self.sim.step_until(until) else { return Ok(false) };
         watch(&step);
-        let node = step.node;
-        let who = Who { node, life: self.instances[&node] };
+        let (node, time, who) = (step.node, step.time, self.instances[&step.node]);
         let name = || self.scenario.name(node).into();
         self.invariants
             .check(who, &step)
-            .and_then(|()| measure(self.scenario, &mut self.unmeasured, &mut self.views, &step))
+            .and_then(|()| self.meter.measure(self.scenario, &step))
             .map_err(|violation| Failure::Violation { violation, name: name() })?;
-        self.goals.see(who, &Seen::Input(&step.input));
-        for effect in step.effects {
-            self.goals.see(who, &Seen::Effect(effect));
-        }
-        if self.quiet
-            && let Some(message) = disturbance(&step, self.scenario, self.stuck)
-        {
-            return Err(Failure::Restless { time: step.time, name: name(), message });
+        self.goals.see(who, Seen::Input(&step.input));
+        for seen in step.effects.iter().filter_map(Seen::of) {
+            self.goals.see(who, seen);
+            if let Seen::Sent(_, message) = seen
+                && self.quiet
+                && !is_background(message, self.scenario, self.stuck)
+            {
+                return Err(Failure::Restless {
+                    time,
+                    name: name(),
+                    message: format!("{message:?}"),
+                });
+            }
         }
         if step.ended.is_some() {
-            self.on_end_in_step(node);
+            self.on_crash_in_step(node);
         } else {
-            let application = self.applications.get_mut(&node).expect("one for each node");
-            let aftermath = react(application, &step);
-            self.follow(node, aftermath);
+            let (has_started, events) = (matches!(step.input, Input::Start(_)), step.events());
+            self.react(who, has_started, &events);
         }
         if self.sim.steps() > self.steps_max { Err(Failure::Busy) } else { Ok(true) }
     }
 
-    fn follow(&mut self, node: NodeId, aftermath: Aftermath) {
-        let now = self.sim.now();
-        for (after, command) in aftermath.agenda {
+    /// Lets the application and the driver of a node react to its step.
+    fn react(&mut self, who: Instance, has_started: bool, events: &[node::Event]) {
+        let (node, now) = (who.node, self.sim.now());
+        let application = self.applications.get_mut(&node).expect("one for each node");
+        let mut commands = if has_started { application.on_start() } else { Vec::new() };
+        commands.extend(events.iter().flat_map(|event| application.on_event(event, now)));
+        for (after, command) in commands {
             self.planned_until = self.planned_until.max(now + after);
             if command == node::Command::Leave {
-                let life = self.instances[&node];
-                self.control(now + after, Control::Leave(Who { node, life }));
+                self.control(now + after, Control::Leave(who));
             } else {
                 self.sim.command_at(now + after, node, command);
             }
         }
-        if aftermath.has_started {
+        if has_started {
             if self.scenario.joined { self.join(node) } else { self.link(node) }
         }
-        for event in aftermath.links {
-            self.on_link_event(node, event);
+        for event in events {
+            if let node::Event::Gossip(event) = event {
+                self.on_link_event(node, event);
+            }
         }
-        if aftermath.has_left && !self.scenario.all_leave {
+        if events.contains(&node::Event::LeaveDone) && !self.scenario.all_leave {
             // The process sends its remaining messages before it ends.
-            let dice = self.dice_of(node);
-            let linger = dice.span(Duration::from_millis(1), Duration::from_millis(500));
-            let life = self.instances[&node];
-            self.control(now + linger, Control::Stop(Who { node, life }));
+            let linger = self.dice_of(node).span(ms(1), ms(500));
+            self.control(now + linger, Control::Stop(who));
         }
     }
 }
 
-/// Measures a node's buffers after some requests, and at regular intervals.
-fn measure<P: SystemUnderTest>(
-    scenario: &Scenario,
-    unmeasured: &mut u64,
-    views: &mut BTreeMap<NodeId, (usize, usize)>,
-    step: &Step<'_, P>,
-) -> Result<(), Violation> {
-    *unmeasured += 1;
-    if step.effects.iter().any(|e| matches!(e, Effect::Emit(node::Event::View { .. }))) {
-        let order = step.machine.node().order().map(Multicast::status);
-        let members = step.machine.node().view().map_or(usize::MAX, View::len);
-        let fewest = views.get(&step.node).map_or(members, |(_, before)| members.min(*before));
-        views.insert(step.node, (order.map_or(0, |status| status.unread_bytes), fewest));
-    }
-    let more = matches!(step.input, Input::Command(node::Command::Order(Command::Send { .. })));
-    if *unmeasured < MEASURE && !more {
-        return Ok(());
-    }
-    *unmeasured = 0;
-    let plan = scenario.nodes.iter().find(|plan| plan.id() == step.node);
-    let config = &plan.expect("a node of the scenario").config;
-    let view = views.get(&step.node).copied().unwrap_or((0, 1));
-    limits::check(step.node, step.time, config, &step.machine.node().status(), view)
+/// Measures the buffers of nodes after each request to send a message, and at regular intervals.
+#[derive(Default)]
+struct Meter {
+    /// The number of steps since a node was measured.
+    unmeasured: u64,
+    allowances: BTreeMap<NodeId, Allowance>,
 }
 
-/// Returns all nodes except this one.
-fn others(scenario: &Scenario, node: NodeId) -> impl Iterator<Item = NodeId> {
-    scenario.nodes.iter().map(NodePlan::id).filter(move |other| *other != node)
-}
-
-/// Returns the application's reaction to a step.
-fn react<P: SystemUnderTest>(application: &mut Application, step: &Step<'_, P>) -> Aftermath {
-    let mut aftermath = Aftermath::default();
-    if let Input::Start(_) = step.input {
-        aftermath.agenda = application.on_start();
-        aftermath.has_started = true;
+impl Meter {
+    fn measure<P: SystemUnderTest>(
+        &mut self,
+        scenario: &Scenario,
+        step: &Step<'_, P>,
+    ) -> Result<(), Violation> {
+        let (node, time, machine) = (step.node, step.time, step.machine.node());
+        if step.effects.iter().any(|e| matches!(e, Effect::Emit(node::Event::View { .. }))) {
+            let unread = machine.order().map_or(0, |order| order.status().unread_bytes);
+            let members = machine.view().map_or(usize::MAX, View::len);
+            let members = self.allowances.get(&node).map_or(members, |it| it.members.min(members));
+            self.allowances.insert(node, Allowance { unread, members });
+        }
+        self.unmeasured += 1;
+        let sends =
+            matches!(step.input, Input::Command(node::Command::Order(Command::Send { .. })));
+        if self.unmeasured < MEASURE_EVERY && !sends {
+            return Ok(());
+        }
+        self.unmeasured = 0;
+        let allowance = self.allowances.get(&node).unwrap_or(&Allowance { unread: 0, members: 1 });
+        limits::check(&scenario.node(node).config, &machine.status(), *allowance).map_err(|what| {
+            Violation { invariant: "limits", source: EMPTIED.source, time, node, what }
+        })
     }
-    for effect in step.effects {
-        if let Effect::Emit(node::Event::Gossip(event)) = effect
-            && !matches!(event, gossip::Event::Heard(_) | gossip::Event::InOrder { .. })
-        {
-            aftermath.links.push(event.clone());
-        }
-        if let Effect::Emit(event) = effect {
-            aftermath.agenda.append(&mut application.on_event(event, step.time));
-            aftermath.has_left |= *event == node::Event::LeaveDone;
-        }
-    }
-    aftermath
-}
-
-/// Returns the first message of a step that an idle group must not send.
-fn disturbance<P: SystemUnderTest>(
-    step: &Step<'_, P>,
-    scenario: &Scenario,
-    stuck: bool,
-) -> Option<String> {
-    step.effects.iter().find_map(|effect| match effect {
-        Effect::Send { message, .. } if !is_background(message, scenario, stuck) => {
-            Some(format!("{message:?}"))
-        }
-        _ => None,
-    })
 }

@@ -6,6 +6,7 @@
 
 use crate::{
     attempt,
+    dice::ms,
     run::Failure,
     scenario::{Scenario, ScenarioPart},
 };
@@ -25,8 +26,8 @@ pub struct Shrunk {
     pub runs: usize,
 }
 
-/// Removes what `failure` does not need from a scenario, in at most `runs_max` runs. Returns the
-/// best result so far when `stop` returns true.
+/// Removes the parts of a scenario that `failure` does not need, in at most `runs_max` runs.
+/// Returns the best result so far when `stop` returns true.
 pub fn shrink(
     scenario: &Scenario,
     failure: Failure,
@@ -35,8 +36,8 @@ pub fn shrink(
 ) -> Shrunk {
     let best = Shrunk { removed: BTreeSet::new(), fault_time: None, failure, runs: 0 };
     let mut search = Search { scenario, runs_max, stop, best };
-    search.take_kinds();
-    search.take_chunks();
+    search.remove_kinds();
+    search.remove_chunks();
     search.shorten();
     search.best
 }
@@ -50,23 +51,23 @@ struct Search<'a> {
 
 impl Search<'_> {
     /// Removes all parts of one kind at a time.
-    fn take_kinds(&mut self) {
+    fn remove_kinds(&mut self) {
         let all: Vec<ScenarioPart> = self.scenario.scenario_parts().into_iter().collect();
         for kind in all.chunk_by(|a, b| a.kind == b.kind) {
-            self.take(kind);
+            self.try_without(kind);
         }
     }
 
     /// Removes half of the remaining parts, then a quarter, and so on down to single parts.
-    fn take_chunks(&mut self) {
-        let mut size = self.left().len().div_ceil(2);
+    fn remove_chunks(&mut self) {
+        let mut size = self.remaining().len().div_ceil(2);
         while size > 0 && !self.is_over() {
-            let mut taken = false;
+            let mut has_shrunk = false;
             // Late parts are needed least.
-            for chunk in self.left().rchunks(size) {
-                taken |= self.take(chunk);
+            for chunk in self.remaining().rchunks(size) {
+                has_shrunk |= self.try_without(chunk);
             }
-            size = if size > 1 { size / 2 } else { usize::from(taken) };
+            size = if size > 1 { size / 2 } else { usize::from(has_shrunk) };
         }
     }
 
@@ -74,19 +75,18 @@ impl Search<'_> {
     fn shorten(&mut self) {
         for part in [8, 4, 2] {
             // The command line takes milliseconds.
-            let fault_time = (self.scenario.fault_time / part).as_millis().try_into();
-            let fault_time = Duration::from_millis(fault_time.unwrap_or(u64::MAX));
+            let fault_time = ms((self.scenario.fault_time / part).as_millis() as u64);
             if self.accept(self.best.removed.clone(), Some(fault_time)) {
                 return;
             }
         }
     }
 
-    fn left(&self) -> Vec<ScenarioPart> {
+    fn remaining(&self) -> Vec<ScenarioPart> {
         self.scenario.scenario_parts().difference(&self.best.removed).copied().collect()
     }
 
-    fn take(&mut self, parts: &[ScenarioPart]) -> bool {
+    fn try_without(&mut self, parts: &[ScenarioPart]) -> bool {
         let mut removed = self.best.removed.clone();
         removed.extend(parts);
         self.accept(removed, self.best.fault_time)
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_shrinks_and_its_line_reproduces_it() {
+    fn shrunk_failure_is_reproducible() {
         for (scenario, failure) in failing(Mutation::ClockBeforeSequence).take(2) {
             let shrunk = shrink(&scenario, failure.clone(), 400, &|| false);
             let before = scenario.scenario_parts().len();
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_stopped_or_has_no_runs_left_keeps_what_there_is() {
+    fn shrinking_stops_at_its_limits() {
         let (scenario, failure) = failing(Mutation::ClockBeforeSequence).next().unwrap();
         for (runs_max, stop) in [(0, false), (400, true)] {
             let shrunk = shrink(&scenario, failure.clone(), runs_max, &|| stop);

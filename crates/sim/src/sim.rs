@@ -22,7 +22,7 @@ use core::{
     mem,
     time::Duration,
 };
-pub use disk::Disk;
+pub(crate) use disk::Disk;
 use roundelay_core::{
     id::NodeId,
     mutation::Mutation,
@@ -76,6 +76,17 @@ pub struct Step<'a, P: Protocol> {
     pub ended: Option<CrashPoint>,
 }
 
+impl<P: Protocol> Step<'_, P> {
+    /// Returns the events that the node has emitted.
+    pub(crate) fn events(&self) -> Vec<P::Event> {
+        let event = |effect: &EffectOf<P>| match effect {
+            Effect::Emit(event) => Some(event.clone()),
+            _ => None,
+        };
+        self.effects.iter().filter_map(event).collect()
+    }
+}
+
 /// A crash in the middle of a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CrashPoint {
@@ -86,25 +97,25 @@ pub enum CrashPoint {
 }
 
 /// A seeded, single-threaded simulation in virtual time.
-#[derive(Debug)]
-pub struct Simulator<P: Protocol> {
+pub(crate) struct Simulator<P: Protocol> {
     now: Time,
     queue: BinaryHeap<Scheduled<P>>,
     scheduled: u64,
     nodes: Vec<Slot<P>>,
     index: BTreeMap<NodeId, usize>,
-    network: Network<P::Message>,
+    pub(crate) network: Network<P::Message>,
     settings: Settings,
     dice: Dice,
     steps: u64,
     hash: TraceHasher,
+    /// The faults of the nodes. The network counts its own.
     tally: Tally,
+    /// Buffers that are reused from step to step.
     effects: Vec<EffectOf<P>>,
     delays: Vec<Duration>,
 }
 
 /// A node with the state of its driver.
-#[derive(Debug)]
 struct Slot<P: Protocol> {
     id: NodeId,
     machine: P,
@@ -112,8 +123,8 @@ struct Slot<P: Protocol> {
     /// The random stream for everything around the node.
     dice: Dice,
     clock: Clock,
-    /// The number of this instance. Events for an earlier one are dropped.
-    life: u32,
+    /// Counts the ends of the node's instances. Events for an earlier instance are dropped.
+    generation: u32,
     state: State<P>,
     /// The active timers, each with the number of its event in the queue.
     timers: BTreeMap<P::Timer, u64>,
@@ -123,7 +134,6 @@ struct Slot<P: Protocol> {
     crash_point: Option<CrashPoint>,
 }
 
-#[derive(Debug)]
 enum State<P: Protocol> {
     Absent,
     Running,
@@ -131,24 +141,22 @@ enum State<P: Protocol> {
     Paused(Vec<Scheduled<P>>),
 }
 
-#[derive(Debug)]
 struct Scheduled<P: Protocol> {
     time: Time,
     /// Events of the same time happen in the order of their numbers.
     number: u64,
     node: usize,
-    life: u32,
+    generation: u32,
     /// Boxed, because the queue moves its events.
-    what: Box<Happening<P>>,
+    kind: Box<Event<P>>,
 }
 
-#[derive(Debug)]
-enum Happening<P: Protocol> {
+enum Event<P: Protocol> {
     Input(InputOf<P>),
-    /// A message, with its sender and the sender's instance.
+    /// A message, with its sender and the sender's generation.
     Message {
         from: usize,
-        life: u32,
+        generation: u32,
         message: P::Message,
     },
     /// A timer, which may have been changed or cancelled since.
@@ -161,7 +169,7 @@ enum Happening<P: Protocol> {
 
 impl<P: Protocol> Simulator<P> {
     /// Creates a simulation without nodes, at time zero.
-    pub fn new(mut dice: Dice, settings: Settings) -> Self {
+    pub(crate) fn new(mut dice: Dice, settings: Settings) -> Self {
         Self {
             now: Time::ZERO,
             queue: BinaryHeap::new(),
@@ -180,14 +188,14 @@ impl<P: Protocol> Simulator<P> {
     }
 
     /// Adds a node that starts at time `start`, and receives nothing before.
-    pub fn add(&mut self, id: NodeId, machine: P, clock: Clock, start: Time) {
+    pub(crate) fn add(&mut self, id: NodeId, machine: P, clock: Clock, start: Time) {
         let slot = Slot {
             id,
             machine,
             rng: self.dice.rng(),
             dice: self.dice.split(),
             clock,
-            life: 0,
+            generation: 0,
             state: State::Absent,
             timers: BTreeMap::new(),
             disk: Disk::default(),
@@ -200,24 +208,24 @@ impl<P: Protocol> Simulator<P> {
 
     /// Ends a node's process. Messages to it are lost. The machine goes on, and writes the
     /// remaining data to its disk.
-    pub fn stop(&mut self, node: NodeId) {
-        let slot = &mut self.nodes[self.index[&node]];
+    pub(crate) fn stop(&mut self, node: NodeId) {
+        let slot = self.slot(node);
         slot.state = State::Absent;
         slot.timers.clear();
-        slot.life += 1;
+        slot.generation += 1;
         slot.crash_point = None;
     }
 
     /// Cuts the power of a node. Its disk keeps only durable data.
-    pub fn crash(&mut self, node: NodeId) {
+    pub(crate) fn crash(&mut self, node: NodeId) {
         self.stop(node);
-        let slot = &mut self.nodes[self.index[&node]];
+        let slot = self.slot(node);
         slot.disk.lose_power(&mut slot.dice);
         self.tally.count(Fault::Crash);
     }
 
     /// Cuts the power of all running nodes, and returns them.
-    pub fn cut_power(&mut self) -> Vec<NodeId> {
+    pub(crate) fn cut_power(&mut self) -> Vec<NodeId> {
         let running: Vec<NodeId> = self.running().map(|(node, _)| node).collect();
         for node in &running {
             self.crash(*node);
@@ -227,74 +235,72 @@ impl<P: Protocol> Simulator<P> {
     }
 
     /// Lets a node crash in the middle of a step, at the next opportunity.
-    pub fn plan_crash(&mut self, node: NodeId, crash_point: CrashPoint) {
-        self.nodes[self.index[&node]].crash_point = Some(crash_point);
+    pub(crate) fn plan_crash(&mut self, node: NodeId, crash_point: CrashPoint) {
+        self.slot(node).crash_point = Some(crash_point);
     }
 
     /// Removes all faults of the network, and all planned crashes.
-    pub fn heal(&mut self) {
+    pub(crate) fn heal(&mut self) {
         self.network.heal();
         for slot in &mut self.nodes {
             slot.crash_point = None;
         }
     }
 
-    /// Restarts a stopped node with its disk.
-    pub fn restart(&mut self, node: NodeId, machine: P, start: Time) {
-        self.tally.count(Fault::RestartWithDisk);
-        self.begin_life(node, machine, start);
-    }
-
-    /// Restarts a stopped node on a new machine, without its disk.
-    pub fn restart_without_disk(&mut self, node: NodeId, machine: P, start: Time) {
-        self.tally.count(Fault::RestartWithoutDisk);
-        self.nodes[self.index[&node]].disk = Disk::default();
-        self.begin_life(node, machine, start);
-    }
-
-    /// Replaces the disk of a stopped node with an earlier copy.
-    pub fn restore_disk(&mut self, node: NodeId, backup: Disk) {
-        self.tally.count(Fault::Restore);
-        self.nodes[self.index[&node]].disk = backup;
-    }
-
-    /// Counts a fault that reaches a node as a command.
-    pub(crate) fn count(&mut self, fault: Fault) {
-        self.tally.count(fault);
-    }
-
-    fn begin_life(&mut self, node: NodeId, machine: P, start: Time) {
-        let slot = &mut self.nodes[self.index[&node]];
-        assert!(matches!(slot.state, State::Absent), "a node has one life at a time");
+    /// Restarts a stopped node at once: with its disk, or on a new machine.
+    pub(crate) fn restart(&mut self, node: NodeId, machine: P, keeps_disk: bool) {
+        self.count(if keeps_disk { Fault::RestartWithDisk } else { Fault::RestartWithoutDisk });
+        let slot = self.slot(node);
+        assert!(!slot.is_present(), "a node has one instance at a time");
+        if !keeps_disk {
+            slot.disk = Disk::default();
+        }
         slot.machine = machine;
         slot.rng = slot.dice.rng();
         slot.disk.open();
         let record = slot.disk.record().cloned();
         let log = || slot.disk.log().to_vec();
         let saved = record.map(|record| Box::new(Saved { record, log: log() }));
-        self.input_at(start, node, Input::Start(saved));
+        self.input(node, Input::Start(saved));
     }
 
-    /// Schedules an input for a node.
-    pub fn input_at(&mut self, time: Time, node: NodeId, input: InputOf<P>) {
-        self.schedule(time, self.index[&node], Happening::Input(input));
+    /// Replaces the disk of a stopped node with an earlier copy.
+    pub(crate) fn restore_disk(&mut self, node: NodeId, backup: Disk) {
+        self.tally.count(Fault::Restore);
+        self.slot(node).disk = backup;
     }
 
-    /// Schedules a command for a node.
-    pub fn command_at(&mut self, time: Time, node: NodeId, command: P::Command) {
+    pub(crate) fn count(&mut self, fault: Fault) {
+        self.tally.count(fault);
+    }
+
+    /// Schedules an input for a node, after those that are already due.
+    pub(crate) fn input(&mut self, node: NodeId, input: InputOf<P>) {
+        self.input_at(self.now, node, input);
+    }
+
+    pub(crate) fn command(&mut self, node: NodeId, command: P::Command) {
+        self.command_at(self.now, node, command);
+    }
+
+    pub(crate) fn input_at(&mut self, time: Time, node: NodeId, input: InputOf<P>) {
+        self.schedule(time, self.index[&node], Event::Input(input));
+    }
+
+    pub(crate) fn command_at(&mut self, time: Time, node: NodeId, command: P::Command) {
         self.input_at(time, node, Input::Command(command));
     }
 
     /// Suspends a node for a while, as SIGSTOP does. The node cannot notice that before it resumes.
-    pub fn pause_at(&mut self, time: Time, node: NodeId, span: Duration) {
+    pub(crate) fn pause_at(&mut self, time: Time, node: NodeId, span: Duration) {
         let node = self.index[&node];
-        self.schedule(time, node, Happening::Pause);
-        self.schedule(time + span, node, Happening::Wake);
+        self.schedule(time, node, Event::Pause);
+        self.schedule(time + span, node, Event::Wake);
     }
 
     /// Processes the next input of a running node that is due by `limit`. Returns `None` if there
     /// is none, and advances the time to `limit`.
-    pub fn step_until(&mut self, limit: Time) -> Option<Step<'_, P>> {
+    pub(crate) fn step_until(&mut self, limit: Time) -> Option<Step<'_, P>> {
         loop {
             if self.queue.peek().is_none_or(|next| next.time > limit) {
                 self.now = self.now.max(limit);
@@ -310,132 +316,115 @@ impl<P: Protocol> Simulator<P> {
         }
     }
 
-    /// Processes the next input of a running node.
-    pub fn step(&mut self) -> Option<Step<'_, P>> {
-        let last = self.queue.iter().map(|event| event.time).max().unwrap_or(self.now);
-        self.step_until(last)
-    }
-
-    /// Processes all inputs that are due by `limit`.
-    pub fn run_until(&mut self, limit: Time) {
-        while self.step_until(limit).is_some() {}
-    }
-
     /// Returns the true time.
-    pub fn now(&self) -> Time {
+    pub(crate) fn now(&self) -> Time {
         self.now
     }
 
     /// Returns the number of processed inputs.
-    pub fn steps(&self) -> u64 {
+    pub(crate) fn steps(&self) -> u64 {
         self.steps
     }
 
     /// Returns the hash of the time, node, input and effects of all steps.
-    pub fn trace_hash(&self) -> u64 {
+    pub(crate) fn trace_hash(&self) -> u64 {
         self.hash.finish()
     }
 
     /// Returns how often each kind of fault took effect.
-    pub fn tally(&self) -> Tally {
+    pub(crate) fn tally(&self) -> Tally {
         let mut tally = self.tally;
-        tally.add(self.network.tally());
+        tally.add(&self.network.tally);
         tally
     }
 
-    /// Returns the disk of a node.
-    pub fn disk(&self, node: NodeId) -> &Disk {
+    pub(crate) fn disk(&self, node: NodeId) -> &Disk {
         &self.nodes[self.index[&node]].disk
     }
 
-    /// Returns the network, so that its rules can be changed.
-    pub fn network(&mut self) -> &mut Network<P::Message> {
-        &mut self.network
+    /// Returns a node if it runs.
+    pub(crate) fn machine(&self, node: NodeId) -> Option<&P> {
+        let slot = &self.nodes[self.index[&node]];
+        slot.is_present().then_some(&slot.machine)
     }
 
     /// Returns the running nodes in their original order.
-    pub fn running(&self) -> impl Iterator<Item = (NodeId, &P)> {
+    pub(crate) fn running(&self) -> impl Iterator<Item = (NodeId, &P)> {
         self.nodes.iter().filter(|slot| slot.is_present()).map(|slot| (slot.id, &slot.machine))
     }
 
     /// Whether a node runs. A suspended node does.
-    pub fn runs(&self, node: NodeId) -> bool {
-        self.nodes[self.index[&node]].is_present()
+    pub(crate) fn runs(&self, node: NodeId) -> bool {
+        self.machine(node).is_some()
     }
 
-    fn schedule(&mut self, time: Time, node: usize, what: Happening<P>) -> u64 {
+    fn slot(&mut self, node: NodeId) -> &mut Slot<P> {
+        &mut self.nodes[self.index[&node]]
+    }
+
+    fn schedule(&mut self, time: Time, node: usize, kind: Event<P>) -> u64 {
         self.scheduled += 1;
-        let life = self.nodes[node].life;
-        let time = time.max(self.now);
-        self.queue.push(Scheduled {
-            time,
-            number: self.scheduled,
-            node,
-            life,
-            what: Box::new(what),
-        });
-        self.scheduled
+        let (time, number, generation) =
+            (time.max(self.now), self.scheduled, self.nodes[node].generation);
+        self.queue.push(Scheduled { time, number, node, generation, kind: Box::new(kind) });
+        number
     }
 
     /// Turns a due event into an input, unless it is obsolete, or its node is suspended.
     fn admit(&mut self, event: Scheduled<P>) -> Option<InputOf<P>> {
-        if self.is_void(&event.what) {
+        if self.nodes[event.node].generation != event.generation
+            || self.is_rejected_by_handshake(&event.kind)
+        {
             return None;
         }
         let slot = &mut self.nodes[event.node];
-        if slot.life != event.life {
-            return None;
-        }
-        match (&mut slot.state, &*event.what) {
-            (State::Absent, Happening::Input(Input::Start(_))) => slot.state = State::Running,
+        match (&mut slot.state, &*event.kind) {
+            (State::Absent, Event::Input(Input::Start(_))) => slot.state = State::Running,
             (State::Absent, _) => return None,
-            (State::Paused(_), Happening::Wake) => {
-                let State::Paused(waiting) = mem::replace(&mut slot.state, State::Running) else {
-                    unreachable!("matched");
-                };
+            (State::Paused(waiting), Event::Wake) => {
                 // They keep their numbers, so that a cancelled timer is still recognized.
-                self.queue
-                    .extend(waiting.into_iter().map(|event| Scheduled { time: self.now, ..event }));
+                self.queue.extend(waiting.drain(..).map(|it| Scheduled { time: self.now, ..it }));
+                slot.state = State::Running;
                 return None;
             }
             (State::Paused(waiting), _) => {
                 waiting.push(event);
                 return None;
             }
-            (State::Running, Happening::Pause) => {
+            (State::Running, Event::Pause) => {
                 slot.state = State::Paused(Vec::new());
                 self.tally.count(Fault::Pause);
                 return None;
             }
             (State::Running, _) => {}
         }
-        match *event.what {
-            Happening::Input(input) => Some(input),
-            Happening::Message { from, message, .. } => {
+        match *event.kind {
+            Event::Input(input) => Some(input),
+            Event::Message { from, message, .. } => {
                 Some(Input::Message { from: self.nodes[from].id, message })
             }
-            Happening::Timer(timer) if slot.timers.get(&timer) == Some(&event.number) => {
+            Event::Timer(timer) if slot.timers.get(&timer) == Some(&event.number) => {
                 slot.timers.remove(&timer);
                 Some(Input::Timer(timer))
             }
-            Happening::Synced => {
+            Event::Synced => {
                 let up_to = slot.disk.end_sync();
                 self.sync(event.node);
                 Some(Input::Appended(up_to))
             }
-            Happening::Timer(_) | Happening::Pause | Happening::Wake => None,
+            Event::Timer(_) | Event::Pause | Event::Wake => None,
         }
     }
 
     /// Whether the handshake of a link rules out this event. A handshake names both instances. So
     /// there are no links to absent nodes, and no late messages from an earlier instance.
-    fn is_void(&self, what: &Happening<P>) -> bool {
-        match what {
-            Happening::Input(Input::LinkUp(peer)) => {
+    fn is_rejected_by_handshake(&self, kind: &Event<P>) -> bool {
+        match kind {
+            Event::Input(Input::LinkUp(peer)) => {
                 self.index.get(peer).is_some_and(|peer| !self.nodes[*peer].is_present())
             }
-            Happening::Message { from, life, .. } => {
-                self.nodes[*from].life != *life && self.nodes[*from].is_present()
+            Event::Message { from, generation, .. } => {
+                self.nodes[*from].generation != *generation && self.nodes[*from].is_present()
             }
             _ => false,
         }
@@ -470,41 +459,28 @@ impl<P: Protocol> Simulator<P> {
         node: usize,
         effects: &mut Vec<EffectOf<P>>,
     ) -> Option<CrashPoint> {
-        let end = self.nodes[node]
-            .crash_point
-            .and_then(|crash_point| self.end_within(node, effects, crash_point));
-        if let Some((_, len)) = end {
-            effects.truncate(len);
-        }
+        let Slot { id, crash_point, ref mut dice, .. } = self.nodes[node];
+        // The number of effects before the planned crash, if it happens in this step.
+        let crash_after = crash_point.and_then(|crash_point| match crash_point {
+            CrashPoint::BetweenEffects if effects.len() < 2 => None,
+            CrashPoint::BetweenEffects => Some(1 + dice.index(effects.len() - 1)),
+            CrashPoint::FailedSave => effects.iter().position(|it| matches!(it, Effect::Save(_))),
+        });
+        effects.truncate(crash_after.unwrap_or(usize::MAX));
         for effect in &*effects {
             self.perform_effect(node, effect);
         }
-        let (crash_point, _) = end?;
-        self.tally.count(match crash_point {
-            CrashPoint::BetweenEffects => Fault::CrashBetweenEffects,
-            CrashPoint::FailedSave => Fault::FailedSave,
-        });
-        let id = self.nodes[node].id;
-        match crash_point {
-            CrashPoint::BetweenEffects => self.crash(id),
-            CrashPoint::FailedSave => self.stop(id),
+        match crash_after.and(crash_point)? {
+            CrashPoint::BetweenEffects => {
+                self.count(Fault::CrashBetweenEffects);
+                self.crash(id);
+            }
+            CrashPoint::FailedSave => {
+                self.count(Fault::FailedSave);
+                self.stop(id);
+            }
         }
-        Some(crash_point)
-    }
-
-    /// Returns the number of effects that a node performs before this crash, if it happens now.
-    fn end_within(
-        &mut self,
-        node: usize,
-        effects: &[EffectOf<P>],
-        crash_point: CrashPoint,
-    ) -> Option<(CrashPoint, usize)> {
-        let len = match crash_point {
-            CrashPoint::BetweenEffects if effects.len() < 2 => return None,
-            CrashPoint::BetweenEffects => 1 + self.nodes[node].dice.index(effects.len() - 1),
-            CrashPoint::FailedSave => effects.iter().position(|e| matches!(e, Effect::Save(_)))?,
-        };
-        Some((crash_point, len))
+        crash_point
     }
 
     fn perform_effect(&mut self, node: usize, effect: &EffectOf<P>) {
@@ -519,15 +495,13 @@ impl<P: Protocol> Simulator<P> {
                 let wait = if after.is_zero() {
                     slot.dice.span(Duration::from_nanos(1), self.settings.batch_max)
                 } else {
-                    let late = slot.dice.span(Duration::ZERO, self.settings.lateness_max);
+                    let late = slot.dice.up_to(self.settings.lateness_max);
                     slot.clock.true_span(*after) + late
                 };
-                let number = self.schedule(self.now + wait, node, Happening::Timer(*timer));
+                let number = self.schedule(self.now + wait, node, Event::Timer(*timer));
                 self.nodes[node].timers.insert(*timer, number);
             }
-            Effect::CancelTimer(timer) => {
-                self.nodes[node].timers.remove(timer);
-            }
+            Effect::CancelTimer(timer) => _ = self.nodes[node].timers.remove(timer),
             Effect::Save(record) => self.nodes[node].disk.save((**record).clone()),
             Effect::Append(entry) => {
                 self.nodes[node].disk.append(entry.clone());
@@ -543,7 +517,7 @@ impl<P: Protocol> Simulator<P> {
         if self.nodes[node].disk.begin_sync() {
             let dice = &mut self.nodes[node].dice;
             let wait = dice.span(Duration::from_nanos(1), self.settings.append_max);
-            self.schedule(self.now + wait, node, Happening::Synced);
+            self.schedule(self.now + wait, node, Event::Synced);
         }
     }
 
@@ -557,9 +531,9 @@ impl<P: Protocol> Simulator<P> {
         for delay in delays.drain(..) {
             // Even the fastest message arrives after this input.
             let arrival = self.now + delay.max(Duration::from_nanos(1));
-            let life = self.nodes[node].life;
+            let generation = self.nodes[node].generation;
             let message = message.clone();
-            self.schedule(arrival, to, Happening::Message { from: node, life, message });
+            self.schedule(arrival, to, Event::Message { from: node, generation, message });
         }
         self.delays = delays;
     }

@@ -50,12 +50,12 @@ impl fmt::Display for Told {
     /// Formats the step as `time node  input → effects`, with only the first effects.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { time, node, input, effects } = self;
-        let time = Clocked(*time);
+        let time = Timestamp(*time);
         if effects.is_empty() {
             return write!(f, "{time}  {node}  {input}");
         }
-        let (told, more) = effects.split_at(effects.len().min(EFFECTS_MAX));
-        write!(f, "{time}  {node}  {input:<INPUT_WIDTH$} → {}", told.join(" · "))?;
+        let (shown, more) = effects.split_at(effects.len().min(EFFECTS_MAX));
+        write!(f, "{time}  {node}  {input:<INPUT_WIDTH$} → {}", shown.join(" · "))?;
         if more.is_empty() { Ok(()) } else { write!(f, " · and {} more", more.len()) }
     }
 }
@@ -78,26 +78,19 @@ fn input<P: SystemUnderTest>(wording: Wording<'_>, step: &Step<'_, P>) -> String
 
 /// Describes the effects. A message to several peers appears once.
 fn effects<P: SystemUnderTest>(wording: Wording<'_>, effects: &[EffectOf<P>]) -> Vec<String> {
-    let mut told: Vec<String> = Vec::new();
-    // The receivers and the text of the last message.
-    let mut sent: Option<(Vec<String>, String)> = None;
-    let finish = |sent: &mut Option<(Vec<String>, String)>, told: &mut Vec<String>| {
-        told.extend(sent.take().map(|(peers, text)| format!("{}: {text}", peers.join(" "))));
-    };
+    // Each text with the receivers, if it is a message.
+    let mut texts: Vec<(Option<Vec<String>>, String)> = Vec::new();
     for effect in effects {
-        if let Effect::Send { to, message } = effect {
-            let text = wording.message(message);
-            let peers = to.peers().iter().map(|peer| wording.names.name(*peer));
-            match &mut sent {
-                Some((all, same)) if *same == text => all.extend(peers),
-                _ => {
-                    finish(&mut sent, &mut told);
-                    sent = Some((peers.collect(), text));
-                }
-            }
-            continue;
-        }
         let text = match effect {
+            Effect::Send { to, message } => {
+                let text = wording.message(message);
+                let peers = to.peers().iter().map(|peer| wording.names.name(*peer));
+                match texts.last_mut() {
+                    Some((Some(all), same)) if *same == text => all.extend(peers),
+                    _ => texts.push((Some(peers.collect()), text)),
+                }
+                continue;
+            }
             Effect::Emit(event) => match ticket(event) {
                 Some(ticket) => format!("{} (#{ticket})", wording.event(event)),
                 None => wording.event(event),
@@ -107,17 +100,19 @@ fn effects<P: SystemUnderTest>(wording: Wording<'_>, effects: &[EffectOf<P>]) ->
             Effect::Trim(number) => format!("trims its log up to {number}"),
             _ => continue,
         };
-        finish(&mut sent, &mut told);
-        told.push(text);
+        texts.push((None, text));
     }
-    finish(&mut sent, &mut told);
-    told
+    let line = |(peers, text): (Option<Vec<String>>, String)| match peers {
+        Some(peers) => format!("{}: {text}", peers.join(" ")),
+        None => text,
+    };
+    texts.into_iter().map(line).collect()
 }
 
 /// A time in seconds, with a fixed width.
-struct Clocked(Time);
+struct Timestamp(Time);
 
-impl fmt::Display for Clocked {
+impl fmt::Display for Timestamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let micros = self.0.as_nanos() / 1000;
         write!(f, "{:>4}.{:06}", micros / 1_000_000, micros % 1_000_000)
@@ -164,11 +159,10 @@ mod tests {
     }
 
     #[test]
-    fn each_step_is_one_line_without_hashes_and_long_payloads() {
+    fn each_step_is_one_readable_line() {
         for seed in 0..20 {
             let scenario = Scenario::new(seed);
-            let ids: Vec<String> =
-                scenario.nodes.iter().map(|node| node.id().to_string()).collect();
+            let ids: Vec<String> = scenario.ids().map(|id| id.to_string()).collect();
             attempt(&scenario, &mut |step| {
                 let line = tell(&scenario, step).to_string();
                 assert!(line.chars().count() < 1000, "{line}");

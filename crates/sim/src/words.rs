@@ -92,7 +92,7 @@ impl Wording<'_> {
                 format!("take the snapshot at position {position}: {state}")
             }
             node::Command::Gossip(gossip::Command::Publish { ticket, topic, payload }) => {
-                format!("publish #{ticket} {}", about(topic, payload))
+                format!("publish #{ticket} {}", rumor_text(topic, payload))
             }
             node::Command::Gossip(gossip::Command::InOrder(wanted)) => {
                 format!("deliver rumors in order: {wanted}")
@@ -138,11 +138,8 @@ impl Wording<'_> {
     }
 
     fn view(self, view: &View) -> String {
-        format!(
-            "view {} of {}",
-            view.number,
-            self.nodes(view.members.iter().map(|member| member.id))
-        )
+        let members = self.nodes(view.members.iter().map(|member| member.id));
+        format!("view {} of {members}", view.number)
     }
 }
 
@@ -182,12 +179,12 @@ fn lower(what: &impl Debug) -> String {
     text
 }
 
-fn about(topic: &Topic, payload: &Bytes) -> String {
+fn rumor_text(topic: &Topic, payload: &Bytes) -> String {
     if topic.is_default() { quoted(payload) } else { format!("{topic}: {}", quoted(payload)) }
 }
 
-/// Quotes the beginning of a payload up to the first character that is not printable. Adds the size if
-/// anything is left out.
+/// Quotes the beginning of a payload up to the first character that is not printable. Adds the size
+/// if anything is left out.
 pub(crate) fn quoted(payload: &Bytes) -> String {
     let text = String::from_utf8_lossy(&payload[..payload.len().min(PAYLOAD_MAX)]);
     let shown: String = text.chars().take_while(|c| !c.is_control() && *c != '\u{fffd}').collect();

@@ -11,7 +11,7 @@ use roundelay_core::{
 };
 use roundelay_sim::{
     Scenario, attempt,
-    scenario::{End, Outage, Protocols, Selection, Versions},
+    scenario::{Outage, Protocols, Selection, Versions},
     work::Task,
 };
 use std::collections::BTreeMap;
@@ -26,7 +26,7 @@ const VIEW_CHANGE: Duration = Duration::from_secs(5);
 fn scenario(seed: u64, versions: Versions) -> Option<Scenario> {
     let protocols = Protocols { lock: true, order: false, gossip: false };
     let mut scenario = Scenario::with(seed, Selection { protocols, nodes: Some(3) });
-    if !scenario.group_prospers() || scenario.mode == Mode::Circulate {
+    if !scenario.group_can_start() || scenario.mode == Mode::Circulate {
         return None;
     }
     let faults = "skew,lateness,loss,duplication,straggling,bursts,blackout,partition,jam,slowness,\
@@ -38,7 +38,7 @@ fn scenario(seed: u64, versions: Versions) -> Option<Scenario> {
     let period = Duration::from_millis(500 + seed * 7500 / SEEDS);
     for crash in 1..FAULT_TIME.as_millis() / period.as_millis() {
         let (at, span) = (Time::ZERO + period * crash as u32, Duration::from_millis(10));
-        let outage = Outage { node: restarted, at, end: End::At, span, keeps_disk: true };
+        let outage = Outage { node: restarted, at, crash_point: None, span, keeps_disk: true };
         scenario.fault_plan.outages.push(outage);
     }
     for (number, node) in scenario.nodes.iter_mut().enumerate() {
@@ -84,7 +84,7 @@ fn longest_wait(seed: u64, versions: Versions) -> Option<(Duration, Duration)> {
 }
 
 #[test]
-fn new_locks_are_granted_while_a_member_restarts_again_and_again() {
+fn crash_loop_does_not_block_new_locks() {
     let (mut runs, mut exceeded) = (0, 0);
     for seed in 0..SEEDS {
         let Some((longest, lease)) = longest_wait(seed, Versions::Current) else { continue };

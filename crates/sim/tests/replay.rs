@@ -137,7 +137,7 @@ fn storm_of<P: SystemUnderTest>(scenario: &mut Scenario) -> (Vec<Vec<u8>>, u64) 
 
 /// Returns the number of invariants.
 fn all() -> usize {
-    Invariants::new(None, 1).checked().len()
+    Invariants::properties().len()
 }
 
 /// The result of a replayed history.
@@ -311,7 +311,7 @@ fn a_forged_input_and_another_seed_are_found() {
 
 #[test]
 fn two_runs_do_not_make_one_history() {
-    let seed = (0..100).find(|seed| Scenario::new(*seed).group_prospers()).unwrap();
+    let seed = (0..100).find(|seed| Scenario::new(*seed).group_can_start()).unwrap();
     let mut scenario = Scenario::new(seed);
     let (mut first, _) = storm_of::<Node>(&mut scenario);
     // The same group runs again at another time.

@@ -1,178 +1,128 @@
 //! Active majority: members use a new group only after a majority has become active.
 
-use super::{Invariant, Seen, Who};
+use super::{Checked, Facts, Instance, Invariant, Seen};
 use roundelay_core::{
     bootstrap::Message,
     change,
     id::NodeId,
     multicast::{self, Body},
     node,
-    protocol::{Effect, Input},
+    protocol::Input,
     tokenring,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
 /// An instance installs the first view only after it is active, and has heard the same from enough
 /// others for a strict majority, or after it has heard of a later view. Before its first view, and
-/// after leaving, it grants no locks. It then sends messages about the lock or the order only to
-/// pass on what it has caught up with.
+/// after leaving, it grants no locks, and sends lock or order messages only for catch-up.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct ActiveMajority {
+pub(super) struct ActiveMajority {
     /// The bootstrap in whose view each instance is active.
-    active: BTreeMap<Who, u64>,
+    active: BTreeMap<Instance, u64>,
     /// For each instance, the nodes that have told it that they are active, with their bootstrap.
-    heard: BTreeMap<Who, BTreeSet<(u64, NodeId)>>,
-    /// Instances that have heard of a later view.
-    succeeded: BTreeSet<(Who, u64)>,
-    installed: BTreeSet<Who>,
+    heard: BTreeMap<Instance, BTreeSet<(u64, NodeId)>>,
+    /// Instances that have heard of a later view, each with its group.
+    succeeded: BTreeSet<(Instance, u64)>,
     /// Instances that have left or were removed.
-    out: BTreeSet<Who>,
+    out: BTreeSet<Instance>,
     /// Instances that started with saved data, or continue without their memory of the order (V5).
-    restarted: BTreeSet<Who>,
+    restarted: BTreeSet<Instance>,
 }
 
 impl Invariant for ActiveMajority {
-    fn name(&self) -> &'static str {
-        "active_majority"
-    }
+    const NAME: &str = "active_majority";
+    const SOURCE: &str =
+        "docs/protocols/token-ring.md, founding: used once a majority is active (V8)";
+    const PAPER: &str = "Gifford 1979: quorums intersect";
 
-    fn source(&self) -> &'static str {
-        "docs/protocols/token-ring.md, founding: used once a majority is active (V8)"
-    }
-
-    fn paper(&self) -> &'static str {
-        "Gifford 1979: quorums intersect"
-    }
-
-    fn check(&mut self, who: Who, seen: &Seen<'_>) -> Result<(), String> {
+    fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
         match seen {
-            Seen::Input(Input::Message { from, message: node::Message::Bootstrap(message) }) => {
-                if let Message::Active { run, .. } | Message::Announce { run, .. } = message {
-                    self.heard.entry(who).or_default().insert((*run, *from));
-                }
-                Ok(())
+            Seen::Input(Input::Message {
+                from,
+                message:
+                    node::Message::Bootstrap(
+                        Message::Active { run, .. } | Message::Announce { run, .. },
+                    ),
+            }) => _ = self.heard.entry(who).or_default().insert((*run, *from)),
+            Seen::Input(Input::Message { message: node::Message::Change(message), .. })
+                if message.view > 1 || matches!(message.body, change::Body::Decided { .. }) =>
+            {
+                self.succeeded.insert((who, message.cluster));
             }
-            Seen::Input(Input::Message { message: node::Message::Change(message), .. }) => {
-                if message.view > 1 || matches!(message.body, change::Body::Decided { .. }) {
-                    self.succeeded.insert((who, message.cluster));
-                }
-                Ok(())
-            }
-            Seen::Input(Input::Start(Some(_))) => {
-                self.restarted.insert(who);
-                Ok(())
-            }
-            Seen::Effect(Effect::Save(record)) => {
+            Seen::Input(Input::Start(Some(_))) => _ = self.restarted.insert(who),
+            Seen::Saved(record) => {
                 self.active.insert(who, record.cluster);
                 if self.out.contains(&who) {
                     self.restarted.insert(who);
                 }
-                Ok(())
             }
-            Seen::Effect(Effect::Send { message, .. }) => {
-                match message {
-                    // A restarted member keeps the messages of a cut for others (V6).
-                    node::Message::Order(multicast::Message {
-                        body: Body::Fetch { .. }, ..
-                    }) if self.restarted.contains(&who) => Ok(()),
-                    // Any node may send and receive messages that are already ordered.
-                    node::Message::Order(multicast::Message {
-                        body:
-                            Body::Learn { .. }
-                            | Body::Lesson { .. }
-                            | Body::Load { .. }
-                            | Body::Loaded { .. }
-                            | Body::Fetched { .. },
-                        ..
-                    }) => Ok(()),
-                    node::Message::Lock(_) | node::Message::Order(_) => self.on_use(who, message),
-                    _ => Ok(()),
-                }
+            Seen::Sent(_, message) if self.needs_view(who, message) => {
+                ensure!(facts.views.of(who).is_some(), "has {message:?} without using a view");
             }
-            Seen::Effect(Effect::Emit(event)) => match event {
-                node::Event::View { view, .. } if view.number == 1 => {
-                    self.on_first(who, view.majority())
-                }
-                node::Event::View { .. } => {
-                    self.installed.insert(who);
-                    Ok(())
-                }
-                node::Event::Out { .. } => {
-                    self.installed.remove(&who);
-                    self.out.insert(who);
-                    Ok(())
-                }
-                node::Event::Lock(tokenring::Event::Granted { .. }) => self.on_use(who, event),
-                _ => Ok(()),
-            },
-            _ => Ok(()),
+            Seen::Emitted(event @ node::Event::Lock(tokenring::Event::Granted { .. })) => {
+                ensure!(facts.views.of(who).is_some(), "has {event:?} without using a view");
+            }
+            Seen::Emitted(node::Event::View { view, .. }) if view.number == 1 => {
+                self.on_first_view(who, view.majority())?;
+            }
+            Seen::Emitted(node::Event::Out { .. }) => _ = self.out.insert(who),
+            _ => {}
         }
+        Ok(())
     }
 }
 
 impl ActiveMajority {
-    fn on_first(&mut self, who: Who, majority: usize) -> Result<(), String> {
-        let Some(active) = self.active.get(&who) else {
-            return Err("uses a view in which it is not active".into());
-        };
+    fn on_first_view(&self, who: Instance, majority: usize) -> Checked {
+        let active = self.active.get(&who).ok_or("uses a view in which it is not active")?;
         let heard = self.heard.get(&who).into_iter().flatten();
         let others = heard.filter(|(run, node)| run == active && *node != who.node).count();
-        if 1 + others < majority && !self.succeeded.contains(&(who, *active)) {
-            return Err(format!(
-                "uses a view although it knows of only {others} other active members"
-            ));
-        }
-        self.installed.insert(who);
+        let may_install = 1 + others >= majority || self.succeeded.contains(&(who, *active));
+        ensure!(may_install, "uses a view although it knows of only {others} other active members");
         Ok(())
     }
 
-    fn on_use(&self, who: Who, what: &dyn std::fmt::Debug) -> Result<(), String> {
-        if self.installed.contains(&who) {
-            Ok(())
-        } else {
-            Err(format!("has {what:?} without using a view"))
+    /// Whether only the members of a view may send this message.
+    fn needs_view(&self, who: Instance, message: &node::Message) -> bool {
+        let node::Message::Order(multicast::Message { body, .. }) = message else {
+            return matches!(message, node::Message::Lock(_));
+        };
+        match body {
+            // A restarted member keeps the messages of a cut for others (V6).
+            Body::Fetch { .. } => !self.restarted.contains(&who),
+            // Any node may send and receive messages that are already ordered.
+            Body::Learn { .. } | Body::Lesson { .. } | Body::Fetched { .. } => false,
+            Body::Load { .. } | Body::Loaded { .. } => false,
+            _ => true,
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::*;
-    use super::*;
+    use super::{super::testing::*, *};
 
     fn hears_active(run: u64) -> (u64, Line) {
-        let message = node::Message::Bootstrap(Message::Active { run, answer: false });
-        (1, Line::Input(Input::Message { from: id(2), message }))
+        (1, receives(2, node::Message::Bootstrap(Message::Active { run, answer: false })))
     }
 
     #[test]
-    fn two_of_three_are_enough() {
-        let history = [(1, active()), hears_active(1), (1, installed()), (1, asks_for_lock(2))];
-        holds(&mut ActiveMajority::default(), &history);
+    fn first_view_needs_active_majority() {
+        let start = History::of(ActiveMajority::default());
+        start.allows(&[(1, active()), hears_active(1), (1, installs(3)), (1, requests_lock(2))]);
+        start.rejects(&[(1, active()), (1, installs(3))], "only 0 other");
+        start.rejects(&[(1, active()), hears_active(2), (1, installs(3))], "only 0 other");
+        start.rejects(&[hears_active(1), (1, installs(3))], "not active");
     }
 
     #[test]
-    fn one_of_three_is_found() {
-        let words = "only 0 other";
-        breaks(&mut ActiveMajority::default(), &[(1, active()), (1, installed())], words);
-        let other_walk = [(1, active()), hears_active(2), (1, installed())];
-        breaks(&mut ActiveMajority::default(), &other_walk, words);
-        breaks(&mut ActiveMajority::default(), &[hears_active(1), (1, installed())], "not active");
-    }
-
-    #[test]
-    fn who_is_not_in_use_of_a_view_says_nothing_of_it() {
-        let start = [(1, active()), hears_active(1)];
-        for line in [asks_for_lock(2), granted("a", 1, 1), sends_clock(1, 0, &[0])] {
-            let history = [start.to_vec(), vec![(1, line)]].concat();
-            breaks(&mut ActiveMajority::default(), &history, "without using a view");
+    fn lock_and_order_need_a_view() {
+        let start = History::of(ActiveMajority::default());
+        let start = start.allows(&[(1, active()), hears_active(1)]);
+        for line in [requests_lock(2), granted("a", 1, 1), sends_clock(1, 0, &[0])] {
+            start.rejects(&[(1, line)], "without using a view");
         }
-    }
-
-    #[test]
-    fn who_is_out_says_nothing_of_it() {
-        let start = [(1, active()), hears_active(1), (1, installed()), (1, out(false))];
-        let history = [start.to_vec(), vec![(1, asks_for_lock(2))]].concat();
-        breaks(&mut ActiveMajority::default(), &history, "without using a view");
+        let removed = start.allows(&[(1, installs(3)), (1, is_removed())]);
+        removed.rejects(&[(1, requests_lock(2))], "without using a view");
     }
 }

@@ -1,15 +1,14 @@
 //! The messages that have reached each member of a view. Acknowledgements are compared with them.
 
 use super::{
-    Seen, Who,
+    Instance, Seen,
     views::{Stream, Views},
 };
 use roundelay_core::{
     change,
-    id::NodeId,
-    multicast::{Body, Event, Message},
+    multicast::{Body, Event},
     node,
-    protocol::{Effect, Input},
+    protocol::Input,
     view::{self, View},
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,8 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// between the installation of the view and the member's promise to end it. The member may have
 /// accepted less, but never more.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Arrivals {
-    pub(crate) views: Views,
+pub(super) struct Arrivals {
     groups: BTreeMap<u64, Vec<Member>>,
     /// For each decided view and each sender, the number of messages that were ordered before it.
     begins: BTreeMap<u64, Vec<u64>>,
@@ -30,7 +28,7 @@ pub(crate) struct Arrivals {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Member {
-    who: Who,
+    who: Instance,
     /// True from the installation of the view until the promise to end it (V2).
     listens: bool,
     /// The number of its last sent message.
@@ -42,31 +40,37 @@ struct Member {
 /// The received messages of one sender.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 struct Received {
+    /// The last message that has arrived completely, like all before it.
     complete: u64,
-    beyond: BTreeMap<u64, Pieces>,
+    /// The chunks of later messages.
+    beyond: BTreeMap<u64, Chunks>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Pieces {
+struct Chunks {
     count: u32,
-    here: BTreeSet<u32>,
+    indices: BTreeSet<u32>,
 }
 
 impl Arrivals {
-    /// Observes one input or effect.
-    pub(crate) fn see(&mut self, who: Who, seen: &Seen<'_>) {
+    pub(super) fn see(&mut self, who: Instance, seen: Seen<'_>, views: &Views) {
         match seen {
             Seen::Input(Input::Message { from, message: node::Message::Order(message) }) => {
-                self.on_message(who, *from, message);
+                if let Body::Data { sequence, index, count, .. } = message.body
+                    && let Some(sender) = views.get(message.view).and_then(|it| it.position(*from))
+                    && let Some(member) = self.member(who, message.view).filter(|it| it.listens)
+                {
+                    member.streams[sender].insert(sequence, index, count);
+                }
             }
-            Seen::Effect(Effect::Send { message: node::Message::Order(message), .. }) => {
+            Seen::Sent(_, node::Message::Order(message)) => {
                 if let Some(member) = self.member(who, message.view)
                     && let Body::Data { sequence, .. } = message.body
                 {
                     member.sent = member.sent.max(sequence);
                 }
             }
-            Seen::Effect(Effect::Send { message: node::Message::Change(message), .. }) => {
+            Seen::Sent(_, node::Message::Change(message)) => {
                 use change::Body::{Accepted, Prepare, Promise};
                 let promises =
                     matches!(message.body, Promise { .. } | Prepare { .. } | Accepted { .. });
@@ -74,17 +78,13 @@ impl Arrivals {
                     member.listens = false;
                 }
             }
-            Seen::Effect(Effect::Save(record)) => {
+            Seen::Saved(record) => {
                 let value = &record.installed;
                 let begins = &value.order.begins;
                 self.begins.entry(value.view.number).or_insert_with(|| begins.clone());
             }
-            Seen::Effect(Effect::Emit(node::Event::View { view, .. })) => {
-                self.views.see(who, seen);
-                self.on_view(who, view);
-            }
-            Seen::Effect(Effect::Emit(node::Event::Out { .. })) => self.views.see(who, seen),
-            Seen::Effect(Effect::Emit(node::Event::Order(Event::Delivered(delivery)))) => {
+            Seen::Emitted(node::Event::View { view, .. }) => self.on_view(who, view),
+            Seen::Emitted(node::Event::Order(Event::Delivered(delivery))) => {
                 let stream = (delivery.sender, delivery.incarnation);
                 let last = self.ordered.entry(stream).or_default();
                 *last = (*last).max(delivery.sequence);
@@ -94,28 +94,28 @@ impl Arrivals {
     }
 
     /// Returns the number of members of a view, if it is installed anywhere.
-    pub(crate) fn len(&self, view: u64) -> Option<usize> {
+    pub(super) fn len(&self, view: u64) -> Option<usize> {
         self.groups.get(&view).map(Vec::len)
     }
 
     /// Returns the last message of `sender` that `member` has received. A member has all of its own
     /// messages.
-    pub(crate) fn of(&self, view: u64, member: usize, sender: usize) -> u64 {
+    pub(super) fn of(&self, view: u64, member: usize, sender: usize) -> u64 {
         let group = &self.groups[&view];
         if member == sender { group[member].sent } else { group[member].streams[sender].complete }
     }
 
     /// Returns the number of members that have a message, including its sender.
-    pub(crate) fn holders(&self, view: u64, sender: usize, sequence: u64) -> usize {
+    pub(super) fn holders(&self, view: u64, sender: usize, sequence: u64) -> usize {
         let has = |member: &usize| *member == sender || self.of(view, *member, sender) >= sequence;
         (0..self.groups[&view].len()).filter(has).count()
     }
 
-    fn member(&mut self, who: Who, view: u64) -> Option<&mut Member> {
+    fn member(&mut self, who: Instance, view: u64) -> Option<&mut Member> {
         self.groups.get_mut(&view)?.iter_mut().find(|member| member.who == who)
     }
 
-    fn on_view(&mut self, who: Who, view: &View) {
+    fn on_view(&mut self, who: Instance, view: &View) {
         if !self.groups.contains_key(&view.number) {
             let delivered = |member: &view::Member| {
                 self.ordered.get(&(member.id, member.incarnation)).copied().unwrap_or(0)
@@ -126,32 +126,23 @@ impl Arrivals {
             let begins =
                 begins.cloned().unwrap_or_else(|| view.members.iter().map(delivered).collect());
             let received = |complete: &u64| Received { complete: *complete, ..Received::default() };
-            let blank = |(member, begin): (&view::Member, &u64)| Member {
-                who: Who { node: member.id, life: member.life },
+            let empty = |(member, begin): (&view::Member, &u64)| Member {
+                who: Instance::of(member),
                 listens: false,
                 sent: *begin,
                 streams: begins.iter().map(received).collect(),
             };
-            let members = view.members.iter().zip(&begins).map(blank).collect();
+            let members = view.members.iter().zip(&begins).map(empty).collect();
             self.groups.insert(view.number, members);
         }
         if let Some(member) = self.member(who, view.number) {
             member.listens = true;
         }
     }
-
-    fn on_message(&mut self, who: Who, from: NodeId, message: &Message) {
-        let Body::Data { sequence, index, count, .. } = message.body else { return };
-        let Some(view) = self.views.get(message.view) else { return };
-        let Some(sender) = view.position(from) else { return };
-        if let Some(member) = self.member(who, message.view).filter(|member| member.listens) {
-            member.streams[sender].take(sequence, index, count);
-        }
-    }
 }
 
 impl Received {
-    fn take(&mut self, sequence: u64, index: u32, count: u32) {
+    fn insert(&mut self, sequence: u64, index: u32, count: u32) {
         if sequence <= self.complete || index >= count {
             return;
         }
@@ -159,11 +150,11 @@ impl Received {
             self.complete += 1;
             self.beyond.remove(&sequence);
         } else {
-            let blank = || Pieces { count, here: BTreeSet::new() };
-            self.beyond.entry(sequence).or_insert_with(blank).here.insert(index);
+            let empty = || Chunks { count, indices: BTreeSet::new() };
+            self.beyond.entry(sequence).or_insert_with(empty).indices.insert(index);
         }
         while let Some(first) = self.beyond.first_entry() {
-            let is_whole = first.get().here.len() == first.get().count as usize;
+            let is_whole = first.get().indices.len() == first.get().count as usize;
             if *first.key() != self.complete + 1 || !is_whole {
                 return;
             }

@@ -1,118 +1,91 @@
 //! No duplicate rumors: a node receives each published rumor at most once, and unchanged.
 
-use super::{Invariant, Seen, Who};
+use super::{Checked, Facts, Instance, Invariant, Seen, numbers::chunks_max};
 use bytes::Bytes;
 use roundelay_core::{
-    gossip::{Command, Event, Heard, Origin, PIECE_BYTES_MIN, Topic},
+    gossip::{Command, Event, Heard, Origin, Topic},
     node,
-    protocol::{Effect, Input},
+    protocol::Input,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Each instance receives a rumor at most once, as it was published. It receives its own rumors
 /// without a hop.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct NoDuplicateRumors {
+pub(super) struct NoDuplicateRumors {
     /// Requests to publish a rumor that have no answer yet, by ticket.
     asked: BTreeMap<(Origin, u64), Bytes>,
     published: BTreeMap<Origin, BTreeMap<u64, Bytes>>,
-    heard: BTreeSet<(Who, Origin, u64)>,
+    heard: BTreeSet<(Instance, Origin, u64)>,
 }
 
 impl Invariant for NoDuplicateRumors {
-    fn name(&self) -> &'static str {
-        "no_duplicate_rumors"
-    }
+    const NAME: &str = "no_duplicate_rumors";
+    const SOURCE: &str = "docs/protocols/gossip.md: once";
+    const PAPER: &str = "Demers et al. 1987; Leitão, Pereira and Rodrigues 2007 (Plumtree)";
 
-    fn source(&self) -> &'static str {
-        "docs/protocols/gossip.md: once"
-    }
-
-    fn paper(&self) -> &'static str {
-        "Demers et al. 1987; Leitão, Pereira and Rodrigues 2007 (Plumtree)"
-    }
-
-    fn check(&mut self, who: Who, seen: &Seen<'_>) -> Result<(), String> {
-        let own = Origin { node: who.node, life: who.life };
+    fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
+        let own = who.origin();
         match seen {
             Seen::Input(Input::Command(node::Command::Gossip(Command::Publish {
                 ticket,
                 topic,
                 payload,
             }))) => {
-                self.asked.insert((own, *ticket), about(topic, payload));
-                Ok(())
+                self.asked.insert((own, *ticket), content(topic, payload));
             }
-            Seen::Effect(Effect::Emit(node::Event::Gossip(event))) => match event {
-                Event::Heard(Heard { origin, name, sequence, hops, topic, payload }) => {
-                    let placeholder = origin.node.to_string();
-                    if name.id() != origin.node && name.as_str() != placeholder {
-                        return Err(format!("{origin:?} is not called {name}"));
-                    }
-                    if (*hops == 0) != (*origin == own) {
-                        return Err(format!(
-                            "receives number {sequence} of {origin:?} after {hops} hops"
-                        ));
-                    }
-                    self.on_heard(who, *origin, *sequence, &about(topic, payload))
+            Seen::Emitted(node::Event::Gossip(event)) => match event {
+                Event::Heard(heard) => self.on_heard(who, heard)?,
+                Event::Refused { ticket, .. } => {
+                    let asked = self.asked.remove(&(own, *ticket));
+                    ensure!(asked.is_some(), "refuses ticket {ticket}, which was never requested");
                 }
-                Event::Refused { ticket, .. } => match self.asked.remove(&(own, *ticket)) {
-                    Some(_) => Ok(()),
-                    None => Err(format!("refuses ticket {ticket}, which was never requested")),
-                },
-                Event::Published { ticket, sequence } => self.on_published(own, *ticket, *sequence),
-                _ => Ok(()),
+                Event::Published { ticket, sequence } => {
+                    self.on_published(own, *ticket, *sequence)?;
+                }
+                _ => {}
             },
-            _ => Ok(()),
+            _ => {}
         }
+        Ok(())
     }
 }
 
 impl NoDuplicateRumors {
     /// Notes the number of a rumor. A large rumor takes several numbers, and is known by the last
     /// one.
-    fn on_published(&mut self, own: Origin, ticket: u64, sequence: u64) -> Result<(), String> {
+    fn on_published(&mut self, own: Origin, ticket: u64, sequence: u64) -> Checked {
         let published = self.published.entry(own).or_default();
         let before = published.last_key_value().map_or(0, |(sequence, _)| *sequence);
-        match self.asked.remove(&(own, ticket)) {
-            Some(said) if (1..=numbers(said.len())).contains(&sequence.saturating_sub(before)) => {
-                published.insert(sequence, said);
-                Ok(())
-            }
-            _ => Err(format!("reports ticket {ticket} as number {sequence}, after {before}")),
-        }
+        let fits =
+            |it: &Bytes| (1..=chunks_max(it.len())).contains(&sequence.saturating_sub(before));
+        let Some(content) = self.asked.remove(&(own, ticket)).filter(fits) else {
+            return Err(format!("reports ticket {ticket} as number {sequence}, after {before}"));
+        };
+        published.insert(sequence, content);
+        Ok(())
     }
 
-    fn on_heard(
-        &mut self,
-        who: Who,
-        origin: Origin,
-        sequence: u64,
-        payload: &Bytes,
-    ) -> Result<(), String> {
-        if !self.heard.insert((who, origin, sequence)) {
-            return Err(format!("receives number {sequence} of {origin:?} again"));
-        }
-        match self.published.get(&origin) {
-            None => Err(format!("{origin:?} never sent anything")),
-            Some(published) => match published.get(&sequence) {
-                None => Err(format!("number {sequence} was never sent")),
-                Some(said) if said != payload => {
-                    Err(format!("number {sequence} says {payload:?} but was sent as {said:?}"))
-                }
-                Some(_) => Ok(()),
-            },
-        }
+    fn on_heard(&mut self, who: Instance, heard: &Heard) -> Checked {
+        let Heard { origin, name, sequence, hops, topic, payload } = heard;
+        // The id stands in for the name until the record of the origin arrives.
+        let is_named = name.id() == origin.node || name.as_str() == origin.node.to_string();
+        ensure!(is_named, "{origin:?} is not called {name}");
+        let hops_fit = (*hops == 0) == (*origin == who.origin());
+        ensure!(hops_fit, "receives number {sequence} of {origin:?} after {hops} hops");
+        let is_new = self.heard.insert((who, *origin, *sequence));
+        ensure!(is_new, "receives number {sequence} of {origin:?} again");
+        let all =
+            self.published.get(origin).ok_or_else(|| format!("{origin:?} never sent anything"))?;
+        let sent = all.get(sequence).ok_or_else(|| format!("number {sequence} was never sent"))?;
+        let received = content(topic, payload);
+        ensure!(*sent == received, "number {sequence} says {received:?} but was sent as {sent:?}");
+        Ok(())
     }
-}
-
-/// Returns the largest count of numbers that a rumor of this size takes.
-pub(super) fn numbers(bytes: usize) -> u64 {
-    bytes.div_ceil(PIECE_BYTES_MIN).max(1) as u64
 }
 
 /// Combines the topic and the payload of a rumor. Neither may change.
-fn about(topic: &Topic, payload: &Bytes) -> Bytes {
+fn content(topic: &Topic, payload: &Bytes) -> Bytes {
     if topic.is_default() {
         return payload.clone();
     }
@@ -121,92 +94,49 @@ fn about(topic: &Topic, payload: &Bytes) -> Bytes {
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::*;
-    use super::*;
+    use super::{super::testing::*, *};
 
-    fn publishes(ticket: u64, text: &'static str) -> Line {
-        let (topic, payload) = (Topic::default(), Bytes::from_static(text.as_bytes()));
-        let publish = Command::Publish { ticket, topic, payload };
-        Line::Input(Input::Command(node::Command::Gossip(publish)))
-    }
-
-    fn said(ticket: u64, sequence: u64) -> Line {
+    fn published(ticket: u64, sequence: u64) -> Line {
         gossip_event(Event::Published { ticket, sequence })
     }
 
-    fn hears(of: u64, sequence: u64, hops: u32, text: &'static str) -> Line {
-        hears_about("default", of, sequence, hops, text)
+    fn hears(sequence: u64, hops: u32, text: &'static str) -> Line {
+        gossip_event(Event::Heard(heard(1, sequence, hops, text.into())))
     }
 
-    fn hears_about(topic: &str, of: u64, sequence: u64, hops: u32, text: &'static str) -> Line {
-        gossip_event(Event::Heard(Heard {
-            origin: Origin { node: id(of), life: who(of).life },
-            name: name(of),
-            sequence,
-            hops,
-            topic: Topic::new(topic).unwrap(),
-            payload: Bytes::from_static(text.as_bytes()),
-        }))
+    /// Node 1 has published "x" as number 1.
+    fn start() -> History<NoDuplicateRumors> {
+        let start = History::of(NoDuplicateRumors::default());
+        start.allows(&[(1, publishes(7, "x")), (1, published(7, 1))])
     }
 
     #[test]
-    fn everybody_once_in_any_order_is_fine() {
-        holds(
-            &mut NoDuplicateRumors::default(),
-            &[
-                (1, publishes(7, "x")),
-                (1, said(7, 1)),
-                (1, hears(1, 1, 0, "x")),
-                (1, publishes(8, "y")),
-                (1, said(8, 2)),
-                (2, hears(1, 2, 1, "y")),
-                (2, hears(1, 1, 3, "x")),
-            ],
-        );
-    }
-
-    /// Node 1 has published "x".
-    fn and(line: (u64, Line)) -> [(u64, Line); 3] {
-        [(1, publishes(7, "x")), (1, said(7, 1)), line]
+    fn rumors_arrive_once_in_any_order() {
+        let two =
+            start().allows(&[(1, hears(1, 0, "x")), (1, publishes(8, "y")), (1, published(8, 2))]);
+        let both = two.allows(&[(2, hears(2, 1, "y")), (2, hears(1, 3, "x"))]);
+        both.rejects(&[(2, hears(1, 2, "x"))], "again");
     }
 
     #[test]
-    fn a_rumor_heard_twice_is_found() {
-        let history = [&and((2, hears(1, 1, 1, "x")))[..], &[(2, hears(1, 1, 2, "x"))]].concat();
-        breaks(&mut NoDuplicateRumors::default(), &history, "again");
+    fn rumors_arrive_as_published() {
+        let nothing = History::of(NoDuplicateRumors::default());
+        nothing.rejects(&[(2, hears(1, 1, "x"))], "never sent anything");
+        start().rejects(&[(2, hears(2, 1, "x"))], "never sent");
+        start().rejects(&[(2, hears(1, 1, "z"))], "was sent as");
+        let other_topic = Heard { topic: Topic::new("y").unwrap(), ..heard(1, 1, 1, "x".into()) };
+        start().rejects(&[(2, gossip_event(Event::Heard(other_topic)))], "was sent as");
     }
 
     #[test]
-    fn a_rumor_that_nobody_said_is_found() {
-        breaks(
-            &mut NoDuplicateRumors::default(),
-            &[(2, hears(1, 1, 1, "x"))],
-            "never sent anything",
-        );
-        let history = and((2, hears(1, 2, 1, "x")));
-        breaks(&mut NoDuplicateRumors::default(), &history, "never sent");
+    fn only_own_rumors_have_no_hops() {
+        start().rejects(&[(1, hears(1, 2, "x"))], "after 2 hops");
+        start().rejects(&[(2, hears(1, 0, "x"))], "after 0 hops");
     }
 
     #[test]
-    fn a_changed_rumor_is_found() {
-        for line in [hears(1, 1, 1, "z"), hears_about("y", 1, 1, 1, "x")] {
-            breaks(&mut NoDuplicateRumors::default(), &and((2, line)), "was sent as");
-        }
-    }
-
-    #[test]
-    fn wrong_hops_are_found() {
-        let own = and((1, hears(1, 1, 2, "x")));
-        breaks(&mut NoDuplicateRumors::default(), &own, "after 2 hops");
-        let other = and((2, hears(1, 1, 0, "x")));
-        breaks(&mut NoDuplicateRumors::default(), &other, "after 0 hops");
-    }
-
-    #[test]
-    fn a_wrong_number_for_a_ticket_is_found() {
-        let history = [(1, publishes(7, "x")), (1, said(7, 2))];
-        breaks(&mut NoDuplicateRumors::default(), &history, "as number 2");
-        let history = and((1, said(8, 2)));
-        breaks(&mut NoDuplicateRumors::default(), &history, "as number 2");
+    fn ticket_gets_the_next_number() {
+        start().rejects(&[(2, publishes(7, "x")), (2, published(7, 2))], "as number 2");
+        start().rejects(&[(1, published(8, 2))], "as number 2");
     }
 }

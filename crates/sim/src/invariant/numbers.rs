@@ -1,16 +1,34 @@
-//! Sets of numbers that consist of a few ranges.
+//! The sequence numbers of rumors.
 
+use roundelay_core::gossip::{Message, PIECE_BYTES_MIN, Range};
 use std::collections::BTreeMap;
+
+/// Returns the largest count of numbers that a rumor of this size takes: one for each chunk.
+pub(super) fn chunks_max(bytes: usize) -> u64 {
+    bytes.div_ceil(PIECE_BYTES_MIN).max(1) as u64
+}
+
+/// Returns the rumors that a message carries.
+pub(super) fn rumors_in(message: &Message) -> Option<Range> {
+    let (origin, first, count) = match message {
+        Message::Rumor(rumor) | Message::Delegated { rumor, .. } => {
+            (rumor.origin, rumor.sequence, 1)
+        }
+        Message::Rumors { origin, first, said } => (*origin, *first, said.len() as u64),
+        _ => return None,
+    };
+    Some(Range { origin, first, last: first + count - 1 })
+}
 
 /// A set of numbers, stored as separate ranges: the first number of each, with the last.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Numbers {
+pub(super) struct Numbers {
     ranges: BTreeMap<u64, u64>,
 }
 
 impl Numbers {
     /// Adds all numbers from `first` to `last`.
-    pub(crate) fn insert(&mut self, mut first: u64, mut last: u64) {
+    pub(super) fn insert(&mut self, mut first: u64, mut last: u64) {
         while let Some((start, end)) = self.last_before(last.saturating_add(1)) {
             if end.saturating_add(1) < first {
                 break;
@@ -22,7 +40,7 @@ impl Numbers {
     }
 
     /// Whether the set contains all numbers from `first` to `last`.
-    pub(crate) fn contains(&self, first: u64, last: u64) -> bool {
+    pub(super) fn contains(&self, first: u64, last: u64) -> bool {
         self.last_before(first).is_some_and(|(_, end)| last <= end)
     }
 
@@ -39,7 +57,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn ranges_are_a_set() {
+    fn ranges_behave_like_a_set() {
         for seed in 0..100 {
             let mut dice = Dice::new(seed);
             let (mut numbers, mut set) = (Numbers::default(), BTreeSet::new());

@@ -1,28 +1,29 @@
 //! A job runs once per period: it is neither repeated nor skipped without a reason.
 
-use super::{Invariant, Seen, Who};
+use super::{Checked, Facts, Instance, Invariant, Seen};
 use roundelay_core::{
     NodeId,
     jobs::{Answer, Call, Command, Event, Run},
     node,
-    protocol::{Effect, Input},
+    protocol::Input,
     rules,
     tokenring::{LockName, Ticket},
     view::{Member, View},
 };
 use std::collections::BTreeMap;
 
-/// A job that succeeded does not run again in its period while a member that knows of the success is in the group. A call
-/// is skipped only for a success in its period. It never runs late, nor beside a member that has no records.
+/// A job that succeeded does not run again in its period while a member that knows of the success
+/// is in the group. A call is skipped only for a success in its period. It never runs late, nor in
+/// a view with a member whose version keeps no job records.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct OncePerPeriod {
-    views: BTreeMap<Who, View>,
-    /// The newest success of each job, and the members that were promised to know it.
+pub(super) struct OncePerPeriod {
+    views: BTreeMap<Instance, View>,
+    /// The newest success of each job, and the members that must know of it.
     successes: BTreeMap<LockName, (Run, Vec<Member>)>,
-    /// The number of the newest success of each job that a node was told of.
+    /// The number of the newest success of each job that each node has received.
     received: BTreeMap<(NodeId, LockName), u64>,
-    calls: BTreeMap<(Who, Ticket), OpenCall>,
-    finishes: BTreeMap<(Who, Ticket), (LockName, Run)>,
+    calls: BTreeMap<(Instance, Ticket), OpenCall>,
+    finishes: BTreeMap<(Instance, Ticket), (LockName, Run)>,
 }
 
 /// A call that has no answer yet.
@@ -37,19 +38,11 @@ struct OpenCall {
 }
 
 impl Invariant for OncePerPeriod {
-    fn name(&self) -> &'static str {
-        "once_per_period"
-    }
+    const NAME: &str = "once_per_period";
+    const SOURCE: &str = "docs/protocols/jobs.md: J1 to J7";
+    const PAPER: &str = "Attiya, Bar-Noy and Dolev 1995: a read returns the last completed write";
 
-    fn source(&self) -> &'static str {
-        "docs/protocols/jobs.md: J1 to J7"
-    }
-
-    fn paper(&self) -> &'static str {
-        "Attiya, Bar-Noy and Dolev 1995: a read returns the last completed write"
-    }
-
-    fn check(&mut self, who: Who, seen: &Seen<'_>) -> Result<(), String> {
+    fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         match seen {
             Seen::Input(Input::Command(node::Command::Jobs(command))) => {
                 self.on_command(who, command);
@@ -60,10 +53,10 @@ impl Invariant for OncePerPeriod {
                     *newest = record.success.as_ref().map_or(0, |run| run.number).max(*newest);
                 }
             }
-            Seen::Effect(Effect::Emit(node::Event::View { view, .. })) => {
+            Seen::Emitted(node::Event::View { view, .. }) => {
                 self.views.insert(who, view.clone());
             }
-            Seen::Effect(Effect::Emit(node::Event::Jobs(Event::Answered { ticket, answer }))) => {
+            Seen::Emitted(node::Event::Jobs(Event::Answered { ticket, answer })) => {
                 return self.on_answer(who, *ticket, answer);
             }
             _ => {}
@@ -73,7 +66,7 @@ impl Invariant for OncePerPeriod {
 }
 
 impl OncePerPeriod {
-    fn on_command(&mut self, who: Who, command: &Command) {
+    fn on_command(&mut self, who: Instance, command: &Command) {
         match command.clone() {
             Command::Begin { ticket, lock, call, waited, .. } => {
                 let is_late = waited.as_millis() * 4 > u128::from(call.period_ms) * 3;
@@ -89,12 +82,12 @@ impl OncePerPeriod {
                 }
                 self.finishes.insert((who, ticket), (lock, *run));
             }
-            Command::Forget { lock, .. } => drop(self.successes.remove(&lock)),
+            Command::Forget { lock, .. } => _ = self.successes.remove(&lock),
             _ => {}
         }
     }
 
-    fn on_answer(&mut self, who: Who, ticket: Ticket, answer: &Answer) -> Result<(), String> {
+    fn on_answer(&mut self, who: Instance, ticket: Ticket, answer: &Answer) -> Checked {
         let members: Vec<Member> =
             self.members(who).iter().filter(|it| has_records(it)).cloned().collect();
         if let Some((lock, run)) = self.finishes.remove(&(who, ticket))
@@ -130,7 +123,7 @@ impl OncePerPeriod {
         }
     }
 
-    fn members(&self, who: Who) -> &[Member] {
+    fn members(&self, who: Instance) -> &[Member] {
         self.views.get(&who).map_or(&[], |view| &view.members)
     }
 }

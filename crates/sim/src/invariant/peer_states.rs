@@ -1,11 +1,11 @@
 //! Peer states: the reports of the failure detector match the observed links and messages.
 
-use super::{Invariant, Seen, Who};
+use super::{Checked, Facts, Instance, Invariant, Seen};
 use roundelay_core::{
     detector::{Message, State},
     id::NodeId,
     node,
-    protocol::{Effect, Input, InputOf},
+    protocol::{Input, InputOf},
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,12 +13,11 @@ use std::collections::{BTreeMap, BTreeSet};
 /// are down. A peer that said goodbye has left, and is not reported down. After a message over its
 /// link, a peer is up.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct PeerStates {
-    peers: BTreeMap<(Who, NodeId), Peer>,
-    /// The suspected peers.
-    suspects: BTreeSet<(Who, NodeId)>,
+pub(super) struct PeerStates {
+    peers: BTreeMap<(Instance, NodeId), Peer>,
+    suspects: BTreeSet<(Instance, NodeId)>,
     /// Suspected peers that sent a message in the last step. They must be up at its end.
-    heard: BTreeMap<Who, NodeId>,
+    heard: BTreeMap<Instance, NodeId>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -29,35 +28,29 @@ struct Peer {
 }
 
 impl Invariant for PeerStates {
-    fn name(&self) -> &'static str {
-        "peer_states"
-    }
+    const NAME: &str = "peer_states";
+    const SOURCE: &str = "crates/core/src/detector.rs: up, suspect, down, left";
+    const PAPER: &str = "Chandra and Toueg 1996: a detector may be wrong";
 
-    fn source(&self) -> &'static str {
-        "crates/core/src/detector.rs: up, suspect, down, left"
-    }
-
-    fn paper(&self) -> &'static str {
-        "Chandra and Toueg 1996: a detector may be wrong"
-    }
-
-    fn check(&mut self, who: Who, seen: &Seen<'_>) -> Result<(), String> {
+    fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         match seen {
             Seen::Input(input) => {
-                let result = self.on_end_of_step(who);
+                // The previous step was not interrupted, because the instance continues.
+                if let Some(from) = self.heard.remove(&who) {
+                    let is_cleared = !self.suspects.contains(&(who, from));
+                    ensure!(is_cleared, "has heard from {from}, but still suspects it");
+                }
                 self.on_input(who, input);
-                result
+                Ok(())
             }
-            Seen::Effect(Effect::Emit(node::Event::Peer { peer, state })) => {
-                self.on_change(who, *peer, *state)
-            }
-            Seen::Effect(_) | Seen::End(_) => Ok(()),
+            Seen::Emitted(node::Event::Peer { peer, state }) => self.on_change(who, *peer, *state),
+            _ => Ok(()),
         }
     }
 }
 
 impl PeerStates {
-    fn on_input(&mut self, who: Who, input: &InputOf<node::Node>) {
+    fn on_input(&mut self, who: Instance, input: &InputOf<node::Node>) {
         match input {
             Input::LinkUp(peer) => {
                 let peer = self.peers.entry((who, *peer)).or_default();
@@ -75,17 +68,7 @@ impl PeerStates {
         }
     }
 
-    /// Checks the previous step. It was not interrupted, because the instance continues.
-    fn on_end_of_step(&mut self, who: Who) -> Result<(), String> {
-        match self.heard.remove(&who) {
-            Some(from) if self.suspects.contains(&(who, from)) => {
-                Err(format!("has heard from {from}, but still suspects it"))
-            }
-            _ => Ok(()),
-        }
-    }
-
-    fn on_change(&mut self, who: Who, id: NodeId, state: State) -> Result<(), String> {
+    fn on_change(&mut self, who: Instance, id: NodeId, state: State) -> Checked {
         let peer = self.peers.entry((who, id)).or_default();
         let repeated = peer.state.replace(state) == Some(state);
         if state == State::Suspect {
@@ -104,81 +87,46 @@ impl PeerStates {
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::*;
-    use super::*;
+    use super::{super::testing::*, *};
+    use State::{Down, Left, Suspect, Up};
     use roundelay_core::detector::Beat;
 
-    fn up() -> (u64, Line) {
-        (1, Line::Input(Input::LinkUp(id(2))))
-    }
-
-    fn down() -> (u64, Line) {
-        (1, Line::Input(Input::LinkDown(id(2))))
-    }
-
     fn hears(message: Message) -> (u64, Line) {
-        let message = node::Message::Detector(message);
-        (1, Line::Input(Input::Message { from: id(2), message }))
+        (1, receives(2, node::Message::Detector(message)))
     }
 
     fn reports(state: State) -> (u64, Line) {
-        (1, Line::Effect(Effect::Emit(node::Event::Peer { peer: id(2), state })))
+        (1, peer(2, state))
     }
 
-    fn last_of(lines: &[(u64, Line)]) {
-        let words = if matches!(lines.last(), Some((_, Line::Input(_)))) { "heard" } else { "as" };
-        breaks(&mut PeerStates::default(), lines, words);
-    }
-
-    #[test]
-    fn up_suspect_up_down_and_left_are_fine() {
-        let history = [
-            up(),
-            reports(State::Up),
-            reports(State::Suspect),
-            hears(Message::Heartbeat(Beat::default())),
-            reports(State::Up),
-            down(),
-            reports(State::Down),
-            up(),
-            reports(State::Up),
-            hears(Message::Goodbye),
-            reports(State::Left),
-            down(),
-            up(),
-            reports(State::Up),
-        ];
-        holds(&mut PeerStates::default(), &history);
+    /// Node 1 has a link to node 2, and has reported it as up.
+    fn up() -> History<PeerStates> {
+        History::of(PeerStates::default()).allows(&[(1, link_up(2)), reports(Up)])
     }
 
     #[test]
-    fn a_report_that_is_no_change_is_found() {
-        last_of(&[up(), reports(State::Up), reports(State::Up)]);
+    fn reports_follow_the_link() {
+        up().rejects(&[reports(Up)], "reports");
+        up().rejects(&[reports(Down)], "reports");
+        History::of(PeerStates::default()).rejects(&[reports(Suspect)], "reports");
+        let down = up().allows(&[(1, link_down(2)), reports(Down)]);
+        down.rejects(&[reports(Up)], "reports");
+        down.allows(&[(1, link_up(2)), reports(Up)]);
     }
 
     #[test]
-    fn a_peer_without_a_link_that_is_up_is_found() {
-        last_of(&[up(), reports(State::Up), down(), reports(State::Down), reports(State::Up)]);
-        last_of(&[reports(State::Suspect)]);
+    fn peer_has_left_only_after_goodbye() {
+        up().rejects(&[reports(Left)], "reports");
+        let left = up().allows(&[hears(Message::Goodbye), reports(Left), (1, link_down(2))]);
+        left.rejects(&[reports(Down)], "reports");
+        left.allows(&[(1, link_up(2)), reports(Up)]);
     }
 
     #[test]
-    fn a_peer_that_is_down_with_a_link_or_after_a_goodbye_is_found() {
-        last_of(&[up(), reports(State::Up), reports(State::Down)]);
-        let left = [up(), reports(State::Up), hears(Message::Goodbye), reports(State::Left)];
-        last_of(&[left.to_vec(), vec![down(), reports(State::Down)]].concat());
-        last_of(&[up(), reports(State::Up), reports(State::Left)]);
-    }
-
-    #[test]
-    fn a_suspicion_that_outlives_a_message_is_found() {
-        let history = [
-            up(),
-            reports(State::Up),
-            reports(State::Suspect),
-            hears(Message::Heartbeat(Beat::default())),
-            hears(Message::Heartbeat(Beat::default())),
-        ];
-        last_of(&history);
+    fn message_ends_a_suspicion() {
+        let heartbeat = || hears(Message::Heartbeat(Beat::default()));
+        let heard = up().allows(&[reports(Suspect), heartbeat()]);
+        heard.allows(&[reports(Up), heartbeat()]);
+        heard.rejects(&[heartbeat()], "has heard");
     }
 }

@@ -1,85 +1,78 @@
 //! Ring order: a token goes to the next member that requests it.
 
 use super::{
-    Invariant, Seen, Who,
-    reach::{Known, Reach, circulates, ring_from},
+    Checked, Facts, Instance, Invariant, Seen,
+    reach::{Passes, circulates, ring_from},
 };
 use roundelay_core::{
     id::NodeId,
     node,
-    protocol::{Effect, Input, InputOf},
+    protocol::{Input, InputOf},
     tokenring::{Body, LockName, Timer, Token, home},
-    view::View,
 };
-use std::collections::BTreeMap;
 
 /// A token on demand goes to the first member in ring order that requests it according to the
 /// token's own vectors. Only unreachable members are skipped. Without a request, the token goes
 /// only to a member that asks with `try`, or after a while to its home. A circulating token goes to
 /// the successor, and waits for it. No token goes to an unreachable member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct RingOrder {
-    reach: Reach,
-    /// The last pass over each link in each view. A smaller number is a repetition.
-    passes: BTreeMap<(u64, Who, NodeId), u64>,
-    /// The `try` that began this step.
-    asked: Option<(LockName, usize)>,
-    /// Whether this step looks for idle locks.
-    tidies: bool,
+pub(super) struct RingOrder {
+    passes: Passes,
+    /// The lock and the requester of the `try` that began this step.
+    tried: Option<(LockName, usize)>,
+    /// Whether the timer for idle locks began this step.
+    is_idle_check: bool,
 }
 
 impl Invariant for RingOrder {
-    fn name(&self) -> &'static str {
-        "ring_order"
-    }
+    const NAME: &str = "ring_order";
+    const SOURCE: &str = "docs/protocols/token-ring.md, resting mode (§5, rule 3; H16)";
+    const PAPER: &str = "Le Lann 1977; Suzuki and Kasami 1985: the token's two vectors";
 
-    fn source(&self) -> &'static str {
-        "docs/protocols/token-ring.md, resting mode (§5, rule 3; H16)"
-    }
-
-    fn paper(&self) -> &'static str {
-        "Le Lann 1977; Suzuki and Kasami 1985: the token's two vectors"
-    }
-
-    fn check(&mut self, who: Who, seen: &Seen<'_>) -> Result<(), String> {
-        self.reach.see(who, seen);
+    fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
         match seen {
             Seen::Input(input) => {
-                self.asked = attempt(input);
-                self.tidies = matches!(input, Input::Timer(node::Timer::Lock(Timer::Idle)));
-                Ok(())
+                self.tried = try_request(input);
+                self.is_idle_check = matches!(input, Input::Timer(node::Timer::Lock(Timer::Idle)));
             }
-            Seen::Effect(Effect::Send { to, message: node::Message::Lock(message) }) => {
+            Seen::Sent(to, node::Message::Lock(message)) => {
                 let Body::Pass { number, lock, token } = &message.body else { return Ok(()) };
-                to.peers().iter().try_for_each(|to| {
-                    let last = self.passes.entry((message.view, who, *to)).or_default();
-                    if *number <= *last {
-                        return Ok(());
+                for to in to.peers() {
+                    if self.passes.insert(message.view, who, *to, *number) {
+                        self.on_pass(who, *to, lock, token, facts)?;
                     }
-                    *last = *number;
-                    self.on_pass(who, *to, lock, token)
-                })
+                }
             }
-            _ => Ok(()),
+            _ => {}
         }
+        Ok(())
     }
 }
 
 impl RingOrder {
-    fn on_pass(&self, who: Who, to: NodeId, lock: &LockName, token: &Token) -> Result<(), String> {
-        let Some((known, view)) = self.reach.of(who) else {
+    fn on_pass(
+        &self,
+        who: Instance,
+        to: NodeId,
+        lock: &LockName,
+        token: &Token,
+        facts: &Facts,
+    ) -> Checked {
+        let Some(view) = facts.views.of(who) else {
             return Err(format!("passes {lock} before it uses a view"));
         };
         let (Some(me), Some(at)) = (view.position(who.node), view.position(to)) else {
             return Err(format!("passes {lock} to {to}, which is not a member"));
         };
-        if !known.reaches(to) {
-            return Err(format!("passes {lock} to {to}, which it cannot reach"));
-        }
+        let reaches = |at: usize| facts.reach.reaches(who, view.members[at].id);
+        ensure!(reaches(at), "passes {lock} to {to}, which it cannot reach");
         let next = if circulates(view, lock) {
             ring_from(view, me).next()
         } else {
-            self.next_wanting(known, view, me, lock, token, at)
+            let wants = |at: &usize| reaches(*at) && token.wanted[*at] > token.served[*at];
+            let has_tried = self.tried == Some((lock.clone(), at));
+            let goes_home = self.is_idle_check && home(view, lock) == at;
+            ring_from(view, me).find(wants).or((has_tried || goes_home).then_some(at))
         };
         if next == Some(at) {
             return Ok(());
@@ -87,26 +80,9 @@ impl RingOrder {
         let next = next.map(|p| view.members[p].id);
         Err(format!("passes {lock} to {to}, not to {next:?}: {token:?}, positions from {me}"))
     }
-
-    /// Returns the next receiver of a token; `asked` has perhaps requested it with `try`.
-    fn next_wanting(
-        &self,
-        known: &Known,
-        view: &View,
-        me: usize,
-        lock: &LockName,
-        token: &Token,
-        asked: usize,
-    ) -> Option<usize> {
-        let mut reached = ring_from(view, me).filter(|p| known.reaches(view.members[*p].id));
-        let wanting = reached.find(|p| token.wanted[*p] > token.served[*p]);
-        let attempt = self.asked.as_ref() == Some(&(lock.clone(), asked));
-        let idle = self.tidies && home(view, lock) == asked;
-        wanting.or_else(|| (attempt || idle).then_some(asked))
-    }
 }
 
-fn attempt(input: &InputOf<node::Node>) -> Option<(LockName, usize)> {
+fn try_request(input: &InputOf<node::Node>) -> Option<(LockName, usize)> {
     let Input::Message { message: node::Message::Lock(message), .. } = input else { return None };
     let Body::Try { lock, requester, .. } = &message.body else { return None };
     Some((lock.clone(), usize::from(*requester)))
@@ -114,108 +90,67 @@ fn attempt(input: &InputOf<node::Node>) -> Option<(LockName, usize)> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::*;
-    use super::*;
-    use roundelay_core::{
-        detector::State,
-        tokenring::{Message, Mode},
-    };
+    use super::{super::testing::*, *};
+    use roundelay_core::{detector::State, tokenring::Mode};
 
-    /// Node 1 is in a view of three, and reaches both others.
-    fn start(mode: Mode) -> Vec<(u64, Line)> {
-        let mut history = uses_view(1, mode);
-        history.extend([reached(1, 2), reached(1, 3)].concat());
-        history
+    fn start(mode: Mode) -> History<RingOrder> {
+        History::of(RingOrder::default()).connected(mode)
     }
 
-    fn passes(to: u64, number: u64, wanted: [u64; 3], served: [u64; 3]) -> Line {
-        sends_token(to, "default", number, wanted, served)
-    }
-
-    fn after(start: &[(u64, Line)], line: Line) -> Vec<(u64, Line)> {
-        let mut history = start.to_vec();
-        history.push((1, line));
-        history
+    fn passes(to: u64, wanted: [u64; 3], served: [u64; 3]) -> [(u64, Line); 1] {
+        [(1, sends_token(to, "default", 1, wanted, served))]
     }
 
     #[test]
-    fn an_idle_token_goes_home() {
-        let start = start(Mode::Rest);
-        let tidies = (1, Line::Input(Input::Timer(node::Timer::Lock(Timer::Idle))));
-        let history = |lock: &str, wanted| {
-            let pass = (1, sends_token(2, lock, 1, wanted, [0, 0, 0]));
-            [start.clone(), vec![tidies.clone(), pass]].concat()
-        };
-        let view = view_of(1, &[1, 2, 3], &[]);
-        let with_home = |at: usize| {
+    fn idle_token_goes_home() {
+        let timer = Line::Input(Input::Timer(node::Timer::Lock(Timer::Idle)));
+        let idle = start(Mode::Rest).allows(&[(1, timer)]);
+        let to_node_2 = |at: usize, wanted| {
             let mut names = (0..99).map(|k| format!("l{k}"));
-            names.find(|name| home(&view, &lock(name)) == at).expect("one of many")
+            let name = names.find(|name| home(&first_view(3), &lock(name)) == at).unwrap();
+            [(1, sends_token(2, &name, 1, wanted, [0; 3]))]
         };
-        holds(&mut RingOrder::default(), &history(&with_home(1), [0, 0, 0]));
-        breaks(&mut RingOrder::default(), &history(&with_home(1), [0, 0, 1]), "not to");
-        breaks(&mut RingOrder::default(), &history(&with_home(2), [0, 0, 0]), "not to");
+        idle.allows(&to_node_2(1, [0; 3]));
+        idle.rejects(&to_node_2(1, [0, 0, 1]), "not to");
+        idle.rejects(&to_node_2(2, [0; 3]), "not to");
     }
 
     #[test]
-    fn the_next_that_wants_it_is_fine() {
-        let start = start(Mode::Rest);
-        let next = after(&start, passes(2, 1, [0, 1, 1], [0, 0, 0]));
-        holds(&mut RingOrder::default(), &next);
-        let other = after(&start, passes(3, 1, [1, 1, 2], [1, 1, 1]));
-        holds(&mut RingOrder::default(), &other);
+    fn token_goes_to_next_requester() {
+        start(Mode::Rest).allows(&passes(2, [0, 1, 1], [0; 3]));
+        start(Mode::Rest).rejects(&passes(3, [0, 1, 1], [0; 3]), "not to");
+        let passed = start(Mode::Rest).allows(&passes(3, [1, 1, 2], [1; 3]));
         // A repetition is valid even if other members request the token by then.
-        let again = after(&other, passes(3, 1, [1, 9, 2], [1, 1, 1]));
-        holds(&mut RingOrder::default(), &again);
+        passed.allows(&passes(3, [1, 9, 2], [1; 3]));
     }
 
     #[test]
-    fn a_pass_over_who_waits_is_found() {
-        let history = after(&start(Mode::Rest), passes(3, 1, [0, 1, 1], [0, 0, 0]));
-        breaks(&mut RingOrder::default(), &history, "not to");
-    }
-
-    #[test]
-    fn who_is_not_reached_is_skipped_and_gets_nothing() {
-        let mut down = start(Mode::Rest);
-        down.push((1, Line::Input(Input::LinkDown(id(2)))));
-        let mut suspect = start(Mode::Rest);
-        suspect.push((1, peer(2, State::Suspect)));
-        let mut unconfirmed = start(Mode::Rest);
-        unconfirmed.push((1, Line::Input(Input::LinkUp(id(2)))));
-        for start in [down, suspect, unconfirmed] {
-            let skips = after(&start, passes(3, 1, [0, 1, 1], [0, 0, 0]));
-            holds(&mut RingOrder::default(), &skips);
-            let passes = after(&start, passes(2, 1, [0, 1, 1], [0, 0, 0]));
-            breaks(&mut RingOrder::default(), &passes, "cannot reach");
+    fn unreachable_member_is_skipped() {
+        for line in [link_down(2), peer(2, State::Suspect), link_up(2)] {
+            let unreachable = start(Mode::Rest).allows(&[(1, line)]);
+            unreachable.allows(&passes(3, [0, 1, 1], [0; 3]));
+            unreachable.rejects(&passes(2, [0, 1, 1], [0; 3]), "cannot reach");
         }
     }
 
     #[test]
-    fn a_pass_to_who_does_not_want_it_is_found() {
-        let unwanted = passes(2, 1, [0, 1, 0], [0, 1, 0]);
-        let history = start(Mode::Rest);
-        breaks(&mut RingOrder::default(), &after(&history, unwanted.clone()), "not to None");
-        // A member that uses `try` may get the token.
-        let (lock, number) = (lock("default"), 1);
-        let body = Body::Try { lock, requester: 1, number, hops: 0 };
-        let message = node::Message::Lock(Message { view: 1, body });
-        let asks = Line::Input(Input::Message { from: id(3), message });
-        holds(&mut RingOrder::default(), &after(&after(&history, asks), unwanted));
+    fn pass_needs_a_request_or_a_try() {
+        let unwanted = passes(2, [0, 1, 0], [0, 1, 0]);
+        start(Mode::Rest).rejects(&unwanted, "not to None");
+        let body = Body::Try { lock: lock("default"), requester: 1, number: 1, hops: 0 };
+        start(Mode::Rest).allows(&[(1, arrives(3, sends_lock(1, body)))]).allows(&unwanted);
     }
 
     #[test]
-    fn a_circulating_token_skips_nobody() {
-        let mut history = start(Mode::Circulate);
-        holds(&mut RingOrder::default(), &after(&history, passes(2, 1, [0; 3], [0; 3])));
-        let skips = passes(3, 1, [0; 3], [0; 3]);
-        breaks(&mut RingOrder::default(), &after(&history, skips.clone()), "not to");
-        history.push((1, Line::Input(Input::LinkDown(id(2)))));
-        breaks(&mut RingOrder::default(), &after(&history, skips), "not to");
+    fn circulating_token_skips_nobody() {
+        let (start, skips) = (start(Mode::Circulate), passes(3, [0; 3], [0; 3]));
+        start.allows(&passes(2, [0; 3], [0; 3]));
+        start.rejects(&skips, "not to");
+        start.allows(&[(1, link_down(2))]).rejects(&skips, "not to");
     }
 
     #[test]
-    fn a_pass_before_there_is_a_view_is_found() {
-        let history = [(1, passes(2, 1, [0, 1, 0], [0; 3]))];
-        breaks(&mut RingOrder::default(), &history, "before");
+    fn pass_needs_a_view() {
+        History::of(RingOrder::default()).rejects(&passes(2, [0, 1, 0], [0; 3]), "before");
     }
 }

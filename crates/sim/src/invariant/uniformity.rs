@@ -1,10 +1,9 @@
 //! Uniformity: members deliver only messages that cannot be lost.
 
-use super::{Invariant, Seen, Who, arrivals::Arrivals};
+use super::{Checked, Facts, Instance, Invariant, Seen};
 use roundelay_core::{
     multicast::{Delivery, Event},
     node,
-    protocol::Effect,
 };
 use std::collections::BTreeMap;
 
@@ -13,8 +12,7 @@ use std::collections::BTreeMap;
 /// next view, which the member installs in the same step. Members that have left or crashed still
 /// count.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Uniformity {
-    arrivals: Arrivals,
+pub(super) struct Uniformity {
     /// For each view and position, the last message of this sender that a majority is known to
     /// have.
     safe: BTreeMap<(u64, usize), u64>,
@@ -23,30 +21,21 @@ pub struct Uniformity {
 }
 
 impl Invariant for Uniformity {
-    fn name(&self) -> &'static str {
-        "uniformity"
-    }
+    const NAME: &str = "uniformity";
+    const SOURCE: &str = "docs/protocols/multicast.md: uniform agreement (T3)";
+    const PAPER: &str = "Hadzilacos and Toueg 1994: uniform agreement";
 
-    fn source(&self) -> &'static str {
-        "docs/protocols/multicast.md: uniform agreement (T3)"
-    }
-
-    fn paper(&self) -> &'static str {
-        "Hadzilacos and Toueg 1994: uniform agreement"
-    }
-
-    fn check(&mut self, who: Who, seen: &Seen<'_>) -> Result<(), String> {
-        self.arrivals.see(who, seen);
+    fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
         match seen {
             Seen::Input(_) => self.pending = None,
-            Seen::Effect(Effect::Emit(node::Event::Order(Event::Delivered(delivery)))) => {
-                self.on_delivered(who, delivery);
+            Seen::Emitted(node::Event::Order(Event::Delivered(delivery))) => {
+                self.on_delivered(who, delivery, facts);
             }
-            Seen::Effect(Effect::Emit(node::Event::View { position, .. })) => {
+            Seen::Emitted(node::Event::View { position, .. }) => {
                 self.pending.take_if(|(delivered, _)| *delivered <= *position);
             }
             // The cut is unknown if the instance ends before it installs the next view.
-            Seen::End(end) if !end.ended => {
+            Seen::End(end) if !end.crashed => {
                 return self.pending.take().map_or(Ok(()), |(_, reason)| Err(reason));
             }
             _ => {}
@@ -56,12 +45,12 @@ impl Invariant for Uniformity {
 }
 
 impl Uniformity {
-    fn on_delivered(&mut self, who: Who, delivery: &Delivery) {
+    fn on_delivered(&mut self, who: Instance, delivery: &Delivery, facts: &Facts) {
         let Delivery { sender, incarnation, sequence, position, .. } = *delivery;
         // A node without a view, or a recent joiner, catches up with messages that members have
         // delivered.
-        let Some(view) = self.arrivals.views.of(who) else { return };
-        if self.arrivals.views.base(who).is_some_and(|base| position <= base) {
+        let Some(view) = facts.views.of(who) else { return };
+        if facts.views.base(who).is_some_and(|base| position <= base) {
             return;
         }
         let (number, members) = (view.number, view.len());
@@ -76,7 +65,7 @@ impl Uniformity {
             return;
         }
         // T3: more than half of all members are needed; there is no tie-break.
-        let holders = self.arrivals.holders(number, sender, sequence);
+        let holders = facts.arrivals.holders(number, sender, sequence);
         if 2 * holders > members {
             *safe = sequence;
         } else {
@@ -88,87 +77,58 @@ impl Uniformity {
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::*;
-    use super::*;
+    use super::{super::testing::*, *};
 
-    /// Nodes 1 to 4 are members. Node 1 has sent "x", and the listed members have received it.
-    fn received_by(members: &[u64]) -> Vec<(u64, Line)> {
-        let mut history: Vec<(u64, Line)> = (1..=4).map(|n| (n, installed_among(4))).collect();
-        history.push((1, sends_data(1, 5, (0, 1), "x")));
-        history.extend(members.iter().map(|n| (*n, receives_data(1, 1, 5, (0, 1), "x"))));
-        history
+    fn group(size: u64) -> History<Uniformity> {
+        History::of(Uniformity::default()).in_group(size)
     }
 
-    fn and(mut history: Vec<(u64, Line)>, more: &[(u64, Line)]) -> Vec<(u64, Line)> {
-        history.extend_from_slice(more);
-        history
+    /// Node `n` receives the first message of node 1.
+    fn gets_x(n: u64) -> (u64, Line) {
+        (n, arrives(1, sends_data(1, 5, "x")))
     }
 
-    #[test]
-    fn what_a_majority_has_may_be_delivered_by_anyone() {
-        let delivers = delivers(1, 5, 1, 1, "x");
-        let more = [(1, delivers.clone()), (1, end(1, 2)), (4, delivers), (4, end(1, 2))];
-        holds(&mut Uniformity::default(), &and(received_by(&[2, 3]), &more));
+    /// Node `n` delivers that message, and ends its step.
+    fn delivers_x(n: u64) -> [(u64, Line); 2] {
+        [(n, delivers(1, 5, 1, 1, "x")), (n, end(1, 2))]
     }
 
     #[test]
-    fn half_of_the_members_are_too_few() {
-        let more = [(1, delivers(1, 5, 1, 1, "x")), (1, end(1, 2))];
-        breaks(&mut Uniformity::default(), &and(received_by(&[2]), &more), "only 2 of 4");
-        // A duplicate counts once.
-        breaks(&mut Uniformity::default(), &and(received_by(&[2, 2, 2]), &more), "only 2 of 4");
+    fn delivery_needs_a_strict_majority() {
+        let half = group(4).allows(&[(1, sends_data(1, 5, "x")), gets_x(2)]);
+        half.rejects(&delivers_x(1), "only 2 of 4");
+        half.allows(&[gets_x(2), gets_x(2)]).rejects(&delivers_x(1), "only 2 of 4");
+        half.allows(&[gets_x(3)]).allows(&delivers_x(1)).allows(&delivers_x(4));
     }
 
     #[test]
-    fn what_comes_after_a_promise_does_not_count() {
-        let more = [
-            (2, promises()),
-            (2, receives_data(1, 1, 5, (0, 1), "x")),
-            (1, delivers(1, 5, 1, 1, "x")),
-            (1, end(1, 2)),
-        ];
-        breaks(&mut Uniformity::default(), &and(received_by(&[3]), &more), "only 2 of 4");
+    fn message_counts_only_during_its_view() {
+        let late = group(4).allows(&[gets_x(3), (2, promises()), gets_x(2)]);
+        late.rejects(&delivers_x(1), "only 2 of 4");
+        let early = [(1, installs(2)), gets_x(2), (2, installs(2))];
+        History::of(Uniformity::default()).allows(&early).rejects(&delivers_x(1), "only 1 of 2");
     }
 
     #[test]
-    fn the_cut_of_the_next_view_may_be_delivered() {
-        let more = [(1, delivers(1, 5, 1, 1, "x"))];
+    fn cut_needs_no_majority() {
+        let delivered = group(4).allows(&[gets_x(2), (1, delivers(1, 5, 1, 1, "x"))]);
         let next = |position| [(1, installs_next(&[1, 2, 3], &[], position)), (1, end(1, 2))];
-        let cut = [&more[..], &next(1)].concat();
-        holds(&mut Uniformity::default(), &and(received_by(&[2]), &cut));
-        let beyond = [&more[..], &next(0)].concat();
-        breaks(&mut Uniformity::default(), &and(received_by(&[2]), &beyond), "only 2 of 4");
+        delivered.allows(&next(1));
+        delivered.rejects(&next(0), "only 2 of 4");
     }
 
     #[test]
-    fn a_piece_is_no_message() {
-        let pieces = |here: &[u32]| {
-            let mut history = vec![(1, installed_among(2)), (2, installed_among(2))];
-            let arrives = |piece: &u32| (2, receives_data(1, 1, 5, (*piece, 2), "x"));
-            history.extend(here.iter().map(arrives));
-            and(history, &[(1, delivers(1, 5, 1, 1, "xx")), (1, end(1, 2))])
-        };
-        holds(&mut Uniformity::default(), &pieces(&[1, 0]));
-        breaks(&mut Uniformity::default(), &pieces(&[1, 1]), "only 1 of 2");
+    fn message_needs_all_its_chunks() {
+        let chunk = |index| (2, arrives(1, sends_chunk(1, 5, index)));
+        group(2).allows(&[chunk(1), chunk(0)]).allows(&delivers_x(1));
+        group(2).allows(&[chunk(1), chunk(1)]).rejects(&delivers_x(1), "only 1 of 2");
     }
 
     #[test]
-    fn a_message_after_a_gap_is_not_received() {
-        let second = (2, receives_data(1, 2, 6, (0, 1), "y"));
-        let first = (2, receives_data(1, 1, 5, (0, 1), "x"));
-        let delivers = (1, delivers(1, 6, 1, 2, "y"));
-        let start = vec![(1, installed_among(2)), (2, installed_among(2)), second];
-        holds(
-            &mut Uniformity::default(),
-            &and(start.clone(), &[first, delivers.clone(), (1, end(1, 2))]),
-        );
-        breaks(&mut Uniformity::default(), &and(start, &[delivers, (1, end(1, 2))]), "only 1 of 2");
-    }
-
-    #[test]
-    fn what_comes_before_the_view_is_not_received() {
-        let early = vec![(1, installed_among(2)), (2, receives_data(1, 1, 5, (0, 1), "x"))];
-        let more = [(2, installed_among(2)), (1, delivers(1, 5, 1, 1, "x")), (1, end(1, 2))];
-        breaks(&mut Uniformity::default(), &and(early, &more), "only 1 of 2");
+    fn message_after_a_gap_does_not_count() {
+        let gap = group(2).allows(&[(2, arrives(1, sends_data(2, 6, "y")))]);
+        let delivers_y = [(1, delivers(1, 6, 1, 2, "y")), (1, end(1, 2))];
+        gap.allows(&[gets_x(2)]).allows(&delivers_y);
+        gap.rejects(&delivers_y, "only 1 of 2");
     }
 }

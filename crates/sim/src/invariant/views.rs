@@ -1,32 +1,31 @@
 //! The installed views, and the current view of each instance.
 
-use super::{Seen, Who};
-use roundelay_core::{id::NodeId, node, protocol::Effect, view::View};
+use super::{Instance, Seen};
+use roundelay_core::{id::NodeId, node, view::View};
 use std::collections::BTreeMap;
 
 /// The messages of one member, identified by its node and its incarnation.
-pub(crate) type Stream = (NodeId, u64);
+pub(super) type Stream = (NodeId, u64);
 
 /// The installed views, and the current view of each instance.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Views {
+pub(super) struct Views {
     installed: BTreeMap<u64, View>,
     /// The last position before each view.
     bases: BTreeMap<u64, u64>,
-    used: BTreeMap<Who, u64>,
+    current: BTreeMap<Instance, u64>,
 }
 
 impl Views {
-    /// Observes one input or effect.
-    pub(crate) fn see(&mut self, who: Who, seen: &Seen<'_>) {
+    pub(super) fn see(&mut self, who: Instance, seen: Seen<'_>) {
         match seen {
-            Seen::Effect(Effect::Emit(node::Event::View { view, position, .. })) => {
+            Seen::Emitted(node::Event::View { view, position, .. }) => {
                 self.bases.entry(view.number).or_insert(*position);
                 self.installed.entry(view.number).or_insert_with(|| view.clone());
-                self.used.insert(who, view.number);
+                self.current.insert(who, view.number);
             }
-            Seen::Effect(Effect::Emit(node::Event::Out { .. })) => {
-                self.used.remove(&who);
+            Seen::Emitted(node::Event::Out { .. }) => {
+                self.current.remove(&who);
             }
             _ => {}
         }
@@ -34,35 +33,34 @@ impl Views {
 
     /// Returns the number of an instance's current view. There is none before the first view, and
     /// after leaving.
-    pub(crate) fn number(&self, who: Who) -> Option<u64> {
-        self.used.get(&who).copied()
+    pub(super) fn number(&self, who: Instance) -> Option<u64> {
+        self.current.get(&who).copied()
     }
 
     /// Returns the current view of an instance.
-    pub(crate) fn of(&self, who: Who) -> Option<&View> {
-        self.installed.get(self.used.get(&who)?)
+    pub(super) fn of(&self, who: Instance) -> Option<&View> {
+        self.installed.get(self.current.get(&who)?)
     }
 
     /// Returns the view with this number, if any instance has installed it.
-    pub(crate) fn get(&self, number: u64) -> Option<&View> {
+    pub(super) fn get(&self, number: u64) -> Option<&View> {
         self.installed.get(&number)
     }
 
     /// Returns the last position before the current view of an instance. The order up to there is
     /// decided.
-    pub(crate) fn base(&self, who: Who) -> Option<u64> {
-        self.bases.get(self.used.get(&who)?).copied()
+    pub(super) fn base(&self, who: Instance) -> Option<u64> {
+        self.bases.get(self.current.get(&who)?).copied()
     }
 
     /// Returns the position of an instance in its current view.
-    pub(crate) fn position(&self, who: Who) -> Option<usize> {
-        self.of(who)?.position_of(who.node, who.life)
+    pub(super) fn position(&self, who: Instance) -> Option<usize> {
+        self.of(who)?.position_of(who.node, who.id)
     }
 
     /// Returns the instance that was admitted with this incarnation.
-    pub(crate) fn life(&self, (node, incarnation): Stream) -> Option<Who> {
+    pub(super) fn admitted(&self, stream: Stream) -> Option<Instance> {
         let mut members = self.installed.values().flat_map(|view| view.members.iter());
-        let member = members.find(|m| m.id == node && m.incarnation == incarnation)?;
-        Some(Who { node, life: member.life })
+        members.find(|member| (member.id, member.incarnation) == stream).map(Instance::of)
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{Divergence, ReadError, Reader, Replay};
 use crate::{
-    invariant::{Invariants, Violation, Who},
+    invariant::{Instance, Invariants, Violation},
     scenario::closed_ring,
     sim::{Reading, Step},
     system::SystemUnderTest,
@@ -33,7 +33,7 @@ use std::{
 /// allow gaps are.
 #[derive(Debug)]
 pub struct History<P: SystemUnderTest, R> {
-    lives: Vec<RecordedInstance<P, R>>,
+    instances: Vec<RecordedInstance<P, R>>,
     recorded: BTreeSet<NodeId>,
     invariants: Invariants,
     /// Messages that were sent and not received yet: hashes of the sender, the receiver and the
@@ -74,7 +74,7 @@ pub struct Gap {
 pub struct RecordedInstance<P: SystemUnderTest, R> {
     reader: Reader<R>,
     replay: Replay<P>,
-    who: Who,
+    who: Instance,
     /// The start of the instance's clock, in the time of the history.
     epoch: Duration,
     next: Option<Next>,
@@ -85,22 +85,8 @@ pub struct RecordedInstance<P: SystemUnderTest, R> {
 struct Next {
     entry: Entry,
     time: Time,
-    waits: Waits,
-}
-
-/// The event that an input waits for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Waits {
-    Nothing,
-    /// A recorded node must have sent the message with this hash.
-    Send {
-        from: NodeId,
-        hash: u64,
-    },
-    /// A node without a recording has sent the message.
-    Stranger {
-        from: NodeId,
-    },
+    /// If the input is a message, its sender and its hash in [`History::sent`].
+    message: Option<(NodeId, u64)>,
 }
 
 /// A failure in a set of recordings.
@@ -132,9 +118,10 @@ impl<P: SystemUnderTest, R: Read> History<P, R> {
     /// Combines recordings into one history. If two of them are of the same instance, returns their
     /// indices as an error.
     pub fn new(readers: Vec<Reader<R>>) -> Result<Self, (usize, usize)> {
-        let whos: Vec<Who> = readers.iter().map(|reader| who(&reader.header().config)).collect();
+        let ids: Vec<Instance> =
+            readers.iter().map(|it| Instance::with(&it.header().config)).collect();
         let mut seen = BTreeMap::new();
-        for (at, who) in whos.iter().enumerate() {
+        for (at, who) in ids.iter().enumerate() {
             if let Some(first) = seen.insert(*who, at) {
                 return Err((first, at));
             }
@@ -142,7 +129,7 @@ impl<P: SystemUnderTest, R: Read> History<P, R> {
         let configs: Vec<&node::Config> = readers.iter().map(|r| &r.header().config).collect();
         let invariants = invariants(&configs);
         let started = readers.iter().map(|r| r.header().started).min().unwrap_or_default();
-        let life = |(reader, who): (Reader<R>, Who)| RecordedInstance {
+        let instance = |(reader, who): (Reader<R>, Instance)| RecordedInstance {
             replay: Replay::new(reader.header()),
             epoch: Duration::from_nanos(reader.header().started - started),
             reader,
@@ -150,8 +137,8 @@ impl<P: SystemUnderTest, R: Read> History<P, R> {
             next: None,
         };
         Ok(Self {
-            recorded: whos.iter().map(|who| who.node).collect(),
-            lives: readers.into_iter().zip(whos).map(life).collect(),
+            recorded: ids.iter().map(|who| who.node).collect(),
+            instances: readers.into_iter().zip(ids).map(instance).collect(),
             invariants,
             sent: HashMap::new(),
             disks: BTreeMap::new(),
@@ -164,23 +151,24 @@ impl<P: SystemUnderTest, R: Read> History<P, R> {
     /// Replays the next input of the history. Returns false if there is none. `watch` receives the
     /// step.
     pub fn advance(&mut self, watch: &mut dyn FnMut(&Step<'_, P>)) -> Result<bool, Box<Failure>> {
-        for at in 0..self.lives.len() {
-            self.lives[at]
-                .look(&self.recorded)
-                .map_err(|error| self.failure(at, None, Problem::Unreadable(error)))?;
+        for at in 0..self.instances.len() {
+            let read = self.instances[at].read_next();
+            read.map_err(|error| self.failure(at, None, Problem::Unreadable(error)))?;
         }
         let Some(at) = self.choose() else { return Ok(false) };
-        let Next { entry, time, waits } = self.lives[at].next.take().expect("it was chosen");
-        self.match_send(at, time, waits);
+        let Next { entry, time, message } = self.instances[at].next.take().expect("it was chosen");
+        if let Some((from, hash)) = message {
+            self.match_send(at, time, from, hash);
+        }
         self.match_disk(at, time, &entry.input);
-        let diverged = self.lives[at].replay.step(&entry);
-        let RecordedInstance { replay, who, .. } = &self.lives[at];
+        let diverged = self.instances[at].replay.step(&entry);
+        let RecordedInstance { replay, who, .. } = &self.instances[at];
         let (node, effects) = (who.node, replay.effects());
         let (input, machine) = (entry.input, replay.machine());
         // Recordings contain the time of each clock, but not its rate.
         let clock = Reading { shows: entry.time, slow_ppm: 0 };
         let step = Step { time, node, clock, input, effects, machine, ended: None };
-        if diverged != Err(Divergence::Panic) && diverged != Err(Divergence::Input) {
+        if !matches!(diverged, Err(Divergence::Panic | Divergence::Input)) {
             watch(&step);
         }
         let checked = match diverged {
@@ -192,59 +180,48 @@ impl<P: SystemUnderTest, R: Read> History<P, R> {
             return Err(self.failure(at, Some((time, input)), problem));
         }
         self.inputs += 1;
-        self.note_sends(at);
+        self.note_effects(at);
         Ok(true)
     }
 
     /// Chooses the instance with the earliest input that need not wait, or else the earliest of
     /// all.
     fn choose(&self) -> Option<usize> {
-        let nexts = self.lives.iter().enumerate();
-        let nexts = nexts.filter_map(|(at, life)| life.next.as_ref().map(|next| (at, next)));
+        let nexts = self.instances.iter().enumerate();
+        let nexts =
+            nexts.filter_map(|(at, instance)| instance.next.as_ref().map(|next| (at, next)));
         nexts.min_by_key(|(at, next)| (!self.is_ready(*at, next), next.time, *at)).map(|(at, _)| at)
     }
 
     fn is_ready(&self, at: usize, next: &Next) -> bool {
-        let sent = match next.waits {
-            Waits::Nothing => true,
-            Waits::Send { hash, .. } => self.sent.contains_key(&hash),
-            Waits::Stranger { .. } => false,
-        };
-        sent && (self.lives.len() == self.recorded.len() || !self.is_other_life_due(at, next.time))
+        let is_sent = next.message.is_none_or(|(_, hash)| self.sent.contains_key(&hash));
+        let has_restarts = self.instances.len() > self.recorded.len();
+        is_sent && !(has_restarts && self.is_other_instance_due(at, next.time))
     }
 
     /// Whether another instance of the same node has an input before `time`. Both have the same
     /// clock, and must not take each other's messages.
-    fn is_other_life_due(&self, at: usize, time: Time) -> bool {
-        let node = self.lives[at].who.node;
-        let mut others = self.lives.iter().filter(|life| life.who.node == node);
-        others.any(|life| life.next.as_ref().is_some_and(|next| next.time < time))
+    fn is_other_instance_due(&self, at: usize, time: Time) -> bool {
+        let node = self.instances[at].who.node;
+        let mut others = self.instances.iter().filter(|instance| instance.who.node == node);
+        others.any(|instance| instance.next.as_ref().is_some_and(|next| next.time < time))
     }
 
     /// Matches a received message with its sending, or notes a gap.
-    fn match_send(&mut self, at: usize, time: Time, waits: Waits) {
-        let from = match waits {
-            Waits::Nothing => return,
-            Waits::Send { hash, from } => match self.sent.get_mut(&hash) {
-                Some(1) => {
-                    self.sent.remove(&hash);
-                    return;
-                }
-                Some(count) => {
-                    *count -= 1;
-                    return;
-                }
-                None => from,
-            },
-            Waits::Stranger { from } => from,
-        };
-        self.unmatched += 1;
-        self.note_gap(at, time, from);
+    fn match_send(&mut self, at: usize, time: Time, from: NodeId, hash: u64) {
+        match self.sent.get_mut(&hash) {
+            Some(1) => _ = self.sent.remove(&hash),
+            Some(count) => *count -= 1,
+            None => {
+                self.unmatched += 1;
+                self.note_gap(at, time, from);
+            }
+        }
     }
 
     /// Notes a gap if an instance starts with data that no earlier one is known to have written.
     fn match_disk(&mut self, at: usize, time: Time, input: &InputOf<Node>) {
-        let node = self.lives[at].who.node;
+        let node = self.instances[at].who.node;
         let Input::Start(Some(saved)) = input else { return };
         let last = saved.log.last().map_or(0, |entry| entry.number);
         // The driver adds this entry when there was no log before.
@@ -258,25 +235,24 @@ impl<P: SystemUnderTest, R: Read> History<P, R> {
     }
 
     fn note_gap(&mut self, at: usize, time: Time, from: NodeId) {
-        let to = self.lives[at].who.node;
+        let to = self.instances[at].who.node;
         self.gap.get_or_insert(Gap { time, to, from, inputs: self.inputs });
         self.invariants.expect_gaps();
     }
 
-    fn note_sends(&mut self, at: usize) {
-        let RecordedInstance { replay, who, .. } = &self.lives[at];
+    fn note_effects(&mut self, at: usize) {
+        let RecordedInstance { replay, who, .. } = &self.instances[at];
+        let disk = self.disks.entry(who.node).or_default();
         for effect in replay.effects() {
-            let disk = self.disks.entry(who.node).or_default();
             match effect {
                 Effect::Append(entry) => disk.appended = entry.number,
-                Effect::Save(record) => {
-                    disk.records.insert(hash(&**record));
+                Effect::Save(record) => _ = disk.records.insert(hash(&**record)),
+                Effect::Send { to, message } => {
+                    for peer in to.peers().iter().filter(|peer| self.recorded.contains(peer)) {
+                        *self.sent.entry(hash(&(who.node, *peer, message))).or_default() += 1;
+                    }
                 }
                 _ => {}
-            }
-            let Effect::Send { to, message } = effect else { continue };
-            for peer in to.peers().iter().filter(|peer| self.recorded.contains(peer)) {
-                *self.sent.entry(hash(&(who.node, *peer, message))).or_default() += 1;
             }
         }
     }
@@ -287,18 +263,18 @@ impl<P: SystemUnderTest, R: Read> History<P, R> {
         step: Option<(Time, InputOf<Node>)>,
         problem: Problem,
     ) -> Box<Failure> {
-        let replay = &self.lives[at].replay;
+        let replay = &self.instances[at].replay;
         let step = step.map(|(time, input)| (time, input, replay.effects().to_vec()));
         // The count already includes an input that the node has processed.
-        let handled = matches!(problem, Problem::Violated(_))
-            || matches!(problem, Problem::Diverged(Divergence::Effects));
+        let handled =
+            matches!(problem, Problem::Violated(_) | Problem::Diverged(Divergence::Effects));
         let number = replay.inputs() + u64::from(!handled);
         Box::new(Failure { recording: at, number, step, problem })
     }
 
     /// Returns the instances in the order of their recordings.
     pub fn lives(&self) -> &[RecordedInstance<P, R>] {
-        &self.lives
+        &self.instances
     }
 
     /// Returns the number of replayed inputs.
@@ -334,26 +310,20 @@ impl<P: SystemUnderTest, R: Read> RecordedInstance<P, R> {
     }
 
     /// Reads the next input, if there is one.
-    fn look(&mut self, recorded: &BTreeSet<NodeId>) -> Result<(), ReadError> {
+    fn read_next(&mut self) -> Result<(), ReadError> {
         if self.next.is_some() {
             return Ok(());
         }
         let Some(entry) = self.reader.next_entry()? else { return Ok(()) };
-        let waits = match &entry.input {
-            Input::Message { from, message } if recorded.contains(from) => {
-                Waits::Send { from: *from, hash: hash(&(*from, self.who.node, message)) }
+        let message = match &entry.input {
+            Input::Message { from, message } => {
+                Some((*from, hash(&(from, self.who.node, message))))
             }
-            Input::Message { from, .. } => Waits::Stranger { from: *from },
-            _ => Waits::Nothing,
+            _ => None,
         };
-        let time = entry.time + self.epoch;
-        self.next = Some(Next { entry, time, waits });
+        self.next = Some(Next { time: entry.time + self.epoch, entry, message });
         Ok(())
     }
-}
-
-fn who(config: &node::Config) -> Who {
-    Who { node: config.name.id(), life: config.life }
 }
 
 fn hash(what: &impl Hash) -> u64 {
@@ -378,9 +348,9 @@ fn pointers(configs: &[&node::Config]) -> Option<Vec<usize>> {
         configs.iter().filter_map(|c| c.group.as_ref().map(|group| &group.bootstrap)).collect();
     let list = &groups.first()?.list;
     let pointer = |(at, name): (usize, &Name)| {
-        let mut lives = groups.iter().filter(|group| group.name == *name && group.list == *list);
-        let next = &lives.next()?.next;
-        if lives.any(|life| life.next != *next) {
+        let mut instances = groups.iter().filter(|it| it.name == *name && it.list == *list);
+        let next = &instances.next()?.next;
+        if instances.any(|other| other.next != *next) {
             return None;
         }
         match next {
@@ -389,18 +359,4 @@ fn pointers(configs: &[&node::Config]) -> Option<Vec<usize>> {
         }
     };
     list.iter().enumerate().map(pointer).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn rings_close_over_all_or_are_none() {
-        assert_eq!(closed_ring(&[0]), Some(vec![0]));
-        assert_eq!(closed_ring(&[2, 0, 1]), Some(vec![0, 2, 1]));
-        assert_eq!(closed_ring(&[1, 0, 0]), None);
-        assert_eq!(closed_ring(&[1, 2, 1]), None);
-        assert_eq!(closed_ring(&[1, 1]), None);
-    }
 }

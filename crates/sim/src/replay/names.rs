@@ -15,7 +15,7 @@ pub struct RecordedNames {
     names: BTreeMap<NodeId, Name>,
     list: Vec<Name>,
     /// The first recorded instance of each node, and its start.
-    lives: BTreeMap<NodeId, (u64, InstanceId)>,
+    first_instances: BTreeMap<NodeId, (u64, InstanceId)>,
 }
 
 impl RecordedNames {
@@ -25,9 +25,9 @@ impl RecordedNames {
         for Header { config, started, .. } in headers {
             let id = config.name.id();
             known.names.insert(id, config.name.clone());
-            let life = (*started, config.life);
-            let first = known.lives.entry(id).or_insert(life);
-            *first = life.min(*first);
+            let instance = (*started, config.life);
+            let first = known.first_instances.entry(id).or_insert(instance);
+            *first = instance.min(*first);
             let Some(group) = &config.group else { continue };
             let list = &group.bootstrap.list;
             known.names.extend(list.iter().map(|name| (name.id(), name.clone())));
@@ -48,7 +48,7 @@ impl NodeNames for RecordedNames {
     }
 
     fn is_later_instance(&self, origin: Origin) -> bool {
-        self.lives.get(&origin.node).is_some_and(|(_, first)| *first != origin.life)
+        self.first_instances.get(&origin.node).is_some_and(|(_, first)| *first != origin.life)
     }
 
     fn width(&self) -> usize {

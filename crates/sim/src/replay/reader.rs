@@ -5,7 +5,7 @@ use roundelay_core::recording::{self, Entry, Header};
 use std::io::{self, Read};
 
 /// The number of bytes to read at once.
-const PIECE: usize = 64 << 10;
+const READ_BYTES: usize = 64 << 10;
 
 /// A recording that is being read. It needs no more memory than the longest entry.
 #[derive(Debug)]
@@ -33,7 +33,7 @@ impl<R: Read> Reader<R> {
         let mut buffer = Buffer::default();
         loop {
             if let Some((header, length)) = recording::header(buffer.bytes())? {
-                buffer.take(length);
+                buffer.start += length;
                 return Ok(Self { source, header, buffer, torn: false });
             }
             if buffer.ended {
@@ -51,9 +51,9 @@ impl<R: Read> Reader<R> {
     /// Returns the next entry, or `None` at the end.
     pub fn next_entry(&mut self) -> Result<Option<Entry>, ReadError> {
         loop {
-            let Buffer { ended, .. } = self.buffer;
+            let ended = self.buffer.ended;
             if let Some((entry, length)) = recording::entry(self.buffer.bytes(), ended)? {
-                self.buffer.take(length);
+                self.buffer.start += length;
                 self.torn |= entry.handled.is_none();
                 return Ok(Some(entry));
             }
@@ -86,15 +86,11 @@ impl Buffer {
         &self.bytes[self.start..]
     }
 
-    fn take(&mut self, length: usize) {
-        self.start += length;
-    }
-
     fn fill(&mut self, source: &mut impl Read) -> Result<(), ReadError> {
         self.bytes.drain(..self.start);
         self.start = 0;
         // Doubling the buffer avoids looking at a long entry once for each part.
-        let more = self.bytes.len().max(PIECE) as u64;
+        let more = self.bytes.len().max(READ_BYTES) as u64;
         let read = source.take(more).read_to_end(&mut self.bytes).map_err(ReadError::Io)?;
         self.ended = read == 0;
         Ok(())

@@ -1,17 +1,17 @@
 //! The links of a gossip network that nodes join. As in the runtime, a dialled node dials back, and
 //! a link that neither end needs is closed. Nodes with fixed neighbours are always linked.
 
-use super::{Control, Failure, Run, others};
+use super::{Control, Failure, Run};
 use crate::{
-    goal::{JOINED, ONE_COPY, Open},
-    invariant::Who,
+    goal::{JOINED, ONE_COPY, Unmet},
+    invariant::Instance,
     sim::Step,
     system::SystemUnderTest,
 };
 use core::time::Duration;
 use roundelay_core::{
     gossip::{self, Command, Event, Strategy, Topic},
-    id::{InstanceId, NodeId},
+    id::NodeId,
     node,
     protocol::{Effect, EffectOf, Input},
     time::Time,
@@ -30,13 +30,13 @@ const LAST_RUMOR: Duration = Duration::from_secs(4);
 pub(super) struct Links {
     wanted: BTreeSet<(NodeId, NodeId)>,
     /// The links that are up, with the instance at their far end.
-    up: BTreeMap<(NodeId, NodeId), InstanceId>,
+    up: BTreeMap<(NodeId, NodeId), Instance>,
     /// Planned dials.
     due: BTreeSet<(NodeId, NodeId)>,
     /// Nodes that have joined before.
     joined: BTreeSet<NodeId>,
     /// Nodes that found no other node when they started. Others must join through them.
-    first: BTreeSet<NodeId>,
+    alone: BTreeSet<NodeId>,
 }
 
 impl<P: SystemUnderTest> Run<'_, P> {
@@ -45,38 +45,35 @@ impl<P: SystemUnderTest> Run<'_, P> {
     pub(super) fn join(&mut self, node: NodeId) {
         let again = !self.links.joined.insert(node);
         let own = self.members_of(node);
-        let there: Vec<NodeId> = others(self.scenario, node)
-            .filter(|other| self.sim.runs(*other) && !own.contains(other))
-            .filter(|other| {
-                !self.leavers.contains(&Who { node: *other, life: self.instances[other] })
-            })
-            .collect();
+        let is_candidate = |other: &NodeId| {
+            let is_leaving = self.leavers.contains(&self.instances[other]);
+            self.sim.runs(*other) && !own.contains(other) && !is_leaving
+        };
+        let candidates: Vec<NodeId> = self.scenario.others(node).filter(is_candidate).collect();
         let rank =
-            |other: &&NodeId| (self.links.first.contains(*other), self.members_of(**other).len());
-        let best = there.iter().rev().max_by_key(rank).copied();
-        let any = self.dice_of(node).index(there.len().max(1));
-        let Some(contact) = (if again { best } else { there.get(any).copied() }) else {
-            self.links.first.insert(node);
+            |other: &&NodeId| (self.links.alone.contains(*other), self.members_of(**other).len());
+        let best = candidates.iter().rev().max_by_key(rank).copied();
+        let any = self.dice_of(node).index(candidates.len().max(1));
+        let Some(contact) = (if again { best } else { candidates.get(any).copied() }) else {
+            self.links.alone.insert(node);
             return;
         };
-        self.links.first.remove(&node);
-        let plan = self.scenario.nodes.iter().find(|plan| plan.id() == contact);
-        let name = plan.expect("a node of the scenario").config.name.clone();
+        self.links.alone.remove(&node);
+        let name = self.scenario.node(contact).config.name.clone();
         let command = Command::Join { address: name.to_string(), name };
-        self.sim.command_at(self.sim.now(), node, node::Command::Gossip(command));
+        self.sim.command(node, node::Command::Gossip(command));
     }
 
     fn members_of(&self, node: NodeId) -> BTreeSet<NodeId> {
-        let machine = self.sim.running().find(|(id, _)| *id == node);
-        let gossip = machine.and_then(|(_, machine)| machine.node().gossip());
+        let gossip = self.sim.machine(node).and_then(|machine| machine.node().gossip());
         let members = gossip.into_iter().flat_map(gossip::Gossip::members);
         members.map(|member| member.name.id()).collect()
     }
 
     /// Reacts to a node's request for a link, or for closing one.
-    pub(super) fn on_link_event(&mut self, node: NodeId, event: Event) {
-        match event {
-            Event::LinkWanted { name, .. } => {
+    pub(super) fn on_link_event(&mut self, node: NodeId, event: &Event) {
+        match *event {
+            Event::LinkWanted { ref name, .. } => {
                 self.links.wanted.insert((node, name.id()));
                 self.dial_in(DIAL, node, name.id());
             }
@@ -92,7 +89,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
     fn dial_in(&mut self, longest: Duration, from: NodeId, to: NodeId) {
         if self.links.due.insert((from, to)) {
             let after = self.dice_of(from).span(Duration::from_millis(1), longest);
-            self.control_in_vain(self.sim.now() + after, Control::Dial { from, to });
+            self.control_unawaited(self.sim.now() + after, Control::Dial { from, to });
         }
     }
 
@@ -102,19 +99,17 @@ impl<P: SystemUnderTest> Run<'_, P> {
         if !is_wanted || !self.sim.runs(from) || self.sim.runs(to) && self.is_up(from, to) {
             return;
         }
-        let now = self.sim.now();
         if !self.sim.runs(to) || self.is_cut(from, to) {
             if !self.sim.runs(to) && self.dice_of(from).chance(500) {
                 // The process has ended, but its machine still answers.
-                let absent = node::Command::Gossip(Command::Absent(to));
-                self.sim.command_at(now, from, absent);
+                self.sim.command(from, node::Command::Gossip(Command::Absent(to)));
             }
             return self.dial_in(REDIAL, from, to);
         }
         if self.links.up.insert((from, to), self.instances[&to]).is_some() {
-            self.sim.input_at(now, from, Input::LinkDown(to)); // The link was to an earlier instance.
+            self.sim.input(from, Input::LinkDown(to)); // The link was to an earlier instance.
         }
-        self.sim.input_at(now, from, Input::LinkUp(to));
+        self.sim.input(from, Input::LinkUp(to));
         self.dial_in(DIAL, to, from);
     }
 
@@ -145,7 +140,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
             return;
         }
         if self.sim.runs(from) {
-            self.sim.input_at(self.sim.now(), from, Input::LinkDown(to));
+            self.sim.input(from, Input::LinkDown(to));
             if self.links.wanted.contains(&(from, to)) {
                 self.dial_in(REDIAL, from, to);
             }
@@ -171,29 +166,26 @@ impl<P: SystemUnderTest> Run<'_, P> {
     }
 
     /// Lists the nodes whose member list is wrong.
-    pub(super) fn open_members(&self) -> Vec<Open> {
-        if !self.scenario.joined {
+    pub(super) fn unmet_members(&self) -> Vec<Unmet> {
+        let all: BTreeSet<NodeId> = self.sim.running().map(|(node, _)| node).collect();
+        // A single node cannot know whether it is alone or cut off.
+        if !self.scenario.joined || all.len() == 1 {
             return Vec::new();
         }
-        let all: BTreeSet<NodeId> = self.sim.running().map(|(node, _)| node).collect();
-        if all.len() == 1 {
-            return Vec::new(); // The node cannot know whether it is alone or cut off.
-        }
-        let names = |nodes: BTreeSet<NodeId>| {
+        let names = |nodes: &BTreeSet<NodeId>| {
             nodes.iter().map(|node| self.scenario.name(*node)).collect::<Vec<_>>().join(",")
         };
         let wrong = all.iter().map(|node| (*node, self.members_of(*node)));
         let wrong = wrong.filter(|(_, members)| *members != all);
-        let open = wrong.map(|(node, members)| {
-            let (name, known, there) =
-                (self.scenario.name(node), names(members), names(all.clone()));
-            JOINED.open(format!("{name} has the members {known}, there are {there}"))
+        let unmet = wrong.map(|(node, members)| {
+            let (name, known, there) = (self.scenario.name(node), names(&members), names(&all));
+            JOINED.unmet(format!("{name} has the members {known}, there are {there}"))
         });
-        open.collect()
+        unmet.collect()
     }
 
     /// Publishes one more rumor in the idle network. Each member must receive exactly one copy.
-    pub(super) fn say_once_more(
+    pub(super) fn expect_one_copy_each(
         &mut self,
         watch: &mut dyn FnMut(&Step<'_, P>),
     ) -> Result<(), Failure> {
@@ -204,22 +196,22 @@ impl<P: SystemUnderTest> Run<'_, P> {
             return Ok(());
         }
         self.quiet = false;
-        let speaker = running[self.scenario.seed as usize % running.len()].node;
+        let publisher = running[self.scenario.seed as usize % running.len()].node;
         let (topic, payload) = (Topic::default(), b"the last word"[..].into());
         let publish = Command::Publish { ticket: u64::MAX, topic, payload };
-        self.sim.command_at(self.sim.now(), speaker, node::Command::Gossip(publish));
+        self.sim.command(publisher, node::Command::Gossip(publish));
         let mut copies = 0;
         let mut count = |step: &Step<'_, P>| {
             copies += step.effects.iter().map(copies_in::<P>).sum::<usize>();
             watch(step);
         };
         self.advance(self.sim.now() + LAST_RUMOR, &mut count)?;
-        let mut open = self.goals.open(self.scenario, &running);
+        let mut unmet = self.goals.unmet(self.scenario, &running);
         if copies + 1 != running.len() {
             let what = format!("the last rumor took {copies} copies for {} members", running.len());
-            open.push(ONE_COPY.open(what));
+            unmet.push(ONE_COPY.unmet(what));
         }
-        if open.is_empty() { Ok(()) } else { Err(Failure::Unreached(open)) }
+        if unmet.is_empty() { Ok(()) } else { Err(Failure::Unreached(unmet)) }
     }
 }
 

@@ -1,8 +1,8 @@
-//! The last part of some runs: an operator splits the group, and its branches have to become one again (V12).
+//! The last part of some runs: an operator splits the group, and its branches must reunite (V12).
 //!
-//! The operator restarts machines, restores backups, and uses `force` wherever a node advises it, although the missing
-//! members are only cut off. That breaks the single chain of views on which the other invariants rely, so this part
-//! has checks of its own.
+//! The operator restarts machines, restores backups, and uses `force` wherever a node advises it,
+//! although the missing members are only cut off. That breaks the single chain of views on which
+//! the other invariants rely, so this part has checks of its own.
 
 mod ledger;
 
@@ -11,8 +11,8 @@ use crate::{
     dice::Dice,
     fault::Fault,
     goal::{GRANTED, REUNITED},
-    network::{Duplication, Loss, Partition, Shape, Straggling},
-    scenario::{Scenario, draw_life, set_instance},
+    network::{Partition, Rule, Shape},
+    scenario::Scenario,
     sim::{Disk, Simulator, Step},
     system::SystemUnderTest,
     work::{Application, Plan},
@@ -24,13 +24,13 @@ use roundelay_core::{
     id::{Name, NodeId},
     multicast,
     node::{Command, Event},
-    protocol::{Effect, Input},
+    protocol::Input,
     time::Time,
     tokenring::{self, Access, LockName, Refusal, Wait},
 };
 use std::collections::BTreeSet;
 
-/// The interval between two requests of the applications, and between two looks at the group.
+/// The interval between two requests of the applications, and between two checks of the group.
 const TICK: Duration = Duration::from_millis(400);
 /// The longest time between two actions of the operator.
 const PAUSE_MAX: Duration = Duration::from_secs(12);
@@ -52,7 +52,7 @@ pub(super) struct Operator<'a, P: SystemUnderTest> {
     restored: BTreeSet<NodeId>,
     /// The nodes that have reported a lasting split.
     split: BTreeSet<NodeId>,
-    /// The running nodes because of which `force` was refused.
+    /// The running nodes that made `force` fail.
     obstacles: BTreeSet<NodeId>,
     /// Reads the deliveries of all nodes.
     reader: Application,
@@ -110,8 +110,7 @@ impl<'a, P: SystemUnderTest> Operator<'a, P> {
             }
         }
         self.work()?;
-        let mut island = self.nodes.clone();
-        self.dice.shuffle(&mut island);
+        let mut island = self.dice.shuffled(self.nodes.iter().copied());
         island.truncate(1 + self.dice.index(self.nodes.len() - 1));
         self.cut_off(island.clone());
         self.work()?;
@@ -137,7 +136,7 @@ impl<'a, P: SystemUnderTest> Operator<'a, P> {
         Ok(())
     }
 
-    /// Waits until all nodes are in one view. The operator helps only where the rules leave the choice open.
+    /// Waits until all nodes are in one view. The operator acts only where the rules do not decide.
     fn reunite(&mut self) -> Result<bool, Failure> {
         for _ in 0..=self.nodes.len() {
             if self.wait_until(Self::is_whole)? {
@@ -146,7 +145,8 @@ impl<'a, P: SystemUnderTest> Operator<'a, P> {
             let states = || self.nodes.iter().map(|node| (self.status(*node), *node));
             let works = |it: &change::Status| it.member && it.quorum && !it.wedged;
             if states().any(|(it, _)| works(&it)) {
-                // Members without a quorum do not give way to an old copy. The operator keeps the part that works.
+                // Members without a quorum do not give way to an old copy. The operator keeps
+                // the part that works.
                 let waiting = states().filter(|(it, node)| !works(it) && self.split.contains(node));
                 let waiting: Vec<NodeId> = waiting.map(|(_, node)| node).collect();
                 if waiting.is_empty() {
@@ -173,10 +173,10 @@ impl<'a, P: SystemUnderTest> Operator<'a, P> {
         };
         let views: Vec<String> = self.nodes.iter().map(describe).collect();
         let what = format!("the group is still split: {}", views.join(", "));
-        Err(Failure::Unreached(vec![REUNITED.open(what)]))
+        Err(Failure::Unreached(vec![REUNITED.unmet(what)]))
     }
 
-    /// Uses `force`, and switches off the nodes because of which it is refused until it has succeeded.
+    /// Uses `force`. Switches off the nodes that make it fail, until it has succeeded.
     fn recover_at(&mut self, node: NodeId) -> Result<(), Failure> {
         self.obstacles.clear();
         loop {
@@ -210,12 +210,11 @@ impl<'a, P: SystemUnderTest> Operator<'a, P> {
             return Ok(());
         }
         let what = "a member of the reunited group does not get the lock".into();
-        Err(Failure::Unreached(vec![GRANTED.open(what)]))
+        Err(Failure::Unreached(vec![GRANTED.unmet(what)]))
     }
 
     fn status(&self, node: NodeId) -> change::Status {
-        let machine = self.sim.running().find(|(id, _)| *id == node);
-        machine.and_then(|(_, machine)| machine.node().status().change).unwrap_or_default()
+        self.sim.machine(node).and_then(|it| it.node().status().change).unwrap_or_default()
     }
 
     fn is_whole(&self) -> bool {
@@ -230,7 +229,7 @@ impl<'a, P: SystemUnderTest> Operator<'a, P> {
         let dead = view.members.iter().filter(|member| unheard.contains(&member.id));
         let command = Command::Force(dead.map(|member| member.name.clone()).collect());
         self.sim.count(Fault::Force);
-        self.sim.command_at(self.sim.now(), node, command);
+        self.sim.command(node, command);
     }
 
     /// Replaces the partition of the network, and reports the links that change.
@@ -238,18 +237,19 @@ impl<'a, P: SystemUnderTest> Operator<'a, P> {
         let (now, plan) = (self.sim.now(), &self.scenario.fault_plan);
         let rest = self.nodes.iter().copied().filter(|node| !island.contains(node)).collect();
         let shape = Shape::Islands(vec![island.clone(), rest]);
-        let network = self.sim.network();
-        network.heal();
-        network.fault(Partition { shape, since: now, until: Time::MAX });
-        network.fault(Loss { per_mille: plan.loss });
-        network.fault(Duplication { per_mille: plan.duplication });
-        network.fault(Straggling { per_mille: plan.straggling.0, max: plan.straggling.1 });
+        self.sim.network.heal();
+        self.sim.network.add([
+            Rule::partition(Partition { shape, since: now, until: Time::MAX }),
+            Rule::loss(plan.loss),
+            Rule::duplication(plan.duplication),
+            Rule::straggling(plan.straggling),
+        ]);
         let before = core::mem::replace(&mut self.island, island);
         for (node, peer) in self.nodes.iter().flat_map(|a| self.nodes.iter().map(move |b| (a, b))) {
             let is_linked = |island: &[NodeId]| island.contains(node) == island.contains(peer);
             match (is_linked(&before), is_linked(&self.island)) {
-                (true, false) => self.sim.input_at(now, *node, Input::LinkDown(*peer)),
-                (false, true) => self.sim.input_at(now, *node, Input::LinkUp(*peer)),
+                (true, false) => self.sim.input(*node, Input::LinkDown(*peer)),
+                (false, true) => self.sim.input(*node, Input::LinkUp(*peer)),
                 _ => {}
             }
         }
@@ -263,7 +263,7 @@ impl<'a, P: SystemUnderTest> Operator<'a, P> {
     fn stop(&mut self, node: NodeId) {
         self.sim.stop(node);
         for peer in self.neighbors(node) {
-            self.sim.input_at(self.sim.now(), peer, Input::LinkDown(node));
+            self.sim.input(peer, Input::LinkDown(node));
         }
     }
 
@@ -275,14 +275,11 @@ impl<'a, P: SystemUnderTest> Operator<'a, P> {
             self.restored.insert(node);
             self.ledger.forget(node);
         }
-        let plan = self.scenario.nodes.iter().find(|plan| plan.id() == node);
-        let mut config = plan.expect("a node of the scenario").config.clone();
-        set_instance(&mut config, self.scenario.versions.instance(draw_life(&mut self.dice)));
-        let now = self.sim.now();
-        self.sim.restart(node, P::new(config), now);
+        let config = self.scenario.draw_next_instance(node, &mut self.dice);
+        self.sim.restart(node, P::new(config), true);
         for peer in self.neighbors(node) {
-            self.sim.input_at(now, node, Input::LinkUp(peer));
-            self.sim.input_at(now, peer, Input::LinkUp(node));
+            self.sim.input(node, Input::LinkUp(peer));
+            self.sim.input(peer, Input::LinkUp(node));
         }
     }
 
@@ -296,7 +293,7 @@ impl<'a, P: SystemUnderTest> Operator<'a, P> {
             if sends {
                 let (ticket, payload) = (self.ticket, self.ticket.to_string().into());
                 let send = multicast::Command::Send { ticket, payload };
-                self.sim.command_at(self.sim.now(), node, Command::Order(send));
+                self.sim.command(node, Command::Order(send));
             }
             self.advance(TICK)?;
         }
@@ -308,7 +305,7 @@ impl<'a, P: SystemUnderTest> Operator<'a, P> {
         let (lock, ticket) = (LockName::default_lock(), self.ticket);
         let (access, wait) = (Access::Exclusive, Wait::Queue);
         let command = tokenring::Command::Lock { lock, ticket, access, wait };
-        self.sim.command_at(self.sim.now(), node, Command::Lock(command));
+        self.sim.command(node, Command::Lock(command));
     }
 
     /// Returns whether the condition came true within the patience of the scenario.
@@ -324,11 +321,7 @@ impl<'a, P: SystemUnderTest> Operator<'a, P> {
         let until = self.sim.now() + span;
         while let Some(step) = self.sim.step_until(until) {
             (self.watch)(&step);
-            let emitted = step.effects.iter().filter_map(|effect| match effect {
-                Effect::Emit(event) => Some(event.clone()),
-                _ => None,
-            });
-            let (node, events) = (step.node, emitted.collect::<Vec<_>>());
+            let (node, events) = (step.node, step.events());
             for event in events {
                 self.on_event(node, event)?;
             }
@@ -351,7 +344,7 @@ impl<'a, P: SystemUnderTest> Operator<'a, P> {
             Event::Change(change::Event::ForceRefused(error)) => match error {
                 ForceError::Alive { name, .. } => self.obstacles.extend([name.id()]),
                 ForceError::Unanswered(names) => self.obstacles.extend(names.iter().map(Name::id)),
-                // A quorum waits for ever for a member whose log lacks what it has acknowledged.
+                // A quorum waits forever for a member whose log lacks acknowledged messages.
                 ForceError::Majority => self.obstacles.extend(&self.restored),
                 _ => {}
             },

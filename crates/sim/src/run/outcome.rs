@@ -2,7 +2,7 @@
 
 use crate::{
     fault::Tally,
-    goal::{Counts, Open},
+    goal::{Counts, Unmet},
     invariant::Violation,
 };
 use core::{fmt, time::Duration};
@@ -36,7 +36,7 @@ pub enum Failure {
         name: String,
     },
     /// These goals were not reached after the faults.
-    Unreached(Vec<Open>),
+    Unreached(Vec<Unmet>),
     /// An idle node went on sending.
     Restless {
         /// The true time.
@@ -62,18 +62,18 @@ impl Failure {
     pub fn promise(&self) -> &str {
         match self {
             Self::Violation { violation, .. } => violation.invariant,
-            Self::Unreached(open) => open[0].goal.name,
+            Self::Unreached(unmet) => unmet[0].goal.name,
             Self::Restless { .. } => "silence",
             Self::Busy => "an_end",
             Self::Panic { .. } => "no_panic",
         }
     }
 
-    /// Returns the document that promises it.
+    /// Returns the document that promises the violated property.
     pub fn source(&self) -> &str {
         match self {
             Self::Violation { violation, .. } => violation.source,
-            Self::Unreached(open) => open[0].goal.source,
+            Self::Unreached(unmet) => unmet[0].goal.source,
             Self::Restless { .. } => "docs/protocols: an idle group falls silent",
             Self::Busy => "crates/core/src/protocol.rs, 6: bounded",
             Self::Panic { .. } => "crates/core/src/protocol.rs, 5: infallible",
@@ -84,8 +84,8 @@ impl Failure {
     pub fn resembles(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Panic { place, .. }, Self::Panic { place: other, .. }) => place == other,
-            (Self::Unreached(open), Self::Unreached(others)) => {
-                others.iter().any(|other| other.goal == open[0].goal)
+            (Self::Unreached(unmet), Self::Unreached(others)) => {
+                others.iter().any(|other| other.goal == unmet[0].goal)
             }
             _ => self.promise() == other.promise(),
         }
@@ -98,9 +98,9 @@ impl fmt::Display for Failure {
             Self::Violation { violation: Violation { invariant, time, what, .. }, name } => {
                 write!(f, "at {time:?} {name} violates {invariant}: {what}")
             }
-            Self::Unreached(open) => {
-                let open: Vec<&str> = open.iter().map(|open| open.what.as_str()).collect();
-                write!(f, "long after the last fault, {}", open.join("; "))
+            Self::Unreached(unmet) => {
+                let unmet: Vec<&str> = unmet.iter().map(|unmet| unmet.what.as_str()).collect();
+                write!(f, "long after the last fault, {}", unmet.join("; "))
             }
             Self::Restless { time, name, message } => {
                 write!(f, "all work is done, but at {time:?} {name} still sends {message}")

@@ -1,55 +1,119 @@
-//! Draws the protocols of a scenario: rings, neighbours, nodes and leaves.
+//! Draws a scenario from its seed.
+//!
+//! Some features have a random stream of their own, so that they do not change the rest of a run.
 
-use super::{FaultPlan, NodePlan, Shape, settings};
+use super::{
+    FaultPlan, NodePlan, Scenario, Selection, Versions, settings,
+    shape::{GroupShape, JOINED},
+    workload::{WorkPeriod, draw_lock_names},
+};
 use crate::{
-    dice::Dice,
+    dice::{Dice, ms},
     sim::Clock,
-    work::{Plan, Task, WorkPeriod, draw_lock_names},
+    work::{Plan, Task},
 };
 use core::time::Duration;
 use roundelay_core::{
     bootstrap::Trigger,
-    id::{InstanceId, Name, hash64},
-    rules,
+    id::{Name, NodeId, hash64},
     time::Time,
-    tokenring::{Access, LockName, Wait},
+    tokenring::{Access, LockName, Mode, Wait},
 };
 
-/// Draws a random ring, the ring of the list, or rarely pointers that do not form a ring.
-pub(super) fn draw_next(dice: &mut Dice, size: usize) -> Option<Vec<usize>> {
-    if dice.chance(500) {
-        return None;
+/// The name of the random stream for durable logs.
+const DURABLE: u64 = 0x6475_7261_626c_6521;
+/// The name of the random stream for power cuts.
+const POWER: u64 = 0x706f_7765_7263_7574;
+/// The name of the random stream for applications that stop reading.
+const STALL: u64 = 0x7374_616c_6c65_6421;
+/// The name of the random stream for operators.
+const OPERATOR: u64 = 0x6861_6e64_735f_6f6e;
+
+impl Scenario {
+    /// Draws the scenario of this seed from a selection.
+    pub fn with(seed: u64, selection: Selection) -> Self {
+        let mut dice = Dice::new(seed);
+        let mut shape = GroupShape::draw(&mut dice, selection);
+        if !shape.group {
+            shape.draw_joined(seed, selection.nodes);
+        }
+        let fault_time = dice.span(ms(1500), ms(8000));
+        let edges = draw_edges(&mut dice, shape.size);
+        let period = WorkPeriod::draw(&mut dice, fault_time, shape.takeover.is_some());
+        let mut nodes = draw_nodes(&mut dice, &shape, &edges, period, fault_time);
+        let ids: Vec<NodeId> = nodes.iter().map(NodePlan::id).collect();
+        let mut fault_plan = FaultPlan::draw(&mut dice, &ids, fault_time, shape.crashes_max);
+        if shape.takeover.is_some() && dice.chance(500) {
+            fault_plan.worsen();
+        }
+        let mut fault_time =
+            draw_leaves(&mut dice, &shape, (period, fault_time), &mut fault_plan, &mut nodes);
+        let all_leave = draw_all_leave(seed, &shape, fault_time, &mut nodes);
+        if shape.group {
+            settings::draw_stalls(&mut Dice::new(seed ^ STALL), &mut nodes, fault_time);
+        }
+        if shape.joined {
+            fault_time = draw_gossip_leaves(seed, fault_time, &mut fault_plan, &mut nodes);
+        }
+        if all_leave {
+            // A node that comes back after all have left would start another group.
+            fault_plan.outages.clear();
+        } else if shape.group {
+            let durable = Dice::new(seed ^ DURABLE).chance(200);
+            for order in nodes.iter_mut().filter_map(|it| it.config.group.as_mut()?.order.as_mut())
+            {
+                order.durable = durable;
+            }
+            let mut dice = Dice::new(seed ^ POWER);
+            if dice.chance(if durable { 600 } else { 150 }) {
+                fault_plan.draw_power_cuts(&mut dice, &ids, fault_time);
+            }
+        }
+        let scenario = Self {
+            seed,
+            nodes,
+            group: shape.group,
+            protocols: shape.protocols,
+            ring: shape.ring(),
+            mode: shape.mode,
+            joined: shape.joined,
+            edges,
+            fault_plan,
+            versions: Versions::Mixed,
+            settings: settings::simulator(&mut dice),
+            all_leave,
+            fault_time,
+            patience: Duration::from_mins(1),
+        };
+        scenario.draw_operator()
     }
-    if dice.chance(60) {
-        return Some((0..size).map(|_| dice.index(size)).collect());
+
+    /// Adds an operator to some runs with locks. Only the current version survives one (V12).
+    fn draw_operator(mut self) -> Self {
+        let mut dice = Dice::new(self.seed ^ OPERATOR);
+        if !self.protocols.lock || self.mode != Mode::Rest || !dice.chance(100) {
+            return self;
+        }
+        (self.fault_plan.forces, self.fault_plan.restores) =
+            dice.pick(&[(true, false), (false, true), (true, true)]);
+        self.with_versions(Versions::Current)
     }
-    let mut order: Vec<usize> = (0..size).collect();
-    dice.shuffle(&mut order);
-    let mut next = vec![0; size];
-    for (at, node) in order.iter().enumerate() {
-        next[*node] = order[(at + 1) % size];
-    }
-    Some(next)
 }
 
 /// Draws a random tree over all nodes, with some additional edges.
-pub(super) fn draw_edges(dice: &mut Dice, size: usize) -> Vec<(usize, usize)> {
-    let mut order: Vec<usize> = (0..size).collect();
-    dice.shuffle(&mut order);
+fn draw_edges(dice: &mut Dice, size: usize) -> Vec<(usize, usize)> {
+    let order = dice.shuffled(0..size);
     let line = dice.chance(250);
     let star = dice.chance(200);
-    let mut edges: Vec<(usize, usize)> = (1..size)
-        .map(|n| {
-            let to = if line {
-                n - 1
-            } else if star {
-                0
-            } else {
-                dice.index(n)
-            };
-            (order[n], order[to])
-        })
-        .collect();
+    let mut edges = Vec::new();
+    for n in 1..size {
+        let parent = match (line, star) {
+            (true, _) => n - 1,
+            (_, true) => 0,
+            _ => dice.index(n),
+        };
+        edges.push((order[n], order[parent]));
+    }
     let density = dice.pick(&[0, 0, 200, 500, 1000]);
     for a in 0..size {
         for b in a + 1..size {
@@ -64,9 +128,9 @@ pub(super) fn draw_edges(dice: &mut Dice, size: usize) -> Vec<(usize, usize)> {
 /// The largest allowed difference between two clocks: one is slow by 10 %, the other fast by 10 %.
 const SLOW_PPM_MAX: u64 = 181_818;
 
-pub(super) fn draw_nodes(
+fn draw_nodes(
     dice: &mut Dice,
-    shape: &Shape,
+    shape: &GroupShape,
     edges: &[(usize, usize)],
     period: WorkPeriod,
     fault_time: Duration,
@@ -78,26 +142,20 @@ pub(super) fn draw_nodes(
     let late = dice.pick(&[0, 5, 50, 2000]);
     let slow_ppm_max = dice.pick(&[0, 100, SLOW_PPM_MAX]);
     let plans = draw_plans(dice, shape, period, fault_time);
-    configs
-        .into_iter()
-        .zip(plans)
-        .map(|(config, plan)| NodePlan {
-            config,
-            clock: Clock {
-                epoch: Duration::from_secs(dice.below(1_000_000)),
-                slow_ppm: dice.between(0, slow_ppm_max) as u32,
-            },
-            start: Time::ZERO + dice.span(Duration::ZERO, Duration::from_millis(late)),
-            plan,
-        })
-        .collect()
+    let mut nodes = Vec::new();
+    for (config, plan) in configs.into_iter().zip(plans) {
+        let epoch = Duration::from_secs(dice.below(1_000_000));
+        let clock = Clock { epoch, slow_ppm: dice.between(0, slow_ppm_max) as u32 };
+        nodes.push(NodePlan { config, clock, start: Time::ZERO + dice.up_to(ms(late)), plan });
+    }
+    nodes
 }
 
 /// Draws the work of each application, the nodes that start the bootstrap, and the members that
 /// leave.
 fn draw_plans(
     dice: &mut Dice,
-    shape: &Shape,
+    shape: &GroupShape,
     period: WorkPeriod,
     fault_time: Duration,
 ) -> Vec<Plan> {
@@ -109,27 +167,25 @@ fn draw_plans(
         draw_takeovers(dice, leavers, period, &mut plans);
     }
     if shape.group && shape.trigger == Trigger::Command {
-        let first = dice.span(Duration::ZERO, Duration::from_secs(1));
+        let first = dice.up_to(ms(1000));
         plans[dice.index(shape.size)].from_start.push((first, Task::Start));
         // Often, a second node starts the bootstrap at nearly the same time; sometimes, one does so
         // later.
-        if dice.chance(500) {
-            let second = first + dice.span(Duration::ZERO, Duration::from_millis(30));
-            plans[dice.index(shape.size)].from_start.push((second, Task::Start));
-        }
-        if dice.chance(300) {
-            let late = first + dice.span(Duration::ZERO, Duration::from_secs(3));
-            plans[dice.index(shape.size)].from_start.push((late, Task::Start));
+        for (chance, delay_max) in [(500, ms(30)), (300, ms(3000))] {
+            if dice.chance(chance) {
+                let next = first + dice.up_to(delay_max);
+                plans[dice.index(shape.size)].from_start.push((next, Task::Start));
+            }
         }
     }
     plans
 }
 
-/// Draws the members that leave, unless that is already decided. They leave at any time, during the
-/// work, or after losing contact. The last case needs faults that last long enough.
-pub(super) fn draw_leaves(
+/// Draws the members that leave, unless the shape has decided that. They leave at any time, during
+/// the work, or after losing contact. Returns how long the faults must last.
+fn draw_leaves(
     dice: &mut Dice,
-    shape: &Shape,
+    shape: &GroupShape,
     (period, fault_time): (WorkPeriod, Duration),
     fault_plan: &mut FaultPlan,
     nodes: &mut [NodePlan],
@@ -140,8 +196,7 @@ pub(super) fn draw_leaves(
     if !has_work || leavers_max == 0 || shape.takeover.is_some() || !dice.chance(600) {
         return fault_time;
     }
-    let mut order: Vec<usize> = (0..shape.size).collect();
-    dice.shuffle(&mut order);
+    let order = dice.shuffled(0..shape.size);
     let leavers = dice.between(1, leavers_max as u64) as usize;
     if dice.chance(400) {
         // The member's predecessor in the ring keeps passing tokens to it.
@@ -152,34 +207,22 @@ pub(super) fn draw_leaves(
         };
         let before = shape.ring().as_ref().and_then(before).filter(|_| dice.chance(500));
         let peer = before.unwrap_or(order[1]);
-        let soon = dice.span(Duration::ZERO, Duration::from_millis(300));
+        let soon = dice.up_to(ms(300));
         nodes[at].plan.leaves_when_cut = Some(soon);
         return fault_plan.cut_off(dice, nodes[at].id(), nodes[peer].id(), fault_time);
     }
     for at in order.into_iter().take(leavers) {
-        let amid = dice.chance(300);
+        let during_work = dice.chance(300);
         let all_the_time = WorkPeriod { begin: Duration::ZERO, span: fault_time * 2 };
-        let when = if amid { period } else { all_the_time }.draw_time(dice);
+        let when = if during_work { period } else { all_the_time }.draw_time(dice);
         nodes[at].plan.from_install.push((when, Task::Leave));
     }
     fault_time
 }
 
-/// The size of the smallest group that two members may leave.
-pub(super) const TAKEOVER_MIN: usize = 5;
-
-/// Draws as many leaving members as possible; a majority stays.
-pub(super) fn draw_leavers(dice: &mut Dice, size: usize) -> Vec<usize> {
-    let mut nodes: Vec<usize> = (0..size).collect();
-    dice.shuffle(&mut nodes);
-    nodes.truncate((size - 1) / 2);
-    nodes
-}
-
 /// Lets many members leave shortly after each other. The first one is the home of many locks, whose
 /// tokens the next ones have, while other members request them.
 fn draw_takeovers(dice: &mut Dice, leavers: &[usize], period: WorkPeriod, plans: &mut [Plan]) {
-    let ms = Duration::from_millis;
     let names = (0..).map(|n| LockName::new(&format!("x{n}")).expect("a short name"));
     let at_home = |name: &LockName| {
         let hash = hash64(name.as_str().as_bytes());
@@ -190,28 +233,27 @@ fn draw_takeovers(dice: &mut Dice, leavers: &[usize], period: WorkPeriod, plans:
         let first = leavers[1 + dice.index(leavers.len() - 1)];
         for (at, plan) in plans.iter_mut().enumerate() {
             let when = if at == first {
-                period.begin + dice.span(Duration::ZERO, ms(50))
+                period.begin + dice.up_to(ms(50))
             } else if leavers.contains(&at) || dice.chance(300) {
                 continue;
             } else {
                 period.draw_time(dice) + ms(100)
             };
-            plan.from_install
-                .push((when, Task::Lock(name.clone(), Access::Exclusive, Wait::Queue, ms(0))));
+            let lock = Task::Lock(name.clone(), Access::Exclusive, Wait::Queue, ms(0));
+            plan.from_install.push((when, lock));
         }
     }
     let mut when = period.begin + ms(50);
     for at in leavers {
-        when += dice.span(Duration::ZERO, ms(200));
+        when += dice.up_to(ms(200));
         plans[*at].from_install.push((when, Task::Leave));
     }
 }
 
-/// Rarely, all members leave, while their processes go on. A separate stream leaves the rest of the
-/// run unchanged.
-pub(super) fn draw_all_leave(
+/// Rarely, lets all members leave, while their processes go on. Returns true if it does.
+fn draw_all_leave(
     seed: u64,
-    shape: &Shape,
+    shape: &GroupShape,
     fault_time: Duration,
     nodes: &mut [NodePlan],
 ) -> bool {
@@ -220,7 +262,7 @@ pub(super) fn draw_all_leave(
         return false;
     }
     for node in nodes {
-        let when = dice.span(Duration::ZERO, fault_time * 2);
+        let when = dice.up_to(fault_time * 2);
         node.plan.leaves_when_cut = None;
         node.plan.from_install.retain(|(_, task)| !matches!(task, Task::Leave));
         node.plan.from_install.push((when, Task::Leave));
@@ -228,8 +270,25 @@ pub(super) fn draw_all_leave(
     true
 }
 
-/// Draws a unique and reproducible instance of a node. Some are of version 0.1.
-pub(crate) fn draw_life(dice: &mut Dice) -> InstanceId {
-    let life = InstanceId(u128::from(dice.number()) << 64 | u128::from(dice.number()));
-    if life.0.is_multiple_of(8) { life } else { rules::instance(life) }
+/// Lets some nodes of a joined gossip network leave, and splits some networks for a long time.
+/// Returns how long the faults must last.
+fn draw_gossip_leaves(
+    seed: u64,
+    mut fault_time: Duration,
+    fault_plan: &mut FaultPlan,
+    nodes: &mut [NodePlan],
+) -> Duration {
+    let mut dice = Dice::new(!seed ^ JOINED);
+    if dice.chance(200) {
+        let ids: Vec<NodeId> = nodes.iter().map(NodePlan::id).collect();
+        fault_time = fault_plan.split_for_long(&mut dice, &ids, fault_time);
+    }
+    let likely = dice.pick(&[0, 0, 100, 400]);
+    for node in nodes {
+        if dice.chance(likely) {
+            let when = dice.up_to(fault_time);
+            node.plan.from_start.push((when, Task::Leave));
+        }
+    }
+    fault_time
 }

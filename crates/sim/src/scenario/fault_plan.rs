@@ -1,46 +1,34 @@
 //! The fault plan of a scenario: the faults of the network and the machines.
 
 use crate::{
-    dice::Dice,
-    network::{
-        BurstLoss, Bursts, Cut, Duplication, Jam, Latency, Loss, Network, Partition, Path, Shape,
-        Slowness, Straggling,
-    },
+    dice::{Dice, ms},
+    network::{Bursts, Cut, Jam, Network, Partition, Path, Rule, Shape, Slowness},
+    sim::CrashPoint,
 };
 use core::time::Duration;
 use roundelay_core::{id::NodeId, time::Time};
 
-const fn ms(count: u64) -> Duration {
-    Duration::from_millis(count)
-}
-
 /// The faults of a run.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct FaultPlan {
     /// The shortest and the longest delay of a message.
-    pub latency: (Duration, Duration),
+    pub(crate) latency: (Duration, Duration),
     /// The number of lost messages per thousand.
-    pub loss: u32,
+    pub(crate) loss: u32,
     /// The number of duplicated messages per thousand.
     pub duplication: u32,
     /// The number of delayed messages per thousand, and the longest delay.
-    pub straggling: (u32, Duration),
-    /// The parameters of burst losses, if there are any.
-    pub bursts: Option<Bursts>,
+    pub(crate) straggling: (u32, Duration),
+    pub(crate) bursts: Option<Bursts>,
     /// Interrupted links, in the order of time for each link.
-    pub blackouts: Vec<Blackout>,
-    /// Partitions of the network.
-    pub splits: Vec<Split>,
-    /// Connections that stall.
-    pub jams: Vec<Jam>,
-    /// Slow paths.
-    pub slow: Vec<Slowness>,
-    /// Suspended nodes.
-    pub pauses: Vec<Pause>,
+    pub(crate) blackouts: Vec<Blackout>,
+    pub(crate) splits: Vec<Split>,
+    pub(crate) jams: Vec<Jam>,
+    pub(crate) slow: Vec<Slowness>,
+    pub(crate) pauses: Vec<Pause>,
     /// Nodes that crash and restart, each of them once.
     pub outages: Vec<Outage>,
-    /// Power cuts that affect all nodes.
-    pub power_cuts: Vec<PowerCut>,
+    pub(crate) power_cuts: Vec<PowerCut>,
     /// Whether an operator uses `force` during partitions, at the end of the run.
     pub forces: bool,
     /// Whether an operator restores backups during partitions, at the end of the run.
@@ -49,34 +37,28 @@ pub struct FaultPlan {
 
 /// An interrupted link, and the reports that its sender gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Blackout {
-    /// The link and the period.
-    pub cut: Cut,
+pub(crate) struct Blackout {
+    pub(crate) cut: Cut,
     /// When the sender learns that the link is down, if at all.
-    pub told_down: Option<Time>,
-    /// When the sender learns that the link is up again. It does if it learned that the link was
-    /// down.
-    pub told_up: Option<Time>,
+    pub(crate) reported_down: Option<Time>,
+    /// When the sender learns that the link is up again. It always does after `reported_down`.
+    pub(crate) reported_up: Option<Time>,
 }
 
 /// A partition, and the reports that the nodes get.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Split {
-    /// The partition.
-    pub partition: Partition,
+pub(crate) struct Split {
+    pub(crate) partition: Partition,
     /// The delay of the reports that links are down and up again, if there are any.
-    pub told: Option<Duration>,
+    pub(crate) report_delay: Option<Duration>,
 }
 
 /// A suspended node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Pause {
-    /// The node.
-    pub node: NodeId,
-    /// The beginning.
-    pub at: Time,
-    /// The length.
-    pub span: Duration,
+pub(crate) struct Pause {
+    pub(crate) node: NodeId,
+    pub(crate) at: Time,
+    pub(crate) span: Duration,
 }
 
 /// A crash with a restart.
@@ -86,8 +68,9 @@ pub struct Outage {
     pub node: NodeId,
     /// The earliest time of the crash.
     pub at: Time,
-    /// The kind of crash.
-    pub end: End,
+    /// The point within a step at which the node crashes, at the next opportunity. With `None`, it
+    /// crashes between two steps.
+    pub crash_point: Option<CrashPoint>,
     /// The time until the restart.
     pub span: Duration,
     /// Whether the node keeps its disk, or restarts on a new machine.
@@ -96,22 +79,10 @@ pub struct Outage {
 
 /// A power cut that affects all running nodes. They restart at different times.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PowerCut {
-    /// The time.
-    pub at: Time,
+pub(crate) struct PowerCut {
+    pub(crate) at: Time,
     /// For each node, the time until its restart, and whether it keeps its disk.
-    pub returns: Vec<(NodeId, Duration, bool)>,
-}
-
-/// The kind of a crash.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum End {
-    /// Between two inputs, at the planned time.
-    At,
-    /// Between two effects of one input, at the next opportunity.
-    BetweenEffects,
-    /// When the next record is saved, which fails.
-    FailedSave,
+    pub(crate) returns: Vec<(NodeId, Duration, bool)>,
 }
 
 impl FaultPlan {
@@ -130,16 +101,7 @@ impl FaultPlan {
             loss: dice.pick(&[0, 0, 10, 50, 100, 300]),
             duplication: dice.pick(&[0, 0, 20, 100, 300]),
             straggling: (dice.pick(&[0, 0, 10, 100]), dice.pick(&[ms(20), ms(300), ms(2000)])),
-            bursts: None,
-            blackouts: Vec::new(),
-            splits: Vec::new(),
-            jams: Vec::new(),
-            slow: Vec::new(),
-            pauses: Vec::new(),
-            outages: Vec::new(),
-            power_cuts: Vec::new(),
-            forces: false,
-            restores: false,
+            ..Self::default()
         };
         if dice.chance(600) {
             fault_plan.draw_blackouts(dice, nodes, fault_time);
@@ -166,34 +128,17 @@ impl FaultPlan {
     }
 
     /// Adds the faults to the rules of a network.
-    pub fn apply<M>(&self, network: &mut Network<M>) {
-        let (min, max) = self.latency;
-        network.ground(Latency { min, max });
-        if self.loss > 0 {
-            network.fault(Loss { per_mille: self.loss });
-        }
-        if let Some(bursts) = self.bursts {
-            network.fault(BurstLoss::new(bursts));
-        }
-        for blackout in &self.blackouts {
-            network.fault(blackout.cut);
-        }
-        for split in &self.splits {
-            network.fault(split.partition.clone());
-        }
-        if self.duplication > 0 {
-            network.fault(Duplication { per_mille: self.duplication });
-        }
-        if let (per_mille @ 1.., max) = self.straggling {
-            network.fault(Straggling { per_mille, max });
-        }
-        for slowness in &self.slow {
-            network.fault(*slowness);
-        }
-        // This comes last, so that no other rule delays the messages that a jam releases.
-        for jam in &self.jams {
-            network.fault(*jam);
-        }
+    pub(crate) fn apply<M>(&self, network: &mut Network<M>) {
+        network.latency = self.latency;
+        network.add((self.loss > 0).then(|| Rule::loss(self.loss)));
+        network.add(self.bursts.map(Rule::bursts));
+        network.add(self.blackouts.iter().map(|blackout| Rule::cut(blackout.cut)));
+        network.add(self.splits.iter().map(|split| Rule::partition(split.partition.clone())));
+        network.add((self.duplication > 0).then(|| Rule::duplication(self.duplication)));
+        network.add((self.straggling.0 > 0).then(|| Rule::straggling(self.straggling)));
+        network.add(self.slow.iter().copied().map(Rule::slowness));
+        // Jams come last, so that no other rule delays the messages that they release.
+        network.add(self.jams.iter().copied().map(Rule::jam));
     }
 
     /// Draws one or two power cuts. The second one may happen while nodes restart.
@@ -205,7 +150,7 @@ impl FaultPlan {
     ) {
         let disks_are_lost = dice.chance(250);
         for _ in 0..dice.between(1, 2) {
-            let at = Time::ZERO + dice.span(Duration::ZERO, fault_time);
+            let at = Time::ZERO + dice.up_to(fault_time);
             let longest = dice.pick(&[ms(20), ms(1000), ms(6000)]);
             let mut draw = |node: &NodeId| {
                 let span = dice.span(ms(1), longest);
@@ -235,28 +180,27 @@ impl FaultPlan {
         let since = Time::ZERO + dice.span(ms(1000), fault_time);
         let until = since + ms(3500);
         let cut = Cut { from: node, to: peer, since, until };
-        let told_down = Some(since + dice.span(Duration::ZERO, ms(300)));
-        let told_up = Some(until + dice.span(Duration::ZERO, ms(200)));
-        self.blackouts.push(Blackout { cut, told_down, told_up });
+        let reported_down = Some(since + dice.up_to(ms(300)));
+        let reported_up = Some(until + dice.up_to(ms(200)));
+        self.blackouts.push(Blackout { cut, reported_down, reported_up });
         fault_time.max(until.since(Time::ZERO))
     }
 
     /// Splits the network until each half considers the other dead. Returns how long the faults
     /// must last.
-    pub(super) fn divide(
+    pub(super) fn split_for_long(
         &mut self,
         dice: &mut Dice,
         nodes: &[NodeId],
         fault_time: Duration,
     ) -> Duration {
-        let mut nodes = nodes.to_vec();
-        dice.shuffle(&mut nodes);
+        let nodes = dice.shuffled(nodes.iter().copied());
         let (one, other) = nodes.split_at(nodes.len() / 2);
         let shape = Shape::Islands(vec![one.to_vec(), other.to_vec()]);
         let since = Time::ZERO + dice.span(ms(1000), fault_time);
         let until = since + ms(9000);
-        let told = Some(dice.span(Duration::ZERO, ms(300)));
-        self.splits.push(Split { partition: Partition { shape, since, until }, told });
+        let report_delay = Some(dice.up_to(ms(300)));
+        self.splits.push(Split { partition: Partition { shape, since, until }, report_delay });
         fault_time.max(until.since(Time::ZERO))
     }
 
@@ -278,16 +222,15 @@ impl FaultPlan {
 
     /// Draws one to three interruptions of one link.
     fn draw_blackout(&mut self, dice: &mut Dice, from: NodeId, to: NodeId, fault_time: Duration) {
-        let mut at = Time::ZERO + dice.span(Duration::ZERO, fault_time);
+        let mut at = Time::ZERO + dice.up_to(fault_time);
         for _ in 0..dice.between(1, 3) {
             let until = at + dice.span(ms(5), fault_time / 2);
             let cut = Cut { from, to, since: at, until };
-            let told_down =
-                dice.chance(600).then(|| (at + dice.span(Duration::ZERO, ms(300))).min(until));
-            let told = told_down.is_some() || dice.chance(500);
-            let told_up = told.then(|| until + dice.span(Duration::ZERO, ms(200)));
-            self.blackouts.push(Blackout { cut, told_down, told_up });
-            at = told_up.unwrap_or(until) + dice.span(ms(1), fault_time / 2);
+            let reported_down = dice.chance(600).then(|| (at + dice.up_to(ms(300))).min(until));
+            let is_reported = reported_down.is_some() || dice.chance(500);
+            let reported_up = is_reported.then(|| until + dice.up_to(ms(200)));
+            self.blackouts.push(Blackout { cut, reported_down, reported_up });
+            at = reported_up.unwrap_or(until) + dice.span(ms(1), fault_time / 2);
             if at >= Time::ZERO + fault_time {
                 break;
             }
@@ -297,8 +240,7 @@ impl FaultPlan {
     /// Draws one or two partitions that affect all nodes at once.
     fn draw_splits(&mut self, dice: &mut Dice, nodes: &[NodeId], fault_time: Duration) {
         for _ in 0..dice.between(1, 2) {
-            let mut nodes = nodes.to_vec();
-            dice.shuffle(&mut nodes);
+            let nodes = dice.shuffled(nodes.iter().copied());
             let shape = if dice.chance(500) {
                 Shape::Circle(nodes)
             } else {
@@ -306,9 +248,9 @@ impl FaultPlan {
                 let (one, other) = nodes.split_at(many);
                 Shape::Islands(vec![one.to_vec(), other.to_vec()])
             };
-            let (since, until) = draw_spell(dice, fault_time);
-            let told = dice.chance(600).then(|| dice.span(Duration::ZERO, ms(300)));
-            self.splits.push(Split { partition: Partition { shape, since, until }, told });
+            let (since, until) = draw_period(dice, fault_time);
+            let report_delay = dice.chance(600).then(|| dice.up_to(ms(300)));
+            self.splits.push(Split { partition: Partition { shape, since, until }, report_delay });
         }
     }
 
@@ -316,7 +258,7 @@ impl FaultPlan {
         for _ in 0..dice.between(1, 4) {
             let path = draw_path(dice, nodes);
             let shuffled = dice.chance(500);
-            let (since, until) = draw_spell(dice, fault_time);
+            let (since, until) = draw_period(dice, fault_time);
             self.jams.push(Jam { path, shuffled, since, until });
         }
     }
@@ -325,15 +267,15 @@ impl FaultPlan {
         for _ in 0..dice.between(1, 3) {
             let path = draw_path(dice, nodes);
             let min = dice.pick(&[ms(10), ms(100), ms(1000)]);
-            let max = min + dice.span(Duration::ZERO, min);
-            let (since, until) = draw_spell(dice, fault_time);
+            let max = min + dice.up_to(min);
+            let (since, until) = draw_period(dice, fault_time);
             self.slow.push(Slowness { path, min, max, since, until });
         }
     }
 
     fn draw_pauses(&mut self, dice: &mut Dice, nodes: &[NodeId], fault_time: Duration) {
         for _ in 0..dice.between(1, 4) {
-            let at = Time::ZERO + dice.span(Duration::ZERO, fault_time);
+            let at = Time::ZERO + dice.up_to(fault_time);
             // The longest pause exceeds every timeout.
             let span = dice.pick(&[ms(50), ms(500), ms(3000), ms(12_000)]);
             self.pauses.push(Pause { node: dice.pick(nodes), at, span });
@@ -347,18 +289,17 @@ impl FaultPlan {
         fault_time: Duration,
         crashes_max: usize,
     ) {
-        let mut nodes = nodes.to_vec();
-        dice.shuffle(&mut nodes);
+        let nodes = dice.shuffled(nodes.iter().copied());
         let crashes = dice.between(1, crashes_max as u64) as usize;
         for node in nodes.into_iter().take(crashes) {
-            let end = dice.pick(&[End::At, End::At, End::BetweenEffects, End::FailedSave]);
-            let at = match end {
-                // Most records are saved early in a run.
-                End::FailedSave if dice.chance(500) => Time::ZERO,
-                _ => Time::ZERO + dice.span(Duration::ZERO, fault_time),
-            };
+            let (between, failed_save) =
+                (Some(CrashPoint::BetweenEffects), Some(CrashPoint::FailedSave));
+            let crash_point = dice.pick(&[None, None, between, failed_save]);
+            // Most records are saved early in a run.
+            let is_early = crash_point == failed_save && dice.chance(500);
+            let at = if is_early { Time::ZERO } else { Time::ZERO + dice.up_to(fault_time) };
             let (span, keeps_disk) = (dice.span(ms(1), fault_time), dice.chance(700));
-            self.outages.push(Outage { node, at, end, span, keeps_disk });
+            self.outages.push(Outage { node, at, crash_point, span, keeps_disk });
         }
     }
 }
@@ -382,7 +323,7 @@ fn draw_path(dice: &mut Dice, nodes: &[NodeId]) -> Path {
     }
 }
 
-fn draw_spell(dice: &mut Dice, fault_time: Duration) -> (Time, Time) {
-    let since = Time::ZERO + dice.span(Duration::ZERO, fault_time);
+fn draw_period(dice: &mut Dice, fault_time: Duration) -> (Time, Time) {
+    let since = Time::ZERO + dice.up_to(fault_time);
     (since, since + dice.span(ms(5), fault_time / 2))
 }

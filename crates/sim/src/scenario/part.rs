@@ -11,46 +11,32 @@ use std::collections::BTreeSet;
 /// A part of a scenario that can be removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ScenarioPart {
-    /// The kind of the part.
-    pub kind: Kind,
+    pub(crate) kind: Kind,
     /// The number within the kind, from 1.
-    pub number: usize,
+    pub(crate) number: usize,
 }
 
-/// The kinds of parts.
+/// The kinds of parts. Most stand for a field of the [`FaultPlan`](super::FaultPlan).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Kind {
+pub(crate) enum Kind {
     /// Random delays, through which messages overtake each other.
     Reordering,
     /// Slow clocks.
     Skew,
     /// Late timers and long batches.
     Lateness,
-    /// Lost messages.
     Loss,
-    /// Duplicated messages.
     Duplication,
-    /// Delayed messages.
     Straggling,
-    /// Burst losses.
     Bursts,
-    /// Interrupted links.
     Blackout,
-    /// Partitions of the network.
     Partition,
-    /// Connections that stall.
     Jam,
-    /// Slow paths.
     Slowness,
-    /// Suspended nodes.
     Pause,
-    /// Crashing nodes.
     Outage,
-    /// Power cuts that affect all nodes.
     PowerCut,
-    /// An operator who uses `force`.
     Force,
-    /// An operator who restores backups.
     Restore,
     /// The tasks of the application on the node with this index.
     Task(usize),
@@ -59,10 +45,9 @@ pub enum Kind {
 /// A name that matches no part of the scenario.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unknown {
-    /// The name.
-    pub text: String,
+    text: String,
     /// The names that exist.
-    pub known: String,
+    known: String,
 }
 
 impl fmt::Display for Unknown {
@@ -75,51 +60,34 @@ impl fmt::Display for Unknown {
 impl core::error::Error for Unknown {}
 
 impl Kind {
+    const FAULTS: [(Self, &str); 16] = [
+        (Self::Reordering, "reordering"),
+        (Self::Skew, "skew"),
+        (Self::Lateness, "lateness"),
+        (Self::Loss, "loss"),
+        (Self::Duplication, "duplication"),
+        (Self::Straggling, "straggling"),
+        (Self::Bursts, "bursts"),
+        (Self::Blackout, "blackout"),
+        (Self::Partition, "partition"),
+        (Self::Jam, "jam"),
+        (Self::Slowness, "slowness"),
+        (Self::Pause, "pause"),
+        (Self::Outage, "outage"),
+        (Self::PowerCut, "power"),
+        (Self::Force, "force"),
+        (Self::Restore, "restore"),
+    ];
+
     /// Returns the kinds that this scenario can have.
-    fn all(scenario: &Scenario) -> Vec<Self> {
-        let mut all = vec![
-            Self::Reordering,
-            Self::Skew,
-            Self::Lateness,
-            Self::Loss,
-            Self::Duplication,
-            Self::Straggling,
-            Self::Bursts,
-            Self::Blackout,
-            Self::Partition,
-            Self::Jam,
-            Self::Slowness,
-            Self::Pause,
-            Self::Outage,
-            Self::PowerCut,
-            Self::Force,
-            Self::Restore,
-        ];
-        all.extend((0..scenario.nodes.len()).map(Self::Task));
-        all
+    fn all(scenario: &Scenario) -> impl Iterator<Item = Self> {
+        let faults = Self::FAULTS.into_iter().map(|(kind, _)| kind);
+        faults.chain((0..scenario.nodes.len()).map(Self::Task))
     }
 
     /// Returns the common name of all parts of this kind.
     fn family(self) -> &'static str {
-        match self {
-            Self::Reordering => "reordering",
-            Self::Skew => "skew",
-            Self::Lateness => "lateness",
-            Self::Loss => "loss",
-            Self::Duplication => "duplication",
-            Self::Straggling => "straggling",
-            Self::Bursts => "bursts",
-            Self::Blackout => "blackout",
-            Self::Partition => "partition",
-            Self::Jam => "jam",
-            Self::Slowness => "slowness",
-            Self::Pause => "pause",
-            Self::Outage => "outage",
-            Self::PowerCut => "power",
-            Self::Force => "force",
-            Self::Restore => "restore",
-            Self::Task(_) => "task",
-        }
+        Self::FAULTS.iter().find(|(kind, _)| *kind == self).map_or("task", |(_, name)| name)
     }
 
     fn name(self, scenario: &Scenario) -> String {
@@ -135,7 +103,7 @@ impl Kind {
             Self::Reordering => usize::from(fault_plan.latency.0 != fault_plan.latency.1),
             Self::Skew => usize::from(scenario.nodes.iter().any(|n| n.clock.slow_ppm > 0)),
             Self::Lateness => {
-                let short = settings.batch_max == PROMPT && settings.lateness_max.is_zero();
+                let short = settings.batch_max == SHORTEST_BATCH && settings.lateness_max.is_zero();
                 usize::from(!short)
             }
             Self::Loss => usize::from(fault_plan.loss > 0),
@@ -157,14 +125,14 @@ impl Kind {
 }
 
 /// The length of a batch without lateness.
-const PROMPT: Duration = Duration::from_nanos(1);
+const SHORTEST_BATCH: Duration = Duration::from_nanos(1);
 
 impl Scenario {
     /// Returns all faults and tasks. Call it before any part is removed.
     pub fn scenario_parts(&self) -> BTreeSet<ScenarioPart> {
         let of_kind =
             |kind: Kind| (1..=kind.count(self)).map(move |number| ScenarioPart { kind, number });
-        Kind::all(self).into_iter().flat_map(of_kind).collect()
+        Kind::all(self).flat_map(of_kind).collect()
     }
 
     /// Returns the scenario without these parts.
@@ -177,7 +145,7 @@ impl Scenario {
             fault_plan.latency.1 = fault_plan.latency.0;
         }
         if gone(Kind::Lateness, 1) {
-            (settings.batch_max, settings.lateness_max) = (PROMPT, Duration::ZERO);
+            (settings.batch_max, settings.lateness_max) = (SHORTEST_BATCH, Duration::ZERO);
         }
         if gone(Kind::Loss, 1) {
             fault_plan.loss = 0;
@@ -224,10 +192,8 @@ impl Scenario {
                 found.extend(numbers.map(|number| ScenarioPart { kind, number }));
             }
             if !is_known {
-                return Err(Unknown {
-                    text: text.into(),
-                    known: self.spell(&self.scenario_parts()),
-                });
+                let known = self.spell(&self.scenario_parts());
+                return Err(Unknown { text: text.into(), known });
             }
         }
         Ok(found)
@@ -247,8 +213,7 @@ impl Scenario {
 
     /// Returns the shortest list of names for these parts. [`find`](Self::find) parses it.
     pub fn spell(&self, parts: &BTreeSet<ScenarioPart>) -> String {
-        let mut names = Vec::new();
-        let mut tasks = Vec::new();
+        let (mut names, mut tasks) = (Vec::new(), Vec::new());
         for kind in Kind::all(self) {
             let of_kind = parts.iter().filter(|part| part.kind == kind);
             let numbers: Vec<usize> = of_kind.map(|part| part.number).collect();
@@ -260,7 +225,7 @@ impl Scenario {
             if numbers.len() == kind.count(self) {
                 list.push(name);
             } else {
-                list.extend(runs(&numbers).map(|run| format!("{name}:{run}")));
+                list.extend(ranges(&numbers).map(|run| format!("{name}:{run}")));
             }
         }
         let tasks_of_all = (0..self.nodes.len()).map(Kind::Task);
@@ -284,33 +249,32 @@ fn retain<T>(items: &mut Vec<T>, keep: impl Fn(usize) -> bool) {
 }
 
 /// Formats ascending numbers as ranges, such as `3` and `5-9`.
-fn runs(numbers: &[usize]) -> impl Iterator<Item = String> {
+fn ranges(numbers: &[usize]) -> impl Iterator<Item = String> {
     numbers.chunk_by(|a, b| a + 1 == *b).map(|run| match run {
         [one] => one.to_string(),
         [first, .., last] => format!("{first}-{last}"),
-        [] => unreachable!("no run is empty"),
+        [] => unreachable!("chunks are not empty"),
     })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::scenario::FaultPlan;
 
     /// Returns a scenario with all kinds of parts.
     fn rich() -> Scenario {
         let mut scenarios = (0..).map(Scenario::new);
         let rich = |s: &Scenario| {
-            let fault_plan = &s.fault_plan;
-            let all = fault_plan.blackouts.len() > 3
-                && fault_plan.pauses.len() > 1
-                && fault_plan.loss > 0;
-            all && !fault_plan.outages.is_empty() && s.nodes[0].plan.tasks().count() > 3
+            let FaultPlan { blackouts, pauses, outages, loss, .. } = &s.fault_plan;
+            let has_faults = blackouts.len() > 3 && pauses.len() > 1 && !outages.is_empty();
+            has_faults && *loss > 0 && s.nodes[0].plan.tasks().count() > 3
         };
         scenarios.find(rich).expect("there are many seeds")
     }
 
     #[test]
-    fn what_is_spelled_is_found() {
+    fn names_of_parts_round_trip() {
         let scenario = rich();
         let all = scenario.scenario_parts();
         assert_eq!(scenario.find(&scenario.spell(&all)), Ok(all.clone()));
@@ -330,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_there_is_not_found() {
+    fn unknown_names_are_rejected() {
         let scenario = rich();
         for text in ["", "rain", "loss,", "loss:2", "blackout:0", "blackout:3-2", "blackout:1-9999"]
         {
@@ -346,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_taken_out_is_gone_and_the_rest_is_not() {
+    fn only_the_named_parts_are_removed() {
         let scenario = rich();
         let calm = scenario.without(&scenario.scenario_parts());
         let is_task = |one: &ScenarioPart| matches!(one.kind, Kind::Task(_));

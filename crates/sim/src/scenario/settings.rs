@@ -1,7 +1,10 @@
 //! Draws the settings of the nodes in a scenario.
 
-use super::{NodePlan, Shape, draw_life};
-use crate::{dice::Dice, sim::Settings};
+use super::{NodePlan, shape::GroupShape, versions::draw_instance};
+use crate::{
+    dice::{Dice, ms},
+    sim::Settings,
+};
 use core::time::Duration;
 use roundelay_core::{
     bootstrap, change, detector,
@@ -12,10 +15,6 @@ use roundelay_core::{
     time::Time,
     tokenring,
 };
-
-const fn ms(count: u64) -> Duration {
-    Duration::from_millis(count)
-}
 
 /// Draws the timing of the simulator.
 pub(super) fn simulator(dice: &mut Dice) -> Settings {
@@ -30,7 +29,7 @@ pub(super) fn simulator(dice: &mut Dice) -> Settings {
 /// Draws the settings of all nodes. Settings that a group must share are drawn once.
 pub(super) fn configs(
     dice: &mut Dice,
-    shape: &Shape,
+    shape: &GroupShape,
     names: &[Name],
     edges: &[(usize, usize)],
 ) -> Vec<Config> {
@@ -41,55 +40,46 @@ pub(super) fn configs(
     let order = draw_order(dice, names);
     let gossip = draw_gossip(dice, names);
     let all_links = edges.len() == names.len() * (names.len() - 1) / 2 && dice.chance(500);
-    let mut neighbors = draw_neighbors(dice, names, edges).into_iter();
-    names
-        .iter()
-        .enumerate()
-        .map(|(at, name)| {
-            let life = draw_life(dice);
-            let bootstrap = bootstrap::Config {
-                name: name.clone(),
-                life,
-                list: names.to_vec(),
-                next: shape.next.as_ref().map(|next| names[next[at]].clone()),
-                trigger: shape.trigger,
-                mode: shape.mode,
-                lease,
-                first_view: 1,
-                open: false,
-            };
-            let next = bootstrap.next.clone();
-            let change = change::Config { name: name.clone(), life, next, ..change.clone() };
-            let group = GroupConfig {
-                bootstrap,
-                change,
-                lock: shape
-                    .protocols
-                    .lock
-                    .then(|| tokenring::Config { me: name.id(), ..lock.clone() }),
-                order: shape
-                    .protocols
-                    .order
-                    .then(|| multicast::Config { me: name.id(), ..order.clone() }),
-            };
-            let listed = neighbors.next().expect("one for each node");
-            let neighbors = if shape.joined {
-                Neighbors::Joined { address: name.to_string(), in_group: false, known: Vec::new() }
-            } else if all_links {
-                Neighbors::AllLinks
-            } else {
-                listed
-            };
-            let gossip = gossip::Config { name: name.clone(), life, neighbors, ..gossip.clone() };
-            Config {
-                name: name.clone(),
-                life,
-                detector: detector.clone(),
-                group: shape.group.then_some(group),
-                gossip: shape.protocols.gossip.then_some(gossip),
-            }
-        })
-        .collect()
+    let listed = draw_neighbors(dice, names, edges);
+    let mut configs = Vec::new();
+    for (at, (name, listed)) in names.iter().zip(listed).enumerate() {
+        let (me, life) = (name.id(), draw_instance(dice));
+        let bootstrap = bootstrap::Config {
+            name: name.clone(),
+            life,
+            list: names.to_vec(),
+            next: shape.next.as_ref().map(|next| names[next[at]].clone()),
+            trigger: shape.trigger,
+            mode: shape.mode,
+            lease,
+            first_view: 1,
+            open: false,
+        };
+        let next = bootstrap.next.clone();
+        let change = change::Config { name: name.clone(), life, next, ..change.clone() };
+        let group = GroupConfig {
+            bootstrap,
+            change,
+            lock: shape.protocols.lock.then(|| tokenring::Config { me, ..lock.clone() }),
+            order: shape.protocols.order.then(|| multicast::Config { me, ..order.clone() }),
+        };
+        let neighbors = if shape.joined {
+            Neighbors::Joined { address: name.to_string(), in_group: false, known: Vec::new() }
+        } else if all_links {
+            Neighbors::AllLinks
+        } else {
+            listed
+        };
+        let gossip = gossip::Config { name: name.clone(), life, neighbors, ..gossip.clone() };
+        configs.push(Config {
+            name: name.clone(),
+            life,
+            detector: detector.clone(),
+            group: shape.group.then_some(group),
+            gossip: shape.protocols.gossip.then_some(gossip),
+        });
+    }
+    configs
 }
 
 /// Heartbeats renew the lease, so a lease lasts for several of them.
@@ -97,7 +87,7 @@ fn draw_detector(dice: &mut Dice, lease: Duration) -> detector::Config {
     let heartbeat = dice.span(ms(200), ms(1000)).min(lease / 4);
     // A single late or lost heartbeat must not remove a member. Otherwise, the group would never
     // become idle.
-    let suspect_min = heartbeat * 5 / 2 + dice.span(Duration::ZERO, ms(1500));
+    let suspect_min = heartbeat * 5 / 2 + dice.up_to(ms(1500));
     detector::Config { heartbeat, suspect_min }
 }
 
@@ -127,7 +117,7 @@ pub(super) fn draw_stalls(dice: &mut Dice, nodes: &mut [NodePlan], fault_time: D
         }
         if let Some(order) = group.order.as_mut().filter(|_| dice.chance(400)) {
             order.unread_bytes_max = dice.pick(&[0, 200]);
-            let since = Time::ZERO + dice.span(Duration::ZERO, fault_time / 2);
+            let since = Time::ZERO + dice.up_to(fault_time / 2);
             node.plan.stall = Some((since, since + dice.span(ms(500), ms(10_000))));
         }
     }

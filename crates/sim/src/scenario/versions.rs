@@ -1,7 +1,11 @@
 //! The versions of the program that take part in a run.
 
 use super::Scenario;
-use roundelay_core::{id::InstanceId, node, rules};
+use crate::dice::Dice;
+use roundelay_core::{
+    id::{InstanceId, NodeId},
+    node, rules,
+};
 
 /// The versions of the instances in a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,7 +23,7 @@ const RULES: u128 = 0xff_ffff_ffff << 40;
 
 impl Versions {
     /// Changes a drawn id to one of these versions.
-    pub(crate) fn instance(self, drawn: InstanceId) -> InstanceId {
+    fn instance(self, drawn: InstanceId) -> InstanceId {
         match self {
             Self::Mixed => drawn,
             Self::Current => rules::instance(drawn),
@@ -39,10 +43,22 @@ impl Scenario {
         }
         self
     }
+
+    /// Returns the settings of a node for a new instance.
+    pub(crate) fn draw_next_instance(&self, node: NodeId, dice: &mut Dice) -> node::Config {
+        let mut config = self.node(node).config.clone();
+        set_instance(&mut config, self.versions.instance(draw_instance(dice)));
+        config
+    }
 }
 
-/// Changes the instance in a node's settings.
-pub(crate) fn set_instance(config: &mut node::Config, instance: InstanceId) {
+/// Draws a unique and reproducible instance id. Some are of version 0.1.
+pub(super) fn draw_instance(dice: &mut Dice) -> InstanceId {
+    let id = InstanceId(u128::from(dice.number()) << 64 | u128::from(dice.number()));
+    if id.0.is_multiple_of(8) { id } else { rules::instance(id) }
+}
+
+fn set_instance(config: &mut node::Config, instance: InstanceId) {
     config.life = instance;
     if let Some(gossip) = &mut config.gossip {
         gossip.life = instance;

@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_reading_tells_when_the_clock_gets_there() {
+    fn reading_converts_to_true_time() {
         let clock = Clock { epoch: Duration::from_secs(99), slow_ppm: 10_000 };
         let now = Time::from_nanos(5_000_000_000);
         let reading = Reading { shows: clock.shows(now), slow_ppm: 10_000 };
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn a_timer_is_never_early_on_its_own_clock() {
+    fn timer_never_fires_early() {
         let second = Duration::from_secs(1);
         for slow_ppm in [0, 1, 333, 10_000] {
             let clock = Clock { epoch: Duration::from_secs(99), slow_ppm };

@@ -7,7 +7,7 @@ use roundelay_core::{multicast::LogEntry, view::Record};
 /// later. The log exists before the first record, so an empty log proves that no message was
 /// acknowledged. Tests with real disks cover a log that was deleted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Disk {
+pub(crate) struct Disk {
     record: Option<Record>,
     log: Vec<LogEntry>,
     /// The number of durable log entries.
@@ -21,12 +21,12 @@ pub struct Disk {
 
 impl Disk {
     /// Returns the last saved record.
-    pub fn record(&self) -> Option<&Record> {
+    pub(crate) fn record(&self) -> Option<&Record> {
         self.record.as_ref()
     }
 
     /// Returns the log, including entries that are not durable yet.
-    pub fn log(&self) -> &[LogEntry] {
+    pub(crate) fn log(&self) -> &[LogEntry] {
         &self.log
     }
 
@@ -43,7 +43,7 @@ impl Disk {
     /// Drops the entries up to this number, which are durable.
     pub(super) fn trim(&mut self, number: u64) {
         let gone = self.log.partition_point(|entry| entry.number <= number);
-        assert!(gone <= self.durable, "what is not durable is needed");
+        assert!(gone <= self.durable, "only durable entries may be trimmed");
         self.log.drain(..gone);
         self.durable -= gone;
         self.syncing = self.syncing.map(|end| end - gone);
@@ -78,8 +78,9 @@ impl Disk {
     pub(super) fn open(&mut self) {
         self.torn = None;
         self.syncing = None;
+        // A node without a view was no member, so nobody relies on its log.
         if self.record.as_ref().is_none_or(Record::is_blank) {
-            self.log.clear(); // The instance was in no view, so no other member relies on the data that it had caught up with.
+            self.log.clear();
         }
         self.durable = self.log.len();
     }
@@ -95,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sync_covers_what_was_there_when_it_began() {
+    fn sync_covers_only_earlier_entries() {
         let mut disk = Disk::default();
         assert!(!disk.begin_sync());
         disk.append(entry(1));
@@ -110,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn without_power_the_durable_prefix_stays_and_the_rest_may() {
+    fn power_loss_keeps_the_durable_prefix() {
         let mut ends = std::collections::BTreeSet::new();
         for seed in 0..200 {
             let mut disk = Disk::default();

@@ -1,7 +1,7 @@
 //! Random stories: a group at work, with or without faults.
 
-use crate::dice::Dice;
-use core::{fmt::Write as _, time::Duration};
+use crate::dice::{Dice, ms};
+use core::fmt::Write as _;
 
 /// The ends of the work and of the story, in seconds.
 const WORK: u64 = 25;
@@ -28,7 +28,8 @@ pub fn draw(seed: u64, nodes: usize, trouble: bool) -> String {
     let circle: Vec<String> =
         (0..nodes).map(|node| format!("{}-{}", names[node], names[(node + 1) % nodes])).collect();
     let mut script = format!(
-        "# Seed {seed}: {nodes} members share a lock, spread rumors, and deliver messages in the same order.\n\
+        "# Seed {seed}: {nodes} members share a lock, spread rumors, and deliver messages in the \
+         same order.\n\
          nodes {}\nparts lock order gossip\nshow pass data rumor\nneighbors {}\n\
          founded by p1\n",
         names.join(" "),
@@ -44,11 +45,11 @@ pub fn draw(seed: u64, nodes: usize, trouble: bool) -> String {
                 _ => format!("lock default for {}ms", 300 + dice.below(1200)),
             };
             lines.push((at, format!("{name}: {what}")));
-            at += dice.span(Duration::from_secs(1), Duration::from_secs(4)).as_millis() as u64;
+            at += dice.span(ms(1000), ms(4000)).as_millis() as u64;
         }
     }
     if trouble {
-        draw_trouble(&mut dice, &names, &mut lines);
+        draw_faults(&mut dice, &names, &mut lines);
     }
     lines.sort();
     for (at, line) in lines {
@@ -59,7 +60,7 @@ pub fn draw(seed: u64, nodes: usize, trouble: bool) -> String {
 }
 
 /// Draws one fault after the other, so that the remaining nodes can continue.
-fn draw_trouble(dice: &mut Dice, names: &[String], lines: &mut Vec<(u64, String)>) {
+fn draw_faults(dice: &mut Dice, names: &[String], lines: &mut Vec<(u64, String)>) {
     for begin in [4000, 14_000] {
         let (at, who) = (begin + dice.below(3000), dice.index(names.len()));
         let name = &names[who];
@@ -84,7 +85,7 @@ mod tests {
     use crate::story::{Script, play};
 
     #[test]
-    fn what_is_drawn_can_be_played() {
+    fn drawn_scripts_play_without_failure() {
         for seed in 0..6 {
             let text = draw(seed, 2 + seed as usize, seed % 2 == 1);
             assert_eq!(text, draw(seed, 2 + seed as usize, seed % 2 == 1));

@@ -2,17 +2,18 @@
 
 use super::{
     Moment, Told,
-    script::{Act, Ask, Script, Trouble, What},
+    script::{Action, Command, NetworkFault, Script, Timed},
     transcript::{Transcript, TranscriptWriter, clock, status},
 };
 use crate::{
-    CrashPoint, Dice, Network, Packet, Simulator, Verdict,
+    CrashPoint, Dice, Fault,
     attempt::guard,
-    invariant::{Invariants, Violation, Who},
-    network::{Cut, Jam, Latency, Partition, Path, Shape, Slowness},
+    dice::ms,
+    invariant::{Instance, Invariants},
+    network::{Cut, Jam, Network, Partition, Path, Rule, Shape, Slowness, Verdict},
     run::Failure,
     scenario::closed_ring,
-    sim::{Clock, Settings},
+    sim::{Clock, Settings, Simulator},
     words::NodeNames as _,
 };
 use core::{cell::RefCell, fmt::Write as _, time::Duration};
@@ -21,7 +22,7 @@ use roundelay_core::{
     id::{InstanceId, Name, NodeId},
     multicast,
     node::{self, Node},
-    protocol::{Effect, EffectOf, Input},
+    protocol::Input,
     time::Time,
     tokenring,
 };
@@ -29,10 +30,6 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     rc::Rc,
 };
-
-const fn ms(count: u64) -> Duration {
-    Duration::from_millis(count)
-}
 
 /// The number of grants in one turn.
 const TURN: usize = 1;
@@ -47,7 +44,7 @@ pub fn play(script: &Script, watch: &mut dyn FnMut(Moment<'_>)) -> Result<Told, 
     let ended = guard(|| match Play::new(script, &mut transcript, watch).play() {
         Ok(()) => Ok(Ok(())),
         Err(Stop::Impossible(why)) => Ok(Err(why)),
-        Err(Stop::Broken(failure)) => Err(*failure),
+        Err(Stop::Violated(failure)) => Err(*failure),
     });
     let failure = match ended {
         Ok(possible) => possible.map(|()| None)?,
@@ -62,7 +59,7 @@ enum Stop {
     /// The script contains an impossible instruction.
     Impossible(String),
     /// A property is violated.
-    Broken(Box<Failure>),
+    Violated(Box<Failure>),
 }
 
 impl From<&str> for Stop {
@@ -76,16 +73,17 @@ struct Play<'a> {
     watch: &'a mut dyn FnMut(Moment<'_>),
     sim: Simulator<Node>,
     invariants: Invariants,
-    instances: BTreeMap<NodeId, InstanceId>,
+    instances: BTreeMap<NodeId, Instance>,
     /// The messages that are not lost, in the order of their sending.
     delivered: Rc<RefCell<Vec<(NodeId, node::Message)>>>,
     /// The last ticket of each node for each lock.
     tickets: BTreeMap<(NodeId, tokenring::LockName), u64>,
-    tickets_given: u64,
+    last_ticket: u64,
     /// For each ticket of a requested lock, how long the lock will be kept.
     keeps: BTreeMap<u64, Duration>,
     /// Nodes that have left, with the end of their processes.
     leaving: BTreeMap<NodeId, Time>,
+    /// Nodes whose processes have ended.
     gone: BTreeSet<NodeId>,
     transcript: &'a mut Transcript,
 }
@@ -96,11 +94,10 @@ impl<'a> Play<'a> {
         transcript: &'a mut Transcript,
         watch: &'a mut dyn FnMut(Moment<'_>),
     ) -> Self {
-        let exact = Duration::from_nanos(1);
         let settings = Settings {
-            batch_max: exact,
+            batch_max: Duration::from_nanos(1),
             lateness_max: Duration::ZERO,
-            mutation: script.broken,
+            mutation: script.mutation,
             ..Settings::default()
         };
         let mut play = Self {
@@ -111,7 +108,7 @@ impl<'a> Play<'a> {
             instances: BTreeMap::new(),
             delivered: Rc::default(),
             tickets: BTreeMap::new(),
-            tickets_given: 0,
+            last_ticket: 0,
             keeps: BTreeMap::new(),
             leaving: BTreeMap::new(),
             gone: BTreeSet::new(),
@@ -119,36 +116,33 @@ impl<'a> Play<'a> {
         };
         play.prepare_network();
         for (index, name) in script.nodes.iter().enumerate() {
-            let life = InstanceId(index as u128 + 1);
-            play.instances.insert(name.id(), life);
-            let node = Node::new(play.config(index, life));
-            play.sim.add(name.id(), node, Clock::default(), Time::ZERO);
+            let config = config(script, index, InstanceId(index as u128 + 1));
+            play.instances.insert(name.id(), Instance::with(&config));
+            play.sim.add(name.id(), Node::new(config), Clock::default(), Time::ZERO);
         }
         for name in &script.nodes {
             for peer in play.others(name.id()) {
-                play.sim.input_at(Time::ZERO, name.id(), Input::LinkUp(peer));
+                play.sim.input(name.id(), Input::LinkUp(peer));
             }
         }
-        if let Some(founder) = script.founder {
-            play.sim.command_at(Time::ZERO, founder, node::Command::Start);
+        if let Some(starter) = script.starter {
+            play.sim.command(starter, node::Command::Start);
         }
         play
     }
 
     fn prepare_network(&mut self) {
-        let latency = self.script.latency;
-        let delivered = self.delivered.clone();
-        let network = self.sim.network();
-        network.ground(Latency { min: latency, max: latency });
-        for act in &self.script.acts {
-            if let What::Rule(trouble, span) = &act.what {
-                add_rule(network, trouble, act.at, act.at + *span);
+        let (network, delivered) = (&mut self.sim.network, self.delivered.clone());
+        network.latency = (self.script.latency, self.script.latency);
+        for line in &self.script.timeline {
+            if let Action::Fault(fault, span) = &line.action {
+                add_rule(network, fault, line.at, line.at + *span);
             }
         }
-        network.fault(move |packet: &Packet<'_, node::Message>, _: &mut Dice| {
-            delivered.borrow_mut().push((packet.to, packet.message.clone()));
+        network.add([Rule::new(None, move |packet, _| {
+            delivered.borrow_mut().push((packet.to, node::Message::clone(packet.message)));
             Verdict::Pass
-        });
+        })]);
     }
 
     fn others(&self, node: NodeId) -> Vec<NodeId> {
@@ -157,9 +151,9 @@ impl<'a> Play<'a> {
     }
 
     fn play(mut self) -> Result<(), Stop> {
-        for act in &self.script.acts {
-            self.run(act.at)?;
-            self.perform(act)?;
+        for line in &self.script.timeline {
+            self.run(line.at)?;
+            self.perform(line)?;
         }
         self.run(self.script.until)
     }
@@ -173,20 +167,15 @@ impl<'a> Play<'a> {
             let Some((node, _)) = next else { return Ok(()) };
             self.leaving.remove(&node);
             self.sim.stop(node);
-            self.tell_end(node);
+            self.report_end(node);
         }
     }
 
     fn step(&mut self, limit: Time) -> Result<bool, Stop> {
         let Some(step) = self.sim.step_until(limit) else { return Ok(false) };
-        let who = Who { node: step.node, life: self.instances[&step.node] };
         (self.watch)(Moment::Step(&step));
-        let checked = self.invariants.check(who, &step);
-        let left = Effect::Emit(node::Event::LeaveDone);
-        if step.effects.contains(&left) {
-            self.leaving.insert(step.node, step.time + LINGER);
-        }
         let (node, ended) = (step.node, step.ended.is_some());
+        let checked = self.invariants.check(self.instances[&node], &step);
         let delivered = self.delivered.take();
         if let Input::Message { from, message } = &step.input {
             self.transcript.arrive(*from, step.node, message, step.time);
@@ -195,13 +184,16 @@ impl<'a> Play<'a> {
             let writer = TranscriptWriter { script: self.script, delivered };
             writer.write(&step, self.transcript);
         }
-        checked.map_err(|violation: Violation| {
+        checked.map_err(|violation| {
             let name = self.script.nodes.name(violation.node);
-            Stop::Broken(Box::new(Failure::Violation { violation, name }))
+            Stop::Violated(Box::new(Failure::Violation { violation, name }))
         })?;
-        let granted: Vec<_> = step.effects.iter().filter_map(grant).collect();
-        for (lock, ticket) in granted {
-            if let Some(span) = self.keeps.remove(&ticket) {
+        for event in step.events() {
+            if event == node::Event::LeaveDone {
+                self.leaving.insert(node, self.sim.now() + LINGER);
+            } else if let node::Event::Lock(tokenring::Event::Granted { lock, ticket, .. }) = event
+                && let Some(span) = self.keeps.remove(&ticket)
+            {
                 let unlock = node::Command::Lock(tokenring::Command::Unlock { lock, ticket });
                 self.sim.command_at(self.sim.now() + span, node, unlock);
             }
@@ -209,84 +201,82 @@ impl<'a> Play<'a> {
         if ended {
             let (now, name) = (clock(self.sim.now()), self.script.nodes.name(node));
             let _ = writeln!(self.transcript, "{now} ~ {name} stops");
-            self.tell_end(node);
+            self.report_end(node);
         }
         Ok(true)
     }
 
-    fn perform(&mut self, act: &Act) -> Result<(), Stop> {
+    fn perform(&mut self, line: &Timed) -> Result<(), Stop> {
         let now = self.sim.now();
         if now >= self.script.from {
-            self.announce(act);
+            self.announce(line);
         }
-        match &act.what {
-            What::Ask(node, Ask::Status) => self.write_status(*node)?,
-            What::Ask(node, ask) => {
-                let command = self.command(*node, ask)?;
-                self.sim.command_at(now, *node, command);
+        match &line.action {
+            Action::Command(node, Command::Status) => self.write_status(*node)?,
+            Action::Command(node, command) => {
+                let command = self.command(*node, command)?;
+                self.sim.command(*node, command);
             }
-            What::Pause(node, span) => self.sim.pause_at(now, *node, *span),
-            What::Crash(node) => {
+            Action::Pause(node, span) => self.sim.pause_at(now, *node, *span),
+            Action::Crash(node) => {
                 self.sim.crash(*node);
-                self.tell_end(*node);
+                self.report_end(*node);
             }
-            What::CannotSave(node) => self.sim.plan_crash(*node, CrashPoint::FailedSave),
-            What::Restart { node, .. } if self.sim.runs(*node) => {
+            Action::CannotSave(node) => self.sim.plan_crash(*node, CrashPoint::FailedSave),
+            Action::Restart { node, .. } if self.sim.runs(*node) => {
                 return Err("a node can restart only after it has crashed".into());
             }
-            What::Restart { node, keeps_disk } => self.restart(*node, *keeps_disk),
-            What::Rule(..) => {}
+            Action::Restart { node, keeps_disk } => self.restart(*node, *keeps_disk),
+            Action::Fault(..) => {}
         }
         Ok(())
     }
 
-    fn announce(&mut self, act: &Act) {
-        let (now, text) = (clock(act.at), &act.text);
-        let _ = match (&act.what, text.split_once(": ")) {
-            (What::Ask(_, Ask::Status), _) => Ok(()),
-            (What::Ask(..), Some((name, text))) => {
+    fn announce(&mut self, line: &Timed) {
+        let (now, text) = (clock(line.at), &line.text);
+        let _ = match (&line.action, text.split_once(": ")) {
+            (Action::Command(_, Command::Status), _) => Ok(()),
+            (Action::Command(..), Some((name, text))) => {
                 writeln!(self.transcript, "{now} {name} ? {text}")
             }
             _ => writeln!(self.transcript, "{now} ~ {text}"),
         };
     }
 
-    fn command(&mut self, node: NodeId, ask: &Ask) -> Result<node::Command, Stop> {
-        self.tickets_given += 1;
-        let ticket = self.tickets_given;
-        Ok(match ask {
-            Ask::Start => node::Command::Start,
-            Ask::Leave => node::Command::Leave,
-            Ask::Lock(lock, access, wait, keep) => {
+    fn command(&mut self, node: NodeId, command: &Command) -> Result<node::Command, Stop> {
+        self.last_ticket += 1;
+        let ticket = self.last_ticket;
+        Ok(match command {
+            Command::Start => node::Command::Start,
+            Command::Leave => node::Command::Leave,
+            Command::Lock(lock, access, wait, keep) => {
                 self.tickets.insert((node, lock.clone()), ticket);
                 self.keeps.extend(keep.map(|span| (ticket, span)));
                 let (lock, access, wait) = (lock.clone(), *access, *wait);
                 node::Command::Lock(tokenring::Command::Lock { lock, ticket, access, wait })
             }
-            Ask::Unlock(lock) => {
-                let ticket = self.tickets.get(&(node, lock.clone()));
+            Command::Unlock(lock) => {
+                let (lock, ticket) = (lock.clone(), self.tickets.get(&(node, lock.clone())));
                 let ticket =
-                    *ticket.ok_or("a node cannot unlock a lock that it has not requested")?;
-                node::Command::Lock(tokenring::Command::Unlock { lock: lock.clone(), ticket })
+                    ticket.ok_or("a node cannot unlock a lock that it has not requested")?;
+                node::Command::Lock(tokenring::Command::Unlock { lock, ticket: *ticket })
             }
-            Ask::Send(text) => {
+            Command::Send(text) => {
                 let payload = text.clone().into();
                 node::Command::Order(multicast::Command::Send { ticket, payload })
             }
-            Ask::Publish(text) => {
-                let payload = text.clone().into();
-                let topic = gossip::Topic::default();
+            Command::Publish(text) => {
+                let (topic, payload) = (gossip::Topic::default(), text.clone().into());
                 node::Command::Gossip(gossip::Command::Publish { ticket, topic, payload })
             }
-            Ask::Force(dead) => node::Command::Force(dead.clone()),
-            Ask::Status => unreachable!("it is no command"),
+            Command::Force(dead) => node::Command::Force(dead.clone()),
+            Command::Status => unreachable!("the story prints a status without asking the node"),
         })
     }
 
     fn write_status(&mut self, node: NodeId) -> Result<(), Stop> {
         let (now, name) = (clock(self.sim.now()), self.script.nodes.name(node));
-        let mut running = self.sim.running();
-        let (_, machine) = running.find(|(id, _)| *id == node).ok_or("this node is not running")?;
+        let machine = self.sim.machine(node).ok_or("this node is not running")?;
         for line in status(self.script, &machine.status()) {
             let _ = writeln!(self.transcript, "{now} {name} = {line}");
         }
@@ -294,25 +284,20 @@ impl<'a> Play<'a> {
     }
 
     fn restart(&mut self, node: NodeId, keeps_disk: bool) {
-        let now = self.sim.now();
-        let life = InstanceId(self.instances[&node].0 + 100);
-        self.instances.insert(node, life);
-        self.gone.remove(&node);
         let index = self.script.nodes.iter().position(|name| name.id() == node);
-        let machine = Node::new(self.config(index.expect("a node of the script"), life));
-        if keeps_disk {
-            self.sim.restart(node, machine, now);
-        } else {
-            self.sim.restart_without_disk(node, machine, now);
-        }
+        let instance = InstanceId(self.instances[&node].id.0 + 100);
+        let config = config(self.script, index.expect("a node of the script"), instance);
+        self.instances.insert(node, Instance::with(&config));
+        self.gone.remove(&node);
+        self.sim.restart(node, Node::new(config), keeps_disk);
         for peer in self.others(node) {
-            self.sim.input_at(now, peer, Input::LinkUp(node));
-            self.sim.input_at(now, node, Input::LinkUp(peer));
+            self.sim.input(peer, Input::LinkUp(node));
+            self.sim.input(node, Input::LinkUp(peer));
         }
     }
 
     /// Lets the other nodes notice the end of a node.
-    fn tell_end(&mut self, node: NodeId) {
+    fn report_end(&mut self, node: NodeId) {
         self.gone.insert(node);
         (self.watch)(Moment::End { time: self.sim.now(), node });
         let at = self.sim.now() + self.script.latency;
@@ -320,63 +305,57 @@ impl<'a> Play<'a> {
             self.sim.input_at(at, peer, Input::LinkDown(node));
         }
     }
-
-    fn config(&self, index: usize, life: InstanceId) -> node::Config {
-        let script = self.script;
-        let name = script.nodes[index].clone();
-        let has = |part| script.parts.contains(part);
-        let neighbors = match &script.neighbors {
-            None => gossip::Neighbors::AllLinks,
-            Some(pairs) => {
-                let mine = pairs.iter().filter(|(a, _)| *a == name.id()).map(|(_, b)| *b);
-                gossip::Neighbors::Listed(mine.collect::<BTreeSet<_>>())
-            }
-        };
-        let bootstrap = bootstrap::Config {
-            name: name.clone(),
-            life,
-            list: if script.open { vec![name.clone()] } else { script.nodes.clone() },
-            next: (!script.open).then(|| script.nodes[script.next[index]].clone()),
-            trigger: bootstrap::Trigger::Command,
-            mode: script.mode,
-            lease: ms(2000),
-            first_view: 1,
-            open: script.open,
-        };
-        let change = change::Config {
-            name: name.clone(),
-            life,
-            next: bootstrap.next.clone(),
-            grace: ms(500),
-            patience: ms(1000),
-            repeat: ms(200),
-            evict_slow: None,
-        };
-        let group = node::GroupConfig {
-            bootstrap,
-            change,
-            lock: has("lock").then(|| lock_config(name.id())),
-            order: has("order").then(|| order_config(name.id())),
-        };
-        let strategy = script.strategy;
-        node::Config {
-            name: name.clone(),
-            life,
-            detector: detector::Config { heartbeat: ms(500), suspect_min: ms(1500) },
-            group: Some(group),
-            gossip: has("gossip").then(|| gossip_config(name, life, neighbors, strategy)),
-        }
-    }
 }
 
-/// Returns the lock and the ticket of a grant.
-fn grant(effect: &EffectOf<Node>) -> Option<(tokenring::LockName, u64)> {
-    match effect {
-        Effect::Emit(node::Event::Lock(tokenring::Event::Granted { lock, ticket, .. })) => {
-            Some((lock.clone(), *ticket))
-        }
-        _ => None,
-    }
+fn config(script: &Script, index: usize, life: InstanceId) -> node::Config {
+    let name = script.nodes[index].clone();
+    let has = |part| script.parts.contains(part);
+    let neighbors = script.neighbors.as_ref().map_or(gossip::Neighbors::AllLinks, |pairs| {
+        let own = pairs.iter().filter(|(from, _)| *from == name.id());
+        gossip::Neighbors::Listed(own.map(|(_, to)| *to).collect())
+    });
+    let bootstrap = bootstrap::Config {
+        name: name.clone(),
+        life,
+        list: if script.open { vec![name.clone()] } else { script.nodes.clone() },
+        next: (!script.open).then(|| script.nodes[script.next[index]].clone()),
+        trigger: bootstrap::Trigger::Command,
+        mode: script.mode,
+        lease: ms(2000),
+        first_view: 1,
+        open: script.open,
+    };
+    let change = change::Config {
+        name: name.clone(),
+        life,
+        next: bootstrap.next.clone(),
+        grace: ms(500),
+        patience: ms(1000),
+        repeat: ms(200),
+        evict_slow: None,
+    };
+    let group = node::GroupConfig {
+        bootstrap,
+        change,
+        lock: has("lock").then(|| lock_config(name.id())),
+        order: has("order").then(|| order_config(name.id())),
+    };
+    let gossip = gossip::Config {
+        name: name.clone(),
+        life,
+        neighbors,
+        strategy: script.strategy,
+        rumor_bytes_max: 1000,
+        piece_bytes: 1000,
+        retention_age: Duration::from_hours(1),
+        retention_bytes: 100_000,
+        round: ms(50),
+        anti_entropy: ms(1000),
+        origins_max: 100,
+    };
+    let detector = detector::Config { heartbeat: ms(500), suspect_min: ms(1500) };
+    let (group, gossip) = (Some(group), has("gossip").then_some(gossip));
+    node::Config { name, life, detector, group, gossip }
 }
 
 /// Returns the ring of the first view.
@@ -384,38 +363,31 @@ fn ring(script: &Script) -> Option<Vec<u16>> {
     if script.open { Some(vec![0]) } else { closed_ring(&script.next) }
 }
 
-fn add_rule(network: &mut Network<node::Message>, trouble: &Trouble, since: Time, until: Time) {
-    let path = |from: &NodeId, to: &NodeId| Path { from: Some(*from), to: Some(*to) };
-    match trouble {
-        Trouble::Cut(from, to) => network.fault(Cut { from: *from, to: *to, since, until }),
-        Trouble::Jam(from, to) => {
-            network.fault(Jam { path: path(from, to), shuffled: false, since, until });
+fn add_rule(network: &mut Network<node::Message>, fault: &NetworkFault, since: Time, until: Time) {
+    let path = |from, to| Path { from: Some(from), to: Some(to) };
+    let rule = match *fault {
+        NetworkFault::Cut(from, to) => Rule::cut(Cut { from, to, since, until }),
+        NetworkFault::Jam(from, to) => {
+            Rule::jam(Jam { path: path(from, to), shuffled: false, since, until })
         }
-        Trouble::Slow(from, to, by) => {
-            network.fault(Slowness { path: path(from, to), min: *by, max: *by, since, until });
+        NetworkFault::Slow(from, to, by) => {
+            Rule::slowness(Slowness { path: path(from, to), min: by, max: by, since, until })
         }
-        Trouble::Split(islands) => {
-            let shape = Shape::Islands(islands.clone());
-            network.fault(Partition { shape, since, until });
+        NetworkFault::Split(ref islands) => {
+            Rule::partition(Partition { shape: Shape::Islands(islands.clone()), since, until })
         }
-        Trouble::Double(from, to, lag) => {
-            let (from, to, lag) = (*from, *to, *lag);
-            let hit = move |packet: &Packet<'_, node::Message>| {
-                (packet.from, packet.to) == (from, to) && (since..until).contains(&packet.sent)
-            };
-            network.fault(
-                move |packet: &Packet<'_, node::Message>, _: &mut Dice| {
-                    if hit(packet) { Verdict::Duplicate } else { Verdict::Pass }
-                },
-            );
-            // Of two copies of a message, the second one is delayed.
-            let mut late = false;
-            network.fault(move |packet: &Packet<'_, node::Message>, _: &mut Dice| {
-                late = hit(packet) && !late;
-                if late { Verdict::DeliverAfter(lag) } else { Verdict::Pass }
-            });
+        NetworkFault::Double(from, to, lag) => {
+            let double = Rule::on_path(Fault::Duplication, path(from, to), |_| Verdict::Duplicate);
+            network.add([double.during(since..until)]);
+            // Of two copies of a message, one is delayed.
+            let mut is_late = false;
+            Rule::on_path(Fault::Straggling, path(from, to), move |_| {
+                is_late = !is_late;
+                if is_late { Verdict::DeliverAfter(lag) } else { Verdict::Pass }
+            })
         }
-    }
+    };
+    network.add([rule.during(since..until)]);
 }
 
 fn lock_config(me: NodeId) -> tokenring::Config {
@@ -446,26 +418,5 @@ fn order_config(me: NodeId) -> multicast::Config {
         repeat: ms(200),
         durable: false,
         snapshots: false,
-    }
-}
-
-fn gossip_config(
-    name: Name,
-    life: InstanceId,
-    neighbors: gossip::Neighbors,
-    strategy: gossip::Strategy,
-) -> gossip::Config {
-    gossip::Config {
-        name,
-        life,
-        neighbors,
-        strategy,
-        rumor_bytes_max: 1000,
-        piece_bytes: 1000,
-        retention_age: Duration::from_hours(1),
-        retention_bytes: 100_000,
-        round: ms(50),
-        anti_entropy: ms(1000),
-        origins_max: 100,
     }
 }

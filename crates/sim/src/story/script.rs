@@ -38,6 +38,8 @@ use std::{collections::BTreeSet, time::Duration};
 
 /// The longest duration of a story.
 const LONGEST: Duration = Duration::from_mins(10);
+const NO_COMMENT: &str =
+    "a script begins with a comment about what it shows, like \"# The holder of the lock dies\"";
 
 /// A parsed script.
 #[derive(Clone, Debug)]
@@ -47,38 +49,38 @@ pub struct Script {
     /// For each node, the index of its successor on the ring.
     pub(super) next: Vec<usize>,
     pub(super) open: bool,
-    pub(super) broken: Option<Mutation>,
+    pub(super) mutation: Option<Mutation>,
     pub(super) mode: Mode,
     pub(super) neighbors: Option<Vec<(NodeId, NodeId)>>,
     pub(super) strategy: Strategy,
     pub(super) latency: Duration,
     pub(super) show: BTreeSet<String>,
-    pub(super) founder: Option<NodeId>,
+    pub(super) starter: Option<NodeId>,
     pub(super) from: Time,
     pub(super) until: Time,
-    pub(super) acts: Vec<Act>,
+    pub(super) timeline: Vec<Timed>,
 }
 
-/// A line with its time and its text.
+/// A line that begins with `at`.
 #[derive(Clone, Debug)]
-pub(super) struct Act {
+pub(super) struct Timed {
     pub(super) at: Time,
     pub(super) text: String,
-    pub(super) what: What,
+    pub(super) action: Action,
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum What {
-    Ask(NodeId, Ask),
+pub(super) enum Action {
+    Command(NodeId, Command),
     Pause(NodeId, Duration),
     Crash(NodeId),
     CannotSave(NodeId),
     Restart { node: NodeId, keeps_disk: bool },
-    Rule(Trouble, Duration),
+    Fault(NetworkFault, Duration),
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum Ask {
+pub(super) enum Command {
     Start,
     Leave,
     /// The lock is kept for this duration, or until it is unlocked.
@@ -92,7 +94,7 @@ pub(super) enum Ask {
 
 /// A temporary fault of the network.
 #[derive(Clone, Debug)]
-pub(super) enum Trouble {
+pub(super) enum NetworkFault {
     Cut(NodeId, NodeId),
     Jam(NodeId, NodeId),
     Slow(NodeId, NodeId, Duration),
@@ -118,7 +120,7 @@ impl Script {
 
     /// Leaves out a rule.
     pub fn without(self, rule: &str) -> Result<Self, String> {
-        Ok(Self { broken: Some(mutation(rule)?), ..self })
+        Ok(Self { mutation: Some(mutation(rule)?), ..self })
     }
 
     /// Parses a script. An error names the line and the reason.
@@ -126,29 +128,28 @@ impl Script {
         // Some editors add a byte order mark.
         let text = text.trim_start_matches('\u{feff}');
         if !text.trim_start().starts_with("# ") {
-            return Err("a script begins with a comment about what it shows, like \"# The holder of the lock dies\"".into());
+            return Err(NO_COMMENT.into());
         }
         let mut script = Self {
             nodes: Vec::new(),
             parts: BTreeSet::new(),
             next: Vec::new(),
             open: false,
-            broken: None,
+            mutation: None,
             mode: Mode::Rest,
             neighbors: None,
             strategy: Strategy::Tree,
             latency: Duration::from_millis(10),
             show: BTreeSet::new(),
-            founder: None,
+            starter: None,
             from: Time::ZERO,
             until: Time::ZERO,
-            acts: Vec::new(),
+            timeline: Vec::new(),
         };
         for (number, line) in text.lines().enumerate() {
             let words: Vec<&str> = line.split_whitespace().collect();
-            script
-                .line(&words)
-                .map_err(|reason| format!("line {}: {line}: {reason}", number + 1))?;
+            let locate = |reason| format!("line {}: {line}: {reason}", number + 1);
+            script.line(&words).map_err(locate)?;
         }
         if script.nodes.is_empty() {
             return Err("the nodes are missing; add a line like: nodes p1 p2 p3".into());
@@ -158,7 +159,7 @@ impl Script {
                 "the end is missing, or before the beginning; add a line like: until 10s".into()
             );
         }
-        script.acts.sort_by_key(|act| act.at);
+        script.timeline.sort_by_key(|words| words.at);
         Ok(script)
     }
 
@@ -185,7 +186,7 @@ impl Script {
                 self.next[from] = to;
             }
             ["open"] => self.open = true,
-            ["break", rule] => self.broken = Some(mutation(rule)?),
+            ["break", rule] => self.mutation = Some(mutation(rule)?),
             ["mode", "circulate"] => self.mode = Mode::Circulate,
             ["neighbors", pairs @ ..] => {
                 let pair = |pair: &&str| {
@@ -200,36 +201,35 @@ impl Script {
             }
             ["latency", span] => self.latency = duration(span)?,
             ["founded", "by", node] => {
-                self.founder = Some(self.node(node)?);
+                self.starter = Some(self.node(node)?);
                 self.from = time("1s")?;
             }
             ["from", at] => self.from = time(at)?,
             ["until", at] => self.until = time(at)?,
-            ["at", at, act @ ..] => {
-                let (at, what) = (time(at)?, self.what(act)?);
-                self.acts.push(Act { at, text: act.join(" "), what });
+            ["at", at, words @ ..] => {
+                let (at, action) = (time(at)?, self.action(words)?);
+                self.timeline.push(Timed { at, text: words.join(" "), action });
             }
             _ => return Err("unknown instruction".into()),
         }
         Ok(())
     }
 
-    fn what(&self, words: &[&str]) -> Result<What, String> {
+    fn action(&self, words: &[&str]) -> Result<Action, String> {
         if let [node, words @ ..] = words
             && let Some(node) = node.strip_suffix(':')
         {
-            return Ok(What::Ask(self.node(node)?, ask(words)?));
+            return Ok(Action::Command(self.node(node)?, command(words)?));
         }
         if let [words @ .., "for", span] = words {
-            return Ok(What::Rule(self.trouble(words)?, duration(span)?));
+            return Ok(Action::Fault(self.network_fault(words)?, duration(span)?));
         }
         Ok(match words {
-            [node, "pauses", span] => What::Pause(self.node(node)?, duration(span)?),
-            [node, "crashes"] => What::Crash(self.node(node)?),
-            [node, "cannot", "save"] => What::CannotSave(self.node(node)?),
-            [node, "restarts"] => What::Restart { node: self.node(node)?, keeps_disk: true },
-            [node, "restarts", "without", "disk"] => {
-                What::Restart { node: self.node(node)?, keeps_disk: false }
+            [node, "pauses", span] => Action::Pause(self.node(node)?, duration(span)?),
+            [node, "crashes"] => Action::Crash(self.node(node)?),
+            [node, "cannot", "save"] => Action::CannotSave(self.node(node)?),
+            [node, "restarts", disk @ ..] if matches!(disk, [] | ["without", "disk"]) => {
+                Action::Restart { node: self.node(node)?, keeps_disk: disk.is_empty() }
             }
             _ => {
                 return Err(
@@ -239,20 +239,20 @@ impl Script {
         })
     }
 
-    fn trouble(&self, words: &[&str]) -> Result<Trouble, String> {
+    fn network_fault(&self, words: &[&str]) -> Result<NetworkFault, String> {
         Ok(match words {
-            ["cut", from, "->", to] => Trouble::Cut(self.node(from)?, self.node(to)?),
-            ["jam", from, "->", to] => Trouble::Jam(self.node(from)?, self.node(to)?),
+            ["cut", from, "->", to] => NetworkFault::Cut(self.node(from)?, self.node(to)?),
+            ["jam", from, "->", to] => NetworkFault::Jam(self.node(from)?, self.node(to)?),
             ["slow", from, "->", to, "by", lag] => {
-                Trouble::Slow(self.node(from)?, self.node(to)?, duration(lag)?)
+                NetworkFault::Slow(self.node(from)?, self.node(to)?, duration(lag)?)
             }
             ["double", from, "->", to, lag, "later"] => {
-                Trouble::Double(self.node(from)?, self.node(to)?, duration(lag)?)
+                NetworkFault::Double(self.node(from)?, self.node(to)?, duration(lag)?)
             }
             ["split", islands @ ..] => {
                 let islands = islands.split(|word| *word == "|");
                 let island = |names: &[&str]| names.iter().map(|name| self.node(name)).collect();
-                Trouble::Split(islands.map(island).collect::<Result<_, String>>()?)
+                NetworkFault::Split(islands.map(island).collect::<Result<_, String>>()?)
             }
             _ => {
                 return Err(
@@ -273,27 +273,25 @@ impl Script {
     }
 }
 
-fn ask(words: &[&str]) -> Result<Ask, String> {
+fn command(words: &[&str]) -> Result<Command, String> {
     let lock = |name: &str| LockName::new(name).ok_or("this is not a valid name of a lock");
     Ok(match words {
-        ["start"] => Ask::Start,
-        ["leave"] => Ask::Leave,
-        ["status"] => Ask::Status,
-        ["lock", name] => Ask::Lock(lock(name)?, Access::Exclusive, Wait::Queue, None),
+        ["start"] => Command::Start,
+        ["leave"] => Command::Leave,
+        ["status"] => Command::Status,
+        ["lock", name] => Command::Lock(lock(name)?, Access::Exclusive, Wait::Queue, None),
         ["lock", name, "for", span] => {
-            Ask::Lock(lock(name)?, Access::Exclusive, Wait::Queue, Some(duration(span)?))
+            Command::Lock(lock(name)?, Access::Exclusive, Wait::Queue, Some(duration(span)?))
         }
-        ["share", name] => Ask::Lock(lock(name)?, Access::Shared, Wait::Queue, None),
-        ["try", name] => Ask::Lock(lock(name)?, Access::Exclusive, Wait::Try, None),
-        ["unlock", name] => Ask::Unlock(lock(name)?),
-        ["send", text @ ..] if !text.is_empty() => Ask::Send(text.join(" ")),
+        ["share", name] => Command::Lock(lock(name)?, Access::Shared, Wait::Queue, None),
+        ["try", name] => Command::Lock(lock(name)?, Access::Exclusive, Wait::Try, None),
+        ["unlock", name] => Command::Unlock(lock(name)?),
+        ["send", text @ ..] if !text.is_empty() => Command::Send(text.join(" ")),
         ["force", names @ ..] => {
-            let names = names
-                .iter()
-                .map(|name| Name::new(name).map_err(|_| "this is not a valid name of a node"));
-            Ask::Force(names.collect::<Result<_, _>>()?)
+            let name = |name: &&str| Name::new(name).or(Err("this is not a valid name of a node"));
+            Command::Force(names.iter().map(name).collect::<Result<_, _>>()?)
         }
-        ["publish", text @ ..] if !text.is_empty() => Ask::Publish(text.join(" ")),
+        ["publish", text @ ..] if !text.is_empty() => Command::Publish(text.join(" ")),
         _ => {
             return Err(
                 "unknown command; write one like lock default, send hello or publish hello".into(),

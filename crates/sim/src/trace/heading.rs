@@ -1,12 +1,12 @@
 //! The heading of a run: its settings, faults and tasks.
 
-use super::{Clocked, Span};
+use super::{Span, Timestamp};
 use crate::{
     network::{Bursts, Jam, Path, Shape, Slowness},
     scenario::{
-        Blackout, End, Kind, NodePlan, Outage, Pause, PowerCut, Protocols, Scenario, ScenarioPart,
-        Split,
+        Blackout, Kind, NodePlan, Outage, Pause, PowerCut, Protocols, Scenario, ScenarioPart, Split,
     },
+    sim::CrashPoint,
     words::access_text,
     work::Task,
 };
@@ -57,8 +57,8 @@ pub fn faults(whole: &Scenario, left: &BTreeSet<ScenarioPart>) -> Vec<(Time, Str
         Kind::Slowness => Some(fault_plan.slow[number - 1].since),
         Kind::Pause => Some(fault_plan.pauses[number - 1].at),
         Kind::Outage => {
-            let Outage { at, end, .. } = fault_plan.outages[number - 1];
-            (end == End::At).then_some(at)
+            let Outage { at, crash_point, .. } = fault_plan.outages[number - 1];
+            crash_point.is_none().then_some(at)
         }
         Kind::PowerCut => Some(fault_plan.power_cuts[number - 1].at),
         _ => None,
@@ -86,13 +86,9 @@ fn group(scenario: &Scenario) -> String {
 }
 
 fn settings(scenario: &Scenario) -> Vec<String> {
-    let (fastest, slowest) = scenario.fault_plan.latency;
-    let mut lines = vec![format!(
-        "faults for {}, messages take {} to {}",
-        Span(scenario.fault_time),
-        Span(fastest),
-        Span(slowest)
-    )];
+    let (faults, (min, max)) = (Span(scenario.fault_time), scenario.fault_plan.latency);
+    let (min, max) = (Span(min), Span(max));
+    let mut lines = vec![format!("faults for {faults}, messages take {min} to {max}")];
     if scenario.group {
         let ring = scenario.ring.as_ref().map_or("no closed ring".into(), |ring| {
             let names = ring.iter().map(|at| scenario.nodes[usize::from(*at)].config.name.as_str());
@@ -106,12 +102,11 @@ fn settings(scenario: &Scenario) -> Vec<String> {
     }
     for node in &scenario.nodes {
         if let Some((since, until)) = node.plan.stall {
-            let spell = spell(since, until);
-            lines.push(format!("{spell}  {} does not read its messages", node.config.name));
+            let period = period(since, until);
+            lines.push(format!("{period}  {} does not read its messages", node.config.name));
         }
     }
-    let mut gossips = scenario.nodes.iter().filter_map(|node| node.config.gossip.as_ref());
-    if let Some(gossip) = gossips.next() {
+    if let Some(gossip) = &scenario.nodes[0].config.gossip {
         let strategy = match gossip.strategy {
             Strategy::Tree => "tree".into(),
             Strategy::Rumor { .. } => {
@@ -159,48 +154,52 @@ fn describe(scenario: &Scenario, ScenarioPart { kind, number }: ScenarioPart) ->
             format!("links turn bad ({begin} of 1000), then lose {loss} of 1000 messages, then recover ({end})")
         }),
         Kind::Blackout => {
-            let Blackout { cut, told_down, .. } = fault_plan.blackouts[number - 1];
+let Blackout { cut, reported_down, .. } = fault_plan.blackouts[number - 1];
             let (from, to) = (scenario.name(cut.from), scenario.name(cut.to));
-            let told = if told_down.is_some() { "" } else { ", unnoticed" };
-            format!("{}  {from} → {to} is cut{told}", spell(cut.since, cut.until))
+let note = if reported_down.is_some() { "" } else { ", unnoticed" };
+            format!("{}  {from} → {to} is cut{note}", period(cut.since, cut.until))
         }
         Kind::Partition => {
-            let Split { partition, told } = &fault_plan.splits[number - 1];
-            let told = if told.is_some() { "" } else { ", unnoticed" };
+let Split { partition, report_delay } = &fault_plan.splits[number - 1];
+let note = if report_delay.is_some() { "" } else { ", unnoticed" };
             let shape = shape(scenario, &partition.shape);
-            format!("{}  {shape}{told}", spell(partition.since, partition.until))
+            format!("{}  {shape}{note}", period(partition.since, partition.until))
         }
         Kind::Jam => {
             let Jam { path, shuffled, since, until } = fault_plan.jams[number - 1];
             let order = if shuffled { "in any order" } else { "in order" };
             let path = path_text(scenario, path);
-            format!("{}  {path} stalls, then delivers everything {order}", spell(since, until))
+            format!("{}  {path} stalls, then delivers everything {order}", period(since, until))
         }
         Kind::Slowness => {
             let Slowness { path, min, max, since, until } = fault_plan.slow[number - 1];
             let (path, min, max) = (path_text(scenario, path), Span(min), Span(max));
-            format!("{}  {path} takes {min} to {max} longer", spell(since, until))
+            format!("{}  {path} takes {min} to {max} longer", period(since, until))
         }
         Kind::Pause => {
             let Pause { node, at, span } = fault_plan.pauses[number - 1];
-            format!("{}  {} stops", spell(at, at + span), scenario.name(node))
+            format!("{}  {} stops", period(at, at + span), scenario.name(node))
         }
-        Kind::Outage => {
-            let Outage { node, at, end, span, keeps_disk } = fault_plan.outages[number - 1];
-            let how = match end {
-                End::At => "crashes",
-                End::BetweenEffects => "crashes in the middle of a step",
-                End::FailedSave => "crashes when it saves",
-            };
-            let disk = if keeps_disk { "with" } else { "without" };
-            let (name, span) = (scenario.name(node), Span(span));
-            format!("{}  {name} {how} and restarts after {span} {disk} its disk", Clocked(at))
-        }
+Kind::Outage => outage(scenario, fault_plan.outages[number - 1]),
         Kind::Force => "at the end, an operator uses force during partitions".into(),
         Kind::Restore => "at the end, an operator restores backups during partitions".into(),
         Kind::PowerCut => power_cut(scenario, number),
         Kind::Task(node) => task(&scenario.nodes[node], number),
     }
+}
+
+fn outage(
+    scenario: &Scenario,
+    Outage { node, at, crash_point, span, keeps_disk }: Outage,
+) -> String {
+    let how = match crash_point {
+        None => "crashes",
+        Some(CrashPoint::BetweenEffects) => "crashes in the middle of a step",
+        Some(CrashPoint::FailedSave) => "crashes when it saves",
+    };
+    let disk = if keeps_disk { "with" } else { "without" };
+    let (name, span) = (scenario.name(node), Span(span));
+    format!("{}  {name} {how} and restarts after {span} {disk} its disk", Timestamp(at))
 }
 
 fn power_cut(scenario: &Scenario, number: usize) -> String {
@@ -210,12 +209,12 @@ fn power_cut(scenario: &Scenario, number: usize) -> String {
         format!("{} after {}{disk}", scenario.name(*node), Span(*span))
     });
     let returns = returns.collect::<Vec<_>>().join(", ");
-    format!("{}  all nodes lose power and restart: {returns}", Clocked(*at))
+    format!("{}  all nodes lose power and restart: {returns}", Timestamp(*at))
 }
 
 /// Formats a beginning and a duration.
-fn spell(since: Time, until: Time) -> String {
-    format!("{} for {:<7}", Clocked(since), Span(until.since(since)).to_string())
+fn period(since: Time, until: Time) -> String {
+    format!("{} for {:<7}", Timestamp(since), Span(until.since(since)).to_string())
 }
 
 fn path_text(scenario: &Scenario, path: Path) -> String {
@@ -251,11 +250,9 @@ fn task(node: &NodePlan, number: usize) -> String {
 fn task_text(task: &Task) -> String {
     match task {
         Task::Start => "start the group".into(),
-        Task::Lock(lock, access, Wait::Queue, keep) => {
-            format!("lock {lock}{}, hold it {}", access_text(*access), Span(*keep))
-        }
-        Task::Lock(lock, access, Wait::Try, keep) => {
-            format!("try {lock}{}, hold it {}", access_text(*access), Span(*keep))
+        Task::Lock(lock, access, wait, keep) => {
+            let verb = if *wait == Wait::Queue { "lock" } else { "try" };
+            format!("{verb} {lock}{}, hold it {}", access_text(*access), Span(*keep))
         }
         Task::LockUntil(lock, access, until) => {
             format!("lock {lock}{}, give up after {}", access_text(*access), Span(*until))

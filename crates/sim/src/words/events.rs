@@ -1,6 +1,6 @@
 //! The wording of events.
 
-use super::{Wording, about, access_text, lower, names, quoted};
+use super::{Wording, access_text, lower, names, quoted, rumor_text};
 use roundelay_core::{
     bootstrap::{self, StartError},
     change,
@@ -38,11 +38,8 @@ impl Wording<'_> {
             node::Event::Bootstrap(event) => self.bootstrap_event(event),
             node::Event::View { view, joins, loss, position } => {
                 let ring = self.nodes(view.ring.iter().map(|at| view.members[usize::from(*at)].id));
-                let after = if *position > 0 {
-                    format!(", after message {position}")
-                } else {
-                    String::new()
-                };
+                let after = (*position > 0).then(|| format!(", after message {position}"));
+                let after = after.unwrap_or_default();
                 let joins = if *joins { ", as a new member" } else { "" };
                 let loss = if *loss { ", messages may be lost" } else { "" };
                 format!("installed {}, ring {ring}{after}{joins}{loss}", self.view(view))
@@ -142,7 +139,7 @@ impl Wording<'_> {
         use gossip::Event as E;
         match event {
             E::Heard(Heard { origin, sequence, hops, topic, payload, .. }) => {
-                let (origin, text) = (self.origin(*origin), about(topic, payload));
+                let (origin, text) = (self.origin(*origin), rumor_text(topic, payload));
                 format!("received rumor {sequence} of {origin}: {text}, hops {hops}")
             }
             E::InOrder { missed, heard: Heard { origin, sequence, .. } } => {

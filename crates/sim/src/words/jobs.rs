@@ -1,4 +1,4 @@
-//! Describes what happens to jobs.
+//! The wording of the commands, messages and events of jobs.
 
 use roundelay_core::jobs::{Answer, Command, Event, Message};
 
@@ -8,10 +8,8 @@ pub(super) fn command(command: &Command) -> String {
             format!("run {lock} #{ticket} if it is due at {} ms", call.time_ms)
         }
         Command::Finish { ticket, lock, run } => {
-            format!(
-                "finish {lock} #{ticket} with exit code {}",
-                run.outcome.map_or(0, |it| it.exit_code)
-            )
+            let code = run.outcome.map_or(0, |outcome| outcome.exit_code);
+            format!("finish {lock} #{ticket} with exit code {code}")
         }
         Command::Forget { ticket, lock, .. } => format!("forget the runs of {lock} #{ticket}"),
         Command::Cancel(ticket) => format!("cancel #{ticket}"),

@@ -1,6 +1,6 @@
 //! The wording of messages. Each text begins with a keyword for the kind of the message.
 
-use super::{Wording, about, list, lower, quoted};
+use super::{Wording, list, lower, quoted, rumor_text};
 use core::fmt::Write as _;
 use roundelay_core::{
     bootstrap, change, detector,
@@ -139,11 +139,10 @@ impl Wording<'_> {
                 let waiting =
                     (0..token.wanted.len()).filter(|p| token.wanted[*p] > token.served[*p]);
                 let waiting: Vec<String> = waiting.map(|p| member(p as u16)).collect();
-                if waiting.is_empty() {
-                    text
-                } else {
-                    format!("{text}, wanted by {}", list(waiting, " "))
+                if !waiting.is_empty() {
+                    let _ = write!(text, ", wanted by {}", list(waiting, " "));
                 }
+                text
             }
             B::PassAck(received) => format!("ack of passes up to {}", received.up_to),
             B::Request { lock, requester, number, .. } => {
@@ -218,14 +217,11 @@ impl Wording<'_> {
         match &rumor.content {
             Content::Record { .. } => format!("record of {origin}"),
             Content::User { topic, payload } => {
-                format!("rumor {sequence} of {origin}: {}", about(topic, payload))
+                format!("rumor {sequence} of {origin}: {}", rumor_text(topic, payload))
             }
             Content::Piece { index, count, payload, .. } => {
-                let chunk = index + 1;
-                format!(
-                    "rumor {sequence} of {origin}, chunk {chunk} of {count}: {}",
-                    quoted(payload)
-                )
+                let (chunk, text) = (index + 1, quoted(payload));
+                format!("rumor {sequence} of {origin}, chunk {chunk} of {count}: {text}")
             }
         }
     }
@@ -242,12 +238,9 @@ impl Wording<'_> {
         let member = |position: u16| self.member(message.view, position);
         match &message.body {
             B::Data { sequence, time, index, count, payload, .. } => {
-                let chunk = if *count > 1 {
-                    format!(", chunk {} of {count}", index + 1)
-                } else {
-                    String::new()
-                };
-                format!("data {sequence}, time {time}{chunk}: {}", quoted(payload))
+                let chunk = (*count > 1).then(|| format!(", chunk {} of {count}", index + 1));
+                let (chunk, text) = (chunk.unwrap_or_default(), quoted(payload));
+                format!("data {sequence}, time {time}{chunk}: {text}")
             }
             B::Clock { time, after, received, .. } => {
                 format!("clock {time}, last data {after}, received {received:?}")
@@ -265,17 +258,15 @@ impl Wording<'_> {
             }
             B::Learn { from } => format!("catch-up from position {from}"),
             B::Lesson { deliveries, position, .. } => {
-                format!(
-                    "catch-up-chunk with {} messages, up to position {position}",
-                    deliveries.len()
-                )
+                let count = deliveries.len();
+                format!("catch-up-chunk with {count} messages, up to position {position}")
             }
             B::Load { offset, .. } => format!("load a snapshot from byte {offset}"),
             B::Loaded { snapshot: 0, .. } => "loaded nothing: there is no snapshot".into(),
             B::Loaded { position, offset, bytes, .. } => {
+                let size = bytes.len();
                 format!(
-                    "loaded {} B of the snapshot at position {position}, from byte {offset}",
-                    bytes.len()
+                    "loaded {size} B of the snapshot at position {position}, from byte {offset}"
                 )
             }
         }

@@ -48,7 +48,7 @@ use roundelay_core::{
 };
 use roundelay_sim::{
     Step, SystemUnderTest,
-    invariant::{Invariants, Violation, Who},
+    invariant::{Instance, Invariants, Violation},
     sim::Reading,
 };
 use stateright::{Model, Property};
@@ -268,7 +268,7 @@ impl<P: Checkable> SmallGroup<P> {
                 ended: None,
             };
             invariants
-                .check(Who { node: self.ids[node], life: outcome.member.life }, &step)
+                .check(Instance { node: self.ids[node], id: outcome.member.life }, &step)
                 .map_err(Arc::new)?;
             Ok(state.invariants.with(invariants))
         })

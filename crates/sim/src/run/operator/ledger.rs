@@ -4,13 +4,13 @@ use crate::invariant::Violation;
 use roundelay_core::{id::NodeId, time::Time};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// No fence is granted twice. Once the group is whole again, each fence exceeds those of all branches.
+/// No fence is granted twice. After the group has reunited, each exceeds those of all branches.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
     granted: BTreeSet<u64>,
     /// The largest fence of each node since its disk was last replaced.
     largest: BTreeMap<NodeId, u64>,
-    /// The nodes whose requests were answered since the group is whole again.
+    /// The nodes whose requests were answered since the group has reunited.
     served: Option<BTreeSet<NodeId>>,
 }
 
@@ -33,7 +33,7 @@ impl Ledger {
         Ok(())
     }
 
-    /// A backup has replaced the disk of this node, and with it perhaps the last trace of its fences.
+    /// Forgets a node's fences, because the backup that replaced its disk may not know them.
     pub(super) fn forget(&mut self, node: NodeId) {
         self.largest.remove(&node);
     }
