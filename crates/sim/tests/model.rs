@@ -8,16 +8,16 @@
 //! ```
 //!
 //! `adapter.rs` defines the states, the steps, and the limits of the exploration. The groups are in
-//! `lock.rs`, `bootstrap.rs`, `order.rs` and `views.rs`. `mutations.rs` leaves out rules, and prints
-//! the shortest way to a violation. Each exploration prints one line:
+//! `lock.rs`, `bootstrap.rs`, `order.rs` and `views.rs`. `mutations.rs` leaves out rules, and
+//! prints the shortest path to a violation. Each exploration prints one line:
 //!
 //! * *states*: the number of different states; the invariants hold in all of them;
 //! * *transitions*: the number of steps between them, without those that change nothing;
 //! * *depth*: the distance of the farthest state;
 //! * *exhausted* if there are no other states, or *bound* if there are more beyond this depth.
 //!
-//! A violation is printed with the steps that lead to it. Each line has the node, its input (`<` for
-//! a message, `*` for a timer, `?` for a command), and the resulting events after `!`.
+//! A violation is printed with the steps that lead to it. Each line has the node, its input (`<`
+//! for a message, `*` for a timer, `?` for a command), and the resulting events after `!`.
 //!
 //! A model without activity would prove nothing. So each exploration has goals, such as a delivery
 //! at every member, and fails if no state reaches them.

@@ -4,7 +4,7 @@
 //! certain goal to be missed, within a number of seeds. Runs that fail in another way do not count.
 //! Some invariants do not depend on a single rule: `bent.rs` violates them from outside the node.
 
-mod bent;
+pub(crate) mod bent;
 mod gossip;
 mod lock;
 mod order;
@@ -16,9 +16,8 @@ use roundelay_sim::{
     run::Failure,
     scenario::{Protocols, Selection},
 };
-use std::collections::BTreeSet;
 
-/// Declares one test for each mutation, and a list of them. The runs use only the protocols that matter.
+/// Declares one test for each mutation, and a list of them. Runs use only the given protocols.
 macro_rules! mutations {
     (
         in runs with $protocols:expr;
@@ -52,15 +51,6 @@ fn rows() -> impl Iterator<Item = &'static Row> {
     [lock::TESTED, order::TESTED, gossip::TESTED].into_iter().flatten()
 }
 
-#[test]
-fn every_mutation_has_a_test() {
-    let tested = rows().map(|row| &row.mutation).chain(lock::SHOWN_BY_STEPS);
-    let tested: BTreeSet<Mutation> = tested.copied().collect();
-    let untested: Vec<&Mutation> =
-        Mutation::ALL.iter().filter(|mutation| !tested.contains(mutation)).collect();
-    assert!(untested.is_empty(), "these mutations have no test: {untested:?}");
-}
-
 /// Expects a violation of the invariant with this name.
 #[track_caller]
 fn breaks(mutation: Mutation, protocols: Protocols, seeds: u64, invariant: &str) {
@@ -74,7 +64,7 @@ fn breaks(mutation: Mutation, protocols: Protocols, seeds: u64, invariant: &str)
 #[track_caller]
 fn never_reaches(mutation: Mutation, protocols: Protocols, seeds: u64, words: &str) {
     expect(mutation, protocols, seeds, words, |failure| match failure {
-        Failure::Unreached(open) => open.iter().any(|open| open.what.contains(words)),
+        Failure::Unreached(goals) => goals.iter().any(|goal| goal.what.contains(words)),
         _ => false,
     });
 }

@@ -1,4 +1,4 @@
-//! Runs in which an operator splits the group, by `force` or with backups (V12).
+//! Runs in which an operator splits the group with `force` or with backups (V12).
 //!
 //! `SEEDS=0..20000 cargo test --workspace --test simulator -- branches_reunite` runs more of them.
 

@@ -16,17 +16,9 @@ use roundelay_sim::{
     scenario::{Protocols, Selection},
     trace,
 };
-use std::{
-    env,
-    sync::{
-        Mutex,
-        atomic::{AtomicU64, Ordering},
-    },
-    thread,
-};
+use std::{env, thread};
 
 const SEEDS: u64 = 1000;
-const THREADS: usize = 2;
 
 /// These seeds failed in long sweeps, and show rare cases.
 #[test]
@@ -44,33 +36,22 @@ fn seeds_that_failed_before_pass() {
 
 #[test]
 fn thousand_seeds_pass_and_cover_all_faults() {
-    let next = AtomicU64::new(0);
-    let failures = Mutex::new(Vec::new());
-    let total = Mutex::new((Counts::default(), Tally::default()));
-    let run_seeds = || {
-        loop {
-            let seed = next.fetch_add(1, Ordering::Relaxed);
-            if seed >= SEEDS {
-                return;
-            }
-            match attempt(&Scenario::new(seed), &mut |_| ()) {
-                Ok(report) => {
-                    let mut total = total.lock().unwrap();
-                    total.0.add(&report.counts);
-                    total.1.add(&report.faults);
-                }
-                Err(failure) => failures.lock().unwrap().push(format!("seed {seed}: {failure}")),
-            }
-        }
+    let run = |first: u64| {
+        let seeds = (first..SEEDS).step_by(2);
+        seeds.map(|seed| (seed, attempt(&Scenario::new(seed), &mut |_| ()))).collect::<Vec<_>>()
     };
-    thread::scope(|scope| {
-        for _ in 0..THREADS {
-            scope.spawn(run_seeds);
+    let odd = thread::spawn(move || run(1));
+    let (mut counts, mut faults, mut failures) = (Counts::default(), Tally::default(), Vec::new());
+    for (seed, result) in run(0).into_iter().chain(odd.join().unwrap()) {
+        match result {
+            Ok(report) => {
+                counts.add(&report.counts);
+                faults.add(&report.faults);
+            }
+            Err(failure) => failures.push(format!("seed {seed}: {failure}")),
         }
-    });
-    let failures = failures.into_inner().unwrap();
+    }
     assert!(failures.is_empty(), "{failures:#?}\nroundelay sim run --seed SEED prints a run");
-    let (counts, faults) = total.into_inner().unwrap();
     let blocked = 1000 * counts.stuck / SEEDS;
     assert!(blocked <= 20, "{blocked} of 1000 groups have lost a quorum for good");
     assert_exercised(&counts);
@@ -78,7 +59,7 @@ fn thousand_seeds_pass_and_cover_all_faults() {
 }
 
 #[test]
-fn a_seed_always_gives_the_same_run() {
+fn same_seed_gives_same_report() {
     let run = || attempt(&Scenario::new(1), &mut |_| ()).unwrap();
     assert_eq!(run(), run());
 }
@@ -121,9 +102,7 @@ fn one_seed() {
         scenario.settings.mutation = mutation.copied();
     }
     println!("{}", trace::heading(&scenario, &scenario.scenario_parts()));
-    let result = attempt(&scenario, &mut |step| {
-        println!("{}", trace::tell(&scenario, step));
-    });
+    let result = attempt(&scenario, &mut |step| println!("{}", trace::tell(&scenario, step)));
     println!("{result:?}");
 }
 

@@ -1,12 +1,13 @@
 //! Recordings of simulated runs. Unchanged ones must replay as one valid history, and changed ones
 //! must fail.
 
+use crate::mutations::bent::{Bend, Bent};
 use bytes::Bytes;
 use rand_core::SeedableRng as _;
 use roundelay_core::{
-    gossip,
-    node::{self, Node},
-    protocol::{Context, EffectOf, Input, InputOf, Protocol, Rng},
+    gossip::Command::Publish,
+    node::{self, Command, Node},
+    protocol::{Context, Effect, EffectOf, Input, InputOf, Protocol, Rng},
     recording::{self, Header, Recorder},
     tokenring,
 };
@@ -17,7 +18,7 @@ use roundelay_sim::{
     run,
     sim::Clock,
 };
-use std::{cell::RefCell, mem, rc::Rc};
+use std::{cell::RefCell, iter, mem, rc::Rc};
 
 /// The bytes of one recording.
 type File = Rc<RefCell<Vec<u8>>>;
@@ -79,46 +80,29 @@ impl<P: SystemUnderTest> SystemUnderTest for Recorded<P> {
     }
 }
 
-/// A node that grants every requested lock itself.
-#[derive(Debug)]
-struct Generous(Node);
+/// Grants every requested lock, without asking the node.
+#[derive(Debug, Default)]
+struct GrantsAll(Option<tokenring::Event>);
 
-impl Protocol for Generous {
-    type Message = node::Message;
-    type Timer = node::Timer;
-    type Command = node::Command;
-    type Event = node::Event;
-
-    fn handle(&mut self, input: InputOf<Self>, cx: &mut Context<'_, Self>) {
-        let (mut effects, mut rng) = (Vec::new(), Rng::seed_from_u64(cx.random()));
-        if let Input::Command(node::Command::Lock(tokenring::Command::Lock {
-            lock, ticket, ..
-        })) = &input
-        {
-            let (lock, ticket) = (lock.clone(), *ticket);
-            let (access, slot) = (tokenring::Access::Exclusive, 0);
-            let granted = tokenring::Event::Granted { lock, ticket, fence: 1, access, slot };
-            cx.emit(node::Event::Lock(granted));
-            return;
-        }
-        self.0.handle(input, &mut Context::new(cx.now(), &mut rng, &mut effects));
-        cx.extend(effects);
-    }
-}
-
-impl SystemUnderTest for Generous {
-    fn new(config: node::Config) -> Self {
-        Self(Node::new(config))
+impl Bend for GrantsAll {
+    fn input(&mut self, input: InputOf<Node>) -> Vec<InputOf<Node>> {
+        let Input::Command(Command::Lock(tokenring::Command::Lock { lock, ticket, .. })) = input
+        else {
+            return vec![input];
+        };
+        let (access, slot) = (tokenring::Access::Exclusive, 0);
+        self.0 = Some(tokenring::Event::Granted { lock, ticket, fence: 1, access, slot });
+        Vec::new()
     }
 
-    fn node(&self) -> &Node {
-        &self.0
+    fn effects(&mut self, effects: &mut Vec<EffectOf<Node>>) {
+        effects.extend(self.0.take().map(|granted| Effect::Emit(node::Event::Lock(granted))));
     }
 }
 
 /// Runs a scenario, and returns the recordings and the number of inputs. All faults can happen
 /// except duplicated messages, which real links do not produce.
-fn storm_of<P: SystemUnderTest>(scenario: &mut Scenario) -> (Vec<Vec<u8>>, u64) {
+fn record<P: SystemUnderTest>(scenario: &mut Scenario) -> (Vec<Vec<u8>>, u64) {
     // A replay rightly reports the two holders of a group that an operator has split.
     (scenario.fault_plan.forces, scenario.fault_plan.restores) = (false, false);
     scenario.fault_plan.duplication = 0;
@@ -135,8 +119,7 @@ fn storm_of<P: SystemUnderTest>(scenario: &mut Scenario) -> (Vec<Vec<u8>>, u64) 
     (files.collect(), steps)
 }
 
-/// Returns the number of invariants.
-fn all() -> usize {
+fn invariant_count() -> usize {
     Invariants::properties().len()
 }
 
@@ -160,31 +143,32 @@ fn replayed<P: SystemUnderTest>(files: &[Vec<u8>]) -> Outcome {
             Err(failure) => break Some(*failure),
         }
     };
-    Outcome {
-        inputs: history.inputs(),
-        unmatched: history.unmatched(),
-        gap: history.gap(),
-        checked: history.checked().len(),
-        failure,
-    }
+    let (inputs, unmatched, gap) = (history.inputs(), history.unmatched(), history.gap());
+    Outcome { inputs, unmatched, gap, checked: history.checked().len(), failure }
+}
+
+#[track_caller]
+fn assert_effects_differ(failure: &Failure) {
+    assert!(matches!(failure.problem, Problem::Diverged(Divergence::Effects)), "{failure:?}");
+    assert!(failure.step.is_some());
 }
 
 #[test]
-fn every_storm_replays_as_one_history() {
+fn every_run_replays_as_one_history() {
     for seed in 0..100 {
-        let (files, steps) = storm_of::<Node>(&mut Scenario::new(seed));
+        let (files, steps) = record::<Node>(&mut Scenario::new(seed));
         let outcome = replayed::<Node>(&files);
         assert!(outcome.failure.is_none(), "seed {seed}: {outcome:?}");
         assert_eq!((outcome.inputs, outcome.unmatched), (steps, 0), "seed {seed}: {outcome:?}");
-        assert_eq!((outcome.gap, outcome.checked), (None, all()));
+        assert_eq!((outcome.gap, outcome.checked), (None, invariant_count()));
     }
 }
 
 #[test]
-fn what_was_not_recorded_is_no_violation() {
+fn missing_recording_is_no_violation() {
     let mut gaps = 0;
     for seed in 0..60 {
-        let (mut files, _) = storm_of::<Node>(&mut Scenario::new(seed));
+        let (mut files, _) = record::<Node>(&mut Scenario::new(seed));
         // One node was killed, and one never recorded.
         let torn = seed as usize % files.len();
         let (_, start) = recording::header(&files[torn]).unwrap().unwrap();
@@ -197,23 +181,23 @@ fn what_was_not_recorded_is_no_violation() {
         let outcome = replayed::<Node>(&files);
         assert!(outcome.failure.is_none(), "seed {seed}, missing: {outcome:?}");
         if outcome.gap.is_some() {
-            assert!(outcome.checked > 0 && outcome.checked < all(), "{outcome:?}");
+            assert!(outcome.checked > 0 && outcome.checked < invariant_count(), "{outcome:?}");
         }
     }
     assert!(gaps > 10, "{gaps} of 60 torn recordings have left a gap");
 }
 
 #[test]
-fn a_broken_promise_is_found_in_recordings() {
+fn recorded_violation_is_detected() {
     let mut found = 0;
     for seed in 0..30 {
-        let (files, _) = storm_of::<Generous>(&mut Scenario::new(seed));
-        match replayed::<Generous>(&files).failure {
+        let (files, _) = record::<Bent<GrantsAll>>(&mut Scenario::new(seed));
+        match replayed::<Bent<GrantsAll>>(&files).failure {
             Some(Failure { problem: Problem::Violated(violation), step, .. }) => {
                 assert!(step.is_some());
                 // The first grant may come before the first view.
-                let broken = ["exclusion", "fences", "active_majority"];
-                assert!(broken.contains(&violation.invariant), "{violation:?}");
+                let expected = ["exclusion", "fences", "active_majority"];
+                assert!(expected.contains(&violation.invariant), "{violation:?}");
                 found += 1;
             }
             Some(other) => panic!("seed {seed}: {other:?}"),
@@ -225,16 +209,12 @@ fn a_broken_promise_is_found_in_recordings() {
 }
 
 #[test]
-fn a_node_that_does_something_else_is_found() {
+fn different_behavior_is_detected() {
     let mut found = 0;
     for seed in 0..30 {
-        let (files, _) = storm_of::<Generous>(&mut Scenario::new(seed));
+        let (files, _) = record::<Bent<GrantsAll>>(&mut Scenario::new(seed));
         if let Some(failure) = replayed::<Node>(&files).failure {
-            assert!(
-                matches!(failure.problem, Problem::Diverged(Divergence::Effects)),
-                "seed {seed}: {failure:?}"
-            );
-            assert!(failure.step.is_some());
+            assert_effects_differ(&failure);
             found += 1;
         }
     }
@@ -249,8 +229,8 @@ fn forged(file: &[u8], change: impl Fn(u64, &mut Header, &mut InputOf<Node>)) ->
     change(0, &mut header, &mut Input::Start(None));
     let mut bytes = Vec::new();
     let mut recorder = Recorder::new(&header, &mut bytes).unwrap();
-    let (mut node, mut rng) =
-        (Node::new(reader.header().config.clone()), Rng::from_seed(reader.header().seed));
+    let mut node = Node::new(reader.header().config.clone());
+    let mut rng = Rng::from_seed(reader.header().seed);
     let mut number = 0;
     while let Some(mut entry) = reader.next_entry().unwrap() {
         number += 1;
@@ -265,55 +245,46 @@ fn forged(file: &[u8], change: impl Fn(u64, &mut Header, &mut InputOf<Node>)) ->
 }
 
 /// Returns the recording of a node that publishes a rumor, and the number of that input.
-fn gossiper() -> (Vec<u8>, u64) {
-    for seed in 0..100 {
-        let (files, _) = storm_of::<Node>(&mut Scenario::new(seed));
-        for file in files {
-            let mut reader = Reader::new(&file[..]).unwrap();
-            let mut number = 0;
-            while let Some(entry) = reader.next_entry().unwrap() {
-                number += 1;
-                if let Input::Command(node::Command::Gossip(gossip::Command::Publish { .. })) =
-                    entry.input
-                {
-                    return (file, number);
-                }
-            }
-        }
-    }
-    panic!("there are such seeds")
+fn publisher() -> (Vec<u8>, u64) {
+    let mut files = (0..100).flat_map(|seed| record::<Node>(&mut Scenario::new(seed)).0);
+    let found = files.find_map(|file| {
+        let mut reader = Reader::new(&file[..]).unwrap();
+        let mut entries = iter::from_fn(|| reader.next_entry().unwrap());
+        let at = entries
+            .position(|it| matches!(it.input, Input::Command(Command::Gossip(Publish { .. }))))?;
+        Some((file, at as u64 + 1))
+    });
+    found.expect("some node publishes a rumor")
 }
 
 #[test]
-fn a_forged_input_and_another_seed_are_found() {
-    let (file, at) = gossiper();
+fn changed_input_or_seed_is_detected() {
+    let (file, at) = publisher();
     let same = forged(&file, |_, _, _| ());
     assert_eq!(same, file);
     let outcome = replayed::<Node>(&[same]);
     assert!(outcome.failure.is_none(), "{outcome:?}");
 
     let other_text = forged(&file, |number, _, input| {
-        if let Input::Command(node::Command::Gossip(gossip::Command::Publish { payload, .. })) =
-            input
+        if let Input::Command(Command::Gossip(Publish { payload, .. })) = input
             && number == at
         {
             *payload = Bytes::from_static(b"something else");
         }
     });
     let failure = replayed::<Node>(&[other_text]).failure.unwrap();
-    assert!(matches!(failure.problem, Problem::Diverged(Divergence::Effects)), "{failure:?}");
+    assert_effects_differ(&failure);
     assert_eq!(failure.number, at);
 
     let other_seed = forged(&file, |_, header, _| header.seed[0] ^= 1);
-    let failure = replayed::<Node>(&[other_seed]).failure.unwrap();
-    assert!(matches!(failure.problem, Problem::Diverged(Divergence::Effects)), "{failure:?}");
+    assert_effects_differ(&replayed::<Node>(&[other_seed]).failure.unwrap());
 }
 
 #[test]
 fn two_runs_do_not_make_one_history() {
     let seed = (0..100).find(|seed| Scenario::new(*seed).group_can_start()).unwrap();
     let mut scenario = Scenario::new(seed);
-    let (mut first, _) = storm_of::<Node>(&mut scenario);
+    let (mut first, _) = record::<Node>(&mut scenario);
     // The same group runs again at another time.
     for plan in &mut scenario.nodes {
         plan.config.life.0 += 1;
@@ -325,7 +296,7 @@ fn two_runs_do_not_make_one_history() {
             group.change.life = plan.config.life;
         }
     }
-    let (second, _) = storm_of::<Node>(&mut scenario);
+    let (second, _) = record::<Node>(&mut scenario);
     first.truncate(1);
     first.extend(second.into_iter().skip(1));
     let failure = replayed::<Node>(&first).failure.unwrap();
@@ -334,13 +305,13 @@ fn two_runs_do_not_make_one_history() {
 }
 
 #[test]
-fn a_length_that_lies_costs_no_memory() {
-    let (file, _) = gossiper();
+fn wrong_length_costs_no_memory() {
+    let (file, _) = publisher();
     let (_, start) = recording::header(&file).unwrap().unwrap();
-    let mut lies = file[..start].to_vec();
-    lies.extend_from_slice(&(200_u32 << 20).to_le_bytes());
-    lies.extend_from_slice(&[0; 100]);
-    let mut reader = Reader::new(&lies[..]).unwrap();
+    let mut damaged = file[..start].to_vec();
+    damaged.extend_from_slice(&(200_u32 << 20).to_le_bytes());
+    damaged.extend_from_slice(&[0; 100]);
+    let mut reader = Reader::new(&damaged[..]).unwrap();
     assert_eq!(reader.next_entry().unwrap(), None);
     assert!(reader.is_torn());
 }

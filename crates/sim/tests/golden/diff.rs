@@ -43,7 +43,7 @@ fn common_lengths(a: &[&str], b: &[&str]) -> Vec<Vec<usize>> {
 }
 
 #[test]
-fn what_differs_is_marked() {
+fn different_lines_are_marked() {
     assert_eq!(lines("a\nb", "a\nb\n"), None);
     assert_eq!(lines("a\nb\nc", "a\nx\nc\nd").unwrap(), "  a\n- b\n+ x\n  c\n+ d\n");
 }

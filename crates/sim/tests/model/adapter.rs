@@ -32,7 +32,7 @@
 //! is below 1 in 100,000.
 
 use super::{
-    member::{Member, Told},
+    member::{Counts, Member},
     shared::{Shared, digest},
 };
 use roundelay_core::{
@@ -47,7 +47,7 @@ use roundelay_core::{
     trace::TraceHasher,
 };
 use roundelay_sim::{
-    Step, SystemUnderTest,
+    Step,
     invariant::{Instance, Invariants, Violation},
     sim::Reading,
 };
@@ -68,29 +68,22 @@ pub(crate) const INVARIANTS: &str = "the invariants hold";
 pub(crate) const NOW: Time = Time::from_nanos(1);
 
 /// The largest number of steps and verdicts in the cache.
-const REMEMBERED_MAX: usize = 1 << 18;
-
-/// A node that can be part of a state.
-pub(crate) trait Checkable:
-    SystemUnderTest + Clone + Debug + Eq + Hash + Send + Sync + 'static
-{
-}
-
-impl<P: SystemUnderTest + Clone + Debug + Eq + Hash + Send + Sync + 'static> Checkable for P {}
+const CACHE_MAX: usize = 1 << 18;
 
 /// A condition that some state must meet, to prove that the model is active.
-pub(crate) type Goal<P> = (&'static str, fn(&SmallGroup<P>, &State<P>) -> bool);
+pub(crate) type Goal = (&'static str, fn(&SmallGroup, &State) -> bool);
 
 /// The setup of an exploration.
 #[derive(Clone, Debug)]
-pub(crate) struct Setup<P> {
+pub(crate) struct Setup {
     /// The mode of the lock's token, if the group has a lock.
     pub(crate) lock: Option<Mode>,
     /// The size of a message's chunks, if the group has a total order.
     pub(crate) order: Option<usize>,
     /// Whether the group exists before the exploration begins.
-    pub(crate) founded: bool,
-    /// The commands of each application, which come in this order at any time.
+    pub(crate) bootstrapped: bool,
+
+    /// The commands of each application, which it sends in this order and at any time.
     pub(crate) scripts: Vec<Vec<Command>>,
     /// The peers that each node may suspect, in this order and at any time.
     pub(crate) suspects: Vec<Vec<usize>>,
@@ -104,16 +97,16 @@ pub(crate) struct Setup<P> {
     pub(crate) carries: fn(&Message) -> bool,
     /// The rule that all nodes leave out.
     pub(crate) mutation: Option<Mutation>,
-    pub(crate) goals: Vec<Goal<P>>,
+    pub(crate) goals: Vec<Goal>,
 }
 
-impl<P> Setup<P> {
+impl Setup {
     /// Creates a group that exists and is idle, with one script for each node.
     pub(crate) fn new(scripts: &[&[Command]]) -> Self {
         Self {
             lock: None,
             order: None,
-            founded: true,
+            bootstrapped: true,
             scripts: scripts.iter().map(|script| script.to_vec()).collect(),
             suspects: vec![Vec::new(); scripts.len()],
             restarts: vec![0; scripts.len()],
@@ -127,17 +120,17 @@ impl<P> Setup<P> {
 }
 
 /// A small group of nodes, as a model.
-pub(crate) struct SmallGroup<P> {
-    pub(crate) setup: Setup<P>,
+pub(crate) struct SmallGroup {
+    pub(crate) setup: Setup,
     pub(crate) names: Vec<Name>,
     pub(crate) ids: Vec<NodeId>,
-    memory: Memory<P>,
+    cache: Cache,
 }
 
 /// A state of the model.
-#[derive(Clone, Debug)]
-pub(crate) struct State<P> {
-    pub(crate) members: Vec<Shared<Member<P>>>,
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct State {
+    pub(crate) members: Vec<Shared<Member>>,
     /// All messages that were ever sent, ordered by their hashes.
     pub(crate) network: Arc<[Shared<Packet>]>,
     invariants: Shared<Invariants>,
@@ -160,7 +153,7 @@ pub(crate) enum Action {
     /// A timer of this node fires.
     Fire(usize, Timer),
     /// The application of this node sends its next command.
-    Ask(usize, usize),
+    Request(usize, usize),
     /// This node suspects its next peer.
     Suspect(usize, usize),
     /// The application of this node releases a lock.
@@ -172,8 +165,8 @@ pub(crate) enum Action {
 }
 
 /// The result of a node's step, which does not depend on the other nodes.
-pub(crate) struct Outcome<P> {
-    member: Shared<Member<P>>,
+pub(crate) struct Outcome {
+    member: Shared<Member>,
     input: InputOf<Node>,
     pub(crate) effects: Vec<EffectOf<Node>>,
     packets: Vec<Shared<Packet>>,
@@ -181,10 +174,11 @@ pub(crate) struct Outcome<P> {
 
 /// A cache of previous steps. A node always does the same in the same state, so most steps of a
 /// group have been computed before.
-struct Memory<P> {
-    /// By the hashes of the node's state and of the action.
-    outcomes: Table<[u64; 2], Arc<Outcome<P>>>,
-    /// By the hashes of the invariants and of the two above.
+#[derive(Default)]
+struct Cache {
+    /// Keyed by the hashes of the node's state and of the action.
+    outcomes: Table<[u64; 2], Arc<Outcome>>,
+    /// Keyed by the hashes of the invariants, of the node's state and of the action.
     verdicts: Table<[u64; 3], Verdict>,
 }
 
@@ -193,23 +187,22 @@ type Table<K, V> = Mutex<HashMap<K, V, BuildHasherDefault<TraceHasher>>>;
 /// The invariants after a step, or their violation.
 type Verdict = Result<Shared<Invariants>, Arc<Violation>>;
 
-impl<P: Checkable> SmallGroup<P> {
-    pub(crate) fn new(setup: Setup<P>) -> Self {
+impl SmallGroup {
+    pub(crate) fn new(setup: Setup) -> Self {
         let name = |n| Name::new(&format!("p{}", n + 1)).expect("a name");
         let names: Vec<Name> = (0..setup.scripts.len()).map(name).collect();
         let ids = names.iter().map(Name::id).collect();
-        let memory = Memory { outcomes: Mutex::default(), verdicts: Mutex::default() };
-        Self { setup, names, ids, memory }
+        Self { setup, names, ids, cache: Cache::default() }
     }
 
     /// Returns the result of the node's step.
-    pub(crate) fn outcome(&self, state: &State<P>, action: &Action) -> Arc<Outcome<P>> {
+    pub(crate) fn outcome(&self, state: &State, action: &Action) -> Arc<Outcome> {
         let member = &state.members[action.node()];
         let key = [member.digest(), digest(action)];
-        recall(&self.memory.outcomes, key, || Arc::new(self.compute(member, action)))
+        cached(&self.cache.outcomes, key, || Arc::new(self.compute(member, action)))
     }
 
-    fn compute(&self, before: &Shared<Member<P>>, action: &Action) -> Outcome<P> {
+    fn compute(&self, before: &Shared<Member>, action: &Action) -> Outcome {
         let node = action.node();
         let mut member = Member::clone(before);
         let input = match action {
@@ -217,8 +210,8 @@ impl<P: Checkable> SmallGroup<P> {
                 Input::Message { from: self.ids[packet.from], message: packet.message.clone() }
             }
             Action::Fire(_, timer) => Input::Timer(*timer),
-            Action::Ask(_, at) => {
-                member.asked = at + 1;
+            Action::Request(_, at) => {
+                member.requested = at + 1;
                 Input::Command(self.setup.scripts[node][*at].clone())
             }
             Action::Suspect(_, at) => {
@@ -230,9 +223,9 @@ impl<P: Checkable> SmallGroup<P> {
                 Input::Command(Command::Lock(unlock))
             }
             Action::Prepare(_, input) => input.clone(),
-            Action::Restart(_) => unreachable!("it is several steps"),
+            Action::Restart(_) => unreachable!("a restart consists of several steps"),
         };
-        let effects = member.take(input.clone(), &self.setup);
+        let effects = member.handle(input.clone(), &self.setup);
         let packets = self.packets(node, &effects);
         Outcome { member: before.with(member), input, effects, packets }
     }
@@ -253,10 +246,10 @@ impl<P: Checkable> SmallGroup<P> {
     }
 
     /// Checks the invariants after a step.
-    fn verdict(&self, state: &State<P>, action: &Action, outcome: &Outcome<P>) -> Verdict {
+    fn verdict(&self, state: &State, action: &Action, outcome: &Outcome) -> Verdict {
         let node = action.node();
         let key = [state.invariants.digest(), state.members[node].digest(), digest(action)];
-        recall(&self.memory.verdicts, key, || {
+        cached(&self.cache.verdicts, key, || {
             let mut invariants = Invariants::clone(&state.invariants);
             let step = Step {
                 time: NOW,
@@ -267,15 +260,14 @@ impl<P: Checkable> SmallGroup<P> {
                 machine: &outcome.member.machine,
                 ended: None,
             };
-            invariants
-                .check(Instance { node: self.ids[node], id: outcome.member.life }, &step)
-                .map_err(Arc::new)?;
+            let who = Instance { node: self.ids[node], id: outcome.member.instance };
+            invariants.check(who, &step).map_err(Arc::new)?;
             Ok(state.invariants.with(invariants))
         })
     }
 
     /// Returns the state after a step, or `None` if it does not change.
-    pub(crate) fn after(&self, state: &State<P>, action: &Action) -> Option<State<P>> {
+    pub(crate) fn after(&self, state: &State, action: &Action) -> Option<State> {
         if let Action::Restart(node) = action {
             return Some(self.restarted(state.clone(), *node));
         }
@@ -308,9 +300,10 @@ impl<P: Checkable> SmallGroup<P> {
     }
 
     /// Returns the first state: all nodes have started and are connected.
-    fn start(&self) -> State<P> {
+    fn start(&self) -> State {
         let nodes = 0..self.names.len();
-        let config = |node| Shared::new(Member::new(self.config(node, life(node))));
+        let config =
+            |node| Shared::new(Member::new(self.config(node, InstanceId(node as u128 + 1))));
         let ring = nodes.clone().map(|node| node as u16).collect();
         let state = State {
             members: nodes.clone().map(config).collect(),
@@ -323,51 +316,57 @@ impl<P: Checkable> SmallGroup<P> {
         let links = pairs
             .filter(|(node, peer)| node != peer)
             .map(|(node, peer)| Action::Prepare(node, Input::LinkUp(self.ids[peer])));
-        let state = starts.chain(links).fold(state, |state, action| self.then(state, &action));
-        let state = if self.setup.founded { self.found(state) } else { state };
-        self.setup.opening.iter().fold(state, |state, action| self.then(state, action))
+        let state = self.apply(state, starts.chain(links));
+        let state = if self.setup.bootstrapped { self.bootstrap(state) } else { state };
+        self.apply(state, self.setup.opening.clone())
     }
 
-    /// Returns the state after a step, even if it does not change.
-    pub(crate) fn then(&self, state: State<P>, action: &Action) -> State<P> {
-        if state.violation.is_some() {
-            return state;
+    /// Returns the state after these steps, or after the first violation.
+    pub(crate) fn apply(
+        &self,
+        mut state: State,
+        actions: impl IntoIterator<Item = Action>,
+    ) -> State {
+        for action in actions {
+            if state.violation.is_none() {
+                state = self.after(&state, &action).unwrap_or(state);
+            }
         }
-        self.after(&state, action).unwrap_or(state)
+        state
     }
 
     /// Lets the first node start the group: delivers all messages of the bootstrap, and fires its
     /// timers, until there are none left.
-    fn found(&self, mut state: State<P>) -> State<P> {
-        state = self.then(state, &Action::Prepare(0, Input::Command(Command::Start)));
-        state = self.settle(state);
-        assert!(state.members.iter().all(|member| member.told.installed), "it is founded");
+    fn bootstrap(&self, state: State) -> State {
+        let start = Action::Prepare(0, Input::Command(Command::Start));
+        let state = self.settle(self.apply(state, [start]));
+        assert!(state.counts().all(|counts| counts.views > 0), "the bootstrap has not finished");
         assert_eq!(state.violation, None);
         state
     }
 
     /// Delivers all messages of the bootstrap, and all routine messages, until there are none left
     /// after another heartbeat.
-    pub(crate) fn settle(&self, state: State<P>) -> State<P> {
+    pub(crate) fn settle(&self, state: State) -> State {
         let nodes = 0..self.names.len();
         let tick = Timer::Detector(detector::Timer::Tick);
         let ticks = nodes.map(|node| Action::Prepare(node, Input::Timer(tick)));
-        let state = ticks.fold(self.hear(state), |state, action| self.then(state, &action));
+        let state = self.apply(self.deliver_routine(state), ticks);
         // The grace period for connecting has ended.
         let grace = Timer::Change(change::Timer::Grace);
         let waits = |node: &usize| state.members[*node].timers.contains(&grace);
         let waiting: Vec<usize> = (0..self.names.len()).filter(waits).collect();
         let ends = waiting.into_iter().map(|node| Action::Fire(node, grace));
-        ends.fold(self.hear(state), |state, action| self.then(state, &action))
+        self.apply(self.deliver_routine(state), ends)
     }
 
-    fn hear(&self, mut state: State<P>) -> State<P> {
+    fn deliver_routine(&self, mut state: State) -> State {
+        let is_due =
+            |message: &Message| matches!(message, Message::Bootstrap(_)) || is_routine(message);
         let mut arrived = BTreeSet::new();
         loop {
-            let is_next = |packet: &&Shared<Packet>| {
-                (matches!(packet.message, Message::Bootstrap(_)) || is_routine(&packet.message))
-                    && !arrived.contains(&packet.digest())
-            };
+            let is_next =
+                |it: &&Shared<Packet>| is_due(&it.message) && !arrived.contains(&it.digest());
             let timer = Timer::Bootstrap(bootstrap::Timer::Repeat);
             let action = if let Some(packet) = state.network.iter().find(is_next) {
                 arrived.insert(packet.digest());
@@ -379,12 +378,9 @@ impl<P: Checkable> SmallGroup<P> {
             } else {
                 break;
             };
-            state = self.then(state, &action);
+            state = self.apply(state, [action]);
         }
-        let done =
-            |message: &Message| matches!(message, Message::Bootstrap(_)) || is_routine(message);
-        let rest = state.network.iter().filter(|packet| !done(&packet.message));
-        state.network = rest.cloned().collect();
+        state.drop_packets(|packet| is_due(&packet.message));
         state
     }
 
@@ -443,13 +439,13 @@ impl<P: Checkable> SmallGroup<P> {
 }
 
 /// Returns the value for this key, and computes it if the table has none.
-fn recall<K: Eq + Hash, V: Clone>(table: &Table<K, V>, key: K, make: impl FnOnce() -> V) -> V {
-    if let Some(known) = table.lock().expect("nobody panics with it").get(&key) {
+fn cached<K: Eq + Hash, V: Clone>(table: &Table<K, V>, key: K, make: impl FnOnce() -> V) -> V {
+    if let Some(known) = table.lock().unwrap().get(&key) {
         return known.clone();
     }
     let value = make();
-    let mut table = table.lock().expect("nobody panics with it");
-    if table.len() == REMEMBERED_MAX {
+    let mut table = table.lock().unwrap();
+    if table.len() == CACHE_MAX {
         table.clear();
     }
     table.insert(key, value.clone());
@@ -468,27 +464,20 @@ fn is_routine(message: &Message) -> bool {
     }
 }
 
-fn life(node: usize) -> InstanceId {
-    InstanceId(node as u128 + 1)
-}
-
-impl<P> State<P> {
+impl State {
     /// Returns the events that each application has received.
-    pub(crate) fn told(&self) -> impl Iterator<Item = &Told> {
-        self.members.iter().map(|member| &member.told)
+    pub(crate) fn counts(&self) -> impl Iterator<Item = &Counts> {
+        self.members.iter().map(|member| &member.counts)
+    }
+
+    pub(crate) fn drop_packets(&mut self, is_dropped: impl Fn(&Packet) -> bool) {
+        if self.network.iter().any(|packet| is_dropped(packet)) {
+            self.network = self.network.iter().filter(|it| !is_dropped(it)).cloned().collect();
+        }
     }
 }
 
-impl<P: PartialEq> PartialEq for State<P> {
-    fn eq(&self, other: &Self) -> bool {
-        self.members == other.members
-            && self.network == other.network
-            && self.invariants == other.invariants
-            && self.violation == other.violation
-    }
-}
-
-impl<P> Hash for State<P> {
+impl Hash for State {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.members.hash(state);
         self.network.hash(state);
@@ -503,7 +492,7 @@ impl Action {
         match self {
             Self::Arrive(packet) => packet.to,
             Self::Fire(node, _)
-            | Self::Ask(node, _)
+            | Self::Request(node, _)
             | Self::Suspect(node, _)
             | Self::Unlock(node, ..)
             | Self::Restart(node)
@@ -512,23 +501,23 @@ impl Action {
     }
 }
 
-impl<P: Checkable> Model for SmallGroup<P> {
-    type State = State<P>;
+impl Model for SmallGroup {
+    type State = State;
     type Action = Action;
 
-    fn init_states(&self) -> Vec<State<P>> {
+    fn init_states(&self) -> Vec<State> {
         vec![self.start()]
     }
 
-    fn actions(&self, state: &State<P>, actions: &mut Vec<Action>) {
+    fn actions(&self, state: &State, actions: &mut Vec<Action>) {
         if state.violation.is_some() {
             return;
         }
         actions.extend(state.network.iter().cloned().map(Action::Arrive));
         for (node, member) in state.members.iter().enumerate() {
             actions.extend(member.timers.iter().map(|timer| Action::Fire(node, *timer)));
-            if member.asked < self.setup.scripts[node].len() {
-                actions.push(Action::Ask(node, member.asked));
+            if member.requested < self.setup.scripts[node].len() {
+                actions.push(Action::Request(node, member.requested));
             }
             if member.restarts < self.setup.restarts[node] {
                 actions.push(Action::Restart(node));
@@ -542,18 +531,15 @@ impl<P: Checkable> Model for SmallGroup<P> {
         }
     }
 
-    fn next_state(&self, state: &State<P>, action: Action) -> Option<State<P>> {
+    fn next_state(&self, state: &State, action: Action) -> Option<State> {
         let mut next = self.after(state, &action)?;
-        if next.network.iter().any(|packet| is_routine(&packet.message)) {
-            let rest = next.network.iter().filter(|packet| !is_routine(&packet.message));
-            next.network = rest.cloned().collect();
-        }
+        next.drop_packets(|packet| is_routine(&packet.message));
         Some(next)
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
         let mut properties =
-            vec![Property::always(INVARIANTS, |_, state: &State<P>| state.violation.is_none())];
+            vec![Property::always(INVARIANTS, |_, state: &State| state.violation.is_none())];
         let goals = self.setup.goals.iter();
         properties.extend(goals.map(|(name, reached)| Property::sometimes(name, *reached)));
         properties

@@ -1,7 +1,7 @@
 //! Runs the checker, and reports its results.
 
-use super::adapter::{Action, Checkable, INVARIANTS, Setup, SmallGroup, State};
-use roundelay_core::protocol::Effect;
+use super::adapter::{Action, INVARIANTS, Setup, SmallGroup, State};
+use roundelay_core::{Name, protocol::Effect};
 use stateright::{Checker, HasDiscoveries, Model};
 use std::{
     fmt::{self, Write as _},
@@ -20,37 +20,39 @@ static STATES: AtomicUsize = AtomicUsize::new(0);
 
 /// Explores all states of a group, and prints the counts.
 #[track_caller]
-pub(crate) fn exhaust<P: Checkable>(name: &str, setup: &Setup<P>) {
+pub(crate) fn exhaust(name: &str, setup: &Setup) {
     let explored = explore(name, setup, STEPS_MAX);
-    assert!(explored.is_exhausted(), "{name}: there is more");
+    assert!(explored.is_exhausted(), "{name}: the exploration ended at its depth limit");
 }
 
 /// Explores all states within a number of steps, and prints the counts.
 #[track_caller]
-pub(crate) fn explore<P: Checkable>(name: &str, setup: &Setup<P>, steps: usize) -> Explored {
+pub(crate) fn explore(name: &str, setup: &Setup, steps: usize) -> Explored {
     let explored = Explored::new(setup, steps);
     let total = STATES.fetch_add(explored.states, Ordering::Relaxed) + explored.states;
     println!("{name:<44} {explored}, {total:>9} so far");
-    if let Some(broken) = &explored.broken {
-        panic!("{name}: broken by these steps:\n{broken}");
+    if let Some(counterexample) = &explored.counterexample {
+        panic!("{name}: these steps violate an invariant:\n{counterexample}");
     }
-    assert_eq!(explored.unreached, [""; 0], "{name}: what shows that the model lives");
+    assert_eq!(explored.unreached, [""; 0], "{name}: no state reaches these goals");
     explored
 }
 
-/// Finds and prints a shortest way to a violation, and returns the name of the invariant.
+/// Finds and prints a shortest path to a violation, and returns the name of the invariant.
 #[track_caller]
-pub(crate) fn break_soonest<P: Checkable>(name: &str, setup: &Setup<P>) -> &'static str {
-    let mut explored = Explored::new(setup, STEPS_MAX);
-    let mut broken = explored.broken.unwrap_or_else(|| panic!("{name}: not found"));
-    // The first violation may not have the shortest way, because the checker does not stop at once.
-    loop {
-        explored = Explored::new(setup, broken.steps.len() - 1);
-        let Some(sooner) = explored.broken else { break };
-        broken = sooner;
+pub(crate) fn find_violation(name: &str, setup: &Setup) -> &'static str {
+    let explore = |steps| Explored::new(setup, steps).counterexample;
+    let mut counterexample = explore(STEPS_MAX).unwrap_or_else(|| panic!("{name}: not found"));
+    // The first violation may not have the shortest path, since the checker does not stop at once.
+    while let Some(sooner) = explore(counterexample.steps.len() - 1) {
+        counterexample = sooner;
     }
-    println!("{name}: {} is broken in {} steps:\n{broken}", broken.invariant, broken.steps.len());
-    broken.invariant
+    println!(
+        "{name}: {} is broken in {} steps:\n{counterexample}",
+        counterexample.invariant,
+        counterexample.steps.len()
+    );
+    counterexample.invariant
 }
 
 /// The result of an exploration.
@@ -66,11 +68,11 @@ pub(crate) struct Explored {
     time: Duration,
     /// Goals that no state has reached.
     unreached: Vec<&'static str>,
-    broken: Option<Broken>,
+    counterexample: Option<Counterexample>,
 }
 
 /// A violated invariant.
-struct Broken {
+struct Counterexample {
     invariant: &'static str,
     /// A description of each step.
     steps: Vec<String>,
@@ -80,19 +82,20 @@ struct Broken {
 impl Explored {
     /// Explores all states within `steps` steps, breadth first, and stops soon after the first
     /// violation.
-    fn new<P: Checkable>(setup: &Setup<P>, steps: usize) -> Self {
+    fn new(setup: &Setup, steps: usize) -> Self {
         let began = Instant::now();
         // Several threads would not explore strictly breadth first. The tests run in parallel
         // instead.
         let checker = SmallGroup::new(setup.clone())
             .checker()
-            .target_max_depth(steps + 2) // The checker counts states instead of steps, and leaves out the last.
+            // The checker counts states instead of steps, and leaves out the last.
+            .target_max_depth(steps + 2)
             .finish_when(HasDiscoveries::AnyFailures)
             .spawn_bfs()
             .join();
         let mut discoveries = checker.discoveries();
         let group = checker.model();
-        let broken = discoveries.remove(INVARIANTS);
+        let counterexample = discoveries.remove(INVARIANTS);
         let goals = setup.goals.iter().map(|(goal, _)| *goal);
         Self {
             states: checker.unique_state_count(),
@@ -101,7 +104,7 @@ impl Explored {
             depth_max: steps,
             time: began.elapsed(),
             unreached: goals.filter(|goal| !discoveries.contains_key(goal)).collect(),
-            broken: broken.map(|path| group.retell(&path.into_actions())),
+            counterexample: counterexample.map(|path| group.counterexample(&path.into_actions())),
         }
     }
 
@@ -121,7 +124,7 @@ impl fmt::Display for Explored {
     }
 }
 
-impl fmt::Display for Broken {
+impl fmt::Display for Counterexample {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (number, step) in (1..).zip(&self.steps) {
             writeln!(f, "{number:>4}  {step}")?;
@@ -130,40 +133,37 @@ impl fmt::Display for Broken {
     }
 }
 
-impl<P: Checkable> SmallGroup<P> {
+impl SmallGroup {
     /// Describes the steps to a violation.
-    fn retell(&self, actions: &[Action]) -> Broken {
+    fn counterexample(&self, actions: &[Action]) -> Counterexample {
         let mut state = self.init_states().remove(0);
         let mut steps = Vec::new();
         for action in actions {
             steps.push(self.line(&state, action));
-            state = self.then(state, action);
+            state = self.apply(state, [action.clone()]);
         }
-        let violation = state.violation.expect("the steps break it");
+        let violation = state.violation.expect("these steps violate an invariant");
         let text = self.named(format!("{}: {}", violation.node, violation.what));
-        Broken { invariant: violation.invariant, steps, violation: text }
+        Counterexample { invariant: violation.invariant, steps, violation: text }
     }
 
     /// Describes a step: the node, its input and the resulting events.
-    fn line(&self, state: &State<P>, action: &Action) -> String {
+    fn line(&self, state: &State, action: &Action) -> String {
         let mut line = format!("{} ", self.names[action.node()]);
         let _ = match action {
             Action::Arrive(packet) => {
                 write!(line, "< {} {:?}", self.names[packet.from], packet.message)
             }
             Action::Fire(_, timer) => write!(line, "* {timer:?}"),
-            Action::Ask(node, at) => write!(line, "? {:?}", self.setup.scripts[*node][*at]),
+            Action::Request(node, at) => write!(line, "? {:?}", self.setup.scripts[*node][*at]),
             Action::Suspect(node, at) => {
                 let peer = self.setup.suspects[*node][*at];
                 write!(line, "~ does not reach {}", self.names[peer])
             }
             Action::Unlock(_, lock, ticket) => write!(line, "? Unlock {lock}, {ticket}"),
-            Action::Restart(_) => write!(line, "= ends, and starts with its disk"),
+            Action::Restart(_) => return line + "= ends, and starts with its disk",
             Action::Prepare(_, input) => write!(line, "= {input:?}"),
         };
-        if matches!(action, Action::Restart(_)) {
-            return line;
-        }
         for effect in &self.outcome(state, action).effects {
             if let Effect::Emit(event) = effect {
                 let _ = write!(line, " ! {event:?}");
@@ -176,8 +176,8 @@ impl<P: Checkable> SmallGroup<P> {
 
     /// Replaces ids, which are hashes, by names.
     fn named(&self, text: String) -> String {
-        self.names
-            .iter()
-            .fold(text, |text, name| text.replace(&name.id().to_string(), name.as_str()))
+        let replace =
+            |text: String, name: &Name| text.replace(&name.id().to_string(), name.as_str());
+        self.names.iter().fold(text, replace)
     }
 }

@@ -1,69 +1,64 @@
-//! Leaves out rules. The checker must find the resulting violation, and prints the shortest way to
-//! it.
+//! Leaves out rules. The checker must find a violation, and prints the shortest path to it.
 
 use super::{
     adapter::Setup,
-    check::{break_soonest, exhaust},
-    lock::{lock, resting},
+    check::{exhaust, find_violation},
+    lock::{lock, on_demand},
     order::{ordering, send},
     views::changing,
 };
-use roundelay_core::{mutation::Mutation, node::Node};
+use roundelay_core::mutation::Mutation;
 
-fn with_mutation(mutation: Mutation, setup: Setup<Node>) -> Setup<Node> {
-    Setup { mutation: Some(mutation), ..setup }
+/// Returns the invariant that the shortest path violates without this rule.
+fn violated(mutation: Mutation, setup: Setup) -> &'static str {
+    find_violation(&format!("{mutation:?}"), &Setup { mutation: Some(mutation), ..setup })
 }
 
-fn two_senders(mutation: Mutation) -> Setup<Node> {
-    with_mutation(mutation, ordering(&[&[send(1, "a")], &[send(1, "b")], &[]]))
-}
-
-#[test]
-fn a_pass_taken_twice_is_found() {
-    let setup = with_mutation(Mutation::DuplicatePass, resting(&[&[lock(1)], &[lock(1)], &[]]));
-    assert_eq!(break_soonest("DuplicatePass", &setup), "one_token");
+fn two_senders() -> Setup {
+    ordering(&[&[send(1, "a")], &[send(1, "b")], &[]])
 }
 
 #[test]
-fn a_clock_before_its_sequence_is_found() {
-    let setup = two_senders(Mutation::ClockBeforeSequence);
-    // A member that knew the missing message sends the other one, so the causal order is violated
-    // first.
-    assert_eq!(break_soonest("ClockBeforeSequence", &setup), "causal_order");
+fn duplicate_pass_is_detected() {
+    let setup = on_demand(&[&[lock(1)], &[lock(1)], &[]]);
+    assert_eq!(violated(Mutation::DuplicatePass, setup), "one_token");
+}
+
+/// A member that knew the missing message sends the other one, so causal order is violated first.
+#[test]
+fn early_clock_is_detected() {
+    assert_eq!(violated(Mutation::ClockBeforeSequence, two_senders()), "causal_order");
 }
 
 #[test]
-fn a_delivery_without_a_majority_is_found() {
-    assert_eq!(break_soonest("NoMajority", &two_senders(Mutation::NoMajority)), "uniformity");
+fn delivery_without_majority_is_detected() {
+    assert_eq!(violated(Mutation::NoMajority, two_senders()), "uniformity");
 }
 
 /// A single message cannot reveal a missing majority: when the clocks permit its delivery, a
 /// majority already has it (total order, T3).
 #[test]
-fn with_one_message_a_majority_is_not_missed() {
-    let one = with_mutation(Mutation::NoMajority, ordering(&[&[send(1, "a")], &[], &[]]));
-    exhaust("NoMajority, 1 message: not found", &one);
+fn one_message_hides_missing_majority() {
+    let setup =
+        Setup { mutation: Some(Mutation::NoMajority), ..ordering(&[&[send(1, "a")], &[], &[]]) };
+    exhaust("NoMajority, 1 message: not found", &setup);
 }
 
 /// Each of two members decides alone.
 #[test]
-fn a_half_that_decides_is_found() {
-    let setup = with_mutation(Mutation::HalfDecides, changing(&[&[], &[]], &[&[1], &[0]]));
-    assert_eq!(break_soonest("HalfDecides", &setup), "one_chain");
+fn decision_by_half_is_detected() {
+    assert_eq!(violated(Mutation::HalfDecides, changing(&[&[], &[]], &[&[1], &[0]])), "one_chain");
 }
 
 /// The second coordinator learns of a possibly decided proposal, and proposes another one.
 #[test]
-fn a_change_that_two_coordinators_decide_is_found() {
-    let setup =
-        with_mutation(Mutation::ProposesAnew, changing(&[&[], &[], &[]], &[&[1], &[2], &[]]));
-    assert_eq!(break_soonest("ProposesAnew", &setup), "one_chain");
+fn second_proposal_is_detected() {
+    let setup = changing(&[&[], &[], &[]], &[&[1], &[2], &[]]);
+    assert_eq!(violated(Mutation::ProposesAnew, setup), "one_chain");
 }
 
 #[test]
-fn a_restart_that_forgets_its_promise_is_found() {
-    let mut setup =
-        with_mutation(Mutation::RestartForgets, changing(&[&[], &[], &[]], &[&[1], &[], &[]]));
-    setup.restarts = vec![0, 0, 1];
-    assert_eq!(break_soonest("RestartForgets", &setup), "one_chain");
+fn forgotten_promise_is_detected() {
+    let setup = Setup { restarts: vec![0, 0, 1], ..changing(&[&[], &[], &[]], &[&[1], &[], &[]]) };
+    assert_eq!(violated(Mutation::RestartForgets, setup), "one_chain");
 }

@@ -3,67 +3,63 @@
 //! A single message would not reveal most errors, and a third sender would hide them.
 
 use super::{
-    adapter::{Checkable, Goal, Setup},
+    adapter::{Goal, Setup},
     check::{exhaust, explore},
-    lock::it_has_left,
+    lock::ONE_LEFT,
 };
 use bytes::Bytes;
 use roundelay_core::{
     change,
     multicast::{Command as Order, Ticket, Timer as OrderTimer},
-    node::{Command, Node, Timer},
+    node::{Command, Timer},
 };
 
 pub(crate) fn send(ticket: Ticket, text: &'static str) -> Command {
     Command::Order(Order::Send { ticket, payload: Bytes::from_static(text.as_bytes()) })
 }
 
-fn all_delivered<P: Checkable>() -> Goal<P> {
+const ALL_DELIVERED: Goal =
     ("all is delivered everywhere, and its senders know", |group, state| {
         let is_send = |command: &&Command| matches!(command, Command::Order(Order::Send { .. }));
         let sends = |script: &Vec<Command>| script.iter().filter(is_send).count();
         let scripts = &group.setup.scripts;
         let all: usize = scripts.iter().map(sends).sum();
-        scripts.iter().zip(state.told()).all(|(script, told)| {
-            usize::from(told.delivered) == all && usize::from(told.sent) == sends(script)
+        scripts.iter().zip(state.counts()).all(|(script, counts)| {
+            usize::from(counts.delivered) == all && usize::from(counts.sent) == sends(script)
         })
-    })
-}
+    });
 
-fn something_delivered<P: Checkable>() -> Goal<P> {
-    ("something is delivered", |_, state| state.told().any(|told| told.delivered > 0))
-}
+const ONE_DELIVERED: Goal =
+    ("something is delivered", |_, state| state.counts().any(|counts| counts.delivered > 0));
 
 /// A group whose members send messages, and announce their clocks at the end of a batch. Sent
 /// messages stay on the network, so no repetition is needed.
-pub(crate) fn ordering<P: Checkable>(scripts: &[&[Command]]) -> Setup<P> {
+pub(crate) fn ordering(scripts: &[&[Command]]) -> Setup {
     let fires = |timer: &Timer| *timer == Timer::Order(OrderTimer::Flush);
-    Setup { order: Some(8), goals: vec![all_delivered()], fires, ..Setup::new(scripts) }
+    Setup { order: Some(8), goals: vec![ALL_DELIVERED], fires, ..Setup::new(scripts) }
 }
 
 /// The same group with all timers, so that clocks are also repeated and requested.
-fn repeating(scripts: &[&[Command]]) -> Setup<Node> {
+fn repeating(scripts: &[&[Command]]) -> Setup {
     Setup { fires: |timer| matches!(timer, Timer::Order(_)), ..ordering(scripts) }
 }
 
 #[test]
 fn one_message() {
-    let setup: Setup<Node> = ordering(&[&[send(1, "a")], &[], &[]]);
-    exhaust("order, 3 nodes, 1 message", &setup);
+    exhaust("order, 3 nodes, 1 message", &ordering(&[&[send(1, "a")], &[], &[]]));
 }
 
 #[test]
 #[ignore = "long"]
 fn two_senders() {
-    let setup: Setup<Node> = ordering(&[&[send(1, "a")], &[send(1, "b")], &[]]);
-    exhaust("order, 3 nodes, 2 messages", &setup);
+    exhaust("order, 3 nodes, 2 messages", &ordering(&[&[send(1, "a")], &[send(1, "b")], &[]]));
 }
 
 #[test]
 #[ignore = "long"]
 fn two_senders_repeat() {
     let mut setup = repeating(&[&[send(1, "a")], &[send(1, "b")], &[]]);
-    setup.goals = vec![something_delivered()];
+    setup.goals = vec![ONE_DELIVERED];
     explore("order, 3 nodes, 2 messages, all timers", &setup, 8);
 }
 
@@ -77,25 +73,24 @@ fn one_sender_repeats() {
 #[test]
 #[ignore = "long"]
 fn one_of_two_senders_sends_twice() {
-    let mut setup: Setup<Node> = ordering(&[&[send(1, "a"), send(2, "b")], &[send(1, "c")], &[]]);
-    setup.goals = vec![something_delivered()];
+    let mut setup = ordering(&[&[send(1, "a"), send(2, "b")], &[send(1, "c")], &[]]);
+    setup.goals = vec![ONE_DELIVERED];
     explore("order, 3 nodes, 3 messages of 2 senders", &setup, 10);
 }
 
 #[test]
 #[ignore = "long"]
-fn pieces() {
-    let mut setup: Setup<Node> = ordering(&[&[send(1, "ab")], &[send(1, "c")], &[]]);
+fn message_in_two_chunks() {
+    let mut setup = ordering(&[&[send(1, "ab")], &[send(1, "c")], &[]]);
     setup.order = Some(1);
-    exhaust("order, 3 nodes, 2 messages, 1 in two pieces", &setup);
+    exhaust("order, 3 nodes, 2 messages, 1 in two chunks", &setup);
 }
 
-fn leaving(scripts: &[&[Command]]) -> Setup<Node> {
+fn leaving(scripts: &[&[Command]]) -> Setup {
     let fires = |timer: &Timer| {
-        *timer == Timer::Order(OrderTimer::Flush)
-            || *timer == Timer::Change(change::Timer::Patience)
+        matches!(timer, Timer::Order(OrderTimer::Flush) | Timer::Change(change::Timer::Patience))
     };
-    Setup { goals: vec![it_has_left()], fires, ..ordering(scripts) }
+    Setup { goals: vec![ONE_LEFT], fires, ..ordering(scripts) }
 }
 
 #[test]

@@ -1,49 +1,42 @@
 //! Nodes that restart with their disks.
 
 use super::{
-    adapter::{Action, Checkable, Packet, SmallGroup, State},
+    adapter::{Action, SmallGroup, State},
     member::Member,
     shared::Shared,
 };
 use roundelay_core::{id::InstanceId, protocol::Input};
 
-impl<P: Checkable> SmallGroup<P> {
+/// The distance between the ids of a node's instances. It exceeds the size of every group, so that
+/// all ids differ.
+const INSTANCE_STEP: u128 = 16;
+
+impl SmallGroup {
     /// Returns the state after a restart, with all links up.
     ///
     /// Messages to and from the old instance are lost, because a handshake names both instances.
     /// The messages after the handshake are part of this step. The bootstrap model explores their
     /// order.
-    pub(crate) fn restarted(&self, mut state: State<P>, node: usize) -> State<P> {
+    pub(crate) fn restarted(&self, mut state: State, node: usize) -> State {
         let before = &state.members[node];
-        let life = InstanceId(before.life.0 + LIVES);
+        let instance = InstanceId(before.instance.0 + INSTANCE_STEP);
         let next = Member {
             restarts: before.restarts + 1,
             saved: before.saved.clone(),
-            asked: before.asked,
+            requested: before.requested,
             suspected: before.suspected,
-            told: before.told.clone(),
-            ..Member::new(self.config(node, life))
+            counts: before.counts.clone(),
+            ..Member::new(self.config(node, instance))
         };
-        let record = next.saved.clone();
+        let saved = next.saved.clone().map(|record| Box::new((*record).into()));
         state.members[node] = Shared::new(next);
-        let others = |packet: &&Shared<Packet>| packet.from != node && packet.to != node;
-        state.network = state.network.iter().filter(others).cloned().collect();
-        state = self.then(
-            state,
-            &Action::Prepare(node, Input::Start(record.map(|record| Box::new((*record).into())))),
-        );
+        state.drop_packets(|packet| packet.from == node || packet.to == node);
+        let mut steps = vec![Action::Prepare(node, Input::Start(saved))];
         for peer in (0..self.ids.len()).filter(|peer| *peer != node) {
-            for (at, input) in [
-                (peer, Input::LinkDown(self.ids[node])),
-                (peer, Input::LinkUp(self.ids[node])),
-                (node, Input::LinkUp(self.ids[peer])),
-            ] {
-                state = self.then(state, &Action::Prepare(at, input));
-            }
+            steps.push(Action::Prepare(peer, Input::LinkDown(self.ids[node])));
+            steps.push(Action::Prepare(peer, Input::LinkUp(self.ids[node])));
+            steps.push(Action::Prepare(node, Input::LinkUp(self.ids[peer])));
         }
-        self.settle(state)
+        self.settle(self.apply(state, steps))
     }
 }
-
-/// Instances of different nodes have different ids.
-const LIVES: u128 = 16;

@@ -1,7 +1,7 @@
 //! The view change: members suspect each other while others send.
 
 use super::{
-    adapter::{Action, Checkable, Goal, Setup},
+    adapter::{Action, Goal, Setup},
     check::explore,
     lock::{lock, share},
     member::Member,
@@ -10,21 +10,30 @@ use super::{
 use roundelay_core::{
     change,
     multicast::Timer as OrderTimer,
-    node::{Command, Node, Timer},
+    node::{Command, Timer},
     tokenring::Mode,
 };
 
-fn somebody_goes_on<P: Checkable>() -> Goal<P> {
-    ("view 2 is in use", |_, state| state.told().any(|told| told.views == 2))
-}
+const SECOND_VIEW: Goal = ("view 2 is in use", |_, state| state.counts().any(|it| it.views == 2));
 
-pub(crate) fn changing(scripts: &[&[Command]], suspects: &[&[usize]]) -> Setup<Node> {
+const RESTARTED_ACCEPTS: Goal = ("a restarted member has accepted the next view", |_, state| {
+    state.members.iter().filter(|member| member.restarts > 0).any(|member| {
+        let saved = member.saved.as_ref().filter(|saved| saved.accepted.is_some());
+        saved.is_some_and(|saved| saved.lives.last() == Some(&member.instance))
+    })
+});
+
+const RESTARTED_REJOINS: Goal = ("a restarted member is in a later view", |_, state| {
+    let is_later = |member: &Member| member.machine.view().is_some_and(|view| view.number > 1);
+    state.members.iter().any(|member| member.restarts > 0 && is_later(member))
+});
+
+pub(crate) fn changing(scripts: &[&[Command]], suspects: &[&[usize]]) -> Setup {
     let fires = |timer: &Timer| {
         matches!(timer, Timer::Change(_) | Timer::Order(OrderTimer::Flush | OrderTimer::Fetch))
     };
     let suspects = suspects.iter().map(|peers| peers.to_vec()).collect();
-    let goals = vec![somebody_goes_on()];
-    Setup { order: Some(8), suspects, fires, goals, ..Setup::new(scripts) }
+    Setup { order: Some(8), suspects, fires, goals: vec![SECOND_VIEW], ..Setup::new(scripts) }
 }
 
 #[test]
@@ -48,43 +57,23 @@ fn one_suspects_and_two_send() {
     explore("views, 3 nodes, 2 messages, 1 suspects", &setup, 11);
 }
 
-fn restarted_one_accepts<P: Checkable>() -> Goal<P> {
-    ("one that was restarted has accepted what follows", |_, state| {
-        state.members.iter().filter(|member| member.restarts > 0).any(|member| {
-            let saved = member.saved.as_ref();
-            saved.is_some_and(|saved| {
-                saved.accepted.is_some() && saved.lives.last() == Some(&member.life)
-            })
-        })
-    })
-}
-
 /// Two members have sent messages and do not reach each other, and both try to end the view. The
 /// third one decides, and may restart.
 #[test]
-fn two_coordinate_while_two_send_and_one_is_restarted() {
+fn two_coordinate_and_one_restarts() {
     let mut setup = restarting(&[&[send(1, "a")], &[send(1, "b")], &[]], &[0, 0, 1]);
     setup.suspects = vec![vec![1], vec![0], vec![]];
     let begins = |node| {
         let grace = Timer::Change(change::Timer::Grace);
-        [Action::Ask(node, 0), Action::Suspect(node, 0), Action::Fire(node, grace)]
+        [Action::Request(node, 0), Action::Suspect(node, 0), Action::Fire(node, grace)]
     };
     setup.opening = [0, 1].into_iter().flat_map(begins).collect();
     explore("views, 3 nodes, 2 coordinate, 2 messages, 1 restart", &setup, 6);
 }
 
-fn restarted_one_is_taken_in<P: Checkable>() -> Goal<P> {
-    ("one that was restarted is in a later view", |_, state| {
-        state.members.iter().any(|member| {
-            let view = member.machine.node().view();
-            member.restarts > 0 && view.is_some_and(|view| view.number > 1)
-        })
-    })
-}
-
 /// The restarted member knows only its saved record, and takes part in the decision.
-fn restarting(scripts: &[&[Command]], restarts: &[u8]) -> Setup<Node> {
-    let goals = vec![somebody_goes_on(), restarted_one_accepts()];
+fn restarting(scripts: &[&[Command]], restarts: &[u8]) -> Setup {
+    let goals = vec![SECOND_VIEW, RESTARTED_ACCEPTS];
     Setup { restarts: restarts.to_vec(), goals, ..changing(scripts, &[&[], &[], &[]]) }
 }
 
@@ -113,20 +102,24 @@ fn a_sender_is_restarted() {
 #[ignore = "long"]
 fn two_are_restarted() {
     let mut setup = restarting(&[&[], &[], &[]], &[0, 1, 1]);
-    setup.goals.push(restarted_one_is_taken_in());
+    setup.goals.push(RESTARTED_REJOINS);
     explore("views, 3 nodes, 2 are restarted", &setup, 10);
+}
+
+/// A group with a lock instead of a total order.
+fn locking(scripts: &[&[Command]], suspects: &[&[usize]]) -> Setup {
+    let fires = |timer: &Timer| matches!(timer, Timer::Change(_) | Timer::Lock(_));
+    Setup { order: None, lock: Some(Mode::Rest), fires, ..changing(scripts, suspects) }
 }
 
 /// The others remove a reader while a writer waits for it.
 #[test]
 #[ignore = "long"]
 fn a_reader_is_left_out() {
-    let mut setup = changing(&[&[lock(1)], &[], &[share(1)]], &[&[2], &[2], &[]]);
-    (setup.order, setup.lock) = (None, Some(Mode::Rest));
-    setup.fires = |timer| matches!(timer, Timer::Change(_) | Timer::Lock(_));
+    let mut setup = locking(&[&[lock(1)], &[], &[share(1)]], &[&[2], &[2], &[]]);
     setup.goals.push(("the reader is left out with its permit", |_, state| {
         let (writer, reader) = (&state.members[0], &state.members[2]);
-        reader.told.granted == 1 && reader.told.views == 1 && writer.told.views == 2
+        reader.counts.granted == 1 && reader.counts.views == 1 && writer.counts.views == 2
     }));
     explore("views, 3 nodes, a reader is left out", &setup, 11);
 }
@@ -134,19 +127,14 @@ fn a_reader_is_left_out() {
 /// The others remove the holder together with its token, and regenerate the token.
 #[test]
 #[ignore = "long"]
-fn a_token_is_made_anew() {
-    let mut setup = changing(&[&[], &[], &[lock(1)]], &[&[2], &[], &[]]);
-    (setup.order, setup.lock) = (None, Some(Mode::Rest));
-    setup.fires = |timer| matches!(timer, Timer::Change(_) | Timer::Lock(_));
+fn token_is_regenerated() {
+    let mut setup = locking(&[&[], &[], &[lock(1)]], &[&[2], &[], &[]]);
     setup.goals.push(("the holder is left out, and there is a token again", |_, state| {
-        let has_token = |member: &Member<Node>| {
-            member.machine.lock().is_some_and(|lock| lock.tokens().count() > 0)
-        };
-        let holder = &state.members[2];
-        let others = &mut state.members[..2].iter();
-        holder.told.granted == 1
-            && holder.told.views == 1
-            && others.any(|member| member.told.views == 2 && has_token(member))
+        let has_token =
+            |it: &Member| it.machine.lock().is_some_and(|lock| lock.tokens().count() > 0);
+        let (others, holder) = (&state.members[..2], &state.members[2].counts);
+        (holder.granted, holder.views) == (1, 1)
+            && others.iter().any(|member| member.counts.views == 2 && has_token(member))
     }));
     explore("views, 3 nodes, a holder is left out", &setup, 14);
 }

@@ -18,13 +18,12 @@ pub(crate) trait Bend: Debug + Default {
     }
 
     /// Changes the effects of an input.
-    fn effects(&mut self, effects: &mut Vec<EffectOf<Node>>) {
-        let _ = effects;
-    }
+    fn effects(&mut self, _: &mut Vec<EffectOf<Node>>) {}
 }
 
+/// A node with a modification.
 #[derive(Debug)]
-struct Bent<B> {
+pub(crate) struct Bent<B> {
     node: Node,
     bend: B,
     effects: Vec<EffectOf<Node>>,
@@ -57,32 +56,28 @@ impl<B: Bend> SystemUnderTest for Bent<B> {
     }
 }
 
-/// Returns the failures of a modified node, seed by seed.
-fn failures<B: Bend>(seeds: u64) -> impl Iterator<Item = Failure> {
-    (0..seeds).filter_map(|seed| run::run::<Bent<B>>(&Scenario::new(seed), &mut |_| ()).err())
-}
-
 /// Expects that a modified node violates one of these invariants. Other failures are ignored,
 /// because unsafe nodes may also get stuck.
 #[track_caller]
 pub(crate) fn breaks<B: Bend>(seeds: u64, invariants: &[&str]) {
-    let violation = failures::<B>(seeds).find_map(|failure| match failure {
-        Failure::Violation { violation, .. } => Some(violation),
-        _ => None,
-    });
+    let violation =
+        (0..seeds).find_map(|seed| match run::run::<Bent<B>>(&Scenario::new(seed), &mut |_| ()) {
+            Err(Failure::Violation { violation, .. }) => Some(violation),
+            _ => None,
+        });
     let violation = violation.unwrap_or_else(|| panic!("{seeds} seeds: {:?}", B::default()));
     assert!(invariants.contains(&violation.invariant), "{violation:?}");
 }
 
 /// This modification changes nothing, which proves that the wrapper itself is harmless.
 #[derive(Debug, Default)]
-struct Straight;
+struct Unmodified;
 
-impl Bend for Straight {}
+impl Bend for Unmodified {}
 
 #[test]
-fn an_unbent_node_passes() {
+fn unmodified_node_passes() {
     for seed in 0..50 {
-        run::run::<Bent<Straight>>(&Scenario::new(seed), &mut |_| ()).unwrap();
+        run::run::<Bent<Unmodified>>(&Scenario::new(seed), &mut |_| ()).unwrap();
     }
 }

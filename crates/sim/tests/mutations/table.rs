@@ -13,7 +13,7 @@ use std::fmt::Write as _;
 const UNIT_TESTED: [&str; 2] = ["one_group", "answers"];
 
 #[test]
-fn tables() {
+fn all_invariants_and_mutations_are_tested() {
     println!("{}\n{}", invariants(), mutations());
 }
 
@@ -41,10 +41,8 @@ fn mutations() -> String {
     let _ = writeln!(table, "{:24}{:38}{:>6}  rule", "mutation", "detected by", "seeds");
     for mutation in Mutation::ALL {
         let row = rows().find(|row| row.mutation == *mutation);
-        assert!(
-            row.is_some() || lock::SHOWN_BY_STEPS.contains(mutation),
-            "{mutation:?} has no test"
-        );
+        let is_tested = row.is_some() || lock::SHOWN_BY_STEPS.contains(mutation);
+        assert!(is_tested, "{mutation:?} has no test");
         let (check, seeds) = match row {
             Some(row) => (check(row.found), row.seeds.to_string()),
             None => ("unit test in the core".into(), String::new()),
