@@ -37,7 +37,7 @@ pub(crate) struct Goals {
     has_messages: bool,
     /// The last position that each instance has delivered.
     delivered: BTreeMap<Instance, u64>,
-    heard: BTreeMap<Instance, BTreeMap<Origin, Heard>>,
+    received: BTreeMap<Instance, BTreeMap<Origin, Received>>,
     /// Instances that asked for rumors in order, and their progress with each origin.
     in_order: BTreeMap<Instance, BTreeMap<Origin, Progress>>,
     unpublished: BTreeSet<(Instance, u64)>,
@@ -79,8 +79,8 @@ const fn goal(name: &'static str, source: &'static str) -> Goal {
 
 /// After all work, buffers must be empty.
 pub(crate) const EMPTIED: Goal = goal("buffers_emptied", "crates/core/src/protocol.rs, 6: bounded");
-const ANSWERED_START: Goal = goal("start_answered", "docs/protocols/token-ring.md, founding");
-const BOOTSTRAPPED: Goal = goal("group_founded", "docs/protocols/token-ring.md, founding");
+const ANSWERED_START: Goal = goal("start_answered", "docs/protocols/token-ring.md, bootstrap");
+const BOOTSTRAPPED: Goal = goal("group_founded", "docs/protocols/token-ring.md, bootstrap");
 const ONE_VIEW: Goal = goal("one_view", "crates/core/src/change.rs: liveness");
 const LEFT: Goal = goal("leave_done", "docs/protocols/token-ring.md, leaving");
 pub(crate) const REUNITED: Goal = goal("branches_reunite", "docs/protocols/views.md: branches");
@@ -157,7 +157,7 @@ impl Counts {
 /// The rumors of one origin that a node has received: their number, and a sum of their hashes,
 /// which does not depend on the order of arrival.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Heard {
+struct Received {
     count: u64,
     sum: u64,
 }
@@ -214,9 +214,8 @@ impl Goals {
         let mut unmet = Vec::new();
         for who in self.starting.keys() {
             let name = scenario.name(who.node);
-            unmet.push(
-                ANSWERED_START.unmet(format!("{name} does not know what became of its start")),
-            );
+            let what = format!("{name} does not know what became of its start");
+            unmet.push(ANSWERED_START.unmet(what));
         }
         if scenario.group_can_start() {
             self.check_group(scenario, running, &mut unmet);
@@ -250,13 +249,14 @@ impl Goals {
         };
         let members = || view.members.iter().map(Instance::of);
         let decides = |who: Instance| stays(who) || restarted(who);
-        let proves_silence = |who: Instance| rules::known_to(who.id) >= 1;
-        let is_silent = !self.has_messages && members().all(proves_silence);
+        // Older versions do not save whether their group has sent messages.
+        let is_new_version = |who: Instance| rules::known_to(who.id) >= 1;
+        let had_no_messages = !self.has_messages && members().all(is_new_version);
         // The remaining members must remember every message that the view may have delivered (V5).
         // A member that has not caught up has delivered nothing in the view (V4).
         let is_remembered = self.count_caught_up(view, stays) > 0
             && members().filter(|who| stays(*who)).count() >= view.len().div_ceil(2);
-        !(is_quorum(view, decides) && (members().all(decides) || is_silent || is_remembered))
+        !(is_quorum(view, decides) && (members().all(decides) || had_no_messages || is_remembered))
     }
 
     /// Whether these members can decide on the next view: they must be a quorum, and enough of them
@@ -310,8 +310,8 @@ impl Goals {
         // The group ends with its last member.
         let Some(first) = staying.clone().next() else { return };
         let Some(View { number, members, .. }) = &self.newest else {
-            return unmet
-                .push(BOOTSTRAPPED.unmet(format!("{} is in no group", scenario.name(first.node))));
+            let name = scenario.name(first.node);
+            return unmet.push(BOOTSTRAPPED.unmet(format!("{name} is in no group")));
         };
         let most = staying.clone().map(|who| self.delivered(*who)).max().unwrap_or(0);
         for who in staying {
@@ -326,9 +326,8 @@ impl Goals {
                 }
             }
             if scenario.protocols.order && all < most {
-                unmet.push(
-                    DELIVERED.unmet(format!("{name} has delivered {all} of {most} messages")),
-                );
+                let what = format!("{name} has delivered {all} of {most} messages");
+                unmet.push(DELIVERED.unmet(what));
             }
         }
         for who in members.iter().map(Instance::of) {
@@ -349,9 +348,8 @@ impl Goals {
             for (origin, progress) in streams {
                 let Some(first) = progress.waiting.first() else { continue };
                 let (name, of) = (scenario.name(who.node), scenario.name(origin.node));
-                unmet.push(
-                    IN_ORDER.unmet(format!("{name} waits for the turn of rumor {first} of {of}")),
-                );
+                let what = format!("{name} waits for the turn of rumor {first} of {of}");
+                unmet.push(IN_ORDER.unmet(what));
             }
         }
         if !scenario.gossip_retains() {
@@ -368,8 +366,8 @@ impl Goals {
         }
         // A rumor that one connected node has received must reach all of them.
         for part in scenario.connected(running) {
-            let mut all: BTreeMap<Origin, Heard> = BTreeMap::new();
-            for (origin, heard) in part.iter().filter_map(|who| self.heard.get(who)).flatten() {
+            let mut all: BTreeMap<Origin, Received> = BTreeMap::new();
+            for (origin, heard) in part.iter().filter_map(|who| self.received.get(who)).flatten() {
                 let most = all.entry(*origin).or_default();
                 if heard.count >= most.count {
                     *most = *heard;
@@ -377,7 +375,7 @@ impl Goals {
             }
             for who in &part {
                 for (origin, most) in &all {
-                    let heard = self.heard.get(who).and_then(|all| all.get(origin)).copied();
+                    let heard = self.received.get(who).and_then(|all| all.get(origin)).copied();
                     if heard != Some(*most) {
                         let (name, of) = (scenario.name(who.node), scenario.name(origin.node));
                         let (count, all) = (heard.unwrap_or_default().count, most.count);
@@ -490,7 +488,7 @@ impl Goals {
         match event {
             gossip::Event::Heard(gossip::Heard { origin, sequence, .. }) => {
                 self.counts.rumors += 1;
-                let heard = self.heard.entry(who).or_default().entry(*origin).or_default();
+                let heard = self.received.entry(who).or_default().entry(*origin).or_default();
                 heard.count += 1;
                 heard.sum = heard.sum.wrapping_add(mix64(*sequence));
                 if let Some(streams) = self.in_order.get_mut(&who) {

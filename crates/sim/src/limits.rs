@@ -12,7 +12,7 @@ use roundelay_core::{
 /// The memory that a retained rumor needs beside its payload.
 const RUMOR_COST: usize = 64;
 
-/// The largest amounts that a node's views excuse.
+/// How far the views of a node raise its limits.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Allowance {
     /// The bytes that the application had not read when the view began. They may exceed the limit,
@@ -34,12 +34,12 @@ pub(crate) fn check(config: &Config, status: &Status, allowance: Allowance) -> R
     gossip.map_or(Ok(()), |(config, status)| check_gossip(config, status))
 }
 
-/// Lists what a node still keeps after all work is done. `calm` says that no node has restarted.
+/// Lists what a node still keeps after all work is done.
 pub(crate) fn leftovers(
     scenario: &Scenario,
     node: NodeId,
     status: &Status,
-    calm: bool,
+    had_restarts: bool,
 ) -> Vec<String> {
     let mut left = Vec::new();
     let name = scenario.name(node);
@@ -57,7 +57,7 @@ pub(crate) fn leftovers(
                 "{name} still stores {bytes} unacknowledged bytes and {queue} queued messages"
             ));
         }
-        if order.ignored > 0 && calm {
+        if order.ignored > 0 && !had_restarts {
             left.push(format!("{name} ignored {} messages of the multicast", order.ignored));
         }
     }
@@ -66,7 +66,7 @@ pub(crate) fn leftovers(
             left.push(format!("{name} is missing {} rumors", gossip.missing));
         }
         // A message to an earlier instance may reach the next one, which must ignore it.
-        if gossip.ignored > 0 && calm {
+        if gossip.ignored > 0 && !had_restarts {
             left.push(format!("{name} ignored {} messages of the gossip", gossip.ignored));
         }
     }
@@ -136,7 +136,7 @@ mod tests {
         order.clocks = scenario.ids().map(|node| (node, 0)).collect();
         change(order, gossip);
         let allowance = Allowance { unread: 0, members: scenario.nodes.len() };
-        let left = leftovers(&scenario, config.name.id(), &status, true);
+        let left = leftovers(&scenario, config.name.id(), &status, false);
         (check(config, &status, allowance).is_ok(), left.len())
     }
 

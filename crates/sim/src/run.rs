@@ -25,18 +25,13 @@ use links::Links;
 use operator::Operator;
 pub use outcome::{Failure, Report};
 use roundelay_core::{
-    id::NodeId,
-    multicast::Command,
-    node,
-    protocol::{Effect, Input},
-    time::Time,
-    view::View,
+    gossip, id::NodeId, multicast::Command, node, protocol::Input, time::Time, view::View,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A run with more steps does not end by itself.
+/// A run with more steps than this counts as endless.
 const STEPS_MAX: u64 = 2_000_000;
-/// The largest group to which [`STEPS_MAX`] applies. All nodes talk to each other, so the limit of
+/// [`STEPS_MAX`] applies up to this number of nodes. All nodes talk to each other, so the limit of
 /// larger groups grows with the square of their size.
 const STEPS_MAX_NODES: u64 = 7;
 /// A node's buffers are measured after this number of steps. That costs more than a step.
@@ -46,8 +41,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// After all goals are reached, a group may go on sending for at least this time, by its slowest
 /// clock.
 const SETTLE: Duration = Duration::from_secs(8);
-/// Gossip gives up missing rumors after this number of comparisons, with a reserve of one.
-const COMPARISONS: u32 = 7;
+/// Gossip gives up missing rumors after this many rounds of anti-entropy, including a spare one.
+const ANTI_ENTROPY_ROUNDS: u32 = 7;
 /// The settling time if gossip drops rumors: each node then gives up the missing ones separately.
 const SETTLE_WITH_DROPS: Duration = Duration::from_secs(45);
 /// The length of the idle period.
@@ -62,8 +57,8 @@ pub fn run<P: SystemUnderTest>(
     let healed = Time::ZERO + scenario.fault_time;
     run.advance(healed, watch)?;
     run.sim.heal();
-    let (calm, healing) = run.reach_goals(watch)?;
-    let settled = calm + settling_time(scenario);
+    let (reached, healing) = run.reach_goals(watch)?;
+    let settled = reached + settling_time(scenario);
     run.advance(settled, watch)?;
     run.quiet = true;
     run.advance(settled + QUIET, watch)?;
@@ -85,12 +80,12 @@ pub fn run<P: SystemUnderTest>(
 
 /// Returns how long the group may go on sending after all goals are reached.
 ///
-/// A node that lacks the record of an origin holds back the origin's rumors. It delivers and
-/// reports them when five comparisons with neighbours have not brought the record. Its clock may be
-/// slow.
+/// A node holds back the rumors of an origin whose record is missing. It delivers them after five
+/// rounds of anti-entropy have not brought the record. Its clock may be slow.
 fn settling_time(scenario: &Scenario) -> Duration {
     let limit = |node: &NodePlan| {
-        let period = node.config.gossip.as_ref().map(|gossip| gossip.anti_entropy * COMPARISONS);
+        let period =
+            node.config.gossip.as_ref().map(|gossip| gossip.anti_entropy * ANTI_ENTROPY_ROUNDS);
         node.clock.true_span(period.unwrap_or_default().max(SETTLE))
     };
     let longest = scenario.nodes.iter().map(limit).max().unwrap_or(SETTLE);
@@ -100,7 +95,7 @@ fn settling_time(scenario: &Scenario) -> Duration {
 struct Run<'a, P: SystemUnderTest> {
     scenario: &'a Scenario,
     sim: Simulator<P>,
-    /// The random stream of each node's surroundings.
+    /// The random stream for everything around each node.
     dice: BTreeMap<NodeId, Dice>,
     invariants: Invariants,
     goals: Goals,
@@ -268,14 +263,12 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
                 }
                 if waited > self.scenario.patience {
                     let record = |node| self.sim.disk(node).record();
-                    self.stuck =
-                        self.goals.is_stuck(&self.running(), record) && self.may_be_stuck();
-                    self.goals.counts.stuck += u64::from(self.stuck);
-                    return if self.stuck {
-                        Ok((now, waited))
-                    } else {
-                        Err(Failure::Unreached(unmet))
-                    };
+                    if !self.goals.is_stuck(&self.running(), record) || !self.may_be_stuck() {
+                        return Err(Failure::Unreached(unmet));
+                    }
+                    self.stuck = true;
+                    self.goals.counts.stuck += 1;
+                    return Ok((now, waited));
                 }
             }
             self.advance(now + POLL_INTERVAL, watch)?;
@@ -297,9 +290,9 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
         if self.stuck {
             return Ok(());
         }
-        let calm = self.restarted.is_empty();
+        let had_restarts = !self.restarted.is_empty();
         let left = |(id, machine): (_, &P)| {
-            limits::leftovers(self.scenario, id, &machine.node().status(), calm)
+            limits::leftovers(self.scenario, id, &machine.node().status(), had_restarts)
         };
         let left = self.sim.running().flat_map(left).map(|what| EMPTIED.unmet(what));
         let left: Vec<Unmet> = left.collect();
@@ -341,28 +334,27 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
                 && self.quiet
                 && !is_background(message, self.scenario, self.stuck)
             {
-                return Err(Failure::Restless {
-                    time,
-                    name: name(),
-                    message: format!("{message:?}"),
-                });
+                let message = format!("{message:?}");
+                return Err(Failure::Restless { time, name: name(), message });
             }
         }
         if step.ended.is_some() {
             self.on_crash_in_step(node);
         } else {
-            let (has_started, events) = (matches!(step.input, Input::Start(_)), step.events());
-            self.react(who, has_started, &events);
+            let application = self.applications.get_mut(&node).expect("one for each node");
+            let reaction = Reaction::to(&step, application);
+            self.react(who, reaction);
         }
         if self.sim.steps() > self.steps_max { Err(Failure::Busy) } else { Ok(true) }
     }
 
-    /// Lets the application and the driver of a node react to its step.
-    fn react(&mut self, who: Instance, has_started: bool, events: &[node::Event]) {
+    fn react(
+        &mut self,
+        who: Instance,
+        Reaction { commands, links, has_started, has_left }: Reaction,
+    ) {
         let (node, now) = (who.node, self.sim.now());
-        let application = self.applications.get_mut(&node).expect("one for each node");
-        let mut commands = if has_started { application.on_start() } else { Vec::new() };
-        commands.extend(events.iter().flat_map(|event| application.on_event(event, now)));
+
         for (after, command) in commands {
             self.planned_until = self.planned_until.max(now + after);
             if command == node::Command::Leave {
@@ -374,16 +366,39 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
         if has_started {
             if self.scenario.joined { self.join(node) } else { self.link(node) }
         }
-        for event in events {
-            if let node::Event::Gossip(event) = event {
-                self.on_link_event(node, event);
-            }
+        for event in &links {
+            self.on_link_event(node, event);
         }
-        if events.contains(&node::Event::LeaveDone) && !self.scenario.all_leave {
+        if has_left && !self.scenario.all_leave {
             // The process sends its remaining messages before it ends.
             let linger = self.dice_of(node).span(ms(1), ms(500));
             self.control(now + linger, Control::Stop(who));
         }
+    }
+}
+
+/// The reaction of a node's application and driver to a step.
+struct Reaction {
+    /// The commands of the application, with their delays.
+    commands: Vec<(Duration, node::Command)>,
+    /// The events that may concern the links of gossip.
+    links: Vec<gossip::Event>,
+    has_started: bool,
+    has_left: bool,
+}
+
+impl Reaction {
+    fn to<P: SystemUnderTest>(step: &Step<'_, P>, application: &mut Application) -> Self {
+        let has_started = matches!(step.input, Input::Start(_));
+        let mut commands = if has_started { application.on_start() } else { Vec::new() };
+        commands.extend(step.events().flat_map(|event| application.on_event(event, step.time)));
+        let links = step.events().filter_map(|event| match event {
+            node::Event::Gossip(gossip::Event::Heard(_) | gossip::Event::InOrder { .. }) => None,
+            node::Event::Gossip(event) => Some(event.clone()),
+            _ => None,
+        });
+        let has_left = step.events().any(|event| *event == node::Event::LeaveDone);
+        Self { commands, links: links.collect(), has_started, has_left }
     }
 }
 
@@ -402,7 +417,7 @@ impl Meter {
         step: &Step<'_, P>,
     ) -> Result<(), Violation> {
         let (node, time, machine) = (step.node, step.time, step.machine.node());
-        if step.effects.iter().any(|e| matches!(e, Effect::Emit(node::Event::View { .. }))) {
+        if step.events().any(|event| matches!(event, node::Event::View { .. })) {
             let unread = machine.order().map_or(0, |order| order.status().unread_bytes);
             let members = machine.view().map_or(usize::MAX, View::len);
             let members = self.allowances.get(&node).map_or(members, |it| it.members.min(members));

@@ -95,7 +95,7 @@ pub struct NodePlan {
     pub config: node::Config,
     /// The node's own clock.
     pub clock: Clock,
-    /// The true time at which the process starts.
+    /// The true start time of the process.
     pub start: Time,
     /// The workload of the node's application.
     pub plan: Plan,

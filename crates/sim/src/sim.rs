@@ -78,12 +78,11 @@ pub struct Step<'a, P: Protocol> {
 
 impl<P: Protocol> Step<'_, P> {
     /// Returns the events that the node has emitted.
-    pub(crate) fn events(&self) -> Vec<P::Event> {
-        let event = |effect: &EffectOf<P>| match effect {
-            Effect::Emit(event) => Some(event.clone()),
+    pub(crate) fn events(&self) -> impl Iterator<Item = &P::Event> {
+        self.effects.iter().filter_map(|effect| match effect {
+            Effect::Emit(event) => Some(event),
             _ => None,
-        };
-        self.effects.iter().filter_map(event).collect()
+        })
     }
 }
 
@@ -110,7 +109,7 @@ pub(crate) struct Simulator<P: Protocol> {
     hash: TraceHasher,
     /// The faults of the nodes. The network counts its own.
     tally: Tally,
-    /// Buffers that are reused from step to step.
+    /// This buffer and the next are reused from step to step.
     effects: Vec<EffectOf<P>>,
     delays: Vec<Duration>,
 }
@@ -123,7 +122,7 @@ struct Slot<P: Protocol> {
     /// The random stream for everything around the node.
     dice: Dice,
     clock: Clock,
-    /// Counts the ends of the node's instances. Events for an earlier instance are dropped.
+    /// The number of instances that have ended. Events for an earlier instance are dropped.
     generation: u32,
     state: State<P>,
     /// The active timers, each with the number of its event in the queue.

@@ -31,7 +31,7 @@ struct Member {
     who: Instance,
     /// True from the installation of the view until the promise to end it (V2).
     listens: bool,
-    /// The number of its last sent message.
+    /// The number of the member's last sent message.
     sent: u64,
     /// The received messages, by the position of the sender.
     streams: Vec<Received>,

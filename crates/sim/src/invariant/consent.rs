@@ -19,7 +19,7 @@ pub(super) struct Consent {
     /// The instances that have ever agreed to each bootstrap.
     consents: BTreeMap<u64, BTreeSet<Instance>>,
     voters: BTreeMap<Instance, Voter>,
-    /// The node at each position of the list, as it says itself.
+    /// The node at each position of the list, according to its own step.
     positions: BTreeMap<u16, NodeId>,
 }
 
@@ -34,9 +34,8 @@ struct Voter {
 
 impl Invariant for Consent {
     const NAME: &str = "consent";
-    const SOURCE: &str =
-        "docs/protocols/token-ring.md, founding: all say yes, and each to one walk (V8, S3)";
-    const PAPER: &str = "Chang and Roberts 1979: an election on a ring; Gray 1978: all say yes";
+    const SOURCE: &str = "docs/protocols/token-ring.md, bootstrap: all members consent (V8, S3)";
+    const PAPER: &str = "Chang and Roberts 1979: an election on a ring; Gray 1978: unanimous votes";
 
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         match seen {

@@ -58,8 +58,8 @@ impl KeptClocks {
             let Some(promise) = self.promises.get(&(Instance::of(member), view.number)) else {
                 continue;
             };
-            let (name, said) = (&member.name, promise.clock);
-            ensure!(time <= said, "reports clock {time} of {name}, which has sent only {said}");
+            let (name, clock) = (&member.name, promise.clock);
+            ensure!(time <= clock, "reports clock {time} of {name}, which has sent only {clock}");
         }
         Ok(())
     }

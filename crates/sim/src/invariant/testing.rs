@@ -49,7 +49,7 @@ impl<I: Invariant + Clone> History<I> {
         self.allows(&(1..=size).map(|n| (n, installs(size))).collect::<Vec<_>>())
     }
 
-    /// Lets node 1 install a first view of three, in which it reaches both other members.
+    /// Lets node 1 install a first view of three, and connects it to both other members.
     pub(super) fn connected(&self, mode: Mode) -> Self {
         let view = installs_view(View { mode, ..first_view(3) }, false, 0);
         let is_active =

@@ -8,9 +8,10 @@ use roundelay_core::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The nodes that have received each rumor.
+/// A publisher that tracks the delivery of a rumor counts only nodes that have received it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct TrueReach {
+    /// The nodes that have received each rumor.
     heard: BTreeMap<(Origin, u64), BTreeSet<NodeId>>,
 }
 

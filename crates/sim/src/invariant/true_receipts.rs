@@ -30,9 +30,12 @@ impl Invariant for TrueReceipts {
             ensure!(received[member] == *after, "two last messages in {message:?}");
         }
         if let Body::Clocks { received, .. } = &message.body {
-            for (other, says) in received.iter().enumerate() {
+            for (other, claimed) in received.iter().enumerate() {
                 let has = arrivals.of(message.view, other, member);
-                ensure!(*says <= has, "claims that member {other} has {says} messages, not {has}");
+                ensure!(
+                    *claimed <= has,
+                    "claims that member {other} has {claimed} messages, not {has}"
+                );
             }
         }
         for (sender, received) in received.iter().enumerate() {

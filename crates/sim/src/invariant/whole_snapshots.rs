@@ -23,7 +23,7 @@ impl Invariant for WholeSnapshots {
     const NAME: &str = "whole_snapshots";
     const SOURCE: &str = "docs/protocols/multicast.md: snapshots (T8)";
     const PAPER: &str =
-        "Schneider 1990, section 6: who is integrated gets a state between two requests";
+        "Schneider 1990, section 6: a new replica gets a state between two requests";
 
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         match seen {

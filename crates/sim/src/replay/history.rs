@@ -49,9 +49,9 @@ pub struct History<P: SystemUnderTest, R> {
 /// The data that a node has written.
 #[derive(Debug, Default)]
 struct Disk {
-    /// The hashes of its records. The last save may have failed.
+    /// The hashes of all saved records, because the last save may have failed.
     records: BTreeSet<u64>,
-    /// The number of its last log entry.
+    /// The number of the last log entry.
     appended: u64,
 }
 
@@ -61,11 +61,11 @@ struct Disk {
 pub struct Gap {
     /// The time in the history.
     pub time: Time,
-    /// The node that received it.
+    /// The node that received the input.
     pub to: NodeId,
     /// The sender, or the node itself if the data of an earlier instance is unknown.
     pub from: NodeId,
-    /// The number of inputs before it.
+    /// The number of inputs before the gap.
     pub inputs: u64,
 }
 

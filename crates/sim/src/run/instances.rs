@@ -35,12 +35,11 @@ impl<P: SystemUnderTest> Run<'_, P> {
             }
             Control::Crash(outage) if self.may_crash(outage.node) => self.crash(outage),
             // The crash is tried again later, until the period of faults ends.
-            Control::Crash(outage)
-                if now + POLL_INTERVAL < Time::ZERO + self.scenario.fault_time =>
-            {
-                self.control(now + POLL_INTERVAL, Control::Crash(outage));
+            Control::Crash(_) => {
+                if now + POLL_INTERVAL < Time::ZERO + self.scenario.fault_time {
+                    self.control(now + POLL_INTERVAL, control);
+                }
             }
-            Control::Crash(_) => {}
             Control::PowerCut(number) => self.cut_power(number),
             Control::Dial { from, to } => self.dial(from, to),
             Control::Break { from, to } => self.close(from, to),

@@ -40,8 +40,8 @@ pub(super) struct Links {
 }
 
 impl<P: SystemUnderTest> Run<'_, P> {
-    /// Lets a node join through a running one. A node that has restarted, or lost its contact,
-    /// avoids nodes that are alone, too.
+    /// Lets a node join through a running one. The first contact is random. A later one is a node
+    /// that is waiting alone, or else the node that knows the most members.
     pub(super) fn join(&mut self, node: NodeId) {
         let again = !self.links.joined.insert(node);
         let own = self.members_of(node);

@@ -34,7 +34,7 @@ use std::collections::BTreeSet;
 const TICK: Duration = Duration::from_millis(400);
 /// The longest time between two actions of the operator.
 const PAUSE_MAX: Duration = Duration::from_secs(12);
-/// The time for which an application keeps the lock.
+/// How long an application keeps the lock.
 const KEEP: Duration = Duration::from_millis(50);
 /// The name of the random stream. It is also larger than all tickets of the run so far.
 const STREAM: u64 = 0x6f70_6572_6174_6f72;
@@ -321,7 +321,7 @@ impl<'a, P: SystemUnderTest> Operator<'a, P> {
         let until = self.sim.now() + span;
         while let Some(step) = self.sim.step_until(until) {
             (self.watch)(&step);
-            let (node, events) = (step.node, step.events());
+            let (node, events) = (step.node, step.events().cloned().collect::<Vec<_>>());
             for event in events {
                 self.on_event(node, event)?;
             }

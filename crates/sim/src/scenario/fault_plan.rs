@@ -68,8 +68,8 @@ pub struct Outage {
     pub node: NodeId,
     /// The earliest time of the crash.
     pub at: Time,
-    /// The point within a step at which the node crashes, at the next opportunity. With `None`, it
-    /// crashes between two steps.
+    /// Lets the node crash within a step, at the next opportunity. With `None`, it crashes between
+    /// two steps.
     pub crash_point: Option<CrashPoint>,
     /// The time until the restart.
     pub span: Duration,

@@ -188,7 +188,7 @@ impl<'a> Play<'a> {
             let name = self.script.nodes.name(violation.node);
             Stop::Violated(Box::new(Failure::Violation { violation, name }))
         })?;
-        for event in step.events() {
+        for event in step.events().cloned().collect::<Vec<_>>() {
             if event == node::Event::LeaveDone {
                 self.leaving.insert(node, self.sim.now() + LINGER);
             } else if let node::Event::Lock(tokenring::Event::Granted { lock, ticket, .. }) = event
