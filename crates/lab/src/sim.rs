@@ -101,8 +101,8 @@ impl Case {
             let _ = write!(line, " --storm {}ms", storm.as_secs_f64() * 1000.0);
         }
         if !self.removed.is_empty() {
-            let without = self.whole.spell(&self.removed);
-            let only = self.whole.spell(&self.remaining());
+            let without = self.whole.part_names(&self.removed);
+            let only = self.whole.part_names(&self.remaining());
             let _ = if only.is_empty() || without.len() <= only.len() {
                 write!(line, " --without {without}")
             } else {

@@ -134,9 +134,9 @@ mod tests {
             let before = scenario.scenario_parts().len();
             let left = before - shrunk.removed.len();
             assert!(left < before / 2 && shrunk.runs <= 400, "{left} of {before}: {shrunk:?}");
-            assert_eq!(shrunk.failure.promise(), failure.promise());
+            assert_eq!(shrunk.failure.property(), failure.property());
             // Parses the names again, as the command line does.
-            let names = scenario.spell(&shrunk.removed);
+            let names = scenario.part_names(&shrunk.removed);
             let again = scenario.without(&scenario.find(&names).unwrap());
             let again = again.with_fault_time(shrunk.fault_time);
             assert_eq!(attempt(&again, &mut |_| ()), Err(shrunk.failure), "{names}");

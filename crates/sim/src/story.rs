@@ -35,7 +35,7 @@ pub enum Moment<'a> {
 
 /// The result of a script.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Told {
+pub struct Played {
     /// One line for each command (`?`), message (`>`), event (`!`) and fault (`~`), with the
     /// virtual time.
     pub transcript: String,
@@ -45,12 +45,12 @@ pub struct Told {
     pub failure: Option<Failure>,
 }
 
-impl fmt::Display for Told {
+impl fmt::Display for Played {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.transcript.trim_end())?;
         let Some(failure) = &self.failure else { return Ok(()) };
         f.write_str(if self.transcript.is_empty() { "" } else { "\n" })?;
-        write!(f, "a guarantee is violated: {}", failure.promise())?;
+        write!(f, "a guarantee is violated: {}", failure.property())?;
         write!(f, "\n  what     {failure}\n  defined  {}", failure.source())
     }
 }

@@ -22,7 +22,7 @@ const EFFECTS_MAX: usize = 6;
 
 /// The description of one step.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Told {
+pub struct StepText {
     /// The true time.
     pub time: Time,
     /// The name of the node, padded to align the columns.
@@ -34,7 +34,7 @@ pub struct Told {
 }
 
 /// Describes a step.
-pub fn tell<P: SystemUnderTest>(names: &dyn NodeNames, step: &Step<'_, P>) -> Told {
+pub fn describe<P: SystemUnderTest>(names: &dyn NodeNames, step: &Step<'_, P>) -> StepText {
     let width = names.width();
     let wording = Wording { names, view: step.machine.node().view() };
     let mut effects = effects::<P>(wording, step.effects);
@@ -43,10 +43,10 @@ pub fn tell<P: SystemUnderTest>(names: &dyn NodeNames, step: &Step<'_, P>) -> To
         CrashPoint::FailedSave => "cannot save, and stops".into(),
     }));
     let node = format!("{:<width$}", names.name(step.node));
-    Told { time: step.time, node, input: input(wording, step), effects }
+    StepText { time: step.time, node, input: input(wording, step), effects }
 }
 
-impl fmt::Display for Told {
+impl fmt::Display for StepText {
     /// Formats the step as `time node  input → effects`, with only the first effects.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { time, node, input, effects } = self;
@@ -164,7 +164,7 @@ mod tests {
             let scenario = Scenario::new(seed);
             let ids: Vec<String> = scenario.ids().map(|id| id.to_string()).collect();
             attempt(&scenario, &mut |step| {
-                let line = tell(&scenario, step).to_string();
+                let line = describe(&scenario, step).to_string();
                 assert!(line.chars().count() < 1000, "{line}");
                 assert!(!line.chars().any(char::is_control), "{line:?}");
                 assert!(!ids.iter().any(|id| line.contains(id)), "{line}");

@@ -31,7 +31,7 @@ fn branches_reunite() {
         let scenario = scenario(seed, seed % 3 != 0, seed % 3 != 1)?;
         let failure = attempt(&scenario, &mut |step| {
             if from + 1 == to {
-                println!("{}", trace::tell(&scenario, step));
+                println!("{}", trace::describe(&scenario, step));
             }
         });
         Some(format!("seed {seed}: {}", failure.err()?))
@@ -46,7 +46,7 @@ fn force_and_backups_each_split_the_group() {
         let mut scenarios = (0..300).filter_map(|seed| scenario(seed, forces, !forces));
         assert!(scenarios.any(|mut scenario| {
             scenario.settings.mutation = Some(Mutation::NobodyGivesWay);
-            attempt(&scenario, &mut |_| ()).is_err_and(|it| it.promise() == "branches_reunite")
+            attempt(&scenario, &mut |_| ()).is_err_and(|it| it.property() == "branches_reunite")
         }));
     }
 }

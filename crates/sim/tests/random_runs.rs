@@ -102,7 +102,7 @@ fn one_seed() {
         scenario.settings.mutation = mutation.copied();
     }
     println!("{}", trace::heading(&scenario, &scenario.scenario_parts()));
-    let result = attempt(&scenario, &mut |step| println!("{}", trace::tell(&scenario, step)));
+    let result = attempt(&scenario, &mut |step| println!("{}", trace::describe(&scenario, step)));
     println!("{result:?}");
 }
 

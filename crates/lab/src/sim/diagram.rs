@@ -5,7 +5,7 @@
 
 use crate::page::{color, escape};
 use roundelay_core::{id::Name, time::Time};
-use roundelay_sim::story::Told;
+use roundelay_sim::story::Played;
 use std::{collections::BTreeMap, fmt::Write as _};
 
 /// The position of the first node, and the distance between two nodes.
@@ -27,7 +27,7 @@ struct Row<'a> {
 }
 
 /// Draws a transcript, with its lines beside the diagram.
-pub(super) fn diagram(nodes: &[Name], run: &Told) -> String {
+pub(super) fn diagram(nodes: &[Name], run: &Played) -> String {
     let mut rows: Vec<Row<'_>> = run.transcript.lines().map(row).collect();
     let (moments, height) = lay_out(&mut rows, run);
     let text_x = node_x(nodes.len()) - COLUMN_WIDTH / 2.0;
@@ -77,7 +77,7 @@ fn millis(time: Time) -> u64 {
 
 /// Assigns a position to each line and moment. Times without events take no space. Returns the
 /// positions of the moments and the end of the diagram.
-fn lay_out(rows: &mut [Row<'_>], run: &Told) -> (BTreeMap<u64, f64>, f64) {
+fn lay_out(rows: &mut [Row<'_>], run: &Played) -> (BTreeMap<u64, f64>, f64) {
     let arrivals = run.arrows.iter().filter_map(|arrow| arrow.arrived).map(millis);
     let mut moments: BTreeMap<u64, f64> = arrivals.map(|at| (at, 0.0)).collect();
     moments.extend(rows.iter().map(|row| (row.time, 0.0)));

@@ -56,7 +56,7 @@ pub(super) fn run(args: &Export, stop: &Shutdown) -> anyhow::Result<ExitCode> {
 
 /// Describes the input of a step and its effects in one line.
 pub(super) fn describe(names: &dyn NodeNames, step: &Step<'_, Node>) -> String {
-    let step = trace::tell(names, step);
+    let step = trace::describe(names, step);
     let arrow = if step.effects.is_empty() { "" } else { " → " };
     format!("{}{arrow}{}", step.input, step.effects.join(" · "))
 }

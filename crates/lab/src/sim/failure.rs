@@ -5,7 +5,7 @@ use roundelay_sim::{run::Failure, shrink::Shrunk};
 
 /// Describes the violated guarantee and the command that reproduces it.
 pub(super) fn describe(case: &Case, failure: &Failure, is_json: bool) -> String {
-    let (promise, source, what) = (failure.promise(), failure.source(), failure.to_string());
+    let (promise, source, what) = (failure.property(), failure.source(), failure.to_string());
     let (seed, reproduction) = (case.seed, case.reproduction());
     if is_json {
         let event = Event::new("violation").with("seed", seed).with("promise", promise);
@@ -25,7 +25,8 @@ pub(super) fn describe_shrunk(whole: Case, shrunk: Shrunk, is_json: bool) -> Str
     let (parts, left) = (case.whole.scenario_parts().len(), case.remaining().len());
     let (what, reproduction) = (failure.to_string(), case.reproduction());
     if is_json {
-        let event = Event::new("shrunk").with("seed", case.seed).with("promise", failure.promise());
+        let event =
+            Event::new("shrunk").with("seed", case.seed).with("promise", failure.property());
         let event = event.with("what", what).with("ingredients", parts).with("left", left);
         return event.with("runs", runs).with("reproduction", reproduction).to_string();
     }

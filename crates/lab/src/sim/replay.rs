@@ -33,12 +33,12 @@ pub(super) fn run(args: &Replay, stop: &Shutdown) -> anyhow::Result<ExitCode> {
         Ok(false) => return Ok(ExitCode::from(INTERRUPTED)),
         Err(failure) => {
             let (instance, path) =
-                (&history.lives()[failure.recording], &args.files[failure.recording]);
+                (&history.instances()[failure.recording], &args.files[failure.recording]);
             print_failure(*failure, instance, path, &names, out)?;
             return Ok(ExitCode::FAILURE);
         }
     }
-    for (instance, path) in history.lives().iter().zip(&args.files) {
+    for (instance, path) in history.instances().iter().zip(&args.files) {
         print_instance(instance, path, out);
     }
     print_history(&mut history, &names, out);
@@ -93,7 +93,8 @@ fn print_instance(instance: &RecordedInstance<Node, File>, path: &Path, out: &mu
 
 /// Reports a history without violations.
 fn print_history(history: &mut History<Node, File>, names: &RecordedNames, out: &mut Stdout) {
-    let (nodes, inputs, unmatched) = (history.lives().len(), history.inputs(), history.unmatched());
+    let (nodes, inputs, unmatched) =
+        (history.instances().len(), history.inputs(), history.unmatched());
     let (gap, checked) = (history.gap(), history.checked());
     let whole = gap.map_or(inputs, |gap| gap.inputs);
     if out.is_json {
@@ -127,7 +128,7 @@ fn print_failure(
         let (node, machine) = (header.config.name.id(), instance.replay().machine());
         let clock = Reading { shows: time, slow_ppm: 0 };
         let step = Step { time, node, clock, input, effects: &effects, machine, ended: None };
-        let text = trace::tell(names, &step).to_string();
+        let text = trace::describe(names, &step).to_string();
         [text].into_iter().chain(effects.iter().map(|effect| format!("{effect:?}"))).collect()
     });
     let event = |kind| Event::new(kind).with("file", &file).with("node", node).with("input", input);

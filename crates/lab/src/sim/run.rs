@@ -55,7 +55,8 @@ fn print_heading(case: &Case, out: &mut Stdout) {
         return out.line(trace::heading(&case.unreduced(), &case.remaining()));
     }
     let nodes: Vec<_> = case.whole.nodes.iter().map(|node| node.config.name.as_str()).collect();
-    let parts: Vec<_> = case.remaining().iter().map(|it| case.whole.spell(&[*it].into())).collect();
+    let parts: Vec<_> =
+        case.remaining().iter().map(|it| case.whole.part_names(&[*it].into())).collect();
     out.line(
         Event::new("run").with("seed", case.seed).with("nodes", nodes).with("ingredients", parts),
     );
@@ -118,7 +119,7 @@ mod tests {
         assert_eq!(whole.reproduction(), "roundelay sim run --seed 11");
         let mut removed = whole.whole.scenario_parts();
         let last = removed.pop_last().unwrap();
-        let name = whole.whole.spell(&[last].into());
+        let name = whole.whole.part_names(&[last].into());
         let one_left = Case { removed, ..Case::new(11, Selection::ALL) };
         let line = one_left.reproduction();
         assert!(line.ends_with(&format!(" --only {name}")), "{line}");

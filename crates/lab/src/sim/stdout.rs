@@ -37,7 +37,7 @@ impl Stdout {
 
     /// Writes the input of a node and its effects.
     pub(super) fn step(&mut self, names: &dyn NodeNames, step: &Step<'_, Node>) {
-        let step = trace::tell(names, step);
+        let step = trace::describe(names, step);
         if !self.is_json {
             return self.line(step);
         }

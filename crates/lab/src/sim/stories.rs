@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{args::sim::Story, failure::Usage, page::Page};
 use roundelay_core::id::Name;
-use roundelay_sim::story::{self, KNOWN, Script, Told, play};
+use roundelay_sim::story::{self, KNOWN, Played, Script, play};
 use std::{fs, process::ExitCode};
 
 /// The built-in script of this name, or the script in this file.
@@ -63,21 +63,21 @@ fn list(out: &mut Stdout) {
     }
 }
 
-fn print_json(outcome: &Told, out: &mut Stdout) {
+fn print_json(outcome: &Played, out: &mut Stdout) {
     for line in outcome.transcript.lines() {
         let (seconds, text) = line.split_once("s ").unwrap_or_default();
         let seconds: f64 = seconds.parse().unwrap_or_default();
         out.line(Event::new("line").with("seconds", seconds).with("text", text));
     }
     if let Some(failure) = &outcome.failure {
-        let event = Event::new("violation").with("promise", failure.promise());
+        let event = Event::new("violation").with("promise", failure.property());
         out.line(event.with("source", failure.source()).with("what", failure.to_string()));
     }
     out.line(Event::new("result").with("violations", outcome.failure.iter().count()));
 }
 
 /// Creates a page with the description, the diagram and the script of a story.
-fn page(name: &str, script: &str, nodes: &[Name], outcome: &Told) -> Page {
+fn page(name: &str, script: &str, nodes: &[Name], outcome: &Played) -> Page {
     let comment = script.lines().map_while(|line| line.strip_prefix('#'));
     let mut page = Page::new(name, &comment.map(str::trim).collect::<Vec<_>>().join(" "));
     if let Some(failure) = &outcome.failure {

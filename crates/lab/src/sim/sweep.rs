@@ -198,7 +198,7 @@ fn page(Outcome { seeds, totals, failure }: &Outcome, selection: Selection) -> P
     );
     let mut page = Page::new("Simulator sweep", &about);
     if let Some((seed, failure)) = failure {
-        page.alarm(&format!("Seed {seed} violates {}: {failure}", failure.promise()));
+        page.alarm(&format!("Seed {seed} violates {}: {failure}", failure.property()));
         page.table(false, &[], [["reproduce", &Case::new(*seed, selection).reproduction()]]);
     } else {
         page.table(false, &[], [["all guarantees held", &format!("hash {:016x}", totals.hash)]]);

@@ -273,7 +273,7 @@ impl<P: SystemUnderTest, R: Read> History<P, R> {
     }
 
     /// Returns the instances in the order of their recordings.
-    pub fn lives(&self) -> &[RecordedInstance<P, R>] {
+    pub fn instances(&self) -> &[RecordedInstance<P, R>] {
         &self.instances
     }
 

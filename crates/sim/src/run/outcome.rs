@@ -59,7 +59,7 @@ pub enum Failure {
 
 impl Failure {
     /// Returns the name of the first violated property.
-    pub fn promise(&self) -> &str {
+    pub fn property(&self) -> &str {
         match self {
             Self::Violation { violation, .. } => violation.invariant,
             Self::Unreached(unmet) => unmet[0].goal.name,
@@ -87,7 +87,7 @@ impl Failure {
             (Self::Unreached(unmet), Self::Unreached(others)) => {
                 others.iter().any(|other| other.goal == unmet[0].goal)
             }
-            _ => self.promise() == other.promise(),
+            _ => self.property() == other.property(),
         }
     }
 }

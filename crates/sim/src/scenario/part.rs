@@ -192,7 +192,7 @@ impl Scenario {
                 found.extend(numbers.map(|number| ScenarioPart { kind, number }));
             }
             if !is_known {
-                let known = self.spell(&self.scenario_parts());
+                let known = self.part_names(&self.scenario_parts());
                 return Err(Unknown { text: text.into(), known });
             }
         }
@@ -212,7 +212,7 @@ impl Scenario {
     }
 
     /// Returns the shortest list of names for these parts. [`find`](Self::find) parses it.
-    pub fn spell(&self, parts: &BTreeSet<ScenarioPart>) -> String {
+    pub fn part_names(&self, parts: &BTreeSet<ScenarioPart>) -> String {
         let (mut names, mut tasks) = (Vec::new(), Vec::new());
         for kind in Kind::all(self) {
             let of_kind = parts.iter().filter(|part| part.kind == kind);
@@ -277,15 +277,15 @@ mod tests {
     fn names_of_parts_round_trip() {
         let scenario = rich();
         let all = scenario.scenario_parts();
-        assert_eq!(scenario.find(&scenario.spell(&all)), Ok(all.clone()));
+        assert_eq!(scenario.find(&scenario.part_names(&all)), Ok(all.clone()));
         let every_third: BTreeSet<ScenarioPart> = all.into_iter().step_by(3).collect();
-        assert_eq!(scenario.find(&scenario.spell(&every_third)), Ok(every_third));
+        assert_eq!(scenario.find(&scenario.part_names(&every_third)), Ok(every_third));
     }
 
     #[test]
     fn names_have_numbers_ranges_and_families() {
         let scenario = rich();
-        let text = |names| scenario.spell(&scenario.find(names).unwrap());
+        let text = |names| scenario.part_names(&scenario.find(names).unwrap());
         assert_eq!(text("blackout:3,blackout:1,loss"), "loss,blackout:1,blackout:3");
         assert_eq!(text("blackout:1-3"), "blackout:1-3");
         assert_eq!(text("task"), "task");

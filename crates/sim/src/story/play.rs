@@ -1,7 +1,7 @@
 //! Runs a script and writes its transcript. Only the nodes themselves use random numbers.
 
 use super::{
-    Moment, Told,
+    Moment, Played,
     script::{Action, Command, NetworkFault, Script, Timed},
     transcript::{Transcript, TranscriptWriter, clock, status},
 };
@@ -39,7 +39,7 @@ const LINGER: Duration = ms(100);
 
 /// Runs a script until it ends, or until a property is violated. `watch` receives every step and
 /// every end of an instance. Returns an error if the script cannot be executed.
-pub fn play(script: &Script, watch: &mut dyn FnMut(Moment<'_>)) -> Result<Told, String> {
+pub fn play(script: &Script, watch: &mut dyn FnMut(Moment<'_>)) -> Result<Played, String> {
     let mut transcript = Transcript::default();
     let ended = guard(|| match Play::new(script, &mut transcript, watch).play() {
         Ok(()) => Ok(Ok(())),
@@ -51,7 +51,7 @@ pub fn play(script: &Script, watch: &mut dyn FnMut(Moment<'_>)) -> Result<Told, 
         Err(failure) => Some(failure),
     };
     let Transcript { text: transcript, arrows, .. } = transcript;
-    Ok(Told { transcript, arrows, failure })
+    Ok(Played { transcript, arrows, failure })
 }
 
 /// The reason why a story ends early.

@@ -31,7 +31,7 @@ pub fn heading(whole: &Scenario, left: &BTreeSet<ScenarioPart>) -> String {
     let (tasks, faults): (Vec<ScenarioPart>, Vec<ScenarioPart>) =
         left.iter().partition(|part| matches!(part.kind, Kind::Task(_)));
     let one = |part: &ScenarioPart| {
-        let name = whole.spell(&[*part].into());
+        let name = whole.part_names(&[*part].into());
         format!("  {name:<12} {}\n", describe(whole, *part))
     };
     text.extend(faults.iter().map(one));
@@ -39,7 +39,7 @@ pub fn heading(whole: &Scenario, left: &BTreeSet<ScenarioPart>) -> String {
         text.extend(tasks.iter().map(one));
     } else {
         for all in tasks.chunk_by(|a, b| a.kind == b.kind) {
-            let names = whole.spell(&all.iter().copied().collect());
+            let names = whole.part_names(&all.iter().copied().collect());
             let _ = writeln!(text, "  {names:<12} {}", summary(whole, all));
         }
     }

@@ -13,7 +13,7 @@ use roundelay_sim::{
     Step,
     invariant::Invariants,
     run::Failure,
-    story::{Moment, Script, Told, play},
+    story::{Moment, Played, Script, play},
 };
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -56,14 +56,14 @@ struct Violation {
 pub(super) fn run(text: &str) -> Result<Run, String> {
     let script = Script::parse(text)?;
     let mut recorder = Recorder { names: script.nodes(), ..Recorder::default() };
-    let Told { transcript, failure, .. } = play(&script, &mut |moment| recorder.record(moment))?;
+    let Played { transcript, failure, .. } = play(&script, &mut |moment| recorder.record(moment))?;
     let Recorder { frames, steps, now, .. } = recorder;
     if frames.len() > FRAMES_MAX {
         return Err("the run is too long to show; use fewer nodes, or an earlier end".into());
     }
     let broken = failure.map(|failure| Violation {
         at: now,
-        promise: failure.promise().to_owned(),
+        promise: failure.property().to_owned(),
         source: failure.source().to_owned(),
         what: match &failure {
             Failure::Violation { violation, name } => format!("{name}: {}", violation.what),

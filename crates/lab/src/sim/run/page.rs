@@ -19,7 +19,7 @@ use roundelay_sim::{
     Scenario, Step,
     goal::is_background,
     run::{Failure, Report},
-    story::{Arrow, Told, clock},
+    story::{Arrow, Played, clock},
     trace,
 };
 use std::collections::{HashMap, VecDeque};
@@ -98,7 +98,7 @@ impl<'a> Recorder<'a> {
                 page.table(false, &[], [["all guarantees held", &text]]);
                 page.charts(&counts::charts(&report.counts, &report.faults));
             }
-            Err(failure) => page.alarm(&format!("Violates {}: {failure}", failure.promise())),
+            Err(failure) => page.alarm(&format!("Violates {}: {failure}", failure.property())),
         }
         page.heading("Settings, faults and work");
         page.code(trace::heading(&case.unreduced(), &case.remaining()).trim_end());
@@ -116,7 +116,7 @@ impl<'a> Recorder<'a> {
             format!("The {which} {} of {} lines", grouped(LINES_MAX as u64), grouped(all as u64));
         page.heading(if lines.len() < all { &part } else { "Events" });
         let nodes: Vec<Name> = scenario.nodes.iter().map(|node| node.config.name.clone()).collect();
-        let run = Told { transcript: lines.join("\n"), arrows, failure: None };
+        let run = Played { transcript: lines.join("\n"), arrows, failure: None };
         page.charts(&[diagram(&nodes, &run)]);
         page
     }
