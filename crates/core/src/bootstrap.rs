@@ -299,13 +299,13 @@ pub struct GroupId {
     /// A random number, unique to the group.
     pub run: u64,
     /// The recovery epoch (V9).
-    pub epoch: u64,
+    pub lineage: u64,
 }
 
 impl GroupId {
     /// Whether the groups have nothing in common, so that no node ever changes from one to the other.
     pub fn is_apart_from(self, other: Self) -> bool {
-        self.run != other.run && self.epoch == other.epoch
+        self.run != other.run && self.lineage == other.lineage
     }
 }
 

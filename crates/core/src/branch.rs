@@ -54,7 +54,7 @@ impl Branch {
     /// Returns the branch of a value of this group. A value of version 0.1 starts a new history.
     pub fn of(cluster: u64, value: &Value) -> Self {
         let view = value.view.number;
-        let origin = value.recovery.map_or(cluster, |recovery| recovery.cluster);
+        let origin = value.lineage.map_or(cluster, |recovery| recovery.cluster);
         let first = Self { origin, view, delivered: 0, since: view, forks: Vec::new() };
         Self::decode(&value.later).unwrap_or(first)
     }

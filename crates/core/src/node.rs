@@ -51,7 +51,7 @@ pub struct Config {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct GroupConfig {
     /// Settings of the bootstrap, which creates the first view.
-    pub bootstrap: bootstrap::Config,
+    pub founding: bootstrap::Config,
     /// Settings of the view change.
     pub change: change::Config,
     /// Settings of the lock. `None` disables it.
@@ -67,7 +67,7 @@ pub enum Message {
     /// A message of the failure detector.
     Detector(detector::Message),
     /// A message of the bootstrap.
-    Bootstrap(bootstrap::Message),
+    Founding(bootstrap::Message),
     /// A message of the view change.
     Change(change::Message),
     /// A message of the lock.
@@ -89,7 +89,7 @@ pub enum Timer {
     /// A timer of the failure detector.
     Detector(detector::Timer),
     /// A timer of the bootstrap.
-    Bootstrap(bootstrap::Timer),
+    Founding(bootstrap::Timer),
     /// A timer of the view change.
     Change(change::Timer),
     /// A timer of the lock.
@@ -140,7 +140,7 @@ pub enum Event {
         state: detector::State,
     },
     /// An event of the bootstrap.
-    Bootstrap(bootstrap::Event),
+    Founding(bootstrap::Event),
     /// A view begins. All events of the previous view have been emitted.
     View {
         /// The view.
@@ -426,7 +426,7 @@ impl Node {
                 // An instance that has given way takes no further part in a group.
                 self.group.take_if(|group| group.on_claim(from, cluster, *claim, cx).is_break());
             }
-            Message::Bootstrap(message) if let Some(group) = &mut self.group => {
+            Message::Founding(message) if let Some(group) = &mut self.group => {
                 group.on_bootstrap_message(from, message, cx);
                 self.update_peer(from, cx);
             }
@@ -452,7 +452,7 @@ impl Node {
             (Timer::Detector(detector::Timer::Tick), _) => self.on_tick(cx),
             (Timer::Gossip(timer), _) => self.drive_gossip(Input::Timer(timer), cx),
             (_, None) => {}
-            (Timer::Bootstrap(timer), Some(group)) => {
+            (Timer::Founding(timer), Some(group)) => {
                 group.bootstrap.handle(Input::Timer(timer), cx);
             }
             (Timer::Change(timer), Some(group)) => group.change.handle(Input::Timer(timer), cx),
@@ -570,7 +570,7 @@ macro_rules! impl_from {
 }
 
 impl_from!(detector as Detector: Message, Timer);
-impl_from!(bootstrap as Bootstrap: Message, Timer, Event);
+impl_from!(bootstrap as Founding: Message, Timer, Event);
 impl_from!(change as Change: Message, Timer, Event);
 impl_from!(tokenring as Lock: Message, Timer, Event);
 impl_from!(multicast as Order: Message, Timer, Event);

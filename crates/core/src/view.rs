@@ -30,6 +30,18 @@ pub const INSTANCES_MAX: usize = 8;
 /// How far assigned positions may exceed the last saved one (V5).
 pub const POSITIONS_AHEAD: u64 = 1 << 20;
 
+/// The former name of [`INSTANCES_MAX`].
+#[deprecated(note = "use `INSTANCES_MAX`")]
+pub const LIVES_MAX: usize = INSTANCES_MAX;
+
+/// The former name of [`EPOCH_VIEWS`].
+#[deprecated(note = "use `EPOCH_VIEWS`")]
+pub const LINEAGE_VIEWS: u64 = EPOCH_VIEWS;
+
+/// The former name of [`Recovery`].
+#[deprecated(note = "use `Recovery`")]
+pub type Lineage = Recovery;
+
 /// A ballot for deciding the end of a view. Larger ballots take precedence (Paxos, Lamport 2001).
 /// The position distinguishes ballots with equal rounds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -55,7 +67,7 @@ pub struct Value {
     /// and all members get new incarnations (V5).
     pub loss: bool,
     /// Set in the first view of a group that was recovered without a quorum (V9).
-    pub recovery: Option<Recovery>,
+    pub lineage: Option<Recovery>,
     /// The encoded [`Branch`](crate::branch::Branch), followed by data of later versions. Members
     /// that cannot interpret it must still pass it on unchanged (V3).
     pub later: Bytes,
@@ -82,7 +94,7 @@ impl Value {
         if view.mode == Mode::Circulate {
             lock.tokens.push(Placed::new(LockName::default_lock(), leader as u16));
         }
-        Self { view, order, lock, loss: false, recovery: None, later: Bytes::new() }
+        Self { view, order, lock, loss: false, lineage: None, later: Bytes::new() }
     }
 }
 

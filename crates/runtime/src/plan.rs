@@ -164,7 +164,7 @@ impl Plan {
 
     fn core_group(&self, group: &GroupPlan, instance: InstanceId) -> node::GroupConfig {
         node::GroupConfig {
-            bootstrap: bootstrap::Config {
+            founding: bootstrap::Config {
                 name: self.name.clone(),
                 life: instance,
                 list: group.members.clone(),

@@ -82,7 +82,7 @@ impl Counters {
     pub(crate) fn count(&self, message: &Message, recipients: u64) {
         let counter = match message {
             Message::Detector(_) => &self.detector,
-            Message::Bootstrap(_) => &self.bootstrap,
+            Message::Founding(_) => &self.bootstrap,
             Message::Change(_) => &self.change,
             Message::Lock(message) => match &message.body {
                 tokenring::Body::Stamp { .. } => &self.lease,

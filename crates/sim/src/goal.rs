@@ -194,7 +194,7 @@ impl Goals {
                     self.counts.evicted += u64::from(*slow);
                     self.views.remove(&who);
                 }
-                node::Event::Bootstrap(event) => self.on_bootstrap(who, event),
+                node::Event::Founding(event) => self.on_bootstrap(who, event),
                 node::Event::Lock(event) => self.on_lock(who, event),
                 node::Event::Order(event) => self.on_order(who, event),
                 node::Event::Gossip(event) => self.on_gossip(who, event),
@@ -559,7 +559,7 @@ pub fn is_background(message: &node::Message, scenario: &Scenario, stuck: bool) 
             };
             cannot_continue || scenario.mode == Mode::Circulate && circulates
         }
-        node::Message::Bootstrap(_) | node::Message::Order(_) | node::Message::Jobs(_) => {
+        node::Message::Founding(_) | node::Message::Order(_) | node::Message::Jobs(_) => {
             cannot_continue
         }
         // Where rumors may be dropped, a publisher may wait forever until all nodes have one.

@@ -115,7 +115,7 @@ impl NodePlan {
     /// Whether the node starts the bootstrap, by itself or on request.
     fn starts_group(&self) -> bool {
         let group = self.config.group.as_ref();
-        group.is_some_and(|group| group.bootstrap.trigger == Trigger::FirstOfList) || self.starts()
+        group.is_some_and(|group| group.founding.trigger == Trigger::FirstOfList) || self.starts()
     }
 
     /// Returns the first instance of the node.
@@ -178,7 +178,7 @@ impl Scenario {
         for node in &mut self.nodes {
             node.plan.from_start.retain(|(_, task)| *task != Task::Start);
             if let Some(group) = &mut node.config.group {
-                let bootstrap = &mut group.bootstrap;
+                let bootstrap = &mut group.founding;
                 bootstrap.list = vec![bootstrap.name.clone()];
                 (bootstrap.next, bootstrap.trigger, bootstrap.open) =
                     (None, Trigger::Command, true);
@@ -196,7 +196,7 @@ impl Scenario {
 
     /// Whether the nodes start without a list of members.
     pub(crate) fn is_open(&self) -> bool {
-        self.group_config().is_some_and(|group| group.bootstrap.open)
+        self.group_config().is_some_and(|group| group.founding.open)
     }
 
     /// Returns the settings of the first node's group. Other nodes differ only in their names.

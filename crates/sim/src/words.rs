@@ -49,7 +49,7 @@ impl Wording<'_> {
     pub(crate) fn timer(timer: node::Timer) -> String {
         let (protocol, timer): (_, &dyn Debug) = match &timer {
             node::Timer::Detector(timer) => ("detector", timer),
-            node::Timer::Bootstrap(timer) => ("bootstrap", timer),
+            node::Timer::Founding(timer) => ("bootstrap", timer),
             node::Timer::Change(timer) => ("view change", timer),
             node::Timer::Lock(timer) => ("lock", timer),
             node::Timer::Jobs(timer) => ("jobs", timer),

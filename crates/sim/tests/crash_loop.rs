@@ -60,7 +60,7 @@ fn scenario(seed: u64, versions: Versions) -> Option<Scenario> {
 /// Returns the longest wait for an unused lock, and the lease.
 fn longest_wait(seed: u64, versions: Versions) -> Option<(Duration, Duration)> {
     let scenario = scenario(seed, versions)?;
-    let lease = scenario.nodes[0].config.group.as_ref()?.bootstrap.lease;
+    let lease = scenario.nodes[0].config.group.as_ref()?.founding.lease;
     let mut waiting: BTreeMap<(NodeId, u64), Time> = BTreeMap::new();
     let mut longest = Duration::ZERO;
     let report = attempt(&scenario, &mut |step| {

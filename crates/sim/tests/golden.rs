@@ -85,7 +85,7 @@ fn story_fails_without_its_rule() {
         for (mutation, promise) in known.rules {
             let script = Script::parse(known.script()).unwrap().without(&format!("{mutation:?}"));
             let told = play(&script.unwrap(), &mut |_| ()).unwrap();
-            let violated = told.failure.as_ref().map(Failure::promise);
+            let violated = told.failure.as_ref().map(Failure::property);
             assert_eq!(violated, Some(*promise), "{} without {mutation:?}:\n{told}", known.name);
         }
     }

@@ -292,7 +292,7 @@ fn two_runs_do_not_make_one_history() {
             gossip.life = plan.config.life;
         }
         if let Some(group) = &mut plan.config.group {
-            group.bootstrap.life = plan.config.life;
+            group.founding.life = plan.config.life;
             group.change.life = plan.config.life;
         }
     }

@@ -88,7 +88,7 @@ impl Upstream {
 
     /// Copies the ordered messages from a member, and switches to another one when it fails.
     pub(super) async fn follow(&self, output: &Output) {
-        let (mut failures, mut group) = (0, GroupId { run: 0, epoch: 0 });
+        let (mut failures, mut group) = (0, GroupId { run: 0, lineage: 0 });
         // Observers start at different members.
         let mut turn = self.node.name().id().raw() as usize;
         loop {
@@ -123,11 +123,11 @@ impl Upstream {
         let Agent { mut calls, .. } = timeout(ANSWER_TIMEOUT, Agent::reach(target)).await??;
         let status = usable_status(&mut calls).await?;
         // Members of an older version do not report their group.
-        let now = GroupId { run: status.group, epoch: status.view / EPOCH_VIEWS };
+        let now = GroupId { run: status.group, lineage: status.view / EPOCH_VIEWS };
         if now.run != 0 {
             let before = std::mem::replace(group, now);
             let is_another = before.run != 0 && before.run != now.run;
-            if is_another && before.epoch >= now.epoch {
+            if is_another && before.lineage >= now.lineage {
                 self.log.start_over();
             }
         }

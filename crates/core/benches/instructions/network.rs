@@ -145,7 +145,7 @@ pub(crate) fn configs(n: usize, part: Part) -> Vec<node::Config> {
     let config = |(i, name): (usize, &Name)| {
         let life = InstanceId(i as u128 + 1);
         let group = || node::GroupConfig {
-            bootstrap: bootstrap::Config {
+            founding: bootstrap::Config {
                 name: name.clone(),
                 life,
                 list: list.clone(),

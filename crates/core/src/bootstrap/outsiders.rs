@@ -30,7 +30,7 @@ impl Bootstrap {
     /// Returns the group of this node, if other nodes can join it.
     pub fn open_group(&self) -> Option<GroupId> {
         let group = self.group().filter(|_| self.config.open)?;
-        Some(GroupId { run: group.run, epoch: group.view.number / EPOCH_VIEWS })
+        Some(GroupId { run: group.run, lineage: group.view.number / EPOCH_VIEWS })
     }
 
     /// Whether recovery without quorum has replaced the group of this node, without this node (V9).

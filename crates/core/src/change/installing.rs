@@ -29,7 +29,7 @@ impl ViewChange {
         if !is_consistent(&value) || (number > known && is_kept && !is_in_view) {
             return self.node.ignored.add();
         }
-        if value.recovery.is_some_and(|recovery| recovery.cluster != self.node.cluster) {
+        if value.lineage.is_some_and(|recovery| recovery.cluster != self.node.cluster) {
             return self.on_forced(value, cx);
         }
         let is_next = is_successor(known, number);
@@ -59,7 +59,7 @@ impl ViewChange {
     /// Installs the value of a recovery if no other successor is known, and if the value lists this
     /// node, which proves that this node agreed (V9).
     fn on_forced(&mut self, value: Value, cx: &mut Cx<'_>) {
-        let Some((recovery, member)) = value.recovery.zip(self.member()) else { return };
+        let Some((recovery, member)) = value.lineage.zip(self.member()) else { return };
         let number = value.view.number;
         let follows = (recovery.former, recovery.after) == (member.cluster, member.view().number)
             && number > recovery.after
@@ -99,7 +99,7 @@ impl ViewChange {
     }
 
     pub(super) fn install(&mut self, value: Value, cx: &mut Cx<'_>) {
-        if let Some(recovery) = value.recovery {
+        if let Some(recovery) = value.lineage {
             // Members count as reachable only after they have sent a message in the new group.
             if core::mem::replace(&mut self.node.cluster, recovery.cluster) != recovery.cluster {
                 self.node.links = Links::default();
@@ -174,7 +174,7 @@ impl ViewChange {
     /// Restores the membership of an earlier instance without its memory (V6).
     pub(super) fn restore(&mut self, record: Record, cx: &mut Cx<'_>) {
         let (node, value) = (&mut self.node, record.installed);
-        if value.recovery.is_some() {
+        if value.lineage.is_some() {
             node.forced = Some(value.clone().into());
         }
         let Some(me) = value.view.position(node.id) else { return };
@@ -246,6 +246,6 @@ impl ViewChange {
 
 /// The message that tells members of the former group about a recovery, if the value is one.
 fn announcement(value: &Value) -> Option<Message> {
-    let (recovery, value) = (value.recovery?, value.clone().into());
+    let (recovery, value) = (value.lineage?, value.clone().into());
     Some(Message { cluster: recovery.former, view: recovery.after, body: Body::Decided { value } })
 }

@@ -75,7 +75,7 @@ impl NextView<'_> {
     /// The value of a recovery without a quorum: exactly the members that reported continue as
     /// another group (V9). What the others delivered is unknown, so this is a loss.
     pub(super) fn force(&self, recovery: Recovery, cx: &Cx<'_>) -> Value {
-        self.with_history(Value { recovery: Some(recovery), ..self.value_with_loss(cx) }, cx)
+        self.with_history(Value { lineage: Some(recovery), ..self.value_with_loss(cx) }, cx)
     }
 
     /// Computes the value that begins with this view.
@@ -87,7 +87,7 @@ impl NextView<'_> {
         let order = Cut::of(old, order, &orders, &view, cx);
         let locks: Vec<_> = (0..n).map(|p| self.lock_memory(p)).collect();
         let lock = Placement::of(old, lock, &locks, &view);
-        Value { view, order, lock, loss: false, recovery: None, later: Bytes::new() }
+        Value { view, order, lock, loss: false, lineage: None, later: Bytes::new() }
     }
 
     /// Adds the history of the branch. It forks if the decision needs an operator, or a restarted
@@ -96,7 +96,7 @@ impl NextView<'_> {
         if rules::known_to(self.instance) >= rules::BRANCHES {
             let old = &self.installed.view;
             let running = select(all(old.len()), |p| self.report(p).is_some());
-            let is_forced = value.recovery.is_some();
+            let is_forced = value.lineage.is_some();
             let forks = is_forced || !old.is_quorum(running);
             let mark = forks.then(|| branch::mark(self.instance, cx.now(), is_forced));
             let branch = Branch::of(self.cluster, self.installed);

@@ -44,7 +44,7 @@ pub(super) fn follows(value: &Value, installed: &Value) -> bool {
     let view = &installed.view;
     is_successor(view.number, value.view.number)
         && value.order.follows(&installed.order)
-        && value.recovery.is_none()
+        && value.lineage.is_none()
         && value.order.stable.len() == view.len()
         && value.order.begins.len() == value.view.len()
 }

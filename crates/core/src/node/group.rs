@@ -59,7 +59,7 @@ enum Leaving {
 impl Group {
     pub(super) fn new(me: NodeId, config: GroupConfig) -> Self {
         Self {
-            bootstrap: Child::new(Bootstrap::new(config.bootstrap)),
+            bootstrap: Child::new(Bootstrap::new(config.founding)),
             change: Child::new(ViewChange::new(config.change)),
             lock: config.lock.map(TokenRing::new).map(Child::new),
             order: config.order.map(Multicast::new).map(Child::new),
@@ -528,7 +528,7 @@ impl Group {
     /// Moves to the new group in the first view after a recovery without quorum. Peers count again
     /// only once they are active in that group (V9).
     fn change_group(&mut self, value: &Value, cx: &mut Cx<'_>) {
-        let Some(run) = value.recovery.map(|recovery| recovery.cluster) else { return };
+        let Some(run) = value.lineage.map(|recovery| recovery.cluster) else { return };
         if self.bootstrap.machine.run() == Some(run) {
             return;
         }

@@ -82,7 +82,8 @@ pub(crate) fn config(i: usize, n: usize, instance: u128, durable: bool) -> Confi
         snapshots: false,
     };
     let detector = detector::Config { heartbeat: 500 * MS, suspect_min: 1500 * MS };
-    let group = Some(GroupConfig { bootstrap, change, lock: Some(lock), order: Some(order) });
+    let group =
+        Some(GroupConfig { founding: bootstrap, change, lock: Some(lock), order: Some(order) });
     Config { name, life, detector, group, gossip: None }
 }
 
@@ -295,7 +296,7 @@ fn leaving_suspect_is_never_up() {
 fn fences_exceed_those_of_former_group() {
     for (mutation, above) in [(None, 5), (None, 3 << 40 | 7), (Some(Mutation::ViewNotInFence), 5)] {
         let mut settings = config(0, 1, 0, false);
-        settings.group.as_mut().unwrap().bootstrap.first_view = tokenring::first_view_above(above);
+        settings.group.as_mut().unwrap().founding.first_view = tokenring::first_view_above(above);
         let mut group = starting(1, 1, |_| settings.clone());
         group.mutation = mutation;
         group.lock(0, 1);

@@ -52,11 +52,11 @@ fn message() -> impl Strategy<Value = Message> {
             let step = |(position, life)| bootstrap::Step { position, life, next: position ^ 1 };
             let start = bootstrap::Start { index: 3, run: digest };
             let path = path.into_iter().map(step).collect();
-            Message::Bootstrap(bootstrap::Message::Walk { start, digest, path })
+            Message::Founding(bootstrap::Message::Walk { start, digest, path })
         },
     );
     let announce = (any::<u64>(), view()).prop_map(|(nonce, view)| {
-        Message::Bootstrap(bootstrap::Message::Announce { nonce, run: 1, view, founder: 0 })
+        Message::Founding(bootstrap::Message::Announce { nonce, run: 1, view, founder: 0 })
     });
     let pass = (any::<u64>(), prop::collection::vec(any::<u64>(), 0..5)).prop_map(|(n, counts)| {
         let (wanted, served) = (counts.clone(), counts);

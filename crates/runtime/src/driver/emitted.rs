@@ -19,7 +19,7 @@ impl Driver {
     pub(super) fn on_event(&mut self, event: node::Event) {
         match event {
             node::Event::Peer { peer, state } => self.on_peer_state(peer, state),
-            node::Event::Bootstrap(event) => self.on_bootstrap(event),
+            node::Event::Founding(event) => self.on_bootstrap(event),
             node::Event::Change(event) => self.on_change(event),
             node::Event::View { view, joins, loss, position } => {
                 self.on_view(Installed { view, joins, loss, position });

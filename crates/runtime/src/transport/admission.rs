@@ -162,7 +162,7 @@ mod tests {
     #[test]
     fn other_groups_are_refused() {
         let admission = Admission::default();
-        let group = |run, epoch| Some(GroupId { run, epoch });
+        let group = |run, lineage| Some(GroupId { run, lineage });
         let refuses = |group| admission.refuses(&hello(1, Some("b"), group), None).is_some();
         assert!(!refuses(group(7, 0)));
         admission.set_group(group(8, 0), 5);

@@ -41,7 +41,7 @@ impl Class {
             Message::Gossip(_) => Self::Bulk,
             Message::Jobs(message) if message.records.len() > 1 => Self::Bulk,
             Message::Detector(_)
-            | Message::Bootstrap(_)
+            | Message::Founding(_)
             | Message::Change(_)
             | Message::Lock(_)
             | Message::Jobs(_)

@@ -81,7 +81,7 @@ pub(super) fn from_generated(message: v1::Message, cache: &mut DecodeCache) -> I
     let Some(kind) = message.kind else { return Ok(None) };
     Ok(match kind {
         Kind::Detector(message) => to_detector(message).map(Message::Detector),
-        Kind::Founding(message) => to_bootstrap(message)?.map(Message::Bootstrap),
+        Kind::Founding(message) => to_bootstrap(message)?.map(Message::Founding),
         Kind::Change(message) => to_change(message)?.map(Message::Change),
         Kind::Lock(message) => to_lock(message)?.map(Message::Lock),
         Kind::Jobs(message) => Some(Message::Jobs(jobs::to_jobs(message)?)),

@@ -72,7 +72,7 @@ pub(super) fn from_message(message: &Message) -> v1::Message {
     use v1::message::Kind;
     let kind = match message {
         Message::Detector(message) => Kind::Detector(from_detector(*message)),
-        Message::Bootstrap(message) => Kind::Founding(from_bootstrap(message)),
+        Message::Founding(message) => Kind::Founding(from_bootstrap(message)),
         Message::Change(message) => Kind::Change(from_change(message)),
         Message::Lock(message) => Kind::Lock(from_lock(message)),
         Message::Jobs(message) => Kind::Jobs(jobs::from_jobs(message)),

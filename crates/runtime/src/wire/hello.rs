@@ -60,9 +60,9 @@ pub(crate) fn encode_hello(hello: &Hello) -> v1::Hello {
         life: from_instance(hello.instance),
         callee: hello.callee.as_ref().map(Name::to_string).unwrap_or_default(),
         listen: hello.listen.clone(),
-        group: hello.group.map(|GroupId { run, epoch }| v1::Group {
+        group: hello.group.map(|GroupId { run, lineage }| v1::Group {
             run,
-            lineage: epoch,
+            lineage,
             origin: hello.origin,
         }),
         lends: hello.reverse,
@@ -79,7 +79,7 @@ pub(crate) fn decode_hello(hello: v1::Hello) -> Checked<Hello> {
             callee => Some(to_name(callee)?),
         },
         listen: to_address(hello.listen)?,
-        group: hello.group.map(|v1::Group { run, lineage: epoch, .. }| GroupId { run, epoch }),
+        group: hello.group.map(|v1::Group { run, lineage, .. }| GroupId { run, lineage }),
         origin: hello.group.map_or(0, |group| group.origin),
         reverse: hello.lends,
         wants_link: hello.stays,

@@ -138,7 +138,7 @@ fn introductions_survive_encoding() {
     let introduction = (name(), instance(), name(), "[a-z0-9.:]{0,40}", any::<[bool; 2]>());
     check(500, introduction, |(name, instance, callee, listen, [reverse, wants_link])| {
         let callee = Some(callee).filter(|callee| *callee != name);
-        let group = Some(GroupId { run: 7, epoch: 1 }).filter(|_| callee.is_none());
+        let group = Some(GroupId { run: 7, lineage: 1 }).filter(|_| callee.is_none());
         let origin = if group.is_some() { 9 } else { 0 };
         let caller = Hello::of(name.clone(), instance);
         let hello = Hello { callee, listen, group, origin, reverse, wants_link, ..caller };

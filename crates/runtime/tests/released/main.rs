@@ -10,6 +10,7 @@
 
 mod calls;
 mod functions;
+mod protocols;
 mod types;
 mod variants;
 

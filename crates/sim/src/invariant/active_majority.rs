@@ -40,9 +40,7 @@ impl Invariant for ActiveMajority {
             Seen::Input(Input::Message {
                 from,
                 message:
-                    node::Message::Bootstrap(
-                        Message::Active { run, .. } | Message::Announce { run, .. },
-                    ),
+                    node::Message::Founding(Message::Active { run, .. } | Message::Announce { run, .. }),
             }) => _ = self.heard.entry(who).or_default().insert((*run, *from)),
             Seen::Input(Input::Message { message: node::Message::Change(message), .. })
                 if message.view > 1 || matches!(message.body, change::Body::Decided { .. }) =>
@@ -103,7 +101,7 @@ mod tests {
     use super::{super::testing::*, *};
 
     fn hears_active(run: u64) -> (u64, Line) {
-        (1, receives(2, node::Message::Bootstrap(Message::Active { run, answer: false })))
+        (1, receives(2, node::Message::Founding(Message::Active { run, answer: false })))
     }
 
     #[test]

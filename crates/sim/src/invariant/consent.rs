@@ -40,7 +40,7 @@ impl Invariant for Consent {
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         match seen {
             Seen::Input(input) => self.on_input(who, input),
-            Seen::Sent(_, node::Message::Bootstrap(message)) => match message {
+            Seen::Sent(_, node::Message::Founding(message)) => match message {
                 Message::Walk { start, path, .. } => self.on_consent(who, *start, path)?,
                 Message::Withdraw { run } => self.voter(who).give_up(*run),
                 _ => {}
@@ -69,7 +69,7 @@ impl Consent {
             }
             Input::Message {
                 from,
-                message: node::Message::Bootstrap(Message::Withdraw { run }),
+                message: node::Message::Founding(Message::Withdraw { run }),
             } => {
                 let withdraws = self.starter(who) == Some(*from);
                 let voter = self.voter(who);
@@ -174,7 +174,7 @@ mod tests {
     #[test]
     fn consent_is_given_up_for_good() {
         let withdraws =
-            |from| receives(from, node::Message::Bootstrap(Message::Withdraw { run: 1 }));
+            |from| receives(from, node::Message::Founding(Message::Withdraw { run: 1 }));
         let agreed = start().allows(&[yes(1, FIRST), (3, link_up(1)), yes(3, FIRST)]);
         for end in [link_down(1), withdraws(1)] {
             let given_up = agreed.allows(&[(3, end)]);

@@ -56,7 +56,7 @@ impl Invariant for OneGroup {
 impl OneGroup {
     fn on_save(&mut self, who: Instance, record: &Record) -> Checked {
         // A recovery without quorum creates a new group from a single earlier one (V9).
-        if let Some(Recovery { cluster, former, .. }) = record.installed.recovery {
+        if let Some(Recovery { cluster, former, .. }) = record.installed.lineage {
             let is_new =
                 cluster != former && *self.forced.entry(cluster).or_insert(former) == former;
             ensure!(is_new, "continues by force in group {cluster}, created from {former}");
@@ -116,7 +116,7 @@ mod tests {
         start.rejects(&[(2, saves(Record { cluster: 2, ..record() }))], "group 2");
         let forced = |cluster, former| {
             let mut record = Record { cluster, ..record() };
-            record.installed.recovery = Some(Recovery { cluster, former, after: 1 });
+            record.installed.lineage = Some(Recovery { cluster, former, after: 1 });
             (2, saves(record))
         };
         start.allows(&[forced(2, 1), forced(3, 2)]);

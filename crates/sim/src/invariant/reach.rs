@@ -34,7 +34,7 @@ impl Reach {
             Seen::Input(Input::LinkDown(peer)) => _ = self.of(who).links.remove(peer),
             Seen::Input(Input::Message {
                 from,
-                message: node::Message::Bootstrap(Active { run, .. } | Announce { run, .. }),
+                message: node::Message::Founding(Active { run, .. } | Announce { run, .. }),
             }) => _ = self.of(who).links.entry(*from).and_modify(|active| *active = Some(*run)),
             Seen::Saved(record) => self.of(who).cluster = Some(record.cluster),
             Seen::Emitted(node::Event::Peer { peer, state: State::Up }) => {

@@ -53,7 +53,7 @@ impl<I: Invariant + Clone> History<I> {
     pub(super) fn connected(&self, mode: Mode) -> Self {
         let view = installs_view(View { mode, ..first_view(3) }, false, 0);
         let is_active =
-            || node::Message::Bootstrap(bootstrap::Message::Active { run: 1, answer: false });
+            || node::Message::Founding(bootstrap::Message::Active { run: 1, answer: false });
         let reach = |n| [link_up(n), peer(n, detector::State::Up), receives(n, is_active())];
         let lines = [active(), view].into_iter().chain(reach(2)).chain(reach(3));
         self.allows(&lines.map(|line| (1, line)).collect::<Vec<_>>())
@@ -187,7 +187,7 @@ pub(super) fn is_removed() -> Line {
 
 pub(super) fn value_of(view: View) -> Value {
     let (order, lock) = (multicast::Cut::default(), tokenring::Placement::default());
-    Value { view, order, lock, loss: false, recovery: None, later: Bytes::new() }
+    Value { view, order, lock, loss: false, lineage: None, later: Bytes::new() }
 }
 
 /// Returns the record of a member of group 1, in a first view of three.
@@ -205,7 +205,7 @@ pub(super) fn active() -> Line {
 }
 
 pub(super) fn sends_bootstrap(to: u64, message: bootstrap::Message) -> Line {
-    sends_to(to, node::Message::Bootstrap(message))
+    sends_to(to, node::Message::Founding(message))
 }
 
 pub(super) fn sends_change(body: change::Body) -> Line {

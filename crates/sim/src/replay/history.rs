@@ -345,7 +345,7 @@ fn invariants(configs: &[&node::Config]) -> Invariants {
 /// Returns the next pointers of all members as positions in the list, if all are known.
 fn pointers(configs: &[&node::Config]) -> Option<Vec<usize>> {
     let groups: Vec<_> =
-        configs.iter().filter_map(|c| c.group.as_ref().map(|group| &group.bootstrap)).collect();
+        configs.iter().filter_map(|c| c.group.as_ref().map(|group| &group.founding)).collect();
     let list = &groups.first()?.list;
     let pointer = |(at, name): (usize, &Name)| {
         let mut instances = groups.iter().filter(|it| it.name == *name && it.list == *list);

@@ -29,7 +29,7 @@ impl RecordedNames {
             let first = known.first_instances.entry(id).or_insert(instance);
             *first = instance.min(*first);
             let Some(group) = &config.group else { continue };
-            let list = &group.bootstrap.list;
+            let list = &group.founding.list;
             known.names.extend(list.iter().map(|name| (name.id(), name.clone())));
             known.list.clone_from(list);
         }

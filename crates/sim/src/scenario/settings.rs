@@ -58,7 +58,7 @@ pub(super) fn configs(
         let next = bootstrap.next.clone();
         let change = change::Config { name: name.clone(), life, next, ..change.clone() };
         let group = GroupConfig {
-            bootstrap,
+            founding: bootstrap,
             change,
             lock: shape.protocols.lock.then(|| tokenring::Config { me, ..lock.clone() }),
             order: shape.protocols.order.then(|| multicast::Config { me, ..order.clone() }),

@@ -64,7 +64,7 @@ fn set_instance(config: &mut node::Config, instance: InstanceId) {
         gossip.life = instance;
     }
     if let Some(group) = &mut config.group {
-        group.bootstrap.life = instance;
+        group.founding.life = instance;
         group.change.life = instance;
     }
 }

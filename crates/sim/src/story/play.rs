@@ -335,7 +335,7 @@ fn config(script: &Script, index: usize, life: InstanceId) -> node::Config {
         evict_slow: None,
     };
     let group = node::GroupConfig {
-        bootstrap,
+        founding: bootstrap,
         change,
         lock: has("lock").then(|| lock_config(name.id())),
         order: has("order").then(|| order_config(name.id())),

@@ -35,7 +35,7 @@ impl Wording<'_> {
             node::Event::Peer { peer, state } => {
                 format!("{} is {}", self.names.name(*peer), lower(state))
             }
-            node::Event::Bootstrap(event) => self.bootstrap_event(event),
+            node::Event::Founding(event) => self.bootstrap_event(event),
             node::Event::View { view, joins, loss, position } => {
                 let ring = self.nodes(view.ring.iter().map(|at| view.members[usize::from(*at)].id));
                 let after = (*position > 0).then(|| format!(", after message {position}"));

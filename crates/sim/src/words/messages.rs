@@ -13,7 +13,7 @@ use roundelay_core::{
 pub(crate) fn protocol(message: &node::Message) -> &'static str {
     match message {
         node::Message::Detector(_) => "detector",
-        node::Message::Bootstrap(_) => "bootstrap",
+        node::Message::Founding(_) => "bootstrap",
         node::Message::Change(_) => "change",
         node::Message::Lock(_) | node::Message::Jobs(_) | node::Message::Holders(_) => "lock",
         node::Message::Order(_) => "order",
@@ -32,7 +32,7 @@ impl Wording<'_> {
         match message {
             node::Message::Detector(detector::Message::Heartbeat(_)) => "heartbeat".into(),
             node::Message::Detector(detector::Message::Goodbye) => "goodbye".into(),
-            node::Message::Bootstrap(message) => self.bootstrap_message(message),
+            node::Message::Founding(message) => self.bootstrap_message(message),
             node::Message::Change(message) => self.change_message(message),
             node::Message::Lock(message) => self.lock_message(message),
             node::Message::Jobs(message) => super::jobs::message(message),

@@ -362,12 +362,12 @@ impl SmallGroup {
 
     fn deliver_routine(&self, mut state: State) -> State {
         let is_due =
-            |message: &Message| matches!(message, Message::Bootstrap(_)) || is_routine(message);
+            |message: &Message| matches!(message, Message::Founding(_)) || is_routine(message);
         let mut arrived = BTreeSet::new();
         loop {
             let is_next =
                 |it: &&Shared<Packet>| is_due(&it.message) && !arrived.contains(&it.digest());
-            let timer = Timer::Bootstrap(bootstrap::Timer::Repeat);
+            let timer = Timer::Founding(bootstrap::Timer::Repeat);
             let action = if let Some(packet) = state.network.iter().find(is_next) {
                 arrived.insert(packet.digest());
                 Action::Arrive(packet.clone())
@@ -430,7 +430,7 @@ impl SmallGroup {
             repeat: Duration::ZERO,
             evict_slow: None,
         };
-        let group = Some(GroupConfig { bootstrap, change, lock, order });
+        let group = Some(GroupConfig { founding: bootstrap, change, lock, order });
         // Without expected heartbeats, no message changes the statistics of the failure detector.
         let (heartbeat, suspect_min) = (Duration::ZERO, Duration::from_secs(1));
         let detector = detector::Config { heartbeat, suspect_min };

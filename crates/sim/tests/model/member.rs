@@ -101,7 +101,7 @@ impl Member {
         let counts = &mut self.counts;
         match event {
             node::Event::View { view, .. } => counts.views = counts.views.max(view.number as u8),
-            node::Event::Bootstrap(bootstrap::Event::Refused(_)) => counts.starts_refused += 1,
+            node::Event::Founding(bootstrap::Event::Refused(_)) => counts.starts_refused += 1,
             node::Event::Lock(tokenring::Event::Granted { lock, ticket, .. }) => {
                 counts.granted += 1;
                 self.held.push((lock.clone(), *ticket));

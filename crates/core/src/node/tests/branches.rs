@@ -150,7 +150,7 @@ fn node_that_gave_way_creates_no_group() {
     force(&mut group, 1, &[0]);
     assert_eq!(meet(&mut group), [id(1)]);
     let mut config = config(1, 2, instance(&group, 1), false);
-    let bootstrap = &mut config.group.as_mut().unwrap().bootstrap;
+    let bootstrap = &mut config.group.as_mut().unwrap().founding;
     (bootstrap.list, bootstrap.trigger) = (vec![name(1)], bootstrap::Trigger::FirstOfList);
     let mut alone = Group::new([(id(1), Node::new(config))], 1);
     alone.input(id(1), Input::Start(Some(Box::new(group.records[&id(1)].clone().into()))));

@@ -58,7 +58,7 @@ fn recovery_raises_fences_and_positions() {
 /// Returns the peers that a node has reported as members of another group of this kind.
 fn outsiders(group: &Group<Node>, i: usize, kind: Kin) -> Vec<usize> {
     let reports = |peer: NodeId, event: &Event| match event {
-        Event::Bootstrap(bootstrap::Event::OtherGroup { peer: it, kin, .. }) => {
+        Event::Founding(bootstrap::Event::OtherGroup { peer: it, kin, .. }) => {
             (*it, *kin) == (peer, kind)
         }
         _ => false,
@@ -184,8 +184,7 @@ fn two_recoveries_stay_apart() {
             assert_eq!(outsiders(&group, i, Kin::Apart), other, "p{}", i + 1);
         }
     }
-    let is_report =
-        |it: &Event| matches!(it, Event::Bootstrap(bootstrap::Event::OtherGroup { .. }));
+    let is_report = |it: &Event| matches!(it, Event::Founding(bootstrap::Event::OtherGroup { .. }));
     assert_eq!(group.events.iter().filter(|(_, it)| is_report(it)).count(), 8, "one per pair");
 }
 
@@ -306,7 +305,7 @@ fn random_run(seed: u64) -> bool {
                 group.remove(id(i));
                 group
                     .events
-                    .retain(|(node, it)| *node != id(i) || !matches!(it, Event::Bootstrap(_)));
+                    .retain(|(node, it)| *node != id(i) || !matches!(it, Event::Founding(_)));
                 group.replace(config(i, n, u128::from(count), false));
             }
         }

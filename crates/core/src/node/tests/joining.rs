@@ -5,7 +5,7 @@ use super::*;
 /// Configures a node that lists only itself. With `starts`, it creates a group at once.
 fn unlisted(i: usize, instance: u128, starts: bool) -> Config {
     let mut config = config(i, 1, instance, false);
-    let bootstrap = &mut config.group.as_mut().unwrap().bootstrap;
+    let bootstrap = &mut config.group.as_mut().unwrap().founding;
     (bootstrap.list, bootstrap.open) = ([name(i)].into(), true);
     if starts {
         bootstrap.trigger = bootstrap::Trigger::FirstOfList;

@@ -118,7 +118,7 @@ fn to_value(value: v1::Value) -> IfKnown<Value> {
         after,
     });
     check(value.later.len() <= LATER_BYTES_MAX, "addition")?;
-    Ok(Some(Value { view, order, lock, loss: value.loss, recovery, later: value.later }))
+    Ok(Some(Value { view, order, lock, loss: value.loss, lineage: recovery, later: value.later }))
 }
 
 /// Decodes a record. Returns `None` if only a newer version understands it.

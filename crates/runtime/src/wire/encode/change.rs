@@ -72,7 +72,7 @@ fn from_value(value: &Value) -> v1::Value {
         order: Some(from_cut(&value.order)),
         lock: Some(from_placement(&value.lock)),
         loss: value.loss,
-        lineage: value.recovery.map(from_recovery),
+        lineage: value.lineage.map(from_recovery),
         later: value.later.clone(),
     }
 }

@@ -9,7 +9,7 @@ pub(super) fn message() -> impl Strategy<Value = Message> {
         prop_oneof![Just(detector::Message::Goodbye), beat.prop_map(detector::Message::Heartbeat)];
     prop_oneof![
         detector.prop_map(Message::Detector),
-        bootstrap().prop_map(Message::Bootstrap),
+        bootstrap().prop_map(Message::Founding),
         change::change().prop_map(Message::Change),
         (any::<u64>(), lock())
             .prop_map(|(view, body)| Message::Lock(tokenring::Message { view, body })),

@@ -69,7 +69,7 @@ fn value() -> impl Strategy<Value = Value> {
         let later = Bytes::from(later);
         (order, lock).prop_map(move |(order, lock)| {
             let (view, later) = (view.clone(), later.clone());
-            Value { view, order, lock, loss, recovery, later }
+            Value { view, order, lock, loss, lineage: recovery, later }
         })
     })
 }
