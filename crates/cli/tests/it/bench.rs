@@ -1,23 +1,19 @@
 //! Runs small benchmarks and checks their output and exit codes, but not their speed.
 
-use crate::process::{Dir, Ended, Process, SOON, free_ports, run};
+use crate::harness::{Dir, Ended, assert_contains, free_ports};
 use serde_json::Value;
-use std::time::Instant;
 
 /// The page that must define every field.
 const PERFORMANCE: &str = include_str!("../../../../docs/performance.md");
 
 /// Runs `roundelay bench` with these arguments.
 fn bench(args: &str) -> Ended {
-    let args: Vec<&str> = ["bench"].into_iter().chain(args.split_whitespace()).collect();
-    run(&Dir::new(), &args, "")
+    Dir::new().run(&format!("bench {args}"))
 }
 
-/// Parses the result, which must be a single line.
-fn result(ended: &Ended) -> Value {
-    let lines: Vec<&str> = ended.stdout.lines().collect();
-    assert_eq!(lines.len(), 1, "{}{}", ended.stdout, ended.stderr);
-    let result = serde_json::from_str(lines[0]).unwrap();
+/// Runs a benchmark, which must succeed, and returns its result.
+fn result(args: &str) -> Value {
+    let result = bench(&format!("{args} --output json")).json();
     check_documented(&result);
     result
 }
@@ -39,42 +35,34 @@ fn has(result: &Value, fields: &str) {
 
 #[test]
 fn processes_multicast() {
-    let ended = bench("multicast --nodes 2 --count 300 --size 100 --window 16 --output json");
-    assert_eq!(ended.code, Some(0), "{}", ended.stderr);
-    let result = result(&ended);
+    let result = result("multicast --nodes 2 --count 300 --size 100 --window 16");
     has(&result, "n size senders window msgs warmup rate_min MBps p50us p99us p999us");
     has(&result, "ack_frames_per_msg packets_per_msg cpu_us_per_msg");
-    assert_eq!((&result["same_order"], &result["complete"]), (&true.into(), &true.into()));
-    assert_eq!((&result["msgs"], &result["warmup"]), (&600.into(), &60.into()));
+    assert_eq!([&result["same_order"], &result["complete"]], [true, true]);
+    assert_eq!([&result["msgs"], &result["warmup"]], [600, 60]);
 }
 
 #[test]
 fn many_members_agree_on_order() {
-    let ended = bench("multicast --nodes 16 --count 30 --window 4 --output json");
-    assert_eq!(ended.code, Some(0), "{}", ended.stderr);
-    let result = result(&ended);
-    assert_eq!((&result["n"], &result["msgs"]), (&16.into(), &480.into()));
-    assert_eq!((&result["same_order"], &result["complete"]), (&true.into(), &true.into()));
+    let result = result("multicast --nodes 16 --count 30 --window 4");
+    assert_eq!([&result["n"], &result["msgs"]], [16, 480]);
+    assert_eq!([&result["same_order"], &result["complete"]], [true, true]);
 }
 
 #[test]
 fn threads_multicast() {
-    let ended = bench("multicast --in-process --count 100 --senders 1 --window 1 --output json");
-    assert_eq!(ended.code, Some(0), "{}", ended.stderr);
-    let result = result(&ended);
-    assert_eq!((&result["senders"], &result["msgs"]), (&1.into(), &100.into()));
+    let result = result("multicast --in-process --count 100 --senders 1 --window 1");
+    assert_eq!([&result["senders"], &result["msgs"]], [1, 100]);
     // In a group of three, each of the other two acknowledges a single message once, to both
     // others.
-    let clocks = result["ack_frames_per_msg"].as_f64().unwrap();
-    assert!((3.0..6.0).contains(&clocks), "{result}");
-    assert_eq!((&result["same_order"], &result["complete"]), (&true.into(), &true.into()));
+    let acks = result["ack_frames_per_msg"].as_f64().unwrap();
+    assert!((3.0..6.0).contains(&acks), "{result}");
+    assert_eq!([&result["same_order"], &result["complete"]], [true, true]);
 }
 
 #[test]
 fn processes_lock() {
-    let ended = bench("lock --nodes 2 --for 300ms --warmup 100ms --hold 100us --output json");
-    assert_eq!(ended.code, Some(0), "{}", ended.stderr);
-    let result = result(&ended);
+    let result = result("lock --nodes 2 --for 300ms --warmup 100ms --hold 100us");
     has(&result, "n clients hold_us secs grants all_grants rate fairness handoffs_pct");
     has(&result, "p50us p99us p999us wait_p50us wait_p99us wait_p999us");
     has(&result, "messages_per_grant packets_per_grant cpu_us_per_grant");
@@ -86,20 +74,15 @@ fn processes_lock() {
 
 #[test]
 fn lock_with_nodes_on_own_threads() {
-    let flags = "--in-process --own-thread --clients 3 --for 300ms --warmup 100ms --output json";
-    let ended = bench(&format!("lock {flags}"));
-    assert_eq!(ended.code, Some(0), "{}", ended.stderr);
-    let result = result(&ended);
-    assert_eq!((&result["clients"], &result["violations"]), (&9.into(), &0.into()));
+    let result = result("lock --in-process --own-thread --clients 3 --for 300ms --warmup 100ms");
+    assert_eq!([&result["clients"], &result["violations"]], [9, 0]);
 }
 
 #[test]
 fn uncontended_lock() {
-    let ended = bench("lock --relock --in-process --for 300ms --warmup 100ms --output json");
-    assert_eq!(ended.code, Some(0), "{}", ended.stderr);
-    let result = result(&ended);
+    let result = result("lock --relock --in-process --for 300ms --warmup 100ms");
     has(&result, "n secs pairs rate p50us p99us p999us cpu_us_per_pair");
-    assert_eq!((&result["lock_messages"], &result["violations"]), (&0.into(), &0.into()));
+    assert_eq!([&result["lock_messages"], &result["violations"]], [0, 0]);
 }
 
 #[test]
@@ -107,9 +90,7 @@ fn gossip() {
     for flags in ["--threads 1 --graph tree", "--threads 2 --seed 5", "--graph join"] {
         let phases =
             "--nodes 8 --settle 50ms --idle 100ms --count 10 --gap 5ms --for 200ms --burst 50";
-        let ended = bench(&format!("gossip {phases} {flags} --output json"));
-        assert_eq!(ended.code, Some(0), "{}", ended.stderr);
-        let result = result(&ended);
+        let result = result(&format!("gossip {phases} {flags}"));
         has(&result, "n threads links size window p50us p99us p999us maxus delivery_p50us");
         has(&result, "copies_per_delivery rate");
         // The benchmark subtracts other traffic on the loopback interface, which may be busy during
@@ -123,8 +104,8 @@ fn gossip() {
         }
         has(&result, "deliveries_per_s burst_rate burst_complete_pct burst_p99us rumors");
         assert_eq!(result["complete"], true);
-        for nothing in ["missing", "duplicates", "wrong"] {
-            assert_eq!(result[nothing], 0, "{nothing}");
+        for field in ["missing", "duplicates", "wrong"] {
+            assert_eq!(result[field], 0, "{field}");
         }
     }
 }
@@ -134,48 +115,33 @@ fn nodes_can_run_separately() {
     let ports: [u16; 3] = free_ports();
     let group = ports.map(|port| format!("127.0.0.1:{port}")).join(",");
     let dir = Dir::new();
-    let mut nodes = [1, 2, 3].map(|node| {
-        let flags = format!("bench multicast --count 100 --node {node} --group {group}");
-        Process::start(&dir, &flags.split(' ').collect::<Vec<_>>())
-    });
-    let figures = nodes.each_mut().map(|node| {
-        let (_, line) = node.line(Instant::now() + SOON).expect("it says what it has seen");
-        assert_eq!(node.wait_end(SOON).0, Some(0));
-        serde_json::from_str::<Value>(&line).unwrap()
-    });
-    for (index, figures) in figures.iter().enumerate() {
-        has(figures, "rate MBps p50us p99us p999us secs");
-        check_documented(figures);
-        assert_eq!(figures["id"], index + 1);
-        assert_eq!((&figures["got"], &figures["bad"]), (&300.into(), &0.into()));
-        assert_eq!(figures["hash"].as_str().unwrap().len(), 16);
+    let start =
+        |node| dir.start(&format!("bench multicast --count 100 --node {node} --group {group}"));
+    let results = [1, 2, 3].map(start).map(|mut node| node.finish().json());
+    for (index, result) in results.iter().enumerate() {
+        has(result, "rate MBps p50us p99us p999us secs");
+        check_documented(result);
+        assert_eq!(result["id"], index + 1);
+        assert_eq!([&result["got"], &result["bad"]], [300, 0]);
+        assert_eq!(result["hash"].as_str().unwrap().len(), 16);
+        assert_eq!(result["hash"], results[0]["hash"]);
     }
-    assert!(figures.iter().all(|one| one["hash"] == figures[0]["hash"]));
 }
 
 #[test]
 fn failed_assertion_fails_the_run() {
     let small = "multicast --in-process --nodes 2 --count 50";
-    let ended = bench(&format!("{small} --assert rate>0 --assert p50<1000s"));
-    assert_eq!(ended.code, Some(0), "{}", ended.stderr);
+    bench(&format!("{small} --assert rate>0 --assert p50<1000s")).ok();
     let ended = bench(&format!("{small} --assert rate<0.001 --assert p50us>0"));
-    assert_eq!(ended.code, Some(1));
-    assert!(ended.stderr.contains("rate<0.001 does not hold"), "{}", ended.stderr);
-    assert!(!ended.stderr.contains("p50us>0"), "{}", ended.stderr);
-    assert!(ended.stdout.contains("verified"), "the result is shown all the same");
-    let ended = bench(&format!("{small} --assert speed>1"));
-    assert_eq!(ended.code, Some(1));
-    assert!(ended.stderr.contains("no field speed"), "{}", ended.stderr);
+    // The result is still printed.
+    let ended = ended.reports(1, "rate<0.001 does not hold").prints(1, "verified");
+    assert!(!ended.stderr.contains("p50us>0"), "{ended:?}");
+    bench(&format!("{small} --assert speed>1")).reports(1, "no field speed");
 }
 
 #[test]
 fn invalid_flags_are_refused() {
-    let refused = |args: &str, what: &str| {
-        let ended = bench(args);
-        assert_eq!(ended.code, Some(2), "{args}");
-        assert!(ended.stderr.contains(what), "{args}: {}", ended.stderr);
-        assert_eq!(ended.stdout, "");
-    };
+    let refused = |args: &str, reason: &str| bench(args).is_refused(reason);
     refused("lock --node 4 --group a:1,b:1,c:1", "use 1 to 3");
     refused("lock --node 1", "--group");
     refused("lock --group a:1", "--node");
@@ -196,15 +162,14 @@ fn result_page_is_written() {
     let dir = Dir::new();
     let args =
         "bench multicast --in-process --nodes 2 --count 50 --html page.html --assert rate<0.001";
-    let ended = run(&dir, &args.split(' ').collect::<Vec<_>>(), "");
-    assert_eq!(ended.code, Some(1), "{}", ended.stderr);
-    let page = std::fs::read_to_string(dir.path().join("page.html")).unwrap();
+    dir.run(args).reports(1, "");
+    let page = dir.read("page.html");
     for part in [
         "--assert 'rate&lt;0.001'</pre>",
         "rate&lt;0.001 does not hold",
         "own delivery</text>",
         "<td>p99us",
     ] {
-        assert!(page.contains(part), "{part} is not in {page}");
+        assert_contains(&page, part);
     }
 }

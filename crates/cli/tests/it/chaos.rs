@@ -7,36 +7,28 @@
 //! their times, and whether each process runs in its own network namespace, where that is possible.
 //! The timing of the processes depends on the machine.
 
-use crate::process::{
+use crate::harness::{
     SOON,
-    cluster::{Cluster, NAMES, view_members},
+    cluster::{ALL, Cluster, NAMES},
     history::{Order, check_order},
+    is_error,
     machines::Machines,
+    ms, secs, setting,
 };
+
 use std::{
     collections::BTreeMap,
-    env, panic,
-    str::FromStr,
     thread,
     time::{Duration, Instant},
 };
 
-const ALL: [usize; 5] = [0, 1, 2, 3, 4];
-const LEASE: Duration = Duration::from_secs(1);
-const TICK: Duration = Duration::from_millis(5);
+const LEASE: Duration = secs(1);
+const TICK: Duration = ms(5);
 
-fn setting<T: FromStr>(name: &str, default: T) -> T {
-    env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
-}
+/// A `SplitMix64` generator.
+struct Random(u64);
 
-fn millis(count: u64) -> Duration {
-    Duration::from_millis(count)
-}
-
-/// `SplitMix64`.
-struct Dice(u64);
-
-impl Dice {
+impl Random {
     fn below(&mut self, bound: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.0;
@@ -46,7 +38,7 @@ impl Dice {
     }
 
     fn millis(&mut self, from: u64, to: u64) -> Duration {
-        millis(from + self.below(to - from))
+        ms(from + self.below(to - from))
     }
 
     /// Chooses `count` members.
@@ -56,7 +48,7 @@ impl Dice {
     }
 }
 
-/// The state of a member.
+/// The state of a member, with the time at which its fault ends.
 #[derive(Clone, Copy, PartialEq)]
 enum State {
     Up,
@@ -67,30 +59,27 @@ enum State {
 /// The processes and the current faults.
 struct Chaos {
     cluster: Cluster,
-    dice: Dice,
+    random: Random,
     begin: Instant,
     states: [State; 5],
+    /// The blocked links, with the time at which they work again.
     cuts: BTreeMap<(usize, usize), Instant>,
-    next: Instant,
+    next_fault: Instant,
 }
 
 impl Chaos {
-    /// Starts a group that runs `program`, and prints how to repeat the test.
-    fn begin(program: &'static str, args: &[&str], seed: u64, seconds: u64) -> Self {
+    /// Starts a group that runs `command`, and prints how to repeat the test.
+    fn begin(command: &str, seed: u64, seconds: u64) -> Self {
         let machines = if seed / 2 % 2 == 1 { Machines::new(ALL.len()) } else { None };
         let place = if machines.is_some() { "on five machines" } else { "behind relays" };
-        println!(
-            "CHAOS_SEED={seed} CHAOS_SECONDS={seconds}, {place}: {program} {}",
-            args.join(" ")
-        );
-        let mut cluster = match machines {
-            Some(machines) => Cluster::within(Box::new(machines), program, ALL.len(), args),
-            None => Cluster::new(program, ALL.len(), args),
+        println!("CHAOS_SEED={seed} CHAOS_SECONDS={seconds}, {place}: {command}");
+        let cluster = match machines {
+            Some(machines) => Cluster::on(Box::new(machines), ALL.len(), command),
+            None => Cluster::new(ALL.len(), command),
         };
-        cluster.found();
         let begin = Instant::now();
         let (states, cuts) = ([State::Up; 5], BTreeMap::new());
-        Self { cluster, dice: Dice(seed), begin, states, cuts, next: begin + millis(500) }
+        Self { cluster, random: Random(seed), begin, states, cuts, next_fault: begin + ms(500) }
     }
 
     /// The members that are running and not paused.
@@ -105,10 +94,10 @@ impl Chaos {
     /// Starts and ends faults that are due.
     fn step(&mut self) {
         self.repair(Instant::now());
-        if Instant::now() >= self.next {
-            self.harm();
-            let pause = self.dice.millis(300, 2000);
-            self.next = Instant::now() + pause;
+        if Instant::now() >= self.next_fault {
+            self.inject_fault();
+            let pause = self.random.millis(300, 2000);
+            self.next_fault = Instant::now() + pause;
         }
     }
 
@@ -117,13 +106,13 @@ impl Chaos {
         for index in ALL {
             match self.states[index] {
                 State::Stopped(until) if until <= now => {
-                    self.note(&format!("{} wakes", NAMES[index]));
-                    self.cluster.at(index).signal("CONT");
+                    self.note(&format!("{} resumes", NAMES[index]));
+                    self.cluster[index].signal("CONT");
                     self.states[index] = State::Up;
                 }
                 State::Dead(until) if until <= now => {
-                    self.note(&format!("{} comes back", NAMES[index]));
-                    self.cluster.start(index);
+                    self.note(&format!("{} restarts", NAMES[index]));
+                    self.cluster.start(&[index]);
                     self.states[index] = State::Up;
                 }
                 _ => {}
@@ -136,44 +125,44 @@ impl Chaos {
         }
     }
 
-    fn harm(&mut self) {
-        match self.dice.below(14) {
+    fn inject_fault(&mut self) {
+        match self.random.below(14) {
             0..3 => {
-                let (which, pause) = (self.dice.some(1), self.dice.millis(0, 2000));
+                let (which, pause) = (self.random.some(1), self.random.millis(0, 2000));
                 self.kill(&which, pause);
             }
             3 => {
-                let (which, pause) = (self.dice.some(3), self.dice.millis(0, 1000));
+                let (which, pause) = (self.random.some(3), self.random.millis(0, 1000));
                 self.kill(&which, pause);
             }
             4 => {
-                let pause = self.dice.millis(0, 500);
+                let pause = self.random.millis(0, 500);
                 self.kill(&ALL, pause);
             }
             5..8 => {
-                let count = 1 + self.dice.below(2) as usize;
-                let (which, span) = (self.dice.some(count), self.dice.millis(1200, 3500));
+                let count = 1 + self.random.below(2) as usize;
+                let (which, span) = (self.random.some(count), self.random.millis(1200, 3500));
                 self.stop(&which, span);
             }
             8 => {
                 // Paused processes cannot notice how much time passes.
-                let span = self.dice.millis(500, 2500);
+                let span = self.random.millis(500, 2500);
                 self.stop(&ALL, span);
             }
             9..11 => {
-                let (ends, span) = (self.dice.some(2), self.dice.millis(300, 4000));
-                let (both, closes) = (self.dice.below(2) == 0, self.dice.below(2) == 0);
+                let (ends, span) = (self.random.some(2), self.random.millis(300, 4000));
+                let (both, closes) = (self.random.below(2) == 0, self.random.below(2) == 0);
                 self.cut(ends[0], ends[1], span, closes);
                 if both {
                     self.cut(ends[1], ends[0], span, closes);
                 }
             }
             _ => {
-                let count = 1 + self.dice.below(2) as usize;
-                let (few, span) = (self.dice.some(count), self.dice.millis(1000, 5000));
-                let closes = self.dice.below(3) > 0;
-                let pairs = ALL.into_iter().flat_map(|from| ALL.map(|to| (from, to)));
-                for (from, to) in pairs.filter(|(a, b)| few.contains(a) != few.contains(b)) {
+                let count = 1 + self.random.below(2) as usize;
+                let (few, span) = (self.random.some(count), self.random.millis(1000, 5000));
+                let closes = self.random.below(3) > 0;
+                let links = self.cluster.links();
+                for (from, to) in links.filter(|(a, b)| few.contains(a) != few.contains(b)) {
                     self.cut(from, to, span, closes);
                 }
             }
@@ -194,8 +183,8 @@ impl Chaos {
     fn stop(&mut self, which: &[usize], span: Duration) {
         for index in which {
             if self.states[*index] == State::Up {
-                self.note(&format!("{} sleeps for {span:?}", NAMES[*index]));
-                self.cluster.at(*index).signal("STOP");
+                self.note(&format!("{} is paused for {span:?}", NAMES[*index]));
+                self.cluster[*index].signal("STOP");
                 self.states[*index] = State::Stopped(Instant::now() + span);
             }
         }
@@ -213,175 +202,118 @@ impl Chaos {
 
     /// Ends all faults.
     fn heal(&mut self) {
-        self.note("all is well");
+        self.note("all faults end");
         self.repair(Instant::now() + Duration::from_hours(1));
-    }
-
-    /// Whether all members share a view that contains all of them.
-    fn is_whole(&mut self) -> bool {
-        let views: Vec<_> = self
-            .cluster
-            .lives
-            .iter()
-            .map(|lives| lives.last().and_then(|process| process.all("view").pop().cloned()))
-            .collect();
-        views[0].as_ref().is_some_and(|view| view_members(view).len() == ALL.len())
-            && views.iter().all(|view| *view == views[0])
-    }
-}
-
-/// Saves the output of all processes if `check` fails.
-fn checked(chaos: &mut Chaos, check: impl FnOnce(&mut Chaos)) {
-    let check = panic::AssertUnwindSafe(|| check(chaos));
-    if let Err(why) = panic::catch_unwind(check) {
-        chaos.cluster.keep_story("chaos");
-        panic::resume_unwind(why);
     }
 }
 
 #[test]
 fn order_survives_all_faults() {
     let (seed, seconds) = (setting("CHAOS_SEED", 1), setting("CHAOS_SECONDS", 15));
-    let mut chaos = Chaos::begin("multicast", &["--lease", "1s"], seed, seconds);
-    checked(&mut chaos, |chaos| {
-        let mut count = 0;
-        let mut last = Instant::now();
-        let mut said = BTreeMap::new();
-        let end = chaos.begin + Duration::from_secs(seconds);
-        while Instant::now() < end {
-            chaos.step();
-            if last.elapsed() >= millis(60) {
-                (last, count) = (Instant::now(), count + 1);
-                for index in chaos.awake() {
-                    let life = chaos.cluster.lives[index].len();
-                    *said.entry((index, life)).or_default() += 1;
-                    chaos.cluster.at(index).say(&format!("{}.{life}.{count}", NAMES[index]));
-                }
+    let mut chaos = Chaos::begin("multicast --lease 1s", seed, seconds);
+    let (mut count, mut last) = (0, Instant::now());
+    // The number of texts by member and instance.
+    let mut sent = BTreeMap::new();
+    while chaos.begin.elapsed() < secs(seconds) {
+        chaos.step();
+        if last.elapsed() >= ms(60) {
+            (last, count) = (Instant::now(), count + 1);
+            for index in chaos.awake() {
+                let instance = chaos.cluster.instances[index].len();
+                *sent.entry((index, instance)).or_default() += 1;
+                chaos.cluster[index].say(&format!("{}.{instance}.{count}", NAMES[index]));
             }
-            chaos.cluster.listen(TICK);
         }
-        chaos.heal();
-        agree(chaos);
-        let order = check_order(&chaos.cluster);
-        let lives: usize = chaos.cluster.lives.iter().map(Vec::len).sum();
-        println!(
-            "{} messages, {lives} lives, losses announced after {:?}",
-            order.messages.len(),
-            order.losses
-        );
-        assert!(order.messages.len() as u64 > seconds, "{}", order.messages.len());
-        check_said(chaos, &order, &said);
-        chaos.cluster.leave();
-    });
+        chaos.cluster.listen(TICK);
+    }
+    chaos.heal();
+    chaos.cluster.wait_view(&ALL);
+    chaos.note("one group again");
+    chaos.cluster.exchange("end");
+    let order = check_order(&chaos.cluster);
+    println!("{} messages, losses reported after {:?}", order.messages.len(), order.losses);
+    assert!(order.messages.len() as u64 > seconds);
+    check_sent(&chaos.cluster, &order, &sent);
+    chaos.cluster.stop_and_check();
 }
 
 /// Checks that no message of a surviving instance disappeared: it was delivered, or its sender
 /// reported that it may be lost.
-fn check_said(chaos: &mut Chaos, order: &Order, said: &BTreeMap<(usize, usize), usize>) {
-    for (index, name) in NAMES.iter().enumerate() {
-        let life = chaos.cluster.lives[index].len();
-        let process = chaos.cluster.at(index);
-        if !process.all("loss").is_empty() {
-            continue;
-        }
-        let prefix = format!("{name}.{life}.");
+fn check_sent(cluster: &Cluster, order: &Order, sent: &BTreeMap<(usize, usize), usize>) {
+    for index in ALL.into_iter().filter(|index| cluster[*index].all("loss").is_empty()) {
+        let instance = cluster.instances[index].len();
+        let prefix = format!("{}.{instance}.", NAMES[index]);
         let texts = order.messages.values().filter_map(|message| message["text"].as_str());
         let found = texts.filter(|text| text.starts_with(&prefix)).count();
-        let refused = process.all("error").len();
-        let said = said.get(&(index, life)).copied().unwrap_or(0);
-        assert!(found + refused >= said, "{name}: {found} of {said}, and {refused} refused");
-    }
-}
-
-/// Waits until all members form one group and have delivered a final message of each.
-fn agree(chaos: &mut Chaos) {
-    let healed = Instant::now();
-    while !chaos.is_whole() {
-        assert!(healed.elapsed() < SOON, "they do not come together again");
-        chaos.cluster.listen(millis(20));
-    }
-    println!("one group again after {:?}", healed.elapsed());
-    for (index, name) in NAMES.iter().enumerate() {
-        chaos.cluster.at(index).say(&format!("{name}.end.1"));
-    }
-    let last = |event: &serde_json::Value| {
-        event["event"] == "delivered"
-            && event["text"].as_str().is_some_and(|text| text.ends_with(".end.1"))
-    };
-    for index in ALL {
-        chaos.cluster.at(index).read_until("the last words of all", |process| {
-            process.seen.iter().rev().filter(|(_, event)| last(event)).count() == ALL.len()
-        });
+        let refused = cluster[index].all("error").len();
+        let sent = sent.get(&(index, instance)).copied().unwrap_or(0);
+        assert!(found + refused >= sent, "{prefix}: {found} of {sent}, and {refused} refused");
     }
 }
 
 /// A client that requests the lock again and again.
 struct Client {
     /// The instance of the member, and the number of its events that were handled.
-    life: usize,
+    instance: usize,
     read: usize,
-    wish: Wish,
+    phase: Phase,
     /// A generator of its own, so that the faults do not depend on the timing of the output.
-    dice: Dice,
+    random: Random,
     grants: usize,
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Wish {
-    Nothing(Instant),
-    Waits,
-    Holds(Instant),
-    /// The client releases the lock.
-    Gives,
+enum Phase {
+    IdleUntil(Instant),
+    Waiting,
+    HoldingUntil(Instant),
+    Releasing,
 }
 
 impl Client {
-    fn new(life: usize) -> Self {
-        let wish = Wish::Nothing(Instant::now());
-        Self { life, read: 0, wish, dice: Dice(life as u64), grants: 0 }
+    fn new(instance: usize) -> Self {
+        let phase = Phase::IdleUntil(Instant::now());
+        Self { instance, read: 0, phase, random: Random(instance as u64), grants: 0 }
     }
 
     /// Handles the events of the process.
-    fn hear(&mut self, index: usize, chaos: &mut Chaos) {
-        let span = self.dice.millis(1, 40);
+    fn handle_events(&mut self, index: usize, chaos: &mut Chaos) {
+        let span = self.random.millis(1, 40);
         // Sometimes the lock is held for longer than the lease.
-        let span = if self.dice.below(20) == 0 { LEASE * 3 / 2 } else { span };
-        let process = &mut chaos.cluster.lives[index][self.life - 1];
+        let span = if self.random.below(20) == 0 { LEASE * 3 / 2 } else { span };
+        let process = &mut chaos.cluster.instances[index][self.instance - 1];
         process.drain();
         for (at, event) in &process.seen[self.read..] {
-            self.wish = match (event["event"].as_str().unwrap(), self.wish) {
-                ("acquired", Wish::Waits) => {
+            self.phase = match (event["event"].as_str().unwrap(), self.phase) {
+                ("acquired", Phase::Waiting) => {
                     self.grants += 1;
-                    Wish::Holds(*at + span)
+                    Phase::HoldingUntil(*at + span)
                 }
                 ("acquired", _) => panic!("{}: {event} without a request", NAMES[index]),
-                ("released", Wish::Gives) | ("lost", Wish::Holds(_) | Wish::Gives) => {
-                    Wish::Nothing(*at + span)
+                ("released", Phase::Releasing)
+                | ("lost", Phase::HoldingUntil(_) | Phase::Releasing) => {
+                    Phase::IdleUntil(*at + span)
                 }
-                ("error", Wish::Waits) if said(event, "cannot get the lock") => {
-                    Wish::Nothing(*at + span)
+                ("error", Phase::Waiting) if is_error(event, "cannot get the lock") => {
+                    Phase::IdleUntil(*at + span)
                 }
-                (_, wish) => wish,
+                (_, phase) => phase,
             };
         }
         self.read = process.seen.len();
     }
 
     /// Sends the next command.
-    fn speak(&mut self, index: usize, chaos: &mut Chaos) {
+    fn send_command(&mut self, index: usize, chaos: &mut Chaos) {
         let now = Instant::now();
-        let (word, wish) = match self.wish {
-            Wish::Nothing(until) if until <= now => ("lock", Wish::Waits),
-            Wish::Holds(until) if until <= now => ("unlock", Wish::Gives),
+        let (word, phase) = match self.phase {
+            Phase::IdleUntil(until) if until <= now => ("lock", Phase::Waiting),
+            Phase::HoldingUntil(until) if until <= now => ("unlock", Phase::Releasing),
             _ => return,
         };
-        chaos.cluster.at(index).say(word);
-        self.wish = wish;
+        chaos.cluster[index].say(word);
+        self.phase = phase;
     }
-}
-
-fn said(event: &serde_json::Value, text: &str) -> bool {
-    event["message"].as_str().is_some_and(|message| message.contains(text))
 }
 
 /// Lets all running members request, hold and release the lock. Returns the number of grants.
@@ -389,14 +321,14 @@ fn work(chaos: &mut Chaos, clients: &mut [Client]) -> usize {
     let mut grants = 0;
     for (index, client) in clients.iter_mut().enumerate() {
         let before = client.grants;
-        client.hear(index, chaos);
+        client.handle_events(index, chaos);
         grants += client.grants - before;
-        let life = chaos.cluster.lives[index].len();
-        if client.life != life {
-            *client = Client::new(life);
+        let instance = chaos.cluster.instances[index].len();
+        if client.instance != instance {
+            *client = Client::new(instance);
         }
         if chaos.states[index] == State::Up {
-            client.speak(index, chaos);
+            client.send_command(index, chaos);
         }
     }
     thread::sleep(TICK);
@@ -408,29 +340,24 @@ fn lock_survives_all_faults() {
     let (seed, seconds) = (setting("CHAOS_SEED", 2_u64), setting("CHAOS_SECONDS", 15));
     // The seed determines how the token moves, too.
     let mode = if seed.is_multiple_of(2) { "rest" } else { "circulate" };
-    let args = ["--mode", mode, "--hold", "20ms", "--lease", "1s"];
-    let mut chaos = Chaos::begin("tokenring", &args, seed, seconds);
-    checked(&mut chaos, |chaos| {
-        let (mut clients, mut stormy) = (ALL.map(|_| Client::new(1)), 0);
-        let end = chaos.begin + Duration::from_secs(seconds);
-        while Instant::now() < end {
-            // Events from before the next fault come first.
-            stormy += work(chaos, &mut clients);
-            chaos.step();
-        }
-        chaos.heal();
-        for client in &mut clients {
-            client.grants = 0;
-        }
-        let healed = Instant::now();
-        while !chaos.is_whole() || clients.iter().any(|client| client.grants < 2) {
-            assert!(healed.elapsed() < SOON, "they do not come together again");
-            work(chaos, &mut clients);
-        }
-        println!("one group again, and all had the lock, after {:?}", healed.elapsed());
-        let lives: usize = chaos.cluster.lives.iter().map(Vec::len).sum();
-        println!("{stormy} grants in the storm, {lives} lives");
-        assert!(stormy as u64 > seconds / 3, "{stormy} grants in {seconds} s");
-        chaos.cluster.leave();
-    });
+    let command = format!("tokenring --mode {mode} --hold 20ms --lease 1s");
+    let mut chaos = Chaos::begin(&command, seed, seconds);
+    let (mut clients, mut grants) = (ALL.map(|_| Client::new(1)), 0);
+    while chaos.begin.elapsed() < secs(seconds) {
+        // Events from before the next fault come first.
+        grants += work(&mut chaos, &mut clients);
+        chaos.step();
+    }
+    chaos.heal();
+    for client in &mut clients {
+        client.grants = 0;
+    }
+    let healed = Instant::now();
+    while chaos.cluster.view_of(&ALL).is_none() || clients.iter().any(|client| client.grants < 2) {
+        assert!(healed.elapsed() < SOON, "the group does not recover");
+        work(&mut chaos, &mut clients);
+    }
+    chaos.note(&format!("all had the lock again; {grants} grants during the faults"));
+    assert!(grants as u64 > seconds / 3, "{grants} grants in {seconds} s");
+    chaos.cluster.stop_and_check();
 }

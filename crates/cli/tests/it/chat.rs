@@ -1,13 +1,13 @@
 //! The chat and `top`, on a real terminal (`script` of util-linux) and in pipes.
 
-use crate::process::{
-    Dir, Process, SOON, all_join, free_ports, has_terminal, run,
-    terminal::{Terminal, shown},
+use crate::harness::{
+    Group,
+    terminal::{Terminal, has_terminal, shown},
 };
-use std::time::{Duration, Instant};
 
-fn at(port: u16) -> String {
-    format!("--agent=127.0.0.1:{port}")
+/// Runs a command on a terminal at the first agent.
+fn open(group: &Group, command: &str) -> Terminal {
+    Terminal::open(&group.dir, &format!("{command} --agent {}", group.address(0)))
 }
 
 #[test]
@@ -15,23 +15,17 @@ fn two_machines_chat() {
     if !has_terminal() {
         return;
     }
-    let (dir, [one, two]) = Dir::listing(["web1", "web2"]);
-    let mut agents = ["web1", "web2"].map(|name| Process::agent(&dir, name));
-    all_join(&mut agents);
+    let group = Group::listed(2, "");
     // Plain text from the other machine.
     let before: Vec<String> = (1..=40).map(|n| format!("number {n}")).collect();
-    let piped = run(&dir, &["chat", &at(two)], &before.join("\n"));
-    assert_eq!(piped.code, Some(0), "{}", piped.stderr);
-    assert!(piped.stdout.contains("   40  web2: number 40"), "{}", piped.stdout);
+    group.spawn(1, "chat").pipe(&before.join("\n")).prints(0, "   40  web2: number 40");
 
-    let mut terminal = Terminal::open(&dir, &format!("chat {}", at(one)));
+    let mut terminal = open(&group, "chat");
     terminal.wait_text("   40   web2: number 40\n── you joined here ─");
     terminal.wait_text("web1 · online: web1, web2");
     terminal.press("hello\r");
     terminal.wait_text("   41✓✓ web1: hello");
-    assert!(agents[0].is_running() && agents[1].is_running());
-    let hostile = run(&dir, &["send", &at(two), "\u{1b}[2J\u{1b}]0;x\u{7}\u{202e}gotcha"], "");
-    assert_eq!((hostile.code, hostile.stdout.as_str()), (Some(0), "42\n"), "{}", hostile.stderr);
+    assert_eq!(group.ok(1, "send \u{1b}[2J\u{1b}]0;x\u{7}\u{202e}gotcha"), "42\n");
     terminal.wait_text("   42   web2: \\u{1b}[2J\\u{1b}]0;x\\u{7}\\u{202e}gotcha");
     assert!(terminal.parser.screen().contents().contains("   41✓✓ web1: hello"));
 
@@ -64,26 +58,23 @@ fn chat_survives_agent_restart() {
     if !has_terminal() {
         return;
     }
-    let (dir, [port]) = Dir::listing(["web1"]);
-    let mut first = Process::agent(&dir, "web1");
-    first.first("view");
-    let mut terminal = Terminal::open(&dir, &format!("chat {}", at(port)));
+    let mut group = Group::listed(1, "");
+    let mut terminal = open(&group, "chat");
     terminal.press("one\r");
     terminal.wait_text("    1✓✓ web1: one");
-    first.signal("KILL");
+    group.kill(&[0]);
     terminal.wait_text("reconnecting: no agent at");
     terminal.press("two\r");
     terminal.wait_text("…   two");
     // Without a data directory, the restarted agent creates another group whose positions start at
     // 1.
-    let _second = Process::agent(&dir, "web1");
+    group.start_listed(0, "");
     terminal.wait_text("numbering starts again\n    1✓✓ web1: two");
     terminal.press("/quit\r");
     terminal.expect_restored();
 
-    let [unused] = free_ports();
-    let alone = run(&dir, &["chat", &at(unused)], "x\n");
-    assert_eq!(alone.code, Some(3), "{}", alone.stderr);
+    // Nothing listens at the spare port.
+    group.spawn(1, "chat").pipe("x\n").reports(3, "");
 }
 
 #[test]
@@ -91,32 +82,26 @@ fn top_shows_locks_and_members() {
     if !has_terminal() {
         return;
     }
-    let (dir, [port]) = Dir::listing(["web1"]);
-    let mut agent = Process::agent(&dir, "web1");
-    agent.first("view");
-    let mut terminal = Terminal::open(&dir, &format!("top {}", at(port)));
+    let mut group = Group::joined(1, "");
+    let mut terminal = open(&group, "top");
     terminal.wait("the member", |screen| {
         screen.rows(0, 80).any(|row| words(&row).starts_with(&["web1", "up", "member"]))
     });
-    let lock = ["lock", &at(port), "nightly", "--", "sh", "-c", "echo $ROUNDELAY_FENCE; read x"];
-    let mut holder = Process::start(&dir, &lock);
-    let (_, fence) = holder.line(Instant::now() + SOON).unwrap();
-    let mut waiter = Process::start(&dir, &["lock", &at(port), "nightly", "--", "true"]);
+    let mut holder = group.spawn(0, "lock nightly -- sh -c echo $ROUNDELAY_FENCE; read line");
+    let fence = holder.line();
+    let mut waiter = group.spawn(0, "lock nightly -- true");
     terminal.wait("the lock", |screen| {
         // The rate is unknown at first, and then zero.
         let expected = |rate| ["nightly", "web1", fence.as_str(), rate, "1", "here"];
         screen.rows(0, 80).any(|row| ["-", "0.0"].iter().any(|rate| words(&row) == expected(rate)))
     });
-    let once = run(&dir, &["top", &at(port)], "");
-    assert!(once.stdout.contains("web1 is up, member"), "{}", once.stdout);
     let held = format!("nightly: held by web1 (fence {fence}, for ");
-    assert!(once.stdout.contains(&held), "{}", once.stdout);
-    holder.say("");
-    assert_eq!(waiter.wait_end(SOON).0, Some(0));
+    group.run(0, "top").prints(0, "web1 is up, member").prints(0, &held);
+    holder.release();
+    waiter.expect_exit(0);
     terminal.press("q");
     terminal.expect_restored();
-    agent.signal("TERM");
-    assert_eq!(agent.wait_end(Duration::from_secs(5)).0, Some(0));
+    group.stop();
 }
 
 fn words(row: &str) -> Vec<&str> {

@@ -8,69 +8,43 @@ mod health;
 mod pictures;
 mod playground;
 
-use crate::process::{
-    Dir, Process, SOON, all_join, all_leave, free_ports, owned, run, start_all, stop_all,
-    wait_until,
-    web::{Browser, ask},
+use crate::harness::{
+    Group, Process, assert_contains, secs, wait_until,
+    web::{Browser, JSON, get, request},
 };
 use serde_json::{Value, json};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     thread,
-    time::{Duration, Instant},
+    time::Instant,
 };
 
-const NAMES: [&str; 3] = ["web1", "web2", "web3"];
-
-/// Three agents in one group.
-fn group() -> (Dir, [u16; 3], [Process; 3]) {
-    let (dir, ports) = Dir::listing(NAMES);
-    let args = |name: &str| {
-        let args = ["agent", "--machines", "machines.txt", "--output", "json", "--lease", "2s"];
-        owned(&[&args[..], &["--name", name]].concat())
-    };
-    let mut agents = start_all(&dir, NAMES, args);
-    all_join(&mut agents);
-    (dir, ports, agents)
-}
-
-/// Requests the lock `nightly` at the agent with this port, and holds it until a line is typed.
-fn hold(dir: &Dir, port: u16) -> Process {
-    let agent = format!("127.0.0.1:{port}");
-    Process::start(dir, &["lock", "nightly", "--agent", &agent, "--", "sh", "-c", "read line"])
-}
-
-/// Runs a command at the agent with this port.
-fn command(dir: &Dir, port: u16, args: &[&str]) -> String {
-    let (name, rest) = args.split_first().unwrap();
-    let agent = format!("127.0.0.1:{port}");
-    let ended = run(dir, &[&[*name, "--agent", &agent], rest].concat(), "");
-    assert_eq!(ended.code, Some(0), "{args:?}: {}", ended.stderr);
-    ended.stdout
+/// Requests the lock `nightly`, and holds it until [`Process::release`].
+fn request_lock(group: &Group, index: usize) -> Process {
+    group.spawn(index, "lock nightly -- sh -c read line")
 }
 
 #[test]
 fn probes_and_metrics_work() {
-    let (dir, [port, _]) = Dir::listing(["web1", "web2"]);
-    let mut first = Process::agent(&dir, "web1");
+    let mut group = Group::new(2);
+    let port = group.ports[0];
+    group.list(2);
+    group.start_listed(0, "--data-dir $NAME").wait_for("ready");
     let get = |path: &str| {
         // A probe may use any name for the machine.
-        let answer = ask(port, &format!("GET {path}"), &["Host: web1.example:7464"], "");
-        (answer.status, answer.text())
+        let response = request(port, &format!("GET {path}"), &["Host: web1.example:7464"], "");
+        (response.status, response.text())
     };
     assert_eq!(get("/livez"), (200, "alive\n".into()));
-    assert_eq!(
-        get("/readyz"),
-        (503, "the group starts when these members are running: web2\n".into())
-    );
+    let missing = "the group starts when these members are running: web2\n";
+    assert_eq!(get("/readyz"), (503, missing.into()));
     assert!(get("/metrics").1.contains("\nroundelay_view_number 0\n"));
 
-    let mut second = Process::agent(&dir, "web2");
-    first.first("view");
-    second.first("view");
+    group.start_listed(1, "--data-dir $NAME");
+    group.wait_view();
     wait_until("readiness", || get("/readyz") == (200, "ready\n".into()));
-    command(&dir, port, &["send", "a message"]);
-    command(&dir, port, &["lock", "nightly", "--", "true"]);
+    group.ok(0, "send hello");
+    group.ok(0, "lock nightly -- true");
     let (status, metrics) = get("/metrics");
     assert_eq!(status, 200);
     for line in [
@@ -86,120 +60,104 @@ fn probes_and_metrics_work() {
         "roundelay_order_position 1",
         "roundelay_watchers 0",
     ] {
-        assert!(metrics.lines().any(|one| one == line), "{line} is not in {metrics}");
+        assert_contains(&metrics, &format!("\n{line}\n"));
     }
     assert!(metrics.ends_with("# EOF\n"));
-    first.signal("TERM");
-    second.signal("TERM");
-    all_leave([&mut first, &mut second]);
+    group.stop();
 }
 
 #[test]
 fn cross_site_requests_are_refused() {
-    let (dir, [port]) = Dir::listing(["web1"]);
-    let mut agent = Process::agent(&dir, "web1");
-    agent.first("view");
-    let page = ask(port, "GET /", &[], "");
+    let mut group = Group::listed(1, "");
+    let port = group.ports[0];
+    let page = get(port, "/");
     assert_eq!(page.status, 200);
-    for header in
-        ["content-security-policy: default-src 'none'; ", "x-content-type-options: nosniff"]
-    {
-        assert!(page.headers.contains(header), "{}", page.headers);
-    }
+    assert_contains(&page.headers, "content-security-policy: default-src 'none'; ");
+    assert_contains(&page.headers, "x-content-type-options: nosniff");
     assert!(page.text().contains("<title>Roundelay</title>"));
 
-    let json = "Content-Type: application/json";
-    let say = |headers: &[&str]| ask(port, "POST /api/send", headers, r#"{"text":"hello"}"#).status;
-    assert_eq!(say(&[json, "Origin: http://evil.example"]), 403);
-    assert_eq!(say(&[json, "Host: evil.example"]), 403);
-    assert_eq!(say(&["Content-Type: text/plain"]), 415, "a form of another site can say that");
-    assert_eq!(ask(port, "GET /", &["Host: evil.example"], "").status, 403);
-    assert_eq!(ask(port, "GET /no-such-page", &[], "").status, 404);
+    let post =
+        |headers: &[&str]| request(port, "POST /api/send", headers, r#"{"text":"hello"}"#).status;
+    assert_eq!(post(&[JSON, "Origin: http://evil.example"]), 403);
+    assert_eq!(post(&[JSON, "Host: evil.example"]), 403);
+    // A form of another site can send this type.
+    assert_eq!(post(&["Content-Type: text/plain"]), 415);
+    assert_eq!(request(port, "GET /", &["Host: evil.example"], "").status, 403);
+    assert_eq!(get(port, "/no-such-page").status, 404);
     // Browsers must not make gRPC calls.
     let leave = "POST /roundelay.client.v1.Agent/Leave";
-    assert_eq!(ask(port, leave, &["Content-Type: application/grpc"], "").status, 405);
-    assert_eq!(say(&[json, &format!("Origin: http://localhost:{port}")]), 200);
-    let order = command(&dir, port, &["status", "--output", "json"]);
-    assert_eq!(serde_json::from_str::<Value>(&order).unwrap()["position"], 1, "{order}");
-    agent.signal("TERM");
-    all_leave([&mut agent]);
+    assert_eq!(request(port, leave, &["Content-Type: application/grpc"], "").status, 405);
+    assert_eq!(post(&[JSON, &format!("Origin: http://localhost:{port}")]), 200);
+    assert_eq!(group.json(0, "status")["position"], 1);
+    group.stop();
 }
 
 #[test]
 fn one_feed_covers_the_group() {
-    let (dir, ports, mut agents) = group();
-    let mut feed = ask(ports[0], "GET /api/group", &[], "");
-    assert_eq!(feed.piece()["self"], "web1");
-    let mut holder = hold(&dir, ports[1]);
-    command(&dir, ports[2], &["send", "<b>to all</b>"]);
-    command(&dir, ports[2], &["publish", "news", "a rumor"]);
+    let mut group = Group::listed(3, "--lease 2s");
+    let mut feed = get(group.ports[0], "/api/group");
+    assert_eq!(feed.next_event()["self"], "web1");
+    let mut holder = request_lock(&group, 1);
+    group.ok(2, "send '<b>to all</b>'");
+    group.ok(2, "publish news 'a rumor'");
 
-    let (mut delivered, mut heard, mut held) = (BTreeMap::new(), BTreeMap::new(), None);
-    while delivered.len() < 3 || heard.len() < 3 || held.is_none() {
-        let piece = feed.piece();
-        let node = piece["node"].as_str().unwrap().to_owned();
-        for message in piece["delivered"].as_array().into_iter().flatten() {
-            delivered.insert(node.clone(), (message["position"].clone(), message["text"].clone()));
+    let (mut delivered, mut received, mut is_held) = (BTreeSet::new(), BTreeMap::new(), false);
+    while delivered.len() < 3 || received.len() < 3 || !is_held {
+        let update = feed.next_event();
+        let node = update["node"].as_str().unwrap().to_owned();
+        for message in update["delivered"].as_array().into_iter().flatten() {
+            assert_eq!([&message["position"], &message["text"]], ["1", "<b>to all</b>"]);
+            delivered.insert(node.clone());
         }
-        for rumor in piece["rumors"].as_array().into_iter().flatten() {
-            assert_eq!((&rumor["origin"], &rumor["text"]), (&"web3".into(), &"a rumor".into()));
-            assert_eq!(rumor["topic"], "news");
-            heard.insert(node.clone(), (rumor["hops"].as_u64().unwrap(), rumor["from"].clone()));
+        for rumor in update["rumors"].as_array().into_iter().flatten() {
+            assert_eq!(
+                [&rumor["origin"], &rumor["topic"], &rumor["text"]],
+                ["web3", "news", "a rumor"]
+            );
+            received.insert(node.clone(), (rumor["hops"].as_u64().unwrap(), rumor["from"].clone()));
         }
-        let locks = piece["state"]["locks"].as_array().into_iter().flatten();
+        let locks = update["state"]["locks"].as_array().into_iter().flatten();
         for lock in locks.filter(|lock| lock["lock"] == "nightly" && lock["fence"] == "1") {
-            assert_eq!((&*node, &lock["token"]), ("web2", &true.into()), "{piece}");
-            held = Some(node.clone());
+            assert_eq!((&*node, &lock["token"]), ("web2", &true.into()), "{update}");
+            is_held = true;
         }
     }
-    assert!(
-        delivered.values().all(|one| *one == ("1".into(), "<b>to all</b>".into())),
-        "{delivered:?}"
-    );
-    assert_eq!(heard["web3"], (0, Value::Null));
-    for (hops, from) in heard.values().filter(|(hops, _)| *hops > 0) {
-        assert_eq!(heard[from.as_str().unwrap()].0, hops - 1, "{heard:?}");
+    assert_eq!(received["web3"], (0, Value::Null));
+    for (hops, from) in received.values().filter(|(hops, _)| *hops > 0) {
+        assert_eq!(received[from.as_str().unwrap()].0, hops - 1, "{received:?}");
     }
 
     // After the feed was closed, nothing of it remains, here or at the other agents.
     drop(feed);
-    for port in ports {
-        let metrics = || ask(port, "GET /metrics", &[], "").text();
-        wait_until("the end of the feed", || metrics().contains("\nroundelay_watchers 0\n"));
+    for index in 0..3 {
+        let is_unwatched = || group.get(index, "/metrics").contains("\nroundelay_watchers 0\n");
+        wait_until("the end of the feed", is_unwatched);
     }
-    holder.say("go on");
-    assert_eq!(holder.wait_end(SOON).0, Some(0));
-    stop_all(&mut agents, "TERM");
+    holder.release();
+    group.stop();
 }
 
 #[test]
 fn browser_shows_events() {
-    let browser_dir = Dir::new();
-    let Some(browser) = Browser::start(&browser_dir) else { return };
-    let (dir, ports, agents) = group();
-    let see = |view: &str, text: &str| {
-        browser.run(&format!("location.hash = {view:?}"));
-        let text = serde_json::to_string(text).unwrap();
-        browser.wait(&format!(
-            "return document.querySelector('main.{view}')?.innerText.includes({text})"
-        ));
-        browser.picture(&format!("dashboard-{view}"));
-    };
-    browser.open(&format!("http://127.0.0.1:{}/", ports[0]));
-    browser.run("window.failed = []; onerror = (what) => failed.push(what)");
+    let Some(browser) = Browser::start() else { return };
+    let mut group = Group::listed(3, "--lease 2s");
+    browser.open(&format!("http://{}/", group.address(0)));
     browser.wait_health("All 3 members are online");
-
-    let mut holder = hold(&dir, ports[1]);
+    let see = |view: &str, text: &str| {
+        browser.show(view);
+        browser.wait_text("main", text);
+        browser.save_screenshot(&format!("dashboard-{view}"));
+    };
+    let mut holder = request_lock(&group, 1);
     see("overview", "web2 has the lock nightly.");
     see("ring", "web2 has the lock nightly.");
-    holder.say("go on");
-    assert_eq!(holder.wait_end(SOON).0, Some(0));
+    holder.release();
     see("ring", "Nobody has the lock nightly.");
     let hostile = "<img src=x onerror=\"window.hacked=1\"><script>window.hacked=1</script>";
-    command(&dir, ports[2], &["publish", "<i>news", hostile]);
-    command(&dir, ports[2], &["send", hostile]);
+    group.ok(2, &format!("publish <i>news '{hostile}'"));
+    group.ok(2, &format!("send '{hostile}'"));
     see("gossip", &format!("<i>news: {hostile}"));
-    read_the_tree(&browser);
+    check_rumor_tree(&browser);
     // The chat comes last, because its input line has the focus then.
     for view in ["order", "overview", "chat"] {
         see(view, hostile);
@@ -210,85 +168,70 @@ fn browser_shows_events() {
     see("chat", "hello from the browser");
     browser
         .wait("return document.querySelector('.talk li:last-child .note').textContent === '2 ✓✓'");
-    for port in ports {
-        expect_at(&dir, port, "hello from the browser");
+    for index in 0..3 {
+        let message = group.spawn(index, "deliveries --from 2 --output json").wait_for("delivered");
+        assert_eq!([&message["sender"], &message["text"]], ["web1", "hello from the browser"]);
+        assert_eq!(message["position"], 2);
     }
-    point_at_the_second_message(&browser);
-    let harm = browser.run("return [window.hacked ?? 0, document.querySelectorAll('main img, main script').length, failed]");
-    assert_eq!(harm, json!([0, 0, []]));
+    check_causes(&browser);
+    assert_eq!(browser.run("return window.hacked"), Value::Null);
+    browser.wait_count("main img, main script", 0);
+    browser.expect_no_errors();
 
     // After the holder dies, the page shows that, and the next holder.
-    let [first, second, mut third] = agents;
-    let _lost = hold(&dir, ports[2]);
+    let _lost = request_lock(&group, 2);
     see("ring", "web3 has the lock nightly.");
-    let mut next = hold(&dir, ports[1]);
+    let mut next = request_lock(&group, 1);
     see("ring", "web3 has the lock nightly; web2 is waiting.");
-    third.signal("KILL");
-    third.wait_end(SOON);
+    group.kill(&[2]);
     see("ring", "web2 has the lock nightly.");
     see("events", "The token of nightly was lost with its member");
-    browser.wait("return document.querySelectorAll('figure path[d^=M]').length === 6");
-    browser.picture("dashboard-events");
-    next.say("go on");
-    assert_eq!(next.wait_end(SOON).0, Some(0));
+    browser.wait_count("figure path[d^=M]", 6);
+    browser.save_screenshot("dashboard-events");
+    next.release();
     browser.wait_health("All 2 members are online; gone: web3");
     see("overview", "not in the group");
-    stop_all(&mut [first, second], "TERM");
-}
-
-/// Expects this text as the second message of web1 at the agent with this port.
-fn expect_at(dir: &Dir, port: u16, text: &str) {
-    let agent = format!("127.0.0.1:{port}");
-    let args = ["deliveries", "--from", "2", "--agent", &agent, "--output", "json"];
-    let message = Process::start(dir, &args).wait_for("delivered");
-    let said = (&message["position"], &message["sender"], &message["text"]);
-    assert_eq!(said, (&2.into(), &"web1".into(), &text.into()));
+    group.stop();
 }
 
 /// Two members have received a message of the third one and know its path.
-fn read_the_tree(browser: &Browser) {
-    browser.wait("return document.querySelectorAll('.trees svg path:not(.unsaid)').length === 2");
-    let told =
+fn check_rumor_tree(browser: &Browser) {
+    browser.wait_count(".trees svg path:not(.unsaid)", 2);
+    let label =
         browser.run("return document.querySelector('.trees svg').getAttribute('aria-label')");
-    assert!(told.as_str().unwrap().starts_with("web3 sent it to web"), "{told}");
+    assert!(label.as_str().unwrap().starts_with("web3 sent it to web"), "{label}");
 }
 
 /// Selecting a message marks those that happened before and after it.
-fn point_at_the_second_message(browser: &Browser) {
-    browser.run("location.hash = 'order'");
-    browser.wait("return document.querySelectorAll('.message').length === 2");
+fn check_causes(browser: &Browser) {
+    browser.show("order");
+    browser.wait_count(".message", 2);
     browser.run(
         "document.querySelectorAll('.message')[1].dispatchEvent(new PointerEvent('pointerenter'))",
     );
-    browser.wait("return document.querySelectorAll('.message.before, .message.this').length === 2");
-    browser.picture("dashboard-causes");
+    browser.wait_count(".message.before, .message.this", 2);
+    browser.save_screenshot("dashboard-causes");
 }
 
 #[test]
 fn page_is_smooth_for_large_groups() {
-    let dir = Dir::new();
-    let Some(browser) = Browser::start(&dir) else { return };
-    let [port] = free_ports();
-    dir.machines(&[("web1", port)]);
-    let mut agent = Process::agent(&dir, "web1");
-    agent.first("view");
+    let Some(browser) = Browser::start() else { return };
+    let mut group = Group::listed(1, "");
     browser.prepare(include_str!("dashboard/crowd.js"));
-    browser.ask("Performance.enable", &json!({ "timeDomain": "threadTicks" }));
-    browser.open(&format!("http://127.0.0.1:{port}/"));
+    browser.devtools("Performance.enable", &json!({ "timeDomain": "threadTicks" }));
+    browser.open(&format!("http://{}/", group.address(0)));
     browser.wait_health("All 50 members are online");
-    browser.run("window.failed = []; onerror = (what) => failed.push(what)");
     // The processor time of the page, in seconds.
-    let worked = || {
-        let all = browser.ask("Performance.getMetrics", &json!({}))["metrics"].take();
+    let cpu_time = || {
+        let all = browser.devtools("Performance.getMetrics", &json!({}))["metrics"].take();
         let task = all.as_array().unwrap().iter().find(|one| one["name"] == "TaskDuration");
         task.unwrap()["value"].as_f64().unwrap()
     };
-    for view in ["overview", "ring", "order", "order back", "gossip", "chat", "events"] {
-        // Scrolls through all ten thousand messages.
-        let (view, goes_back) =
-            view.split_once(' ').map_or((view, false), |(view, _)| (view, true));
+    let views = ["overview", "ring", "order", "gossip", "chat", "events"].map(|view| (view, false));
+    // The last round scrolls back through all ten thousand messages.
+    for (view, goes_back) in views.into_iter().chain([("order", true)]) {
         browser.show(view);
-        thread::sleep(Duration::from_secs(1));
+        thread::sleep(secs(1));
         browser.run(&format!(
             "const seen = window.seen = [];
              const frame = {goes_back} && document.querySelector('main.order .frame');
@@ -298,20 +241,16 @@ fn page_is_smooth_for_large_groups() {
                if (window.seen === seen) requestAnimationFrame(next);
              }})"
         ));
-        let (since, before) = (Instant::now(), worked());
-        thread::sleep(Duration::from_secs(2));
-        let share = (worked() - before) / since.elapsed().as_secs_f64();
-        let pictures = browser.run("return seen.length").as_f64().unwrap();
-        let rate = pictures / since.elapsed().as_secs_f64();
-        println!(
-            "{view} (back: {goes_back}): {rate:.0} pictures a second, {:.0} % of a core",
-            100.0 * share
-        );
-        browser.picture(&format!("crowd-{view}"));
+        let (since, before) = (Instant::now(), cpu_time());
+        thread::sleep(secs(2));
+        let share = (cpu_time() - before) / since.elapsed().as_secs_f64();
+        let frames = browser.run("return seen.length").as_f64().unwrap();
+        let rate = frames / since.elapsed().as_secs_f64();
+        println!("{view} (back: {goes_back}): {rate:.0} frames/s, {share:.2} of a core");
+        browser.save_screenshot(&format!("crowd-{view}"));
         // An idle machine reaches sixty frames per second, but other tests run at the same time.
-        assert!(rate > 2.0 && share < 0.9, "{view}: {rate} pictures a second, {share} of a core");
+        assert!(rate > 2.0 && share < 0.9, "{view}: {rate} frames/s, {share} of a core");
     }
-    assert_eq!(browser.run("return failed"), json!([]));
-    agent.signal("TERM");
-    all_leave([&mut agent]);
+    browser.expect_no_errors();
+    group.stop();
 }

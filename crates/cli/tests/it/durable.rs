@@ -1,43 +1,54 @@
 //! `--durable`: five processes under load that are killed at once lose no delivered message.
 
-use crate::process::{Dir, Ended, Process, SOON, free_ports, run};
+use crate::harness::{Dir, Process, all_receive, cluster::NAMES, ms};
 use serde_json::Value;
-use std::{collections::BTreeMap, fs, time::Duration};
-
-const FIVE: [&str; 5] = ["p1", "p2", "p3", "p4", "p5"];
-
-fn start(dir: &Dir, name: &str, more: &[&str]) -> Process {
-    let data = format!("of/{name}");
-    let args = ["multicast", name, "--output", "json", "--durable", "--data-dir", &data];
-    Process::start(dir, &[&args, more].concat())
-}
+use std::{collections::BTreeMap, fs, path::PathBuf, thread};
 
 /// The delivered messages by position.
-fn order(process: &Process) -> BTreeMap<u64, Value> {
-    let delivered = process.all("delivered").into_iter();
-    delivered.map(|message| (message["position"].as_u64().unwrap(), what(message))).collect()
+type Order = BTreeMap<u64, Value>;
+
+fn line(name: &str, flags: &str) -> String {
+    format!("multicast {name} --durable --data-dir of/{name} {flags}")
 }
 
-/// The message without fields that depend on the process.
-fn what(message: &Value) -> Value {
-    let fields = ["position", "sender", "sequence", "time", "text"];
-    fields.iter().map(|field| (*field, message[*field].clone())).collect::<Value>()
+/// The messages that a process has delivered, without the fields that depend on the process.
+fn order(process: &Process) -> Order {
+    let entries = process.all("delivered").into_iter().map(|message| {
+        let fields = ["sender", "sequence", "time", "text"].map(|field| message[field].clone());
+        (message["position"].as_u64().unwrap(), fields.into())
+    });
+    entries.collect()
+}
+
+/// Checks that a process has delivered all of these messages.
+#[track_caller]
+fn expect_kept(process: &Process, before: &Order) {
+    let order = order(process);
+    for (position, message) in before {
+        assert_eq!(order.get(position), Some(message));
+    }
+}
+
+/// Flips a bit in the first log file of a node, and returns the file.
+fn damage_log(dir: &Dir, name: &str, offset: impl Fn(usize) -> usize) -> PathBuf {
+    let log = dir.join(&format!("of/{name}/order-{:020}.log", 1));
+    let mut bytes = fs::read(&log).unwrap();
+    let offset = offset(bytes.len());
+    bytes[offset] ^= 1;
+    fs::write(&log, bytes).unwrap();
+    log
 }
 
 #[test]
 fn durable_messages_survive_power_loss() {
-    let dir = Dir::new();
-    let peers: Vec<(&str, u16)> = FIVE.into_iter().zip(free_ports::<5>()).collect();
-    dir.peers(&peers);
-    let mut before: BTreeMap<u64, Value> = BTreeMap::new();
-    let mut base = 0;
+    let (dir, _) = Dir::listing(NAMES);
+    let (mut before, mut last) = (Order::new(), 0);
     // In the second round, the log covers three instances, the last of which was short.
     for round in 0..2 {
-        let more: &[&str] = &["--generate", "100"];
-        let mut all: Vec<Process> = FIVE.iter().map(|name| start(&dir, name, more)).collect();
+        let mut all = dir.start_nodes(NAMES, |name| line(name, "--generate 100"));
         for process in &mut all {
-            process.wait("a message that is new", |line| {
-                line["event"] == "delivered" && line["position"].as_u64().unwrap() > base + 200
+            process.wait("200 new messages", |event| {
+                event["event"] == "delivered" && event["position"].as_u64() > Some(last + 200)
             });
         }
         // All are killed within a few milliseconds, under full load.
@@ -45,113 +56,67 @@ fn durable_messages_survive_power_loss() {
             process.signal("KILL");
         }
         for process in &mut all {
-            process.wait_end(SOON);
-            process.drain();
-        }
-        for process in &all {
-            let order = order(process);
-            for (position, message) in &before {
-                assert_eq!(order.get(position), Some(message), "round {round}");
-            }
-        }
-        for process in &all {
-            before.extend(order(process));
+            process.finish();
+            expect_kept(process, &before);
             assert!(process.all("loss").is_empty());
         }
-        base = *before.keys().next_back().unwrap();
-        println!("round {round}: {} messages, the last at {base}", before.len());
+        before.extend(all.iter().flat_map(order));
+        last = *before.keys().next_back().unwrap();
+        println!("round {round}: {} messages, the last at {last}", before.len());
     }
-    let mut all: Vec<Process> =
-        FIVE.iter().map(|name| start(&dir, name, &["--no-generate"])).collect();
-    all[0].wait_for("ready");
-    all[4].say("after all that");
+    let mut all = dir.start_nodes(NAMES, |name| line(name, "--no-generate"));
+    all[4].say("final");
     for process in &mut all {
-        process.wait("the last message", |line| line["text"] == "after all that");
-        let order = order(process);
-        for (position, message) in &before {
-            assert_eq!(order.get(position), Some(message), "of {}", before.len());
-        }
-        let last = *order.keys().next_back().unwrap();
-        assert!(last < base + 1000, "{last} after {base}: a loss was made of it");
+        let position = process.find_message("final")["position"].as_u64().unwrap();
+        expect_kept(process, &before);
+        assert!(position < last + 1000, "{position} after {last}: positions were skipped");
     }
-}
-
-fn refused(dir: &Dir, args: &[&str], code: i32, reason: &str) {
-    let Ended { code: ended, stderr, .. } = run(dir, args, "");
-    assert_eq!(ended, Some(code), "{args:?}: {stderr}");
-    assert!(stderr.contains(reason), "{reason:?} is missing: {stderr}");
 }
 
 #[test]
 fn damaged_log_is_refused() {
-    let dir = Dir::new();
-    let [port] = free_ports();
-    dir.peers(&[("p1", port)]);
-    let plain = ["multicast", "p1", "--no-generate"];
-    refused(&dir, &[&plain[..], &["--durable"]].concat(), 2, "--data-dir");
+    let (dir, _) = Dir::listing(["p1"]);
+    dir.run("multicast p1 --no-generate --durable").reports(2, "--data-dir");
 
-    let mut first = start(&dir, "p1", &["--no-generate"]);
-    first.wait_for("ready");
+    let durable = line("p1", "--no-generate");
+    let mut node = dir.start_node(&durable);
     for text in ["one", "two"] {
-        first.say(text);
-        first.wait("its delivery", |line| line["text"] == text);
-        std::thread::sleep(Duration::from_millis(50));
+        node.say(text);
+        node.find_message(text);
+        thread::sleep(ms(50));
     }
-    first.signal("KILL");
-    first.wait_end(SOON);
-    let data = ["--data-dir", "of/p1"];
-    let without = [&plain[..], &data].concat();
-    refused(&dir, &without, 2, "contains durable messages, but this node is not durable");
+    node.kill();
+    let reason = "contains durable messages, but this node is not durable";
+    dir.run("multicast p1 --no-generate --data-dir of/p1").reports(2, reason);
 
-    let logs = fs::read_dir(dir.path().join("of/p1")).unwrap().map(|file| file.unwrap().path());
-    let mut logs = logs.filter(|path| path.extension().is_some_and(|ending| ending == "log"));
-    let log = logs.next().unwrap();
-    let mut bytes = fs::read(&log).unwrap();
-    bytes[20] ^= 1;
-    fs::write(&log, bytes).unwrap();
-    let with = [&without[..], &["--durable"]].concat();
-    refused(&dir, &with, 1, "is damaged (a wrong checksum); move all files order-*.log out of");
+    damage_log(&dir, "p1", |_| 20);
+    let reason = "is damaged (a wrong checksum); move all files order-*.log out of";
+    dir.run(&durable).reports(1, reason);
 }
 
 /// The remedy in the error works: a member without its log receives the messages from the others.
 #[test]
 fn member_recovers_from_damaged_log() {
-    let dir = Dir::new();
     let names = ["p1", "p2", "p3"];
-    let peers: Vec<(&str, u16)> = names.into_iter().zip(free_ports::<3>()).collect();
-    dir.peers(&peers);
-    let mut all = names.map(|name| start(&dir, name, &["--no-generate"]));
-    all[0].wait_for("ready");
+    let (dir, _) = Dir::listing(names);
+    let mut all = dir.start_nodes(names, |name| line(name, "--no-generate"));
     for text in ["one", "two", "three"] {
         all[1].say(text);
-        for process in &mut all {
-            process.wait("its delivery", |line| line["text"] == text);
-        }
+        all_receive(&mut all, text);
     }
     let before = order(&all[0]);
-    for process in &mut all {
-        process.signal("KILL");
-        process.wait_end(SOON);
-    }
-    let data = dir.path().join("of/p3");
-    let log = data.join(format!("order-{:020}.log", 1));
-    let mut bytes = fs::read(&log).unwrap();
-    let last = bytes.len() - 1;
-    bytes[last] ^= 1;
-    fs::write(&log, bytes).unwrap();
-    let args = ["multicast", "p3", "--no-generate", "--durable", "--data-dir", "of/p3"];
-    refused(&dir, &args, 1, "move all files order-*.log out of the data directory");
-    fs::rename(&log, dir.path().join("aside.log")).unwrap();
+    drop(all);
+    let log = damage_log(&dir, "p3", |length| length - 1);
+    let remedy = "move all files order-*.log out of the data directory";
+    dir.run(&line("p3", "--no-generate")).reports(1, remedy);
+    fs::rename(&log, dir.join("aside.log")).unwrap();
 
-    let mut all = names.map(|name| start(&dir, name, &["--no-generate"]));
-    for process in &mut all {
-        process.wait("the last of before", |line| line["text"] == "three");
-    }
+    let mut all = dir.start_nodes(names, |name| line(name, "--no-generate"));
+    all_receive(&mut all, "three");
     all[2].say("four");
     for process in &mut all {
-        process.wait("the next", |line| line["text"] == "four");
-        let order = order(process);
-        assert!(before.iter().all(|(position, message)| order.get(position) == Some(message)));
+        process.find_message("four");
+        expect_kept(process, &before);
         assert!(process.all("loss").is_empty());
     }
 }

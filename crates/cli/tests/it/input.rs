@@ -1,27 +1,12 @@
-//! What people get wrong: each mistake is one clear error and exit code 2, and never a panic.
+//! Invalid input causes one clear error and exit code 2, and never a panic.
 
-use crate::process::{Dir, Ended, run};
-use std::{fmt::Write as _, net::TcpListener};
-
-/// Runs the program, and checks that it ends with one error that says `reason`.
-fn refused(dir: &Dir, args: &[&str], input: &str, reason: &str) {
-    let Ended { code, stdout, stderr } = run(dir, args, input);
-    let context = format!("{args:?}\nstdout: {stdout}\nstderr: {stderr}");
-    assert_eq!(code, Some(2), "{context}");
-    assert_eq!(stdout, "", "{context}");
-    assert_eq!(stderr.matches("error: ").count(), 1, "{context}");
-    assert!(stderr.contains(reason), "{reason:?} is missing: {context}");
-    assert!(!stderr.contains("panicked"), "{context}");
-}
+use crate::harness::{Dir, json_lines};
+use std::net::TcpListener;
 
 #[test]
 fn malformed_machines_files_are_explained() {
     let dir = Dir::new();
     let long = format!("{} h", "n".repeat(65));
-    let mut many = String::new();
-    for n in 1..=65 {
-        writeln!(many, "p{n} 127.0.0.1 {n}").unwrap();
-    }
     for (text, reason) in [
         ("", "machines.txt:1:1: the file lists no nodes"),
         ("# nobody\n", "machines.txt:1:1: the file lists no nodes"),
@@ -39,15 +24,16 @@ fn malformed_machines_files_are_explained() {
         ("p1 h 1\np2 h 1\n", "machines.txt:2:4: h:1 is already the address of p1"),
     ] {
         dir.write("machines.txt", text);
-        refused(&dir, &["tokenring", "--name", "p1", "--next", "p1"], "", reason);
-        refused(&dir, &["gossip", "--name", "p1", "--neighbors", ""], "", reason);
+        dir.run("tokenring --name p1 --next p1").is_refused(reason);
+        dir.run("gossip --name p1 --neighbors ''").is_refused(reason);
     }
-    dir.write("machines.txt", many);
-    refused(&dir, &["tokenring"], "", "lists 65 nodes, but a group can have at most 64");
+    let many: Vec<String> = (1..=65).map(|n| format!("p{n} 127.0.0.1 {n}\n")).collect();
+    dir.write("machines.txt", many.concat());
+    dir.run("tokenring").is_refused("lists 65 nodes, but a group can have at most 64");
     dir.write("machines.txt", b"p1 h 1\np2 \xff 2\n");
-    refused(&dir, &["tokenring"], "", "machines.txt:2:4: this is not UTF-8");
+    dir.run("tokenring").is_refused("machines.txt:2:4: this is not UTF-8");
     dir.write("machines.txt", b"\xff\xfep\x001\x00");
-    refused(&dir, &["gossiping"], "", "machines.txt:1:3: the host of p1 is missing");
+    dir.run("gossiping").is_refused("machines.txt:1:3: the host of p1 is missing");
 }
 
 #[test]
@@ -69,11 +55,11 @@ fn malformed_peers_files_are_explained() {
         ("{\"p1\": \"h:1\", \"p2\": \"h:1\"}", "peers.json:1:21: h:1 is already the address of p1"),
     ] {
         dir.write("peers.json", text);
-        refused(&dir, &["multicast", "p1", "--no-generate"], "", reason);
+        dir.run("multicast p1 --no-generate").is_refused(reason);
     }
 }
 
-/// The error for an unknown name lists those of the file: so nothing has to be started.
+/// The error for an unknown name lists the names in the file, so no node has to start.
 #[test]
 fn all_programs_read_all_formats() {
     let dir = Dir::new();
@@ -98,101 +84,97 @@ fn all_programs_read_all_formats() {
         for file in ["machines.txt", "peers.json"] {
             dir.write(file, text);
             let reason = format!("\"p9\" is not in {file}, which lists {names}\n");
-            refused(&dir, &["tokenring", "--machines", file, "--name", "p9"], "", &reason);
-            refused(&dir, &["gossip", "--machines", file, "--name", "p9"], "", &reason);
-            refused(&dir, &["multicast", "--peers", file, "p9"], "", &reason);
-            refused(&dir, &["agent", "--join", file, "--name", "p9"], "", &reason);
-            std::fs::remove_file(dir.path().join(file)).unwrap();
+            for start in [
+                "tokenring --name p9 --machines",
+                "gossip --name p9 --machines",
+                "multicast p9 --peers",
+                "agent --name p9 --join",
+            ] {
+                dir.run(&format!("{start} {file}")).is_refused(&reason);
+            }
+            std::fs::remove_file(dir.join(file)).unwrap();
         }
     }
     // A missing file is not replaced by another one.
     dir.write("machines.txt", json);
-    refused(&dir, &["multicast", "p9"], "", "peers.json does not exist");
+    dir.run("multicast p9").is_refused("peers.json does not exist");
 }
 
 #[test]
 fn unreadable_files_are_named() {
     let dir = Dir::new();
-    refused(
-        &dir,
-        &["tokenring"],
-        "",
-        "machines.txt does not exist; create it, with one line per node",
-    );
-    refused(&dir, &["gossip", "--machines", "x/y.txt"], "", "x/y.txt does not exist; ");
-    refused(&dir, &["multicast", "--peers", "."], "", "cannot read .: ");
+    dir.run("tokenring")
+        .is_refused("machines.txt does not exist; create it, with one line per node");
+    dir.run("gossip --machines x/y.txt").is_refused("x/y.txt does not exist; ");
+    dir.run("multicast --peers .").is_refused("cannot read .: ");
 }
 
 #[test]
 fn unknown_and_duplicate_names_are_refused() {
     let (dir, _) = Dir::listing(["p1", "p2", "p3"]);
     let unknown = "\"p9\" is not in machines.txt, which lists p1, p2, p3";
-    refused(&dir, &["tokenring", "--name", "p9"], "", unknown);
-    refused(&dir, &["tokenring", "--name", "p1", "--next", "p9"], "", unknown);
-    refused(&dir, &["tokenring"], "p9\n", unknown);
-    refused(&dir, &["tokenring", "--name", "p1"], "p9\n", unknown);
+    dir.run("tokenring --name p9").is_refused(unknown);
+    dir.run("tokenring --name p1 --next p9").is_refused(unknown);
+    dir.start("tokenring").pipe("p9\n").is_refused(unknown);
+    dir.start("tokenring --name p1").pipe("p9\n").is_refused(unknown);
     let itself = "p1 is this node itself; name the node that gets the token after it";
-    refused(&dir, &["tokenring"], "p1\np1\n", itself);
-    refused(&dir, &["gossip", "p9"], "", unknown);
-    refused(&dir, &["gossip", "--name", "p9"], "", unknown);
-    refused(&dir, &["gossip", "--name", "p1", "--neighbors", "p2,p9"], "", unknown);
-    refused(&dir, &["gossip", "--name", "p1", "--neighbors", "p2,p2"], "", "p2 is listed twice");
-    refused(&dir, &["gossip", "--name", "p1", "--neighbors", "p1"], "", "p1 is this node itself");
-    refused(&dir, &["gossip"], "p1\n2\np2\np9\n", unknown);
-    refused(&dir, &["gossip"], "p1\n2\np2\np2\n", "p2 is listed twice");
-    refused(&dir, &["gossip"], "p1\n3\n", "\"3\" is not a number from 0 to 2");
-    refused(&dir, &["gossip"], "p1\nmany\n", "\"many\" is not a number from 0 to 2");
+    dir.start("tokenring").pipe("p1\np1\n").is_refused(itself);
+    dir.run("gossip p9").is_refused(unknown);
+    dir.run("gossip --name p9").is_refused(unknown);
+    dir.run("gossip --name p1 --neighbors p2,p9").is_refused(unknown);
+    dir.run("gossip --name p1 --neighbors p2,p2").is_refused("p2 is listed twice");
+    dir.run("gossip --name p1 --neighbors p1").is_refused("p1 is this node itself");
+    dir.start("gossip").pipe("p1\n2\np2\np9\n").is_refused(unknown);
+    dir.start("gossip").pipe("p1\n2\np2\np2\n").is_refused("p2 is listed twice");
+    dir.start("gossip").pipe("p1\n3\n").is_refused("\"3\" is not a number from 0 to 2");
+    dir.start("gossip").pipe("p1\nmany\n").is_refused("\"many\" is not a number from 0 to 2");
     let unknown = "\"p9\" is not in peers.json, which lists p1, p2, p3";
-    refused(&dir, &["multicast", "p9"], "", unknown);
-    refused(&dir, &["multicast"], "p9\n", unknown);
-    refused(&dir, &["multicast", "p1"], "perhaps\n", "\"perhaps\" is not an answer");
+    dir.run("multicast p9").is_refused(unknown);
+    dir.start("multicast").pipe("p9\n").is_refused(unknown);
+    dir.start("multicast p1").pipe("perhaps\n").is_refused("\"perhaps\" is not an answer");
 }
 
 #[test]
 fn incomplete_answers_are_refused() {
     let (dir, _) = Dir::listing(["p1", "p2", "p3"]);
-    refused(&dir, &["tokenring"], "", "no answer to \"peer name\"");
-    refused(&dir, &["tokenring"], "p1\n", "no answer to \"next peer name\"");
-    refused(&dir, &["gossip"], "p1\n1\n", "no answer to \"name of neighbour 1\"");
-    refused(&dir, &["multicast"], "p1\n", "no answer to \"generate messages?");
+    dir.run("tokenring").is_refused("no answer to \"peer name\"");
+    dir.start("tokenring").pipe("p1\n").is_refused("no answer to \"next peer name\"");
+    dir.start("gossip").pipe("p1\n1\n").is_refused("no answer to \"name of neighbour 1\"");
+    dir.start("multicast").pipe("p1\n").is_refused("no answer to \"generate messages?");
 }
 
 #[test]
 fn invalid_flags_are_refused() {
     let (dir, _) = Dir::listing(["p1", "p2", "p3"]);
     for (args, reason) in [
-        (&["tokenring", "--mode", "fast"][..], "invalid value 'fast'"),
-        (&["tokenring", "--hold", "soon"], "is not a time"),
-        (&["tokenring", "--hold", "0s"], "longer than 0"),
-        (&["tokenring", "--nmae", "p1"], "unexpected argument '--nmae'"),
-        (&["gossip", "--k", "0"], "is not a number from 1 to 1000"),
-        (&["gossip", "--strategy", "tree", "--k", "2"], "--k belongs to --strategy rumor"),
-        (&["gossip", "--generate", "fast"], "is not a rate"),
-        (&["gossip", "--generate", "1,000"], "is not a rate"),
-        (&["gossip", "p1", "--neighbors", "", "--words", "x.txt"], "cannot read x.txt"),
-        (&["multicast", "p1", "--generate", "0,5", "--words", "x.txt"], "cannot read x.txt"),
-        (&["tokenring", "--join", "p1"], "unexpected argument '--join'"),
-        (&["gossip", "--join", "p1", "--neighbors", "p2"], "cannot be used with"),
-        (&["multicast", "--generate", "1", "--no-generate"], "cannot be used with"),
-        (&["multicast", "--output", "xml"], "invalid value 'xml'"),
-        (&["multicast", "--listen", "127.0.0.1:x", "p1", "--no-generate"], "--listen: "),
-        (&["demo", "--nodes", "1"], "1 is not in 2..=33"),
-        (&["tokenring", "--group-key", "a", "--insecure"], "cannot be used with"),
-        (&["tokenring", "--ca", "a", "--cert", "b"], "--cert-key"),
-        (&["dance"], "unrecognized subcommand"),
+        ("tokenring --mode fast", "invalid value 'fast'"),
+        ("tokenring --hold soon", "is not a time"),
+        ("tokenring --hold 0s", "longer than 0"),
+        ("tokenring --nmae p1", "unexpected argument '--nmae'"),
+        ("gossip --k 0", "is not a number from 1 to 1000"),
+        ("gossip --strategy tree --k 2", "--k belongs to --strategy rumor"),
+        ("gossip --generate fast", "is not a rate"),
+        ("gossip --generate 1,000", "is not a rate"),
+        ("gossip p1 --neighbors '' --words x.txt", "cannot read x.txt"),
+        ("multicast p1 --generate 0,5 --words x.txt", "cannot read x.txt"),
+        ("tokenring --join p1", "unexpected argument '--join'"),
+        ("gossip --join p1 --neighbors p2", "cannot be used with"),
+        ("multicast --generate 1 --no-generate", "cannot be used with"),
+        ("multicast --output xml", "invalid value 'xml'"),
+        ("multicast --listen 127.0.0.1:x p1 --no-generate", "--listen: "),
+        ("demo --nodes 1", "1 is not in 2..=33"),
+        ("tokenring --group-key a --insecure", "cannot be used with"),
+        ("tokenring --ca a --cert b", "--cert-key"),
+        ("dance", "unrecognized subcommand"),
     ] {
-        refused(&dir, args, "", reason);
+        dir.run(args).is_refused(reason);
     }
-    for program in ["tokenring", "gossip", "multicast"] {
-        let name =
-            if program == "multicast" { &["p1", "--no-generate"][..] } else { &["--name", "p1"] };
-        let more = match program {
-            "tokenring" => &["--next", "p2"][..],
-            "gossip" => &["--neighbors", ""],
-            _ => &[],
-        };
-        let args = [&[program], name, more, &["--group-key", "none.key"]].concat();
-        refused(&dir, &args, "", "cannot read none.key");
+    for line in [
+        "tokenring --name p1 --next p2",
+        "gossip --name p1 --neighbors ''",
+        "multicast p1 --no-generate",
+    ] {
+        dir.run(&format!("{line} --group-key none.key")).is_refused("cannot read none.key");
     }
 }
 
@@ -200,38 +182,48 @@ fn invalid_flags_are_refused() {
 fn port_in_use_is_refused() {
     let dir = Dir::new();
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let peers = [("p1", listener.local_addr().unwrap().port())];
-    dir.machines(&peers);
-    dir.peers(&peers);
+    dir.list(&["p1"], &[listener.local_addr().unwrap().port()]);
     let reason = "the port is in use; stop the program that uses it (is p1 running already?)";
-    refused(&dir, &["tokenring", "--name", "p1", "--next", "p1"], "", reason);
-    refused(&dir, &["gossip", "--name", "p1", "--neighbors", ""], "", reason);
-    refused(&dir, &["multicast", "p1", "--no-generate"], "", reason);
+    dir.run("tokenring --name p1 --next p1").is_refused(reason);
+    dir.run("gossip --name p1 --neighbors ''").is_refused(reason);
+    dir.run("multicast p1 --no-generate").is_refused(reason);
 }
 
 #[test]
 fn network_requires_key_or_insecure() {
     let dir = Dir::new();
     dir.write("machines.txt", "p1 0.0.0.0 7001\n");
-    refused(&dir, &["tokenring", "--name", "p1", "--next", "p1"], "", "add --group-key FILE");
+    dir.run("tokenring --name p1 --next p1").is_refused("add --group-key FILE");
     // The refusal comes before the questions.
     let reason = "machines.txt lists addresses on a network";
-    refused(&dir, &["tokenring"], "", reason);
-    refused(&dir, &["gossip"], "", reason);
-    refused(&dir, &["multicast", "--peers", "machines.txt"], "", reason);
-    // An address for documentation (RFC 5737), which is no machine's.
+    dir.run("tokenring").is_refused(reason);
+    dir.run("gossip").is_refused(reason);
+    dir.run("multicast --peers machines.txt").is_refused(reason);
+    // An address for documentation (RFC 5737), which no machine has.
     dir.write("machines.txt", "p1 192.0.2.1 7001\n");
-    let args = ["tokenring", "--name", "p1", "--next", "p1", "--insecure"];
-    refused(&dir, &args, "", "this machine does not have that address");
+    dir.run("tokenring --name p1 --next p1 --insecure")
+        .is_refused("this machine does not have that address");
+}
+
+#[test]
+fn different_files_are_reported() {
+    for [first, second] in [
+        ["gossip a --neighbors b", "gossip b --neighbors a"],
+        ["multicast a --no-generate", "multicast b --no-generate"],
+    ] {
+        let (short, (full, ports)) = (Dir::new(), Dir::listing(["a", "b", "c"]));
+        short.list(&["a", "b"], &ports);
+        let (mut a, mut b) = (short.start(first), full.start(second));
+        a.wait_text("b has a different file: it also lists c");
+        b.wait_text("a has a different file: it does not list c");
+    }
 }
 
 #[test]
 fn errors_are_json_events() {
     let (dir, _) = Dir::listing(["p1", "p2", "p3"]);
-    let Ended { code, stdout, .. } =
-        run(&dir, &["tokenring", "--name", "p9", "--output", "json"], "");
-    assert_eq!(code, Some(2));
-    let event: serde_json::Value = serde_json::from_str(&stdout).unwrap();
+    let ended = dir.run("tokenring --name p9 --output json").reports(2, "");
+    let [event] = json_lines(&ended.stdout).try_into().unwrap();
     assert_eq!(event["event"], "error");
     assert!(event["message"].as_str().unwrap().starts_with("\"p9\" is not in machines.txt"));
 }
@@ -240,11 +232,7 @@ fn errors_are_json_events() {
 fn help_has_examples() {
     let dir = Dir::new();
     for command in ["tokenring", "gossip", "gossiping", "multicast", "demo"] {
-        let Ended { code, stdout, stderr } = run(&dir, &[command, "--help"], "");
-        assert_eq!((code, stderr.as_str()), (Some(0), ""), "{command}");
-        assert!(stdout.contains("Examples:"), "{command}: {stdout}");
+        assert_eq!(dir.run(&format!("{command} --help")).prints(0, "Examples:").stderr, "");
     }
-    let Ended { code, stdout, .. } = run(&dir, &["--help"], "");
-    assert_eq!(code, Some(0));
-    assert!(!stdout.contains("demo-node"), "{stdout}");
+    assert!(!dir.run("--help").ok().contains("demo-node"));
 }

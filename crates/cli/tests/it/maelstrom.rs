@@ -4,6 +4,7 @@ mod accounting;
 mod bench;
 mod map;
 
+use crate::harness::{SOON, ms};
 use bench::{Bench, Faults, Operation};
 use map::is_linearizable;
 use serde_json::{Value, json};
@@ -12,26 +13,22 @@ use std::{
     time::{Duration, Instant},
 };
 
-const HOP: Duration = Duration::from_millis(5);
-
-fn ms(ms: u64) -> Duration {
-    Duration::from_millis(ms)
-}
+const HOP: Duration = ms(5);
 
 #[test]
 fn echo_uses_protocol_errors() {
     let mut bench = Bench::start("echo", 1, HOP);
-    let says = bench.answer(0, json!({"type": "echo", "echo": {"a": [1, null, "ö"]}}));
-    assert_eq!(says, json!({"type": "echo_ok", "echo": {"a": [1, null, "ö"]}, "in_reply_to": 1}));
-    assert_eq!(bench.answer(0, json!({"type": "topology", "topology": {}}))["type"], "topology_ok");
+    let reply = bench.call(0, json!({"type": "echo", "echo": {"a": [1, null, "ö"]}}));
+    assert_eq!(reply, json!({"type": "echo_ok", "echo": {"a": [1, null, "ö"]}, "in_reply_to": 1}));
+    assert_eq!(bench.call(0, json!({"type": "topology", "topology": {}}))["type"], "topology_ok");
     for (wrong, code) in [
         (json!({"type": "broadcast", "message": 1}), 10),
         (json!({"type": "fly"}), 10),
         (json!({"type": "echo"}), 12),
         (json!({"type": "init", "node_id": "n0", "node_ids": ["n0"]}), 12),
     ] {
-        let says = bench.answer(0, wrong);
-        assert_eq!((&says["type"], &says["code"]), (&json!("error"), &json!(code)), "{says}");
+        let reply = bench.call(0, wrong);
+        assert_eq!((&reply["type"], &reply["code"]), (&json!("error"), &json!(code)), "{reply}");
     }
 }
 
@@ -42,8 +39,8 @@ fn ids_are_unique_during_partition() {
     let mut generate = |bench: &mut Bench| {
         for node in 0..3 {
             for _ in 0..20 {
-                let says = bench.answer(node, json!({"type": "generate"}));
-                assert!(ids.insert(says["id"].as_str().unwrap().to_owned()), "{says}");
+                let reply = bench.call(node, json!({"type": "generate"}));
+                assert!(ids.insert(reply["id"].as_str().unwrap().to_owned()), "{reply}");
             }
         }
     };
@@ -53,12 +50,12 @@ fn ids_are_unique_during_partition() {
 }
 
 /// Adds numbers at all nodes while the network fails, and waits until all nodes have all of them.
-fn grows(workload: &str, add: &str, element: &str, all: &str) {
+fn check_growing_set(workload: &str, add: &str, element: &str, all: &str) {
     let mut bench = Bench::start(workload, 5, HOP);
     for value in 0..60 {
         bench.faults = Faults { loss: 10, cut: if (20..40).contains(&value) { 2 } else { 0 } };
         let node = bench.below(5) as usize;
-        bench.ask(node, json!({"type": add, element: value}));
+        bench.request(node, json!({"type": add, element: value}));
         bench.run(ms(10));
     }
     bench.faults = Faults::default();
@@ -66,12 +63,12 @@ fn grows(workload: &str, add: &str, element: &str, all: &str) {
     let wanted: BTreeSet<u64> = (0..60).collect();
     for node in 0..5 {
         loop {
-            let says = bench.answer(node, json!({"type": "read"}));
-            let known = says[all].as_array().unwrap().iter().map(|value| value.as_u64().unwrap());
+            let reply = bench.call(node, json!({"type": "read"}));
+            let known = reply[all].as_array().unwrap().iter().map(|value| value.as_u64().unwrap());
             if known.collect::<BTreeSet<_>>() == wanted {
                 break;
             }
-            assert!(start.elapsed() < Duration::from_mins(1), "n{node} lacks some: {says}");
+            assert!(start.elapsed() < SOON, "n{node} is missing values: {reply}");
             bench.run(ms(20));
         }
     }
@@ -79,18 +76,18 @@ fn grows(workload: &str, add: &str, element: &str, all: &str) {
 
 #[test]
 fn broadcast_survives_loss() {
-    grows("broadcast", "broadcast", "message", "messages");
+    check_growing_set("broadcast", "broadcast", "message", "messages");
 }
 
 /// The first node, which collects values, is disconnected from most others for a while.
 #[test]
 fn batches_survive_loss() {
-    grows("broadcast --batch 50ms", "broadcast", "message", "messages");
+    check_growing_set("broadcast --batch 50ms", "broadcast", "message", "messages");
 }
 
 #[test]
 fn set_contains_all_values() {
-    grows("g-set", "add", "element", "value");
+    check_growing_set("g-set", "add", "element", "value");
 }
 
 /// One client per node accesses a shared key. `faults` sets the faults before each step.
@@ -109,7 +106,7 @@ fn use_map(bench: &mut Bench, steps: u64, pause: Duration, faults: impl Fn(u64) 
                 1 => json!({"type": "write", "key": 7, "value": value}),
                 _ => json!({"type": "cas", "key": 7, "from": from, "to": value}),
             };
-            *last = Some(bench.ask(node, body));
+            *last = Some(bench.request(node, body));
         }
         bench.run(pause);
     }
@@ -121,7 +118,7 @@ fn use_map(bench: &mut Bench, steps: u64, pause: Duration, faults: impl Fn(u64) 
 #[test]
 fn map_is_linearizable_despite_loss() {
     let mut bench = Bench::start("lin-kv", 3, HOP);
-    assert_eq!(bench.answer(0, json!({"type": "read", "key": 7}))["code"], 20);
+    assert_eq!(bench.call(0, json!({"type": "read", "key": 7}))["code"], 20);
     let cut = |step| usize::from((20..40).contains(&step));
     use_map(&mut bench, 60, ms(20), |step| Faults { loss: 5, cut: cut(step) });
     let done =
@@ -132,35 +129,30 @@ fn map_is_linearizable_despite_loss() {
 #[test]
 fn map_survives_partition() {
     let mut bench = Bench::start("lin-kv", 3, HOP);
-    bench.answer(0, json!({"type": "write", "key": 7, "value": 0}));
+    bench.call(0, json!({"type": "write", "key": 7, "value": 0}));
     let begin = Instant::now();
     use_map(&mut bench, 90, ms(100), |step| Faults { loss: 0, cut: usize::from(step < 70) });
     let while_cut = |op: &&Operation| {
         let answered = op.answer.as_ref().unwrap().0;
-        op.asked > begin + ms(500) && answered < begin + ms(7_000)
+        op.requested > begin + ms(500) && answered < begin + ms(7_000)
     };
     let done: BTreeSet<usize> =
         bench.operations.iter().filter(while_cut).map(|op| op.node).collect();
-    assert_eq!(done, BTreeSet::from([1, 2]), "the majority goes on, and only that");
-    assert_eq!(bench.answer(0, json!({"type": "write", "key": 7, "value": 1}))["type"], "write_ok");
-    assert_eq!(bench.answer(2, json!({"type": "read", "key": 7}))["value"], 1);
+    assert_eq!(done, BTreeSet::from([1, 2]), "only the majority answers");
+    assert_eq!(bench.call(0, json!({"type": "write", "key": 7, "value": 1}))["type"], "write_ok");
+    assert_eq!(bench.call(2, json!({"type": "read", "key": 7}))["value"], 1);
 }
 
 #[test]
 fn checker_detects_stale_read() {
     let start = Instant::now();
-    let operation = |node, body: Value, from, to, says: Value| {
-        let answer = Some((start + ms(to), says));
-        Operation { node, body, asked: start + ms(from), answer }
+    let operation = |node, body: Value, from, to, reply: Value| {
+        let answer = Some((start + ms(to), reply));
+        Operation { node, body, requested: start + ms(from), answer }
     };
+    let done = json!({"type": "write_ok"});
     let write = |value: u64, from, to| {
-        operation(
-            0,
-            json!({"type": "write", "value": value}),
-            from,
-            to,
-            json!({"type": "write_ok"}),
-        )
+        operation(0, json!({"type": "write", "value": value}), from, to, done.clone())
     };
     let read = |value: u64, from, to| {
         operation(1, json!({"type": "read"}), from, to, json!({"type": "read_ok", "value": value}))

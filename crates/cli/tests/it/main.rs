@@ -1,4 +1,5 @@
-//! Tests of the `roundelay` program, with real processes. They are one test program, which is linked once.
+//! Tests of the `roundelay` program, with real processes. They form one test program, so that it
+//! is linked only once. They mostly wait, so more threads than cores make them faster.
 //!
 //! ```text
 //! cargo test --workspace --test it -- operations::doctor
@@ -17,6 +18,7 @@ mod demo;
 mod durable;
 mod force;
 mod gossip;
+mod harness;
 mod input;
 mod joining;
 mod links;
@@ -25,7 +27,6 @@ mod messages;
 mod multicast;
 mod operations;
 mod partition;
-mod process;
 mod released;
 mod replay;
 mod restart;

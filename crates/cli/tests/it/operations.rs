@@ -1,98 +1,66 @@
 //! Operating agents: command line, files, deployment and faults.
 
+mod background;
 mod bootstrap;
-mod calls;
 mod certificates;
 mod crowd;
 mod deploy;
 mod doctor;
 mod drain;
-mod foreign;
 mod gone;
 mod holders;
+mod hostile;
 mod jobs;
 mod killed;
 mod leaving;
-mod left;
 mod machines;
 mod manual;
 mod observer;
 mod outcomes;
 mod python;
+mod quick_start;
 mod ready;
 mod release;
 mod rotation;
 mod settings;
 mod split;
 mod stopped;
-mod strangers;
 mod systemd;
-mod trio;
 mod unread;
 mod upgrade;
-mod walk;
 
-use crate::process::{Dir, Process, SOON, all_leave, free_ports, is_there};
+use crate::harness::{Group, Process, wait_until};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use std::time::Instant;
 
-/// Two agents in one group.
-struct Pair {
-    dir: Dir,
-    agents: [Process; 2],
-    ports: [u16; 2],
+/// A command that adds a line to the file `ran`, and runs until the test creates the file `go` or
+/// removes its directory.
+const UNTIL_GO: &str = "echo started >> ran; while [ -e ran ] && [ ! -e go ]; do sleep 0.05; done";
+
+/// Starts three agents that drain before they leave, and that remember nothing after a restart.
+fn trio() -> Group {
+    let mut group = Group::new(3);
+    // With a directory, the first agent does not wait for commands of an earlier instance.
+    group.join(0, "--drain 1h --data-dir first");
+    (1..3).for_each(|index| group.join(index, "--drain 1h"));
+    group
 }
 
-impl Pair {
-    /// Starts the agents, each with a data directory.
-    fn start() -> Self {
-        Self::with_lease("5s")
-    }
-
-    fn with_lease(lease: &str) -> Self {
-        let dir = Dir::new();
-        let ports = free_ports();
-        let founder = Self::agent(&dir, 0, ports, &["--lease", lease]);
-        let join = ["--join", &format!("127.0.0.1:{}", ports[0])];
-        let joiner = Self::agent(&dir, 1, ports, &join);
-        Self { dir, agents: [founder, joiner], ports }
-    }
-
-    fn agent(dir: &Dir, index: usize, ports: [u16; 2], more: &[&str]) -> Process {
-        let (name, listen) = (["web1", "web2"][index], format!("127.0.0.1:{}", ports[index]));
-        let args = ["agent", "--output", "json", "--name", name, "--listen", &listen];
-        let args = [&args[..], &["--data-dir", name], more].concat();
-        let mut agent = Process::start(dir, &args);
-        agent.wait_for("view");
-        agent
-    }
-
-    /// Restarts an agent that has exited.
-    fn start_again(&mut self, index: usize) {
-        self.agents[index] = Self::agent(&self.dir, index, self.ports, &[]);
-    }
-
-    fn at(&self, index: usize) -> String {
-        format!("127.0.0.1:{}", self.ports[index])
-    }
-
-    fn leave(mut self) {
-        for agent in &self.agents {
-            agent.signal("TERM");
-        }
-        all_leave(&mut self.agents);
-    }
+/// Waits until an agent of [`trio`] has left, and starts it again.
+fn rejoin(group: &mut Group, index: usize) {
+    group[index].expect_exit(0);
+    group.join(index, "--drain 1h");
 }
 
-/// Waits for a line with this text.
-fn read_until(agent: &mut Process, text: &str) -> String {
-    let deadline = Instant::now() + SOON;
-    loop {
-        let (_, line) = agent.line(deadline).expect("it goes on");
-        if line.contains(text) {
-            return line;
-        }
-    }
+/// Starts a client, and waits until its command has added a line to the file `ran`.
+fn start_command(group: &Group, index: usize, line: &str) -> Process {
+    let (before, client) = (runs(group), group.spawn(index, line));
+    wait_until("the start of the command", || runs(group) > before);
+    client
+}
+
+/// The number of commands that have added a line to the file `ran`.
+fn runs(group: &Group) -> usize {
+    group.dir.read("ran").lines().count()
 }
 
 /// Raises the limit of open files for this process and its children. Returns the new limit.

@@ -1,6 +1,7 @@
-//! What is released keeps working: data that a released program has stored, and the interfaces that it has.
+//! Compatibility with released versions: their stored data and their interfaces keep working.
 //!
-//! Each directory here is named after a released commit. `make released BEFORE=COMMIT` adds one.
+//! Each directory in `tests/released` is named after a released commit.
+//! `make released BEFORE=COMMIT` adds one.
 
 mod commands;
 mod events;

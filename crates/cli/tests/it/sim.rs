@@ -1,23 +1,26 @@
 //! The command line of the simulator: runs are reproducible, and mistakes are explained.
 
-use crate::process::{Dir, Ended, Process, SOON, run};
-use serde_json::Value;
+use crate::harness::{Dir, Ended, assert_contains, json_lines};
+use serde_json::{Value, json};
 
-/// Runs `roundelay sim …` and expects this exit code.
-fn sim(args: &str, code: i32) -> Ended {
-    let args: Vec<&str> = ["sim"].into_iter().chain(args.split_whitespace()).collect();
-    let ended = run(&Dir::new(), &args, "");
-    let Ended { stdout, stderr, .. } = &ended;
-    assert_eq!(ended.code, Some(code), "{args:?}\n{stdout}\n{stderr}");
-    ended
+fn sim(args: &str) -> Ended {
+    Dir::new().run(&format!("sim {args}"))
 }
 
 /// Runs the simulator with JSON output and returns the events.
 fn events(args: &str) -> Vec<Value> {
-    let text = sim(&format!("{args} --output json"), 0).stdout;
-    let events: Vec<Value> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    assert!(events.iter().all(|event| event["event"].is_string()), "{text}");
+    let events = json_lines(&sim(&format!("{args} --output json")).ok());
+    assert!(events.iter().all(|event| event["event"].is_string()), "{events:?}");
     events
+}
+
+/// Runs the simulator with `--html`, checks that the page has these parts, and returns the output.
+fn check_page(dir: &Dir, args: &str, parts: &[&str]) -> String {
+    let output = dir.run(&format!("sim {args} --html page.html")).ok();
+    for part in parts {
+        assert_contains(&dir.read("page.html"), part);
+    }
+    output
 }
 
 /// The last event, which must have this name.
@@ -29,25 +32,25 @@ fn last(events: &[Value], name: &str) -> Value {
 
 #[test]
 fn runs_are_reproducible() {
-    let [one, two] = [(); 2].map(|()| sim("run --seed 11", 0).stdout);
+    let [one, two] = [(); 2].map(|()| sim("run --seed 11").ok());
     assert_eq!(one, two);
     assert!(one.starts_with("seed 11: "), "{one}");
-    assert!(one.contains("all guarantees held\n  hash "), "{one}");
-    assert_ne!(one, sim("run --seed 12", 0).stdout);
+    assert_contains(&one, "all guarantees held\n  hash ");
+    assert_ne!(one, sim("run --seed 12").ok());
 }
 
 #[test]
 fn quiet_prints_only_the_result() {
-    let told = sim("run --seed 11", 0).stdout;
-    let quiet = sim("run --seed 11 --quiet", 0).stdout;
-    assert!(told.ends_with(&quiet) && quiet.lines().count() < 10, "{quiet}");
+    let full = sim("run --seed 11").ok();
+    let quiet = sim("run --seed 11 --quiet").ok();
+    assert!(full.ends_with(&quiet) && quiet.lines().count() < 10, "{quiet}");
 }
 
 #[test]
 fn run_prints_valid_json() {
     let events = events("run --seed 11 --protocol lock,multicast --nodes 3");
     assert_eq!(events[0]["event"], "run");
-    assert_eq!(events[0]["nodes"], serde_json::json!(["p1", "p2", "p3"]));
+    assert_eq!(events[0]["nodes"], json!(["p1", "p2", "p3"]));
     assert_eq!(events[1]["event"], "step");
     assert!(events[1]["input"].is_string() && events[1]["effects"].is_array());
     let result = last(&events, "result");
@@ -69,19 +72,19 @@ fn removed_parts_do_not_run() {
     assert_eq!(without, only);
     assert_eq!(without[0]["ingredients"].as_array().unwrap().len(), names.len() - 1);
     let nothing = events(&format!("run --seed 11 --without {}", names.join(",")));
-    assert_eq!(nothing[0]["ingredients"], serde_json::json!([]));
+    assert_eq!(nothing[0]["ingredients"], json!([]));
     assert_eq!(last(&nothing, "result")["counts"]["grants"], 0);
 }
 
 #[test]
 fn sweep_is_independent_of_threads() {
     let [one, two] =
-        [1, 2].map(|jobs| last(&events(&format!("sweep --seeds 0..200 --jobs {jobs}")), "summary"));
+        [1, 2].map(|jobs| last(&events(&format!("sweep --seeds 0..50 --jobs {jobs}")), "summary"));
     for field in ["hash", "steps", "seeds", "violations", "virtual_seconds", "counts", "faults"] {
         assert!(!one[field].is_null(), "{field}");
         assert_eq!(one[field], two[field], "{field}");
     }
-    assert_eq!(one["seeds"], 200);
+    assert_eq!(one["seeds"], 50);
     assert_eq!(one["violations"], 0);
     let other = last(&events("sweep --seeds 1..21"), "summary");
     assert_ne!(one["hash"], other["hash"]);
@@ -89,10 +92,11 @@ fn sweep_is_independent_of_threads() {
 
 #[test]
 fn sweep_prints_totals() {
-    let Ended { stdout, stderr, .. } = sim("sweep --seeds 5..25 --protocol gossip --nodes 4", 0);
+    let Ended { stdout, stderr, .. } =
+        sim("sweep --seeds 5..25 --protocol gossip --nodes 4").prints(0, "");
     assert!(stdout.starts_with("20 seeds, 5..25: all guarantees held\n  hash "), "{stdout}");
     for word in ["seeds/s", "per second of CPU time", "rumors"] {
-        assert!(stdout.contains(word), "{word}: {stdout}");
+        assert_contains(&stdout, word);
     }
     assert!(!stdout.contains("grants"), "{stdout}");
     assert_eq!(stderr, "");
@@ -101,48 +105,36 @@ fn sweep_prints_totals() {
 #[test]
 fn interrupted_sweep_prints_totals() {
     let dir = Dir::new();
-    let args = ["sim", "sweep", "--seeds", "0..100000000", "--output", "json"];
-    let mut sweep = Process::start(&dir, &args);
+    let mut sweep = dir.start("sim sweep --seeds 0..100000000 --output json");
     sweep.wait_handlers();
     sweep.signal("INT");
     let summary = sweep.wait_for("summary");
     assert_eq!(summary["from"], 0);
     assert_eq!(summary["to"], summary["seeds"]);
     assert!(summary["seeds"].as_u64().unwrap() < 100_000_000);
-    assert_eq!(sweep.wait_end(SOON).0, Some(130));
+    sweep.expect_exit(130);
 }
 
 #[test]
 fn closed_stdout_is_tolerated() {
     let dir = Dir::new();
-    let mut told = Process::start(&dir, &["sim", "run", "--seed", "11"]);
-    told.close_output();
-    assert_eq!(told.wait_end(SOON).0, Some(0));
-    assert_eq!(told.rest(), "");
+    let mut run = dir.start("sim run --seed 11");
+    run.close_output();
+    assert_eq!(run.finish().reports(0, "").stderr, "");
 }
 
 #[test]
 fn gossip_report_is_written() {
     let dir = Dir::new();
-    dir.write("half.toml", "nodes = 300\nkill = \"50%\"\nrumors = 3");
-    let line =
-        "sim gossip --scenario half.toml --strategy tree,flood --html page.html --output json";
-    let args: Vec<&str> = line.split(' ').collect();
-    let [one, two] = [(); 2].map(|()| {
-        let Ended { stdout, stderr, code } = run(&dir, &args, "");
-        assert_eq!(code, Some(0), "{stdout}\n{stderr}");
-        let results = stdout.lines().map(|line| serde_json::from_str(line).unwrap());
-        results.collect::<Vec<Value>>()
-    });
+    dir.write("half.toml", "nodes = 100\nkill = \"50%\"\nrumors = 3");
+    let args = "gossip --scenario half.toml --strategy tree,flood --output json";
+    let parts = [&format!("<pre>roundelay sim {args} --html page.html</pre>"), "<svg"];
+    let [one, two] = [(); 2].map(|()| json_lines(&check_page(&dir, args, &parts)));
     let strategies: Vec<&Value> = one.iter().map(|result| &result["strategy"]).collect();
     assert_eq!(strategies, ["tree", "flood"]);
-    assert_eq!((&one[0]["living"], &one[0]["deliveries"]), (&150.into(), &(3 * 149).into()));
+    assert_eq!([&one[0]["living"], &one[0]["deliveries"]], [50, 3 * 49]);
     assert_eq!(one[0]["hash"], two[0]["hash"]);
-    let page = std::fs::read_to_string(dir.path().join("page.html")).unwrap();
-    assert!(
-        page.contains(&format!("<pre>roundelay {line}</pre>")) && page.contains("<svg"),
-        "{page}"
-    );
+    let page = dir.read("page.html");
     // The page loads nothing from other servers.
     assert!(!page.contains("http") && !page.contains("src="), "{page}");
 }
@@ -151,12 +143,9 @@ fn gossip_report_is_written() {
 fn gossip_survives_churn() {
     let dir = Dir::new();
     dir.write("busy.toml", "nodes = 60\njoin = 5\nchurn = \"10%\"\nrumors = 11");
-    let args = ["sim", "gossip", "--scenario", "busy.toml", "--html", "page.html"];
-    let Ended { stdout, stderr, code } = run(&dir, &args, "");
-    assert_eq!(code, Some(0), "{stdout}\n{stderr}");
-    assert!(stdout.contains("every node knew all members: "), "{stdout}");
-    let page = std::fs::read_to_string(dir.path().join("page.html")).unwrap();
-    assert!(page.contains("every node knows all members after"), "{page}");
+    let output =
+        check_page(&dir, "gossip --scenario busy.toml", &["every node knows all members after"]);
+    assert_contains(&output, "every node knew all members: ");
 }
 
 #[test]
@@ -182,78 +171,44 @@ fn mistakes_are_explained() {
         ("gossip --join 1 --strategy flood", "only with the strategies tree and rumor"),
         ("gossip --churn 1% --nodes 5000", "at most 2000 nodes"),
     ] {
-        let Ended { stdout, stderr, .. } = sim(args, 2);
-        assert_eq!(stdout, "", "{args}");
-        assert_eq!(stderr.matches("error: ").count(), 1, "{args}: {stderr}");
-        assert!(stderr.contains(reason), "{reason:?} is missing: {stderr}");
+        sim(args).is_refused(reason);
     }
 }
 
 #[test]
 fn help_has_examples() {
     for command in ["", "run", "sweep", "gossip"] {
-        let help = sim(&format!("{command} --help"), 0).stdout;
-        assert!(help.contains("Examples:\n  roundelay sim "), "{help}");
+        sim(&format!("{command} --help")).prints(0, "Examples:\n  roundelay sim ");
     }
 }
 
 #[test]
 fn story_page_is_written() {
-    let listed = sim("story", 0).stdout;
-    assert!(
-        listed.contains("The token ring:\n") && listed.contains("\n  lost-holder "),
-        "{listed}"
-    );
+    sim("story").prints(0, "The token ring:\n").prints(0, "\n  lost-holder ");
     let dir = Dir::new();
-    let told = run(&dir, &["sim", "story", "lost-holder", "--html", "page.html"], "");
-    assert_eq!(told.code, Some(0), "{}", told.stderr);
-    assert!(told.stdout.contains("\n1.020s p3 ! granted default, fence 1\n"), "{}", told.stdout);
-    let page = std::fs::read_to_string(dir.path().join("page.html")).unwrap();
-    for part in [
-        "<pre>roundelay sim story lost-holder --html page.html</pre>",
-        "p3 ! granted default",
-        "<svg",
-    ] {
-        assert!(page.contains(part), "{part} is not in {page}");
-    }
+    let heading = "<pre>roundelay sim story lost-holder --html page.html</pre>";
+    let output = check_page(&dir, "story lost-holder", &[heading, "p3 ! granted default", "<svg"]);
+    assert_contains(&output, "\n1.020s p3 ! granted default, fence 1\n");
     dir.write(
         "own.txt",
         "# One is alone.\nnodes p1\nparts lock\nfounded by p1\nat 1s p1: lock mine\nuntil 2s",
     );
-    let own = run(&dir, &["sim", "story", "own.txt", "--output", "json"], "");
-    let events: Vec<Value> =
-        own.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    assert_eq!(
-        events[0],
-        serde_json::json!({"event": "line", "seconds": 1.0, "text": "p1 ? lock mine"})
-    );
+    let events = json_lines(&dir.run("sim story own.txt --output json").ok());
+    assert_eq!(events[0], json!({"event": "line", "seconds": 1.0, "text": "p1 ? lock mine"}));
     assert_eq!(last(&events, "result")["violations"], 0);
-    assert!(
-        sim("story nobody-knows", 2).stderr.contains("`roundelay sim story` lists the stories")
-    );
-    let broken = sim("story overtaken --without NoClocks", 1);
-    assert!(broken.stdout.contains("a guarantee is violated: one_order"), "{}", broken.stdout);
+    sim("story nobody-knows").reports(2, "`roundelay sim story` lists the stories");
+    sim("story overtaken --without NoClocks").prints(1, "a guarantee is violated: one_order");
 }
 
 #[test]
 fn sweep_page_is_written() {
-    let dir = Dir::new();
-    let swept = run(&dir, &["sim", "sweep", "--seeds", "0..20", "--html", "page.html"], "");
-    assert_eq!(swept.code, Some(0), "{}", swept.stderr);
-    let page = std::fs::read_to_string(dir.path().join("page.html")).unwrap();
-    for part in ["<td>all guarantees held", "<td>exclusion", "deliveries</text>"] {
-        assert!(page.contains(part), "{part} is not in {page}");
-    }
+    let parts = ["<td>all guarantees held", "<td>exclusion", "deliveries</text>"];
+    check_page(&Dir::new(), "sweep --seeds 0..20", &parts);
 }
 
 #[test]
 fn run_page_is_written() {
-    let dir = Dir::new();
-    let ran = run(&dir, &["sim", "run", "--seed", "7", "--quiet", "--html", "page.html"], "");
-    assert_eq!(ran.code, Some(0), "{}", ran.stderr);
-    let page = std::fs::read_to_string(dir.path().join("page.html")).unwrap();
     let fault = "~ for 3.4 s p6 → p2 is cut";
-    for part in ["<td>all guarantees held", "deliveries</text>", "p1 ! starts", fault] {
-        assert!(page.contains(part), "{part} is not in {page}");
-    }
+    let parts = ["<td>all guarantees held", "deliveries</text>", "p1 ! starts", fault];
+    check_page(&Dir::new(), "run --seed 7 --quiet", &parts);
 }

@@ -1,48 +1,21 @@
 //! The programs on a terminal, which `script` (util-linux) provides.
 
-use crate::process::{Dir, Process, SOON, free_ports, has_terminal, terminal};
-use std::{io::Write, sync::mpsc::RecvTimeoutError, time::Instant};
+use crate::harness::{
+    Dir, Group, PROGRAM, assert_contains, free_ports,
+    terminal::{Terminal, has_terminal},
+};
 
-/// Types each of `keys` when the text before it has appeared. Returns the whole output and the exit
-/// code.
-fn at_terminal(dir: &Dir, args: &str, keys: &[(&str, &str)]) -> (String, Option<i32>) {
-    // `exec`: otherwise Ctrl-C may end the shell as well.
-    //
-    // `env`: the environment of the tests may ignore Ctrl-C, which children inherit.
-    let program = env!("CARGO_BIN_EXE_roundelay");
-    let command = format!("exec env --default-signal=INT,QUIT {program} {args}");
-    let (mut script, mut stdin, shown) = terminal::spawn(dir, &command);
-    let mut screen = Vec::new();
-    let mut from = 0;
-    let deadline = Instant::now() + SOON;
-    for (before, key) in keys {
-        loop {
-            let text = String::from_utf8_lossy(&screen[from..]).into_owned();
-            if text.contains(before) {
-                break;
-            }
-            let left = deadline.saturating_duration_since(Instant::now());
-            let Ok(bytes) = shown.recv_timeout(left) else {
-                let _ = script.kill();
-                panic!("{before:?} did not appear in {:?}", String::from_utf8_lossy(&screen));
-            };
-            screen.extend(bytes);
-        }
-        from = screen.len();
-        stdin.write_all(key.as_bytes()).unwrap();
+/// Presses each of `keys` when the text before it has appeared. Expects this exit code, and returns
+/// the whole output.
+fn converse(dir: &Dir, args: &str, keys: &[(&str, &str)], code: i32) -> String {
+    // Without `exec`, Ctrl-C may end the shell as well. `env` is needed because the environment of
+    // the tests may ignore Ctrl-C, which children inherit.
+    let command = format!("exec env --default-signal=INT,QUIT {PROGRAM} {args}");
+    let mut terminal = Terminal::spawn(dir, &command);
+    for (prompt, keys) in keys {
+        terminal.answer(prompt, keys);
     }
-    loop {
-        match shown.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
-            Ok(bytes) => screen.extend(bytes),
-            Err(RecvTimeoutError::Disconnected) => break,
-            Err(RecvTimeoutError::Timeout) => {
-                let _ = script.kill();
-                panic!("it did not end: {:?}", String::from_utf8_lossy(&screen));
-            }
-        }
-    }
-    let code = script.wait().unwrap().code();
-    (String::from_utf8_lossy(&screen).into_owned(), code)
+    terminal.finish(code)
 }
 
 #[test]
@@ -60,14 +33,13 @@ fn typed_ahead_lines_are_kept() {
         ("you have the lock (fence 1", "lock\runlock\runlock\r"),
         ("you do not have the lock", "quit\r"),
     ];
-    let (shown, code) = at_terminal(&dir, "tokenring", &keys);
-    assert_eq!(code, Some(0), "{shown}");
+    let shown = converse(&dir, "tokenring", &keys, 0);
     for text in [
         "is not in machines.txt, which lists p1",
         "(fence 1); unlock releases it",
         "you released the lock",
     ] {
-        assert!(shown.contains(text), "{text:?} is missing: {shown}");
+        assert_contains(&shown, text);
     }
 }
 
@@ -83,8 +55,7 @@ fn ctrl_c_and_ctrl_d_leave() {
             vec![("node name: ", key)],
             vec![("node name: ", "p1\r"), ("neighbours: ", "0\r"), ("> ", key)],
         ] {
-            let (shown, code) = at_terminal(&dir, "gossip", &keys);
-            assert_eq!(code, Some(0), "{keys:?}: {shown}");
+            converse(&dir, "gossip", &keys, 0);
         }
     }
 }
@@ -100,8 +71,7 @@ fn json_needs_no_editor() {
         ("\"event\":\"view\"", "hello\n"),
         ("\"delivered\"", "\u{4}"),
     ];
-    let (shown, code) = at_terminal(&dir, "multicast p1 --output json", &keys);
-    assert_eq!(code, Some(0), "{shown}");
+    converse(&dir, "multicast p1 --output json", &keys, 0);
 }
 
 #[test]
@@ -109,35 +79,31 @@ fn locked_command_owns_the_terminal() {
     if !has_terminal() {
         return;
     }
-    let (dir, [port]) = Dir::listing(["p1"]);
-    let mut agent = Process::agent(&dir, "p1");
-    agent.first("view");
+    let group = Group::joined(1, "");
     let script = "trap \"echo interrupted once; exit 3\" INT; test -t 0 && echo name?; read name; \
                   echo hello $name; while :; do sleep 0.01; done";
-    let lock = format!("lock a --agent 127.0.0.1:{port} -- sh -c '{script}'");
+    let lock = format!("lock a --agent {} -- sh -c '{script}'", group.address(0));
     let keys = [("name?", "me\r"), ("hello me", "\u{3}")];
-    let (shown, code) = at_terminal(&dir, &lock, &keys);
-    assert_eq!((code, shown.matches("interrupted once").count()), (Some(3), 1), "{shown}");
+    let shown = converse(&group.dir, &lock, &keys, 3);
+    assert_eq!(shown.matches("interrupted once").count(), 1, "{shown}");
 }
 
 /// Uses the files, answers and commands of the original Python programs.
 #[test]
-fn python_walk_works_unchanged() {
+fn python_sessions_work_unchanged() {
     if !has_terminal() {
         return;
     }
     let dir = Dir::new();
-    let start = |program: &str, more: &[&str]| {
+    let start = |line: &str| {
         let [one, two] = free_ports();
         let file =
             format!("{{\n    \"n1\": \"localhost:{one}\",\n    \"n2\": \"localhost:{two}\"\n}}\n");
         dir.write("machines.txt", file);
-        let mut other = Process::start(&dir, &[&[program, "--output", "json"], more].concat());
-        other.wait_for("ready");
-        other
+        dir.start_node(line)
     };
 
-    let mut other = start("tokenring", &["--name", "n2", "--next", "n1"]);
+    let mut other = start("tokenring --name n2 --next n1");
     let keys = [
         ("peer name: ", "n1\r"),
         ("next peer name: ", "n1\r"),
@@ -148,14 +114,13 @@ fn python_walk_works_unchanged() {
         ("you released the lock", "?\r"),
         ("fence: the number of a grant", "exit\r"),
     ];
-    let (shown, code) = at_terminal(&dir, "tokenring", &keys);
-    assert_eq!(code, Some(0), "{shown}");
-    assert!(shown.contains("machines.txt lists n1, n2"), "{shown}");
-    assert!(shown.contains("n1 is this node itself"), "{shown}");
+    let shown = converse(&dir, "tokenring", &keys, 0);
+    assert_contains(&shown, "machines.txt lists n1, n2");
+    assert_contains(&shown, "n1 is this node itself");
     other.wait_peer("n1", "left");
 
     dir.write("words.txt", "1\nalpha\n");
-    let mut other = start("gossip", &["n2", "--neighbors", ""]);
+    let mut other = start("gossip n2 --neighbors ''");
     let keys = [
         ("node name: ", "n1\r"),
         ("number of neighbours: ", "1\r"),
@@ -167,12 +132,11 @@ fn python_walk_works_unchanged() {
         ("alpha", "help\r"),
         ("/generate RATE", "quit\r"),
     ];
-    let (shown, code) = at_terminal(&dir, "gossip", &keys);
-    assert_eq!(code, Some(0), "{shown}");
-    other.wait("a typed text", |event| event["text"] == "hello");
-    other.wait("a text of the file", |event| event["text"] == "alpha");
+    converse(&dir, "gossip", &keys, 0);
+    other.find_message("hello");
+    other.find_message("alpha");
 
-    let mut other = start("multicast", &["n2", "--no-generate", "--peers", "machines.txt"]);
+    let mut other = start("multicast n2 --no-generate --peers machines.txt");
     let keys = [
         ("name: ", "n1\r"),
         ("generate messages? (y, n, or how many per second): ", "1/30\r"),
@@ -180,7 +144,6 @@ fn python_walk_works_unchanged() {
         ("all nodes are connected: n1, n2", "hello\r"),
         ("n1: hello", "quit\r"),
     ];
-    let (shown, code) = at_terminal(&dir, "multicast --peers machines.txt", &keys);
-    assert_eq!(code, Some(0), "{shown}");
+    converse(&dir, "multicast --peers machines.txt", &keys, 0);
     other.wait("the message", |event| event["event"] == "delivered" && event["text"] == "hello");
 }

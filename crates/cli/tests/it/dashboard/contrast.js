@@ -1,8 +1,8 @@
-// All texts of the page that can be read badly: what stands there, and how its colour differs from that of its
-// ground (WCAG 2, "contrast ratio"; 4.5 is enough for small texts, 3 for large ones).
+// Returns the texts whose contrast ratio is too low, each with its ratio. WCAG 2 requires 4.5 for
+// small text and 3 for large text.
 const canvas = document.createElement("canvas").getContext("2d", { willReadFrequently: true });
 
-/** A colour, whatever words the style has for it, painted over another one. */
+/** Paints a CSS color over a background, and returns the result. */
 function paint(color, ground) {
   canvas.fillStyle = `rgb(${ground.join(" ")})`;
   canvas.fillRect(0, 0, 1, 1);

@@ -1,7 +1,6 @@
 //! The cost of the dashboard for its users and for the agent.
 
-use super::group;
-use crate::process::{Dir, Process, stop_all, web::Browser};
+use crate::harness::{Group, Process, secs, web::Browser};
 use std::{
     fs, thread,
     time::{Duration, Instant},
@@ -20,9 +19,8 @@ const SHARE_MAX: f64 = 0.1;
 
 #[test]
 fn first_page_loads_quickly() {
-    let browser_dir = Dir::new();
-    let Some(browser) = Browser::start(&browser_dir) else { return };
-    let (_dir, ports, mut agents) = group();
+    let Some(browser) = Browser::start() else { return };
+    let mut group = Group::listed(3, "--lease 2s");
     // Measures until the page shows the state of the group, which it has to receive first.
     browser.prepare(
         "new MutationObserver(() => {
@@ -32,7 +30,7 @@ fn first_page_loads_quickly() {
     let mut times = Vec::new();
     while times.len() < LOADS && times.iter().all(|time| *time > USABLE_MS) {
         browser.open("about:blank");
-        browser.open(&format!("http://127.0.0.1:{}/", ports[0]));
+        browser.open(&format!("http://{}/", group.address(0)));
         times.push(browser.wait("return window.usable").as_f64().unwrap());
         let bytes = browser.run(
             "const all = [...performance.getEntriesByType('navigation'), ...performance.getEntriesByType('resource')];
@@ -42,32 +40,31 @@ fn first_page_loads_quickly() {
         assert!(bytes > 50_000.0 && bytes <= BYTES_MAX, "{bytes} bytes");
     }
     let best = times.iter().copied().fold(f64::INFINITY, f64::min);
-    println!("usable {best:.0} ms after it was asked for, the best of {} loads", times.len());
+    println!("usable {best:.0} ms after the request, the best of {} loads", times.len());
     assert!(best < USABLE_MS_MAX, "{times:?}");
-    stop_all(&mut agents, "TERM");
+    group.stop();
 }
 
 #[test]
 fn dashboard_costs_agent_little() {
-    let browser_dir = Dir::new();
-    let Some(browser) = Browser::start(&browser_dir) else { return };
-    let (_dir, ports, mut agents) = group();
+    let Some(browser) = Browser::start() else { return };
+    let mut group = Group::listed(3, "--lease 2s");
     let share = |agent: &Process| {
-        let (since, before) = (Instant::now(), worked(agent));
-        thread::sleep(Duration::from_secs(3));
-        (worked(agent) - before) / since.elapsed().as_secs_f64()
+        let (since, before) = (Instant::now(), cpu_time(agent));
+        thread::sleep(secs(3));
+        (cpu_time(agent) - before) / since.elapsed().as_secs_f64()
     };
-    let alone = share(&agents[0]);
-    browser.open(&format!("http://127.0.0.1:{}/", ports[0]));
+    let alone = share(&group[0]);
+    browser.open(&format!("http://{}/", group.address(0)));
     browser.wait_health("All 3 members are online");
-    let watched = share(&agents[0]);
+    let watched = share(&group[0]);
     println!("{:.1} % of a core, and {:.1} % while watched", 100.0 * alone, 100.0 * watched);
     assert!(watched - alone < SHARE_MAX, "{alone} of a core alone, {watched} while watched");
-    stop_all(&mut agents, "TERM");
+    group.stop();
 }
 
 /// The processor time of all threads of this process, in seconds.
-fn worked(process: &Process) -> f64 {
+fn cpu_time(process: &Process) -> f64 {
     let threads = fs::read_dir(format!("/proc/{}/task", process.id())).unwrap();
     let nanos = threads.map(|thread| {
         // A thread that has just exited has no statistics.

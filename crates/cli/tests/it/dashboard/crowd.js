@@ -1,5 +1,5 @@
-// What the agents of a large group would say to a page, without the agents: fifty members, each of which says ten
-// times a second what is new, after ten thousand messages; and 20 messages, 5 rumors and 3 grants a second.
+// Simulates the feed of a large group: 50 members with 10,000 earlier messages. Each member sends ten
+// updates per second. The group has 20 messages, 5 rumors and 3 grants per second.
 {
   const [MEMBERS, PAST] = [50, 10_000];
   const NAMES = Array.from({ length: MEMBERS }, (_, at) => `web${at + 1}`);
@@ -22,7 +22,7 @@
       retained: rumor, missing: 0, duplicates: 0, repaired: 0 },
   });
 
-  /** Each tells a rumor to four others. */
+  /** Each member forwards a rumor to four others. */
   const way = (at, origin) => {
     const [first, steps] = [NAMES.indexOf(origin), (at - NAMES.indexOf(origin) + MEMBERS) % MEMBERS];
     if (steps === 0) return { hops: 0 };
@@ -56,7 +56,7 @@
       const since = performance.now();
       let [turn, delivered, rumors] = [0, [], []];
       this.timer = setInterval(() => {
-        // Each looks at a moment of its own.
+        // The members report at different moments.
         for (; turn < (performance.now() - since) / 100 * MEMBERS; turn += 1) {
           const [at, round] = [turn % MEMBERS, Math.floor(turn / MEMBERS)];
           if (at === 0) {

@@ -1,8 +1,8 @@
 //! The screenshots of the documentation, made from simulated members so that they are reproducible.
 //! With `UPDATE_DOCS=1`, the test writes them. Otherwise it checks that they can still be made.
 
-use super::playground::playground;
-use crate::process::{Dir, SOON, run, web::Browser};
+use super::playground::Player;
+use crate::harness::{Dir, web::Browser};
 use serde_json::json;
 use std::{env, fmt::Write as _, fs, path::Path};
 
@@ -12,9 +12,9 @@ fn contended(more: &str) -> String {
         "# Five members take turns with a lock.\n\
          nodes n1 n2 n3 n4 n5\nparts lock order gossip\nfounded by n1\n",
     );
-    for ask in 0..40 {
-        let (at, who, span) = (2000 + 820 * ask, 1 + 3 * ask % 5, 620 + 120 * (2 * ask % 5));
-        let _ = writeln!(script, "at {at}ms n{who}: lock default for {span}ms");
+    for turn in 0..40 {
+        let (at, node, span) = (2000 + 820 * turn, 1 + 3 * turn % 5, 620 + 120 * (2 * turn % 5));
+        let _ = writeln!(script, "at {at}ms n{node}: lock default for {span}ms");
     }
     script + more + "until 40s\n"
 }
@@ -31,8 +31,8 @@ fn address(playground: &str, script: &str, at: u32, view: &str) -> String {
 /// Takes a screenshot, or compares its size with the existing one.
 fn picture(browser: &Browser, name: &str, (width, height): (u32, u32)) {
     let size = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false });
-    browser.ask("Emulation.setDeviceMetricsOverride", &size);
-    browser.ask("Emulation.setScrollbarsHidden", &json!({ "hidden": true }));
+    browser.devtools("Emulation.setDeviceMetricsOverride", &size);
+    browser.devtools("Emulation.setScrollbarsHidden", &json!({ "hidden": true }));
     // Stops animations at their start, and draws everything for this size.
     browser.run(
         "document.documentElement.style.scrollbarGutter = 'auto';
@@ -60,37 +60,31 @@ fn picture(browser: &Browser, name: &str, (width, height): (u32, u32)) {
 
 #[test]
 fn documentation_pictures() {
-    let dir = Dir::new();
-    let Some(browser) = Browser::start(&dir) else { return };
-    let (mut play, playground) = playground(&dir, &["--seed", "3"]);
+    let Some(player) = Player::start("--seed 3") else { return };
+    let (browser, playground) = (&player.browser, &player.address);
     let prefer = |scheme| browser.prefer("prefers-color-scheme", scheme);
-    let wait = |text: &str| {
-        browser
-            .wait(&format!("return document.querySelector('main')?.innerText.includes('{text}')"));
-    };
 
     // The dashboard of an agent looks the same, without the playback controls.
     for scheme in ["light", "dark"] {
         prefer(scheme);
-        browser.open(&address(&playground, &contended(""), 32_000, "ring"));
-        wait("has the lock default;");
+        browser.open(&address(playground, &contended(""), 32_000, "ring"));
+        browser.wait_text("main", "has the lock default;");
         browser.wait("return document.querySelectorAll('.score rect[width]').length > 30");
         browser.run(
             "document.querySelectorAll('.player, .transport, nav a[href=\"#script\"]').forEach((one) => one.remove())",
         );
-        picture(&browser, &format!("dashboard-{scheme}"), (1180, 905));
+        picture(browser, &format!("dashboard-{scheme}"), (1180, 905));
     }
 
     prefer("light");
     let script = contended("at 9s n2 crashes\n");
-    browser.open(&address(&playground, &script, 15_000, "overview"));
-    wait("not in the group");
-    picture(&browser, "playground", (1265, 857));
+    browser.open(&address(playground, &script, 15_000, "overview"));
+    browser.wait_text("main", "not in the group");
+    picture(browser, "playground", (1265, 857));
 
-    let told = run(&dir, &["sim", "story", "lost-holder", "--html", "story.html"], "");
-    assert_eq!(told.code, Some(0), "{}", told.stderr);
-    browser.open(&format!("file://{}", dir.path().join("story.html").display()));
-    picture(&browser, "story", (1185, 660));
-    play.signal("TERM");
-    assert_eq!(play.wait_end(SOON).0, Some(0));
+    let dir = Dir::new();
+    dir.run("sim story lost-holder --html story.html").ok();
+    browser.open(&format!("file://{}", dir.join("story.html").display()));
+    picture(browser, "story", (1185, 660));
+    player.end();
 }

@@ -1,49 +1,46 @@
 //! The playground: the dashboard with simulated members, and controls for time and faults.
 
-use crate::process::{
-    Dir, Process, SOON,
-    web::{Browser, ask},
+use crate::harness::{
+    Dir, Process, assert_contains,
+    web::{Browser, get, port_of, request},
 };
 use serde_json::{Value, json};
-use std::time::Instant;
 
 /// Starts a playground and returns its address.
-pub(crate) fn playground(dir: &Dir, args: &[&str]) -> (Process, String) {
-    let mut play = Process::start(dir, &[&["sim", "play"], args].concat());
-    let (_, line) = play.line(Instant::now() + SOON).unwrap();
+fn playground(dir: &Dir, args: &str) -> (Process, String) {
+    let mut play = dir.start(&format!("sim play {args}"));
+    let line = play.line();
     let address = line.split(' ').find(|word| word.starts_with("http://")).unwrap();
     (play, address.to_owned())
 }
 
 /// A browser that shows a playground.
-struct Player {
-    browser: Browser,
+pub(super) struct Player {
+    pub(super) browser: Browser,
+    pub(super) address: String,
     play: Process,
-    address: String,
     _dir: Dir,
 }
 
 impl Player {
     /// Returns `None` where there is no browser.
-    fn start(args: &[&str]) -> Option<Self> {
-        let dir = Dir::new();
-        let browser = Browser::start(&dir)?;
+    pub(super) fn start(args: &str) -> Option<Self> {
+        let (browser, dir) = (Browser::start()?, Dir::new());
         let (play, address) = playground(&dir, args);
-        let player = Self { browser, play, address, _dir: dir };
+        let player = Self { browser, address, play, _dir: dir };
         player.browser.open(&player.address);
-        player.browser.run("window.failed = []; onerror = (what) => failed.push(what)");
         player.wait_verdict();
         Some(player)
     }
 
     /// Waits for a run without violated guarantees.
-    fn wait_verdict(&self) {
+    pub(super) fn wait_verdict(&self) {
         let verdict = "document.querySelector('.verdict')?.textContent";
         self.browser.wait(&format!("return {verdict}.endsWith('steps')"));
     }
 
     /// Presses the button with this title as soon as it exists.
-    fn press(&self, title: &str) {
+    pub(super) fn press(&self, title: &str) {
         let button = format!("document.querySelector('button[title={title:?}]')");
         self.browser
             .wait(&format!("const button = {button}; button?.click(); return button !== null"));
@@ -57,7 +54,7 @@ impl Player {
         ));
     }
 
-    fn go_to(&self, time: u32) {
+    pub(super) fn go_to(&self, time: u32) {
         self.browser.run(&format!(
             "const slider = document.querySelector('.transport input');
              slider.value = {time}; slider.dispatchEvent(new Event('input'));"
@@ -68,6 +65,13 @@ impl Player {
         let health = "document.querySelector('#health').textContent";
         // The text may continue with members that were removed and do not respond.
         self.browser.wait(&format!("return {health}.startsWith({text:?})"));
+    }
+
+    /// Shows the script, and waits until it contains this text.
+    fn wait_script(&self, text: &str) {
+        self.browser.show("script");
+        self.browser
+            .wait(&format!("return document.querySelector('textarea')?.value.includes({text:?})"));
     }
 
     /// Records the displayed time and the time of the browser in milliseconds for `count` frames.
@@ -83,44 +87,45 @@ impl Player {
         serde_json::from_value(seen).unwrap()
     }
 
-    fn end(mut self) {
-        assert_eq!(self.browser.run("return failed"), json!([]));
+    pub(super) fn end(mut self) {
+        self.browser.expect_no_errors();
         self.play.signal("TERM");
-        assert_eq!(self.play.wait_end(SOON).0, Some(0));
+        self.play.expect_exit(0);
     }
 }
 
 #[test]
 fn playground_serves_local_pages_only() {
     let dir = Dir::new();
-    let (mut play, address) = playground(&dir, &["lost-holder"]);
-    let port = address.trim_end_matches('/').rsplit(':').next().unwrap().parse().unwrap();
-    let stories: Value =
-        serde_json::from_str(&ask(port, "GET /api/stories", &[], "").text()).unwrap();
+    let (mut play, address) = playground(&dir, "lost-holder");
+    let port = port_of(&address);
+    let stories: Value = serde_json::from_str(&get(port, "/api/stories").text()).unwrap();
     let first = stories["first"].as_str().unwrap();
-    assert!(first.contains("at 1200ms split p1 p2 | p3 for 5s"), "{first}");
-    let run = |headers: &[&str], script: &str| ask(port, "POST /api/run", headers, script);
-    let answer = run(&[], first);
-    assert_eq!(answer.status, 200);
-    let told: Value = serde_json::from_str(&answer.text()).unwrap();
-    assert_eq!(told["nodes"], json!(["p1", "p2", "p3"]));
-    assert!(told["broken"].is_null() && told["frames"].as_array().unwrap().len() > 20, "{told}");
+    assert_contains(first, "at 1200ms split p1 p2 | p3 for 5s");
+    let run = |headers: &[&str], script: &str| request(port, "POST /api/run", headers, script);
+    let response = run(&[], first);
+    assert_eq!(response.status, 200);
+    let result: Value = serde_json::from_str(&response.text()).unwrap();
+    assert_eq!(result["nodes"], json!(["p1", "p2", "p3"]));
+    assert!(
+        result["broken"].is_null() && result["frames"].as_array().unwrap().len() > 20,
+        "{result}"
+    );
     let wrong = run(&[], "# A dance.\nnodes p1\nat 1s p1: dance\nuntil 2s");
     assert_eq!(wrong.status, 400);
     assert!(wrong.text().starts_with("line 3: at 1s p1: dance"));
     assert_eq!(run(&["Origin: http://evil.example"], first).status, 403);
-    play.signal("TERM");
-    assert_eq!(play.wait_end(SOON).0, Some(0));
+    play.stop();
 }
 
 #[test]
 fn killed_member_returns_on_rewind() {
-    let Some(player) = Player::start(&["--seed", "3"]) else { return };
+    let Some(player) = Player::start("--seed 3") else { return };
     let browser = &player.browser;
     browser.wait("return document.querySelector('.transport output').textContent > '1.5'");
     player.go_to(9000);
     player.wait_health("All 5 members are online");
-    browser.picture("playground");
+    browser.save_screenshot("playground");
 
     // A click kills a member. The others continue without violations.
     browser.run("[...document.querySelectorAll('.member')].find((one) => one.querySelector('title').textContent === 'p2').dispatchEvent(new MouseEvent('click', { bubbles: true }))");
@@ -131,35 +136,32 @@ fn killed_member_returns_on_rewind() {
     player.go_to(15_000);
     player.wait_health("All 4 members are online; gone: p2");
     player.wait_verdict();
-    browser.picture("playground-killed");
+    browser.save_screenshot("playground-killed");
 
     // The script and the address contain the fault, so the link reproduces it.
-    browser.run("location.hash = 'script'");
-    browser
-        .wait("return document.querySelector('textarea')?.value.includes('at 9000ms p2 crashes')");
+    player.wait_script("at 9000ms p2 crashes");
     player.press("One step back");
-    browser.picture("playground-script");
+    browser.save_screenshot("playground-script");
     let link = browser.run("return location.href");
     let now = "return document.querySelector('.transport .now')?.textContent";
     let shown = browser.wait(now);
     browser.open("about:blank");
     browser.open(link.as_str().unwrap());
     assert_eq!(browser.wait(now), shown);
-    browser
-        .run("window.failed = []; onerror = (what) => failed.push(what); location.hash = 'ring'");
+    browser.show("ring");
     player.go_to(8000);
     player.wait_health("All 5 members are online");
     for view in ["order", "gossip", "ring"] {
-        browser.run(&format!("location.hash = {view:?}"));
+        browser.show(view);
         browser.wait(&format!("return document.querySelector('main.{view} svg') !== null"));
-        browser.picture(&format!("playground-{view}"));
+        browser.save_screenshot(&format!("playground-{view}"));
     }
     player.end();
 }
 
 #[test]
 fn playback_can_pause_and_step_back() {
-    let Some(player) = Player::start(&["--seed", "3"]) else { return };
+    let Some(player) = Player::start("--seed 3") else { return };
     for speed in ["1", "5"] {
         player.go_to(2000);
         player.choose("Speed", speed);
@@ -204,27 +206,18 @@ fn playback_can_pause_and_step_back() {
 
 #[test]
 fn omitted_rule_breaks_guarantee() {
-    let Some(player) = Player::start(&[]) else { return };
+    let Some(player) = Player::start("") else { return };
     let browser = &player.browser;
-    // Only some builds can leave out rules.
-    if browser.run("return document.querySelector('select[aria-label^=Leave]') === null") == true {
-        assert!(std::env::var_os("CI").is_none(), "no rule can be left out");
-        return;
-    }
     let story = "return [...document.querySelectorAll('select[aria-label=Story] option')].find((one) => one.text === 'overtaken').value";
     let story = browser.run(story);
     player.choose("Story", story.as_str().unwrap());
-    let verdict = "document.querySelector('.verdict').textContent";
-    let tells = |text: &str| {
-        browser.wait(&format!("return {verdict}.includes({text:?})"));
-    };
     browser.wait(
         "return new URLSearchParams(location.search).get('script').startsWith('# p1 and p3 send')",
     );
     // p1 has delivered its own message and does not know yet whether all others have it.
-    browser.run("location.hash = 'order'");
+    browser.show("order");
     player.go_to(1005);
-    browser.wait("return document.querySelector('main.order').innerText.includes('message 1 of this member')");
+    browser.wait_text("main.order", "message 1 of this member");
     player.go_to(1_000_000);
     let arrows = "[...document.querySelectorAll('.message .arrows path:first-child')]";
     // An arrow leads from each sender to all three members.
@@ -233,10 +226,10 @@ fn omitted_rule_breaks_guarantee() {
     ));
     player.go_to(1000);
     player.choose("Leave out", "NoClocks");
-    tells("A guarantee will be violated at");
+    browser.wait_text(".verdict", "A guarantee will be violated at");
     player.go_to(1_000_000);
-    tells("Guarantee violated: one_order");
-    browser.picture("playground-broken");
+    browser.wait_text(".verdict", "Guarantee violated: one_order");
+    browser.save_screenshot("playground-broken");
     player.choose("Leave out", "");
     player.wait_verdict();
     player.end();
@@ -244,35 +237,26 @@ fn omitted_rule_breaks_guarantee() {
 
 #[test]
 fn links_can_be_cut_and_restored() {
-    let Some(player) = Player::start(&["--seed", "3"]) else { return };
-    let script = |text: &str| {
-        player.browser.run("location.hash = 'script'");
-        let text = serde_json::to_string(text).unwrap();
-        player
-            .browser
-            .wait(&format!("return document.querySelector('textarea')?.value.includes({text})"));
-    };
+    let Some(player) = Player::start("--seed 3") else { return };
     // p3 is selected.
     player.go_to(9000);
     player.press("Disconnect this member from all others");
-    script("at 9000ms split p3 | p1 p2 p4 p5 for 5s");
+    player.wait_script("at 9000ms split p3 | p1 p2 p4 p5 for 5s");
     player.go_to(13_500);
     player.wait_health("All 4 members are online");
     player.go_to(19_000);
     player.wait_health("All 5 members are online");
     player.press("Pause the process of this member");
-    script("at 19000ms p3 pauses 5s");
+    player.wait_script("at 19000ms p3 pauses 5s");
     player.go_to(26_000);
     player.wait_health("All 5 members are online");
     // If two members cannot hear each other, one of them has to leave the view.
     player.choose("Disconnect this member from one", "p1");
-    script("at 26000ms cut p3 -> p1 for 5s\nat 26000ms cut p1 -> p3 for 5s");
+    player.wait_script("at 26000ms cut p3 -> p1 for 5s\nat 26000ms cut p1 -> p3 for 5s");
     player.go_to(30_000);
     player.wait_health("All 4 members are online");
-    player.browser.run("location.hash = 'events'");
-    player.browser.wait(
-        "return document.querySelector('.news')?.innerText.includes('p1 got no answer from p3')",
-    );
+    player.browser.show("events");
+    player.browser.wait_text(".news", "p1 got no answer from p3");
     player.go_to(33_000);
     player.wait_health("All 5 members are online");
     player.wait_verdict();
@@ -281,7 +265,7 @@ fn links_can_be_cut_and_restored() {
 
 #[test]
 fn links_reproduce_stories() {
-    let Some(player) = Player::start(&["--seed", "3"]) else { return };
+    let Some(player) = Player::start("--seed 3") else { return };
     let browser = &player.browser;
     let wait_seed = |seed: &str| {
         browser.wait(&format!("return document.querySelector('.seeds input')?.value === '{seed}'"));
@@ -306,6 +290,5 @@ fn links_reproduce_stories() {
     browser.open(address.as_str().unwrap());
     wait_seed("16");
     assert_eq!(link(), sixteenth);
-    browser.run("window.failed = []");
     player.end();
 }

@@ -3,14 +3,14 @@
 #![allow(
     clippy::cast_precision_loss,
     clippy::cast_sign_loss,
-    reason = "figures for people, of counts far below 2^52"
+    reason = "all counts are far below 2^52"
 )]
 
 use super::bench::{Bench, Faults};
+use crate::harness::setting;
 use serde_json::{Value, json};
 use std::{
     collections::BTreeSet,
-    env,
     time::{Duration, Instant},
 };
 
@@ -25,12 +25,10 @@ const TAIL: Duration = Duration::from_secs(12);
 /// `FLAGS='--batch 300ms'` passes flags to the nodes.
 #[test]
 #[ignore = "a measurement of half a minute, for a machine with nothing else to do"]
-#[allow(clippy::print_stdout, reason = "a measurement says what it has found")]
 fn broadcast_cost() {
-    let setting = |name| env::var(name).map_or(0, |value| value.parse().expect("a number"));
-    let (loss, cut) = (setting("LOSS"), setting("CUT") as usize);
-    let flags = env::var("FLAGS").map_or(String::new(), |flags| format!(" {flags}"));
-    let mut bench = Bench::start(&format!("broadcast{flags}"), NODES, HOP);
+    let (loss, cut, flags) =
+        (setting("LOSS", 0), setting("CUT", 0), setting("FLAGS", String::new()));
+    let mut bench = Bench::start(&format!("broadcast {flags}"), NODES, HOP);
     let start = Instant::now();
     let mut next = start;
     while start.elapsed() < LOAD {
@@ -44,28 +42,28 @@ fn broadcast_cost() {
             0 => json!({"type": "broadcast", "message": id}),
             _ => json!({"type": "read"}),
         };
-        bench.ask(node, body);
+        bench.request(node, body);
     }
     bench.run(TAIL);
     let operations = bench.operations.len() - NODES;
     let cost = bench.carried as f64 / operations as f64;
     let last: Vec<usize> =
-        (0..NODES).map(|node| bench.ask(node, json!({"type": "read"}))).collect();
+        (0..NODES).map(|node| bench.request(node, json!({"type": "read"}))).collect();
     bench.wait(|bench| last.iter().all(|id| bench.operations[*id].answer.is_some()));
 
     let times = times_until_stable(&bench);
     let at = |share: f64| times[((times.len() - 1) as f64 * share) as usize].as_millis();
     println!(
-        "loss {loss} %, cut {cut}{flags}: {operations} operations, {cost:.2} messages each, stable after \
-         p50 {} p95 {} p99 {} max {} ms",
+        "loss {loss} %, cut {cut} {flags}: {operations} operations, {cost:.2} messages each, \
+         stable after p50 {} p95 {} p99 {} max {} ms",
         at(0.5),
         at(0.95),
         at(0.99),
         at(1.0)
     );
-    let said: BTreeSet<u64> = broadcasts(&bench).map(|(_, value)| value).collect();
+    let all: BTreeSet<u64> = broadcasts(&bench).map(|(_, value)| value).collect();
     for id in last {
-        assert_eq!(known(bench.says(id)), said, "some are lost");
+        assert_eq!(known(bench.reply(id)), all, "values were lost");
     }
 }
 
@@ -74,11 +72,11 @@ fn broadcast_cost() {
 fn times_until_stable(bench: &Bench) -> Vec<Duration> {
     let reads = bench.operations.iter().filter(|operation| operation.body["type"] == "read");
     let reads: Vec<(Instant, BTreeSet<u64>)> =
-        reads.map(|read| (read.asked, known(&read.answer.as_ref().unwrap().1))).collect();
-    let time = |(said, value): (Instant, u64)| {
+        reads.map(|read| (read.requested, known(&read.answer.as_ref().unwrap().1))).collect();
+    let time = |(acknowledged, value): (Instant, u64)| {
         let without = reads.iter().filter(|(_, known)| !known.contains(&value));
-        let last = without.map(|(asked, _)| *asked).max();
-        last.map_or(Duration::ZERO, |asked| asked.saturating_duration_since(said))
+        let last = without.map(|(requested, _)| *requested).max();
+        last.map_or(Duration::ZERO, |requested| requested.saturating_duration_since(acknowledged))
     };
     let mut times: Vec<Duration> = broadcasts(bench).map(time).collect();
     times.sort();
@@ -87,10 +85,11 @@ fn times_until_stable(bench: &Bench) -> Vec<Duration> {
 
 /// The values, each with the time of its acknowledgement.
 fn broadcasts(bench: &Bench) -> impl Iterator<Item = (Instant, u64)> {
-    let said = bench.operations.iter().filter(|operation| operation.body["type"] == "broadcast");
-    said.map(|said| (said.answer.as_ref().unwrap().0, said.body["message"].as_u64().unwrap()))
+    let operations =
+        bench.operations.iter().filter(|operation| operation.body["type"] == "broadcast");
+    operations.map(|it| (it.answer.as_ref().unwrap().0, it.body["message"].as_u64().unwrap()))
 }
 
-fn known(says: &Value) -> BTreeSet<u64> {
-    says["messages"].as_array().unwrap().iter().map(|value| value.as_u64().unwrap()).collect()
+fn known(reply: &Value) -> BTreeSet<u64> {
+    reply["messages"].as_array().unwrap().iter().map(|value| value.as_u64().unwrap()).collect()
 }

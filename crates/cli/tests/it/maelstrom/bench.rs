@@ -1,6 +1,7 @@
 //! A small test bench with Maelstrom's protocol. It starts the nodes, simulates their network, and
 //! sends requests of clients. The connections between clients and nodes are reliable.
 
+use crate::harness::{PROGRAM, SOON, ms};
 use rand_core::{Rng as _, SeedableRng as _};
 use roundelay_core::Rng;
 use serde_json::{Value, json};
@@ -12,9 +13,6 @@ use std::{
     thread,
     time::{Duration, Instant},
 };
-
-/// The time limit for things that should happen soon.
-const SOON: Duration = Duration::from_mins(1);
 
 /// The faults of the network.
 #[derive(Clone, Copy, Debug, Default)]
@@ -30,15 +28,15 @@ pub(crate) struct Faults {
 pub(crate) struct Operation {
     pub(crate) node: usize,
     pub(crate) body: Value,
-    pub(crate) asked: Instant,
+    pub(crate) requested: Instant,
     pub(crate) answer: Option<(Instant, Value)>,
 }
 
 pub(crate) struct Bench {
     nodes: Vec<(Child, ChildStdin)>,
-    said: Receiver<String>,
-    /// Messages under way by arrival time.
-    under_way: BTreeMap<(Instant, u64), (usize, String)>,
+    output: Receiver<String>,
+    /// Messages in flight, by arrival time.
+    in_flight: BTreeMap<(Instant, u64), (usize, String)>,
     latency: Duration,
     pub(crate) faults: Faults,
     /// The number of messages between nodes.
@@ -51,19 +49,19 @@ pub(crate) struct Bench {
 impl Bench {
     /// Starts and initializes the nodes of a workload.
     pub(crate) fn start(workload: &str, nodes: usize, latency: Duration) -> Self {
-        let (sender, said) = channel();
+        let (sender, output) = channel();
         let start = |_| {
-            let mut child = Command::new(env!("CARGO_BIN_EXE_roundelay"))
+            let mut child = Command::new(PROGRAM)
                 .arg("maelstrom")
                 .args(workload.split(' '))
                 .stdin(Stdio::piped())
                 .stdout(Stdio::piped())
                 .spawn()
                 .unwrap();
-            let (input, output) = (child.stdin.take().unwrap(), child.stdout.take().unwrap());
+            let (input, stdout) = (child.stdin.take().unwrap(), child.stdout.take().unwrap());
             let sender = sender.clone();
             thread::spawn(move || {
-                let lines = BufReader::new(output).lines();
+                let lines = BufReader::new(stdout).lines();
                 lines.map_while(Result::ok).try_for_each(|line| sender.send(line))
             });
             (child, input)
@@ -71,8 +69,8 @@ impl Bench {
         let nodes = (0..nodes).map(start).collect();
         let mut bench = Self {
             nodes,
-            said,
-            under_way: BTreeMap::new(),
+            output,
+            in_flight: BTreeMap::new(),
             latency,
             faults: Faults::default(),
             carried: 0,
@@ -86,45 +84,41 @@ impl Bench {
     fn initialize(&mut self) {
         let names: Vec<String> = (0..self.nodes.len()).map(name).collect();
         for (node, name) in names.iter().enumerate() {
-            self.ask(node, json!({"type": "init", "node_id": name, "node_ids": names}));
+            self.request(node, json!({"type": "init", "node_id": name, "node_ids": names}));
         }
         let all = 0..names.len();
         self.wait(|bench| all.clone().all(|id| bench.operations[id].answer.is_some()));
-        assert!(all.clone().all(|id| self.says(id)["type"] == "init_ok"));
+        assert!(all.clone().all(|id| self.reply(id)["type"] == "init_ok"));
     }
 
     /// Sends a request to a node and returns its id.
-    pub(crate) fn ask(&mut self, node: usize, mut body: Value) -> usize {
+    pub(crate) fn request(&mut self, node: usize, mut body: Value) -> usize {
         let id = self.operations.len();
         body["msg_id"] = id.into();
         let message = json!({"src": format!("c{id}"), "dest": name(node), "body": body});
-        self.operations.push(Operation { node, body, asked: Instant::now(), answer: None });
-        self.tell(node, &message.to_string());
+        self.operations.push(Operation { node, body, requested: Instant::now(), answer: None });
+        self.deliver(node, &message.to_string());
         id
     }
 
     /// Sends a request and waits for the answer.
-    pub(crate) fn answer(&mut self, node: usize, body: Value) -> Value {
-        let id = self.ask(node, body);
+    pub(crate) fn call(&mut self, node: usize, body: Value) -> Value {
+        let id = self.request(node, body);
         self.wait(|bench| bench.operations[id].answer.is_some());
-        self.says(id).clone()
+        self.reply(id).clone()
     }
 
     /// The answer to a request.
-    pub(crate) fn says(&self, id: usize) -> &Value {
-        &self.operations[id].answer.as_ref().expect("it was waited for").1
+    pub(crate) fn reply(&self, id: usize) -> &Value {
+        &self.operations[id].answer.as_ref().expect("the answer has arrived").1
     }
 
     /// Carries messages until a condition holds.
-    pub(crate) fn wait(&mut self, mut is_so: impl FnMut(&Self) -> bool) {
+    pub(crate) fn wait(&mut self, mut holds: impl FnMut(&Self) -> bool) {
         let start = Instant::now();
-        while !is_so(self) {
-            assert!(
-                start.elapsed() < SOON,
-                "it should have happened: {:?}",
-                self.operations.last()
-            );
-            self.run(Duration::from_millis(2));
+        while !holds(self) {
+            assert!(start.elapsed() < SOON, "timed out: {:?}", self.operations.last());
+            self.run(ms(2));
         }
     }
 
@@ -133,15 +127,15 @@ impl Bench {
         let end = Instant::now() + time;
         loop {
             let now = Instant::now();
-            while let Some(first) = self.under_way.first_entry().filter(|e| e.key().0 <= now) {
+            while let Some(first) = self.in_flight.first_entry().filter(|e| e.key().0 <= now) {
                 let (node, message) = first.remove();
-                self.tell(node, &message);
+                self.deliver(node, &message);
             }
             if now >= end {
                 return;
             }
-            let next = self.under_way.keys().next().map_or(end, |(time, _)| end.min(*time));
-            match self.said.recv_timeout(next.saturating_duration_since(now)) {
+            let next = self.in_flight.keys().next().map_or(end, |(time, _)| end.min(*time));
+            match self.output.recv_timeout(next.saturating_duration_since(now)) {
                 Ok(line) => self.carry(line),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => panic!("all nodes have ended"),
@@ -156,7 +150,7 @@ impl Bench {
 
     fn carry(&mut self, line: String) {
         let now = Instant::now();
-        let message: Value = serde_json::from_str(&line).expect("nodes say nothing but JSON");
+        let message: Value = serde_json::from_str(&line).expect("nodes print only JSON");
         let [from, to] = ["src", "dest"].map(|end| message[end].as_str().unwrap());
         let Some(to) = number(to) else {
             let id = message["body"]["in_reply_to"].as_u64().expect("clients only get answers");
@@ -165,15 +159,15 @@ impl Bench {
             *answer = Some((now, message["body"].clone()));
             return;
         };
-        let from = number(from).expect("only nodes speak");
+        let from = number(from).expect("the sender is a node");
         self.carried += 1;
         let Faults { loss, cut } = self.faults;
         if (from < cut) == (to < cut) && self.below(100) >= loss {
-            self.under_way.insert((now + self.latency, self.carried), (to, line));
+            self.in_flight.insert((now + self.latency, self.carried), (to, line));
         }
     }
 
-    fn tell(&mut self, node: usize, message: &str) {
+    fn deliver(&mut self, node: usize, message: &str) {
         self.nodes[node].1.write_all(format!("{message}\n").as_bytes()).expect("the node runs");
     }
 }

@@ -27,17 +27,17 @@ fn apply(key: &mut Value, body: &Value) -> Outcome {
 /// An operation that may have been executed.
 struct Step<'a> {
     body: &'a Value,
-    asked: Instant,
+    requested: Instant,
     /// `None` if there was no answer, or an indefinite one.
     answered: Option<(Instant, Outcome)>,
 }
 
 impl<'a> Step<'a> {
-    fn of(Operation { body, asked, answer, .. }: &'a Operation) -> Option<Self> {
-        let answered = answer.as_ref().map(|(at, says)| {
-            let outcome = match says["type"].as_str().unwrap() {
-                "error" => Outcome::Error(says["code"].as_u64().unwrap()),
-                "read_ok" => Outcome::Value(says["value"].clone()),
+    fn of(Operation { body, requested, answer, .. }: &'a Operation) -> Option<Self> {
+        let answered = answer.as_ref().map(|(at, reply)| {
+            let outcome = match reply["type"].as_str().unwrap() {
+                "error" => Outcome::Error(reply["code"].as_u64().unwrap()),
+                "read_ok" => Outcome::Value(reply["value"].clone()),
                 _ => Outcome::Done,
             };
             (*at, outcome)
@@ -45,10 +45,12 @@ impl<'a> Step<'a> {
         match answered {
             // The operation was not executed.
             Some((_, Outcome::Error(11))) => None,
-            None | Some((_, Outcome::Error(13))) => {
-                (body["type"] != "read").then_some(Self { body, asked: *asked, answered: None })
-            }
-            answered => Some(Self { body, asked: *asked, answered }),
+            None | Some((_, Outcome::Error(13))) => (body["type"] != "read").then_some(Self {
+                body,
+                requested: *requested,
+                answered: None,
+            }),
+            answered => Some(Self { body, requested: *requested, answered }),
         }
     }
 }
@@ -65,17 +67,18 @@ pub(crate) fn is_linearizable(operations: &[Operation]) -> bool {
         let answers = left().filter_map(|(_, step)| Some(step.answered.as_ref()?.0));
         let Some(first) = answers.min() else { return true };
         // An operation that was requested after the first answer must come later.
-        for (at, step) in left().filter(|(_, step)| step.asked <= first) {
-            let does = |it: &Step<'_>| {
+        for (at, step) in left().filter(|(_, step)| step.requested <= first) {
+            let effect = |it: &Step<'_>| {
                 ["type", "value", "from", "to"].map(|field| it.body.get(field).cloned())
             };
-            let is_like = |other: &Step<'_>| other.answered.is_none() && does(other) == does(step);
-            if step.answered.is_none() && left().any(|(other, it)| other < at && is_like(it)) {
-                continue; // Of several that nobody knows of and that are alike, the first will do.
+            let is_twin =
+                |other: &Step<'_>| other.answered.is_none() && effect(other) == effect(step);
+            if step.answered.is_none() && left().any(|(other, it)| other < at && is_twin(it)) {
+                continue; // Of equal unanswered operations, trying the first one is enough.
             }
             let mut key = key.clone();
             let outcome = apply(&mut key, step.body);
-            if step.answered.as_ref().is_none_or(|(_, told)| *told == outcome) {
+            if step.answered.as_ref().is_none_or(|(_, observed)| *observed == outcome) {
                 let mut taken = taken.clone();
                 taken[at] = true;
                 if seen.insert((taken.clone(), key.to_string())) {

@@ -1,6 +1,7 @@
 //! Files, binary content and topic patterns.
 
-use super::{Fleet, size};
+use super::agents;
+use crate::harness::{json_lines, setting};
 use std::fs::{self, File};
 
 /// ```text
@@ -8,47 +9,47 @@ use std::fs::{self, File};
 /// ```
 #[test]
 fn file_arrives_unchanged_in_bounded_memory() {
-    let fleet = Fleet::new(2, 1);
-    let mib = size("FILE_MIB", 1);
+    let group = agents(2, 1);
+    let mib = setting("FILE_MIB", 1_usize);
     let content: Vec<u8> = (0..(mib as u32) << 18).flat_map(u32::to_le_bytes).collect();
-    fleet.dir.write("file", &content);
-    let before: Vec<usize> = fleet.agents.iter().map(|agent| agent.memory("VmHWM")).collect();
-    fleet.ok(0, "publish config --file file", "");
-    for (index, agent) in fleet.agents.iter().enumerate() {
-        let path = fleet.ok(index, &format!("subscribe --last 1 --count 1 --save in{index}"), "");
-        assert!(fs::read(fleet.dir.path().join(path.trim())).unwrap() == content);
+    group.dir.write("file", &content);
+    let before: Vec<usize> = group.nodes.values().map(|agent| agent.memory("VmHWM")).collect();
+    group.ok(0, "publish config --file file");
+    for (index, agent) in group.nodes.values().enumerate() {
+        let path = group.ok(index, &format!("subscribe --last 1 --count 1 --save in{index}"));
+        assert!(fs::read(group.dir.join(path.trim())).unwrap() == content);
         let grown = agent.memory("VmHWM").saturating_sub(before[index]) >> 10;
-        println!("the peak memory of web{index} has grown by {grown} MiB");
+        println!("the peak memory of agent {index} has grown by {grown} MiB");
         assert!(grown < 3 * mib + 32);
     }
 }
 
 #[test]
 fn json_has_base64_only_for_binary_content() {
-    let fleet = Fleet::new(1, 0);
-    fleet.dir.write("binary", b"a\xff\n");
+    let group = agents(1, 0);
+    group.dir.write("binary", b"a\xff\n");
     for (write, read) in [("publish config", "subscribe --last 2"), ("send", "deliveries --from 1")]
     {
-        fleet.ok(0, &format!("{write} --file binary"), "");
-        fleet.ok(0, &format!("{write} --file -"), "two\nlines");
-        let events = fleet.events(0, &format!("{read} --count 2"));
+        group.ok(0, &format!("{write} --file binary"));
+        group.spawn(0, &format!("{write} --file -")).pipe("two\nlines").ok();
+        let events = json_lines(&group.ok(0, &format!("{read} --count 2 --output json")));
         assert_eq!([&events[0]["text"], &events[0]["base64"]], ["a\u{fffd}\n", "Yf8K"]);
         assert_eq!(events[0]["event"], events[1]["event"]);
         assert!(events[1]["text"] == "two\nlines" && events[1].get("base64").is_none());
     }
-    File::create(fleet.dir.path().join("huge")).unwrap().set_len((16 << 20) + 1).unwrap();
-    fleet.refuses("send --file huge", "larger than 16 MiB");
-    fleet.refuses("publish config --file missing", "cannot read missing");
+    File::create(group.dir.join("huge")).unwrap().set_len((16 << 20) + 1).unwrap();
+    group.run(0, "send --file huge").reports(2, "larger than 16 MiB");
+    group.run(0, "publish config --file missing").reports(2, "cannot read missing");
 }
 
 #[test]
 fn pattern_selects_topics() {
-    let fleet = Fleet::new(1, 0);
-    for topic in ["log/web1", "blog/web1", "log/*"] {
-        fleet.ok(0, &format!("publish {topic} {topic}"), "");
+    let group = agents(1, 0);
+    for topic in ["log/web2", "blog/web2", "log/*"] {
+        group.ok(0, &format!("publish {topic} {topic}"));
     }
-    let both = "web0 (this node) on log/web1: log/web1\nweb0 (this node) on log/*: log/*\n";
-    assert_eq!(fleet.ok(0, "subscribe log/* --since 1h --count 2", ""), both);
-    let exact = fleet.ok(0, "subscribe log/* --exact --since 1h --count 1", "");
-    assert_eq!(exact, "web0 (this node): log/*\n");
+    let both = "web1 (this node) on log/web2: log/web2\nweb1 (this node) on log/*: log/*\n";
+    assert_eq!(group.ok(0, "subscribe log/* --since 1h --count 2"), both);
+    let exact = group.ok(0, "subscribe log/* --exact --since 1h --count 1");
+    assert_eq!(exact, "web1 (this node): log/*\n");
 }

@@ -1,57 +1,51 @@
 //! Many messages in one call.
 
-use super::{Fleet, numbers};
-use crate::process::{Dir, run};
+use super::{agents, numbers};
+use crate::harness::{Dir, calls::connect};
 use futures_util::{StreamExt as _, stream};
-use roundelay_agent::{
-    api::{OUTCOME, REFUSED, v1},
-    args::{agent::AgentTarget, security::Keys},
-    connection::Agent,
-};
+use roundelay_agent::api::{OUTCOME, REFUSED, v1};
 
 #[test]
-fn lines_keep_their_order_through_an_observer() {
-    let fleet = Fleet::new(1, 1);
+fn observer_keeps_order_of_lines() {
+    let group = agents(1, 1);
     let lines = numbers(5000);
-    assert!(fleet.ok(1, "send", &lines) == lines);
-    assert_eq!(fleet.ok(1, "publish log", &lines).lines().count(), 5000);
+    assert!(group.spawn(1, "send").pipe(&lines).ok() == lines);
+    assert_eq!(group.spawn(1, "publish log").pipe(&lines).ok().lines().count(), 5000);
     for read in ["deliveries --from 1", "subscribe --fifo --since 1h"] {
-        let received = fleet.ok(0, &format!("{read} --count 5000 --raw"), "");
+        let received = group.ok(0, &format!("{read} --count 5000 --raw"));
         assert!(received.trim() == lines.replace('\n', ""), "{read}");
     }
 }
 
 #[test]
-fn bad_line_ends_the_stream_after_earlier_answers() {
-    let fleet = Fleet::new(1, 0);
-    let ended = fleet.run(0, "send", &format!("a\nb\n{}\nc\n", "x".repeat(1 << 20)));
-    assert_eq!((ended.code, &*ended.stdout), (Some(2), "1\n2\n"));
-    assert!(ended.stderr.contains("line 3"), "{}", ended.stderr);
-    assert_eq!(fleet.ok(0, "send d", ""), "3\n");
+fn bad_line_ends_the_stream() {
+    let group = agents(1, 0);
+    let ended = group.spawn(0, "send").pipe(&format!("a\nb\n{}\nc\n", "x".repeat(1 << 20)));
+    assert_eq!(ended.reports(2, "line 3").stdout, "1\n2\n");
+    assert_eq!(group.ok(0, "send d"), "3\n");
 }
 
 #[tokio::test]
-async fn refusal_applies_to_all_unanswered_messages() {
-    let fleet = Fleet::new(1, 0);
-    let whom = AgentTarget { address: fleet.at(0), keys: Keys::default() };
-    let mut calls = Agent::reach(&whom).await.unwrap().calls;
+async fn refusal_covers_unanswered_messages() {
+    let group = agents(1, 0);
+    let mut calls = connect(group.ports[0]).await;
     let batch = |topic: &str| v1::PublishBatch { topic: topic.into(), payloads: vec!["x".into()] };
     let call = calls.publish_stream(stream::iter(["good", "bad\n", "good"].map(batch))).await;
     let answers: Vec<_> = call.unwrap().into_inner().collect().await;
     let [Ok(first), Err(error)] = &answers[..] else { panic!("{answers:?}") };
     assert_eq!(first.sequences, [1]);
     assert_eq!(error.metadata().get(OUTCOME).unwrap(), REFUSED);
-    assert_eq!(fleet.events(0, "publish good x")[0]["sequence"], 2);
+    assert_eq!(group.json(0, "publish good x")["sequence"], 2);
 }
 
 #[test]
 fn small_rumors_take_little_memory() {
-    let fleet = Fleet::new(1, 0);
+    let group = agents(1, 0);
     // With --wait, each line is a call with a buffer of its own.
-    fleet.ok(0, "publish log --wait 1", &numbers(10));
-    let before = fleet.agents[0].memory("RssAnon");
-    fleet.ok(0, "publish log --wait 1", &numbers(1000));
-    let grown = fleet.agents[0].memory("RssAnon").saturating_sub(before);
+    group.spawn(0, "publish log --wait 1").pipe(&numbers(10)).ok();
+    let before = group[0].memory("RssAnon");
+    group.spawn(0, "publish log --wait 1").pipe(&numbers(1000)).ok();
+    let grown = group[0].memory("RssAnon").saturating_sub(before);
     assert!(grown < 3000, "{grown} KiB");
 }
 
@@ -59,6 +53,5 @@ fn small_rumors_take_little_memory() {
 fn benchmark_verifies_the_streams() {
     let line =
         "bench agent --nodes 2 --count 2000 --calls 5 --assert send_rate>0 --assert lock_p50>0";
-    let ended = run(&Dir::new(), &line.split(' ').collect::<Vec<_>>(), "");
-    assert_eq!(ended.code, Some(0), "{}", ended.stderr);
+    Dir::new().run(line).ok();
 }

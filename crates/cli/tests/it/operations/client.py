@@ -1,4 +1,4 @@
-"""A client in another language: stubs are generated from client.proto, and nothing else is known.
+"""A Python client that knows only the stubs generated from client.proto.
 
 usage: client.py HOST:PORT HOST:PORT DIRECTORY-OF-THE-STUBS (two agents of one group)
 """
@@ -28,7 +28,7 @@ def agent(address):
 
 
 def refusal(call):
-    """What a refused call says: its code, and what has become of it."""
+    """Returns the status code and the outcome of a call that must fail."""
     try:
         call()
     except grpc.RpcError as error:
@@ -36,7 +36,7 @@ def refusal(call):
     raise AssertionError("it was not refused")
 
 
-def following(stream, wanted):
+def read_in_background(stream, wanted):
     """Reads a stream in the background, until `wanted` items have come."""
     items = []
 
@@ -62,7 +62,7 @@ busy = refusal(lambda: list(two.Lock(api.LockRequest(lock="nightly", wait_ms=0))
 assert busy == (grpc.StatusCode.DEADLINE_EXCEEDED, "refused"), busy
 renewed = next(event for event in held if event.HasField("renewed"))
 assert renewed.renewed.deadline_ns >= granted.deadline_ns, renewed
-# To cancel the call gives the lock back, and so does Unlock.
+# Cancelling the call releases the lock, and so does Unlock.
 held.cancel()
 again = two.Lock(api.LockRequest(lock="nightly"), timeout=SOON)
 later = next(event.granted for event in again if event.HasField("granted"))
@@ -78,12 +78,12 @@ page = one.Locks(api.LocksRequest(after=""), timeout=SOON)
 assert [lock.lock for lock in page.locks] == ["nightly"] and not page.more, page
 assert not one.Locks(api.LocksRequest(after="nightly"), timeout=SOON).locks
 
-# What never gets to the agent has not been done either.
+# Unknown and malformed calls have the outcome "refused", too.
 channel = grpc.insecure_channel(first)
-for call, said, code in (("Dance", b"", "UNIMPLEMENTED"), ("Send", b"\xff", "INTERNAL")):
+for call, payload, code in (("Dance", b"", "UNIMPLEMENTED"), ("Send", b"\xff", "INTERNAL")):
     call = channel.unary_unary(f"/roundelay.client.v1.Agent/{call}")
-    senseless = refusal(lambda: call(said, timeout=SOON))
-    assert senseless == (grpc.StatusCode[code], "refused"), senseless
+    refused = refusal(lambda: call(payload, timeout=SOON))
+    assert refused == (grpc.StatusCode[code], "refused"), refused
 
 # A deadline of the caller ends the waiting, and says nothing of the outcome.
 held = one.Lock(api.LockRequest(lock="nightly"), timeout=SOON)
@@ -92,15 +92,15 @@ late = refusal(lambda: list(two.Lock(api.LockRequest(lock="nightly"), timeout=0.
 assert late == (grpc.StatusCode.DEADLINE_EXCEEDED, None), late
 held.cancel()
 
-# Rumors: only what is said after the subscription is heard.
-rumors, reader = following(two.Subscribe(api.SubscribeRequest(topic="news"), timeout=SOON), 1)
+# Rumors: a subscriber receives only those published after it subscribed.
+rumors, reader = read_in_background(two.Subscribe(api.SubscribeRequest(topic="news"), timeout=SOON), 1)
 while reader.is_alive():
     one.Publish(api.PublishRequest(topic="news", payload=b"hello"), timeout=SOON)
     reader.join(0.05)
 assert rumors[0].payload == b"hello" and rumors[0].hops > 0, rumors
 
-# The one order, from its beginning and as it goes on.
-order, reader = following(two.Deliveries(api.DeliveriesRequest(**{"from": 1}), timeout=SOON), 3)
+# The total order, from its beginning.
+order, reader = read_in_background(two.Deliveries(api.DeliveriesRequest(**{"from": 1}), timeout=SOON), 3)
 positions = [one.Send(api.SendRequest(payload=text), timeout=SOON).position for text in (b"a", b"b")]
 positions.append(two.Send(api.SendRequest(payload=b"c"), timeout=SOON).position)
 assert positions == [1, 2, 3], positions
@@ -108,7 +108,7 @@ reader.join(SOON)
 assert [item.message.payload for item in order] == [b"a", b"b", b"c"], order
 assert [item.message.position for item in order] == positions, order
 
-# Tools that know nothing of Roundelay ask how an agent is, and what it understands.
+# Generic gRPC tools use health checks and reflection.
 health = HealthStub(channel)
 for service in ("", "roundelay.client.v1.Agent"):
     status = health.Check(HealthCheckRequest(service=service), timeout=SOON).status

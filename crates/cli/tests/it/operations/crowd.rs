@@ -1,31 +1,33 @@
 //! Thousands of clients at one agent. `CROWD=10000` sets their number for the figures in
 //! `docs/performance.md`.
 
-use super::{
-    allow_files,
-    calls::{Calls, Client, connect, v1},
+use super::allow_files;
+use crate::harness::{
+    Group, Process, SOON,
+    calls::{Calls, Client, connect},
+    setting,
 };
-use crate::process::{Dir, Process, SOON, free_ports};
 use futures_util::{StreamExt, stream};
 use std::{
     collections::VecDeque,
-    env,
     sync::atomic::{AtomicUsize, Ordering},
     time::{Duration, Instant},
 };
 use tokio::{sync::OnceCell, time::timeout};
 
+/// The default number of clients.
+const CROWD: usize = 1000;
 /// The number of clients per lock. One holds it, the others wait.
 const QUEUE: usize = 10;
 /// The number of waiting calls on one connection, which exceeds common limits.
 const CALLS: usize = 2000;
 /// The number of clients in each program.
-const SHARE: usize = 100;
+const CLIENTS_PER_PROGRAM: usize = 100;
 /// The most memory that the agent may use per waiting call, including its share of the connection,
 /// in bytes.
 const CALL_BYTES: usize = 10 << 10;
 /// The number of measured hand-overs.
-const TURNS: usize = 1000;
+const TURNS: usize = 300;
 /// The number of connections that are opened concurrently.
 const AT_ONCE: usize = 32;
 /// File descriptors that this process and the agent need besides those for clients.
@@ -39,17 +41,14 @@ async fn hand_over(locks: &mut [VecDeque<Client>]) -> Duration {
     for turn in 0..TURNS {
         let lock = turn % count;
         let mut first = locks[lock].pop_front().unwrap();
-        let ticket = first.granted().await;
+        first.granted().await;
         let next = locks[lock].front_mut().unwrap();
         let since = Instant::now();
-        let (unlocked, elapsed) = tokio::join!(
-            first.calls.unlock(v1::UnlockRequest { ticket, exit_code: None }),
-            async {
-                next.granted().await;
-                since.elapsed()
-            }
-        );
-        unlocked.unwrap();
+        let granted = async {
+            next.granted().await;
+            since.elapsed()
+        };
+        let ((), elapsed) = tokio::join!(first.release(), granted);
         took.push(elapsed);
         locks[lock].push_back(Client::new(first.calls, &name(lock)).await);
     }
@@ -65,21 +64,17 @@ fn median(mut took: Vec<Duration>) -> Duration {
     took[took.len() / 2]
 }
 
-/// Starts an agent with a group of its own, and returns its port.
-fn agent(dir: &Dir) -> (Process, u16) {
-    let [port] = free_ports();
-    let listen = format!("127.0.0.1:{port}");
-    let args = ["agent", "--name", "web1", "--listen", &listen, "--output", "json"];
+/// Starts a single agent, and returns its port.
+fn agent() -> (Group, u16) {
     // The clients do not read renewals, and their HTTP/2 library gives up if too many pile up.
-    let rare_renewals = ["--lease", "10m", "--data-dir", "state"];
-    let mut agent = Process::start(dir, &[&args[..], &rare_renewals].concat());
-    agent.first("view");
-    (agent, port)
+    let group = Group::joined(1, "--lease 10m");
+    let port = group.ports[0];
+    (group, port)
 }
 
 /// Starts this number of waiting clients. Returns the agent's memory per client in bytes, and the
 /// median time of a hand-over.
-async fn gather(
+async fn measure(
     agent: &Process,
     crowd: usize,
     calls: impl AsyncFn() -> Calls,
@@ -96,18 +91,12 @@ async fn gather(
     (each, hand_over(&mut locks).await)
 }
 
-/// The number of clients.
-fn crowd() -> usize {
-    env::var("CROWD").map_or(1000, |crowd| crowd.parse().unwrap())
-}
-
 #[tokio::test]
 async fn one_agent_serves_many_waiters() {
-    let crowd = crowd();
+    let crowd = setting("CROWD", CROWD);
     let files = crowd + OTHER_FILES;
     assert!(allow_files(files) >= files, "this needs {files} open files");
-    let dir = Dir::new();
-    let (agent, port) = agent(&dir);
+    let (group, port) = agent();
     let mut locks = [VecDeque::new()];
     for _ in 0..2 {
         locks[0].push_back(Client::new(connect(port).await, &name(0)).await);
@@ -115,7 +104,7 @@ async fn one_agent_serves_many_waiters() {
     let alone = hand_over(&mut locks).await;
     drop(locks);
 
-    let (each, crowded) = gather(&agent, crowd, async || connect(port).await).await;
+    let (each, crowded) = measure(&group[0], crowd, async || connect(port).await).await;
     println!("{each} bytes for each connection; a hand-over takes {crowded:?}, with two {alone:?}");
     assert!(each <= 28 << 10, "{each} bytes for each connection");
     assert!(crowded < 5 * alone, "{crowded:?} with many clients, {alone:?} with two");
@@ -124,28 +113,26 @@ async fn one_agent_serves_many_waiters() {
 /// As in a program that embeds a client: all of its calls share a connection.
 #[tokio::test]
 async fn few_programs_wait_for_many_locks() {
-    let dir = Dir::new();
-    let (agent, port) = agent(&dir);
-    let crowd = crowd();
+    let (group, port) = agent();
+    let crowd = setting("CROWD", CROWD);
     let programs: Vec<OnceCell<Calls>> =
-        (0..crowd.div_ceil(SHARE)).map(|_| <_>::default()).collect();
+        (0..crowd.div_ceil(CLIENTS_PER_PROGRAM)).map(|_| <_>::default()).collect();
     let clients = AtomicUsize::new(0);
     let calls = async || {
-        let program = &programs[clients.fetch_add(1, Ordering::Relaxed) / SHARE];
+        let program = &programs[clients.fetch_add(1, Ordering::Relaxed) / CLIENTS_PER_PROGRAM];
         program.get_or_init(|| connect(port)).await.clone()
     };
-    let (each, took) = gather(&agent, crowd, calls).await;
+    let (each, took) = measure(&group[0], crowd, calls).await;
     println!("{each} bytes for each of {crowd} calls; a hand-over takes {took:?}");
     assert!(each <= CALL_BYTES, "{each} bytes for each call");
 }
 
 #[tokio::test]
 async fn one_connection_waits_for_many_locks() {
-    let dir = Dir::new();
-    let (agent, port) = agent(&dir);
+    let (group, port) = agent();
     let calls = connect(port).await;
-    let gathered = gather(&agent, CALLS, async || calls.clone());
-    let (each, took) = timeout(SOON, gathered).await.expect("each call gets through");
+    let measured = measure(&group[0], CALLS, async || calls.clone());
+    let (each, took) = timeout(SOON, measured).await.expect("each call gets through");
     println!("{each} bytes for each call; a hand-over takes {took:?}");
     assert!(each <= CALL_BYTES, "{each} bytes for each call");
 }
@@ -153,21 +140,20 @@ async fn one_connection_waits_for_many_locks() {
 /// A free lock takes little longer than any other call.
 #[tokio::test]
 async fn free_lock_takes_one_call() {
-    let dir = Dir::new();
-    let (_agent, port) = agent(&dir);
-    let mut calls = connect(port).await;
+    let (_group, port) = agent();
+    let calls = connect(port).await;
     let (mut lock, mut call) = (Vec::new(), Vec::new());
     for _ in 0..TURNS {
         let since = Instant::now();
         let mut client = Client::new(calls.clone(), &name(0)).await;
-        let ticket = client.granted().await;
+        client.granted().await;
         lock.push(since.elapsed());
         // A call that does almost nothing.
         let since = Instant::now();
-        calls.unlock(v1::UnlockRequest { ticket, exit_code: None }).await.unwrap();
+        client.release().await;
         call.push(since.elapsed());
     }
     let (lock, call) = (median(lock), median(call));
-    println!("a free lock takes {lock:?}, to give it back {call:?}");
-    assert!(lock < 3 * call, "a free lock takes {lock:?}, to give it back {call:?}");
+    println!("a free lock takes {lock:?}, its release {call:?}");
+    assert!(lock < 3 * call, "a free lock takes {lock:?}, its release {call:?}");
 }

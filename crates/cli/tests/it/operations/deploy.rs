@@ -1,16 +1,14 @@
 //! The files in `deploy/` are valid and use existing flags and metrics.
 
-use super::{Pair, is_there};
-use crate::process::{Dir, SOON, run, web};
+use crate::harness::{Dir, Group, PROGRAM, Process, assert_contains, is_available};
 use regex::Regex;
 use serde_json::{Value, json};
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ffi::OsStr,
     fs,
     path::PathBuf,
     process::Command,
-    thread,
-    time::{Duration, Instant},
 };
 
 /// Converts the documents of a YAML file to JSON.
@@ -38,20 +36,22 @@ fn read(name: &str) -> String {
 
 /// The documents of a YAML file, or `None` without a YAML parser.
 fn documents(name: &str) -> Option<Vec<Value>> {
-    if !is_there("Python with PyYAML", "python3", &["-c", "import yaml"]) {
+    if !is_available("Python with PyYAML", "python3 -c import yaml") {
         return None;
     }
-    let done = Command::new("python3").args(["-c", CONVERT]).arg(path(name)).output().unwrap();
-    assert!(done.status.success(), "{name}: {}", String::from_utf8_lossy(&done.stderr));
-    Some(serde_json::from_slice(&done.stdout).unwrap())
+    Some(serde_json::from_str(&python(CONVERT, [path(name)])).unwrap())
 }
 
-/// Checks that an agent accepts these arguments.
-fn check_arguments(dir: &Dir, args: &[&str]) {
-    let help = run(dir, &["agent", "--help"], "").stdout;
-    for arg in args.iter().filter_map(|arg| arg.strip_prefix("--")) {
-        let flag = format!("--{} ", arg.split('=').next().unwrap());
-        assert!(help.contains(&flag), "an agent has no flag {flag}");
+/// Runs a Python script, which must succeed, and returns its output.
+fn python(script: &str, args: impl IntoIterator<Item: AsRef<OsStr>>) -> String {
+    Process::spawn(Command::new("python3").args(["-c", script]).args(args)).pipe("").ok()
+}
+
+/// Checks that an agent has all flags among these arguments.
+fn check_flags(args: &[&str]) {
+    let help = Dir::new().run("agent --help").ok();
+    for arg in args.iter().filter(|arg| arg.starts_with("--")) {
+        assert_contains(&help, &format!("{} ", arg.split('=').next().unwrap()));
     }
 }
 
@@ -90,18 +90,8 @@ fn queries() -> Vec<Query> {
     queries
 }
 
-/// The metrics of an agent with a peer, each with its labels.
-fn metrics(port: u16) -> BTreeMap<String, BTreeSet<String>> {
-    let deadline = Instant::now() + SOON;
-    let metrics = loop {
-        let metrics = web::ask(port, "GET /metrics", &[], "").text();
-        // The round-trip time appears after the first heartbeats.
-        if metrics.contains("\nroundelay_link_round_trip_seconds{") {
-            break metrics;
-        }
-        assert!(Instant::now() < deadline, "the way is not measured: {metrics}");
-        thread::sleep(Duration::from_millis(50));
-    };
+/// The names of these metrics, each with its labels.
+fn labels_by_metric(metrics: &str) -> BTreeMap<String, BTreeSet<String>> {
     let label = Regex::new(r#"(\w+)=""#).unwrap();
     let mut known: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for line in metrics.lines().filter(|line| !line.starts_with('#')) {
@@ -114,11 +104,9 @@ fn metrics(port: u16) -> BTreeMap<String, BTreeSet<String>> {
 
 #[test]
 fn rules_use_existing_metrics() {
-    let pair = Pair::start();
-    let job =
-        run(&pair.dir, &["lock", "x", "--every", "1h", "--agent", &pair.at(0), "--", "true"], "");
-    assert_eq!(job.code, Some(0), "{}", job.stderr);
-    let known = metrics(pair.ports[0]);
+    let mut group = Group::joined(2, "");
+    group.ok(0, "lock x --every 1h -- true");
+    let known = labels_by_metric(&group.all_metrics(0));
     let name = Regex::new("roundelay_[a-z_]+").unwrap();
     let label = Regex::new(LABELS).unwrap();
     let variables = dashboard()["templating"].to_string();
@@ -129,9 +117,8 @@ fn rules_use_existing_metrics() {
         // Prometheus adds this label.
         let mut labels = BTreeSet::from(["instance"]);
         for metric in name.find_iter(&expression) {
-            let its = known.get(metric.as_str());
-            let its = its.unwrap_or_else(|| panic!("{expression}: no {}", metric.as_str()));
-            labels.extend(its.iter().map(String::as_str));
+            assert!(known.contains_key(metric.as_str()), "{expression}: no {}", metric.as_str());
+            labels.extend(known[metric.as_str()].iter().map(String::as_str));
         }
         let used = [&expression, &shown].into_iter().flat_map(|text| label.captures_iter(text));
         for used in used {
@@ -139,17 +126,14 @@ fn rules_use_existing_metrics() {
             assert!(labels.contains(used), "{expression}, {shown}: no {used} in {labels:?}");
         }
     }
-    pair.leave();
+    group.stop();
 }
 
 #[test]
 fn prometheus_queries_are_valid() {
-    if !is_there("Python with promql-parser", "python3", &["-c", "import promql_parser"]) {
-        return;
+    if is_available("Python with promql-parser", "python3 -c import promql_parser") {
+        python(PARSE, queries().into_iter().map(|query| query.expression));
     }
-    let queries = queries().into_iter().map(|query| query.expression);
-    let done = Command::new("python3").args(["-c", PARSE]).args(queries).output().unwrap();
-    assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
 }
 
 #[test]
@@ -158,34 +142,23 @@ fn systemd_unit_is_valid() {
     let start = unit.lines().find_map(|line| line.strip_prefix("ExecStart=/usr/bin/roundelay "));
     // Without this setting, systemd gives up after five failed starts.
     assert!(unit.lines().any(|line| line == "StartLimitIntervalSec=0"), "{unit}");
+    check_flags(&start.unwrap().split(' ').collect::<Vec<_>>());
     let dir = Dir::new();
-    check_arguments(&dir, &start.unwrap().split(' ').collect::<Vec<_>>());
-    let settings = read("roundelay.toml");
-    dir.write("roundelay.toml", settings);
-    let shown = run(&dir, &["config", "show"], "");
-    assert_eq!(shown.code, Some(0), "{}", shown.stderr);
+    dir.write("roundelay.toml", read("roundelay.toml"));
+    dir.run("config show").ok();
 
-    if !is_there("systemd-analyze", "systemd-analyze", &["--version"]) {
+    if !is_available("systemd-analyze", "systemd-analyze --version") {
         return;
     }
-    // systemd checks that the program exists.
-    let unit = unit.replace("/usr/bin/roundelay", env!("CARGO_BIN_EXE_roundelay"));
-    let path = dir.write("roundelay.service", unit);
-    let job =
-        read("nightly.service").replace("/usr/bin/roundelay", env!("CARGO_BIN_EXE_roundelay"));
-    let paths = [
-        path,
-        dir.write("nightly.service", job),
-        dir.write("nightly.timer", read("nightly.timer")),
-    ];
-    let checked = Command::new("systemd-analyze").args(["verify", "--man=no"]).args(paths).output();
-    let checked = checked.unwrap();
-    let said = String::from_utf8_lossy(&checked.stderr).into_owned();
-    let about_it: Vec<&str> = said
-        .lines()
-        .filter(|line| line.contains("roundelay") || line.contains("nightly"))
-        .collect();
-    assert!(checked.status.success() && about_it.is_empty(), "{said}");
+    let units = ["roundelay.service", "nightly.service", "nightly.timer"];
+    for name in units {
+        // systemd checks that the program exists.
+        dir.write(name, read(name).replace("/usr/bin/roundelay", PROGRAM));
+    }
+    let mut verify = dir.command("systemd-analyze", "verify --man=no");
+    let ended = Process::spawn(verify.args(units.map(|name| dir.join(name)))).pipe("");
+    let complains = ["roundelay", "nightly"].iter().any(|name| ended.stderr.contains(name));
+    assert!(ended.code == Some(0) && !complains, "{ended:?}");
 }
 
 #[test]
@@ -213,7 +186,7 @@ fn kubernetes_manifests_are_consistent() {
 
     let args = container["args"].as_array().unwrap();
     let args: Vec<&str> = args.iter().map(|arg| arg.as_str().unwrap()).collect();
-    check_arguments(&Dir::new(), &args);
+    check_flags(&args);
     let name = service["metadata"]["name"].as_str().unwrap();
     assert!(args.contains(&format!("--join=dns:{name}").as_str()), "{args:?}");
     let drain = args.iter().find_map(|arg| arg.strip_prefix("--drain=")).unwrap();
@@ -229,11 +202,10 @@ fn container_file_is_valid() {
     let lines: Vec<&str> =
         text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
     assert!(lines[0].starts_with("FROM "), "{}", lines[0]);
-    let known = "FROM WORKDIR COPY RUN USER ENV VOLUME EXPOSE ENTRYPOINT CMD".split(' ');
-    let known: Vec<&str> = known.collect();
+    let known = "FROM WORKDIR COPY RUN USER ENV VOLUME EXPOSE ENTRYPOINT CMD";
     for line in &lines {
         let (instruction, rest) = line.split_once(' ').unwrap();
-        assert!(known.contains(&instruction), "{line}");
+        assert!(known.split(' ').any(|known| known == instruction), "{line}");
         if ["ENTRYPOINT", "CMD"].contains(&instruction) {
             serde_json::from_str::<Vec<String>>(rest).unwrap();
         }

@@ -1,9 +1,7 @@
 //! `roundelay doctor` reports each problem.
 
-use super::{Pair, is_there};
-use crate::process::{Process, SOON, all_leave, cluster::is_quorum, free_ports, run};
-use serde_json::Value;
-use std::{fs, process::Command, time::Instant};
+use crate::harness::{Group, assert_contains, end_all, is_available, json_lines, retry};
+use std::fs;
 
 /// A library that makes the clock of a process one hour fast when it is preloaded.
 const FAST: &str = r"
@@ -19,106 +17,79 @@ int clock_gettime(clockid_t clock, struct timespec *now) {
 }
 ";
 
-/// Runs the doctor at the first agent. Returns its exit code and findings.
-fn examine(pair: &Pair) -> (Option<i32>, Vec<Value>) {
-    let done = run(&pair.dir, &["doctor", "--output", "json", "--agent", &pair.at(0)], "");
-    let lines = done.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    (done.code, lines)
+/// Runs the doctor at the first agent. Returns its exit code, and the names and messages of the
+/// failed checks.
+fn examine(group: &Group) -> (Option<i32>, Vec<[String; 2]>) {
+    let ended = group.run(0, "doctor --output json");
+    let failed = json_lines(&ended.stdout).into_iter().filter(|finding| finding["ok"] != true);
+    let parts = failed.map(|it| ["check", "text"].map(|part| it[part].as_str().unwrap().into()));
+    (ended.code, parts.collect())
 }
 
-/// The names and messages of failed checks.
-fn wrong(findings: &[Value]) -> Vec<(&str, &str)> {
-    let wrong = findings.iter().filter(|finding| finding["ok"] != true);
-    wrong.map(|it| (it["check"].as_str().unwrap(), it["text"].as_str().unwrap())).collect()
+/// Expects that only this check fails, with this text.
+#[track_caller]
+fn expect_problem(group: &Group, check: &str, text: &str) {
+    let (code, failed) = examine(group);
+    assert!(code == Some(1) && failed.len() == 1 && failed[0][0] == check, "{code:?}: {failed:?}");
+    assert_contains(&failed[0][1], text);
 }
 
 #[test]
 fn doctor_names_each_problem() {
-    let mut pair = Pair::start();
-    let (code, findings) = examine(&pair);
-    assert_eq!((code, wrong(&findings)), (Some(0), Vec::new()));
-    let checks: Vec<&str> = findings.iter().map(|it| it["check"].as_str().unwrap()).collect();
+    let mut group = Group::joined(2, "");
+    let findings = json_lines(&group.ok(0, "doctor --output json"));
+    assert!(findings.iter().all(|finding| finding["ok"] == true), "{findings:?}");
+    let checks: Vec<_> = findings.iter().map(|finding| &finding["check"]).collect();
     assert_eq!(checks, ["group", "member", "versions", "clocks", "certificate", "disk"]);
     assert_eq!(findings[1]["of"], "web2");
 
-    pair.agents[1].signal("KILL");
-    pair.agents[1].wait_end(SOON);
-    pair.agents[0].wait("a view without it", |event| {
-        event["event"] == "view" && event["members"].as_array().unwrap().len() == 1
-    });
-    let (code, findings) = examine(&pair);
-    let [("member", text)] = wrong(&findings)[..] else { panic!("{findings:?}") };
-    assert!(code == Some(1) && text.contains("roundelay forget web2"), "{text}");
-    let people = run(&pair.dir, &["doctor", "--agent", &pair.at(0)], "");
-    assert!(people.stdout.contains("\nWRONG  web2: gone"), "{}", people.stdout);
+    group.kill(&[1]);
+    group.wait_view();
+    expect_problem(&group, "member", "roundelay forget web2");
+    group.run(0, "doctor").prints(1, "\nWRONG  web2: gone");
 
-    // The agent stops one or two seconds later, so a slow machine may show the error of the agent only.
-    fs::rename(pair.dir.path().join("web1"), pair.dir.path().join("away")).unwrap();
-    let (_, findings) = examine(&pair);
-    let code = pair.agents[0].wait_end(SOON).0;
-    let stderr = pair.agents[0].rest();
-    let remedy = "its files were moved or deleted while the node was running; move them back";
-    assert!(code == Some(1) && stderr.contains(&format!("web1: {remedy}")), "{stderr}");
-    if let [("disk", text)] = wrong(&findings)[..] {
-        assert!(text.contains(&format!("cannot write to web1: {remedy}")), "{text}");
+    // The agent stops one or two seconds later, so on a slow machine the doctor may come too late.
+    fs::rename(group.dir.join("web1"), group.dir.join("away")).unwrap();
+    let (_, failed) = examine(&group);
+    let error = "web1: its files were moved or deleted while the node was running; move them back";
+    group[0].finish().reports(1, error);
+    if let Some([_, text]) = failed.iter().find(|[check, _]| check == "disk") {
+        assert_contains(text, &format!("cannot write to {error}"));
     }
 }
 
 #[test]
 fn doctor_names_wrong_clock() {
-    if !is_there("a C compiler", "cc", &["--version"]) {
+    if !is_available("a C compiler", "cc --version") {
         return;
     }
-    let (mut pair, [port]) = (Pair::start(), free_ports());
-    let (source, fast) = (pair.dir.write("fast.c", FAST), pair.dir.path().join("fast.so"));
-    let mut compiler = Command::new("cc");
-    compiler.args(["-shared", "-fPIC", "-o"]).args([&fast, &source]);
-    assert!(compiler.status().unwrap().success());
-
-    let (listen, join) = (format!("127.0.0.1:{port}"), pair.at(0));
-    let args = ["agent", "--name", "web3", "--listen", &listen, "--join", &join];
-    let clock = [("LD_PRELOAD", fast.to_str().unwrap())];
-    let mut web3 = Process::start_with(&pair.dir, &args, &clock);
-    pair.agents[0].wait("a view with it", |event| {
-        event["event"] == "view" && event["members"].as_array().unwrap().len() == 3
-    });
-    let (code, findings) = examine(&pair);
-    let [("clocks", text)] = wrong(&findings)[..] else { panic!("{findings:?}") };
-    assert!(
-        code == Some(1) && text.contains("different from the clock of this machine: web3 by 3"),
-        "{text}"
-    );
-    web3.signal("TERM");
-    all_leave([&mut web3]);
-    pair.leave();
+    let mut group = Group::joined(2, "");
+    group.dir.write("fast.c", FAST);
+    group.dir.shell("cc -shared -fPIC -o fast.so fast.c");
+    let line = group.agent_line(2, &format!("--join {}", group.address(0)));
+    let mut web3 = group.dir.start_with(&line, &[("LD_PRELOAD", "./fast.so")]);
+    group[0].wait_view_size(3);
+    expect_problem(&group, "clocks", "different from the clock of this machine: web3 by 3");
+    end_all([&mut web3], "TERM");
+    group.stop();
 }
 
 /// A member that was declared dead must not get the advice to declare the others dead.
 #[test]
 fn running_member_cannot_be_forced_out() {
-    let mut pair = Pair::start();
-    pair.agents[0].signal("KILL");
-    pair.agents[0].wait_end(SOON);
-    pair.agents[1].wait("no majority", |event| is_quorum(event, "lost"));
-    let forced = run(&pair.dir, &["force", "--dead", "web1", "--agent", &pair.at(1)], "");
-    assert_eq!(forced.code, Some(0), "{}", forced.stderr);
+    let mut group = Group::joined(2, "");
+    group.kill(&[0]);
+    group[1].find_quorum("lost");
+    group.ok(1, "force --dead web1");
 
-    let at = pair.at(0);
-    let args = ["agent", "--output", "json", "--name", "web1", "--listen", &at];
-    pair.agents[0] = Process::start(&pair.dir, &[&args[..], &["--data-dir", "web1"]].concat());
-    pair.agents[0].wait_for("ready");
+    group.start(0, "--data-dir $NAME").wait_for("ready");
     // The agent needs a moment to hear the other member.
-    let deadline = Instant::now() + SOON;
-    let (code, findings) = loop {
-        let (code, findings) = examine(&pair);
-        if wrong(&findings).len() > 1 || Instant::now() > deadline {
-            break (code, findings);
-        }
-    };
-    let [("group", group), ("member", member)] = wrong(&findings)[..] else {
-        panic!("{findings:?}")
-    };
-    assert!(code == Some(1) && !group.contains("force"), "{group}");
-    assert!(member.contains("in a group without web1"), "{member}");
-    pair.leave();
+    let (code, failed) =
+        retry("two problems", || Some(examine(&group)).filter(|it| it.1.len() > 1));
+    assert_eq!(failed.iter().map(|[check, _]| check).collect::<Vec<_>>(), ["group", "member"]);
+    assert!(code == Some(1) && !failed[0][1].contains("force"), "{failed:?}");
+    assert_contains(&failed[1][1], "in a group without web1");
+    // The agent gives way and joins again. A signal in between would end it with an error.
+    group.wait_view();
+    group.stop();
 }

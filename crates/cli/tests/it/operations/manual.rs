@@ -1,50 +1,47 @@
 //! Completions and man pages cover all visible commands.
 
-use crate::process::{Dir, run};
-use std::{collections::BTreeSet, fs, process::Command};
+use crate::harness::{Dir, assert_contains};
+use std::collections::BTreeSet;
 
 /// The commands that `roundelay help` lists.
 fn commands(dir: &Dir) -> BTreeSet<String> {
-    let help = run(dir, &["--help"], "").stdout;
+    let help = dir.run("--help").ok();
     let list = help.split_once("Commands:\n").unwrap().1.split_once("\n\n").unwrap().0;
-    let named = list.lines().filter_map(|line| line.strip_prefix("  "));
-    let named = named.filter(|line| !line.starts_with(' '));
-    named.map(|line| line.split(' ').next().unwrap().to_owned()).collect()
+    let entries = list.lines().filter_map(|line| line.strip_prefix("  "));
+    let entries = entries.filter(|line| !line.starts_with(' '));
+    entries.map(|line| line.split(' ').next().unwrap().to_owned()).collect()
 }
 
-/// The completions that bash offers for the last word.
-fn offered(script: &str, words: &[&str]) -> BTreeSet<String> {
+/// The completions that bash offers for the last word, with the script in `complete.sh`.
+fn offered(dir: &Dir, words: &[&str]) -> BTreeSet<String> {
     let last = words.len() - 1;
-    let (word, before) = (words[last], words[last - 1]);
-    let complete = format!(
-        "{script}\nCOMP_WORDS=({}); COMP_CWORD={last}\n_roundelay roundelay '{word}' '{before}'\n\
-         printf '%s\\n' \"${{COMPREPLY[@]}}\"",
-        words.join(" ")
+    let (word, before, line) = (words[last], words[last - 1], words.join(" "));
+    let script = format!(
+        " -c . ./complete.sh; COMP_WORDS=({line}); COMP_CWORD={last}
+         _roundelay roundelay '{word}' '{before}'; printf '%s\\n' \"${{COMPREPLY[@]}}\""
     );
-    let said = Command::new("bash").args(["-c", &complete]).output().unwrap();
-    let (said, errors) = (said.stdout, String::from_utf8_lossy(&said.stderr).into_owned());
-    assert_eq!(errors, "");
-    String::from_utf8(said).unwrap().lines().map(str::to_owned).collect()
+    let ended = dir.start_other("bash", &script).pipe("");
+    assert_eq!(ended.stderr, "");
+    ended.stdout.lines().map(str::to_owned).collect()
 }
 
 #[test]
 fn shell_completion_works() {
     let dir = Dir::new();
-    let script = run(&dir, &["completions", "bash"], "").stdout;
+    dir.write("complete.sh", dir.run("completions bash").ok());
     let mut commands = commands(&dir);
     assert!(commands.contains("lock") && !commands.contains("guarded"), "{commands:?}");
-    let mut all = offered(&script, &["roundelay", "''"]);
+    let mut all = offered(&dir, &["roundelay", "''"]);
     all.retain(|word| !word.starts_with('-'));
     // An alias is completed, too.
     commands.insert("gossiping".into());
     assert_eq!(all, commands);
-    assert_eq!(offered(&script, &["roundelay", "memb"]), ["members".to_owned()].into());
-    let flags = offered(&script, &["roundelay", "lock", "--t"]);
-    assert_eq!(flags, ["--timeout", "--try"].map(str::to_owned).into());
-    let formats = offered(&script, &["roundelay", "members", "--output", "''"]);
-    assert_eq!(formats, ["human", "json"].map(str::to_owned).into());
+    let completes = |words: &[&str]| Vec::from_iter(offered(&dir, words));
+    assert_eq!(completes(&["roundelay", "memb"]), ["members"]);
+    assert_eq!(completes(&["roundelay", "lock", "--t"]), ["--timeout", "--try"]);
+    assert_eq!(completes(&["roundelay", "members", "--output", "''"]), ["human", "json"]);
     for shell in ["zsh", "fish", "elvish", "powershell"] {
-        let script = run(&dir, &["completions", shell], "").stdout;
+        let script = dir.run(&format!("completions {shell}")).ok();
         assert!(script.contains("members") && !script.contains("guarded"), "{shell}");
     }
 }
@@ -52,17 +49,14 @@ fn shell_completion_works() {
 #[test]
 fn every_command_has_a_man_page() {
     let dir = Dir::new();
-    let written = run(&dir, &["man", "--dir", "share/man1"], "");
-    assert_eq!((written.code, written.stderr), (Some(0), String::new()));
-    let read = |name: &str| fs::read_to_string(dir.path().join("share/man1").join(name)).unwrap();
+    assert_eq!(dir.run("man --dir share/man1").reports(0, "").stderr, "");
+    let read = |name: &str| dir.read(&format!("share/man1/{name}.1"));
     for command in commands(&dir).iter().filter(|command| *command != "help") {
-        let page = read(&format!("roundelay-{command}.1"));
-        assert!(page.contains(&format!(".TH roundelay-{command} 1")), "{page}");
-        assert_eq!(run(&dir, &["man", command], "").stdout, page);
+        let page = read(&format!("roundelay-{command}"));
+        assert_contains(&page, &format!(".TH roundelay-{command} 1"));
+        assert_eq!(dir.run(&format!("man {command}")).ok(), page);
     }
-    assert!(read("roundelay.1").contains("roundelay\\-lock(1)"));
-    assert!(read("roundelay-key-generate.1").contains("group.key"));
-    let unknown = run(&dir, &["man", "dance"], "");
-    assert_eq!((unknown.code, unknown.stdout), (Some(2), String::new()));
-    assert!(unknown.stderr.contains("unknown command \"dance\""), "{}", unknown.stderr);
+    assert_contains(&read("roundelay"), "roundelay\\-lock(1)");
+    assert_contains(&read("roundelay-key-generate"), "group.key");
+    dir.run("man dance").is_refused("unknown command \"dance\"");
 }

@@ -1,142 +1,77 @@
 //! An observer can do everything that a member can, but is not part of the group.
 
-use super::Pair;
-use crate::process::{Process, SOON, all_leave, free_ports, run, web};
+use crate::harness::{Group, retry, wait_until, web};
 use serde_json::{Value, json};
-use std::{
-    thread,
-    time::{Duration, Instant},
-};
 
-/// Runs a client command and parses its output.
-fn ask(pair: &Pair, at: &str, args: &[&str]) -> Value {
-    let (name, rest) = args.split_first().unwrap();
-    let done = run(&pair.dir, &[&[*name, "--output", "json", "--agent", at], rest].concat(), "");
-    assert_eq!(done.code, Some(0), "{args:?}: {}", done.stderr);
-    serde_json::from_str(&done.stdout).unwrap()
-}
-
-/// Waits until the observer uses another member, and returns its name.
-fn wait_for_other(pair: &Pair, at: &str, than: &str) -> String {
-    let deadline = Instant::now() + SOON;
-    loop {
-        let status = ask(pair, at, &["status"]);
-        match status["through"].as_str() {
-            Some(member) if member != than => return member.to_owned(),
-            _ => assert!(Instant::now() < deadline, "it reaches no other member: {status}"),
-        }
-        thread::sleep(Duration::from_millis(50));
-    }
-}
-
-/// Starts an observer that joins through the first member.
-fn observe(pair: &Pair) -> (Process, String) {
-    let [port] = free_ports();
-    let (at, join) = (format!("127.0.0.1:{port}"), pair.at(0));
-    let args = ["agent", "--output", "json", "--name", "pi1", "--listen", &at, "--join", &join];
-    let mut observer = Process::start(&pair.dir, &[&args[..], &["--observer"]].concat());
-    observer.wait_for("ready");
-    (observer, at)
+/// Waits until the observer uses another member than `former`, and returns the member's index.
+fn wait_member(group: &Group, observer: usize, former: Option<usize>) -> usize {
+    retry("a connection to a member", || {
+        let status = group.json(observer, "status");
+        (0..observer).find(|at| status["through"] == Group::name(*at) && Some(*at) != former)
+    })
 }
 
 #[test]
 fn observer_switches_members() {
-    let mut pair = Pair::start();
-    assert_eq!(ask(&pair, &pair.at(0), &["send", "before"])["position"], 1);
-    let (mut observer, at) = observe(&pair);
+    const OBSERVER: usize = 2;
+    let mut group = Group::joined(2, "");
+    assert_eq!(group.json(0, "send before")["position"], 1);
+    group.observe(OBSERVER);
     // "All" includes the members, even right after the start.
-    let all = ask(&pair, &at, &["publish", "news", "I am here", "--wait", "all"]);
-    assert_eq!(all["heard"], 3, "{all}");
-    let first = wait_for_other(&pair, &at, "");
-    let port = at.rsplit(':').next().unwrap().parse().unwrap();
-    assert_eq!(web::ask(port, "GET /readyz", &[], "").status, 200);
+    assert_eq!(group.json(OBSERVER, "publish news hello --wait all")["heard"], 3);
+    let first = wait_member(&group, OBSERVER, None);
+    assert_eq!(web::get(group.ports[OBSERVER], "/readyz").status, 200);
 
     // Members and observers exchange messages and share one order from its beginning.
-    let follow = ["deliveries", "--from", "1", "--output", "json", "--agent", &at];
-    let mut order = Process::start(&pair.dir, &follow);
-    assert_eq!(ask(&pair, &at, &["send", "from outside"])["position"], 2);
-    let mut hears = [at.as_str(), &pair.at(1)]
-        .map(|at| Process::start(&pair.dir, &["subscribe", "--output", "json", "--agent", at]));
-    while hears.iter_mut().any(|hears| hears.poll().is_none() && hears.seen.is_empty()) {
-        for at in [&at, &pair.at(1)] {
-            ask(&pair, at, &["publish", "news", "hello"]);
-        }
+    let mut order = group.spawn(OBSERVER, "deliveries --from 1 --output json");
+    assert_eq!(group.json(OBSERVER, "send 'from outside'")["position"], 2);
+    for (from, to) in [(OBSERVER, 1), (1, OBSERVER)] {
+        let mut subscriber = group.spawn(to, "subscribe --output json");
+        wait_until("a rumor", || {
+            group.ok(from, "publish news hello");
+            subscriber.poll().is_some()
+        });
     }
 
     // A lock that is held through the observer excludes clients of members, and vice versa.
-    let lock = |at: &str, wait: &str, script: &str| {
-        let args = ["lock", "nightly", "--agent", at, wait, "--", "sh", "-c", script];
-        run(&pair.dir, &args, "")
-    };
-    let script = "echo $ROUNDELAY_FENCE; read line";
-    let args = ["lock", "nightly", "--agent", &at, "--", "sh", "-c", script];
-    let mut holder = Process::start(&pair.dir, &args);
-    let (_, held) = holder.line(Instant::now() + SOON).expect("it says its fence");
-    assert_eq!(lock(&pair.at(0), "--try", "true").code, Some(75));
-    holder.say("go on");
-    assert_eq!(holder.wait_end(SOON).0, Some(0));
-    let next = lock(&pair.at(1), "--try", "echo $ROUNDELAY_FENCE").stdout;
-    assert!(next.trim().parse::<u64>().unwrap() > held.parse().unwrap(), "{held}, then {next}");
-    let again = lock(&at, "--timeout=5s", "exit 7");
-    assert_eq!(again.code, Some(7), "{}", again.stderr);
+    let mut holder = group.spawn(OBSERVER, "lock nightly -- sh -c echo $ROUNDELAY_FENCE; read x");
+    let fence: u64 = holder.line().parse().unwrap();
+    group.spawn(0, "lock nightly --try -- true").expect_exit(75);
+    holder.release();
+    assert!(group.fence(1, "nightly --try") > fence);
+    group.spawn(OBSERVER, "lock nightly --timeout=5s -- sh -c exit 7").expect_exit(7);
 
     // The observer does not appear in the view.
-    let members = ask(&pair, &at, &["members"]);
-    assert_eq!(members["view"], ask(&pair, &pair.at(0), &["members"])["view"]);
-    let roles = members["members"].as_array().unwrap().iter();
-    let roles: Vec<Value> = roles.map(|it| json!([it["name"], it["role"]])).collect();
-    let expected = [["pi1", "observer"], ["web1", "member"], ["web2", "member"]];
-    assert_eq!(roles, expected.map(|role| json!(role)));
+    let list = group.json(OBSERVER, "members");
+    assert_eq!(list["view"], group.json(0, "members")["view"]);
+    let members = list["members"].as_array().unwrap().iter();
+    let roles: Value = members.map(|it| json!([it["name"], it["role"]])).collect();
+    assert_eq!(roles, json!([["web1", "member"], ["web2", "member"], ["web3", "observer"]]));
 
     // After its member has left, the observer uses the other one without a gap.
-    let left = usize::from(first == "web2");
-    pair.agents[left].signal("TERM");
-    assert_eq!(pair.agents[left].wait_end(SOON).0, Some(0));
-    assert_ne!(wait_for_other(&pair, &at, &first), first);
-    assert_eq!(ask(&pair, &at, &["send", "after"])["position"], 3);
+    group[first].stop();
+    let second = wait_member(&group, OBSERVER, Some(first));
+    assert_eq!(group.json(OBSERVER, "send after")["position"], 3);
     for (position, text) in [(1, "before"), (2, "from outside"), (3, "after")] {
         let delivered = order.wait_for("delivered");
-        assert_eq!((&delivered["position"], &delivered["text"]), (&json!(position), &json!(text)));
+        assert!(delivered["position"] == position && delivered["text"] == text, "{delivered}");
     }
-    for agent in [&mut observer, &mut pair.agents[1 - left]] {
-        agent.signal("TERM");
-        assert_eq!(agent.wait_end(SOON).0, Some(0));
-    }
+    group[OBSERVER].stop();
+    group[second].stop();
 }
 
 #[test]
 fn waiting_observer_switches_members() {
-    let pair = Pair::start();
-    let [port] = free_ports();
-    let (listen, join) = (format!("127.0.0.1:{port}"), pair.at(0));
-    let args = ["agent", "--output", "json", "--name", "web3", "--data-dir", "web3"];
-    let more = ["--listen", &listen, "--join", &join];
-    let mut third = Process::start(&pair.dir, &[&args[..], &more].concat());
-    third.wait_for("view");
-    let (observer, at) = observe(&pair);
-    let through = wait_for_other(&pair, &at, "");
-    let members = [("web1", &pair.agents[0]), ("web2", &pair.agents[1]), ("web3", &third)];
-    let still = members.iter().find(|(name, _)| *name == through).unwrap().1;
-    let other = if through == "web1" { pair.at(1) } else { pair.at(0) };
-
-    let args = ["lock", "x", "--agent", &other, "--", "sh", "-c", "echo has it; read line"];
-    let mut holder = Process::start(&pair.dir, &args);
-    holder.line(Instant::now() + SOON).expect("it is free");
-    let args = ["lock", "x", "--agent", &at, "--", "echo", "its turn"];
-    let mut waiter = Process::start(&pair.dir, &args);
-    let deadline = Instant::now() + SOON;
-    while ask(&pair, &other, &["locks"])["locks"][0]["waiting"] == 0 {
-        assert!(Instant::now() < deadline, "it does not wait");
-        thread::sleep(Duration::from_millis(50));
-    }
-    still.signal("STOP");
-    holder.say("go on");
-    assert_eq!(holder.wait_end(SOON).0, Some(0));
-    assert_eq!(waiter.wait_end(SOON).0, Some(0), "{}", waiter.rest());
-    still.signal("CONT");
-    for agent in [&third, &observer] {
-        agent.signal("TERM");
-    }
-    all_leave(&mut [third, observer]);
-    pair.leave();
+    let mut group = Group::joined(3, "");
+    group.observe(3);
+    let used = wait_member(&group, 3, None);
+    let other = usize::from(used == 0);
+    let mut holder = group.hold(other, "x");
+    let mut waiter = group.spawn(3, "lock x -- true");
+    group.wait_output(other, "locks", "1 waiting");
+    group[used].signal("STOP");
+    holder.release();
+    waiter.expect_exit(0);
+    group[used].signal("CONT");
+    group.stop();
 }

@@ -1,11 +1,11 @@
 //! The errors of requests whose agent exits before it can answer.
 
-use super::{
-    Pair,
+use crate::harness::{
+    Group, SOON,
     calls::{connect, v1},
+    ms,
 };
-use crate::process::SOON;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use tokio::time::{sleep, timeout};
 
 /// The metadata entry that describes the outcome.
@@ -13,25 +13,25 @@ const OUTCOME: &str = "roundelay-outcome";
 
 #[tokio::test]
 async fn unconfirmed_message_has_unknown_outcome() {
-    let mut pair = Pair::start();
-    let mut calls = connect(pair.ports[1]).await;
+    let mut group = Group::joined(2, "");
+    let mut calls = connect(group.ports[1]).await;
     let send = |text: &str| v1::SendRequest { payload: text.to_owned().into() };
     let sent = calls.send(send("done")).await.unwrap();
     assert_eq!(sent.into_inner().position, 1);
 
     // Without its first member, a group of two cannot continue.
-    pair.agents[0].signal("STOP");
-    let (mut sender, message) = (calls.clone(), send("who knows"));
+    group[0].signal("STOP");
+    let (mut sender, message) = (calls.clone(), send("unconfirmed"));
     let sending = tokio::spawn(async move { sender.send(message).await });
     let deadline = Instant::now() + SOON;
     while calls.status(v1::StatusRequest {}).await.unwrap().into_inner().order_wait.is_none() {
-        assert!(Instant::now() < deadline, "the order waits for nobody");
-        sleep(Duration::from_millis(20)).await;
+        assert!(Instant::now() < deadline, "the message is not pending");
+        sleep(ms(20)).await;
     }
-    pair.agents[1].signal("TERM");
+    group[1].signal("TERM");
     let answer = timeout(SOON, sending).await.expect("there is an answer").unwrap();
     let error = answer.expect_err("a majority does not have it");
     let outcome = error.metadata().get(OUTCOME).expect("the agent itself has answered");
     assert_eq!(outcome, "unknown", "{error}");
-    pair.agents[1].wait_end(SOON);
+    group[1].exit_code();
 }

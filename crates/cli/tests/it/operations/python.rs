@@ -1,30 +1,18 @@
 //! Uses the API from Python, with nothing but `client.proto`.
 
-use super::{Pair, is_there};
-use std::{path::Path, process::Command};
+use crate::harness::{Group, is_available};
 
 #[test]
 fn python_client_covers_the_api() {
-    let needed = "import grpc_tools, grpc_health, grpc_reflection";
     let packages = "Python with grpcio-tools, grpcio-health-checking and grpcio-reflection";
-    if !is_there(packages, "python3", &["-c", needed]) {
+    if !is_available(packages, "python3 -c import grpc_tools, grpc_health, grpc_reflection") {
         return;
     }
-    let pair = Pair::start();
-    let home = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let (stubs, protos) = (pair.dir.path(), home.join("../agent/proto"));
-    let python = |args: &[&str]| {
-        let done = Command::new("python3").args(args).output().unwrap();
-        let said = String::from_utf8_lossy(&done.stderr).into_owned();
-        assert!(done.status.success(), "{args:?}: {said}");
-        String::from_utf8(done.stdout).unwrap()
-    };
-    let [from, out, services] =
-        [("-I", protos.as_path()), ("--python_out=", stubs), ("--grpc_python_out=", stubs)]
-            .map(|(flag, path)| format!("{flag}{}", path.display()));
-    python(&["-m", "grpc_tools.protoc", &from, &out, &services, "client.proto"]);
-    let client = home.join("tests/it/operations/client.py").display().to_string();
-    let said = python(&[&client, &pair.at(0), &pair.at(1), &stubs.display().to_string()]);
-    assert_eq!(said, "all is well\n");
-    pair.leave();
+    let (mut group, home) = (Group::joined(2, ""), env!("CARGO_MANIFEST_DIR"));
+    let protoc = "python3 -m grpc_tools.protoc --python_out=. --grpc_python_out=.";
+    group.dir.shell(&format!("{protoc} -I'{home}/../agent/proto' client.proto"));
+    let client = format!("python3 '{home}/tests/it/operations/client.py'");
+    let output = group.dir.shell(&format!("{client} {} {} .", group.address(0), group.address(1)));
+    assert_eq!(output, "all is well\n");
+    group.stop();
 }

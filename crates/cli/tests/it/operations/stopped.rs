@@ -1,120 +1,78 @@
 //! `roundelay lock` is stopped as by Ctrl-Z, or its agent is stopped or restarted.
 
-use super::Pair;
-use crate::process::{Process, SOON, lives, signal};
-use std::{
-    thread,
-    time::{Duration, Instant},
-};
-
-/// Longer than the lease of the agents.
-const LONG: Duration = Duration::from_millis(1500);
+use crate::harness::{Group, is_alive, ms, secs, signal, wait_until};
+use std::thread;
 
 #[test]
 fn stopped_command_ends_with_its_lock() {
-    let pair = Pair::with_lease("1s");
-    let script = "trap 'echo in order; exit' TERM; echo $$; while :; do sleep 0.05; done";
-    let mut holder = Process::start(
-        &pair.dir,
-        &["lock", "nightly", "--agent", &pair.at(0), "--", "sh", "-c", script],
-    );
-    let (_, command) = holder.line(Instant::now() + SOON).unwrap();
+    let mut group = Group::joined(2, "--lease 1s");
+    let script = "trap 'echo terminated; exit' TERM; echo $$; while :; do sleep 0.05; done";
+    let mut holder = group.spawn(0, &format!("lock nightly -- sh -c {script}"));
+    let command = holder.line();
     holder.signal("STOP");
     signal(&command, "STOP");
     // The keeper continues even if it is stopped as well.
-    signal(&holder.children()[0], "STOP");
+    signal(&holder.child(), "STOP");
     holder.signal("CONT");
-    thread::sleep(LONG);
-    assert!(lives(&command), "its agent is there");
+    thread::sleep(ms(1500));
+    assert!(is_alive(&command), "the lease was not renewed");
     holder.signal("STOP");
-    pair.agents[0].signal("KILL");
-    let killed = Instant::now();
-    while lives(&command) {
-        assert!(killed.elapsed() < SOON, "it goes on without the lock");
-        thread::sleep(Duration::from_millis(5));
-    }
-    assert_eq!(holder.line(Instant::now() + SOON).unwrap().1, "in order");
+    group.kill(&[0]);
+    wait_until("the end of the command", || !is_alive(&command));
+    assert_eq!(holder.line(), "terminated");
     holder.signal("CONT");
-    assert_eq!(holder.wait_end(SOON).0, Some(76));
-    assert!(holder.rest().contains("lost the lock nightly"));
+    holder.finish().reports(76, "lost the lock nightly");
 }
 
 /// A client may wait for its turn indefinitely, but not for an agent that does not answer.
 #[test]
 fn stopped_agent_is_reported() {
-    let pair = Pair::start();
-    let at = pair.at(0);
-    let start = |args: &[&str]| Process::start(&pair.dir, args);
-    let mut holder =
-        start(&["lock", "nightly", "--agent", &at, "--", "sh", "-c", "echo; read line"]);
-    holder.line(Instant::now() + SOON).unwrap();
-    let mut waiting = start(&["lock", "nightly", "--agent", &at, "--", "true"]);
-    thread::sleep(Duration::from_millis(300));
-    pair.agents[0].signal("STOP");
-    let mut all = [
-        start(&["lock", "other", "--agent", &at, "--", "true"]),
-        start(&["lock", "other", "--try", "--agent", &at, "--", "true"]),
-        start(&["lock", "other", "--timeout", "1m", "--agent", &at, "--", "true"]),
-        start(&["send", "text", "--agent", &at]),
-        start(&["publish", "topic", "text", "--agent", &at]),
-        start(&["status", "--agent", &at]),
+    let group = Group::joined(2, "");
+    let _holder = group.hold(0, "nightly");
+    let waiter = group.enqueue(0, 1, "nightly -- true");
+    group[0].signal("STOP");
+    let lines = [
+        "lock other -- true",
+        "lock other --try -- true",
+        "lock other --timeout 1m -- true",
+        "send text",
+        "publish topic text",
+        "status",
     ];
-    for one in all.iter_mut().chain([&mut waiting]) {
-        assert_eq!(one.wait_end(Duration::from_secs(20)).0, Some(3));
-        let stderr = one.rest();
-        assert!(stderr.contains("does not respond") && stderr.lines().count() == 1, "{stderr}");
+    for mut client in lines.map(|line| group.spawn(0, line)).into_iter().chain([waiter]) {
+        client.expect_exit_within(3, secs(20));
+        let ended = client.finish().reports(3, "does not respond");
+        assert_eq!(ended.stderr.lines().count(), 1, "{ended:?}");
     }
 }
 
 #[test]
 fn waiting_survives_agent_restart() {
-    let mut pair = Pair::start();
-    let at = [pair.at(0), pair.at(1)];
-    let lock = |index: usize, more: &[&str]| {
-        Process::start(&pair.dir, &[&["lock", "nightly", "--agent", &at[index]], more].concat())
-    };
-    let mut holder = lock(1, &["--", "sh", "-c", "echo; read line"]);
-    holder.line(Instant::now() + SOON).unwrap();
-    let mut waiting = lock(0, &["--", "echo", "mine"]);
-    let mut hurried = lock(0, &["--timeout", "2s", "--", "echo", "mine"]);
-    thread::sleep(Duration::from_millis(300));
-    pair.agents[0].signal("TERM");
-    pair.agents[0].wait_end(SOON);
-    assert_eq!(hurried.wait_end(SOON).0, Some(3));
-    let stderr = hurried.rest();
-    assert!(stderr.contains("the command was not run"), "{stderr}");
-    pair.start_again(0);
-    assert!(waiting.is_running());
-    holder.say("go on");
-    assert_eq!(waiting.line(Instant::now() + SOON).unwrap().1, "mine");
-    assert_eq!(waiting.wait_end(SOON).0, Some(0));
-    let stderr = waiting.rest();
-    assert!(
-        stderr.contains("trying again when it is back") && stderr.lines().count() == 1,
-        "{stderr}"
-    );
-    pair.leave();
+    let mut group = Group::joined(2, "");
+    let mut holder = group.hold(1, "nightly");
+    let mut patient = group.enqueue(0, 1, "nightly -- echo mine");
+    let mut hurried = group.enqueue(0, 2, "nightly --timeout 2s -- echo mine");
+    group[0].stop();
+    hurried.finish().reports(3, "the command was not run");
+    group.start(0, "--data-dir $NAME").wait_for("view");
+    assert!(patient.is_running());
+    holder.release();
+    let ended = patient.finish().prints(0, "mine").reports(0, "trying again when it is back");
+    assert_eq!(ended.stderr.lines().count(), 1, "{ended:?}");
+    group.stop();
 }
 
 /// Ctrl-Z stops the keeper as well.
 #[test]
 fn stopped_waiter_is_skipped() {
-    let pair = Pair::start();
-    let lock = |index: usize, command: &[&str]| {
-        let at = pair.at(index);
-        Process::start(&pair.dir, &[&["lock", "nightly", "--agent", &at, "--"], command].concat())
-    };
-    let mut holder = lock(0, &["sh", "-c", "echo; read line"]);
-    holder.line(Instant::now() + SOON).unwrap();
-    let mut waiting = lock(0, &["echo", "mine"]);
-    thread::sleep(Duration::from_millis(300));
-    waiting.signal("STOP");
-    signal(&waiting.children()[0], "TSTP");
-    holder.say("go on");
-    assert_eq!(holder.wait_end(SOON).0, Some(0));
-    assert_eq!(lock(1, &["echo", "next"]).line(Instant::now() + SOON).unwrap().1, "next");
-    waiting.signal("CONT");
-    assert_eq!(waiting.line(Instant::now() + SOON).unwrap().1, "mine");
-    assert_eq!(waiting.wait_end(SOON).0, Some(0));
-    pair.leave();
+    let mut group = Group::joined(2, "");
+    let mut holder = group.hold(0, "nightly");
+    let mut waiter = group.enqueue(0, 1, "nightly -- echo mine");
+    waiter.signal("STOP");
+    signal(&waiter.child(), "TSTP");
+    holder.release();
+    assert_eq!(group.ok(1, "lock nightly -- echo next"), "next\n");
+    waiter.signal("CONT");
+    assert_eq!(waiter.finish().ok(), "mine\n");
+    group.stop();
 }

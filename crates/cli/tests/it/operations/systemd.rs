@@ -1,28 +1,29 @@
 //! Notifications to a service manager through `sd_notify`.
 
-use crate::process::{Dir, Process, SOON, free_ports};
+use crate::harness::{Group, Process, SOON, assert_contains};
 use std::os::unix::net::UnixDatagram;
 
-/// The socket of a service manager, with the environment for agents.
-struct Manager {
-    socket: UnixDatagram,
-}
+const WATCHDOG: (&str, &str) = ("WATCHDOG_USEC", "200000");
 
-const VARIABLES: [(&str, &str); 2] = [("NOTIFY_SOCKET", "notify"), ("WATCHDOG_USEC", "200000")];
+/// The socket of a service manager.
+struct Manager(UnixDatagram);
 
 impl Manager {
-    fn start(dir: &Dir) -> Self {
-        let socket = UnixDatagram::bind(dir.path().join("notify")).unwrap();
-        socket.set_read_timeout(Some(SOON)).unwrap();
-        Self { socket }
+    /// Starts an agent under a new manager, and waits until it is ready.
+    fn start(group: &Group, flags: &str, variables: &[(&str, &str)]) -> (Self, Process) {
+        let manager = Self(UnixDatagram::bind(group.dir.join("notify")).unwrap());
+        manager.0.set_read_timeout(Some(SOON)).unwrap();
+        let variables = [variables, &[("NOTIFY_SOCKET", "notify")]].concat();
+        let agent = group.dir.start_with(&group.agent_line(0, flags), &variables);
+        manager.wait_for("READY=1");
+        (manager, agent)
     }
 
     /// Waits for a notification with this text.
     fn wait_for(&self, wanted: &str) -> String {
         let mut buffer = [0; 4096];
         loop {
-            let length =
-                self.socket.recv(&mut buffer).unwrap_or_else(|error| panic!("{wanted}: {error}"));
+            let length = self.0.recv(&mut buffer).expect(wanted);
             let text = String::from_utf8_lossy(&buffer[..length]).into_owned();
             if text.contains(wanted) {
                 return text;
@@ -33,67 +34,42 @@ impl Manager {
 
 #[test]
 fn waiting_agent_feeds_the_watchdog() {
-    let dir = Dir::new();
-    let manager = Manager::start(&dir);
-    let [port] = free_ports();
-    let join = format!("dns:localhost:{port}");
-    let listen = format!("127.0.0.1:{port}");
-    let args = ["agent", "--name", "web1", "--listen", &listen, "--join", &join, "--expect", "2"];
-    let mut agent = Process::start_with(&dir, &args, &VARIABLES);
-    manager.wait_for("READY=1");
+    let group = Group::new(1);
+    let flags = format!("--join dns:localhost:{} --expect 2", group.ports[0]);
+    let (manager, mut agent) = Manager::start(&group, &flags, &[WATCHDOG]);
     for _ in 0..3 {
         manager.wait_for("WATCHDOG=1");
     }
-    agent.signal("TERM");
-    assert_eq!(agent.wait_end(SOON).0, Some(0));
+    agent.stop();
 }
 
 #[test]
 fn service_manager_is_notified() {
-    let dir = Dir::new();
-    let manager = Manager::start(&dir);
-    let wait_for = |wanted: &str| manager.wait_for(wanted);
-    let [port] = free_ports();
-    let listen = format!("127.0.0.1:{port}");
-    dir.write("f.toml", "lease = \"5s\"\n");
-    let variables = [&VARIABLES[..], &[("ROUNDELAY_CONFIG", "f.toml")]].concat();
-    let args = ["agent", "--name", "web1", "--listen", &listen];
-    let mut agent = Process::start_with(&dir, &args, &variables);
-    wait_for("READY=1");
-    wait_for("STATUS=in the group; view 1: web1");
-    // The signal is repeated.
-    wait_for("WATCHDOG=1");
-    wait_for("WATCHDOG=1");
-    dir.write("f.toml", "lease = 5.5\n");
+    let group = Group::new(1);
+    group.dir.write("f.toml", "lease = \"5s\"\n");
+    let (manager, mut agent) =
+        Manager::start(&group, "", &[WATCHDOG, ("ROUNDELAY_CONFIG", "f.toml")]);
+    for text in ["STATUS=in the group; view 1: web1", "WATCHDOG=1", "WATCHDOG=1"] {
+        manager.wait_for(text);
+    }
+    group.dir.write("f.toml", "lease = 5.5\n");
     agent.signal("HUP");
-    assert!(wait_for("RELOADING=1").contains("MONOTONIC_USEC="));
-    wait_for("READY=1");
+    assert_contains(&manager.wait_for("RELOADING=1"), "MONOTONIC_USEC=");
+    manager.wait_for("READY=1");
     agent.signal("TERM");
-    wait_for("STOPPING=1");
-    assert_eq!(agent.wait_end(SOON).0, Some(0));
-    let said = agent.rest();
-    assert!(
-        said.contains("f.toml:1:9: ") && said.contains("the agent keeps its current ones"),
-        "{said}"
-    );
+    manager.wait_for("STOPPING=1");
+    agent.finish().reports(0, "f.toml:1:9: ").reports(0, "the agent keeps its current ones");
 }
 
 #[test]
 fn drain_extends_the_time_to_stop() {
-    let (dir, [port]) = (Dir::new(), free_ports());
-    let manager = Manager::start(&dir);
-    let listen = format!("127.0.0.1:{port}");
-    let args =
-        ["agent", "--name", "web1", "--listen", &listen, "--data-dir", "state", "--drain", "6h"];
-    let mut agent = Process::start_with(&dir, &args, &VARIABLES[..1]);
-    manager.wait_for("READY=1");
-    let mut command = Process::start(&dir, &["lock", "x", "--agent", &listen, "--", "cat"]);
-    command.say("running");
-    command.wait_text("running");
+    let group = Group::new(1);
+    let (manager, mut agent) = Manager::start(&group, "--data-dir $NAME --drain 6h", &[]);
+    let mut holder = group.hold(0, "x");
     agent.signal("TERM");
     let extension = manager.wait_for("EXTEND_TIMEOUT_USEC=");
     let micros: u64 = extension.trim().split_once('=').unwrap().1.parse().unwrap();
     assert!(micros > 6 * 3_600_000_000, "{extension}");
-    command.end_input();
-    assert_eq!([command.wait_end(SOON).0, agent.wait_end(SOON).0], [Some(0); 2]);
+    holder.release();
+    agent.expect_exit(0);
 }

@@ -1,7 +1,6 @@
 //! A client that pauses reading receives all messages later.
 
-use super::calls::v1;
-use crate::process::{Dir, Process, SOON};
+use crate::harness::{Dir, calls::v1, ms, wait_until};
 use axum::body::{Body, Bytes};
 use futures_util::{StreamExt, stream};
 use http::{Response, header::CONTENT_TYPE};
@@ -16,14 +15,14 @@ use std::{
         atomic::{AtomicU64, Ordering},
     },
     thread,
-    time::{Duration, Instant},
+    time::Duration,
 };
-use tokio::{net::TcpStream, runtime};
+use tokio::net::TcpStream;
 
 /// Each message has its own frame, as if they had been sent one at a time.
 const MESSAGES: u64 = 20_000;
 /// The buffers are full when nothing was accepted for this time.
-const STILL: Duration = Duration::from_millis(500);
+const STILL: Duration = ms(500);
 
 /// An ordered message in its frame.
 fn framed(position: u64) -> Bytes {
@@ -35,13 +34,14 @@ fn framed(position: u64) -> Bytes {
 }
 
 /// Sends the messages to one client and records how many were accepted.
-async fn serve(client: std::net::TcpStream, taken: Arc<AtomicU64>) {
+#[tokio::main(flavor = "current_thread")]
+async fn serve(client: std::net::TcpStream, accepted: Arc<AtomicU64>) {
     client.set_nonblocking(true).unwrap();
     let client = TokioIo::new(TcpStream::from_std(client).unwrap());
     let order = service_fn(|_| {
-        let taken = Arc::clone(&taken);
+        let accepted = Arc::clone(&accepted);
         let messages = stream::iter(1..=MESSAGES).map(move |position| {
-            taken.store(position, Ordering::Relaxed);
+            accepted.store(position, Ordering::Relaxed);
             Ok::<_, Infallible>(framed(position))
         });
         let answer = Response::builder().header(CONTENT_TYPE, "application/grpc");
@@ -56,27 +56,18 @@ async fn serve(client: std::net::TcpStream, taken: Arc<AtomicU64>) {
 fn unread_deliveries_hold_back_order() {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let (agent, dir) = (listener.local_addr().unwrap().to_string(), Dir::new());
-    let args = ["deliveries", "--from", "1", "--output", "json", "--agent", &agent];
-    let mut client = Process::start(&dir, &args);
-    client.leave_unread(true);
-    let taken = Arc::new(AtomicU64::new(0));
-    let (served, counted) = (listener.accept().unwrap().0, Arc::clone(&taken));
-    thread::spawn(|| {
-        let runtime = runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        runtime.block_on(serve(served, counted));
-    });
-    let (deadline, mut before) = (Instant::now() + SOON, 0);
-    loop {
+    let mut client = dir.start(&format!("deliveries --from 1 --output json --agent {agent}"));
+    client.pause_reading(true);
+    let accepted = Arc::new(AtomicU64::new(0));
+    let (connection, counter) = (listener.accept().unwrap().0, Arc::clone(&accepted));
+    thread::spawn(|| serve(connection, counter));
+    wait_until("full buffers", || {
+        let before = accepted.load(Ordering::Relaxed);
         thread::sleep(STILL);
-        let now = taken.load(Ordering::Relaxed);
-        if now > 0 && now == before {
-            break;
-        }
-        assert!(Instant::now() < deadline, "it takes more and more");
-        before = now;
-    }
-    println!("{before} messages wait");
-    client.leave_unread(false);
+        before > 0 && before == accepted.load(Ordering::Relaxed)
+    });
+    println!("{} messages are buffered", accepted.load(Ordering::Relaxed));
+    client.pause_reading(false);
     for position in 1..=MESSAGES {
         assert_eq!(client.wait_for("delivered")["position"], position);
     }

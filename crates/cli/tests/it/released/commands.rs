@@ -1,6 +1,6 @@
-//! Commands, their flags, and what these take, as `-h` lists them.
+//! The commands, flags and values that `-h` lists.
 
-use crate::process::{Dir, Ended, Process, finish};
+use crate::harness::{Dir, Ended};
 use regex::Regex;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -8,7 +8,6 @@ use std::{
     path::Path,
 };
 
-/// What a flag takes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Flag {
     /// Whether it takes a value.
@@ -20,30 +19,27 @@ pub(crate) struct Flag {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Command {
-    /// What follows its name, as `-h` prints it.
+    /// The usage line after the name of the command.
     usage: String,
     flags: BTreeMap<String, Flag>,
 }
 
-/// All commands, by how they are typed.
+/// All commands, by their full names.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Commands(BTreeMap<String, Command>);
 
 fn run(program: &Path, words: &[&str], last: &str) -> Ended {
-    let args = [words, &[last]].concat();
-    finish(Process::start_program(program, &Dir::new(), &args, &[]), "")
+    Dir::new().start_other(program, &format!("{} {last}", words.join(" "))).pipe("")
 }
 
 impl Commands {
-    /// Those that a program lists.
+    /// Reads the help texts of a program.
     pub(crate) fn of(program: &Path) -> Self {
         let mut commands = Self::default();
         let mut unread = vec![Vec::<String>::new()];
         while let Some(words) = unread.pop() {
             let typed: Vec<&str> = words.iter().map(String::as_str).collect();
-            let help = run(program, &typed, "-h");
-            assert_eq!(help.code, Some(0), "{typed:?}: {}", help.stderr);
-            let (command, inner) = read(&help.stdout);
+            let (command, inner) = read(&run(program, &typed, "-h").ok());
             unread.extend(inner.into_iter().map(|word| [&words[..], &[word]].concat()));
             let name = [&["roundelay"], &typed[..]].concat().join(" ");
             commands.0.insert(name, command);
@@ -51,7 +47,7 @@ impl Commands {
         commands
     }
 
-    /// Reads what was written with [`fmt::Display`].
+    /// Parses the output of [`fmt::Display`].
     pub(crate) fn parse(text: &str) -> Self {
         let mut commands = Self::default();
         for block in text.split("\n\n").map(str::trim).filter(|block| !block.is_empty()) {
@@ -63,7 +59,7 @@ impl Commands {
         commands
     }
 
-    /// What of this is not offered any more, or works in another way.
+    /// Describes the commands and flags that were removed or changed in `now`.
     pub(crate) fn missing_in(&self, now: &Self, program: &Path) -> Vec<String> {
         let mut missing = Vec::new();
         for (name, command) in &self.0 {
@@ -91,22 +87,22 @@ impl Commands {
     }
 }
 
-/// Whether a flag is understood that `-h` does not list.
+/// Whether the program accepts a flag that `-h` does not list.
 fn is_accepted(program: &Path, words: &[&str], flag: &str, was: &Flag) -> bool {
     let choice = was.default.as_ref().or(was.choices.first()).map_or("1", String::as_str);
     let typed = if was.value { format!("{flag}={choice}") } else { flag.to_owned() };
-    let said = run(program, &[words, &[&typed]].concat(), "--help").stderr;
+    let stderr = run(program, &[words, &[&typed]].concat(), "--help").stderr;
     !["unexpected argument", "unexpected value", "a value is required"]
         .iter()
-        .any(|no| said.contains(no))
+        .any(|no| stderr.contains(no))
 }
 
 impl Command {
-    /// What must be typed now, and was not wanted before.
+    /// Describes newly required flags and changed arguments.
     fn usage_differs<'a>(&self, now: &'a str) -> impl Iterator<Item = String> + use<'a> {
         let needed = |usage: &str| {
             let parts = usage.replace("[OPTIONS]", "");
-            // An alternative, or what may be left out, is in brackets.
+            // Alternatives and optional parts are in brackets.
             let optional = Regex::new(r"\[[^\]]*\]").unwrap().replace_all(&parts, "").into_owned();
             let flags = Regex::new(r"--[a-z][a-z-]*").unwrap();
             let flags: BTreeSet<String> =
@@ -125,7 +121,7 @@ impl Command {
 }
 
 impl Flag {
-    /// How it is not what it was.
+    /// Describes the first incompatible change.
     fn differs(&self, now: &Self) -> Option<String> {
         if self.value != now.value {
             return Some(
@@ -160,7 +156,7 @@ impl fmt::Display for Commands {
     }
 }
 
-/// The name of a command, and what follows it.
+/// Splits a usage line into the name of the command and the rest.
 fn split_usage(usage: &str) -> (String, String) {
     let words: Vec<&str> = usage.split(' ').collect();
     let is_name = |word: &&&str| word.starts_with(|c: char| c.is_ascii_lowercase());
@@ -179,13 +175,13 @@ fn parse_flag(line: &str) -> (String, Flag) {
     (name.to_owned(), Flag { value: !value.is_empty(), default, choices: choices.collect() })
 }
 
-/// Reads what `-h` prints: the command, and the names of those in it.
+/// Parses the output of `-h`. Returns the command and the names of its subcommands.
 fn read(help: &str) -> (Command, Vec<String>) {
     let option =
         Regex::new(r"^(?:-\w, )?(--[a-z][a-z-]*)(?:\.\.\.)?( <[^>]*>(?:\.\.\.)?)?").unwrap();
     let tag = |item: &str, name: &str| {
-        let found = Regex::new(&format!(r"\[{name}: ([^\]]*)\]")).unwrap().captures(item)?;
-        Some(found[1].to_owned())
+        let (value, _) = item.split_once(&format!("[{name}: "))?.1.split_once(']')?;
+        Some(value.to_owned())
     };
     let (mut command, mut inner) = (Command::default(), Vec::new());
     for (heading, item) in items(help) {
@@ -219,7 +215,7 @@ fn items(help: &str) -> Vec<(String, String)> {
     for line in help.lines().filter(|line| !line.trim().is_empty()) {
         let (text, depth) = (line.trim(), line.len() - line.trim_start().len());
         if depth == 0 {
-            // Behind the lists there are only examples and prose.
+            // Only examples and prose follow the lists.
             if text.starts_with("Example") || heading.ends_with(':') && !text.ends_with(':') {
                 break;
             }

@@ -1,16 +1,16 @@
-//! Interfaces that are a list of names with a value each: metrics, HTTP paths, exit codes, variables.
+//! Interfaces that are lists of names with values: metrics, HTTP paths, exit codes, variables.
 
-use super::trio::{Kind, Trio};
-use crate::process::{Dir, Ended, Process, SOON, finish, web::ask};
+use super::trio::Trio;
+use crate::harness::{
+    Dir, Group, Process,
+    web::{JSON, request},
+};
 use regex::Regex;
 use serde_json::Value;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fmt::Write as _,
     fs,
     path::Path,
-    thread,
-    time::{Duration, Instant},
 };
 
 pub(crate) type List = BTreeMap<String, String>;
@@ -19,10 +19,7 @@ pub(crate) type List = BTreeMap<String, String>;
 const VALUES: [&str; 5] = ["web1", "7s", "json", "7", "true"];
 
 pub(crate) fn write(list: &List) -> String {
-    list.iter().fold(String::new(), |mut text, (name, value)| {
-        writeln!(text, "{name} = {value}").unwrap();
-        text
-    })
+    list.iter().map(|(name, value)| format!("{name} = {value}\n")).collect::<Vec<_>>().concat()
 }
 
 pub(crate) fn read(text: &str) -> List {
@@ -30,7 +27,7 @@ pub(crate) fn read(text: &str) -> List {
     lines.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
-/// What of `was` is gone or has another value.
+/// Describes the entries of `was` that were removed or changed.
 pub(crate) fn missing(was: &List, now: &List) -> Vec<String> {
     let missing = was.iter().filter_map(|(name, was)| match now.get(name) {
         Some(now) if now == was => None,
@@ -40,30 +37,16 @@ pub(crate) fn missing(was: &List, now: &List) -> Vec<String> {
     missing.collect()
 }
 
-/// Two agents that have worked.
-fn pair(program: &Path) -> Trio {
-    let lease = ["--lease", "1s"].map(str::to_owned);
-    let mut trio = Trio::new(Dir::new(), Kind::Agent, program, &lease);
-    trio.start(0, None);
-    trio.wait_all();
-    trio.start(1, Some(0));
-    trio.wait_all();
-    trio.send(1, "hello");
-    trio
+/// Two agents that have delivered a message.
+fn pair(program: &Path) -> Group {
+    let group = Trio::pair(program, "--lease 1s").group;
+    group.ok(1, "send hello");
+    group
 }
 
 /// The types and labels of the metrics.
 pub(crate) fn metrics(program: &Path) -> List {
-    let pair = pair(program);
-    let deadline = Instant::now() + SOON;
-    let text = loop {
-        let text = ask(pair.port(0), "GET /metrics", &[], "").text();
-        // The way to a peer is measured by its heartbeats.
-        if text.contains("\nroundelay_link_round_trip_seconds{") || Instant::now() > deadline {
-            break text;
-        }
-        thread::sleep(Duration::from_millis(50));
-    };
+    let text = pair(program).all_metrics(0);
     let label = Regex::new(r#"(\w+)="([^"]*)"#).unwrap();
     let mut metrics = List::new();
     for line in text.lines() {
@@ -85,10 +68,10 @@ pub(crate) fn metrics(program: &Path) -> List {
     metrics
 }
 
-/// What an agent answers to browsers and probes.
+/// The status and content type of each HTTP path.
 pub(crate) fn http(program: &Path) -> List {
     let pair = pair(program);
-    let json = ["Content-Type: application/json"];
+
     let answers = [
         ("GET /", ""),
         ("GET /livez", ""),
@@ -99,29 +82,19 @@ pub(crate) fn http(program: &Path) -> List {
         ("POST /api/send", r#"{"text": "hello"}"#),
         ("POST /api/publish", r#"{"text": "hello"}"#),
     ]
-    .map(|(request, body)| {
-        let answer = ask(pair.port(0), request, &json, body);
+    .map(|(line, body)| {
+        let answer = request(pair.ports[0], line, &[JSON], body);
         let kind = answer.headers.lines().find_map(|line| line.strip_prefix("content-type: "));
-        (request.to_owned(), format!("{} {}", answer.status, kind.unwrap_or_default()))
+        (line.to_owned(), format!("{} {}", answer.status, kind.unwrap_or_default()))
     });
     answers.into()
 }
 
 pub(crate) fn exit_codes(program: &Path) -> List {
     let mut pair = pair(program);
-    let run = |pair: &Trio, args: &str| {
-        let words: Vec<&str> = args.split(' ').collect();
-        let Ended { code, .. } = finish(pair.begin(1, &words), "");
-        (args.to_owned(), code.unwrap().to_string())
-    };
-    let hold = ["lock taken", "lock gpu --permits 2 --lost-exit-code 8"];
-    let mut holders = hold.map(|args| {
-        let words: Vec<&str> = args.split(' ').collect();
-        let command = ["--", "sh", "-c", "echo; exec sleep 60"];
-        let mut holder = pair.begin(1, &[&words[..], &command].concat());
-        holder.line(Instant::now() + SOON).unwrap();
-        holder
-    });
+    let run = |pair: &Group, line: &str| (line.into(), pair.run(1, line).code.unwrap().to_string());
+    let locks = ["taken", "gpu --permits 2 --lost-exit-code 8"];
+    let holders = locks.map(|lock| pair.hold(1, lock));
     let codes = [
         "status",
         "status --nonsense",
@@ -135,27 +108,27 @@ pub(crate) fn exit_codes(program: &Path) -> List {
         "lock gpu --permits 3 -- true",
     ];
     let mut codes: List = codes.into_iter().map(|args| run(&pair, args)).collect();
-    // The other one does not go on alone.
-    pair.end(&[0], "KILL");
-    for (args, holder) in hold.iter().zip(&mut holders) {
-        let code = holder.wait_end(SOON).0.unwrap();
-        codes.insert(format!("{args}, which is lost"), code.to_string());
+    // The second agent has no majority by itself.
+    pair.kill(&[0]);
+    for (lock, mut holder) in locks.into_iter().zip(holders) {
+        codes
+            .insert(format!("lock {lock}, which is lost"), holder.exit_code().unwrap().to_string());
     }
     codes.extend([run(&pair, "doctor --output json")]);
-    pair.end(&[1], "KILL");
+    pair.kill(&[1]);
     codes.extend([run(&pair, "members")]);
     codes
 }
 
-/// The settings, as the program shows them with this in its environment.
+/// The settings that the program shows with these environment variables.
 fn settings(program: &Path, dir: &Dir, variables: &[(&str, &str)]) -> Option<Vec<Value>> {
-    let args = ["config", "show", "--output", "json"];
-    let ended = finish(Process::start_program(program, dir, &args, variables), "");
+    let mut command = dir.command(program, "config show --output json");
+    let ended = Process::spawn(command.envs(variables.iter().copied())).finish();
     let shown: Value = serde_json::from_str(ended.stdout.lines().next()?).unwrap();
     shown["settings"].as_array().cloned()
 }
 
-/// What a program reads in each line of a file with settings, by the names in the file.
+/// The value that a program reads from each line of a settings file, by the name in that line.
 pub(crate) fn settings_in(program: &Path, file: &Path) -> List {
     let (dir, text) = (Dir::new(), fs::read_to_string(file).unwrap());
     dir.write("roundelay.toml", &text);
@@ -169,7 +142,7 @@ pub(crate) fn settings_in(program: &Path, file: &Path) -> List {
     lines.collect()
 }
 
-/// A file with all settings that can stand beside each other, each with a value that it takes.
+/// Writes a file with all settings that can be combined, each with a valid value.
 pub(crate) fn write_settings(program: &Path, file: &Path) {
     let dir = Dir::new();
     let names = settings(program, &dir, &[]).unwrap();
@@ -180,16 +153,16 @@ pub(crate) fn write_settings(program: &Path, file: &Path) {
             let value = if is_bare(value) { (*value).to_owned() } else { format!("{value:?}") };
             format!("{text}{name} = {value}\n")
         });
-        let is_taken = |text: &String| {
+        let is_accepted = |text: &String| {
             fs::write(file, text).unwrap();
             !settings_in(program, file).is_empty()
         };
-        text = values.into_iter().find(is_taken).unwrap_or(text);
+        text = values.into_iter().find(is_accepted).unwrap_or(text);
     }
     fs::write(file, text).unwrap();
 }
 
-/// Variables that are settings, each with a value that it takes; and what a command finds that has a lock.
+/// The variables for settings, each with a valid value, and those that a command under a lock gets.
 pub(crate) fn variables(program: &Path, known: Option<&List>) -> List {
     let dir = Dir::new();
     let names = settings(program, &dir, &[]).unwrap();
@@ -206,9 +179,10 @@ pub(crate) fn variables(program: &Path, known: Option<&List>) -> List {
         variables.extend(value.map(|value| (name, value.to_owned())));
     }
     let pair = pair(program);
-    let lock = pair.get(0, &["lock", "gpu", "--permits", "2", "--", "env"]);
-    let told = lock.lines().filter_map(|line| line.split_once('='));
-    for (name, _) in told.filter(|(name, _)| name.starts_with("ROUNDELAY_")) {
+    let mut lock = pair.command(0, "lock gpu --permits 2 -- env");
+    let lock = Process::spawn(lock.env_remove("ROUNDELAY_STATE_DIR")).finish().ok();
+    let passed = lock.lines().filter_map(|line| line.split_once('='));
+    for (name, _) in passed.filter(|(name, _)| name.starts_with("ROUNDELAY_")) {
         let what = || "(for a command that has a lock)".into();
         variables.entry(name.to_owned()).or_insert_with(what);
     }

@@ -4,38 +4,36 @@ use protox::prost_reflect::{
     Cardinality, DescriptorPool, EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor,
     MethodDescriptor, ServiceDescriptor,
 };
-use std::{
-    collections::BTreeSet,
-    path::{Path, PathBuf},
-};
+use std::{collections::BTreeSet, path::Path};
 
 /// Reads a protobuf file.
 pub(crate) fn read(path: &Path) -> DescriptorPool {
     let (dir, name) = (path.parent().unwrap(), path.file_name().unwrap());
-    let files = protox::compile([PathBuf::from(name)], [dir]).unwrap();
+    let files = protox::compile([name], [dir]).unwrap();
     DescriptorPool::from_file_descriptor_set(files).unwrap()
 }
 
 /// Compares two versions of a protobuf file.
+#[derive(Default)]
 pub(crate) struct Comparison {
-    /// Whether programs in other languages use the names.
-    pub(crate) names_count: bool,
+    /// Whether names must stay the same, because programs in other languages use them.
+    compare_names: bool,
     missing: Vec<String>,
     /// Messages that have been compared.
     seen: BTreeSet<(String, String)>,
 }
 
 impl Comparison {
-    /// What of `was` is not in `now`, or has another number or type.
+    /// Describes the parts of `was` that were removed, or have another number or type in `now`.
     pub(crate) fn missing(
         was: &DescriptorPool,
         now: &DescriptorPool,
-        names_count: bool,
+        compare_names: bool,
     ) -> Vec<String> {
-        let mut comparison = Self { names_count, missing: Vec::new(), seen: BTreeSet::new() };
+        let mut comparison = Self { compare_names, ..Self::default() };
         comparison.services(was, now);
         for message in was.all_messages() {
-            if names_count || !is_part(&message, was) {
+            if compare_names || !is_nested(&message, was) {
                 comparison.root(&message, now);
             }
         }
@@ -61,17 +59,18 @@ impl Comparison {
         }
     }
 
-    /// A message that is sent or stored by itself. Where names do not count, it may have another one.
+    /// Compares a message that is sent or stored by itself. Unless names are compared, it may have
+    /// been renamed.
     fn root(&mut self, was: &MessageDescriptor, now: &DescriptorPool) {
         if let Some(now) = now.get_message_by_name(was.full_name()) {
             return self.message(was, &now);
         }
         let is_same = |now: &MessageDescriptor| {
-            let mut alone = Self { names_count: false, missing: Vec::new(), seen: BTreeSet::new() };
+            let mut alone = Self::default();
             alone.message(was, now);
             alone.missing.is_empty()
         };
-        if self.names_count || !now.all_messages().any(|message| is_same(&message)) {
+        if self.compare_names || !now.all_messages().any(|message| is_same(&message)) {
             self.missing.push(format!("removed: message {}", was.full_name()));
         }
     }
@@ -90,7 +89,7 @@ impl Comparison {
                 self.missing.push(format!("{how}: {what}"));
                 continue;
             };
-            if self.names_count && field.name() != current.name() {
+            if self.compare_names && field.name() != current.name() {
                 self.missing.push(format!("renamed to {}: {what}", current.name()));
             }
             let (was_shape, now_shape) = (shape(&field), shape(&current));
@@ -108,7 +107,7 @@ impl Comparison {
     fn values(&mut self, was: &EnumDescriptor, now: &EnumDescriptor) {
         for value in was.values() {
             let current = now.get_value(value.number());
-            let is_same = |name: &str| !self.names_count || name == value.name();
+            let is_same = |name: &str| !self.compare_names || name == value.name();
             if !current.is_some_and(|current| is_same(current.name())) {
                 let (name, number) = (value.name(), value.number());
                 self.missing
@@ -132,7 +131,7 @@ fn shape(field: &FieldDescriptor) -> String {
 }
 
 /// Whether a message is the type of a field of another one.
-fn is_part(message: &MessageDescriptor, pool: &DescriptorPool) -> bool {
+fn is_nested(message: &MessageDescriptor, pool: &DescriptorPool) -> bool {
     let others = pool.all_messages().filter(|other| other != message);
     let mut fields = others.flat_map(|other| other.fields().collect::<Vec<_>>());
     fields.any(|field| matches!(field.kind(), Kind::Message(inner) if inner == *message))

@@ -1,4 +1,4 @@
-//! The shape of JSON objects: their fields, with the types of these.
+//! The shape of JSON objects: their fields and the types of the fields.
 
 use serde_json::Value;
 use std::{
@@ -6,18 +6,18 @@ use std::{
     fmt,
 };
 
-/// Fields whose texts are a fixed set, which scripts compare with.
+/// Fields with a fixed set of values, on which scripts depend.
 const WORDS: [&str; 4] = ["state", "role", "check", "event"];
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Field {
     /// Type names, or the texts themselves, in quotes.
     types: BTreeSet<String>,
-    /// Some objects do not have it.
+    /// Whether some objects lack the field.
     optional: bool,
 }
 
-/// The fields of objects, by where these objects are.
+/// The fields of objects, by the command and the path at which the objects appear.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Shapes(BTreeMap<String, BTreeMap<String, Field>>);
 
@@ -49,7 +49,7 @@ impl Shapes {
         }
     }
 
-    /// Reads what was written with [`fmt::Display`].
+    /// Parses the output of [`fmt::Display`].
     pub(crate) fn parse(text: &str) -> Self {
         let lines = text.lines().filter(|line| !line.starts_with('#'));
         let objects = lines.filter_map(|line| line.trim_end_matches(" }").split_once(" { "));
@@ -65,12 +65,12 @@ impl Shapes {
         Self(objects.collect())
     }
 
-    /// What of this is not there any more.
+    /// Describes the objects and fields that were removed or changed in `now`.
     pub(crate) fn missing_in(&self, now: &Self) -> Vec<String> {
         let mut missing = Vec::new();
         for (source, fields) in &self.0 {
             let Some(current) = now.0.get(source) else {
-                // What is in a field may be absent by chance.
+                // A nested object may be absent by chance.
                 if !source.contains(['.', '[']) {
                     missing.push(format!("removed: {source}"));
                 }
@@ -113,7 +113,7 @@ impl Field {
         {
             return Some(format!("never {word} any more"));
         }
-        // Whether there is a value can be chance.
+        // A value may be null by chance.
         let types = |field: &Self| -> BTreeSet<String> {
             let types = field.types.iter().filter(|kind| !is_word(kind) && *kind != "null");
             types.cloned().collect()

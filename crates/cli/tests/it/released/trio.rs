@@ -1,13 +1,9 @@
-//! Three processes of one group, each with a data directory of its name.
+//! Up to three nodes of any version and any kind, each with a data directory of its name.
 
-use crate::process::{Dir, Ended, Process, SOON, finish, free_ports};
+use crate::harness::{Dir, Group};
 use serde::Deserialize;
 use serde_json::Value;
-use std::{
-    collections::BTreeMap,
-    fs,
-    path::{Path, PathBuf},
-};
+use std::{collections::BTreeMap, path::Path};
 
 pub(crate) const NAMES: [&str; 3] = ["web1", "web2", "web3"];
 
@@ -36,190 +32,110 @@ impl Kind {
 }
 
 pub(crate) struct Trio {
-    pub(crate) dir: Dir,
-    kind: Kind,
-    program: PathBuf,
-    /// Flags for each of them.
-    flags: Vec<String>,
-    ports: [u16; 3],
-    /// Whether each run is recorded, and how many runs there were.
-    recordings: Option<usize>,
-    /// By member; none if it does not run.
-    processes: [Option<Process>; 3],
+    pub(crate) group: Group,
+    pub(crate) kind: Kind,
+    /// The flags of every node. `$RUN` stands for a number that grows with every start.
+    flags: String,
+    runs: usize,
 }
 
 impl Trio {
-    /// Nothing runs yet. What is in `dir` already is used.
-    pub(crate) fn new(dir: Dir, kind: Kind, program: &Path, flags: &[String]) -> Self {
-        let ports = free_ports();
-        let places: Vec<(&str, u16)> = NAMES.into_iter().zip(ports).collect();
-        dir.machines(&places);
-        dir.peers(&places);
-        let (program, flags) = (program.to_owned(), flags.to_vec());
-        Self { dir, kind, program, flags, ports, recordings: None, processes: [None, None, None] }
+    /// Prepares the nodes in a directory that may contain their data, and starts nothing.
+    pub(crate) fn new(dir: Dir, kind: Kind, program: &Path, flags: &str) -> Self {
+        let group = Group { dir, program: program.into(), ..Group::new(3) };
+        group.list(3);
+        Self { group, kind, flags: flags.into(), runs: 0 }
     }
 
-    /// Records each run in a file `NAME-NUMBER.rec`.
-    pub(crate) fn recorded(mut self) -> Self {
-        self.recordings = Some(0);
-        self
+    /// Starts two agents, of which the second joins the first.
+    pub(crate) fn pair(program: &Path, flags: &str) -> Self {
+        let mut trio = Self::new(Dir::new(), Kind::Agent, program, flags);
+        (0..2).for_each(|member| trio.join(member));
+        trio
     }
 
-    pub(crate) fn address(&self, member: usize) -> String {
-        format!("127.0.0.1:{}", self.ports[member])
+    /// Starts an agent that joins the running ones, and waits for a view of all.
+    pub(crate) fn join(&mut self, member: usize) {
+        self.group.join(member, &format!("--data-dir $NAME {}", self.flags));
     }
 
-    pub(crate) fn port(&self, member: usize) -> u16 {
-        self.ports[member]
-    }
-
-    /// Starts a member. An agent can join another one.
-    pub(crate) fn start(&mut self, member: usize, join: Option<usize>) {
-        let (name, listen) = (NAMES[member], self.address(member));
-        let mut args = match self.kind {
-            Kind::Agent => vec!["agent", "--name", name, "--listen", &listen],
-            Kind::Tokenring => {
-                let next = NAMES[(member + 1) % NAMES.len()];
-                vec!["tokenring", "--name", name, "--next", next]
-            }
-            Kind::Multicast => vec!["multicast", name, "--no-generate"],
-        };
-        args.extend(["--data-dir", name, "--output", "json"]);
-        args.extend(self.flags.iter().map(String::as_str));
-        let join = join.map(|other| self.address(other));
-        args.extend(join.iter().flat_map(|address| ["--join", address]));
-        let record = self.recordings.as_mut().map(|runs| {
-            *runs += 1;
-            format!("{name}-{runs}.rec")
-        });
-        args.extend(record.iter().flat_map(|file| ["--record", file]));
-        let process = Process::start_program(&self.program, &self.dir, &args, &[]);
-        self.processes[member] = Some(process);
-    }
-
-    /// Starts an agent that takes part without being a member.
-    pub(crate) fn start_observer(&mut self, member: usize, join: usize) {
-        self.flags.push("--observer".into());
-        self.start(member, Some(join));
-        self.flags.pop();
-    }
-
-    /// Starts all again that were in a group before.
-    pub(crate) fn start_again(&mut self) {
-        self.correct_places();
-        (0..NAMES.len()).for_each(|member| self.start(member, None));
-    }
-
-    /// Where the others are stands in a file that people may correct.
-    pub(crate) fn correct_places(&self) {
-        for name in NAMES {
-            let path = self.dir.path().join(name).join("members.txt");
-            let Ok(text) = fs::read_to_string(&path) else { continue };
-            let lines = text.lines().map(|line| {
-                let (name, _) = line.split_once(' ').unwrap();
-                let member = NAMES.iter().position(|known| *known == name).unwrap();
-                format!("{name} {}\n", self.address(member))
-            });
-            fs::write(&path, lines.collect::<String>()).unwrap();
+    /// Starts these nodes without waiting for them. They find their peers in files.
+    pub(crate) fn start(&mut self, members: &[usize]) {
+        for &member in members {
+            self.update_addresses(member);
+            self.runs += 1;
+            let line = match self.kind {
+                Kind::Agent => self.group.agent_line(member, ""),
+                Kind::Tokenring => {
+                    format!("tokenring --name $NAME --next {}", NAMES[(member + 1) % 3])
+                }
+                Kind::Multicast => "multicast $NAME --no-generate".into(),
+            };
+            let flags = self.flags.replace("$RUN", &self.runs.to_string());
+            self.group.start_line(member, &format!("{line} --data-dir $NAME {flags}"));
         }
     }
 
-    pub(crate) fn at(&mut self, member: usize) -> &mut Process {
-        self.processes[member].as_mut().expect("it runs")
-    }
-
-    /// Waits until all that run are in one view.
-    pub(crate) fn wait_all(&mut self) {
-        let count = self.processes.iter().flatten().count();
-        for process in self.processes.iter_mut().flatten() {
-            process.read_until("a view of all", |process| {
-                let view = process.all("view").last().map(|view| field(view, "members").clone());
-                view.is_some_and(|members| members.as_array().unwrap().len() == count)
-            });
-        }
-    }
-
-    /// Sends this signal to all of these members, and waits for their end.
-    pub(crate) fn end(&mut self, members: &[usize], signal: &str) {
-        let mut ended: Vec<Process> =
-            members.iter().map(|member| self.processes[*member].take().expect("it runs")).collect();
-        for process in &ended {
-            process.signal(signal);
-        }
-        for process in &mut ended {
-            process.wait_end(SOON);
-        }
-    }
-
-    /// Ends all, one after the other.
+    /// Stops all nodes, one after the other.
     pub(crate) fn stop(&mut self) {
-        for process in self.processes.iter_mut().filter_map(Option::take).collect::<Vec<_>>() {
-            let mut process = process;
-            process.signal("TERM");
-            assert_eq!(process.wait_end(SOON).0, Some(0), "{}", process.rest());
+        while let Some((_, mut node)) = self.group.nodes.pop_first() {
+            node.stop();
         }
     }
 
-    /// Kills all at once.
-    pub(crate) fn kill(&mut self) {
-        self.processes.iter().flatten().for_each(|process| process.signal("KILL"));
-        for mut process in self.processes.iter_mut().filter_map(Option::take) {
-            process.wait_end(SOON);
-        }
-    }
-
-    /// Starts a command that talks to an agent.
-    pub(crate) fn begin(&self, member: usize, args: &[&str]) -> Process {
-        let address = self.address(member);
-        let variables = [("ROUNDELAY_AGENT", address.as_str())];
-        Process::start_program(&self.program, &self.dir, args, &variables)
-    }
-
-    /// What such a command prints if it succeeds.
-    pub(crate) fn get(&self, member: usize, args: &[&str]) -> String {
-        let Ended { code, stdout, stderr } = finish(self.begin(member, args), "");
-        assert_eq!(code, Some(0), "{args:?}: {stderr}");
-        stdout.trim().to_owned()
-    }
-
-    /// Gets the lock, gives it back, and returns its fence.
-    pub(crate) fn lock(&mut self, member: usize, name: &str, more: &[&str]) -> u64 {
+    /// Acquires and releases a lock, and returns the fencing token.
+    pub(crate) fn lock(&mut self, member: usize, name: &str) -> u64 {
         if self.kind == Kind::Agent {
-            let command = ["--", "sh", "-c", "echo $ROUNDELAY_FENCE"];
-            return self.get(member, &[&["lock", name], more, &command].concat()).parse().unwrap();
+            let flags = match name {
+                "catalog" => "--shared",
+                "gpu" => "--permits 2",
+                _ => "",
+            };
+            return self.group.fence(member, &format!("{name} {flags}"));
         }
-        self.at(member).say("lock");
-        let acquired = self.at(member).wait_for("acquired");
-        let fence = field(&acquired, "fence").as_u64().unwrap();
-        self.at(member).say("unlock");
-        self.at(member).wait_for("released");
+        let node = &mut self.group[member];
+        node.say("lock");
+        let fence = field(&node.wait_for("acquired"), "fence").as_u64().unwrap();
+        node.say("unlock");
+        node.wait_for("released");
         fence
     }
 
     /// Sends a text, and returns its position.
     pub(crate) fn send(&mut self, member: usize, text: &str) -> u64 {
         if self.kind == Kind::Agent {
-            return self.get(member, &["send", text]).parse().unwrap();
+            return self.group.ok(member, &format!("send '{text}'")).trim().parse().unwrap();
         }
-        self.at(member).say(text);
-        let delivered = self.at(member).wait("its delivery", |event| {
-            event["event"] == "delivered" && field(event, "text") == text
-        });
-        field(&delivered, "position").as_u64().unwrap()
+        self.group[member].say(text);
+        field(&self.group[member].find_message(text), "position").as_u64().unwrap()
     }
 
-    /// The texts that a member has, by position, up to this one.
+    /// The texts that a member has delivered up to this position, by position.
     pub(crate) fn texts(&mut self, member: usize, last: u64) -> BTreeMap<u64, String> {
-        let args = ["deliveries", "--from", "1", "--output", "json"];
-        let mut reader = (self.kind == Kind::Agent).then(|| self.begin(member, &args));
-        let process = reader.as_mut().unwrap_or_else(|| self.at(member));
-        process.read_until("the last text", |process| {
-            process.all("delivered").last().is_some_and(|event| field(event, "position") == last)
+        let read = || self.group.spawn(member, "deliveries --from 1 --output json");
+        let mut reader = (self.kind == Kind::Agent).then(read);
+        let process = reader.as_mut().unwrap_or_else(|| &mut self.group[member]);
+        process.find("the last text", |it| {
+            it["event"] == "delivered" && field(it, "position") == last
         });
         let texts = process.all("delivered").into_iter().map(|event| {
             let text = field(event, "text").as_str().unwrap().to_owned();
             (field(event, "position").as_u64().unwrap(), text)
         });
         texts.collect()
+    }
+
+    /// Writes the current addresses into the `members.txt` of a node, as an operator would.
+    fn update_addresses(&self, member: usize) {
+        let path = format!("{}/members.txt", NAMES[member]);
+        let text = self.group.dir.read(&path);
+        let lines = text.lines().map(|line| {
+            let (name, _) = line.split_once(' ').unwrap();
+            let index = NAMES.iter().position(|known| *known == name).unwrap();
+            format!("{name} {}\n", self.group.address(index))
+        });
+        if !text.is_empty() {
+            self.group.dir.write(&path, lines.collect::<Vec<_>>().concat());
+        }
     }
 }

@@ -1,10 +1,10 @@
 //! Relays between each pair of nodes, one per direction. They can block data, as if the network
 //! lost every packet, or close connections like a restarted firewall.
 
-use super::{Dir, Process, cluster::Network};
+use super::{Dir, Process, cluster::Network, serve};
 use std::{
     io::{Read, Write},
-    net::{Ipv4Addr, Shutdown, TcpListener, TcpStream},
+    net::{Ipv4Addr, Shutdown, TcpStream},
     sync::{Arc, Condvar, Mutex},
     thread,
 };
@@ -43,14 +43,16 @@ impl Gate {
 impl Relays {
     /// Starts relays between nodes on these local ports.
     pub(crate) fn start(ports: &[u16]) -> Self {
-        let gates: Vec<Vec<Arc<Gate>>> = square(ports.len(), |_, _| Arc::default());
-        let open: Vec<Vec<Arc<Open>>> = square(ports.len(), |_, _| Arc::default());
-        let ports = square(ports.len(), |from, to| {
+        let gates: Vec<Vec<Arc<Gate>>> = matrix(ports.len(), |_, _| Arc::default());
+        let open: Vec<Vec<Arc<Open>>> = matrix(ports.len(), |_, _| Arc::default());
+        let ports = matrix(ports.len(), |from, to| {
             if from == to {
                 return ports[to];
             }
-            let (there, back) = (Arc::clone(&gates[from][to]), Arc::clone(&gates[to][from]));
-            relay(Line { target: ports[to], there, back, open: Arc::clone(&open[from][to]) })
+            let (outbound, inbound) = (Arc::clone(&gates[from][to]), Arc::clone(&gates[to][from]));
+            let open = Arc::clone(&open[from][to]);
+            let relay = Relay { target: ports[to], outbound, inbound, open };
+            serve(move |caller| relay.forward(caller))
         });
         Self { ports, gates, open }
     }
@@ -61,12 +63,8 @@ impl Network for Relays {
         format!("127.0.0.1:{}", self.ports[from][to])
     }
 
-    fn start(&self, dir: &Dir, _: usize, args: &[&str]) -> Process {
-        Process::start(dir, args)
-    }
-
-    fn security(&self, _: &Dir) -> Vec<String> {
-        Vec::new()
+    fn start(&self, dir: &Dir, _: usize, line: &str) -> Process {
+        dir.start(line)
     }
 
     fn cut(&self, from: usize, to: usize, cut: bool) {
@@ -89,46 +87,32 @@ impl Drop for Relays {
     }
 }
 
-fn square<T>(count: usize, cell: impl Fn(usize, usize) -> T) -> Vec<Vec<T>> {
+fn matrix<T>(count: usize, cell: impl Fn(usize, usize) -> T) -> Vec<Vec<T>> {
     (0..count).map(|row| (0..count).map(|column| cell(row, column)).collect()).collect()
 }
 
-/// A port that one node dials instead of another node's.
-struct Line {
+/// Forwards the connections that one node opens to another one.
+#[derive(Clone)]
+struct Relay {
     target: u16,
-    there: Arc<Gate>,
-    back: Arc<Gate>,
+    outbound: Arc<Gate>,
+    inbound: Arc<Gate>,
     open: Arc<Open>,
 }
 
-/// Starts to forward connections and returns the port.
-fn relay(line: Line) -> u16 {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    let port = listener.local_addr().unwrap().port();
-    let line = Arc::new(line);
-    // The thread ends with the test.
-    thread::spawn(move || {
-        for caller in listener.incoming().map_while(Result::ok) {
-            let line = Arc::clone(&line);
-            thread::spawn(move || line.serve(caller));
-        }
-    });
-    port
-}
-
-impl Line {
-    fn serve(self: Arc<Self>, caller: TcpStream) {
-        self.there.pass();
+impl Relay {
+    fn forward(&self, caller: TcpStream) {
+        self.outbound.pass();
         let Ok(target) = TcpStream::connect((Ipv4Addr::LOCALHOST, self.target)) else { return };
         for end in [&caller, &target] {
             end.set_nodelay(true).unwrap();
         }
         let ends = Arc::new([caller, target]);
         self.open.lock().unwrap().push(Arc::clone(&ends));
-        let (line, pair) = (Arc::clone(&self), Arc::clone(&ends));
-        let back = thread::spawn(move || copy(&pair[1], &pair[0], &line.back));
-        copy(&ends[0], &ends[1], &self.there);
-        let _ = back.join();
+        thread::scope(|scope| {
+            scope.spawn(|| copy(&ends[1], &ends[0], &self.inbound));
+            copy(&ends[0], &ends[1], &self.outbound);
+        });
         self.open.lock().unwrap().retain(|open| !Arc::ptr_eq(open, &ends));
     }
 }

@@ -1,4 +1,4 @@
-//! The total order as reported by several processes. [`Cluster::leave`] checks their behavior.
+//! Checks the total order that the processes of a cluster have printed.
 
 use super::{Process, cluster::Cluster};
 use serde_json::Value;
@@ -17,40 +17,41 @@ pub(crate) struct Order {
 /// reported, and the texts of an instance keep their order.
 pub(crate) fn check_order(cluster: &Cluster) -> Order {
     let mut order = Order::default();
-    for process in cluster.lives.iter().flatten() {
-        check_life(process, &mut order);
+    for process in cluster.instances.iter().flatten() {
+        check_instance(process, &mut order);
     }
-    let mut places: BTreeMap<&str, u64> = BTreeMap::new();
-    let mut said: BTreeMap<String, u64> = BTreeMap::new();
+    let mut positions: BTreeMap<&str, u64> = BTreeMap::new();
+    let mut counters: BTreeMap<String, u64> = BTreeMap::new();
     let mut last = 0;
     for (position, message) in &order.messages {
         let text = message["text"].as_str().unwrap();
-        let other = places.insert(text, *position);
-        assert_eq!(other, None, "{text:?} stands at two positions, also at {position}");
+        let other = positions.insert(text, *position);
+        assert_eq!(other, None, "{text:?} is at two positions, also at {position}");
         if *position != last + 1 {
             let announced = order.losses.range(..=last).next_back();
-            assert!(announced.is_some(), "nobody has {last} + 1, nor said that it may be lost");
+            assert!(announced.is_some(), "the gap after {last} was not reported as a loss");
         }
         last = *position;
-        let (life, count) = text.rsplit_once('.').expect("all texts of the test have a number");
+        let (instance, count) = text.rsplit_once('.').expect("all texts of the test have a number");
         let count = count.parse().unwrap();
-        let before = said.insert(life.to_owned(), count);
-        assert!(before < Some(count), "{text:?} after number {before:?} of the same life");
+        let before = counters.insert(instance.to_owned(), count);
+        assert!(before < Some(count), "{text:?} after number {before:?} of the same instance");
     }
     order
 }
 
-fn check_life(process: &Process, order: &mut Order) {
+fn check_instance(process: &Process, order: &mut Order) {
     // The next expected position. The first one can be any.
     let mut next: Option<u64> = None;
-    let mut jump = true;
-    for (_, event) in &process.seen {
+    let mut may_skip = true;
+    for event in process.events() {
         match event["event"].as_str().unwrap() {
             "delivered" => {
                 let position = event["position"].as_u64().unwrap();
-                let follows = next.is_none_or(|next| position == next || jump && position > next);
-                assert!(follows, "{event}, where {next:?} was due");
-                (next, jump) = (Some(position + 1), false);
+                let follows =
+                    next.is_none_or(|next| position == next || may_skip && position > next);
+                assert!(follows, "expected position {next:?}, got {event}");
+                (next, may_skip) = (Some(position + 1), false);
                 let known = order.messages.entry(position).or_insert_with(|| event.clone());
                 assert_eq!(known, event, "two messages at one position");
             }
@@ -60,7 +61,7 @@ fn check_life(process: &Process, order: &mut Order) {
             }
             "loss" => {
                 order.losses.insert(event["after"].as_u64().unwrap());
-                jump = true;
+                may_skip = true;
             }
             _ => {}
         }

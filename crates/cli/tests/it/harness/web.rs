@@ -1,6 +1,6 @@
 //! A minimal HTTP client for agents and for browsers, which are controlled by JSON requests.
 
-use super::{Dir, SOON};
+use super::{Dir, SOON, free_ports, is_available, ms, secs, wait_until};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde_json::{Value, json};
 use std::{
@@ -8,28 +8,29 @@ use std::{
     io::{BufRead, BufReader, Read, Write},
     net::TcpStream,
     process::{Child, Command, Stdio},
-    time::{Duration, Instant},
+    time::Instant,
 };
 
-/// An HTTP answer.
-pub(crate) struct Answer {
+pub(crate) const JSON: &str = "Content-Type: application/json";
+
+pub(crate) struct Response {
     pub(crate) status: u16,
-    /// In lower case.
+    /// The status line and the headers, in lower case.
     pub(crate) headers: String,
     body: BufReader<TcpStream>,
 }
 
-impl Answer {
+impl Response {
     /// The whole body.
     pub(crate) fn text(mut self) -> String {
         let length = self.headers.lines().find_map(|line| line.strip_prefix("content-length:"));
-        let mut text = vec![0; length.expect("it says its length").trim().parse().unwrap()];
+        let mut text = vec![0; length.expect("a Content-Length").trim().parse().unwrap()];
         self.body.read_exact(&mut text).unwrap();
         String::from_utf8(text).unwrap()
     }
 
     /// The next event of a feed.
-    pub(crate) fn piece(&mut self) -> Value {
+    pub(crate) fn next_event(&mut self) -> Value {
         let mut line = String::new();
         loop {
             line.clear();
@@ -41,8 +42,17 @@ impl Answer {
     }
 }
 
+pub(crate) fn get(port: u16, path: &str) -> Response {
+    request(port, &format!("GET {path}"), &[], "")
+}
+
+/// The port in a text that ends with a URL such as `http://127.0.0.1:7464/`.
+pub(crate) fn port_of(url: &str) -> u16 {
+    url.trim_end_matches('/').rsplit(':').next().unwrap().parse().unwrap()
+}
+
 /// Sends a request to a local port. Headers are whole lines.
-pub(crate) fn ask(port: u16, request: &str, headers: &[&str], body: &str) -> Answer {
+pub(crate) fn request(port: u16, request: &str, headers: &[&str], body: &str) -> Response {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
     // Several browsers may start at once on a busy machine.
     stream.set_read_timeout(Some(3 * SOON)).unwrap();
@@ -61,7 +71,7 @@ pub(crate) fn ask(port: u16, request: &str, headers: &[&str], body: &str) -> Ans
         assert_ne!(body.read_line(&mut head).unwrap(), 0, "{request}: {head:?}");
     }
     let status = head.split(' ').nth(1).unwrap().parse().unwrap();
-    Answer { status, headers: head.to_lowercase(), body }
+    Response { status, headers: head.to_lowercase(), body }
 }
 
 /// A real browser without a window.
@@ -69,45 +79,41 @@ pub(crate) struct Browser {
     driver: Child,
     port: u16,
     session: String,
+    profile: Dir,
 }
 
 impl Browser {
     /// Starts a browser. Returns `None` if there is none, which fails in CI.
-    #[allow(clippy::print_stdout, reason = "a test that is skipped says so")]
-    pub(crate) fn start(dir: &Dir) -> Option<Self> {
-        let [port] = super::free_ports();
+    pub(crate) fn start() -> Option<Self> {
+        if !is_available("chromedriver (Debian: chromium-driver)", "chromedriver --version") {
+            return None;
+        }
+        let [port] = free_ports();
         let mut command = Command::new("chromedriver");
         command.arg(format!("--port={port}")).stdout(Stdio::null()).stderr(Stdio::null());
-        let Ok(driver) = command.spawn() else {
-            assert!(std::env::var_os("CI").is_none(), "chromedriver (chromium-driver) is missing");
-            println!("skipped: chromedriver (Debian: chromium-driver) is missing");
-            return None;
-        };
-        let mut browser = Self { driver, port, session: String::new() };
-        let deadline = Instant::now() + SOON;
-        while TcpStream::connect(("127.0.0.1", port)).is_err() {
-            assert!(Instant::now() < deadline, "the driver of the browser does not listen");
-            std::thread::sleep(Duration::from_millis(20));
-        }
-        let profile = format!("--user-data-dir={}", dir.path().join("browser").display());
+        let driver = command.spawn().unwrap();
+        let mut browser = Self { driver, port, session: String::new(), profile: Dir::new() };
+        wait_until("chromedriver", || TcpStream::connect(("127.0.0.1", port)).is_ok());
+        let profile = format!("--user-data-dir={}", browser.profile.path().display());
         // Tests in containers run as root, and Chromium's sandbox does not support that.
         let size = "--window-size=1280,1000";
         let args = ["--headless=new", "--no-sandbox", "--disable-dev-shm-usage", size, &profile];
         let options = json!({ "args": args });
         let wanted =
             json!({ "capabilities": { "alwaysMatch": { "goog:chromeOptions": options } } });
-        let made = browser.call("POST", "/session", &wanted);
-        browser.session = format!("/session/{}", made["sessionId"].as_str().unwrap());
+        let session = browser.call("POST", "/session", &wanted);
+        browser.session = format!("/session/{}", session["sessionId"].as_str().unwrap());
+        browser.prepare("window.failed = []; onerror = (what) => failed.push(what)");
         Some(browser)
     }
 
     fn call(&self, method: &str, path: &str, body: &Value) -> Value {
-        let request = format!("{method} {path}");
+        let line = format!("{method} {path}");
         let body = if method == "GET" { String::new() } else { body.to_string() };
-        let answer = ask(self.port, &request, &["Content-Type: application/json"], &body);
-        let status = answer.status;
-        let value: Value = serde_json::from_str(&answer.text()).unwrap();
-        assert_eq!(status, 200, "{request}: {value}");
+        let response = request(self.port, &line, &[JSON], &body);
+        let status = response.status;
+        let value: Value = serde_json::from_str(&response.text()).unwrap();
+        assert_eq!(status, 200, "{line}: {value}");
         value["value"].clone()
     }
 
@@ -117,14 +123,14 @@ impl Browser {
     }
 
     /// Sends a command of the developer tools.
-    pub(crate) fn ask(&self, command: &str, params: &Value) -> Value {
+    pub(crate) fn devtools(&self, command: &str, params: &Value) -> Value {
         let path = format!("{}/goog/cdp/execute", self.session);
         self.call("POST", &path, &json!({ "cmd": command, "params": params }))
     }
 
     /// Runs a script on each page before its own scripts.
     pub(crate) fn prepare(&self, script: &str) {
-        self.ask("Page.addScriptToEvaluateOnNewDocument", &json!({ "source": script }));
+        self.devtools("Page.addScriptToEvaluateOnNewDocument", &json!({ "source": script }));
     }
 
     /// Runs JavaScript on the page and returns the result.
@@ -133,7 +139,7 @@ impl Browser {
         self.call("POST", &path, &json!({ "script": script, "args": [] }))
     }
 
-    /// Waits until a piece of JavaScript returns a true value.
+    /// Waits until a script returns a true value.
     pub(crate) fn wait(&self, script: &str) -> Value {
         let deadline = Instant::now() + SOON;
         loop {
@@ -142,9 +148,32 @@ impl Browser {
                 return value;
             }
             let page = || self.run("return document.body.innerText");
-            assert!(Instant::now() < deadline, "{script} never came true on this page: {}", page());
-            std::thread::sleep(Duration::from_millis(50));
+            assert!(
+                Instant::now() < deadline,
+                "{script} never became true on this page: {}",
+                page()
+            );
+            std::thread::sleep(ms(50));
         }
+    }
+
+    /// Waits until the element that a CSS selector matches contains this text.
+    pub(crate) fn wait_text(&self, selector: &str, text: &str) {
+        let text = Value::from(text);
+        self.wait(&format!(
+            "return document.querySelector({selector:?})?.innerText.includes({text})"
+        ));
+    }
+
+    /// Waits until a CSS selector matches this number of elements.
+    pub(crate) fn wait_count(&self, selector: &str, count: usize) {
+        self.wait(&format!("return document.querySelectorAll({selector:?}).length === {count}"));
+    }
+
+    /// Checks that no script of the current page has thrown an error.
+    #[track_caller]
+    pub(crate) fn expect_no_errors(&self) {
+        assert_eq!(self.run("return failed"), json!([]));
     }
 
     /// Waits until the dashboard describes its group with this text.
@@ -161,7 +190,7 @@ impl Browser {
     /// Emulates a preference of the operating system.
     pub(crate) fn prefer(&self, name: &str, value: &str) {
         let features = json!([{ "name": name, "value": value }]);
-        self.ask("Emulation.setEmulatedMedia", &json!({ "features": features }));
+        self.devtools("Emulation.setEmulatedMedia", &json!({ "features": features }));
     }
 
     /// Types into the focused field. `\u{e007}` is the return key.
@@ -179,7 +208,7 @@ impl Browser {
     }
 
     /// Saves a screenshot to `target/tmp/NAME.png`.
-    pub(crate) fn picture(&self, name: &str) {
+    pub(crate) fn save_screenshot(&self, name: &str) {
         let path = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}.png"));
         fs::write(path, self.screenshot()).unwrap();
     }
@@ -190,7 +219,7 @@ impl Drop for Browser {
         // The driver stops its browser only on request, also after a failed test.
         if let Ok(mut stream) = TcpStream::connect(("127.0.0.1", self.port)) {
             let (session, port) = (&self.session, self.port);
-            let _ = stream.set_read_timeout(Some(Duration::from_secs(10)));
+            let _ = stream.set_read_timeout(Some(secs(10)));
             let _ = write!(
                 stream,
                 "DELETE {session} HTTP/1.1\r\nHost: localhost:{port}\r\nConnection: close\r\n\r\n"

@@ -56,10 +56,16 @@ impl Client {
         Self { calls, events, ticket: None }
     }
 
-    /// Waits for the grant.
+    /// Waits for the grant and releases the lock.
+    pub(crate) async fn release(&mut self) {
+        let ticket = self.granted().await;
+        self.calls.unlock(v1::UnlockRequest { ticket, exit_code: None }).await.unwrap();
+    }
+
+    /// Waits for the grant, and returns its ticket.
     pub(crate) async fn granted(&mut self) -> u64 {
         while self.ticket.is_none() {
-            let event = self.events.message().await.unwrap().expect("the agent goes on");
+            let event = self.events.message().await.unwrap().expect("the call is open");
             if let Some(v1::lock_event::Kind::Granted(granted)) = event.kind {
                 self.ticket = Some(granted.ticket);
             }

@@ -1,8 +1,7 @@
 //! Runs the quick start of the README exactly as written.
 
-use super::{machines::Site, read_until};
-use crate::process::{Process, SOON, finish};
-use std::{fs, time::Instant};
+use crate::harness::{Process, machines::Machines, wait_until};
+use std::fs;
 
 const README: &str = include_str!("../../../../../README.md");
 
@@ -11,17 +10,13 @@ fn block(line: &str) -> impl Iterator<Item = (&'static str, &'static str)> {
     let mut blocks = README.split("```sh\n").map(|block| block.split("```").next().unwrap());
     let block = blocks.find(|block| block.contains(line)).expect("the README has it");
     let parts = |line: &'static str| line.split_once(" # ").unwrap_or((line, ""));
-    block.lines().map(parts).map(|(command, where_to)| (command.trim(), where_to.trim()))
+    block.lines().map(parts).map(|(command, comment)| (command.trim(), comment.trim()))
 }
 
 #[test]
-fn readme_walk_on_three_machines() {
-    let Some(site) = Site::new(4) else { return };
-    let run = |machine, text: &str| {
-        let ended = finish(site.shell(machine, text), "");
-        assert_eq!(ended.code, Some(0), "{text}: {}", ended.stderr);
-        ended.stdout
-    };
+fn readme_works_on_three_machines() {
+    let Some(machines) = Machines::new(4) else { return };
+    let run = |machine, script: &str| machines.shell(machine, script).pipe("").ok();
     for machine in 1..=3 {
         run(machine, "printf '#!/bin/sh\\necho saved\\n' > backup.sh; chmod +x backup.sh");
     }
@@ -32,15 +27,15 @@ fn readme_walk_on_three_machines() {
             "once: copy group.key to every machine" => {
                 run(1, command);
                 for other in ["2", "3"] {
-                    let home = |machine| site.dir.path().join(machine).join("group.key");
+                    let home = |machine| machines.dir.join(machine).join("group.key");
                     fs::copy(home("1"), home(other)).unwrap();
                 }
             }
             "on every machine" => settings = command,
             "on the first machine" | "on the second machine" | "on the third machine" => {
                 let text = format!("{settings}\nexec {command}");
-                let mut agent = site.shell(agents.len() + 1, &text);
-                read_until(&mut agent, "in the group");
+                let mut agent = machines.shell(agents.len() + 1, &text);
+                agent.wait_text("in the group");
                 agents.push(agent);
                 last = command;
             }
@@ -56,47 +51,35 @@ fn readme_walk_on_three_machines() {
 
     // A machine without the key is refused, even with --insecure.
     let other = last.replace("web3", "web4").replace("10.0.0.6", "10.0.0.7");
-    let refused = finish(site.shell(4, &other), "");
-    assert!(
-        refused.code == Some(2) && refused.stderr.contains("--group-key"),
-        "{}",
-        refused.stderr
-    );
-    let mut stranger = site.shell(4, &format!("exec {other} --insecure"));
-    read_until(&mut stranger, "it refused the connection: the caller uses no key");
-    read_until(&mut agents[0], "10.0.0.7 was refused: the caller uses no key");
-    for agent in &mut agents {
-        agent.signal("TERM");
-        assert_eq!(agent.wait_end(SOON).0, Some(0));
-    }
+    machines.shell(4, &other).pipe("").reports(2, "--group-key");
+    let mut keyless = machines.shell(4, &format!("exec {other} --insecure"));
+    keyless.wait_text("it refused the connection: the caller uses no key");
+    agents[0].wait_text("10.0.0.7 was refused: the caller uses no key");
+    agents.iter_mut().for_each(Process::stop);
 }
 
 /// The variant for a single machine.
 #[test]
-fn readme_walk_on_one_machine() {
-    let Some(site) = Site::new(1) else { return };
+fn readme_works_on_one_machine() {
+    let Some(machines) = Machines::new(1) else { return };
     let commands = block("--listen 127.0.0.1:7465").map(|(command, _)| command);
     let (starts, others): (Vec<_>, Vec<_>) =
         commands.partition(|command| command.starts_with("roundelay agent"));
     let start = |command: &str| {
-        let mut agent = site.shell(1, &format!("exec {command}"));
-        read_until(&mut agent, "in the group");
+        let mut agent = machines.shell(1, &format!("exec {command}"));
+        agent.wait_text("in the group");
         agent
     };
     let mut agents: Vec<Process> = starts.into_iter().map(start).collect();
-    let members = finish(site.shell(1, "roundelay members"), "");
-    assert_eq!(members.stdout.matches(" is up, member").count(), 3, "{}", members.stdout);
+    let members = machines.shell(1, "roundelay members").pipe("").ok();
+    assert_eq!(members.matches(" is up, member").count(), 3, "{members}");
 
     let [lock, locks] = others[..] else { panic!("{others:?}") };
-    let mut holder = site.shell(1, &format!("exec {lock}"));
-    let deadline = Instant::now() + SOON;
-    while !finish(site.shell(1, locks), "").stdout.contains("nightly: held by web1") {
-        assert!(Instant::now() < deadline, "nobody holds the lock");
-    }
+    let mut holder = machines.shell(1, &format!("exec {lock}"));
+    wait_until("the holder", || {
+        machines.shell(1, locks).pipe("").stdout.contains("nightly: held by web1")
+    });
     holder.signal("TERM");
-    holder.wait_end(SOON);
-    for agent in &mut agents {
-        agent.signal("TERM");
-        assert_eq!(agent.wait_end(SOON).0, Some(0));
-    }
+    holder.exit_code();
+    agents.iter_mut().for_each(Process::stop);
 }

@@ -1,11 +1,11 @@
 //! A proxy between two nodes that counts the connections they reset, and can reset connections
 //! itself.
 
-use super::SOON;
+use super::{SOON, ms, serve};
 use socket2::SockRef;
 use std::{
     io::{ErrorKind, Read, Write},
-    net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream},
+    net::{Ipv4Addr, Shutdown, TcpStream},
     sync::{
         Arc, Mutex,
         atomic::{AtomicBool, AtomicUsize, Ordering},
@@ -15,23 +15,22 @@ use std::{
 };
 
 /// The interval at which a blocked read checks for a requested reset.
-const LOOK: Duration = Duration::from_millis(10);
+const POLL: Duration = ms(10);
 
 /// Forwards connections to a local port.
 pub(crate) struct Proxy {
-    /// The port of the proxy.
     pub(crate) port: u16,
     shared: Arc<Shared>,
 }
 
 #[derive(Default)]
 struct Shared {
-    /// Both ends of each open connection.
     open: Mutex<Vec<Arc<Pair>>>,
-    passed: AtomicUsize,
+    forwarded: AtomicUsize,
     resets: AtomicUsize,
 }
 
+/// Both ends of an open connection.
 struct Pair {
     ends: [TcpStream; 2],
     cut: AtomicBool,
@@ -41,23 +40,15 @@ struct Pair {
 impl Proxy {
     /// Starts a proxy for `target`, which need not listen yet.
     pub(crate) fn start(target: u16) -> Self {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-        let port = listener.local_addr().unwrap().port();
         let shared = Arc::new(Shared::default());
-        let for_thread = Arc::clone(&shared);
-        // The thread ends with the test.
-        thread::spawn(move || {
-            for caller in listener.incoming().map_while(Result::ok) {
-                let shared = Arc::clone(&for_thread);
-                thread::spawn(move || serve(caller, target, &shared));
-            }
-        });
+        let for_threads = Arc::clone(&shared);
+        let port = serve(move |caller| forward(caller, target, &for_threads));
         Self { port, shared }
     }
 
     /// The number of forwarded connections.
-    pub(crate) fn passed(&self) -> usize {
-        self.shared.passed.load(Ordering::SeqCst)
+    pub(crate) fn forwarded(&self) -> usize {
+        self.shared.forwarded.load(Ordering::SeqCst)
     }
 
     /// The number of connections that a node reset.
@@ -78,40 +69,35 @@ impl Proxy {
             pair.cut.store(true, Ordering::SeqCst);
             while Arc::strong_count(&pair) > 1 {
                 assert!(Instant::now() < deadline, "the connection is still in use");
-                thread::sleep(Duration::from_millis(1));
+                thread::sleep(ms(1));
             }
         }
         count
     }
 }
 
-fn serve(caller: TcpStream, target: u16, shared: &Arc<Shared>) {
-    let target = SocketAddr::from((Ipv4Addr::LOCALHOST, target));
-    let Ok(target_end) = TcpStream::connect(target) else { return turn_away(caller) };
-    shared.passed.fetch_add(1, Ordering::SeqCst);
+fn forward(caller: TcpStream, target: u16, shared: &Shared) {
+    let Ok(target_end) = TcpStream::connect((Ipv4Addr::LOCALHOST, target)) else {
+        return close_cleanly(caller);
+    };
+    shared.forwarded.fetch_add(1, Ordering::SeqCst);
     for end in [&caller, &target_end] {
         end.set_nodelay(true).unwrap();
-        end.set_read_timeout(Some(LOOK)).unwrap();
+        end.set_read_timeout(Some(POLL)).unwrap();
     }
     let ends = [caller, target_end];
     let pair = Pair { ends, cut: AtomicBool::new(false), was_reset: AtomicBool::new(false) };
     let pair = Arc::new(pair);
     shared.open.lock().unwrap().push(Arc::clone(&pair));
-    let (other, others) = (Arc::clone(&pair), Arc::clone(shared));
-    let back = thread::spawn(move || {
-        copy(&other, 1, 0, &others);
-        drop(other);
+    thread::scope(|scope| {
+        scope.spawn(|| copy(&pair, 1, 0, shared));
+        copy(&pair, 0, 1, shared);
     });
-    copy(&pair, 0, 1, shared);
-    // Only open connections count.
-    while !back.is_finished() {
-        thread::sleep(LOOK);
-    }
     shared.open.lock().unwrap().retain(|open| !Arc::ptr_eq(open, &pair));
 }
 
-/// The target does not listen. Closes without a reset, which would be attributed to the node.
-fn turn_away(mut caller: TcpStream) {
+/// Closes a connection without a reset, which would be attributed to the node.
+fn close_cleanly(mut caller: TcpStream) {
     let _ = caller.shutdown(Shutdown::Write);
     let _ = caller.set_read_timeout(Some(SOON));
     let mut rest = [0; 1024];

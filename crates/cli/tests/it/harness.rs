@@ -1,0 +1,110 @@
+//! Runs the real program. Every wait has a time limit, and every process ends with its test.
+//!
+//! A [`Dir`] starts a [`Process`] from a command line. A [`Group`] runs agents and their clients.
+//! A [`cluster::Cluster`] runs the classic programs on a network with faults.
+
+pub(crate) mod calls;
+pub(crate) mod cluster;
+mod dir;
+mod group;
+pub(crate) mod history;
+pub(crate) mod machines;
+#[path = "../../../runtime/tests/it/ports.rs"]
+mod ports;
+mod process;
+pub(crate) mod proxy;
+mod relays;
+pub(crate) mod terminal;
+pub(crate) mod web;
+
+pub(crate) use dir::{Dir, PROGRAM};
+pub(crate) use group::Group;
+pub(crate) use ports::free_ports;
+pub(crate) use process::*;
+
+use serde_json::Value;
+use std::{
+    env,
+    fmt::Debug,
+    net::{Ipv4Addr, TcpListener, TcpStream},
+    process::Command,
+    str::FromStr,
+    thread,
+    time::{Duration, Instant},
+};
+
+/// The time limit for things that should happen soon.
+pub(crate) const SOON: Duration = Duration::from_mins(1);
+
+pub(crate) const fn ms(millis: u64) -> Duration {
+    Duration::from_millis(millis)
+}
+
+pub(crate) const fn secs(seconds: u64) -> Duration {
+    Duration::from_secs(seconds)
+}
+
+/// The value of an environment variable that changes the size or the seed of a test.
+pub(crate) fn setting<T: FromStr<Err: Debug>>(variable: &str, default: T) -> T {
+    env::var(variable).map_or(default, |text| text.parse().expect(variable))
+}
+
+/// Whether an optional tool works. If not, prints `skipped`, or fails in CI, which has all tools.
+pub(crate) fn is_available(what: &str, line: &str) -> bool {
+    let words = dir::words(line);
+    let output = Command::new(words[0]).args(&words[1..]).output();
+    let works = output.is_ok_and(|output| output.status.success());
+    if !works {
+        assert!(env::var_os("CI").is_none(), "{what} is missing in CI");
+        println!("skipped: {what} is missing");
+    }
+    works
+}
+
+/// Repeats an attempt until it returns a value.
+#[track_caller]
+pub(crate) fn retry<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
+    let deadline = Instant::now() + SOON;
+    loop {
+        if let Some(value) = attempt() {
+            return value;
+        }
+        assert!(Instant::now() < deadline, "timed out waiting for {what}");
+        thread::sleep(ms(20));
+    }
+}
+
+/// Polls a condition until it holds.
+#[track_caller]
+pub(crate) fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
+    retry(what, || holds().then_some(()));
+}
+
+#[track_caller]
+pub(crate) fn assert_contains(text: &str, part: &str) {
+    assert!(text.contains(part), "{part:?} is missing in:\n{text}");
+}
+
+/// Parses one JSON value per line.
+pub(crate) fn json_lines(text: &str) -> Vec<Value> {
+    let parse = |line| serde_json::from_str(line).unwrap_or_else(|_| panic!("not JSON: {line}"));
+    text.lines().map(parse).collect()
+}
+
+/// The fencing token in an event.
+pub(crate) fn fence(event: &Value) -> u64 {
+    event["fence"].as_u64().unwrap()
+}
+
+/// Listens on a new loopback port until the tests end, and serves each connection in a thread.
+pub(crate) fn serve(handler: impl Fn(TcpStream) + Clone + Send + 'static) -> u16 {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+    let port = listener.local_addr().unwrap().port();
+    thread::spawn(move || {
+        for connection in listener.incoming().map_while(Result::ok) {
+            let handler = handler.clone();
+            thread::spawn(move || handler(connection));
+        }
+    });
+    port
+}
