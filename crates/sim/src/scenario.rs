@@ -333,6 +333,7 @@ mod tests {
             assert!(outages().any(|outage| outage.crash_point == point));
         }
         assert!(outages().any(|it| it.keeps_disk) && outages().any(|it| !it.keeps_disk));
+        assert!(drawn.iter().any(|s| s.fault_plan.outages.len() > 2 * s.nodes.len()));
         let cuts = || drawn.iter().flat_map(|s| &s.fault_plan.power_cuts);
         assert!(cuts().count() > 20);
         let keeps_all = |cut: &PowerCut| cut.returns.iter().all(|(.., keeps_disk)| *keeps_disk);

@@ -26,6 +26,8 @@ const DURABLE: u64 = 0x6475_7261_626c_6521;
 const POWER: u64 = 0x706f_7765_7263_7574;
 /// The name of the random stream for applications that stop reading.
 const STALL: u64 = 0x7374_616c_6c65_6421;
+/// The name of the random stream for crash loops.
+const CRASH_LOOP: u64 = 0x6372_6173_685f_6c70;
 /// The name of the random stream for operators.
 const OPERATOR: u64 = 0x6861_6e64_735f_6f6e;
 
@@ -68,6 +70,7 @@ impl Scenario {
             if dice.chance(if durable { 600 } else { 150 }) {
                 fault_plan.draw_power_cuts(&mut dice, &ids, fault_time);
             }
+            fault_plan.draw_crash_loop(&mut Dice::new(seed ^ CRASH_LOOP), &ids, fault_time);
         }
         let scenario = Self {
             seed,

@@ -26,7 +26,7 @@ pub struct FaultPlan {
     pub(crate) jams: Vec<Jam>,
     pub(crate) slow: Vec<Slowness>,
     pub(crate) pauses: Vec<Pause>,
-    /// Nodes that crash and restart, each of them once.
+    /// Crashes with restarts. A node in a crash loop has many.
     pub outages: Vec<Outage>,
     pub(crate) power_cuts: Vec<PowerCut>,
     /// Whether an operator uses `force` during partitions, at the end of the run.
@@ -159,6 +159,19 @@ impl FaultPlan {
             let returns = nodes.iter().map(&mut draw).collect();
             self.power_cuts.push(PowerCut { at, returns });
         }
+    }
+
+    /// Adds a crash loop to some runs: one node crashes at intervals, and a supervisor restarts it.
+    pub(super) fn draw_crash_loop(&mut self, dice: &mut Dice, nodes: &[NodeId], time: Duration) {
+        if !dice.chance(100) {
+            return;
+        }
+        let (node, keeps_disk) = (dice.pick(nodes), dice.chance(800));
+        let period = dice.span(ms(200), time / 2);
+        let span = dice.pick(&[ms(1), ms(100), period / 2]);
+        let times = (1..).map(|count| period * count).take_while(|at| *at < time);
+        let crash = |at| Outage { node, at: Time::ZERO + at, crash_point: None, span, keeps_disk };
+        self.outages.extend(times.map(crash));
     }
 
     /// Makes every message unreliable: it may be lost, duplicated or late.
