@@ -30,8 +30,8 @@ pub(super) struct OneChain {
     /// Instances that started with a log, with the data of a last member that stopped gracefully,
     /// or with a record that proves that there were no messages.
     logged: BTreeSet<InstanceId>,
-    /// Instances that started without any view.
-    blank: BTreeSet<InstanceId>,
+    /// The view on the disk with which an instance started.
+    started_in: BTreeMap<InstanceId, u64>,
     /// Whether the group uses the total order. Otherwise, there is nothing to forget.
     has_order: bool,
 }
@@ -57,9 +57,7 @@ impl Invariant for OneChain {
                 if !log.is_empty() || record.stopped.is_some() || had_no_messages {
                     self.logged.insert(who.id);
                 }
-                if record.is_blank() {
-                    self.blank.insert(who.id);
-                }
+                self.started_in.insert(who.id, record.installed.view.number);
                 self.promised.insert(who, (record.installed.view.number, record.promised));
             }
             Seen::Saved(record) => self.on_save(who, record)?,
@@ -103,9 +101,10 @@ impl OneChain {
         for member in view.members.iter() {
             let place = before.position(member.id);
             let stays = place.is_some_and(|at| before.members[at] == *member);
-            // A member that never heard of its view has nothing to remember if no message came
+            // A member that never saved its view has nothing to remember if no message came
             // before (V6).
-            let is_unaware = base == 0 && self.blank.contains(&member.life);
+            let started_in = self.started_in.get(&member.life);
+            let is_unaware = base == 0 && started_in.is_some_and(|it| *it < before.number);
             let remembers = !self.has_order || is_unaware || self.logged.contains(&member.life);
             let returns = is_new(member) && remembers && place > last;
             if !stays && !returns {
@@ -236,6 +235,19 @@ mod tests {
         start().rejects(&[(1, installs_next(&[1, 4], &[], 0))], "an unknown member");
         start().rejects(&[(1, installs_next(&[2, 1], &[], 0))], "changes the order");
         start().rejects(&[(1, installs_next(&[1], &[4, 5], 0))], "keeps no quorum");
+    }
+
+    #[test]
+    fn restarted_member_survives_only_a_view_that_it_never_saved() {
+        let restarts_in = |view: View| {
+            let record = Record::of(1, [who(1).id].into(), value_of(view));
+            (1, Line::Input(Input::Start(Some(Saved::from(record).into()))))
+        };
+        let second =
+            start().allows(&[(2, sends_data(1, 1, "lost")), (2, installs_next(&[1, 2], &[], 0))]);
+        let returns = || (1, installs_view(view_of(3, &[], &[1]), true, 0));
+        second.allows(&[restarts_in(first_view(3)), returns()]);
+        second.rejects(&[restarts_in(view_of(2, &[1, 2], &[])), returns()], "keeps no quorum");
     }
 
     #[test]
