@@ -33,8 +33,10 @@ pub(crate) struct Goals {
     waiting: BTreeMap<(Instance, u64), LockName>,
     held: BTreeMap<(Instance, u64), LockName>,
     unsent: BTreeSet<(Instance, u64)>,
-    /// Whether any member has sent a totally ordered message.
+    /// Whether any member has accepted a totally ordered message from its application.
     has_messages: bool,
+    /// Whether the current step asks to send such a message, and has not refused it.
+    is_sending: bool,
     /// The last position that each instance has delivered.
     delivered: BTreeMap<Instance, u64>,
     received: BTreeMap<Instance, BTreeMap<Origin, Received>>,
@@ -177,14 +179,16 @@ impl Goals {
                     self.on_decided(&value.view);
                 }
             }
-            Seen::Sent(_, node::Message::Order(message)) => {
-                self.has_messages |= matches!(message.body, multicast::Body::Data { .. });
-            }
             Seen::Saved(record) => {
                 let view = &record.installed.view;
                 self.decided.entry(view.number).or_insert_with(|| view.clone());
             }
-            Seen::Input(Input::Command(command)) => self.on_command(who, command),
+            Seen::Input(input) => {
+                self.has_messages |= core::mem::take(&mut self.is_sending);
+                if let Input::Command(command) = input {
+                    self.on_command(who, command);
+                }
+            }
             Seen::Emitted(event) => match event {
                 node::Event::View { view, joins, position, .. } => {
                     self.bases.insert(view.number, *position);
@@ -395,6 +399,7 @@ impl Goals {
             ) => _ = self.waiting.insert((who, *ticket), lock.clone()),
             node::Command::Order(multicast::Command::Send { ticket, .. }) => {
                 self.unsent.insert((who, *ticket));
+                self.is_sending = true;
             }
             node::Command::Gossip(gossip::Command::Publish { ticket, .. }) => {
                 self.unpublished.insert((who, *ticket));
@@ -479,6 +484,7 @@ impl Goals {
             }
             multicast::Event::Sent { ticket, .. } | multicast::Event::Refused { ticket, .. } => {
                 self.unsent.remove(&(who, *ticket));
+                self.is_sending &= matches!(event, multicast::Event::Sent { .. });
             }
             _ => {}
         }

@@ -262,6 +262,11 @@ impl Multicast {
         order.window.is_open() || order.is_leaving || order.incarnation == 0
     }
 
+    /// Whether a message of this size would be refused at once.
+    pub(crate) fn refuses(&self, bytes: usize) -> bool {
+        self.order().refusal(bytes).is_some()
+    }
+
     /// The report of a wedged member, the same for every ballot (V2). None if this node is not
     /// wedged in a view, or does not know what it has received there.
     pub fn report(&self) -> Option<Report> {

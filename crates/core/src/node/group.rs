@@ -36,7 +36,7 @@ pub(super) struct Group {
     leaving: Leaving,
     /// Whether no message was ever sent or acknowledged here, according to the record (V5).
     is_silent: bool,
-    /// Whether the application has sent a message, perhaps before the first view.
+    /// Whether the total order has accepted a message, which may wait for the next view.
     has_sent: bool,
 }
 
@@ -130,7 +130,9 @@ impl Group {
             },
             Command::Lock(command) => self.drive_lock(Input::Command(command), cx),
             Command::Order(command) => {
-                if matches!(command, multicast::Command::Send { .. }) {
+                if let multicast::Command::Send { payload, .. } = &command
+                    && self.order.as_ref().is_some_and(|it| !it.machine.refuses(payload.len()))
+                {
                     self.has_sent = true;
                     self.end_silence(cx);
                 }

@@ -121,12 +121,13 @@ fn restart_during_bootstrap_loses_nothing() {
     }
 }
 
-/// Three members without durable logs lose power, and the last one does not return. Returns the
-/// group, and whether the others can still lock.
-fn lose_third_member(messages: u64, instance: fn(u128) -> u128) -> (Group<Node>, bool) {
+/// Three members without durable logs lose power after messages of these sizes, and the last one
+/// does not return. Returns the group, and whether the others can still lock.
+fn lose_third_member(sizes: &[usize], instance: fn(u128) -> u128) -> (Group<Node>, bool) {
     let mut group = group_of(3, 1, |i| config(i, 3, instance(i as u128), false));
-    for ticket in 1..=messages {
-        group.send(2, ticket);
+    for (ticket, size) in (1..).zip(sizes) {
+        let send = multicast::Command::Send { ticket, payload: vec![0; *size].into() };
+        group.command(0, Command::Order(send));
         group.run(100 * MS);
     }
     (0..3).for_each(|i| group.remove(id(i)));
@@ -142,11 +143,17 @@ fn lose_third_member(messages: u64, instance: fn(u128) -> u128) -> (Group<Node>,
 /// have further ones.
 #[test]
 fn silent_group_restarts_with_a_quorum() {
-    let (mut group, granted) = lose_third_member(0, current);
+    let (mut group, granted) = lose_third_member(&[], current);
     assert!(granted && group.losses() == 0);
     group.send(0, 10);
     group.run(1000 * MS);
     assert_eq!(group.delivered(1).last().map(|last| last.0), Some(1));
-    assert!(!lose_third_member(0, core::convert::identity).1, "version 0.1 lacks this rule");
-    assert!(!lose_third_member(1, current).1);
+    assert!(!lose_third_member(&[], core::convert::identity).1, "version 0.1 lacks this rule");
+    assert!(!lose_third_member(&[1], current).1);
+}
+
+#[test]
+fn refused_message_keeps_the_group_silent() {
+    let too_large = 101;
+    assert!(lose_third_member(&[too_large], current).1);
 }
