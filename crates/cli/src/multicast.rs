@@ -263,7 +263,10 @@ impl Order {
                 self.console.output.report(Report::Peers { peers }).await;
             }
             ("/clock", "") => self.on_clock().await,
-            ("/queue", "") => self.on_queue().await,
+            ("/queue", "") => {
+                self.on_queue().await;
+                self.monitor.explain_wait().await;
+            }
             ("/history", "") => self.on_history().await,
             ("/force", names) => match force(&self.node, names) {
                 Ok(recovery) => self.recovery = Some(recovery),
@@ -361,7 +364,9 @@ impl Order {
     async fn on_queue(&self) {
         let own = self.outbox.waiting();
         if own > 0 && self.monitor.view.is_none() {
-            let text = format!("{own} of your messages are waiting for the group to start");
+            let until =
+                if self.monitor.is_outside { "this node to join" } else { "the group to start" };
+            let text = format!("{own} of your messages are waiting for {until}");
             return self.console.output.line(text).await;
         }
         let status = self.node.status().await.order.unwrap_or_default();

@@ -154,6 +154,10 @@ impl Program for Ring {
             }
             // The view event reports the start, and `check_lock` has reported the loss.
             Step::Started(Ok(_)) | Step::Lost => {}
+            Step::Started(Err(StartError::AlreadyStarted(by))) if self.monitor.is_outside => {
+                output.error(format!("the ring was already started, by {by}")).await;
+                self.monitor.explain_wait().await;
+            }
             Step::Started(Err(error)) => output.error(refusal(&error)).await,
             Step::Recovered(result) => report_recovery(result, output).await,
             Step::Absent => self.on_absent().await,
@@ -282,11 +286,12 @@ impl Ring {
                 output.error("you are already waiting for the lock; unlock stops waiting").await;
             }
             Lock::Free => {
-                if self.monitor.view.is_none() {
-                    output.note("waiting for the ring to start; type start at any one node…").await;
-                } else {
+                if self.monitor.view.is_some() {
                     self.console.hint(&self.announcements.describe_lock()).await;
+                } else if !self.monitor.is_outside {
+                    output.note("waiting for the ring to start; type start at any one node…").await;
                 }
+                self.monitor.explain_wait().await;
                 self.announcements.announce(LockState::Waits);
                 let grant = self.node.lock(LockName::default_lock()).boxed();
                 self.lock = Lock::Waiting { grant, since: Instant::now() };
@@ -422,6 +427,7 @@ impl Ring {
             self.console.hint(&self.announcements.describe_lock()).await;
         }
         self.report_fence(Report::RingStatus(report), self.fence.0).await;
+        self.monitor.explain_wait().await;
     }
 
     async fn on_ring(&self) {

@@ -214,7 +214,7 @@ fn describe_ring(members: &[String], started: bool, next: &str) -> String {
 
 fn ring_status(status: &RingStatus) -> String {
     if status.started && status.view.is_none() {
-        return "the ring continues without this node, which is rejoining".into();
+        return "the ring was started, and this node waits to join it".into();
     }
     if !status.started {
         return "the ring has not started; type start at any one node".into();
@@ -230,9 +230,6 @@ fn ring_status(status: &RingStatus) -> String {
     }
     if !status.wanted_by.is_empty() {
         lines.push(format!("wanted by {}", names(&status.wanted_by)));
-    }
-    if !status.quorum {
-        lines.push(NO_MAJORITY.into());
     }
     if let Some(name) = &status.waiting_for {
         lines.push(format!("waiting for {} to respond", escape(name)));

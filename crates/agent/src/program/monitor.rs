@@ -21,6 +21,11 @@ const FIRST_VIEW_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the node waits for its first view once it has found a group.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Why a node that is not a member has to wait, and what to do if that lasts.
+const NOT_ADMITTED: &str = "still not in the group: joining needs a majority of its members. If most of \
+    them were restarted without their data, go to a node that kept running: it shows the \
+    `force` command to type there";
+
 /// Reports the events of a node, and remembers what it has shown.
 #[derive(Debug)]
 pub struct Monitor {
@@ -132,6 +137,18 @@ impl Monitor {
         self.output.report(self.book.waiting(peers)).await;
     }
 
+    /// Shows people why locks and messages wait and what to do, if the group is the cause.
+    pub async fn explain_wait(&self) {
+        if self.is_outside {
+            self.output.note(NOT_ADMITTED).await;
+        } else if self.view.is_some()
+            && self.output.is_human()
+            && self.node.status().await.change.is_some_and(|change| !change.quorum)
+        {
+            self.show_quorum(false).await;
+        }
+    }
+
     /// Shows whether a majority is reachable, and which members are not.
     async fn show_quorum(&self, regained: bool) {
         let state = if regained { QuorumState::Regained } else { QuorumState::Lost };
@@ -148,9 +165,7 @@ impl Monitor {
         self.first_view.stop();
         self.book.release(&self.output).await;
         if self.is_outside {
-            let text = "still not in the group: joining needs a majority of its members. If most of them lost their \
-                        data in a restart, a member that did not shows the `force` command to type there";
-            self.output.line(text).await;
+            self.output.line(NOT_ADMITTED).await;
         }
     }
 }

@@ -345,7 +345,10 @@ fn force_recovers_the_group() {
     let line = line.unwrap_or_default();
     assert!(line.contains("s), web3 (") && line.contains("no majority"), "{status}");
     group.ok(0, "force --dead web2,web3");
-    assert!(group.fence(0, "nightly") > 1 << 40);
+    let forced = group.fence(0, "nightly");
+    assert!(forced > 1 << 40);
+    group.join(1, "--lease 1s");
+    assert!(group.fence(1, "nightly") > forced);
     group.ok(0, "leave");
 }
 

@@ -192,6 +192,8 @@ fn rejected_peer_explains_why() {
     all[0].wait_text("no majority without p2, p3");
     all[1] = start("p2");
     all[1].wait_text("still not in the group");
+    all[0].say("/queue");
+    all[0].wait_text("`/force p2,p3`");
 }
 
 #[test]

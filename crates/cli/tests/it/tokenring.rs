@@ -223,6 +223,31 @@ fn scripts_run_line_by_line() {
     assert_eq!(events[8]["fence"], 2);
 }
 
+/// Two of three peers restart without data directories. Every command leads to the same remedy.
+#[test]
+fn restarted_majority_is_led_to_force() {
+    let (dir, _) = Dir::listing(THREE);
+    let start = |name| dir.start(&line(&THREE, name, "--mode rest --lease 1s"));
+    let mut peers = THREE.map(start);
+    peers[0].say("start");
+    for peer in &mut peers {
+        peer.wait_text("the ring is");
+    }
+    peers[1..].iter_mut().for_each(Process::kill);
+    peers[0].wait_text("no majority without p2, p3");
+    (peers[1], peers[2]) = (start("p2"), start("p3"));
+    let [survivor, restarted, _] = &mut peers;
+    restarted.wait_text("still not in the group");
+    for command in ["start", "status", "lock"] {
+        restarted.say(command);
+        restarted.wait_text("go to a node that kept running");
+    }
+    survivor.say("status");
+    survivor.wait_text("`force p2,p3`");
+    survivor.say("force p2,p3");
+    restarted.wait_text("you have the lock");
+}
+
 #[test]
 fn output_is_in_sentences() {
     let (dir, _) = Dir::listing(["p1"]);
