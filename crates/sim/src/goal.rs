@@ -263,6 +263,17 @@ impl Goals {
         !(is_quorum(view, decides) && (members().all(decides) || had_no_messages || is_remembered))
     }
 
+    /// Whether the newest view has only newcomers that lack the messages before it, and one of them
+    /// runs version 0.1. That version waits for these messages instead of skipping them.
+    pub(crate) fn waits_for_lost_history(&self) -> bool {
+        self.newest.as_ref().is_some_and(|view| {
+            let known = rules::known_to_all(view.members.iter().map(|member| member.life));
+            view.members.iter().all(|member| member.incarnation == view.number)
+                && self.count_caught_up(view, |_| true) == 0
+                && known < rules::COMMON_GAPS
+        })
+    }
+
     /// Whether these members can decide on the next view: they must be a quorum, and enough of them
     /// must remember the order. Recent joiners do not (V4).
     pub(crate) fn can_decide(&self, view: &View, stays: impl Fn(Instance) -> bool) -> bool {

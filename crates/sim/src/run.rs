@@ -263,7 +263,9 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
                 }
                 if waited > self.scenario.patience {
                     let record = |node| self.sim.disk(node).record();
-                    if !self.goals.is_stuck(&self.running(), record) || !self.may_be_stuck() {
+                    let is_stuck =
+                        self.goals.is_stuck(&self.running(), record) && self.may_be_stuck();
+                    if !is_stuck && !self.goals.waits_for_lost_history() {
                         return Err(Failure::Unreached(unmet));
                     }
                     self.stuck = true;
