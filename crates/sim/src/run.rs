@@ -58,7 +58,7 @@ pub fn run<P: SystemUnderTest>(
     run.advance(healed, watch)?;
     run.sim.heal();
     let (reached, healing) = run.reach_goals(watch)?;
-    let settled = reached + settling_time(scenario);
+    let settled = run.finish_joining(reached, watch)? + settling_time(scenario);
     run.advance(settled, watch)?;
     run.quiet = true;
     run.advance(settled + QUIET, watch)?;

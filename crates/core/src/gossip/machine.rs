@@ -133,6 +133,11 @@ impl Gossip {
         self.chunked.is_none() && self.store.accepts_own()
     }
 
+    /// Whether this node keeps the link to its contact until their member tables are equal.
+    pub fn is_joining(&self) -> bool {
+        self.members.as_ref().is_some_and(|members| members.contact.id().is_some())
+    }
+
     /// The other members of the group, and the former ones that are remembered.
     pub fn group_members(&self) -> impl Iterator<Item = &Member> {
         self.members.iter().flat_map(Members::others_of_group)

@@ -1,7 +1,7 @@
 //! The links of a gossip network that nodes join. As in the runtime, a dialled node dials back, and
 //! a link that neither end needs is closed. Nodes with fixed neighbours are always linked.
 
-use super::{Control, Failure, Run};
+use super::{Control, Failure, POLL_INTERVAL, Run};
 use crate::{
     goal::{JOINED, ONE_COPY, Unmet},
     invariant::Instance,
@@ -182,6 +182,23 @@ impl<P: SystemUnderTest> Run<'_, P> {
             JOINED.unmet(format!("{name} has the members {known}, there are {there}"))
         });
         unmet.collect()
+    }
+
+    /// Waits for the nodes that still have a contact. Each of them changes its links once more, when
+    /// the contact next compares its member table with it. Returns the time at the end.
+    pub(super) fn finish_joining(
+        &mut self,
+        mut now: Time,
+        watch: &mut dyn FnMut(&Step<'_, P>),
+    ) -> Result<Time, Failure> {
+        let until = now + self.scenario.patience;
+        let is_joining =
+            |(_, it): (_, &P)| it.node().gossip().is_some_and(gossip::Gossip::is_joining);
+        while now < until && self.sim.running().count() > 1 && self.sim.running().any(is_joining) {
+            now = now + POLL_INTERVAL;
+            self.advance(now, watch)?;
+        }
+        Ok(now)
     }
 
     /// Publishes one more rumor in the idle network. Each member must receive exactly one copy.
