@@ -189,10 +189,11 @@ fn missing_recording_is_no_violation() {
 
 #[test]
 fn recorded_violation_is_detected() {
+    Bent::select::<GrantsAll>();
     let mut found = 0;
     for seed in 0..30 {
-        let (files, _) = record::<Bent<GrantsAll>>(&mut Scenario::new(seed));
-        match replayed::<Bent<GrantsAll>>(&files).failure {
+        let (files, _) = record::<Bent>(&mut Scenario::new(seed));
+        match replayed::<Bent>(&files).failure {
             Some(Failure { problem: Problem::Violated(violation), step, .. }) => {
                 assert!(step.is_some());
                 // The first grant may come before the first view.
@@ -210,9 +211,10 @@ fn recorded_violation_is_detected() {
 
 #[test]
 fn different_behavior_is_detected() {
+    Bent::select::<GrantsAll>();
     let mut found = 0;
     for seed in 0..30 {
-        let (files, _) = record::<Bent<GrantsAll>>(&mut Scenario::new(seed));
+        let (files, _) = record::<Bent>(&mut Scenario::new(seed));
         if let Some(failure) = replayed::<Node>(&files).failure {
             assert_effects_differ(&failure);
             found += 1;

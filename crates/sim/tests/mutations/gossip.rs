@@ -1,6 +1,12 @@
 //! Mutations of gossip.
 
-use roundelay_core::mutation::Mutation;
+use super::bent::{Bend, misses};
+use roundelay_core::{
+    gossip::Message,
+    mutation::Mutation,
+    node::{self, Node},
+    protocol::{Effect, EffectOf},
+};
 use roundelay_sim::scenario::Protocols;
 
 super::mutations! {
@@ -13,3 +19,31 @@ super::mutations! {
     wrong_order_is_found: TellsOutOfTurn breaks "rumors_in_order" within 400 seeds,
     false_receipt_is_found: AnswersUnheard breaks "true_reach" within 400 seeds,
 }
+
+/// Declares a test in which nodes never send some messages, and so miss a goal.
+macro_rules! without_messages {
+    ($test:ident: $messages:pat => $goal:literal) => {
+        #[test]
+        fn $test() {
+            #[derive(Debug, Default)]
+            struct Silent;
+
+            impl Bend for Silent {
+                fn effects(&mut self, effects: &mut Vec<EffectOf<Node>>) {
+                    effects.retain(|effect| {
+                        !matches!(
+                            effect,
+                            Effect::Send { message: node::Message::Gossip($messages), .. }
+                        )
+                    });
+                }
+            }
+
+            misses::<Silent>($goal);
+        }
+    };
+}
+
+without_messages!(missing_receipts_are_found: Message::Hearers { .. } => "followed_to_all");
+without_messages!(differing_tables_are_found: Message::Members { .. } => "members_agree");
+without_messages!(missing_copies_are_found: Message::Delegated { .. } => "one_copy");
