@@ -264,13 +264,17 @@ impl Goals {
     }
 
     /// Whether the newest view has only newcomers that lack the messages before it, and one of them
-    /// runs version 0.1. That version waits for these messages instead of skipping them.
-    pub(crate) fn waits_for_lost_history(&self) -> bool {
+    /// still runs version 0.1. That version waits for these messages instead of skipping them.
+    pub(crate) fn waits_for_lost_history(&self, running: &[Instance]) -> bool {
+        let is_old = |who: Instance| {
+            rules::known_to(who.id) < rules::COMMON_GAPS
+                && running.contains(&who)
+                && !self.left.contains(&who)
+        };
         self.newest.as_ref().is_some_and(|view| {
-            let known = rules::known_to_all(view.members.iter().map(|member| member.life));
             view.members.iter().all(|member| member.incarnation == view.number)
                 && self.count_caught_up(view, |_| true) == 0
-                && known < rules::COMMON_GAPS
+                && view.members.iter().map(Instance::of).any(is_old)
         })
     }
 

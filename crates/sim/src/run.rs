@@ -265,7 +265,7 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
                     let record = |node| self.sim.disk(node).record();
                     let is_stuck =
                         self.goals.is_stuck(&self.running(), record) && self.may_be_stuck();
-                    if !is_stuck && !self.goals.waits_for_lost_history() {
+                    if !is_stuck && !self.goals.waits_for_lost_history(&self.running()) {
                         return Err(Failure::Unreached(unmet));
                     }
                     self.stuck = true;

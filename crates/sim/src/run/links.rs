@@ -194,7 +194,11 @@ impl<P: SystemUnderTest> Run<'_, P> {
         let until = now + self.scenario.patience;
         let is_joining =
             |(_, it): (_, &P)| it.node().gossip().is_some_and(gossip::Gossip::is_joining);
-        while now < until && self.sim.running().count() > 1 && self.sim.running().any(is_joining) {
+        while self.sim.running().count() > 1 && self.sim.running().any(is_joining) {
+            if now > until {
+                let what = "a node never gives up the link to its contact".into();
+                return Err(Failure::Unreached(vec![JOINED.unmet(what)]));
+            }
             now = now + POLL_INTERVAL;
             self.advance(now, watch)?;
         }
