@@ -35,20 +35,33 @@ TEST_MODULES = grpc, google.protobuf, hatchling, pytest_timeout
 LINT_MODULES = mypy, ruff
 
 .PHONY: help test suite model ci fix fmt clippy doc deny proto demo sim chaos fuzz upgrade released before instructions
-.PHONY: compiled test-python lint-python test-packages program wheel deb image crates
+.PHONY: compiled test-programs test-protocols test-simulator test-python lint-python test-packages program wheel deb image crates
 
 help:                                ## this list
 	@sed -n 's/^\([a-z-]*\):.*##/  \1\t/p' $(MAKEFILE_LIST) | expand -t 16
 
-# The tests mostly wait, so whatever only computes runs beside them at the lowest priority.
-BESIDE = sim
-test: compiled                       ## the tests, and ten thousand storms
+# Most tests wait for processes, so several run at once. Whatever only computes runs beside them at the lowest priority.
+THREADS ?= 6
+BESIDE = test-protocols test-simulator sim
+PROGRAMS = --workspace --exclude roundelay-core --exclude roundelay-sim --locked
+
+test: compiled                       ## all tests, and 10,000 simulated runs
 	nice -n 19 $(MAKE) $(BESIDE) $(TESTED) & beside=$$!; trap 'kill $$beside 2>/dev/null' INT TERM; \
-	  $(MAKE) suite && $(MAKE) test-python PROGRAM='$(DEBUG_PROGRAM)' && \
+	  $(MAKE) test-programs && $(MAKE) test-python PROGRAM='$(DEBUG_PROGRAM)' && \
 	  wait $$beside || { kill $$beside 2>/dev/null; exit 1; }
 
 compiled:
-	$(CARGO) test --workspace --locked --no-run
+	$(CARGO) test $(PROGRAMS) --no-run
+
+test-programs:                       ## the tests of the library, the agent and the commands
+	RUST_TEST_THREADS=$(THREADS) $(CARGO) test $(PROGRAMS)
+
+# Optimizing these tests takes longer than running them. Their own directory keeps the build from blocking other tests.
+test-protocols:                      ## the unit tests of the protocols and of the simulator
+	$(CARGO) test -p roundelay-core -p roundelay-sim --locked --lib --profile dev --target-dir '$(TARGET_DIR)/unit'
+
+test-simulator:                      ## transcripts, mutations, short models and 1,000 simulated runs
+	$(CARGO) test --workspace --locked --test simulator
 
 test-python: $(if $(PROGRAM),,compiled) ## the Python client, the wheel and the Debian package, with the debug program
 	@$(call with_modules,$(TEST_MODULES)) PROGRAM='$(or $(PROGRAM),$(DEBUG_PROGRAM))' $(PYTEST) -m 'not slow'
@@ -56,8 +69,7 @@ test-python: $(if $(PROGRAM),,compiled) ## the Python client, the wheel and the 
 test-packages: program               ## installs and uses every package, and runs the samples in all languages
 	PROGRAM='$(DIST)/roundelay' $(PYTEST)
 
-suite:                               ## the tests alone
-	$(CARGO) test --workspace --locked
+suite: test-programs test-protocols test-simulator ## the Rust tests alone
 
 model:                               ## all states of small groups, with their counts
 	$(CARGO) test --workspace --locked --test simulator -- model --include-ignored --nocapture \
@@ -65,7 +77,7 @@ model:                               ## all states of small groups, with their c
 
 ci: fmt clippy doc deny lint-python before ## what CI runs
 	if [ -e $(FORMER) ]; then export ROUNDELAY_BEFORE=$(FORMER); fi; \
-	  $(MAKE) test BESIDE='model instructions sim' SKIP='$(LONGEST)'
+	  $(MAKE) test BESIDE='test-protocols test-simulator model instructions sim' SKIP='$(LONGEST)'
 	$(MAKE) demo $(TESTED)
 
 fix:                                 ## format, and apply what clippy can repair itself

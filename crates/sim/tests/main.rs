@@ -17,3 +17,4 @@ mod mutations;
 mod operator;
 mod random_runs;
 mod replay;
+mod shrink;
