@@ -377,6 +377,7 @@ fn rumors_and_ordered_messages() {
     all.read_until("the weather", |all| {
         ["sun", "", "rain"].iter().all(|text| texts(all, "weather").contains(text))
     });
+    assert_eq!(texts(&all, "weather").len(), 3);
     deploys.find_message("over");
     assert!(texts(&deploys, "weather").is_empty());
     fifo.read_until("the weather in order", |fifo| texts(fifo, "weather") == ["sun", "", "rain"]);

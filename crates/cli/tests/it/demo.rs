@@ -62,8 +62,12 @@ fn dashboard_opens_on_request() {
 #[test]
 fn tour_shows_each_step() {
     let dir = Dir::new();
-    let mut demo = dir.start("demo --tour --output json");
-    summary(&mut demo, 0, secs(180));
+    let mut demo = dir.start("demo --tour --for 1h --output json");
+    demo.wait_count("chapter", 4);
+    // The group keeps running after the tour.
+    demo.wait_for("progress");
+    demo.signal("INT");
+    summary(&mut demo, 0, secs(10));
     let titles: Vec<_> = demo.all("chapter").iter().map(|chapter| &chapter["title"]).collect();
     let all = ["The group", "The holder dies", "The network is cut", "The network is whole again"];
     assert_eq!(titles, all);

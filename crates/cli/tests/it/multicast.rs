@@ -79,12 +79,14 @@ fn generated_messages_are_ordered() {
     let mut peers = Vec::from(start(&other, ["p1"], 60));
     peers.extend(start(&dir, ["p2", "p3", "p4"], 60));
     all_join(&mut peers);
+    let began = Instant::now();
     for _ in 0..2 {
         listen_all(&mut peers, secs(2));
         assert_eq!(proxy.cut(), 1, "the link from p1 to p2");
     }
     listen_all(&mut peers, secs(2));
     peers[0].wait_count("delivered", 1001);
+    assert!(began.elapsed() < secs(11), "1,000 messages took {:?}", began.elapsed());
     settle(&mut peers);
     assert_eq!(proxy.forwarded(), 3, "the first link, and one after each cut");
     assert_eq!(check_senders(&common_order(&peers), peers[0].all("view").len()), 4);
