@@ -41,7 +41,7 @@ help:                                ## this list
 	@sed -n 's/^\([a-z-]*\):.*##/  \1\t/p' $(MAKEFILE_LIST) | expand -t 16
 
 # Most tests wait for processes, so several run at once. Whatever only computes runs beside them at the lowest priority.
-THREADS ?= 6
+THREADS ?= 4
 BESIDE = test-protocols test-simulator sim
 PROGRAMS = --workspace --exclude roundelay-core --exclude roundelay-sim --locked
 

@@ -8,6 +8,7 @@ use std::{
     io::{BufRead, BufReader, Read, Write},
     net::TcpStream,
     process::{Child, Command, Stdio},
+    sync::{Mutex, MutexGuard, PoisonError},
     time::Instant,
 };
 
@@ -54,7 +55,7 @@ pub(crate) fn port_of(url: &str) -> u16 {
 /// Sends a request to a local port. Headers are whole lines.
 pub(crate) fn request(port: u16, request: &str, headers: &[&str], body: &str) -> Response {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
-    // Several browsers may start at once on a busy machine.
+    // A browser takes long to start on a busy machine.
     stream.set_read_timeout(Some(3 * SOON)).unwrap();
     let (host, length) = (format!("Host: localhost:{port}"), body.len());
     let named = headers.iter().any(|header| header.starts_with("Host: "));
@@ -80,7 +81,11 @@ pub(crate) struct Browser {
     port: u16,
     session: String,
     profile: Dir,
+    _turn: MutexGuard<'static, ()>,
 }
+
+/// One browser keeps a small machine busy, so only one runs at a time.
+static TURN: Mutex<()> = Mutex::new(());
 
 impl Browser {
     /// Starts a browser. Returns `None` if there is none, which fails in CI.
@@ -88,11 +93,13 @@ impl Browser {
         if !is_available("chromedriver (Debian: chromium-driver)", "chromedriver --version") {
             return None;
         }
+        let turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
         let [port] = free_ports();
         let mut command = Command::new("chromedriver");
         command.arg(format!("--port={port}")).stdout(Stdio::null()).stderr(Stdio::null());
         let driver = command.spawn().unwrap();
-        let mut browser = Self { driver, port, session: String::new(), profile: Dir::new() };
+        let mut browser =
+            Self { driver, port, session: String::new(), profile: Dir::new(), _turn: turn };
         wait_until("chromedriver", || TcpStream::connect(("127.0.0.1", port)).is_ok());
         let profile = format!("--user-data-dir={}", browser.profile.path().display());
         // Tests in containers run as root, and Chromium's sandbox does not support that.
