@@ -286,6 +286,8 @@ fn changed_input_or_seed_is_detected() {
 fn two_runs_do_not_make_one_history() {
     let seed = (0..100).find(|seed| Scenario::new(*seed).group_can_start()).unwrap();
     let mut scenario = Scenario::new(seed);
+    // The first recording must last until the group has a view.
+    scenario.fault_plan.outages.clear();
     let (mut first, _) = record::<Node>(&mut scenario);
     // The same group runs again at another time.
     for plan in &mut scenario.nodes {
