@@ -314,7 +314,9 @@ fn current_kind(kind: &str) -> String {
 /// Finds a mutation by its name.
 fn mutation(name: &str) -> Result<Mutation, String> {
     let mutation = Mutation::ALL.iter().find(|mutation| format!("{mutation:?}") == name);
-    mutation.copied().ok_or_else(|| format!("there is no rule {name}"))
+    mutation
+        .copied()
+        .ok_or_else(|| format!("there is no rule {name}; the rules are {:?}", Mutation::ALL))
 }
 
 fn time(text: &str) -> Result<Time, String> {
