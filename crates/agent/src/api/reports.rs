@@ -72,6 +72,7 @@ impl From<v1::StatusResponse> for AgentStatus {
             version: status.version,
             view: Some(status.view).filter(|view| *view > 0),
             quorum: status.quorum,
+            changing: status.changing,
             waiting_for: status.waiting_for,
             missing: status.missing.into_iter().map(MissingLine::from).collect(),
             position: status.position,

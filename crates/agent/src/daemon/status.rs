@@ -72,6 +72,7 @@ impl StatusSource {
         let missing = missing(node, &status);
         let group = status.founding.as_ref().and_then(|bootstrap| bootstrap.run);
         let absent = status.founding.map(|bootstrap| bootstrap.absent);
+        let changing = view > 0 && status.change.as_ref().is_some_and(|change| change.wedged);
         // A previous group may need all of its members.
         let unreachable = status.change.map(|change| change.unheard);
         let absent = absent.filter(|it| !it.is_empty()).or(unreachable).filter(|_| view == 0);
@@ -89,12 +90,14 @@ impl StatusSource {
             clock_ns: u64::try_from(boot::now().as_nanos()).unwrap_or(u64::MAX),
             missing,
             order_wait: status.order.and_then(|order| order_wait(node, order.waiting_for?)),
+            changing,
             draining: self.drain.status(),
         };
         // An observer reports the state of the group as its member sees it.
         let Some(member) = self.upstream.as_ref().and_then(|it| it.current()) else { return own };
-        let v1::StatusResponse { node, group, stable, missing, order_wait, .. } = member.status;
-        v1::StatusResponse { through: node, group, stable, missing, order_wait, ..own }
+        let v1::StatusResponse { node, group, stable, missing, order_wait, changing, .. } =
+            member.status;
+        v1::StatusResponse { through: node, group, stable, missing, order_wait, changing, ..own }
     }
 }
 

@@ -395,6 +395,10 @@ pub struct StatusResponse {
     /// Member that the next ordered message waits for, if it waits for long.
     #[prost(message, optional, tag = "13")]
     pub order_wait: ::core::option::Option<OrderWait>,
+    /// Whether the group is changing its members. Locks and ordered messages wait until it has finished. If too many
+    /// members have restarted, it cannot finish without the missing ones.
+    #[prost(bool, tag = "14")]
+    pub changing: bool,
     /// Set while the agent drains.
     #[prost(message, optional, tag = "20")]
     pub draining: ::core::option::Option<Draining>,

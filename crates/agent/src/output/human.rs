@@ -110,7 +110,10 @@ fn quorum(state: QuorumState, unheard: &[String], force: &str) -> String {
         );
     }
     let condition = "Only if they are switched off for good, or ran without --data-dir";
-    format!("{what}. Restart them. {condition}: `{force} {}`", escape(&unheard.join(",")))
+    format!(
+        "{what}. Start them if they are not running. {condition}: `{force} {}`",
+        escape(&unheard.join(","))
+    )
 }
 
 fn waited(ms: f64) -> String {
@@ -167,7 +170,10 @@ fn describe_handled(handled: &Handled) -> String {
 }
 
 fn describe_waiting(names: &[String], addresses: &[String]) -> String {
-    let shown = names.iter().zip(addresses).map(|(name, at)| format!("{} ({at})", escape(name)));
+    let shown = names.iter().zip(addresses).map(|(name, at)| match at.as_str() {
+        "" => escape(name),
+        at => format!("{} ({at})", escape(name)),
+    });
     format!("waiting for {}…", shown.collect::<Vec<_>>().join(", "))
 }
 
@@ -342,10 +348,12 @@ fn agent_status(status: &AgentStatus) -> String {
     lines.extend(status.draining.as_ref().map(ToString::to_string));
     let (unheard, gone): (Vec<_>, Vec<_>) = status.missing.iter().partition(|it| it.member);
     if !unheard.is_empty() {
-        let effect = if status.quorum {
-            "the others are a majority and continue"
-        } else {
-            "there is no majority without them, so locks and messages wait"
+        let effect = match (status.quorum, status.changing) {
+            (true, false) => "the others are a majority and continue",
+            (true, true) => {
+                "locks and messages wait until the group has removed them. If this lasts, run `roundelay doctor`"
+            }
+            (false, _) => "there is no majority without them, so locks and messages wait",
         };
         lines.push(format!("unreachable: {}; {effect}", describe_missing(&unheard)));
     } else if !status.quorum && view.is_some() {

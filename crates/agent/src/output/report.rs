@@ -434,6 +434,8 @@ pub struct AgentStatus {
     pub view: Option<u64>,
     /// Whether a majority is reachable.
     pub quorum: bool,
+    /// Whether locks and messages wait for a change of the members.
+    pub changing: bool,
     /// Members that must start before the group can begin.
     pub waiting_for: Vec<String>,
     /// Nodes that do not respond.

@@ -134,7 +134,7 @@ impl Monitor {
 
     /// Shows that the node waits for these peers.
     pub async fn show_waiting(&self, peers: &[NodeId]) {
-        self.output.report(self.book.waiting(peers)).await;
+        self.output.report(self.book.waiting(peers, &self.node)).await;
     }
 
     /// Shows people why locks and messages wait and what to do, if the group is the cause.

@@ -145,10 +145,10 @@ impl PeerBook {
     }
 
     /// The report "waiting for …" for these peers.
-    pub fn waiting(&self, ids: &[NodeId]) -> Report {
-        let entries = ids.iter().filter_map(|id| self.peers.get(id));
-        let known = entries.filter_map(|entry| Some((entry.name.clone(), entry.address.clone()?)));
-        let (names, addresses) = known.unzip();
+    pub fn waiting(&self, ids: &[NodeId], node: &Node) -> Report {
+        let address = |id| self.peers.get(id).and_then(|entry| entry.address.clone());
+        let (names, addresses) =
+            ids.iter().map(|id| (self.name(*id, node), address(id).unwrap_or_default())).unzip();
         Report::Waiting { names, addresses }
     }
 

@@ -84,6 +84,8 @@ fn group(status: &v1::StatusResponse, failed: &[v1::FailedLink], answers: &[&Pro
     let is_running = |name: &String| {
         failed.iter().any(|link| link.peer == *name) || answers.iter().any(|it| it.name == *name)
     };
+    let missing = status.missing.iter().filter(|it| it.member && !is_running(&it.name));
+    let missing: Vec<&str> = missing.map(|it| it.name.as_str()).collect();
     let found = if status.view == 0 && status.waiting_for.iter().any(is_running) {
         let names = status.waiting_for.join(", ");
         Err(format!("waiting for {names}; the lines below show why they are not connected"))
@@ -97,6 +99,12 @@ fn group(status: &v1::StatusResponse, failed: &[v1::FailedLink], answers: &[&Pro
         ))
     } else if !status.quorum {
         Err("cannot reach a majority of the group; locks and messages wait until it can".into())
+    } else if status.changing && !missing.is_empty() {
+        let (names, dead) = (missing.join(", "), missing.join(","));
+        Err(format!(
+            "locks and messages wait until the group has removed {names}. If this lasts, too many other members have \
+             restarted: start {names}. Only if they are switched off for good: roundelay force --dead {dead}"
+        ))
     } else if let Some(drain) = &status.draining {
         Err(format!("{}; start the agent again when it has left", DrainLine::from(drain.clone())))
     } else {
@@ -155,6 +163,7 @@ fn reach(
     let from = &status.node;
     let failed = failed.iter().find(|link| link.peer == *name).map(|link| link.reason.as_str());
     let is_gone = status.view > 0 && !member.member && member.state() != v1::member::State::Up;
+    let waits_for_others = !status.waiting_for.is_empty() && !status.waiting_for.contains(name);
     let found = match (probe, failed) {
         _ if is_gone => {
             let why = match (failed, probe) {
@@ -177,6 +186,8 @@ fn reach(
         ),
         // An observer has no links to most members.
         (Ok(_), _) if !status.through.is_empty() => Ok(format!("reachable at {address}")),
+        // A restarted agent that waits for other members cannot join before they are back.
+        (Ok(probe), _) if probe.in_group && waits_for_others => Ok(format!("reachable at {address}")),
         (Ok(probe), _) if status.view == 0 && probe.in_group => {
             Err(format!("in a group without {from}; the log of {from} shows how it can join"))
         }

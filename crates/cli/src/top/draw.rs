@@ -148,6 +148,7 @@ mod tests {
 
     fn snapshot(at: Instant, position: u64, fence: u64) -> Snapshot {
         let status = AgentStatus {
+            changing: false,
             draining: None,
             node: "web1".into(),
             listen: "10.0.0.4:7464".into(),

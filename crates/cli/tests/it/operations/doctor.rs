@@ -75,6 +75,23 @@ fn doctor_names_wrong_clock() {
 }
 
 /// A member that was declared dead must not get the advice to declare the others dead.
+/// A majority runs, but too few of it remember the ordered messages (V5).
+#[test]
+fn stalled_group_is_reported() {
+    let mut group = Group::joined(3, "--lease 1s");
+    group.ok(0, "send hello");
+    group.kill(&[1, 2]);
+    group[0].find_quorum("lost");
+    group.start(1, "--lease 1s --data-dir $NAME");
+    assert_eq!(group[1].wait_for("waiting")["for"][0], "web3");
+    group.wait_output(0, "status", "wait until the group has removed them");
+    group.run(0, "doctor").prints(1, "switched off for good: roundelay force --dead web3");
+    group.run(1, "doctor").prints(1, "ok     web1: reachable");
+    group.ok(0, "force --dead web3");
+    group.ok(1, "lock nightly -- true");
+    group.stop();
+}
+
 #[test]
 fn running_member_cannot_be_forced_out() {
     let mut group = Group::joined(2, "");
