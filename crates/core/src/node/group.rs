@@ -198,7 +198,9 @@ impl Group {
             }
             _ if !self.is_in_group(from) => return,
             Body::Lesson { .. } | Body::Loaded { .. } if self.rivals.is_unverified(from) => return,
-            Body::Lesson { .. } | Body::Loaded { .. } => {}
+            Body::Lesson { ref deliveries, .. } if deliveries.is_empty() => {}
+            Body::Lesson { .. } | Body::Loaded { .. } if self.change.machine.is_listed() => {}
+            Body::Lesson { .. } | Body::Loaded { .. } => self.rivals.follow_source(from),
             Body::Fetch { .. } | Body::Fetched { .. } => {}
             Body::Data { .. } => {
                 self.note_stray(from, message.view, cx);

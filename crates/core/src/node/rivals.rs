@@ -110,6 +110,14 @@ impl Rivals {
         self.claims = claims;
     }
 
+    /// Moves a node outside of the group to the branch of a peer whose messages it takes. That peer
+    /// may be outside as well, and have messages that the members have forgotten.
+    pub(super) fn follow_source(&mut self, peer: NodeId) {
+        if let Some(heard) = self.claims.get(&peer) {
+            self.follow(heard.claim.branch.clone());
+        }
+    }
+
     /// Returns a peer on another branch, once for each split that does not end by itself.
     pub(super) fn on_beat(&mut self, local: Local) -> Option<NodeId> {
         self.claims.retain(|_, heard| {
@@ -194,5 +202,27 @@ impl Rivals {
         let (Some(own), theirs) = (&self.branch, &heard.claim.branch) else { return false };
         let is_elsewhere = local.cluster != 0 && ![0, local.cluster].contains(&heard.cluster);
         own.diverges_from(theirs) || (own.origin == theirs.origin && is_elsewhere)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn joiner_diverges_with_the_source_of_its_messages() {
+        let source = crate::Name::new("p5").unwrap().id();
+        let words = [7_u64, 5, 0, 1, 0].into_iter().flat_map(u64::to_le_bytes);
+        let view_5 = Branch::decode(&words.collect::<alloc::vec::Vec<u8>>()).unwrap();
+        let restored = view_5.clone().next(6, 1, Some(100));
+        let mut ahead = view_5.clone();
+        ahead.delivered = 4;
+        let mut rivals = Rivals { branch: Some(view_5), ..Rivals::default() };
+        let claim = Claim { branch: ahead, is_listed: false, condition: Condition::Waiting };
+        rivals.on_claim(source, 7, claim);
+        rivals.follow_members(7);
+        assert!(!rivals.diverges(&restored));
+        rivals.follow_source(source);
+        assert!(rivals.diverges(&restored));
     }
 }
