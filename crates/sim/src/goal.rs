@@ -260,7 +260,11 @@ impl Goals {
         // A member that has not caught up has delivered nothing in the view (V4).
         let is_remembered = self.count_caught_up(view, stays) > 0
             && members().filter(|who| stays(*who)).count() >= view.len().div_ceil(2);
-        !(is_quorum(view, decides) && (members().all(decides) || had_no_messages || is_remembered))
+        // The first view is used only once a strict majority is active, without the tie rule (V8).
+        let can_begin = self.newest.is_some()
+            || members().filter(|who| decides(*who)).count() >= view.majority();
+        let remembers = members().all(decides) || had_no_messages || is_remembered;
+        !(can_begin && is_quorum(view, decides) && remembers)
     }
 
     /// Whether the newest view has only newcomers that lack the messages before it, and one of them
