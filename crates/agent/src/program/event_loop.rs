@@ -30,7 +30,7 @@ pub trait Program {
     /// Handles an event of the node, or passes it to [`Monitor::show_event`].
     async fn on_event(&mut self, event: Event);
 
-    /// Reports absent peers, when [`Monitor::patience`] expires.
+    /// Reports absent peers, when [`Monitor::absence_timer`] expires.
     async fn on_absence(&mut self) {}
 
     /// Runs the program until it is done or `shutdown` is requested. Fails if the node stops first.
