@@ -130,7 +130,8 @@ impl Group {
             },
             Command::Lock(command) => self.drive_lock(Input::Command(command), cx),
             Command::Order(command) => {
-                if let multicast::Command::Send { payload, .. } = &command
+                if !self.has_sent
+                    && let multicast::Command::Send { payload, .. } = &command
                     && self.order.as_ref().is_some_and(|it| !it.machine.refuses(payload.len()))
                 {
                     self.has_sent = true;
