@@ -121,13 +121,13 @@ fn restart_during_bootstrap_loses_nothing() {
     }
 }
 
-/// Three members without durable logs lose power after messages of these sizes, and the last one
-/// does not return. Returns the group, and whether the others can still lock.
-fn lose_third_member(sizes: &[usize], instance: fn(u128) -> u128) -> (Group<Node>, bool) {
+/// Three members without durable logs lose power, and the last one does not return. `sends` has
+/// the sender and size of each earlier message. Returns the group, and whether the others can lock.
+fn lose_third_member(sends: &[(usize, usize)], instance: fn(u128) -> u128) -> (Group<Node>, bool) {
     let mut group = group_of(3, 1, |i| config(i, 3, instance(i as u128), false));
-    for (ticket, size) in (1..).zip(sizes) {
+    for (ticket, (sender, size)) in (1..).zip(sends) {
         let send = multicast::Command::Send { ticket, payload: vec![0; *size].into() };
-        group.command(0, Command::Order(send));
+        group.command(*sender, Command::Order(send));
         group.run(100 * MS);
     }
     (0..3).for_each(|i| group.remove(id(i)));
@@ -149,11 +149,13 @@ fn silent_group_restarts_with_a_quorum() {
     group.run(1000 * MS);
     assert_eq!(group.delivered(1).last().map(|last| last.0), Some(1));
     assert!(!lose_third_member(&[], core::convert::identity).1, "version 0.1 lacks this rule");
-    assert!(!lose_third_member(&[1], current).1);
+    for sender in [0, 2] {
+        assert!(!lose_third_member(&[(sender, 1)], current).1, "sender {sender}");
+    }
 }
 
 #[test]
 fn refused_message_keeps_the_group_silent() {
     let too_large = 101;
-    assert!(lose_third_member(&[too_large], current).1);
+    assert!(lose_third_member(&[(0, too_large)], current).1);
 }
