@@ -247,7 +247,10 @@ fn local_lock_allocates_little() {
 /// Uses each lock once, like the locks of numbered jobs. `LOCKS=1000000` uses a million.
 #[test]
 fn unused_locks_take_no_memory() {
-    const IDLE: Duration = Duration::from_millis(500);
+    // Idle tokens return to their homes together. A short time keeps these bursts small, and with
+    // them the buffers of the links, which do not shrink.
+    const IDLE: Duration = Duration::from_millis(20);
+    // Measured: up to 0.4 MiB for all three nodes.
     const BUFFERS: usize = 2 << 20;
     let count = std::env::var("LOCKS").map_or(50_000, |count| count.parse().unwrap());
     run_alone(async {
@@ -257,8 +260,7 @@ fn unused_locks_take_no_memory() {
         use_once(&nodes, "job", count).await;
         let after = bytes_when_forgotten(&nodes).await;
         println!("{count} locks: {before} bytes before, {after} after");
-        // Buffers keep their size on each of the three nodes, but locks need nothing.
-        assert!(after < before + 3 * BUFFERS, "{before} bytes before {count} locks, {after} after");
+        assert!(after < before + BUFFERS, "{before} bytes before {count} locks, {after} after");
     });
 }
 
