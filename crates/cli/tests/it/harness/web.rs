@@ -87,6 +87,15 @@ pub(crate) struct Browser {
 /// One browser keeps a small machine busy, so only one runs at a time.
 static TURN: Mutex<()> = Mutex::new(());
 
+/// The last flag keeps the browser on this machine: it can resolve no other name.
+const FLAGS: [&str; 5] = [
+    "--headless=new",
+    "--window-size=1280,1000",
+    "--disable-dev-shm-usage",
+    "--disable-component-update",
+    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost",
+];
+
 impl Browser {
     /// Starts a browser. Returns `None` if there is none, which fails in CI.
     pub(crate) fn start() -> Option<Self> {
@@ -102,9 +111,9 @@ impl Browser {
             Self { driver, port, session: String::new(), profile: Dir::new(), _turn: turn };
         wait_until("chromedriver", || TcpStream::connect(("127.0.0.1", port)).is_ok());
         let profile = format!("--user-data-dir={}", browser.profile.path().display());
+        let mut args = [&FLAGS[..], &[&profile]].concat();
         // Tests in containers run as root, and Chromium's sandbox does not support that.
-        let size = "--window-size=1280,1000";
-        let args = ["--headless=new", "--no-sandbox", "--disable-dev-shm-usage", size, &profile];
+        args.extend(rustix::process::geteuid().is_root().then_some("--no-sandbox"));
         let options = json!({ "args": args });
         let wanted =
             json!({ "capabilities": { "alwaysMatch": { "goog:chromeOptions": options } } });
@@ -231,7 +240,8 @@ impl Drop for Browser {
                 stream,
                 "DELETE {session} HTTP/1.1\r\nHost: localhost:{port}\r\nConnection: close\r\n\r\n"
             );
-            let _ = stream.read_to_end(&mut Vec::new());
+            // The driver answers when the browser has ended, but it keeps the connection open.
+            let _ = stream.read(&mut [0]);
         }
         let _ = self.driver.kill();
         let _ = self.driver.wait();
