@@ -45,6 +45,8 @@ THREADS ?= 4
 BESIDE = test-protocols test-simulator sim
 PROGRAMS = --workspace --exclude roundelay-core --exclude roundelay-sim --locked
 
+# An incremental build takes longer the first time, and fills the disk.
+test: export CARGO_INCREMENTAL = 0
 test: compiled                       ## all tests, and 10,000 simulated runs
 	nice -n 19 $(MAKE) $(BESIDE) $(TESTED) & beside=$$!; trap 'kill $$beside 2>/dev/null' INT TERM; \
 	  $(MAKE) test-programs && $(MAKE) test-python PROGRAM='$(DEBUG_PROGRAM)' && \
@@ -56,9 +58,8 @@ compiled:
 test-programs:                       ## the tests of the library, the agent and the commands
 	RUST_TEST_THREADS=$(THREADS) $(CARGO) test $(PROGRAMS)
 
-# Optimizing these tests takes longer than running them. Their own directory keeps the build from blocking other tests.
 test-protocols:                      ## the unit tests of the protocols and of the simulator
-	$(CARGO) test -p roundelay-core -p roundelay-sim --locked --lib --profile dev --target-dir '$(TARGET_DIR)/unit'
+	$(CARGO) test -p roundelay-core -p roundelay-sim --locked --lib --profile unit
 
 test-simulator:                      ## transcripts, mutations, short models and 1,000 simulated runs
 	$(CARGO) test --workspace --locked --test simulator
