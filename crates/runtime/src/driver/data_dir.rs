@@ -248,7 +248,7 @@ mod tests {
 
     /// Runs a group of one on a disk that fails after this number of writes. Returns the stopped
     /// node, and whether it has installed a view.
-    async fn run_until(writes: u64) -> (Node, bool) {
+    async fn run_until(writes: usize) -> (Node, bool) {
         let mut builder = builder();
         let mut events = builder.events();
         let (node, mut task) = prepare(builder.check().unwrap()).await.unwrap();
@@ -264,7 +264,7 @@ mod tests {
 
     #[tokio::test]
     async fn node_stops_when_saving_fails() {
-        let (node, has_view) = run_until(u64::MAX).await;
+        let (node, has_view) = run_until(usize::MAX).await;
         assert!(has_view && node.failure().is_none());
 
         let (node, has_view) = run_until(1).await;

@@ -12,20 +12,13 @@ use crate::{
     testing::name,
     wire::{
         WireError,
-        tests::{change::record, check},
+        tests::random::{Random, check},
         v1,
     },
 };
 use disk::{Disk, Power};
-use proptest::{
-    collection::vec, prelude::*, sample::Index, strategy::ValueTree, test_runner::TestRunner,
-};
 use prost::Message as _;
-use rand_core::{Rng as _, SeedableRng as _};
-use roundelay_core::{
-    Rng,
-    tokenring::{LockName, Placed},
-};
+use roundelay_core::tokenring::{LockName, Placed};
 use tempfile::tempdir;
 
 /// The part of the file that affects how the rest is read, in bytes.
@@ -36,14 +29,13 @@ const PRIMARY: usize = 9 * 8;
 
 /// Creates records of different sizes.
 pub(super) fn records(count: usize) -> Vec<Record> {
-    let mut runner = TestRunner::deterministic();
-    let tree = vec(record(), count).new_tree(&mut runner).unwrap();
-    let mut records = tree.current();
+    let mut records = Random::new(0).list(count..=count, Random::record);
     for (at, record) in records.iter_mut().enumerate() {
         record.cluster = at as u64;
         // Some records need several pages, and some let the file grow.
         let tokens = [0, 0, 0, 300, 8_000][at % 5];
         record.installed.lock.tokens.extend((0..tokens).map(|number| {
+            // The list has to stay sorted. No random name has a tilde.
             let lock = LockName::new(&format!("~{number:063}")).unwrap();
             Placed { hops: 1, ..Placed::new(lock, 0) }
         }));
@@ -79,12 +71,12 @@ pub(crate) fn stored_until(power: Power) -> Storage {
 }
 
 /// Reads the record, after up to three crashes during the recovery.
-fn recovered(disk: &Disk, rng: &mut Rng) -> Option<Record> {
+fn recovered(disk: &Disk, random: &mut Random) -> Option<Record> {
     for _ in 0..3 {
-        let power = Power::Until(rng.next_u64() % 40);
+        let power = Power::Until(random.below(40));
         let read = Storage::on(disk, power).and_then(|storage| storage.load());
         if disk.lost_power() {
-            disk.crash(rng);
+            disk.crash(random);
         } else {
             read.unwrap();
         }
@@ -93,7 +85,7 @@ fn recovered(disk: &Disk, rng: &mut Rng) -> Option<Record> {
     let read = storage.load().unwrap();
     // The record must stay the same from now on, even if the power fails.
     std::mem::forget(storage);
-    disk.crash(rng);
+    disk.crash(random);
     let again = Storage::on(disk, Power::Stable).unwrap().load().unwrap();
     assert_eq!(again, read);
     read
@@ -104,16 +96,16 @@ fn crash_leaves_old_or_new_record() {
     let records = records(5);
     let (mut olds, mut news) = (0, 0);
     for seed in 0..80 {
-        let mut rng = Rng::seed_from_u64(seed);
+        let random = &mut Random::new(seed);
         let disk = Storage::new_disk();
         let mut kept = None;
         for _ in 0..3 {
-            let power = Power::Until(rng.next_u64() % 60);
+            let power = Power::Until(random.below(60));
             let mut wanted = kept.clone();
             if let Ok(storage) = Storage::on(&disk, power) {
                 assert_eq!(storage.load().ok(), (!disk.lost_power()).then(|| kept.clone()));
-                for _ in 0..rng.next_u64() % 4 {
-                    let next = &records[rng.next_u64() as usize % records.len()];
+                for _ in 0..random.below(4) {
+                    let next = &records[random.below(records.len())];
                     wanted = Some(next.clone());
                     match storage.save(next) {
                         Ok(()) => kept.clone_from(&wanted),
@@ -125,8 +117,8 @@ fn crash_leaves_old_or_new_record() {
                     }
                 }
             }
-            disk.crash(&mut rng);
-            let read = recovered(&disk, &mut rng);
+            disk.crash(random);
+            let read = recovered(&disk, random);
             assert!(read == kept || read == wanted, "seed {seed}: neither old nor new");
             if kept != wanted {
                 *(if read == kept { &mut olds } else { &mut news }) += 1;
@@ -158,8 +150,7 @@ fn changed_bytes_are_noticed() {
         assert_eq!(read(bytes.clone()).unwrap().as_ref(), Some(&records[1]));
         let mut noticed = 0;
         let used: Vec<usize> = (HEADER..bytes.len()).filter(|at| bytes[*at] != 0).collect();
-        let mut rng = Rng::seed_from_u64(7);
-        let others = (0..400).map(|_| used[rng.next_u64() as usize % used.len()] * 8 + 3);
+        let others = Random::new(7).list(400..=400, |random| random.pick(&used) * 8 + 3);
         for bit in (0..HEADER * 8).chain(others).filter(|bit| *bit != PRIMARY) {
             let mut bytes = bytes.clone();
             bytes[bit / 8] ^= 1 << (bit % 8);
@@ -174,7 +165,8 @@ fn changed_bytes_are_noticed() {
 
 #[test]
 fn records_survive_encoding() {
-    check(1_000, proptest::option::of(record()), |record| {
+    check(1_000, |random| {
+        let record = random.maybe(Random::record);
         let bytes = Envelope::new(&name("p1"), record.as_ref()).encode();
         let envelope = Envelope::decode(&bytes).unwrap();
         assert_eq!(&envelope.node, &name("p1"));
@@ -184,18 +176,13 @@ fn records_survive_encoding() {
 
 #[test]
 fn changed_record_is_refused() {
-    let changes = vec((any::<Index>(), 1..=u8::MAX), 1..4);
-    check(2_000, (record(), changes, any::<Index>()), |(record, changes, end)| {
-        let intact = Envelope::new(&name("p1"), Some(&record)).encode();
-        let mut bytes = intact.clone();
-        for (at, bits) in changes {
-            let at = at.index(bytes.len());
-            bytes[at] ^= bits;
-        }
+    check(2_000, |random| {
+        let intact = Envelope::new(&name("p1"), Some(&random.record())).encode();
+        let bytes = random.corrupt(&intact);
         if bytes != intact {
             assert_eq!(Envelope::decode(&bytes), Err(Unreadable::Checksum));
         }
-        let cut = &intact[..end.index(intact.len())];
+        let cut = &intact[..random.below(intact.len())];
         assert_eq!(Envelope::decode(cut), Err(Unreadable::Checksum));
     });
 }
@@ -210,13 +197,12 @@ fn arbitrary_record_is_refused() {
             assert_eq!(Envelope::decode(&again).unwrap().record(), Ok(Some(record)));
         }
     };
-    check(4_000, vec(any::<u8>(), 0..300), sealed);
-    let changes = vec((any::<Index>(), any::<u8>()), 1..4);
-    check(4_000, (record(), changes), |(record, changes)| {
-        let mut bytes = crate::wire::from_record(&record).encode_to_vec();
-        for (at, byte) in changes {
-            let at = at.index(bytes.len());
-            bytes[at] = byte;
+    check(4_000, |random| {
+        sealed(random.list(0..=300, Random::byte));
+        let mut bytes = crate::wire::from_record(&random.record()).encode_to_vec();
+        for _ in 0..=random.below(3) {
+            let at = random.below(bytes.len());
+            bytes[at] = random.byte();
         }
         sealed(bytes);
     });

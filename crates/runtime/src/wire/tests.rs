@@ -1,21 +1,15 @@
 //! Messages survive encoding, and all other bytes are safe.
 
 mod arbitrary;
-pub(crate) mod change;
-pub(crate) mod fuzz;
+mod change;
+mod fuzz;
 mod lists;
+pub(crate) mod random;
 
 use super::{decode::parse, parts::split, *};
-use arbitrary::{instance, message, name};
 use bytes::{Bytes, BytesMut};
-use proptest::{
-    collection::{btree_map, btree_set, vec},
-    option,
-    prelude::*,
-    sample::{Index, select},
-    test_runner::{RngAlgorithm, TestRng, TestRunner},
-};
 use prost::Message as _;
+use random::{Random, check};
 use roundelay_core::{
     InstanceId, Member, Name, NodeId, View,
     bootstrap::{self, GroupId},
@@ -24,18 +18,7 @@ use roundelay_core::{
     tokenring::{self, Kind, LockName, Mode, PERMITS_MAX, Taken},
     view::MEMBERS_MAX,
 };
-use std::time::Duration;
-
-/// Runs `test` for `cases` values, which are the same in every run.
-pub(crate) fn check<S: Strategy>(cases: u32, strategy: S, test: impl Fn(S::Value)) {
-    let config = ProptestConfig { cases, failure_persistence: None, ..ProptestConfig::default() };
-    let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[7; 32]);
-    let test = |value| {
-        test(value);
-        Ok(())
-    };
-    TestRunner::new_with_rng(config, rng).run(&strategy, test).unwrap();
-}
+use std::{collections::BTreeSet, ops::RangeInclusive, time::Duration};
 
 /// Decodes an entry of a frame, and adds it to `parts` if it is one.
 fn decode_into(bytes: Bytes, parts: &mut Parts) -> Result<Option<Message>, WireError> {
@@ -78,13 +61,17 @@ fn assert_safe(bytes: Bytes) {
 
 #[test]
 fn messages_survive_encoding() {
-    check(4_000, message(), |message| assert_eq!(decode(encode(&message)), Ok(Some(message))));
+    check(4_000, |random| {
+        let message = random.message();
+        assert_eq!(decode(encode(&message)), Ok(Some(message)));
+    });
 }
 
 /// Peers may use generated code in another language.
 #[test]
 fn fast_path_matches_generated_code() {
-    check(6_000, message(), |message| {
+    check(6_000, |random| {
+        let message = random.message();
         let mut slow = BytesMut::new();
         prost::encoding::message::encode(1, &encode::from_message(&message), &mut slow);
         let mut frame = BytesMut::new();
@@ -105,45 +92,29 @@ fn unknown_field_in_frame_is_skipped() {
 
 #[test]
 fn arbitrary_bytes_are_safe() {
-    check(6_000, vec(any::<u8>(), 0..300), |bytes| assert_safe(bytes.into()));
+    check(6_000, |random| assert_safe(random.list(0..=300, Random::byte).into()));
 }
 
 #[test]
 fn mutated_messages_are_safe() {
-    let mutations = vec((any::<Index>(), any::<u8>(), 0..4_u8), 1..6);
-    check(26_000, (message(), mutations), |(message, mutations)| {
-        assert_safe(mutated(&message, mutations));
+    check(26_000, |random| {
+        let bytes = encode(&random.message());
+        assert_safe(random.corrupt(&bytes).into());
     });
-}
-
-fn mutated(message: &Message, mutations: Vec<(Index, u8, u8)>) -> Bytes {
-    let mut bytes = encode(message).to_vec();
-    for (index, value, kind) in mutations {
-        if bytes.is_empty() {
-            break;
-        }
-        let at = index.index(bytes.len());
-        match kind {
-            0 => bytes[at] = value,
-            1 => bytes[at] ^= 1 << (value % 8),
-            2 => bytes.truncate(at),
-            _ => bytes.insert(at, value),
-        }
-    }
-    bytes.into()
 }
 
 #[test]
 fn introductions_survive_encoding() {
-    let introduction = (name(), instance(), name(), "[a-z0-9.:]{0,40}", any::<[bool; 2]>());
-    check(500, introduction, |(name, instance, callee, listen, [reverse, wants_link])| {
-        let callee = Some(callee).filter(|callee| *callee != name);
+    check(500, |random| {
+        let (name, instance, callee) =
+            (random.name(), random.instance(), random.maybe(Random::name));
+        let listen = random.maybe(|it| it.text(40, "az09.:")).unwrap_or_default();
+        let [reverse, wants_link] = random.flags();
         let group = Some(GroupId { run: 7, lineage: 1 }).filter(|_| callee.is_none());
         let origin = if group.is_some() { 9 } else { 0 };
-        let caller = Hello::of(name.clone(), instance);
-        let hello = Hello { callee, listen, group, origin, reverse, wants_link, ..caller };
+        let welcome = Welcome { name: name.clone(), instance, is_link: wants_link };
+        let hello = Hello { name, instance, callee, listen, group, origin, reverse, wants_link };
         assert_eq!(decode_hello(encode_hello(&hello)), Ok(hello));
-        let welcome = Welcome { name, instance, is_link: wants_link };
         assert_eq!(decode_welcome(&encode_welcome(&welcome)), Ok(welcome));
     });
 }

@@ -1,8 +1,7 @@
 //! A simulated disk that may lose power, and then keeps a random part of the unsynced data.
 
-use rand_core::Rng as _;
+use crate::wire::tests::random::Random;
 use redb::StorageBackend;
-use roundelay_core::Rng;
 use std::{
     io,
     sync::{Arc, Mutex, MutexGuard},
@@ -53,7 +52,7 @@ pub(crate) enum Power {
     #[default]
     Stable,
     /// The power fails after this number of writes and syncs.
-    Until(u64),
+    Until(usize),
 }
 
 impl Disk {
@@ -81,16 +80,16 @@ impl Disk {
 
     /// Ends the process. In two of three cases, the power fails, too, and each unsynced sector is either
     /// written or not.
-    pub(crate) fn crash(&self, rng: &mut Rng) {
+    pub(crate) fn crash(&self, random: &mut Random) {
         let mut state = self.state();
         state.process += 1;
-        if rng.next_u64().is_multiple_of(3) {
+        if random.below(3) == 0 {
             return;
         }
         let unsynced = std::mem::take(&mut state.unsynced);
-        let kept = rng.next_u64() % 101;
+        let kept = random.below(101);
         for change in unsynced {
-            apply_some(&mut state.synced, change, || rng.next_u64() % 100 < kept);
+            apply_some(&mut state.synced, change, || random.below(100) < kept);
         }
         state.visible = state.synced.clone();
     }

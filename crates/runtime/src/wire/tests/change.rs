@@ -1,9 +1,6 @@
 //! Messages of view changes.
 
-use super::{
-    arbitrary::{kind, lock_name, position, received, slots, taken, view},
-    *,
-};
+use super::*;
 use roundelay_core::{
     branch::Branch,
     change::{Body, Claim, Condition, JoinRefusal, Message, Report},
@@ -12,135 +9,111 @@ use roundelay_core::{
     view::{Ballot, INSTANCES_MAX, Record, Recovery, Value},
 };
 
-pub(super) fn change() -> impl Strategy<Value = Message> {
-    let body = prop_oneof![
-        (any::<u64>(), vec(instance(), 0..9), option::of(ballot()), any::<(u64, u64, bool)>())
-            .prop_map(|(hears, joiners, wedged, (accused, underway, behind))| {
-                let pace = Pace { accused, underway, behind };
-                Body::Beat { hears, joiners, wedged, pace }
-            }),
-        ballot().prop_map(|ballot| Body::Prepare { ballot }),
-        (ballot(), option::of((ballot(), value())), report()).prop_map(
-            |(ballot, accepted, report)| {
-                let (accepted, report) = (accepted.map(Box::new), Box::new(report));
-                Body::Promise { ballot, accepted, report }
+impl Random {
+    pub(super) fn change(&mut self) -> Message {
+        let ([cluster, view, hears, accused, underway], ballot) = (self.numbers(), self.ballot());
+        let unheard = JoinRefusal::Unheard { of: self.id(), by: self.id() };
+        let reason = self.pick(&[JoinRefusal::NameTaken, JoinRefusal::Full, unheard]);
+        let body = match self.below(12) {
+            0 => Body::Prepare { ballot },
+            1 => Body::Refuse { promised: ballot },
+            2 => Body::Accept { ballot, value: Box::new(self.value()) },
+            3 => Body::Accepted { ballot },
+            4 => Body::Decided { value: Box::new(self.value()) },
+            5 => Body::Ask,
+            6 => Body::JoinRefused { reason },
+            7 => Body::Leave,
+            8 => Body::Claim(Box::new(self.claim())),
+            9 => {
+                let accepted = self.maybe(|it| Box::new((it.ballot(), it.value())));
+                Body::Promise { ballot, accepted, report: Box::new(self.report()) }
             }
-        ),
-        ballot().prop_map(|promised| Body::Refuse { promised }),
-        (ballot(), value().prop_map(Box::new))
-            .prop_map(|(ballot, value)| Body::Accept { ballot, value }),
-        ballot().prop_map(|ballot| Body::Accepted { ballot }),
-        value().prop_map(|value| Body::Decided { value: Box::new(value) }),
-        Just(Body::Ask),
-        (name(), instance(), option::of(name()), vec(any::<u64>(), 0..9), any::<bool>()).prop_map(
-            |(name, life, next, hears, shares)| {
-                let hears = hears.into_iter().map(NodeId::from_raw).collect();
-                Body::Join { name, life, next, hears, shares }
+            10 => {
+                let (name, life, next) = (self.name(), self.instance(), self.maybe(Self::name));
+                let hears = self.list(0..=8, Self::id);
+                Body::Join { name, life, next, hears, shares: self.flag() }
             }
-        ),
-        select(&[JoinRefusal::NameTaken, JoinRefusal::Full])
-            .prop_map(|reason| Body::JoinRefused { reason }),
-        any::<[u64; 2]>().prop_map(|ids| {
-            let [of, by] = ids.map(NodeId::from_raw);
-            Body::JoinRefused { reason: JoinRefusal::Unheard { of, by } }
-        }),
-        Just(Body::Leave),
-        claim().prop_map(|claim| Body::Claim(Box::new(claim))),
-    ];
-    (any::<[u64; 2]>(), body).prop_map(|([cluster, view], body)| Message { cluster, view, body })
-}
+            _ => {
+                let pace = Pace { accused, underway, behind: self.flag() };
+                let joiners = self.list(0..=8, Self::instance);
+                Body::Beat { hears, joiners, wedged: self.maybe(Self::ballot), pace }
+            }
+        };
+        Message { cluster, view, body }
+    }
 
-fn claim() -> impl Strategy<Value = Claim> {
-    let condition = select(&[Condition::Working, Condition::Waiting, Condition::Stalled]);
-    let branch = (any::<u64>(), value()).prop_map(|(cluster, value)| Branch::of(cluster, &value));
-    let fields = (branch, any::<bool>(), condition);
-    fields.prop_map(|(branch, is_listed, condition)| Claim { branch, is_listed, condition })
-}
-
-fn ballot() -> impl Strategy<Value = Ballot> {
-    (any::<u32>(), position()).prop_map(|(round, by)| Ballot { round, by })
-}
-
-fn value() -> impl Strategy<Value = Value> {
-    let parts = (view(), any::<bool>(), option::of(any::<[u64; 3]>()), vec(any::<u8>(), 0..9));
-    parts.prop_flat_map(|(view, loss, recovery, later)| {
-        let (order, lock) = (cut(view.len()), placement(view.len() as u16));
-        let recovery = recovery.map(|[cluster, former, after]| Recovery { cluster, former, after });
-        let later = Bytes::from(later);
-        (order, lock).prop_map(move |(order, lock)| {
-            let (view, later) = (view.clone(), later.clone());
-            Value { view, order, lock, loss, lineage: recovery, later }
-        })
-    })
-}
-
-pub(crate) fn record() -> impl Strategy<Value = Record> {
-    let promised = option::of(ballot());
-    let accepted = option::of((ballot(), value()));
-    let lives = vec(instance(), 1..=INSTANCES_MAX);
-    let fields = (any::<(u64, u64, Option<u64>)>(), lives, value(), promised, accepted);
-    fields.prop_map(|((cluster, ceiling, clock), lives, installed, promised, accepted)| {
-        let members = installed.view.len();
-        let stopped =
-            clock.map(|clock| multicast::Report { received: vec![clock / 2; members], clock });
+    pub(crate) fn record(&mut self) -> Record {
+        let ([cluster, ceiling, clock], installed) = (self.numbers(), self.value());
+        let lives = self.list(1..=INSTANCES_MAX, Self::instance);
+        let promised = self.maybe(Self::ballot);
+        let accepted = self.maybe(|it| (it.ballot(), it.value()));
+        let received = vec![clock / 2; installed.view.len()];
+        let stopped = self.flag().then_some(multicast::Report { received, clock });
         Record { cluster, lives, installed, promised, accepted, ceiling, stopped }
-    })
-}
+    }
 
-fn cut(members: usize) -> impl Strategy<Value = Cut> {
-    let old = vec(any::<(u64, u64)>(), 0..=MEMBERS_MAX);
-    let new = prop_oneof![Just(Vec::new()), vec(any::<u64>(), members)];
-    let numbers = any::<(u64, u64, bool)>();
-    (old, new, numbers).prop_map(|(old, begins, (clock, position, lost))| {
-        let (ends, stable) = old.into_iter().unzip();
-        Cut { ends, stable, begins, clock, position, lost }
-    })
-}
+    fn claim(&mut self) -> Claim {
+        let condition = self.pick(&[Condition::Working, Condition::Waiting, Condition::Stalled]);
+        let branch = Branch::of(self.number(), &self.value());
+        Claim { branch, is_listed: self.flag(), condition }
+    }
 
-fn placement(members: u16) -> impl Strategy<Value = Placement> {
-    let token = (0..members, any::<(u64, bool)>(), kind(), taken(members.into()));
-    (btree_map(lock_name(), token, 0..9), any::<[bool; 2]>()).prop_map(
-        |(tokens, [lost, unknown_fresh])| {
-            let placed = |(lock, (at, (hops, fresh), kind, taken))| Placed {
-                lock,
-                at,
-                hops,
-                fresh,
-                kind,
-                taken,
-            };
-            Placement { tokens: tokens.into_iter().map(placed).collect(), lost, unknown_fresh }
-        },
-    )
-}
+    fn ballot(&mut self) -> Ballot {
+        Ballot { round: self.number() as u32, by: self.position() }
+    }
 
-fn report() -> impl Strategy<Value = Report> {
-    let order = (vec(any::<u64>(), 0..=MEMBERS_MAX), any::<u64>())
-        .prop_map(|(received, clock)| multicast::Report { received, clock });
-    let numbers = any::<(bool, u64)>();
-    (option::of(instance()), numbers, option::of(order), option::of(lock_report())).prop_map(
-        |(life, (leaves, ceiling), order, lock)| Report { life, leaves, order, lock, ceiling },
-    )
-}
+    fn value(&mut self) -> Value {
+        let (view, [cluster, former, after]) = (self.view(), self.numbers());
+        let (order, lock) = (self.cut(view.len()), self.placement(view.len() as u16));
+        let lineage = self.flag().then_some(Recovery { cluster, former, after });
+        let later = self.list(0..=8, Self::byte).into();
+        Value { view, order, lock, loss: self.flag(), lineage, later }
+    }
 
-fn known_token() -> impl Strategy<Value = Known> {
-    (lock_name(), any::<(u64, u64, u64, bool)>(), kind()).prop_map(|(lock, numbers, kind)| {
-        let (sequence, hops, taken, fresh) = numbers;
-        Known { lock, sequence, hops, fresh, kind, taken }
-    })
-}
+    fn cut(&mut self, members: usize) -> Cut {
+        let (ends, [clock, position]) = (self.vector(), self.numbers());
+        let stable = ends.iter().map(|_| self.number()).collect();
+        let begins = (0..self.pick(&[0, members])).map(|_| self.number()).collect();
+        Cut { ends, stable, begins, clock, position, lost: self.flag() }
+    }
 
-fn lock_report() -> impl Strategy<Value = tokenring::Report> {
-    let permits = (lock_name(), kind(), any::<u64>(), slots(1))
-        .prop_map(|(lock, kind, fence, slots)| Permits { lock, kind, fence, slots });
-    let sent = (position(), any::<u64>(), known_token());
-    let sent = sent.prop_map(|(to, number, token)| Sent { to, number, token });
-    let names = || vec(lock_name(), 0..9);
-    let tokens = (vec(known_token(), 0..9), vec(sent, 0..9), vec(received(), 0..9));
-    (tokens, names(), names(), vec(permits, 0..9)).prop_map(|(tokens, home, guards, permits)| {
-        let (held, sent, received) = tokens;
-        tokenring::Report { held, sent, received, home, guards, permits }
-    })
+    fn placement(&mut self, members: u16) -> Placement {
+        let [lost, unknown_fresh] = self.flags();
+        let locks = BTreeSet::from_iter(self.list(0..=8, Self::lock_name));
+        let tokens = locks.into_iter().map(|lock| {
+            let (at, hops, fresh) = (self.position() % members, self.number(), self.flag());
+            Placed { lock, at, hops, fresh, kind: self.kind(), taken: self.taken(members) }
+        });
+        Placement { tokens: tokens.collect(), lost, unknown_fresh }
+    }
+
+    fn report(&mut self) -> Report {
+        let order =
+            self.maybe(|it| multicast::Report { received: it.vector(), clock: it.number() });
+        let (life, lock) = (self.maybe(Self::instance), self.maybe(Self::lock_report));
+        Report { life, leaves: self.flag(), order, lock, ceiling: self.number() }
+    }
+
+    fn known(&mut self) -> Known {
+        let ([sequence, hops, taken], fresh) = (self.numbers(), self.flag());
+        Known { lock: self.lock_name(), sequence, hops, fresh, kind: self.kind(), taken }
+    }
+
+    fn lock_report(&mut self) -> tokenring::Report {
+        let sent =
+            |it: &mut Self| Sent { to: it.position(), number: it.number(), token: it.known() };
+        tokenring::Report {
+            held: self.list(0..=8, Self::known),
+            sent: self.list(0..=8, sent),
+            received: self.list(0..=8, Self::received),
+            home: self.list(0..=8, Self::lock_name),
+            guards: self.list(0..=8, Self::lock_name),
+            permits: self.list(0..=8, |it| {
+                let slots = it.ascending(1..=4, PERMITS_MAX);
+                Permits { lock: it.lock_name(), kind: it.kind(), fence: it.number(), slots }
+            }),
+        }
+    }
 }
 
 #[test]

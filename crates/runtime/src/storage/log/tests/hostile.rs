@@ -1,9 +1,7 @@
 //! Messages that look like parts of a log.
 
 use super::*;
-use crate::wire::tests::fuzz::{Case, seeds};
-use rand_core::{Rng as _, SeedableRng as _};
-use roundelay_core::Rng;
+use crate::wire::tests::random::{Random, check};
 use std::time::Instant;
 
 #[test]
@@ -58,32 +56,32 @@ fn false_headers_take_linear_time() {
 }
 
 /// Creates a payload from fragments of a log.
-fn hostile(rng: &mut Rng, log: &[u8]) -> Vec<u8> {
+fn hostile(random: &mut Random, log: &[u8]) -> Vec<u8> {
     let mut text = Vec::new();
-    for _ in 0..rng.next_u64() % 6 {
-        let length = rng.next_u64() as usize % 600;
-        match rng.next_u64() % 6 {
+    for _ in 0..random.below(6) {
+        let length = random.below(600);
+        match random.below(6) {
             0 => text.extend_from_slice(&header(&[])),
             1 => text.extend_from_slice(log),
             2 => text.extend_from_slice(&header(&vec![GUARD; length])),
             3 => text.extend(std::iter::repeat_n(GUARD, length)),
             4 => text.extend(std::iter::repeat_n(0, length)),
-            _ => text.extend((0..length).map(|_| rng.next_u64() as u8)),
+            _ => text.extend((0..length).map(|_| random.byte())),
         }
     }
     text
 }
 
 /// Creates a log with hostile entries. Returns its bytes, the offset of the last batch, and the last entry before it.
-fn hostile_log(dir: &Dir, rng: &mut Rng) -> (Vec<u8>, usize, u64) {
+fn hostile_log(dir: &Dir, random: &mut Random) -> (Vec<u8>, usize, u64) {
     let (mut log, _) = Log::open(dir.0.path(), false).unwrap();
     let (mut bytes, mut begin, mut number, mut before) = (Vec::new(), 0, 0, 0);
-    for _ in 0..2 + rng.next_u64() % 3 {
+    for _ in 0..2 + random.below(3) {
         (begin, before) = (bytes.len(), number);
         let first = number + 1;
-        number += 1 + rng.next_u64() % 3;
+        number += random.pick(&[1, 2, 3]);
         let entries: Vec<_> =
-            (first..=number).map(|n| entry_with(n, &hostile(rng, &bytes))).collect();
+            (first..=number).map(|n| entry_with(n, &hostile(random, &bytes))).collect();
         write(&mut log, &entries).unwrap();
         bytes = dir.bytes();
     }
@@ -93,35 +91,33 @@ fn hostile_log(dir: &Dir, rng: &mut Rng) -> (Vec<u8>, usize, u64) {
 /// A crash only loses the last batch, and all damage is noticed. `make fuzz` runs more cases, with new seeds.
 #[test]
 fn fuzz_crashes_differ_from_damage() {
-    for seed in seeds(25) {
-        let _case = Case(seed);
-        let mut rng = Rng::seed_from_u64(seed);
+    check(25, |random| {
         let dir = Dir::new();
-        let (whole, begin, before) = hostile_log(&dir, &mut rng);
+        let (whole, begin, before) = hostile_log(&dir, random);
         for _ in 0..10 {
             let mut bytes = whole.clone();
-            if rng.next_u64() % 2 == 0 {
-                bytes.truncate(begin + rng.next_u64() as usize % (whole.len() - begin));
+            if random.flag() {
+                bytes.truncate(begin + random.below(whole.len() - begin));
             }
             for sector in begin / SECTOR..bytes.len().div_ceil(SECTOR) {
-                if rng.next_u64() % 3 == 0 {
+                if random.below(3) == 0 {
                     lose(&mut bytes, sector, begin);
                 }
             }
             dir.set_bytes(&bytes);
-            let read = dir.open().unwrap_or_else(|error| panic!("seed {seed}: {error}")).1;
-            assert!(bytes == whole || read == (1..=before).collect::<Vec<_>>(), "seed {seed}");
+            let read = dir.numbers();
+            assert!(bytes == whole || read == (1..=before).collect::<Vec<_>>());
         }
         for _ in 0..10 {
             let mut bytes = whole.clone();
-            let at = rng.next_u64() as usize % begin;
-            if at / SECTOR < begin / SECTOR && rng.next_u64() % 2 == 0 {
+            let at = random.below(begin);
+            if at / SECTOR < begin / SECTOR && random.flag() {
                 lose(&mut bytes, at / SECTOR, 0);
             } else {
-                bytes[at] ^= 1 << (rng.next_u64() % 8);
+                bytes[at] ^= 1 << random.below(8);
             }
             dir.set_bytes(&bytes);
-            assert!(dir.open().is_err(), "seed {seed}: damage at {at} is not noticed");
+            assert!(dir.open().is_err(), "damage at {at} is not noticed");
         }
-    }
+    });
 }
