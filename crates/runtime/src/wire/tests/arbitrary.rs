@@ -1,17 +1,22 @@
 //! Random messages of all protocols, except view changes.
 
 use super::*;
-use roundelay_core::gossip::{Compared, Content, MemberState, Origin, Rumor, Topic};
+use roundelay_core::{
+    gossip::{Compared, Content, MemberState, Origin, Rumor, Topic},
+    holders, jobs,
+};
 
 impl Random {
     pub(super) fn message(&mut self) -> Message {
         let view = self.number();
-        match self.below(6) {
+        match self.below(8) {
             0 => Message::Detector(self.detector()),
             1 => Message::Founding(self.bootstrap()),
             2 => Message::Change(self.change()),
             3 => Message::Lock(tokenring::Message { view, body: self.lock() }),
             4 => Message::Order(multicast::Message { view, body: self.order() }),
+            5 => Message::Jobs(self.jobs()),
+            6 => Message::Holders(self.holders()),
             _ => Message::Gossip(self.gossip()),
         }
     }
@@ -148,6 +153,31 @@ impl Random {
             7 => Body::Returned { lock, fence, slots: self.ascending(0..=4, PERMITS_MAX) },
             _ => Body::Stamp { stamp, echo, answer, shares },
         }
+    }
+
+    fn jobs(&mut self) -> jobs::Message {
+        let records = self.list(0..=4, |it| {
+            let (last, success) = (it.maybe(Self::run), it.maybe(Self::run));
+            jobs::Record { lock: it.lock_name(), last, success, forgotten: it.number() }
+        });
+        let [view, exchange] = self.numbers();
+        jobs::Message { view, exchange, is_reply: self.flag(), records }
+    }
+
+    fn run(&mut self) -> jobs::Run {
+        let [number, fence, time_ms, period_ms, duration_ms] = self.numbers();
+        let call = jobs::Call { machine: self.name(), time_ms, period_ms };
+        let outcome = self.maybe(|it| jobs::Outcome { duration_ms, exit_code: it.number() as u32 });
+        jobs::Run { number, fence, call, outcome }
+    }
+
+    fn holders(&mut self) -> holders::Message {
+        let [ticket, waiting] = self.numbers();
+        if self.flag() {
+            return holders::Message::Ask { ticket, lock: self.lock_name() };
+        }
+        let holders = self.list(0..=8, |it| (it.number(), it.number()));
+        holders::Message::Answer(holders::Clients { ticket, holders, waiting })
     }
 
     /// Returns the index of a fragment, and the number of fragments.
