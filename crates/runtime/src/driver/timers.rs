@@ -1,10 +1,6 @@
 //! Named timers. Setting a timer again replaces it, and a timer of zero fires at the end of the batch.
 
-use crate::{
-    bounded_queue::DriverWaker,
-    clock::{Clock, TimeConverter},
-    ready_flag::ReadyFlag,
-};
+use crate::{bounded_queue::DriverWaker, clock::Clock, ready_flag::ReadyFlag};
 use roundelay_core::Time;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -71,7 +67,7 @@ impl<T: Copy + Ord> Timers<T> {
 /// Wakes the driver at its next deadline.
 #[derive(Debug)]
 pub(crate) struct Alarm {
-    converter: TimeConverter,
+    clock: Clock,
     sleep: Pin<Box<Sleep>>,
     is_ready: ReadyFlag,
     /// An expired `Sleep` would be ready forever, so it is only polled while this is true.
@@ -81,18 +77,13 @@ pub(crate) struct Alarm {
 impl Alarm {
     pub(crate) fn new(clock: Clock, driver: &DriverWaker) -> Self {
         let sleep = Box::pin(sleep_until(Instant::now().into()));
-        Self {
-            converter: TimeConverter::new(clock),
-            sleep,
-            is_ready: ReadyFlag::new(driver),
-            is_set: false,
-        }
+        Self { clock, sleep, is_ready: ReadyFlag::new(driver), is_set: false }
     }
 
     /// Fires at `deadline` at the latest. A spurious wake-up costs less than resetting the `Sleep`
     /// each time.
     pub(crate) fn set(&mut self, deadline: Time) {
-        let deadline = self.converter.instant(deadline);
+        let deadline = self.clock.instant(deadline);
         if !self.is_set || deadline < self.sleep.deadline().into_std() {
             self.sleep.as_mut().reset(deadline.into());
             self.is_set = true;
