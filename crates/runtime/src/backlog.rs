@@ -17,14 +17,13 @@ use tokio::{sync::Notify, task};
 const OVERDRAFT_FACTOR: usize = 16;
 
 /// Counts the bytes that were delivered and not read.
-#[derive(Debug)]
 pub(crate) struct Backlog {
     state: Mutex<State>,
     bytes_max: usize,
     filled: Notify,
 }
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct State {
     /// The unread bytes that count against the limit.
     counted: usize,
@@ -36,7 +35,7 @@ struct State {
 }
 
 /// Identifies a Tokio task, or the thread for other futures, such as that of `main`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Caller {
     Task(task::Id),
     Thread(ThreadId),

@@ -7,7 +7,7 @@ use crate::sync::lock;
 use futures_util::task::AtomicWaker;
 use std::{
     collections::VecDeque,
-    fmt, mem,
+    mem,
     pin::pin,
     sync::{
         Arc, Mutex,
@@ -146,12 +146,6 @@ impl<T> Drop for Receiver<T> {
         self.close();
         // Dropping an item tells its sender that there is no answer.
         lock(&self.shared.state).items.clear();
-    }
-}
-
-impl<T> fmt::Debug for Sender<T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Sender").finish_non_exhaustive()
     }
 }
 

@@ -5,7 +5,7 @@ use roundelay_core::Time;
 use std::time::{Duration, Instant};
 
 /// A clock that starts at zero. Copies show the same time.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub(crate) struct Clock {
     zero: Duration,
 }

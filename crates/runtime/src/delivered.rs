@@ -103,7 +103,6 @@ impl SnapshotRequest {
 pub(crate) type Items = VecDeque<(Delivered, usize)>;
 
 /// Delivered items that the application has not read.
-#[derive(Debug)]
 pub(crate) struct Unread {
     queue: Mutex<Queue>,
     reader: AtomicWaker,
@@ -122,7 +121,7 @@ pub(crate) struct Unread {
 }
 
 /// Needs no limit, because the core limits the unread bytes.
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct Queue {
     items: Items,
     closed: bool,

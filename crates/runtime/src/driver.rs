@@ -79,7 +79,7 @@ enum Wakeup {
 /// The number of sources in [`Driver::poll_source`].
 const SOURCES: usize = 8;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Phase {
     Running,
     /// The node completes earlier requests of the application. It was asked to leave at this time.

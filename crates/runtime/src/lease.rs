@@ -23,7 +23,6 @@ pub(crate) struct Grant {
 }
 
 /// The lease of a node, and the guards that are lost. Guards are identified by the ticket of their request.
-#[derive(Debug)]
 pub(crate) struct Lease {
     pub(crate) clock: Clock,
     /// The end of the lease, in nanoseconds on the clock of the node.

@@ -219,12 +219,6 @@ impl<T: Clone> Subscribers<T> {
     }
 }
 
-impl<T> fmt::Debug for Subscribers<T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Subscribers").finish_non_exhaustive()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -13,6 +13,7 @@ use futures_core::Stream;
 use futures_util::StreamExt;
 use roundelay_core::multicast::Delivery;
 use std::{
+    fmt,
     pin::Pin,
     sync::Arc,
     task::{Context, Poll, ready},
@@ -188,7 +189,6 @@ impl Multicast {
 }
 
 /// The total order, as a stream. [`Node::deliveries`] has an example.
-#[derive(Debug)]
 pub struct Deliveries {
     shared: Arc<Shared>,
     /// Items that were taken from the driver, and not read yet.
@@ -228,5 +228,11 @@ impl Stream for Deliveries {
 impl Drop for Deliveries {
     fn drop(&mut self) {
         self.shared.unread.remove_reader(&mut self.taken);
+    }
+}
+
+impl fmt::Debug for Deliveries {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Deliveries").finish_non_exhaustive()
     }
 }

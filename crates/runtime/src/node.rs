@@ -15,19 +15,18 @@ use roundelay_core::{
     gossip::{Gossip, Member},
     node::{self, Status},
 };
-use std::{net::SocketAddr, sync::Arc};
+use std::{fmt, net::SocketAddr, sync::Arc};
 use tokio::sync::oneshot;
 
 /// A running node.
 ///
 /// Clones are handles of the same node. The node stops, without leaving its group, when the last handle is
 /// dropped. A [`Guard`](crate::Guard) contains a handle, too.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Node {
     inner: Arc<Inner>,
 }
 
-#[derive(Debug)]
 struct Inner {
     shared: Arc<Shared>,
     requests: Requests,
@@ -261,5 +260,12 @@ impl Node {
         let (reply, answer) = oneshot::channel();
         self.requests().send(request(reply)).await?;
         answer.await.map_err(|_| Stopped)
+    }
+}
+
+impl fmt::Debug for Node {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (name, listen) = (self.name(), self.listen_addr());
+        f.debug_struct("Node").field("name", name).field("listen", &listen).finish_non_exhaustive()
     }
 }

@@ -11,14 +11,12 @@ use std::{
 };
 
 /// Whether a source may have something new.
-#[derive(Debug)]
 pub(crate) struct ReadyFlag {
     state: Arc<State>,
     /// Sets the flag and wakes the driver.
     waker: Waker,
 }
 
-#[derive(Debug)]
 struct State {
     is_set: AtomicBool,
     driver: DriverWaker,

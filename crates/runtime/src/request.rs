@@ -76,7 +76,6 @@ impl Drop for OpenQuery<'_> {
 }
 
 /// A message for the total order. The driver takes it when the window has room.
-#[derive(Debug)]
 pub(crate) struct Submit {
     pub(crate) payload: Bytes,
     /// Receives the position.
@@ -84,7 +83,6 @@ pub(crate) struct Submit {
 }
 
 /// A rumor. The driver takes it unless too many earlier ones are unconfirmed.
-#[derive(Debug)]
 pub(crate) struct Publish {
     pub(crate) topic: Topic,
     pub(crate) payload: Bytes,
@@ -96,7 +94,6 @@ pub(crate) struct Publish {
 /// All requests share one queue, so that an unlock never overtakes its lock. This queue is
 /// unbounded, because a guard that is dropped cannot wait. The permits limit it nevertheless: there
 /// is at most one unlock for each request that had a permit.
-#[derive(Debug)]
 pub(crate) struct Requests {
     queue: mpsc::UnboundedSender<(Request, Option<OwnedSemaphorePermit>)>,
     permits: Arc<Semaphore>,

@@ -30,7 +30,6 @@ use tokio::{runtime::Handle, sync::watch, task::JoinSet, time::sleep};
 /// The maximum number of remembered names. Those of the current view are always available.
 const NAMES_MAX: usize = 2 * MEMBERS_MAX;
 
-#[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) name: Name,
     pub(crate) listen: SocketAddr,
@@ -64,7 +63,7 @@ pub(crate) struct Shared {
 }
 
 /// The protocols that a node takes part in.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub(crate) struct Services {
     pub(crate) lock: bool,
     pub(crate) order: bool,

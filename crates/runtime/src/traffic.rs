@@ -49,7 +49,7 @@ impl Traffic {
 }
 
 /// The counters. The driver writes them, and any thread may read them.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Counters {
     detector: AtomicU64,
     bootstrap: AtomicU64,

@@ -40,7 +40,6 @@ use tokio::sync::mpsc;
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How this node introduces itself.
-#[derive(Debug)]
 pub(crate) struct Identity {
     pub(crate) name: Name,
     pub(crate) instance: InstanceId,
@@ -57,7 +56,6 @@ impl Identity {
     }
 }
 
-#[derive(Debug)]
 pub(crate) enum LinkEvent {
     /// There is a link to `peer`, on which this node sends through `outbox`.
     Up { peer: NodeId, instance: InstanceId, outbox: Arc<Outbox> },
@@ -78,7 +76,6 @@ pub(crate) enum LinkEvent {
 }
 
 /// A new incoming link.
-#[derive(Debug)]
 pub(crate) struct Arrival {
     pub(crate) name: Name,
     pub(crate) instance: InstanceId,

@@ -40,7 +40,7 @@ const TIMEOUT_SECONDS: u32 = 30;
 const SECOND: Duration = Duration::from_secs(1);
 
 /// The data directory of a node, if it has one.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct DataDir {
     storage: Option<Storage>,
     /// The state that the previous instance has saved. The driver takes it when it starts.
@@ -53,7 +53,6 @@ pub(super) struct DataDir {
 }
 
 /// The durable log, and the thread that writes it.
-#[derive(Debug)]
 struct Journal {
     /// The entries for the next write.
     batch: Batch,
@@ -62,7 +61,6 @@ struct Journal {
     timeout_seconds: u32,
 }
 
-#[derive(Debug)]
 enum State {
     /// Nothing is being written. The batch is an empty spare.
     Idle(Log, Batch),

@@ -43,7 +43,6 @@ pub(crate) struct Links {
     traffic: Arc<Counters>,
 }
 
-#[derive(Debug)]
 struct Peer {
     name: Name,
     /// Whether the configuration lists the peer. Then this node always dials it.
@@ -62,7 +61,6 @@ struct Peer {
 }
 
 /// An outgoing link: this node sends, and the peer receives.
-#[derive(Debug)]
 struct OutgoingLink {
     outbox: Arc<Outbox>,
     instance: InstanceId,
@@ -73,14 +71,12 @@ struct OutgoingLink {
 }
 
 /// One or more adjacent messages of a class.
-#[derive(Debug)]
 struct Chunk {
     class: Class,
     range: Range<usize>,
 }
 
 /// An incoming link: the peer sends, and this node receives.
-#[derive(Debug)]
 struct IncomingLink {
     link: u64,
     instance: InstanceId,
@@ -92,7 +88,7 @@ struct IncomingLink {
 }
 
 /// What a new link replaces.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Replaced {
     Nothing,
     /// A link to the same instance.

@@ -9,7 +9,7 @@ use roundelay_core::Time;
 use std::time::{Duration, SystemTime};
 
 /// The last readings of the node's clock and of the wall clock.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Pauses(Option<(Time, SystemTime)>);
 
 impl Pauses {

@@ -65,7 +65,6 @@ impl<T: Copy + Ord> Timers<T> {
 }
 
 /// Wakes the driver at its next deadline.
-#[derive(Debug)]
 pub(crate) struct Alarm {
     clock: Clock,
     sleep: Pin<Box<Sleep>>,

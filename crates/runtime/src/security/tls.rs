@@ -40,7 +40,6 @@ const ANSWERS_AT_ONCE: usize = 8;
 const RENEW: Duration = Duration::from_secs(10);
 
 /// The credentials of a node, ready for use.
-#[derive(Debug)]
 pub(crate) struct Tls {
     credentials: Credentials,
     name: Name,
@@ -50,7 +49,6 @@ pub(crate) struct Tls {
 }
 
 /// The configurations for new connections.
-#[derive(Debug)]
 pub(crate) struct Configs {
     pub(crate) dial: Arc<ClientConfig>,
     pub(crate) peers: Arc<ServerConfig>,

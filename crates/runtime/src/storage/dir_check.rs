@@ -13,7 +13,7 @@ const LOST: &str = "its files were moved or deleted while the node was running; 
                     restart the node. Without them, it joins its group as a new member";
 
 /// The identity of the files that a node has opened.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct DirCheck {
     dir: PathBuf,
     /// Identifies the file of the record.

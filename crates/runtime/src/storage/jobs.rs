@@ -23,7 +23,6 @@ use std::{
 const FILE: &str = "jobs";
 
 /// The file of a running node. Dropping it waits until the last change is written.
-#[derive(Debug)]
 pub(crate) struct JobFile {
     path: PathBuf,
     /// The records that no thread has begun to write.

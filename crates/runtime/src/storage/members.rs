@@ -41,7 +41,6 @@ pub(crate) struct Roster {
 
 /// The files of a running node. A thread writes them, because a disk may be slow, and also checks whether the
 /// data directory is still there.
-#[derive(Debug)]
 pub(crate) struct Members {
     known: Roster,
     changes: mpsc::Sender<Roster>,

@@ -16,7 +16,6 @@ use tokio::sync::mpsc;
 /// A batch and its log. The thread owns both during the write.
 type Job = (Log, Batch);
 
-#[derive(Debug)]
 pub(crate) struct Written {
     pub(crate) log: Log,
     /// An empty batch, whose memory can be used again.
@@ -26,7 +25,6 @@ pub(crate) struct Written {
 }
 
 /// Controls the thread. The thread ends when this is dropped and nothing is being written.
-#[derive(Debug)]
 pub(crate) struct Writer {
     jobs: from_node::Sender<Job>,
     written: mpsc::UnboundedReceiver<Written>,

@@ -5,10 +5,10 @@ use roundelay_core::{InstanceId, NodeId, bootstrap::GroupId};
 use std::{collections::BTreeMap, sync::Mutex};
 
 /// The driver updates this, and the tasks that dial and accept read it.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Admission(Mutex<State>);
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct State {
     /// The group of this node, if others can join it.
     group: Option<GroupId>,
@@ -20,7 +20,6 @@ struct State {
     reached: BTreeMap<NodeId, Reached>,
 }
 
-#[derive(Debug)]
 struct Reached {
     instance: InstanceId,
     address: String,

@@ -16,7 +16,6 @@ use tokio_util::either::Either;
 pub(super) type Buffered = BufReader<GracefulStream>;
 
 /// A connection that closes gracefully when it is dropped.
-#[derive(Debug)]
 pub(crate) struct Channel {
     /// `None` during the drop.
     layer: Option<Layer>,

@@ -41,13 +41,12 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 const LINE_CHARS_MAX: usize = 400;
 
 /// Controls a dialer. Dropping the handle ends all attempts. An existing link ends with its outbox.
-#[derive(Debug)]
 pub(crate) struct DialerHandle {
     shared: Arc<Shared>,
     _stop: watch::Sender<()>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct Shared {
     address: Mutex<String>,
     /// Ends the pause before the next attempt.
@@ -93,7 +92,7 @@ impl DialerHandle {
 }
 
 /// Creates dialers, and contains what they share.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct Connector {
     pub(crate) me: Arc<Identity>,
     pub(crate) events: LinkEvents,
@@ -222,7 +221,6 @@ fn to_welcome(answer: v1::Answer) -> Result<Welcome, DialError> {
     }
 }
 
-#[derive(Debug)]
 struct Dialer {
     connector: Connector,
     peer: Name,
@@ -266,7 +264,6 @@ impl DialError {
 }
 
 /// An outgoing link, and the address that it leads to.
-#[derive(Debug)]
 pub(crate) struct Link {
     pub(super) outbox: Arc<Outbox>,
     pub(super) instance: InstanceId,

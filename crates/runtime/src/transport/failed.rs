@@ -17,7 +17,7 @@ pub struct FailedLink {
     pub is_refused: bool,
 }
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct FailedLinks(Mutex<Vec<FailedLink>>);
 
 impl FailedLinks {

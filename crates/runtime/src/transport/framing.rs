@@ -40,7 +40,7 @@ pub(crate) fn framed(message: &impl Message) -> Bytes {
 }
 
 /// Splits the data of a connection into frames.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Reader {
     buffer: BytesMut,
 }

@@ -26,7 +26,7 @@ const CLOSE_BYTES_MAX: u64 = 64 << 20;
 const NOT_TAKEN: &str = "the socket is only taken when the connection ends";
 
 /// Counts open sockets.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct OpenSockets {
     _open: mpsc::Sender<()>,
 }
@@ -40,7 +40,6 @@ impl OpenSockets {
 }
 
 /// A TCP connection that closes gracefully when it is dropped.
-#[derive(Debug)]
 pub(crate) struct GracefulStream {
     /// `None` once it was handed over, and during the drop.
     stream: Option<TcpStream>,

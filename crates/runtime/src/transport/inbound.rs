@@ -26,7 +26,6 @@ use tokio::io::AsyncWrite as _;
 static LINKS: AtomicU64 = AtomicU64::new(1);
 
 /// A link on which a peer sends. The driver reads it directly.
-#[derive(Debug)]
 pub(crate) struct Inbound {
     peer: NodeId,
     /// Identifies this link within the process.
@@ -38,7 +37,7 @@ pub(crate) struct Inbound {
 }
 
 /// Closes an incoming link when it is polled next.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct End {
     reason: OnceLock<String>,
     reader: AtomicWaker,
@@ -53,7 +52,6 @@ impl End {
     }
 }
 
-#[derive(Debug)]
 pub(crate) struct FromPeer {
     pub(crate) peer: NodeId,
     pub(crate) link: u64,
@@ -88,7 +86,6 @@ impl Inbound {
 }
 
 /// All incoming links.
-#[derive(Debug)]
 pub(crate) struct Inbounds {
     links: Vec<(ReadyFlag, Inbound)>,
     /// The link that is polled first. It rotates, so that no link starves.

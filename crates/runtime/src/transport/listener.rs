@@ -31,7 +31,6 @@ const NO_KEY_HERE: &str =
 const NO_KEY_THERE: &str =
     "the caller uses no key, but the called node requires one; give both the same key";
 
-#[derive(Debug)]
 pub(crate) struct Listener {
     pub(crate) me: Arc<Identity>,
     pub(crate) events: LinkEvents,
@@ -121,7 +120,7 @@ impl Listener {
 }
 
 /// Callers that have not sent anything yet, oldest first.
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct SilentCallers(VecDeque<oneshot::Sender<()>>);
 
 /// Completes when the connection has to make room for another one.
@@ -311,7 +310,6 @@ impl Caller<'_> {
     }
 }
 
-#[derive(Debug)]
 enum HelloError {
     Gone,
     /// The caller and this node have no protocol version in common.

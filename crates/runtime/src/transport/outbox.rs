@@ -32,12 +32,10 @@ const PING: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs
 const SLICES: usize = 8;
 
 /// The queues and the connection of a link.
-#[derive(Debug)]
 pub(crate) struct Outbox {
     state: Mutex<State>,
 }
 
-#[derive(Debug)]
 struct State {
     queues: Queues,
     sending: Sending,
@@ -47,7 +45,6 @@ struct State {
     closed: bool,
 }
 
-#[derive(Debug)]
 struct Connection {
     io: Channel,
     /// Reads the answers of the peer: replies to pings, and the reason for closing the link.
@@ -226,7 +223,7 @@ impl Connection {
 }
 
 /// The frame that is being sent.
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct Sending {
     length: [u8; 4],
     /// How many bytes of the length are still to be sent.

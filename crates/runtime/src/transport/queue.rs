@@ -18,7 +18,7 @@ const OVERHEAD: usize = 64;
 /// memory.
 const COPIED_BELOW: usize = 8 << 10;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Class {
     /// Tokens, views, clocks and heartbeats.
     Urgent,
@@ -50,7 +50,6 @@ impl Class {
     }
 }
 
-#[derive(Debug)]
 pub(crate) struct Queues {
     urgent: Queue,
     bulk: Queue,
@@ -83,7 +82,6 @@ impl Queues {
 }
 
 /// Chunks of one or more encoded messages.
-#[derive(Debug)]
 struct Queue {
     chunks: VecDeque<Bytes>,
     /// Copies of small chunks, which follow `chunks`.

@@ -24,7 +24,7 @@ pub struct RefusedCalls {
     pub garbage: u64,
 }
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Refusals {
     /// The recent log lines, oldest first.
     logged: Mutex<VecDeque<(Instant, IpAddr, String)>>,

@@ -20,7 +20,6 @@ use tokio::{sync::watch, time::timeout};
 const DIAL_BACK_TIMEOUT: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3));
 
 /// A connection that a peer has dialed so that this node can send on it.
-#[derive(Debug)]
 pub(crate) struct ReverseLink {
     pub(crate) peer: NodeId,
     pub(crate) instance: InstanceId,

@@ -19,7 +19,7 @@ const LOCK_BYTES: usize = 8;
 /// The fields of a message that are lists or contain lists, by their numbers in `roundelay.proto`.
 type Lists = &'static [(u32, Content)];
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub(super) enum Content {
     /// Messages, strings or byte strings. Each occurrence counts, even if the field is not a list, because the
     /// decoder merges them.

@@ -14,7 +14,6 @@ pub(crate) fn messages(frame: Bytes) -> Messages {
     Messages { frame, rest: Vec::new().into_iter() }
 }
 
-#[derive(Debug)]
 pub(crate) struct Messages {
     frame: Bytes,
     /// The remaining messages, if the fast path could not split the frame.

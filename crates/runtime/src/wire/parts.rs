@@ -28,7 +28,7 @@ pub(super) fn split(message: &Bytes, frame: &mut BytesMut) -> Vec<Range<usize>> 
     ranges.collect()
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Part {
     index: u32,
     count: u32,

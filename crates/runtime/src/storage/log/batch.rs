@@ -4,7 +4,7 @@ use super::format::{GUARD, HEADER, STRIDE, header, unguarded};
 use crate::storage::backend::{decode_entry, encode_entry};
 use roundelay_core::multicast::LogEntry;
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Batch {
     /// The number of the first entry.
     pub(super) first: u64,

@@ -10,7 +10,7 @@
 use super::format::{FORMAT, GUARD, HEADER, SECTOR, STRIDE, length};
 
 /// What follows the last complete batch of a file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Tail {
     /// Nothing, or an incomplete batch.
     Torn,

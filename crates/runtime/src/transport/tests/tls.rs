@@ -4,10 +4,7 @@ use super::*;
 use crate::{
     Credentials, CredentialsError, StartError,
     security::tls::Tls,
-    transport::{
-        channel::Channel,
-        handshake::{self, CallerKind, HandshakeError},
-    },
+    transport::handshake::{self, CallerKind, HandshakeError},
 };
 use rcgen::{CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use std::{fs, path::PathBuf};
@@ -33,8 +30,8 @@ impl Dir {
     }
 }
 
-/// Performs a handshake. Returns both channels, or both errors.
-async fn shake_hands(dials: &Tls, answers: &Tls) -> Result<(Channel, Channel), (String, String)> {
+/// Performs a handshake. Returns both errors if it fails.
+async fn shake_hands(dials: &Tls, answers: &Tls) -> Result<(), (String, String)> {
     let (dialed, accepted) = socket_pair().await;
     let dial = Box::pin(async {
         let mut io = handshake::dial(dials, dialed).await.map_err(|error| error.to_string())?;
@@ -52,7 +49,7 @@ async fn shake_hands(dials: &Tls, answers: &Tls) -> Result<(Channel, Channel), (
         }
     });
     match soon("the handshake", async { join!(dial, answer) }).await {
-        (Ok(one), Ok(two)) => Ok((one, two)),
+        (Ok(_), Ok(_)) => Ok(()),
         (one, two) => Err((one.err().unwrap_or_default(), two.err().unwrap_or_default())),
     }
 }
