@@ -35,7 +35,7 @@ use crate::{
 };
 use bytes::Bytes;
 use data_dir::DataDir;
-use links::{Links, Replaced};
+use links::{LinkChange, Links};
 use log_limiter::LogLimiter;
 use pauses::Pauses;
 use reader::ReaderState;
@@ -283,22 +283,20 @@ impl Driver {
         self.flush_recording();
         match event {
             LinkEvent::Up { peer, instance, outbox } => {
-                let replaced = self.links.on_up(peer, instance, outbox);
-                self.on_linked(peer, replaced);
+                let change = self.links.on_up(peer, instance, outbox);
+                self.on_linked(peer, change);
             }
             LinkEvent::Reverse(reverse) => {
                 let peer = reverse.peer;
-                let replaced = self.links.on_reverse(*reverse);
-                self.on_linked(peer, replaced);
+                let change = self.links.on_reverse(*reverse);
+                self.on_linked(peer, change);
             }
             LinkEvent::Down { peer, outbox } => {
                 if self.links.on_down(peer, &outbox) {
                     self.input(Input::LinkDown(peer));
                 }
             }
-            LinkEvent::Absent(peer) => {
-                self.command(Command::Gossip(gossip::Command::Absent(peer)));
-            }
+            LinkEvent::Absent(peer) => self.command(Command::Gossip(gossip::Command::Absent(peer))),
             LinkEvent::Inbound(arrival) => {
                 self.shared.learn(&arrival.name);
                 if let Some(line) = self.links.on_arrival(*arrival) {
@@ -311,7 +309,7 @@ impl Driver {
                 self.command(Command::Gossip(gossip::Command::Join { name, address }));
                 self.links.offered = None;
             }
-            LinkEvent::Mistaken { name, address } => {
+            LinkEvent::MistakenForMember { name, address } => {
                 self.emit(&Event::MissedBy { name: name.to_string(), address });
             }
             LinkEvent::Log(line) => self.log(line),
@@ -319,11 +317,11 @@ impl Driver {
     }
 
     /// Tells the core about a new link, unless it only replaces one to the same instance.
-    fn on_linked(&mut self, peer: NodeId, replaced: Replaced) {
-        if replaced == Replaced::OtherInstance {
+    fn on_linked(&mut self, peer: NodeId, change: LinkChange) {
+        if change == LinkChange::Restarted {
             self.input(Input::LinkDown(peer));
         }
-        if matches!(replaced, Replaced::Nothing | Replaced::OtherInstance) {
+        if change != LinkChange::Unchanged {
             self.input(Input::LinkUp(peer));
         }
     }

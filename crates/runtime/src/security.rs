@@ -82,23 +82,16 @@ impl Credentials {
         match &self.0 {
             Source::GroupKey(path) => {
                 let keys: Vec<PrivatePkcs8KeyDer<'static>> = read(path)?;
-                let unusable = |error: rcgen::Error| CredentialsError::Content {
-                    path: path.clone(),
-                    problem: format!("contains an invalid key: {error}"),
-                };
-                from_group_keys(&keys, name).map_err(unusable)?.ok_or_else(|| {
-                    let problem = "contains no group key; create one with `roundelay key generate`";
-                    CredentialsError::Content { path: path.clone(), problem: problem.into() }
-                })
+                let loaded = from_group_keys(&keys, name)
+                    .map_err(|error| invalid(path, format!("contains an invalid key: {error}")))?;
+                let problem = "contains no group key; create one with `roundelay key generate`";
+                loaded.ok_or_else(|| invalid(path, problem))
             }
             Source::Own { authority, certificate, key } => {
                 let mut roots = RootCertStore::empty();
-                for root in
-                    read_some::<CertificateDer<'static>>(authority, "contains no certificate")?
-                {
-                    roots.add(root).map_err(|error| CredentialsError::Content {
-                        path: authority.clone(),
-                        problem: format!("contains an invalid certificate: {error}"),
+                for root in read_some(authority, "contains no certificate")? {
+                    roots.add(root).map_err(|error| {
+                        invalid(authority, format!("contains an invalid certificate: {error}"))
                     })?;
                 }
                 let chain = read_some(certificate, "contains no certificate")?;
@@ -124,8 +117,7 @@ impl Credentials {
 
     fn unusable(&self, error: &rustls::Error) -> CredentialsError {
         let (Source::GroupKey(path) | Source::Own { certificate: path, .. }) = &self.0;
-        let problem = format!("cannot be used: {error}");
-        CredentialsError::Content { path: path.clone(), problem }
+        invalid(path, format!("cannot be used: {error}"))
     }
 
     /// Checks whether a node with this name can use the credentials.
@@ -136,7 +128,7 @@ impl Credentials {
                     "cannot be valid for {name}, because {name} is not a DNS name; with certificates, node names \
                      consist of letters, digits, hyphens and dots"
                 );
-                Err(CredentialsError::Content { path: certificate.clone(), problem })
+                Err(invalid(certificate, problem))
             }
             Source::Own { certificate, .. } if !is_for(&loaded.chain[0], name) => {
                 let (path, name) = (certificate.clone(), name.to_string());
@@ -218,11 +210,7 @@ fn common_name(name: &str) -> DistinguishedName {
 /// Reads at least one item of a kind.
 fn read_some<T: PemObject>(path: &Path, missing: &str) -> Result<Vec<T>, CredentialsError> {
     let found = read(path)?;
-    if found.is_empty() {
-        let (path, problem) = (path.to_owned(), missing.to_owned());
-        return Err(CredentialsError::Content { path, problem });
-    }
-    Ok(found)
+    if found.is_empty() { Err(invalid(path, missing)) } else { Ok(found) }
 }
 
 /// Reads all items of a kind.
@@ -233,11 +221,12 @@ fn read<T: PemObject>(path: &Path) -> Result<Vec<T>, CredentialsError> {
         .and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut text))
         .map_err(failed)?;
     let found = T::pem_slice_iter(&text).collect::<Result<Vec<T>, pem::Error>>();
-    found.map_err(|error| {
-        let problem = match error {
-            pem::Error::MissingSectionEnd { .. } => "is incomplete; copy it again".into(),
-            error => format!("is not a PEM file: {error}"),
-        };
-        CredentialsError::Content { path: path.to_owned(), problem }
+    found.map_err(|error| match error {
+        pem::Error::MissingSectionEnd { .. } => invalid(path, "is incomplete; copy it again"),
+        error => invalid(path, format!("is not a PEM file: {error}")),
     })
+}
+
+fn invalid(path: &Path, problem: impl Into<String>) -> CredentialsError {
+    CredentialsError::Content { path: path.to_owned(), problem: problem.into() }
 }

@@ -70,7 +70,7 @@ pub(crate) enum LinkEvent {
     /// A node has answered at a join address. `link` is the connection, if that node keeps it open.
     Found { name: Name, address: String, link: Option<Link> },
     /// This peer mistakes the node for a member of its own group.
-    Mistaken { name: Name, address: String },
+    MistakenForMember { name: Name, address: String },
     /// A log line for operators.
     Log(String),
 }

@@ -7,7 +7,7 @@ use crate::{
         Arrival,
         admission::Admission,
         dialer::{Connector, DialerHandle, Link, Start},
-        inbound::{End, FromPeer, Inbounds},
+        inbound::{Closer, FromPeer, Inbounds},
         outbox::Outbox,
         queue::{CHUNK_BYTES, Class},
         reverse::ReverseLink,
@@ -80,23 +80,22 @@ struct Chunk {
 struct IncomingLink {
     link: u64,
     instance: InstanceId,
-    end: Arc<End>,
+    closer: Arc<Closer>,
     parts: Parts,
     /// Whether this is a reverse connection, which this node has dialed. It ends with the outgoing
     /// link.
     reverse: bool,
 }
 
-/// What a new link replaces.
+/// The effect of a new outgoing link.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Replaced {
-    Nothing,
-    /// A link to the same instance.
-    SameInstance,
-    /// A link to an earlier instance.
-    OtherInstance,
-    /// The new link is not needed, and was closed.
-    Unneeded,
+pub(crate) enum LinkChange {
+    /// There was no link to the peer before.
+    Connected,
+    /// The link replaces one to an earlier instance.
+    Restarted,
+    /// The link replaces one to the same instance, or is not needed and was closed.
+    Unchanged,
 }
 
 impl Links {
@@ -124,8 +123,8 @@ impl Links {
     /// Dials a peer of the configuration, for as long as the node runs.
     pub(crate) fn want(&mut self, name: Name) {
         let Some(address) = self.book.get(&name.id()).cloned() else { return };
-        let dialer = self.connector.dial(name.clone(), address, Start::Now);
-        self.peers.insert(name.id(), Peer::new(name, true, Some(dialer)));
+        let dialer = Some(self.connector.dial(name.clone(), address, Start::Now));
+        self.peers.insert(name.id(), Peer { is_configured: true, dialer, ..Peer::new(name) });
     }
 
     /// Adds a peer to the address book, and connects to it.
@@ -158,7 +157,7 @@ impl Links {
     pub(crate) fn choose(&mut self, name: Name, address: String) {
         let id = name.id();
         let address = self.book.get(&id).cloned().unwrap_or(address);
-        let peer = self.peers.entry(id).or_insert_with(|| Peer::new(name.clone(), false, None));
+        let peer = self.peers.entry(id).or_insert_with(|| Peer::new(name.clone()));
         peer.is_neighbor = true;
         if let Some(dialer) = &peer.dialer {
             dialer.set_address(address);
@@ -166,12 +165,11 @@ impl Links {
                 dialer.dial_now();
             }
         } else {
-            peer.dialer = Some(match self.offered.take_if(|(peer, _)| *peer == id) {
-                Some((_, link)) => {
-                    self.connector.dial(name, link.address.clone(), Start::With(link))
-                }
-                None => self.connector.dial(name, address, Start::Now),
-            });
+            let (address, start) = match self.offered.take_if(|(peer, _)| *peer == id) {
+                Some((_, link)) => (link.address.clone(), Start::With(link)),
+                None => (address, Start::Now),
+            };
+            peer.dialer = Some(self.connector.dial(name, address, start));
             peer.set_has_incoming();
         }
     }
@@ -184,7 +182,7 @@ impl Links {
         if !peer.is_wanted() {
             let address = peer.dialer.as_ref().map(DialerHandle::address);
             // The peer may have dialed only in response to this node, so this node closes first.
-            peer.end();
+            peer.disconnect();
             // If the peer keeps its link open, it needs a link for the answers.
             if let Some(address) = address.filter(|_| peer.incoming.is_some()) {
                 let start = Start::After(REDIAL_AFTER);
@@ -271,11 +269,11 @@ impl Links {
         id: NodeId,
         instance: InstanceId,
         outbox: Arc<Outbox>,
-    ) -> Replaced {
+    ) -> LinkChange {
         let Some(peer) = self.peers.get_mut(&id) else {
             // The peer is not needed any more.
             outbox.close();
-            return Replaced::Unneeded;
+            return LinkChange::Unchanged;
         };
         if let Some(dialer) = &peer.dialer {
             self.connector.me.admission.reached(id, instance, dialer.address());
@@ -284,21 +282,13 @@ impl Links {
     }
 
     /// Replaces the outgoing link to a peer.
-    fn replace(&mut self, id: NodeId, outgoing: OutgoingLink) -> Replaced {
+    fn replace(&mut self, id: NodeId, outgoing: OutgoingLink) -> LinkChange {
         self.flush();
-        let Some(peer) = self.peers.get_mut(&id) else { return Replaced::Unneeded };
+        let Some(peer) = self.peers.get_mut(&id) else { return LinkChange::Unchanged };
         let instance = outgoing.instance;
-        match peer.outgoing.replace(outgoing) {
-            Some(old) => {
-                old.outbox.close();
-                if old.instance == instance {
-                    Replaced::SameInstance
-                } else {
-                    Replaced::OtherInstance
-                }
-            }
-            None => Replaced::Nothing,
-        }
+        let Some(old) = peer.outgoing.replace(outgoing) else { return LinkChange::Connected };
+        old.outbox.close();
+        if old.instance == instance { LinkChange::Unchanged } else { LinkChange::Restarted }
     }
 
     /// Removes an outgoing link that has ended. Returns false if it was replaced before.
@@ -309,7 +299,9 @@ impl Links {
         if ended {
             self.connector.me.admission.lost(id);
             if let Some(incoming) = peer.incoming.take_if(|incoming| incoming.reverse) {
-                incoming.end.end("the other connection between the two nodes has closed".into());
+                incoming
+                    .closer
+                    .close("the other connection between the two nodes has closed".into());
             }
             peer.set_has_incoming();
         }
@@ -326,18 +318,18 @@ impl Links {
             // The peer has dialed by itself meanwhile, or is no longer needed.
             return None;
         }
-        let peer = self.peers.entry(id).or_insert_with(|| Peer::new(name.clone(), false, None));
+        let peer = self.peers.entry(id).or_insert_with(|| Peer::new(name.clone()));
         if peer.name != name {
             // Ids are hashes of names. If two names have the same hash, the first one is used.
             let known = &peer.name;
             let line =
                 format!("the names {name} and {known} have the same hash; rename one of the nodes");
-            inbound.end.end(line.clone());
+            inbound.closer.close(line.clone());
             self.inbound.push(inbound);
             return Some(line);
         }
-        let (link, end) = (inbound.link, Arc::clone(&inbound.end));
-        let incoming = IncomingLink { link, instance, end, parts: Parts::default(), reverse };
+        let (link, closer) = (inbound.link, Arc::clone(&inbound.closer));
+        let incoming = IncomingLink { link, instance, closer, parts: Parts::default(), reverse };
         let old = peer.incoming.replace(incoming);
         let line = old.and_then(|old| peer.close_replaced(&old, instance));
         self.inbound.push(inbound);
@@ -368,7 +360,7 @@ impl Links {
         peer.set_has_incoming();
         // Other peers are only dialed while they have a link to this node.
         if !peer.is_wanted() {
-            peer.end();
+            peer.disconnect();
         }
         self.forget_if_gone(id);
     }
@@ -377,7 +369,7 @@ impl Links {
     pub(crate) fn close_incoming(&mut self, id: NodeId, link: u64, reason: String) {
         let Some(peer) = self.peers.get_mut(&id) else { return };
         if let Some(incoming) = peer.incoming.take_if(|incoming| incoming.link == link) {
-            incoming.end.end(reason);
+            incoming.closer.close(reason);
             peer.set_has_incoming();
         }
         self.forget_if_gone(id);
@@ -385,7 +377,7 @@ impl Links {
 
     /// Uses a reverse connection as the outgoing link, unless this node has dialed one itself. Only
     /// the instance of the incoming link may provide one.
-    pub(crate) fn on_reverse(&mut self, reverse: ReverseLink) -> Replaced {
+    pub(crate) fn on_reverse(&mut self, reverse: ReverseLink) -> LinkChange {
         let (id, instance) = (reverse.peer, reverse.instance);
         let is_own =
             |outgoing: &OutgoingLink| outgoing.instance == instance && outgoing.reverse.is_none();
@@ -394,7 +386,7 @@ impl Links {
                 && !peer.outgoing.as_ref().is_some_and(is_own)
         };
         if !self.peers.get(&id).is_some_and(accepts) {
-            return Replaced::Unneeded;
+            return LinkChange::Unchanged;
         }
         let (outbox, stop) = self.connector.send_on_reverse(reverse);
         self.replace(id, OutgoingLink { outbox, instance, chunks: Vec::new(), reverse: Some(stop) })
@@ -404,7 +396,7 @@ impl Links {
     pub(crate) fn close_outgoing(&mut self) {
         self.flush();
         self.search = None;
-        self.peers.values_mut().for_each(Peer::end);
+        self.peers.values_mut().for_each(Peer::disconnect);
     }
 
     /// Returns the size of the queues for each peer, in bytes.
@@ -429,12 +421,12 @@ impl Links {
 }
 
 impl Peer {
-    fn new(name: Name, is_configured: bool, dialer: Option<DialerHandle>) -> Self {
+    fn new(name: Name) -> Self {
         Self {
             name,
-            is_configured,
+            is_configured: false,
             is_neighbor: false,
-            dialer,
+            dialer: None,
             outgoing: None,
             incoming: None,
             redialed: None,
@@ -453,7 +445,7 @@ impl Peer {
         self.is_configured || self.is_neighbor
     }
 
-    fn end(&mut self) {
+    fn disconnect(&mut self) {
         self.dialer = None;
         if let Some(outgoing) = &mut self.outgoing {
             outgoing.close();
@@ -468,10 +460,10 @@ impl Peer {
         if is_restart && self.displaced.replace(old.instance) == Some(instance) {
             let line =
                 format!("two nodes use the name {name}; stop one of them, or give it another name");
-            old.end.end(line.clone());
+            old.closer.close(line.clone());
             return Some(line);
         }
-        old.end.end("replaced by a newer connection".into());
+        old.closer.close("replaced by a newer connection".into());
         is_restart.then(|| {
             format!(
                 "a new process named {name} has connected; closed the connection to the old one"

@@ -35,15 +35,15 @@ pub(crate) const PEERS: &[u8] = b"roundelay/1";
 const GUESTS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 /// How many handshakes of callers may be computed between two turns of the driver, which shares their thread.
 /// Each one takes a few tenths of a millisecond.
-const ANSWERS_AT_ONCE: usize = 8;
+const HANDSHAKES_MAX: usize = 8;
 /// How often the files are read again.
-const RENEW: Duration = Duration::from_secs(10);
+const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The credentials of a node, ready for use.
 pub(crate) struct Tls {
     credentials: Credentials,
     name: Name,
-    now: Mutex<Arc<Configs>>,
+    current: Mutex<Arc<Configs>>,
     /// Limits the computing time for callers.
     pub(crate) handshake_permits: Arc<Semaphore>,
 }
@@ -59,15 +59,15 @@ pub(crate) struct Configs {
 impl Tls {
     /// Reads the credentials for the node with this name.
     pub(crate) fn open(credentials: Credentials, name: Name) -> Result<Self, CredentialsError> {
-        let now = configs(&credentials, &name)?;
+        let current = Mutex::new(Arc::new(configs(&credentials, &name)?));
         credentials.warn_if_readable();
-        let handshake_permits = Arc::new(Semaphore::new(ANSWERS_AT_ONCE));
-        Ok(Self { credentials, name, now: Mutex::new(Arc::new(now)), handshake_permits })
+        let handshake_permits = Arc::new(Semaphore::new(HANDSHAKES_MAX));
+        Ok(Self { credentials, name, current, handshake_permits })
     }
 
     /// Returns the current configurations.
     pub(crate) fn configs(&self) -> Arc<Configs> {
-        Arc::clone(&lock(&self.now))
+        Arc::clone(&lock(&self.current))
     }
 
     /// Reads the files again at intervals, until the node closes. If that fails, the node continues with the
@@ -76,7 +76,7 @@ impl Tls {
         let mut reported = String::new();
         loop {
             tokio::select! {
-                () = sleep(RENEW) => {}
+                () = sleep(RELOAD_INTERVAL) => {}
                 _ = closing.changed() => return,
             }
             let this = Arc::clone(&self);
@@ -96,16 +96,16 @@ impl Tls {
 
     /// Reads the files again.
     pub(crate) fn renew(&self) -> Result<(), CredentialsError> {
-        let now = Arc::new(configs(&self.credentials, &self.name)?);
-        *lock(&self.now) = now;
+        let renewed = Arc::new(configs(&self.credentials, &self.name)?);
+        *lock(&self.current) = renewed;
         Ok(())
     }
 }
 
 impl Configs {
     /// Returns whether a node with these certificates may use this name.
-    pub(crate) fn admits(&self, shown: Option<&[CertificateDer<'_>]>, name: &Name) -> bool {
-        !self.binds_names || shown.is_some_and(|shown| is_for(&shown[0], name))
+    pub(crate) fn admits(&self, chain: Option<&[CertificateDer<'_>]>, name: &Name) -> bool {
+        !self.binds_names || chain.is_some_and(|chain| is_for(&chain[0], name))
     }
 }
 
@@ -158,8 +158,8 @@ fn validity(loaded: &Loaded) -> Result<(SystemTime, SystemTime), Error> {
         algorithms: aws_lc_rs::default_provider().signature_verification_algorithms,
     };
     let name = ServerName::from(Ipv4Addr::LOCALHOST);
-    let (shown, between) = (&loaded.chain[0], &loaded.chain[1..]);
-    let verify = |at| verifier.verify_server_cert(shown, between, &name, &[], at);
+    let (own, intermediates) = (&loaded.chain[0], &loaded.chain[1..]);
+    let verify = |at| verifier.verify_server_cert(own, intermediates, &name, &[], at);
     verify(UnixTime::now())?;
     // Verifying it at an impossible time returns an error with the limits.
     let (first, last) = (Duration::ZERO, Duration::from_secs(u64::MAX));

@@ -3,12 +3,8 @@
 use super::graceful::GracefulStream;
 use bytes::Bytes;
 use rustls::{ConnectionCommon, pki_types::CertificateDer};
-use std::{
-    io::{self, IoSlice, Write as _},
-    pin::Pin,
-    task::{Context, Poll},
-};
-use tokio::io::{AsyncRead, AsyncWrite, BufReader, ReadBuf};
+use std::io::Write as _;
+use tokio::io::BufReader;
 use tokio_rustls::TlsStream;
 use tokio_util::either::Either;
 
@@ -30,6 +26,11 @@ impl Channel {
         Self { layer: Some(Either::Right(Box::new(tls.into()))) }
     }
 
+    /// Returns the stream to read from and write to.
+    pub(super) fn stream(&mut self) -> &mut Layer {
+        self.layer.as_mut().expect(NOT_TAKEN)
+    }
+
     pub(super) fn peer_certificates(&self) -> Option<&[CertificateDer<'static>]> {
         match self.layer.as_ref().expect(NOT_TAKEN) {
             Either::Left(_) => None,
@@ -49,24 +50,20 @@ impl Channel {
             Some(Either::Right(tls)) => match *tls {
                 TlsStream::Client(tls) => {
                     let (io, mut session) = tls.into_inner();
-                    (io.into_inner(), sealed(&mut session, &final_bytes))
+                    (io.into_inner(), encrypt_rest(&mut session, &final_bytes))
                 }
                 TlsStream::Server(tls) => {
                     let (io, mut session) = tls.into_inner();
-                    (io.into_inner(), sealed(&mut session, &final_bytes))
+                    (io.into_inner(), encrypt_rest(&mut session, &final_bytes))
                 }
             },
         };
         io.end_with(final_bytes);
     }
-
-    fn layer(self: Pin<&mut Self>) -> Pin<&mut Layer> {
-        Pin::new(self.get_mut().layer.as_mut().expect(NOT_TAKEN))
-    }
 }
 
 /// Returns everything that a session still has to send, followed by `final_bytes`, encrypted.
-fn sealed<D>(session: &mut ConnectionCommon<D>, final_bytes: &[u8]) -> Bytes {
+fn encrypt_rest<D>(session: &mut ConnectionCommon<D>, final_bytes: &[u8]) -> Bytes {
     // Accepts the bytes even if earlier data has not been sent yet.
     session.set_buffer_limit(None);
     // The write fails if the session has ended already.
@@ -86,46 +83,5 @@ impl From<GracefulStream> for Channel {
 impl Drop for Channel {
     fn drop(&mut self) {
         self.end(Bytes::new());
-    }
-}
-
-impl AsyncRead for Channel {
-    fn poll_read(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buf: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        self.layer().poll_read(cx, buf)
-    }
-}
-
-impl AsyncWrite for Channel {
-    fn poll_write(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buf: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        self.layer().poll_write(cx, buf)
-    }
-
-    fn poll_write_vectored(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        bufs: &[IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        self.layer().poll_write_vectored(cx, bufs)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.layer.as_ref().expect(NOT_TAKEN).is_write_vectored()
-    }
-
-    /// With TLS, written data may still be in a buffer.
-    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.layer().poll_flush(cx)
-    }
-
-    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.layer().poll_shutdown(cx)
     }
 }

@@ -15,6 +15,7 @@ use crate::{
     sync::lock,
     wire::{self, Hello, Welcome, v1},
 };
+use bytes::Bytes;
 use prost::Message as _;
 use roundelay_core::{InstanceId, Name};
 use std::{
@@ -77,9 +78,8 @@ impl DialerHandle {
 
     /// Tells the dialer whether the peer has a link to this node.
     pub(crate) fn set_has_incoming(&self, has_incoming: bool) {
-        self.shared
-            .has_incoming
-            .send_if_modified(|before| std::mem::replace(before, has_incoming) != has_incoming);
+        let update = |before: &mut bool| std::mem::replace(before, has_incoming) != has_incoming;
+        self.shared.has_incoming.send_if_modified(update);
     }
 
     pub(crate) fn address(&self) -> String {
@@ -122,6 +122,11 @@ impl Connector {
         handle
     }
 
+    /// Passes an event to the driver, unless the node has stopped.
+    pub(super) async fn report(&self, event: LinkEvent) {
+        let _ = self.events.send(event).await;
+    }
+
     /// Turns a connection into the sending side of a link.
     pub(super) fn outbox(&self, io: Channel, answers: Reader) -> Arc<Outbox> {
         let (urgent_bytes_max, bulk_bytes_max) = self.queue_limits;
@@ -153,17 +158,18 @@ impl Connector {
         });
         let introduce = async {
             let hello = [&PREFACE[..], &framed(&hello)].concat();
-            io.write_all(&hello).await.map_err(|error| DialError::Broken(error.kind()))?;
-            answers.frame(&mut io, ANSWER_BYTES_MAX).await.map_err(|error| match error {
+            io.stream().write_all(&hello).await.map_err(|error| DialError::Broken(error.kind()))?;
+            answers.frame(io.stream(), ANSWER_BYTES_MAX).await.map_err(|error| match error {
                 // With TLS 1.3, the server rejects a certificate only after the handshake.
                 FrameError::Broken(io::ErrorKind::InvalidData) => DialError::Untrusted,
-                error => DialError::from(error),
+                FrameError::Broken(kind) => DialError::Broken(kind),
+                FrameError::TooLarge(_) => DialError::invalid("invalid answer"),
             })
         };
         let answer =
             timeout(HANDSHAKE_TIMEOUT, introduce).await.map_err(|_| DialError::Timeout)??;
         let answer = answer.ok_or(DialError::Broken(io::ErrorKind::UnexpectedEof))?;
-        let welcome = to_welcome(v1::Answer::decode(answer)?)?;
+        let welcome = to_welcome(answer)?;
         if welcome.instance == self.me.instance {
             return Err(DialError::Myself);
         }
@@ -210,14 +216,12 @@ impl Connector {
     }
 }
 
-fn to_welcome(answer: v1::Answer) -> Result<Welcome, DialError> {
+fn to_welcome(answer: Bytes) -> Result<Welcome, DialError> {
     use v1::answer::Kind;
-    match answer.kind {
-        Some(Kind::Welcome(welcome)) => {
-            wire::decode_welcome(&welcome).map_err(|error| DialError::Protocol(error.to_string()))
-        }
+    match v1::Answer::decode(answer).map_err(DialError::invalid)?.kind {
+        Some(Kind::Welcome(welcome)) => wire::decode_welcome(&welcome).map_err(DialError::invalid),
         Some(Kind::Refused(refused)) => Err(DialError::Refused(shorten(&refused.reason))),
-        None => Err(DialError::Protocol("empty answer".into())),
+        None => Err(DialError::invalid("empty answer")),
     }
 }
 
@@ -258,6 +262,10 @@ pub(super) enum DialError {
 }
 
 impl DialError {
+    fn invalid(error: impl ToString) -> Self {
+        Self::Protocol(error.to_string())
+    }
+
     fn is_down(&self) -> bool {
         matches!(self, Self::Connect(_) | Self::Timeout | Self::Broken(_))
     }
@@ -337,7 +345,7 @@ impl Dialer {
         self.had_link = true;
         self.forget_failure();
         let peer = self.peer.id();
-        self.report(LinkEvent::Up { peer, instance, outbox: Arc::clone(&outbox) }).await;
+        self.connector.report(LinkEvent::Up { peer, instance, outbox: Arc::clone(&outbox) }).await;
         let has_incoming = self.shared.has_incoming.subscribe();
         let reverse = self.connector.dial_reverse(&self.peer, &address, has_incoming);
         let ended = tokio::select! {
@@ -348,7 +356,7 @@ impl Dialer {
             () = close_timeout(stopped) => Ended::Cleanly,
         };
         outbox.give_up();
-        self.report(LinkEvent::Down { peer, outbox }).await;
+        self.connector.report(LinkEvent::Down { peer, outbox }).await;
         let line = match ended {
             Ended::Cleanly => return,
             Ended::WithReason(reason) => {
@@ -361,7 +369,7 @@ impl Dialer {
                 return tracing::debug!(peer = %self.peer, %kind, "connection lost");
             }
         };
-        self.report(LinkEvent::Log(line)).await;
+        self.connector.report(LinkEvent::Log(line)).await;
     }
 
     /// Reports why there is no link, but only once. A peer that is merely down causes no log line.
@@ -386,11 +394,6 @@ impl Dialer {
 
     fn forget_failure(&self) {
         self.connector.failed.clear(Some(self.peer.as_str()), "");
-    }
-
-    async fn report(&self, event: LinkEvent) {
-        // The send fails if the node has stopped.
-        let _ = self.connector.events.send(event).await;
     }
 }
 
@@ -425,20 +428,5 @@ impl From<HandshakeError> for DialError {
             HandshakeError::Gone(kind) => Self::Broken(kind),
             HandshakeError::Rejected(reason) => Self::Rejected(reason),
         }
-    }
-}
-
-impl From<FrameError> for DialError {
-    fn from(error: FrameError) -> Self {
-        match error {
-            FrameError::Broken(kind) => Self::Broken(kind),
-            FrameError::TooLarge(_) => Self::Protocol("invalid answer".into()),
-        }
-    }
-}
-
-impl From<prost::DecodeError> for DialError {
-    fn from(error: prost::DecodeError) -> Self {
-        Self::Protocol(error.to_string())
     }
 }

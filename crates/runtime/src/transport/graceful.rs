@@ -73,37 +73,31 @@ impl GracefulStream {
         self.stream.take().expect(NOT_TAKEN)
     }
 
-    fn stream(self: Pin<&mut Self>) -> Pin<&mut TcpStream> {
+    fn pinned(self: Pin<&mut Self>) -> Pin<&mut TcpStream> {
         Pin::new(self.get_mut().stream.as_mut().expect(NOT_TAKEN))
     }
 }
 
 impl Drop for GracefulStream {
     fn drop(&mut self) {
-        let Some(stream) = self.stream.take() else { return };
-        // Without a runtime the process is about to end.
-        if let Ok(runtime) = Handle::try_current() {
-            let final_bytes = std::mem::take(&mut self.final_bytes);
-            runtime.spawn(close(stream, final_bytes, self.open.clone(), self.permit.take()));
-        }
+        // Without a runtime, the process is about to end.
+        let (Some(stream), Ok(runtime)) = (self.stream.take(), Handle::try_current()) else {
+            return;
+        };
+        let closing = close(stream, std::mem::take(&mut self.final_bytes));
+        let (open, permit) = (self.open.clone(), self.permit.take());
+        runtime.spawn(async move {
+            // After an error, the connection has ended already.
+            let _ = timeout(CLOSE_TIMEOUT, closing).await;
+            drop((open, permit));
+        });
     }
 }
 
-async fn close(
-    mut stream: TcpStream,
-    final_bytes: Bytes,
-    open: OpenSockets,
-    permit: Option<OwnedSemaphorePermit>,
-) {
-    let end = async {
-        stream.write_all(&final_bytes).await?;
-        stream.shutdown().await?;
-        let mut rest = stream.take(CLOSE_BYTES_MAX);
-        tokio::io::copy(&mut rest, &mut tokio::io::sink()).await
-    };
-    // After an error, the connection has ended already.
-    let _ = timeout(CLOSE_TIMEOUT, end).await;
-    drop((open, permit));
+async fn close(mut stream: TcpStream, final_bytes: Bytes) -> io::Result<u64> {
+    stream.write_all(&final_bytes).await?;
+    stream.shutdown().await?;
+    tokio::io::copy(&mut stream.take(CLOSE_BYTES_MAX), &mut tokio::io::sink()).await
 }
 
 impl AsyncRead for GracefulStream {
@@ -112,7 +106,7 @@ impl AsyncRead for GracefulStream {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        self.stream().poll_read(cx, buf)
+        self.pinned().poll_read(cx, buf)
     }
 }
 
@@ -122,7 +116,7 @@ impl AsyncWrite for GracefulStream {
         cx: &mut Context<'_>,
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.stream().poll_write(cx, buf)
+        self.pinned().poll_write(cx, buf)
     }
 
     fn poll_write_vectored(
@@ -130,7 +124,7 @@ impl AsyncWrite for GracefulStream {
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.stream().poll_write_vectored(cx, bufs)
+        self.pinned().poll_write_vectored(cx, bufs)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -138,10 +132,10 @@ impl AsyncWrite for GracefulStream {
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.stream().poll_flush(cx)
+        self.pinned().poll_flush(cx)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.stream().poll_shutdown(cx)
+        self.pinned().poll_shutdown(cx)
     }
 }

@@ -33,19 +33,19 @@ pub(crate) struct Inbound {
     /// `None` once the link has ended.
     io: Option<Channel>,
     frames: Reader,
-    pub(crate) end: Arc<End>,
+    pub(crate) closer: Arc<Closer>,
 }
 
 /// Closes an incoming link when it is polled next.
 #[derive(Default)]
-pub(crate) struct End {
+pub(crate) struct Closer {
     reason: OnceLock<String>,
     reader: AtomicWaker,
 }
 
-impl End {
+impl Closer {
     /// Closes the link, and sends the reason to the peer.
-    pub(crate) fn end(&self, reason: String) {
+    pub(crate) fn close(&self, reason: String) {
         // Only the first reason counts.
         let _ = self.reason.set(reason);
         self.reader.wake();
@@ -63,13 +63,13 @@ impl Inbound {
     /// Creates a link on which `peer` sends. `frames` may contain data that arrived after its introduction.
     pub(crate) fn new(peer: NodeId, io: Channel, frames: Reader) -> Self {
         let link = LINKS.fetch_add(1, Ordering::Relaxed);
-        Self { peer, link, io: Some(io), frames, end: Arc::default() }
+        Self { peer, link, io: Some(io), frames, closer: Arc::default() }
     }
 
     /// Returns what has arrived, or `None` if the link has ended.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Option<FromPeer>> {
-        self.end.reader.register(cx.waker());
-        if let Some(reason) = self.end.reason.get()
+        self.closer.reader.register(cx.waker());
+        if let Some(reason) = self.closer.reason.get()
             && let Some(io) = self.io.take()
         {
             io.end_with(refused(reason.clone()));
@@ -79,7 +79,7 @@ impl Inbound {
         match frame {
             Ok(Some(_)) => {}
             Ok(None) | Err(FrameError::Broken(_)) => self.io = None,
-            Err(error @ FrameError::TooLarge(_)) => self.end.end(error.to_string()),
+            Err(error @ FrameError::TooLarge(_)) => self.closer.close(error.to_string()),
         }
         Poll::Ready(Some(FromPeer { peer: self.peer, link: self.link, frame }))
     }
@@ -127,6 +127,7 @@ fn poll_frame(
     io: &mut Channel,
     cx: &mut Context<'_>,
 ) -> Poll<Result<Option<Bytes>, FrameError>> {
+    let io = io.stream();
     loop {
         match ready!(frames.poll_frame(io, FRAME_BYTES_MAX, cx)) {
             Ok(Some(frame)) if frame.is_empty() => {}

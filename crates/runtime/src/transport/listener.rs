@@ -13,7 +13,7 @@ use super::{
 };
 use crate::wire::{self, Hello, OLDEST, VERSION, Welcome, v1};
 use prost::Message as _;
-use std::{collections::VecDeque, io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{collections::VecDeque, net::SocketAddr, sync::Arc, time::Duration};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{TcpListener, TcpStream},
@@ -83,9 +83,8 @@ impl Listener {
         while let Ok(permit) = Arc::clone(&permits).try_acquire_owned()
             && let Ok((stream, remote)) = listener.accept()
         {
-            if let Ok(stream) =
-                stream.set_nonblocking(true).and_then(|()| TcpStream::from_std(stream))
-            {
+            let stream = stream.set_nonblocking(true).and_then(|()| TcpStream::from_std(stream));
+            if let Ok(stream) = stream {
                 self.serve(stream, remote, Some(permit), silent.add(self.connections_max));
             }
         }
@@ -227,12 +226,15 @@ impl Caller<'_> {
 
     async fn read_hello(&self, io: &mut Channel, frames: &mut Reader) -> Result<Hello, HelloError> {
         for expected in PREFACE {
-            if io.read_u8().await? != expected {
-                return Err(HelloError::OtherProtocol("unexpected first bytes".into()));
+            if io.stream().read_u8().await.map_err(|_| HelloError::Gone)? != expected {
+                return Err(HelloError::invalid("unexpected first bytes"));
             }
         }
-        let hello = frames.frame(io, HELLO_BYTES_MAX).await?.ok_or(HelloError::Gone)?;
-        let hello = v1::Hello::decode(hello).map_err(HelloError::invalid)?;
+        let hello = match frames.frame(io.stream(), HELLO_BYTES_MAX).await {
+            Ok(Some(hello)) => v1::Hello::decode(hello).map_err(HelloError::invalid)?,
+            Ok(None) | Err(FrameError::Broken(_)) => return Err(HelloError::Gone),
+            Err(error @ FrameError::TooLarge(_)) => return Err(HelloError::invalid(error)),
+        };
         // Checked first, because an unknown version may have a different introduction.
         let newest = hello.newest.max(hello.version);
         if newest < OLDEST || hello.version > VERSION {
@@ -253,10 +255,9 @@ impl Caller<'_> {
         let only_asks = hello.callee.is_none() && !(hello.wants_link && hello.name != self.me.name);
         let is_link = hello.instance != self.me.instance && !only_asks && self.is_callee(&hello);
         let (name, instance) = (self.me.name.clone(), self.me.instance);
-        let me = Welcome { name, instance, is_link };
-        let welcome = v1::answer::Kind::Welcome(wire::encode_welcome(&me));
-        let welcome = framed(&v1::Answer { kind: Some(welcome) });
-        if io.write_all(&welcome).await.is_err() || !is_link {
+        let welcome = wire::encode_welcome(&Welcome { name, instance, is_link });
+        let welcome = framed(&v1::Answer { kind: Some(v1::answer::Kind::Welcome(welcome)) });
+        if io.stream().write_all(&welcome).await.is_err() || !is_link {
             return;
         }
         let (peer, instance) = (hello.name.id(), hello.instance);
@@ -293,7 +294,7 @@ impl Caller<'_> {
         if let Some(address) = dial.filter(|_| self.me.admission.is_mistaken_for_member(hello)) {
             let (name, address) = (hello.name.clone(), address.to_owned());
             // If the driver is busy, it gets this report with the next call.
-            let _ = self.listener.events.try_send(LinkEvent::Mistaken { name, address });
+            let _ = self.listener.events.try_send(LinkEvent::MistakenForMember { name, address });
         }
         Some(reason)
     }
@@ -321,21 +322,6 @@ enum HelloError {
 impl HelloError {
     fn invalid(error: impl ToString) -> Self {
         Self::OtherProtocol(error.to_string())
-    }
-}
-
-impl From<io::Error> for HelloError {
-    fn from(_: io::Error) -> Self {
-        Self::Gone
-    }
-}
-
-impl From<FrameError> for HelloError {
-    fn from(error: FrameError) -> Self {
-        match error {
-            FrameError::Broken(_) => Self::Gone,
-            FrameError::TooLarge(_) => Self::invalid(error),
-        }
     }
 }
 

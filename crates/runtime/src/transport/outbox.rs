@@ -75,8 +75,7 @@ impl Outbox {
         let connection =
             Connection { io, answers, task: None, write_error: None, used: false, answered: true };
         let (connection, sending) = (Some(connection), Sending::default());
-        let state = State { queues, sending, connection, closed: false };
-        Self { state: Mutex::new(state) }
+        Self { state: Mutex::new(State { queues, sending, connection, closed: false }) }
     }
 
     /// Sends chunks, or queues them. Returns how many were dropped, because the link has ended or its queues
@@ -112,10 +111,7 @@ impl Outbox {
     /// last ping.
     fn ping(&self) {
         let mut state = lock(&self.state);
-        let Some(connection) = state.connection.as_mut().filter(|connection| connection.used)
-        else {
-            return;
-        };
+        let Some(connection) = state.connection.as_mut().filter(|it| it.used) else { return };
         (connection.used, connection.answered) = (false, false);
         state.sending.needs_ping = true;
         state.send_now();
@@ -183,7 +179,7 @@ impl State {
         if let Some(kind) = connection.write_error {
             return Err(kind);
         }
-        let mut io = Pin::new(&mut connection.io);
+        let mut io = Pin::new(connection.io.stream());
         let sent = loop {
             if !self.sending.fill(&mut self.queues) {
                 // With TLS, written data may still be in a buffer.
@@ -204,7 +200,7 @@ impl State {
 impl Connection {
     fn poll_ended(&mut self, cx: &mut Context<'_>) -> Poll<Ended> {
         loop {
-            let answer = ready!(self.answers.poll_frame(&mut self.io, ANSWER_BYTES_MAX, cx));
+            let answer = ready!(self.answers.poll_frame(self.io.stream(), ANSWER_BYTES_MAX, cx));
             self.answered = true;
             match answer.map(|answer| answer.map(Answer::decode)) {
                 Ok(None) => return Poll::Ready(Ended::Cleanly),

@@ -51,8 +51,7 @@ impl Connector {
                 Ok((Welcome { name, instance, .. }, io, frames)) if name == *peer => {
                     let inbound = Inbound::new(peer.id(), io, frames);
                     let arrival = Arrival { name, instance, dial: None, inbound, reverse: true };
-                    // The send fails if the node has stopped.
-                    let _ = self.events.send(LinkEvent::Inbound(Box::new(arrival))).await;
+                    self.report(LinkEvent::Inbound(Box::new(arrival))).await;
                 }
                 Ok(_) => {}
                 Err(reason) => tracing::debug!(%peer, %reason, "cannot dial a reverse connection"),

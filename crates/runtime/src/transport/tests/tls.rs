@@ -36,12 +36,12 @@ async fn shake_hands(dials: &Tls, answers: &Tls) -> Result<(), (String, String)>
     let dial = Box::pin(async {
         let mut io = handshake::dial(dials, dialed).await.map_err(|error| error.to_string())?;
         // With TLS 1.3, the caller learns from the first data whether it is trusted.
-        io.read_u8().await.map_err(|error| error.to_string()).map(|_| io)
+        io.stream().read_u8().await.map_err(|error| error.to_string()).map(|_| io)
     });
     let answer = Box::pin(async {
         match handshake::answer(answers, accepted, true).await {
             Ok(CallerKind::Peer(mut io)) => {
-                io.write_all(b"!").await.unwrap();
+                io.stream().write_all(b"!").await.unwrap();
                 Ok(io)
             }
             Ok(CallerKind::Guest(_)) => panic!("a peer is no guest"),
@@ -150,8 +150,8 @@ async fn certificate_is_valid_for_one_name() {
     let (open, _) = OpenSockets::new();
     let io = connect(p1.listen_addr(), open).await.unwrap();
     let mut io = handshake::dial(&tls, io).await.unwrap();
-    io.write_all(&[&PREFACE[..], &framed(&hello(&p1, "p3", 9))].concat()).await.unwrap();
-    let answer = Reader::default().frame(&mut io, ANSWER_BYTES_MAX).await.unwrap().unwrap();
+    io.stream().write_all(&[&PREFACE[..], &framed(&hello(&p1, "p3", 9))].concat()).await.unwrap();
+    let answer = Reader::default().frame(io.stream(), ANSWER_BYTES_MAX).await.unwrap().unwrap();
     let reason = "the certificate is not valid for p3".into();
     assert_eq!(
         v1::Answer::decode(answer).unwrap().kind,
