@@ -17,6 +17,7 @@ use tokio::{sync::Notify, task};
 const OVERDRAFT_FACTOR: usize = 16;
 
 /// Counts the bytes that were delivered and not read.
+#[derive(Default)]
 pub(crate) struct Backlog {
     state: Mutex<State>,
     bytes_max: usize,
@@ -49,7 +50,7 @@ impl Caller {
 
 impl Backlog {
     pub(crate) fn new(bytes_max: usize) -> Self {
-        Self { state: Mutex::default(), bytes_max, filled: Notify::new() }
+        Self { bytes_max, ..Self::default() }
     }
 
     /// Notes that the current task reads the deliveries.

@@ -8,7 +8,6 @@ use futures_util::task::AtomicWaker;
 use std::{
     collections::VecDeque,
     mem,
-    pin::pin,
     sync::{
         Arc, Mutex,
         atomic::{AtomicBool, Ordering},
@@ -75,16 +74,12 @@ pub(crate) fn bounded_queue<T>(
 
 impl<T> Sender<T> {
     /// Adds an item that counts as `bytes`, once there is room for it.
-    pub(crate) async fn push(&self, item: T, bytes: usize) -> Result<(), Stopped> {
-        let Some(mut item) = self.try_push(item, bytes)? else { return Ok(()) };
+    pub(crate) async fn push(&self, mut item: T, bytes: usize) -> Result<(), Stopped> {
         loop {
-            let mut room = pin!(self.shared.room.notified());
-            // Enabled before the next attempt, so that no notification is missed.
-            room.as_mut().enable();
-            item = match self.try_push(item, bytes)? {
-                None => return Ok(()),
-                Some(item) => item,
-            };
+            // Created before the attempt, so that no notification is missed.
+            let room = self.shared.room.notified();
+            let Some(refused) = self.try_push(item, bytes)? else { return Ok(()) };
+            item = refused;
             room.await;
         }
     }

@@ -103,6 +103,7 @@ impl SnapshotRequest {
 pub(crate) type Items = VecDeque<(Delivered, usize)>;
 
 /// Delivered items that the application has not read.
+#[derive(Default)]
 pub(crate) struct Unread {
     queue: Mutex<Queue>,
     reader: AtomicWaker,
@@ -130,16 +131,11 @@ struct Queue {
 impl Unread {
     pub(crate) fn new(limits: &Limits, driver: DriverWaker) -> Self {
         Self {
-            queue: Mutex::default(),
-            reader: AtomicWaker::new(),
             backlog: Backlog::new(limits.unread_bytes_max),
-            readers: AtomicUsize::new(0),
-            read: AtomicUsize::new(0),
             report_after: (limits.unread_bytes_max / 4).min(256 * 1024),
             next: AtomicU64::new(1),
-            last_view: AtomicU64::new(0),
-            changed: AtomicBool::new(false),
             driver,
+            ..Self::default()
         }
     }
 

@@ -1,9 +1,6 @@
 //! Events: what happens to a node, for operators and their tools.
 
-use crate::{
-    error::SendError,
-    mailbox::{Mailbox, Missed},
-};
+use crate::{error::SendError, mailbox::Mailbox, rumor::Lagged};
 use futures_core::Stream;
 use futures_util::StreamExt;
 use roundelay_core::{
@@ -128,6 +125,6 @@ impl Stream for Events {
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Event>> {
         let next = ready!(self.mailbox.poll(cx));
-        Poll::Ready(next.map(|event| event.unwrap_or_else(|Missed(count)| Event::Missed(count))))
+        Poll::Ready(next.map(|event| event.unwrap_or_else(|Lagged(count)| Event::Missed(count))))
     }
 }

@@ -3,7 +3,7 @@
 use crate::{
     bounded_queue::Stopped,
     error::{PublishError, TopicError},
-    mailbox::{Mailbox, Missed, Subscribers, Wanted},
+    mailbox::{Mailbox, Subscribers, Wanted},
     node::Node,
     request::{Publish, Request},
     rumor::{Lagged, Reach, Rumor, RumorItem, UNREAD_RUMOR_BYTES_MAX, UNREAD_RUMORS_MAX},
@@ -18,7 +18,7 @@ use roundelay_core::{
 use std::{
     pin::Pin,
     sync::{Arc, atomic::Ordering},
-    task::{Context, Poll, ready},
+    task::{Context, Poll},
 };
 use tokio::sync::{OwnedSemaphorePermit, oneshot, watch};
 
@@ -246,7 +246,6 @@ impl Stream for Rumors {
     type Item = Result<Rumor, Lagged>;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let next = ready!(self.mailbox.poll(cx));
-        Poll::Ready(next.map(|item| item.unwrap_or_else(|Missed(count)| Err(Lagged(count)))))
+        self.mailbox.poll(cx).map(|next| next.map(Result::flatten))
     }
 }

@@ -1,6 +1,6 @@
 //! Bounded queues from the driver to the subscribers of events and rumors.
 
-use crate::sync::lock;
+use crate::{rumor::Lagged, sync::lock};
 use futures_util::task::AtomicWaker;
 use std::{
     collections::VecDeque,
@@ -20,10 +20,6 @@ const RESERVED_ITEMS: usize = 16;
 const RESERVED_BYTES: usize = 16 << 20;
 /// The approximate overhead of an item, in bytes.
 const ITEM_BYTES: usize = 256;
-
-/// The number of items that were dropped, because the reader was too slow.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Missed(pub(crate) u64);
 
 /// A bounded queue with one reader. When it is full, the oldest items are dropped and counted.
 pub(crate) struct Mailbox<T> {
@@ -95,23 +91,17 @@ impl<T> Mailbox<T> {
     }
 
     /// Takes the next item. Returns `None` after the end of the stream.
-    pub(crate) fn poll(&self, cx: &mut Context<'_>) -> Poll<Option<Result<T, Missed>>> {
-        let taken = self.take();
-        if taken.is_ready() {
-            return taken;
-        }
-        self.reader.register(cx.waker());
-        // Checks again, because an item may have arrived before the waker was registered.
-        self.take()
-    }
-
-    fn take(&self) -> Poll<Option<Result<T, Missed>>> {
+    pub(crate) fn poll(&self, cx: &mut Context<'_>) -> Poll<Option<Result<T, Lagged>>> {
         let mut state = lock(&self.state);
         if state.missed > 0 {
-            return Poll::Ready(Some(Err(Missed(std::mem::take(&mut state.missed)))));
+            return Poll::Ready(Some(Err(Lagged(std::mem::take(&mut state.missed)))));
         }
         match self.pop(&mut state) {
-            None if !state.closed => Poll::Pending,
+            None if !state.closed => {
+                // Registered under the mutex, so that no item can arrive unnoticed.
+                self.reader.register(cx.waker());
+                Poll::Pending
+            }
             item => Poll::Ready(item.map(Ok)),
         }
     }
@@ -222,10 +212,15 @@ impl<T: Clone> Subscribers<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::task::Waker;
+
+    fn take<T>(mailbox: &Mailbox<T>) -> Poll<Option<Result<T, Lagged>>> {
+        mailbox.poll(&mut Context::from_waker(Waker::noop()))
+    }
 
     /// Takes all waiting items.
-    fn drain<T>(mailbox: &Mailbox<T>) -> Vec<Result<T, Missed>> {
-        let next = || if let Poll::Ready(item) = mailbox.take() { item } else { None };
+    fn drain<T>(mailbox: &Mailbox<T>) -> Vec<Result<T, Lagged>> {
+        let next = || if let Poll::Ready(item) = take(mailbox) { item } else { None };
         std::iter::from_fn(next).collect()
     }
 
@@ -233,8 +228,8 @@ mod tests {
     fn slow_reader_learns_what_it_missed() {
         let mailbox = Mailbox::new(3, 100);
         (0..5).for_each(|n| mailbox.push(n, 1));
-        assert_eq!(drain(&mailbox), [Err(Missed(2)), Ok(2), Ok(3), Ok(4)]);
-        assert_eq!(mailbox.take(), Poll::Pending);
+        assert_eq!(drain(&mailbox), [Err(Lagged(2)), Ok(2), Ok(3), Ok(4)]);
+        assert_eq!(take(&mailbox), Poll::Pending);
     }
 
     #[test]
@@ -242,9 +237,9 @@ mod tests {
         let mailbox = Mailbox::new(100, 10);
         mailbox.push('a', 6);
         mailbox.push('b', 6);
-        assert_eq!(mailbox.take(), Poll::Ready(Some(Err(Missed(1)))));
+        assert_eq!(take(&mailbox), Poll::Ready(Some(Err(Lagged(1)))));
         mailbox.push('c', 60);
-        assert_eq!(drain(&mailbox), [Err(Missed(1)), Ok('c')]);
+        assert_eq!(drain(&mailbox), [Err(Lagged(1)), Ok('c')]);
     }
 
     #[test]
@@ -292,7 +287,7 @@ mod tests {
         subscribers.close();
         subscribers.push(&2, 1);
         assert_eq!(drain(&mailbox), [Ok(1)]);
-        assert_eq!(mailbox.take(), Poll::Ready(None));
-        assert_eq!(subscribers.subscribe(10, 100, None).take(), Poll::Ready(None));
+        assert_eq!(take(&mailbox), Poll::Ready(None));
+        assert_eq!(take(&subscribers.subscribe(10, 100, None)), Poll::Ready(None));
     }
 }
