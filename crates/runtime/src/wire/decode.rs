@@ -12,7 +12,7 @@ use super::{
     frame::MESSAGE_BYTES_MAX,
     hello::to_address,
     jobs,
-    parts::Part,
+    parts::{Part, to_part},
     v1,
 };
 use bytes::Bytes;
@@ -57,7 +57,7 @@ pub(crate) fn decode(
     }
     let mut message = parse(bytes)?;
     match message.kind {
-        Some(v1::message::Kind::Part(part)) => match join(part.try_into()?) {
+        Some(v1::message::Kind::Part(part)) => match join(to_part(part)?) {
             Some(whole) => message = parse(whole)?,
             None => return Ok(Decoded::Incomplete),
         },

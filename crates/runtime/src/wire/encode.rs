@@ -5,7 +5,7 @@ mod change;
 use super::{
     fast_path,
     fields::{from_instance, from_kind, from_received, from_slots, from_taken, from_view},
-    frame::{MESSAGE_BYTES_MAX, messages},
+    frame::{MESSAGE_BYTES_MAX, append, messages},
     jobs, parts, v1,
 };
 use bytes::{Bytes, BytesMut};
@@ -20,9 +20,6 @@ use roundelay_core::{
     tokenring,
 };
 use std::ops::Range;
-
-/// The field number of `messages` in a `Frame`.
-const MESSAGES_TAG: u32 = 1;
 
 /// The place of an encoded message in a buffer.
 pub(crate) enum Encoded {
@@ -55,22 +52,19 @@ pub(crate) fn encode_in_parts(message: &Message, buffer: &mut BytesMut) -> Encod
 /// Appends a message to a frame, whatever its size.
 pub(super) fn encode(message: &Message, frame: &mut BytesMut) {
     if !fast_path::encode(message, frame) {
-        prost::encoding::message::encode(MESSAGES_TAG, &from_message(message), frame);
+        append(from_message(message), frame);
     }
 }
 
 /// Adds the names of the senders in the next message to a frame.
 pub(crate) fn encode_names(names: &[Name], frame: &mut BytesMut) -> Encoded {
-    let start = frame.len();
     let names = v1::Names { names: names.iter().map(Name::to_string).collect() };
-    let message = v1::Message { kind: Some(v1::message::Kind::Names(names)) };
-    prost::encoding::message::encode(MESSAGES_TAG, &message, frame);
-    Encoded::Whole(start..frame.len())
+    Encoded::Whole(append(v1::message::Kind::Names(names), frame))
 }
 
-pub(super) fn from_message(message: &Message) -> v1::Message {
+pub(super) fn from_message(message: &Message) -> v1::message::Kind {
     use v1::message::Kind;
-    let kind = match message {
+    match message {
         Message::Detector(message) => Kind::Detector(from_detector(*message)),
         Message::Founding(message) => Kind::Founding(from_bootstrap(message)),
         Message::Change(message) => Kind::Change(from_change(message)),
@@ -79,8 +73,7 @@ pub(super) fn from_message(message: &Message) -> v1::Message {
         Message::Holders(message) => jobs::from_holders(message),
         Message::Order(message) => Kind::Order(from_order(message)),
         Message::Gossip(message) => Kind::Gossip(from_gossip(message)),
-    };
-    v1::Message { kind: Some(kind) }
+    }
 }
 
 fn from_detector(message: detector::Message) -> v1::Detector {
@@ -192,14 +185,8 @@ fn from_order(message: &multicast::Message) -> v1::Order {
     use v1::order::Body;
     let body = match message.body {
         Core::Data { sequence, time, index, count, ref payload, collects } => {
-            Body::Data(v1::Data {
-                sequence,
-                time,
-                index,
-                count,
-                payload: payload.clone(),
-                collects,
-            })
+            let payload = payload.clone();
+            Body::Data(v1::Data { sequence, time, index, count, payload, collects })
         }
         Core::Clock { time, after, ref received, heeds } => {
             Body::Clock(v1::Clock { time, after, received: received.clone(), heeds })

@@ -1,8 +1,9 @@
-//! Splits frames into encoded messages.
+//! Frames: lists of encoded messages.
 
 use super::{elements, fast_path, fields::WireError, v1};
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use prost::Message as _;
+use std::{iter, mem, ops::Range};
 
 pub(crate) const FRAME_BYTES_MAX: usize = 4 << 20;
 
@@ -10,37 +11,35 @@ pub(crate) const FRAME_BYTES_MAX: usize = 4 << 20;
 /// digests. Larger messages are split into parts.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 2 << 20;
 
-pub(crate) fn messages(frame: Bytes) -> Messages {
-    Messages { frame, rest: Vec::new().into_iter() }
+/// The field number of `messages` in a `Frame`.
+const MESSAGES_TAG: u32 = 1;
+
+/// Appends a message to a frame, and returns its place there.
+pub(super) fn append(kind: v1::message::Kind, frame: &mut BytesMut) -> Range<usize> {
+    let start = frame.len();
+    prost::encoding::message::encode(MESSAGES_TAG, &v1::Message { kind: Some(kind) }, frame);
+    start..frame.len()
 }
 
-pub(crate) struct Messages {
-    frame: Bytes,
-    /// The remaining messages, if the fast path could not split the frame.
-    rest: std::vec::IntoIter<Bytes>,
+/// Splits a frame into its messages.
+pub(crate) fn messages(mut frame: Bytes) -> impl Iterator<Item = Result<Bytes, WireError>> {
+    // The remaining messages, once the fast path cannot split the frame any further.
+    let mut rest = Vec::new().into_iter();
+    iter::from_fn(move || {
+        if !frame.is_empty() {
+            if let Some(message) = fast_path::first(&mut frame) {
+                return Some(Ok(message));
+            }
+            match parse(mem::take(&mut frame)) {
+                Ok(messages) => rest = messages.into_iter(),
+                Err(error) => return Some(Err(error)),
+            }
+        }
+        rest.next().map(Ok)
+    })
 }
 
-impl Iterator for Messages {
-    type Item = Result<Bytes, WireError>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        if let Some(message) = self.rest.next() {
-            return Some(Ok(message));
-        }
-        if self.frame.is_empty() {
-            return None;
-        }
-        if let Some(message) = fast_path::first(&mut self.frame) {
-            return Some(Ok(message));
-        }
-        let frame = std::mem::take(&mut self.frame);
-        if let Err(error) = elements::check_frame(&frame) {
-            return Some(Err(error));
-        }
-        match v1::Frame::decode(frame) {
-            Ok(frame) => self.rest = frame.messages.into_iter(),
-            Err(error) => return Some(Err(error.into())),
-        }
-        self.rest.next().map(Ok)
-    }
+fn parse(frame: Bytes) -> Result<Vec<Bytes>, WireError> {
+    elements::check_frame(&frame)?;
+    Ok(v1::Frame::decode(frame)?.messages)
 }

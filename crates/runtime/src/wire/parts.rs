@@ -1,12 +1,16 @@
 //! Splits large messages into parts. Examples are view changes with many locks, and catch-up chunks with a
 //! large message.
 
-use super::{fields::WireError, v1};
+use super::{
+    fields::{Checked, check},
+    frame::append,
+    v1,
+};
 use bytes::{Bytes, BytesMut};
 use std::ops::Range;
 
 /// The maximum size of a part, in bytes. Urgent messages may have to wait for one.
-pub(crate) const PART_BYTES: usize = 60 << 10;
+const PART_BYTES: usize = 60 << 10;
 /// The maximum number of parts, for 64 MiB.
 const PARTS_MAX: u32 = ((64 << 20) / PART_BYTES as u32) + 1;
 
@@ -20,29 +24,18 @@ pub(super) fn split(message: &Bytes, frame: &mut BytesMut) -> Vec<Range<usize>> 
     let ranges = (0..count).map(|index| {
         let from = index as usize * PART_BYTES;
         let bytes = message.slice(from..message.len().min(from + PART_BYTES));
-        let part = v1::message::Kind::Part(v1::Part { index, count, bytes });
-        let start = frame.len();
-        prost::encoding::message::encode(1, &v1::Message { kind: Some(part) }, frame);
-        start..frame.len()
+        append(v1::message::Kind::Part(v1::Part { index, count, bytes }), frame)
     });
     ranges.collect()
 }
 
-#[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Part {
-    index: u32,
-    count: u32,
-    bytes: Bytes,
-}
+/// A part that has been validated.
+pub(crate) struct Part(v1::Part);
 
-impl TryFrom<v1::Part> for Part {
-    type Error = WireError;
-
-    fn try_from(part: v1::Part) -> Result<Self, WireError> {
-        let v1::Part { index, count, bytes } = part;
-        let is_valid = index < count && count <= PARTS_MAX && bytes.len() <= PART_BYTES;
-        if is_valid { Ok(Self { index, count, bytes }) } else { Err(WireError::Field("part")) }
-    }
+pub(super) fn to_part(part: v1::Part) -> Checked<Part> {
+    let v1::Part { index, count, ref bytes } = part;
+    check(index < count && count <= PARTS_MAX && bytes.len() <= PART_BYTES, "part")?;
+    Ok(Part(part))
 }
 
 /// Joins the parts that arrive on a link.
@@ -56,7 +49,7 @@ pub(crate) struct Parts {
 impl Parts {
     /// Adds a part, and returns the message if it is complete. If a part is missing, the message is dropped,
     /// and its receiver asks for it again.
-    pub(crate) fn add(&mut self, part: Part) -> Option<Bytes> {
+    pub(crate) fn add(&mut self, Part(part): Part) -> Option<Bytes> {
         if part.index == 0 {
             *self = Self { count: part.count, ..Self::default() };
         }

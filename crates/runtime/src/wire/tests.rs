@@ -73,7 +73,7 @@ fn fast_path_matches_generated_code() {
     check(6_000, |random| {
         let message = random.message();
         let mut slow = BytesMut::new();
-        prost::encoding::message::encode(1, &encode::from_message(&message), &mut slow);
+        frame::append(encode::from_message(&message), &mut slow);
         let mut frame = BytesMut::new();
         encode::encode(&message, &mut frame);
         assert_eq!(frame, slow);
@@ -163,6 +163,11 @@ fn impossible_fields_are_errors() {
         let token = Some(v1::Token { sequence: 1, wanted, served, ..<_>::default() });
         lock(Lock::Pass(v1::Pass { number: 1, lock: name.into(), token }))
     };
+    let permits = |table: &[(u32, &[u32])]| {
+        let taken = |&(at, slots): &(u32, &[u32])| v1::Taken { at, fence: 1, slots: slots.into() };
+        let token = v1::Token { taken: table.iter().map(taken).collect(), ..<_>::default() };
+        lock(Lock::Pass(v1::Pass { number: 1, lock: "l".into(), token: Some(token) }))
+    };
     let ack = |also| lock(Lock::PassAck(v1::Received { up_to: 5, also }));
     let clock = v1::Clock { time: 1, after: 0, received: vec![0; MEMBERS_MAX + 1], heeds: true };
     let data = v1::Data { sequence: 1, time: 1, index: 3, count: 3, ..v1::Data::default() };
@@ -184,6 +189,11 @@ fn impossible_fields_are_errors() {
         (pass("l", vec![1; 65], vec![1; 65]), "vector"),
         (pass("", vec![1], vec![1]), "lock name"),
         (pass(&"x".repeat(256), vec![1], vec![1]), "lock name"),
+        (permits(&[(1, &[0]), (1, &[1])]), "table of permits"),
+        (permits(&[(1, &[])]), "table of permits"),
+        (permits(&[(64, &[0])]), "position"),
+        (permits(&[(1, &[1, 1])]), "permit"),
+        (permits(&[(1, &[1000])]), "permit"),
         (ack(vec![5]), "acknowledgement"),
         (ack(vec![8, 7]), "acknowledgement"),
         (have(5, &[5, 6]), "run"),
@@ -199,12 +209,9 @@ fn impossible_fields_are_errors() {
 #[test]
 fn impossible_rumors_are_errors() {
     use v1::rumor::Content;
-    let rumor = |content, topic: &str| v1::Rumor {
-        origin: Some(origin()),
-        sequence: 1,
-        hops: 0,
-        content: Some(content),
-        topic: topic.into(),
+    let rumor = |content, topic: &str| {
+        let (origin, content) = (Some(origin()), Some(content));
+        v1::Rumor { origin, sequence: 1, hops: 0, content, topic: topic.into() }
     };
     for (rumor, field) in [
         (rumor(Content::Record("a b".into()), ""), "name"),
@@ -215,25 +222,6 @@ fn impossible_rumors_are_errors() {
         let body = Some(v1::gossip::Body::Rumor(rumor));
         let decoded = decode_kind(v1::message::Kind::Gossip(v1::Gossip { body }));
         assert_eq!(decoded, Err(WireError::Field(field)));
-    }
-}
-
-#[test]
-fn impossible_permits_are_errors() {
-    type Table = &'static [(u32, &'static [u32])];
-    let cases: [(Table, &str); 5] = [
-        (&[(1, &[0]), (1, &[1])], "table of permits"),
-        (&[(1, &[])], "table of permits"),
-        (&[(64, &[0])], "position"),
-        (&[(1, &[1, 1])], "permit"),
-        (&[(1, &[1000])], "permit"),
-    ];
-    for (table, field) in cases {
-        let taken = |&(at, slots): &(u32, &[u32])| v1::Taken { at, fence: 1, slots: slots.into() };
-        let token = v1::Token { taken: table.iter().map(taken).collect(), ..<_>::default() };
-        let pass = v1::Pass { number: 1, lock: "l".into(), token: Some(token) };
-        let lock = v1::Lock { view: 1, body: Some(v1::lock::Body::Pass(pass)) };
-        assert_eq!(decode_kind(v1::message::Kind::Lock(lock)), Err(WireError::Field(field)));
     }
 }
 
@@ -279,11 +267,8 @@ fn origin() -> v1::Origin {
 }
 
 fn valid_view() -> v1::View {
-    let member = |name: &str| v1::Member {
-        name: name.into(),
-        life: Bytes::from_static(&[0; 16]),
-        incarnation: 1,
-    };
+    let life = Bytes::from_static(&[0; 16]);
+    let member = |name: &str| v1::Member { name: name.into(), life: life.clone(), incarnation: 1 };
     let members = vec![member("p1"), member("p2"), member("p3")];
     v1::View { number: 1, members, ring: vec![0, 2, 1], mode: 0, lease: 1_000_000_000 }
 }

@@ -112,13 +112,10 @@ fn to_value(value: v1::Value) -> IfKnown<Value> {
     let Some(view) = to_view(required(value.view, "view")?)? else { return Ok(None) };
     let order = to_cut(required(value.order, "cut")?, view.len())?;
     let lock = to_placement(required(value.lock, "placement")?, view.len())?;
-    let recovery = value.lineage.map(|v1::Lineage { cluster, former, after }| Recovery {
-        cluster,
-        former,
-        after,
-    });
+    let recovery = |v1::Lineage { cluster, former, after }| Recovery { cluster, former, after };
+    let lineage = value.lineage.map(recovery);
     check(value.later.len() <= LATER_BYTES_MAX, "addition")?;
-    Ok(Some(Value { view, order, lock, loss: value.loss, lineage: recovery, later: value.later }))
+    Ok(Some(Value { view, order, lock, loss: value.loss, lineage, later: value.later }))
 }
 
 /// Decodes a record. Returns `None` if only a newer version understands it.
