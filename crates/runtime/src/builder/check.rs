@@ -169,16 +169,14 @@ impl Gossip {
             Neighbors::AllLinks => return Ok(Neighbors::AllLinks),
             Neighbors::Joined(addresses) => return Ok(Neighbors::Joined(addresses.clone())),
         };
-        let mut checked = Vec::with_capacity(neighbors.len());
+        let mut checked = Vec::new();
         for name in neighbors {
             let name = parse_name(name)?;
-            if name == *me {
-                continue;
-            }
-            if !book.contains_key(&name.id()) {
+            if book.contains_key(&name.id()) {
+                checked.push(name);
+            } else if name != *me {
                 return Err(StartError::UnknownNeighbor(name.to_string()));
             }
-            checked.push(name);
         }
         Ok(Neighbors::Listed(checked))
     }

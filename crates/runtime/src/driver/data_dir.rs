@@ -114,10 +114,7 @@ impl DataDir {
 
     /// Starts to write the next batch, unless the last one is still being written.
     pub(super) fn flush(&mut self, now: Time) {
-        let Some(journal) = self.journal.as_mut().filter(|journal| !journal.batch.is_empty())
-        else {
-            return;
-        };
+        let Some(journal) = self.journal.as_mut().filter(|it| !it.batch.is_empty()) else { return };
         match std::mem::replace(&mut journal.state, State::Writing(0, now + SECOND)) {
             State::Idle(log, empty) => {
                 let batch = std::mem::replace(&mut journal.batch, empty);
@@ -191,8 +188,7 @@ impl DataDir {
 
     /// Closes the files. If the disk hangs, a thread does this, and the directory stays locked until then.
     pub(super) fn close(&mut self) {
-        let hung = |journal: &Journal| matches!(journal.state, State::Hanging);
-        if self.journal.as_ref().is_some_and(hung) {
+        if let Some(Journal { state: State::Hanging, .. }) = self.journal {
             let data_dir = std::mem::take(self);
             // If no thread can be started, the files are closed here.
             drop(thread::Builder::new().spawn(move || drop(data_dir)));
@@ -287,19 +283,14 @@ mod tests {
     /// With these intervals, no timer wakes the driver during the test.
     #[tokio::test]
     async fn disk_wakes_the_driver() {
-        let minute = Duration::from_mins(1);
-        let limits = Limits {
-            heartbeat: minute,
-            suspect_min: 2 * minute,
-            multicast_heartbeat: minute,
-            ..Limits::default()
-        };
-        let group = Group::of(["p1"]).lease(10 * minute);
+        let hour = Duration::from_hours(1);
+        let (heartbeat, multicast_heartbeat, suspect_min) = (hour, hour, 2 * hour);
+        let limits = Limits { multicast_heartbeat, heartbeat, suspect_min, ..Limits::default() };
+        let group = Group::of(["p1"]).lease(10 * hour);
         let (_dir, node, task) = durable(builder().group(group).limits(limits)).await;
         let running = tokio::spawn(task.run());
         for text in ["x", "y"] {
-            let sent = timeout(Duration::from_secs(5), node.multicast().send(text)).await;
-            sent.expect("the driver is woken").unwrap();
+            soon("the driver is woken", node.multicast().send(text)).await.unwrap();
         }
         drop(node);
         soon("the node stops", running).await.unwrap();

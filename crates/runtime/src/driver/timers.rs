@@ -109,27 +109,17 @@ mod tests {
     }
 
     #[test]
-    fn timer_set_again_fires_once() {
+    fn timers_fire_once_and_in_order() {
         let mut timers = Timers::new();
-        timers.set('a', ms(0), Duration::from_millis(5));
-        timers.set('a', ms(1), Duration::from_millis(9));
-        assert_eq!(timers.next(), Some(ms(10)));
-        assert_eq!(timers.take_due(ms(9)), None);
-        assert_eq!(timers.take_due(ms(10)), Some('a'));
-        assert_eq!(timers.take_due(ms(99)), None);
-        assert_eq!(timers.next(), None);
-    }
-
-    #[test]
-    fn timers_fire_in_order() {
-        let mut timers = Timers::new();
-        timers.set('a', ms(0), Duration::from_millis(3));
+        timers.set('a', ms(0), Duration::from_millis(1));
         timers.set('b', ms(0), Duration::from_millis(2));
-        timers.set('c', ms(0), Duration::from_millis(1));
+        timers.set('c', ms(0), Duration::from_millis(3));
         timers.cancel('b');
-        assert_eq!(timers.take_due(ms(9)), Some('c'));
-        assert_eq!(timers.take_due(ms(9)), Some('a'));
-        assert_eq!(timers.take_due(ms(9)), None);
+        timers.set('a', ms(1), Duration::from_millis(9));
+        assert_eq!(timers.next(), Some(ms(3)));
+        assert_eq!(timers.take_due(ms(2)), None);
+        assert_eq!([(); 3].map(|()| timers.take_due(ms(10))), [Some('c'), Some('a'), None]);
+        assert_eq!(timers.next(), None);
     }
 
     #[test]

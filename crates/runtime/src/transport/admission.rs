@@ -130,12 +130,7 @@ mod tests {
     use crate::testing::name;
 
     fn hello(instance: u128, callee: Option<&str>, group: Option<GroupId>) -> Hello {
-        Hello {
-            callee: callee.map(name),
-            listen: "h:1".into(),
-            group,
-            ..Hello::of(name("a"), InstanceId(instance))
-        }
+        Hello { callee: callee.map(name), group, ..Hello::of(name("a"), InstanceId(instance)) }
     }
 
     #[test]
@@ -167,10 +162,8 @@ mod tests {
         admission.set_group(group(8, 0), 5);
         assert!(refuses(group(7, 0)));
         assert!(admission.is_mistaken_for_member(&hello(1, Some("b"), group(7, 0))));
-        assert!(
-            !admission.is_mistaken_for_member(&hello(1, None, group(7, 0))),
-            "the caller only wants to join"
-        );
+        let joiner = hello(1, None, group(7, 0));
+        assert!(!admission.is_mistaken_for_member(&joiner));
         let sibling = Hello { origin: 5, ..hello(1, Some("b"), group(7, 0)) };
         assert_eq!(admission.refuses(&sibling, None), None);
         assert!(!refuses(None) && !refuses(group(8, 0)) && !refuses(group(7, 1)));

@@ -4,7 +4,6 @@ mod answering;
 mod tls;
 
 use super::{
-    HANDSHAKE_TIMEOUT,
     dialer::connect,
     framing::{PREFACE, Reader, framed, length},
     graceful::{GracefulStream, OpenSockets},
@@ -55,8 +54,7 @@ struct Caller {
 
 impl Caller {
     async fn call(node: &Node, first: &impl prost::Message) -> Self {
-        let (open, _) = OpenSockets::new();
-        let io = connect(node.listen_addr(), open).await.unwrap();
+        let io = connect(node.listen_addr(), OpenSockets::new().0).await.unwrap();
         let mut caller = Self { io, answers: Reader::default() };
         caller.io.write_all(&PREFACE).await.unwrap();
         caller.write(first).await;
@@ -176,9 +174,8 @@ async fn invalid_introductions_are_refused() {
     let first = v1::Hello { version: 1, newest: 2, ..hello(&node, "peer", 1) };
     assert!(matches!(call(first).await.answer().await, Some(Kind::Welcome(_))));
 
-    let mut callee = hello(&node, "peer", 1);
-    callee.callee = "other".into();
-    let answer = call(callee).await.answer().await;
+    let other_callee = v1::Hello { callee: "other".into(), ..hello(&node, "peer", 1) };
+    let answer = call(other_callee).await.answer().await;
     assert!(matches!(answer, Some(Kind::Welcome(it)) if it.name == "node" && !it.stands));
 
     let reason = call(hello(&node, "node", 1)).await.refused().await;
@@ -226,9 +223,7 @@ async fn silent_caller_is_disconnected() {
     let (open, mut all_closed) = OpenSockets::new();
     let mut io = connect(node.listen_addr(), open).await.unwrap();
     io.write_all(&PREFACE).await.unwrap();
-    let end =
-        timeout(HANDSHAKE_TIMEOUT * 2, io.read_u8()).await.expect("the node closes the connection");
-    assert!(end.is_err());
+    assert!(soon("the node closes the connection", io.read_u8()).await.is_err());
     drop(io);
     soon("the connection ends", all_closed.recv()).await;
     assert_eq!(node.refused_calls().silent, 1);

@@ -181,21 +181,7 @@ fn incomplete_last_batch_is_dropped() {
 }
 
 #[test]
-fn damage_before_last_batch_is_refused() {
-    let dir = written();
-    let whole = dir.bytes();
-    let last = (0..whole.len()).rfind(|at| read_batch(&whole, *at).is_some()).unwrap();
-    for at in 0..last {
-        let mut bytes = whole.clone();
-        bytes[at] ^= 0x40;
-        dir.set_bytes(&bytes);
-        let error = dir.error();
-        assert!(error.contains("is damaged (a wrong checksum)"), "byte {at}: {error}");
-    }
-}
-
-#[test]
-fn flipped_bit_in_last_batch_is_damage() {
+fn flipped_bit_is_damage() {
     let dir = written();
     let check = |bits: &mut dyn Iterator<Item = usize>| {
         let whole = dir.bytes();
@@ -203,17 +189,15 @@ fn flipped_bit_in_last_batch_is_damage() {
             let mut bytes = whole.clone();
             bytes[bit / 8] ^= 1 << (bit % 8);
             dir.set_bytes(&bytes);
-            let error = dir.open().unwrap_err();
-            assert!(matches!(error, StorageError::DamagedLog { .. }), "bit {bit}: {error}");
+            let error = dir.error();
+            assert!(error.contains(".log is damaged (a wrong checksum)"), "bit {bit}: {error}");
             assert_eq!(dir.bytes(), bytes, "a damaged file is not changed");
         }
         dir.set_bytes(&whole);
     };
     check(&mut (0..));
     // This also works for a payload of zeros.
-    let payload = Bytes::from(vec![0; 3 * SECTOR]);
-    let line = Line::Message { sender: 0, sequence: 0, time: 0, payload };
-    dir.append(&[LogEntry { number: 5, line }]);
+    dir.append(&[entry_with(5, &[0; 3 * SECTOR])]);
     check(&mut (0..).step_by(41));
 }
 

@@ -10,8 +10,7 @@ const INSTANCE: u128 = 1;
 /// Accepts the next call of a node.
 async fn accept(listener: &TcpListener, is_link: bool) -> (Caller, v1::Hello) {
     let (io, _) = soon("a call", listener.accept()).await.unwrap();
-    let (open, _) = OpenSockets::new();
-    let mut io = GracefulStream::new(io, &open, None);
+    let mut io = GracefulStream::new(io, &OpenSockets::new().0, None);
     let mut preface = PREFACE;
     io.read_exact(&mut preface).await.unwrap();
     let mut answers = Reader::default();
@@ -36,14 +35,8 @@ async fn accept_link(listener: &TcpListener) -> Caller {
 
 /// Announces that this peer has left, so that nodes do not need a link to it.
 fn farewell(address: String) -> Bytes {
-    let member = Member {
-        name: name(PEER),
-        life: InstanceId(INSTANCE),
-        address,
-        incarnation: 0,
-        state: MemberState::Left,
-        in_group: false,
-    };
+    let (name, life, state) = (name(PEER), InstanceId(INSTANCE), MemberState::Left);
+    let member = Member { name, life, address, incarnation: 0, state, in_group: false };
     let members = gossip::Message::Members { level: 32, members: vec![member] };
     encode(&Message::Gossip(members))
 }
@@ -70,8 +63,7 @@ async fn peer_that_keeps_calling_is_dialed() {
     let node = local("node").gossip(gossip).spawn().await.unwrap();
     let mut link = accept_link(&listener).await;
 
-    let mut hello = hello(&node, PEER, INSTANCE);
-    hello.listen.clone_from(&address);
+    let hello = v1::Hello { listen: address.clone(), ..hello(&node, PEER, INSTANCE) };
     let mut caller = Caller::call(&node, &hello).await;
     assert!(matches!(caller.answer().await, Some(Kind::Welcome(_))));
     caller.send(vec![farewell(address)]).await;

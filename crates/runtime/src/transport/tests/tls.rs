@@ -30,28 +30,20 @@ impl Dir {
     }
 }
 
-/// Performs a handshake. Returns both errors if it fails.
-async fn shake_hands(dials: &Tls, answers: &Tls) -> Result<(), (String, String)> {
+async fn shake_hands(dials: &Tls, answers: &Tls) -> Result<(), HandshakeError> {
     let (dialed, accepted) = socket_pair().await;
     let dial = Box::pin(async {
-        let mut io = handshake::dial(dials, dialed).await.map_err(|error| error.to_string())?;
+        let mut io = handshake::dial(dials, dialed).await?;
         // With TLS 1.3, the caller learns from the first data whether it is trusted.
-        io.stream().read_u8().await.map_err(|error| error.to_string()).map(|_| io)
+        Ok(io.stream().read_u8().await.map(drop)?)
     });
     let answer = Box::pin(async {
-        match handshake::answer(answers, accepted, true).await {
-            Ok(CallerKind::Peer(mut io)) => {
-                io.stream().write_all(b"!").await.unwrap();
-                Ok(io)
-            }
-            Ok(CallerKind::Guest(_)) => panic!("a peer is no guest"),
-            Err(error) => Err(error.to_string()),
-        }
+        let CallerKind::Peer(mut io) = handshake::answer(answers, accepted, true).await? else {
+            panic!("a peer is taken for a client");
+        };
+        Ok(io.stream().write_all(b"!").await?)
     });
-    match soon("the handshake", async { join!(dial, answer) }).await {
-        (Ok(_), Ok(_)) => Ok(()),
-        (one, two) => Err((one.err().unwrap_or_default(), two.err().unwrap_or_default())),
-    }
+    soon("the handshake", async { tokio::try_join!(dial, answer).map(drop) }).await
 }
 
 /// Both sides report why a connection is refused.
@@ -134,7 +126,7 @@ async fn certificate_is_valid_for_one_name() {
     let dir = Dir::new();
     authority(&dir, &["p1", "p2"]);
     let of = |name: &str| {
-        let file = |shutdown: &str| dir.0.path().join(format!("{name}.{shutdown}"));
+        let file = |extension: &str| dir.0.path().join(format!("{name}.{extension}"));
         Credentials::certificates(dir.0.path().join("ca.pem"), file("pem"), file("key"))
     };
     let refused = builder("p3", &[]).credentials(of("p2")).start().await.unwrap_err();
@@ -147,16 +139,13 @@ async fn certificate_is_valid_for_one_name() {
 
     // A node with the certificate of p2 uses the name p3.
     let tls = Tls::open(of("p2"), name("p2")).unwrap();
-    let (open, _) = OpenSockets::new();
-    let io = connect(p1.listen_addr(), open).await.unwrap();
+    let io = connect(p1.listen_addr(), OpenSockets::new().0).await.unwrap();
     let mut io = handshake::dial(&tls, io).await.unwrap();
     io.stream().write_all(&[&PREFACE[..], &framed(&hello(&p1, "p3", 9))].concat()).await.unwrap();
     let answer = Reader::default().frame(io.stream(), ANSWER_BYTES_MAX).await.unwrap().unwrap();
-    let reason = "the certificate is not valid for p3".into();
-    assert_eq!(
-        v1::Answer::decode(answer).unwrap().kind,
-        Some(Kind::Refused(v1::Refused { reason }))
-    );
+    let refused =
+        Kind::Refused(v1::Refused { reason: "the certificate is not valid for p3".into() });
+    assert_eq!(v1::Answer::decode(answer).unwrap().kind, Some(refused));
     logs(&mut server_events, "was refused: the certificate is not valid for p3").await;
     p1.leave().await;
 }

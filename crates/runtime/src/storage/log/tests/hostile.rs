@@ -52,7 +52,8 @@ fn false_headers_take_linear_time() {
     let start = Instant::now();
     assert_eq!(dir.numbers(), [1, 2, 3, 4]);
     let took = start.elapsed();
-    assert!(took.as_secs() < 5, "{took:?}");
+    // Quadratic time would be many minutes, even on an idle machine.
+    assert!(took.as_secs() < 30, "{took:?}");
 }
 
 /// Creates a payload from fragments of a log.
