@@ -6,7 +6,11 @@
 
 #![allow(clippy::unwrap_used, reason = "a test that cannot continue fails")]
 
+#[path = "it/ports.rs"]
+mod ports;
+
 use bytes::Bytes;
+use futures_util::future::select_all;
 use rand_core::SeedableRng as _;
 use roundelay::{
     Gossip, Group, InstanceId, Limits, LockName, Name, Node, Strategy, Time, Topic,
@@ -90,9 +94,7 @@ async fn group_of_three() -> [Node; 3] {
 }
 
 async fn group_with(limits: Limits) -> [Node; 3] {
-    let listeners: [_; 3] =
-        std::array::from_fn(|_| std::net::TcpListener::bind(("127.0.0.1", 0)).unwrap());
-    let ports = listeners.map(|listener| listener.local_addr().unwrap().port());
+    let ports = ports::free_ports::<3>();
     let names = ["p1", "p2", "p3"];
     let mut nodes = Vec::new();
     for (name, port) in names.iter().zip(ports) {
@@ -154,7 +156,7 @@ fn contended_lock_allocates_little() {
     assert_allocations("lock: a grant", COUNTED, GRANT_MAX, async {
         let grants = Arc::new(AtomicU64::new(0));
         let started = Arc::new(AtomicU64::new(0));
-        let [first, second, third] = group_of_three().await.map(|node| {
+        let clients = group_of_three().await.map(|node| {
             let (grants, started) = (Arc::clone(&grants), Arc::clone(&started));
             let lock = LockName::default_lock();
             tokio::spawn(async move {
@@ -171,11 +173,8 @@ fn contended_lock_allocates_little() {
                 }
             })
         });
-        tokio::select! {
-            allocated = first => allocated.unwrap(),
-            allocated = second => allocated.unwrap(),
-            allocated = third => allocated.unwrap(),
-        }
+        let (allocated, ..) = select_all(clients).await;
+        allocated.unwrap()
     });
 }
 
@@ -186,7 +185,7 @@ fn rumor_allocates_little() {
     // All three nodes get each rumor.
     assert_allocations("gossip: a delivery", 3 * COUNTED, RUMOR_MAX, async {
         let nodes = group_of_three().await;
-        let windows: [_; 3] = std::array::from_fn(|_| Arc::new(Semaphore::new(64)));
+        let windows = [(); 3].map(|()| Arc::new(Semaphore::new(64)));
         for (node, window) in nodes.iter().cloned().zip(windows.clone()) {
             tokio::spawn(async move {
                 loop {
@@ -325,15 +324,11 @@ fn network_member_takes_little_memory() {
 
 /// The configuration of a node that has joined a network.
 fn joined() -> gossip::Config {
-    let limits = Limits::default();
+    let (limits, address) = (Limits::default(), "10.0.0.1:7464".into());
     gossip::Config {
         name: Name::new("p1").unwrap(),
         life: InstanceId(1),
-        neighbors: gossip::Neighbors::Joined {
-            address: "10.0.0.1:7464".into(),
-            in_group: false,
-            known: Vec::new(),
-        },
+        neighbors: gossip::Neighbors::Joined { address, in_group: false, known: Vec::new() },
         strategy: Strategy::Tree,
         rumor_bytes_max: limits.rumor_bytes_max,
         piece_bytes: 60 << 10,

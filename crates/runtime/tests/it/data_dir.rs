@@ -1,28 +1,20 @@
 //! Nodes with a data directory.
 
 use crate::{
-    ports,
+    addresses,
     testing::{local, soon, until},
     trio::stopped,
 };
 use roundelay::{
     Delivered, Gossip, Group, Node, StartError, StorageError, Trigger,
-    core::{
-        protocol::Input,
-        recording::{self, Entry},
-        view::Record,
-    },
+    core::{protocol::Input, recording, view::Record},
 };
 use std::{fs, path::Path};
 use tempfile::tempdir;
 
 /// Starts a group of one. `recording` lets the test see the saved state.
-async fn start(name: &str, dir: Option<&Path>, recording: &Path) -> Result<Node, StartError> {
-    let mut builder = local(name).group(Group::of([name])).record(recording);
-    if let Some(dir) = dir {
-        builder = builder.data_dir(dir);
-    }
-    builder.start().await
+async fn start(name: &str, dir: &Path, recording: &Path) -> Result<Node, StartError> {
+    local(name).group(Group::of([name])).record(recording).data_dir(dir).start().await
 }
 
 async fn stop(node: Node) {
@@ -34,8 +26,8 @@ async fn stop(node: Node) {
 fn started_with(recording: &Path) -> Option<Record> {
     let bytes = fs::read(recording).unwrap();
     let (_, at) = recording::header(&bytes).unwrap().unwrap();
-    let (Entry { input, .. }, _) = recording::entry(&bytes[at..], true).unwrap().unwrap();
-    match input {
+    let (entry, _) = recording::entry(&bytes[at..], true).unwrap().unwrap();
+    match entry.input {
         Input::Start(saved) => saved.map(|saved| saved.record),
         other => panic!("{other:?}"),
     }
@@ -46,9 +38,9 @@ async fn view_survives_restart() {
     let home = tempdir().unwrap();
     let (dir, recording) = (home.path().join("p1"), home.path().join("p1.rec"));
 
-    let node = start("p1", Some(&dir), &recording).await.unwrap();
+    let node = start("p1", &dir, &recording).await.unwrap();
     let first_view = soon("the view", node.wait_installed()).await;
-    let error = start("p1", Some(&dir), &home.path().join("second.rec")).await.unwrap_err();
+    let error = start("p1", &dir, &home.path().join("second.rec")).await.unwrap_err();
     assert!(matches!(error, StartError::Storage(StorageError::InUse { .. })), "{error}");
     // Dropping the node stops it without leaving the group, like a killed process.
     let events = node.events();
@@ -56,11 +48,11 @@ async fn view_survives_restart() {
     stopped(events).await;
     assert_eq!(started_with(&recording), None);
 
-    let node = start("p1", Some(&dir), &recording).await.unwrap();
+    let node = start("p1", &dir, &recording).await.unwrap();
     stop(node).await;
     assert_eq!(started_with(&recording).unwrap().installed.view, first_view);
 
-    let other = start("p2", Some(&dir), &recording).await.unwrap_err();
+    let other = start("p2", &dir, &recording).await.unwrap_err();
     assert!(matches!(other, StartError::Storage(StorageError::OtherNode { .. })), "{other}");
 }
 
@@ -68,13 +60,13 @@ async fn view_survives_restart() {
 async fn restart_reports_missed_messages() {
     let home = tempdir().unwrap();
     let (dir, recording) = (home.path().join("p1"), home.path().join("p1.rec"));
-    let node = start("p1", Some(&dir), &recording).await.unwrap();
+    let node = start("p1", &dir, &recording).await.unwrap();
     for text in ["a", "b", "c"] {
         soon("a position", node.multicast().send(text)).await.unwrap();
     }
     stop(node).await;
 
-    let node = start("p1", Some(&dir), &recording).await.unwrap();
+    let node = start("p1", &dir, &recording).await.unwrap();
     soon("the view", node.wait_installed()).await;
     let mut deliveries = node.deliveries();
     let first = soon("a notice", deliveries.next()).await;
@@ -87,7 +79,7 @@ async fn node_without_data_directory_forgets() {
     let home = tempdir().unwrap();
     let recording = home.path().join("p1.rec");
     for _ in 0..2 {
-        let node = start("p1", None, &recording).await.unwrap();
+        let node = local("p1").group(Group::of(["p1"])).record(&recording).start().await.unwrap();
         soon("the view", node.wait_installed()).await;
         stop(node).await;
         assert_eq!(started_with(&recording), None);
@@ -134,12 +126,11 @@ async fn lost_data_directory_stops_node() {
 /// A delivery contains only a hash of its sender's name.
 #[tokio::test]
 async fn message_keeps_the_name_of_its_sender() {
-    let (home, ports) = (tempdir().unwrap(), ports::<4>());
-    let address = |number: usize| format!("127.0.0.1:{}", ports[number]);
+    let (home, addresses) = (tempdir().unwrap(), addresses::<4>());
     let start = async |number: usize, join: &[usize]| {
         let name = format!("m{number}");
-        let gossip = Gossip::join(join.iter().map(|number| address(*number)));
-        let builder = Node::builder(&name).listen(address(number)).gossip(gossip);
+        let gossip = Gossip::join(join.iter().map(|number| &addresses[*number]));
+        let builder = Node::builder(&name).listen(&addresses[number]).gossip(gossip);
         let trigger = if join.is_empty() { Trigger::FirstOfList } else { Trigger::Command };
         let builder = builder.group(Group::of([&name]).open(true).trigger(trigger)).durable(true);
         builder.data_dir(home.path().join(&name)).start().await.unwrap()

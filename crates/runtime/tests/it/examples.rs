@@ -62,8 +62,7 @@ impl Process {
         let output = BufReader::new(child.stdout.take().unwrap());
         let (send, lines) = channel();
         thread::spawn(move || {
-            let lines = output.lines().map_while(Result::ok);
-            lines.map(|line| send.send(line)).take_while(Result::is_ok).for_each(drop);
+            output.lines().map_while(Result::ok).try_for_each(|it| send.send(it))
         });
         Self { child, lines }
     }
@@ -98,6 +97,5 @@ fn start_joining(program: &Path, peers: &[String], peer: usize) -> Process {
 
 /// Returns three peers with free ports, `NAME=HOST:PORT`.
 fn free_addresses() -> Vec<String> {
-    let address = |(number, port)| format!("p{number}=127.0.0.1:{port}");
-    (1..).zip(crate::ports::<3>()).map(address).collect()
+    (1..).zip(crate::addresses::<3>()).map(|(n, address)| format!("p{n}={address}")).collect()
 }

@@ -4,8 +4,12 @@ use crate::{
     testing::soon,
     trio::{all_leave, group_of_three},
 };
-use roundelay::{PublishError, RUMOR_BYTES_MAX, Topic};
+use roundelay::{PublishError, RUMOR_BYTES_MAX, Rumor, Rumors, Topic};
 use std::collections::{BTreeMap, BTreeSet};
+
+async fn next(rumors: &mut Rumors) -> Rumor {
+    rumors.next().await.expect("the node runs").expect("no rumor is missed")
+}
 
 #[tokio::test]
 async fn every_node_gets_each_rumor_once() {
@@ -16,8 +20,7 @@ async fn every_node_gets_each_rumor_once() {
         tokio::spawn(async move {
             let mut last = BTreeMap::new();
             for _ in 0..3 * EACH {
-                let rumor =
-                    rumors.next().await.expect("the node runs").expect("nothing is missing");
+                let rumor = next(&mut rumors).await;
                 let before = last.insert(rumor.origin, rumor.sequence).unwrap_or(0);
                 assert_eq!(rumor.sequence, before + 1);
             }
@@ -28,11 +31,7 @@ async fn every_node_gets_each_rumor_once() {
         tokio::spawn(async move {
             let mut heard = BTreeSet::new();
             while heard.len() < 3 * EACH as usize {
-                let rumor = rumors
-                    .next()
-                    .await
-                    .expect("the node runs")
-                    .expect("the subscriber does not lag");
+                let rumor = next(&mut rumors).await;
                 assert_eq!(rumor.payload, format!("{} {}", rumor.origin, rumor.sequence));
                 assert_eq!(rumor.hops == 0, rumor.origin == node.name().as_str());
                 assert!(heard.insert((rumor.origin, rumor.sequence)), "duplicate rumor");
@@ -81,11 +80,7 @@ async fn largest_rumor_arrives_complete() {
         tokio::spawn(async move {
             let mut numbers = Vec::new();
             while numbers.len() < 3 {
-                let rumor = rumors
-                    .next()
-                    .await
-                    .expect("the node runs")
-                    .expect("the subscriber does not lag");
+                let rumor = next(&mut rumors).await;
                 assert!(rumor.payload == large || rumor.payload == "small");
                 numbers.push(rumor.sequence);
             }

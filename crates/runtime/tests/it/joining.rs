@@ -1,7 +1,7 @@
 //! Creating and joining a group, and the reasons that a waiting node gives.
 
 use crate::{
-    ports,
+    addresses,
     testing::{sees, soon},
     trio::stopped,
 };
@@ -10,10 +10,6 @@ use std::time::Duration;
 
 const MOMENT: Duration = Duration::from_millis(100);
 const LONG: Duration = Duration::from_mins(1);
-
-fn addresses<const N: usize>() -> [String; N] {
-    ports().map(|port| format!("127.0.0.1:{port}"))
-}
 
 fn builder(name: &str, address: &str, group: Group) -> Builder {
     Node::builder(name).listen(address).group(group)

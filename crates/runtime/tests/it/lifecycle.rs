@@ -1,8 +1,7 @@
 //! Starting and stopping nodes.
 
 use crate::{
-    ports,
-    testing::{event, local, name, sees, soon, with_neighbors},
+    testing::{event, local, name, sees, soon},
     trio::{NAMES, all_leave, builders, group_of_three, stopped},
 };
 use roundelay::{
@@ -14,27 +13,11 @@ use std::time::Duration;
 const LOCK: &str = "lock";
 
 #[tokio::test]
-async fn two_nodes_link_and_leave() {
-    let [a, b] = ports();
-    let start = async |name, port, peer, peer_port| {
-        let builder = with_neighbors(name, &[(peer, ([127, 0, 0, 1], peer_port).into())]);
-        builder.listen(format!("127.0.0.1:{port}")).start().await.unwrap()
-    };
-    let (p1, p2) = (start("p1", a, "p2", b).await, start("p2", b, "p1", a).await);
-    sees(&p1, "p2", PeerState::Up).await;
-    sees(&p2, "p1", PeerState::Up).await;
-    p1.leave().await;
-    sees(&p2, "p1", PeerState::Left).await;
-    p2.leave().await;
-}
-
-#[tokio::test]
 async fn leaving_is_fast_without_the_others() {
     let [p1, p2, p3] = group_of_three().await;
     drop(soon("the lock", p3.lock(LOCK)).await.unwrap());
     // Stops both without leaving, so that no node can take over the token.
-    drop(p2);
-    drop(p3);
+    drop((p2, p3));
     sees(&p1, "p2", PeerState::Down).await;
     sees(&p1, "p3", PeerState::Down).await;
     let waiter = tokio::spawn(p1.lock(LOCK));
@@ -99,6 +82,7 @@ async fn invalid_configurations_are_refused() {
     let large = Limits { fragment_bytes: 10_000_000, ..Limits::default() };
     let short = Group::of(["p1"]).lease(Duration::from_millis(900));
     let short = Node::builder("p1").group(short);
+    let joiner = Node::builder("p1").gossip(Gossip::join::<&str>([]));
     let fence_max = Group::FENCES_ABOVE_MAX;
     let many: Vec<String> = (0..65).map(|n| format!("p{n}")).collect();
     for (builder, text) in [
@@ -117,6 +101,7 @@ async fn invalid_configurations_are_refused() {
         (local("p1").group(Group::create().fences_above(fence_max + 1)), "cannot start above"),
         (Node::builder("p1").listen("nowhere"), "cannot resolve"),
         (Node::builder("p1").listen("0.0.0.0:0"), "without a key anybody"),
+        (joiner.listen("0.0.0.0:0").insecure(true), "other nodes cannot dial 0.0.0.0:0"),
         (Node::builder("p1").listen(taken), "cannot listen"),
     ] {
         let error = soon("the error", builder.start()).await.unwrap_err().to_string();

@@ -13,6 +13,11 @@ use tokio::{sync::Mutex, time::timeout};
 
 const LOCK: &str = "lock";
 
+/// Returns whether a request is still waiting after a moment.
+async fn waits(request: impl Future) -> bool {
+    timeout(Duration::from_millis(50), request).await.is_err()
+}
+
 /// The application may still rely on the lock, so it is reported as lost before another node can get it.
 #[tokio::test]
 async fn leaving_node_hands_over_dropped_lock() {
@@ -24,12 +29,8 @@ async fn leaving_node_hands_over_dropped_lock() {
     assert_eq!(soon("lost", guard.lost()).await, Loss::Stopped);
     assert!(!guard.is_valid() && !next.is_finished());
     drop(guard);
-    drop(
-        timeout(Duration::from_secs(2), next)
-            .await
-            .expect("the lock moves before the lease ends")
-            .unwrap(),
-    );
+    let moved = timeout(Duration::from_secs(2), next).await;
+    drop(moved.expect("the lock moves before the lease ends").unwrap());
     soon("p1 has left", leaving).await.unwrap();
     all_leave([p2, p3]).await;
 }
@@ -103,8 +104,7 @@ async fn cancelled_wait_does_not_keep_the_lock() {
     let refused = soon("the refusal", nodes[1].try_lock(LOCK)).await;
     assert_eq!(refused.unwrap_err(), LockError::NotAvailable);
     for node in &nodes {
-        let wait = timeout(Duration::from_millis(50), node.lock(LOCK));
-        assert!(wait.await.is_err(), "{} got a lock that is held", node.name());
+        assert!(waits(node.lock(LOCK)).await, "{} got a lock that is held", node.name());
     }
     drop(guard);
     drop(soon("the lock again", nodes[2].lock(LOCK)).await.unwrap());
@@ -124,7 +124,7 @@ async fn readers_share_and_permits_are_counted() {
     let mut writer = tokio::spawn(nodes[1].lock(LOCK));
     let last = readers.pop().unwrap();
     drop(readers);
-    assert!(timeout(Duration::from_millis(50), &mut writer).await.is_err(), "one reader is left");
+    assert!(waits(&mut writer).await, "one reader is left");
     let fence = last.fence();
     last.release().await;
     let writer = soon("the writer", writer).await.unwrap().unwrap();
@@ -144,10 +144,7 @@ async fn readers_share_and_permits_are_counted() {
         (soon("a permit", one).await.unwrap(), soon("a permit", other).await.unwrap());
     assert_eq!((one.slot(), other.slot()), (0, 1));
     let mut third = tokio::spawn(third);
-    assert!(
-        timeout(Duration::from_millis(50), &mut third).await.is_err(),
-        "both permits are taken"
-    );
+    assert!(waits(&mut third).await, "both permits are taken");
     drop(other);
     assert_eq!(soon("a permit", third).await.unwrap().unwrap().slot(), 1);
     drop(one);

@@ -21,6 +21,10 @@ mod snapshots;
 mod testing;
 mod trio;
 
-use ports::free_ports as ports;
 // `testing` finds these at the root of the crate.
 use roundelay::{Builder, Event, Events, Gossip, Name, Node, PeerState};
+
+/// Returns free addresses on the loopback interface, `host:port`.
+fn addresses<const N: usize>() -> [String; N] {
+    ports::free_ports().map(|port| format!("127.0.0.1:{port}"))
+}

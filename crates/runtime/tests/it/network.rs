@@ -4,7 +4,7 @@ use crate::{
     testing::{local, soon},
     trio::stopped,
 };
-use roundelay::{Event, Gossip, MemberState, Node, Rumors, StartError, Topic};
+use roundelay::{Event, Gossip, MemberState, Node, Rumors, Topic};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::{collections::BTreeSet, time::Duration};
 use tokio::time::{sleep, timeout};
@@ -12,16 +12,19 @@ use tokio::time::{sleep, timeout};
 /// After a change, neighbors compare their data frequently for this time, and links may still change.
 const SETTLE: Duration = Duration::from_secs(4);
 
-async fn join(name: &str, at: &[String]) -> Node {
-    local(name).gossip(Gossip::join(at)).spawn().await.unwrap()
+async fn join(name: &str, through: Option<&Node>) -> Node {
+    local(name).gossip(gossip(through)).spawn().await.unwrap()
+}
+
+fn gossip(through: Option<&Node>) -> Gossip {
+    Gossip::join(through.map(|node| node.listen_addr().to_string()))
 }
 
 /// Starts a network of this size. All nodes join through the first one.
 async fn network(prefix: &str, size: usize) -> Vec<Node> {
-    let mut nodes = vec![join(&format!("{prefix}0"), &[]).await];
-    let address = [nodes[0].listen_addr().to_string()];
-    for n in 1..size {
-        nodes.push(join(&format!("{prefix}{n}"), &address).await);
+    let mut nodes = Vec::new();
+    for n in 0..size {
+        nodes.push(join(&format!("{prefix}{n}"), nodes.first()).await);
     }
     nodes
 }
@@ -86,33 +89,22 @@ async fn all_receive(nodes: &[Node], rumors: usize, prefix: &str) {
 
 #[tokio::test]
 async fn forty_nodes_get_each_rumor_once() {
-    let mut nodes = network("n", 40).await;
+    let nodes = network("n", 40).await;
     few_copies_are_redundant(&nodes, 200).await;
     let mut links = Vec::new();
     for node in &nodes {
         links.push(node.status().await.gossip.unwrap().neighbors.len());
     }
     assert!(links.iter().sum::<usize>() < 20 * nodes.len(), "{links:?}");
-
-    // Stops a third of the nodes, including the first one.
-    let mut n = 0;
-    nodes.retain(|_| {
-        n += 1;
-        n % 3 != 1
-    });
-    all_receive(&nodes, 50, "after").await;
-    know_each_other(&nodes).await;
-    all_receive(&nodes, 50, "later").await;
 }
 
 /// No process listens at the advertised address, as with a firewall.
 #[tokio::test]
 async fn node_behind_firewall_takes_part() {
     let mut nodes = network("n", 6).await;
-    let address = [nodes[0].listen_addr().to_string()];
     for name in ["hidden1", "hidden2"] {
         let node = local(name).advertise("127.0.0.1:1");
-        nodes.push(node.gossip(Gossip::join(&address)).spawn().await.unwrap());
+        nodes.push(node.gossip(gossip(nodes.first())).spawn().await.unwrap());
     }
     know_each_other(&nodes).await;
     let mut events: Vec<_> = nodes.iter().map(Node::events).collect();
@@ -138,16 +130,16 @@ async fn network_survives_loss_of_a_third() {
     // Includes the node through which all others have joined.
     drop(nodes.drain(..60));
     tokio::join!(all_receive(&nodes, 200, "after"), know_each_other(&nodes));
+    all_receive(&nodes, 50, "later").await;
 }
 
 #[tokio::test]
 async fn later_node_of_same_name_stops() {
-    let a = join("a", &[]).await;
-    let address = [a.listen_addr().to_string()];
-    let twin = join("twin", &address).await;
+    let a = join("a", None).await;
+    let twin = join("twin", Some(&a)).await;
     know_each_other(&[a.clone(), twin.clone()]).await;
 
-    let later = join("twin", &[twin.listen_addr().to_string()]).await;
+    let later = join("twin", Some(&twin)).await;
     stopped(later.events()).await;
     let reason = later.failure().unwrap().to_string();
     assert!(reason.contains(&twin.listen_addr().to_string()), "{reason}");
@@ -159,11 +151,10 @@ async fn later_node_of_same_name_stops() {
 
 #[tokio::test]
 async fn joining_and_leaving_are_reported() {
-    let a = join("a", &[]).await;
+    let a = join("a", None).await;
     let mut events = a.events();
-    let address = [a.listen_addr().to_string()];
-    let b = join("b", &address).await;
-    let c = join("c", &address).await;
+    let b = join("b", Some(&a)).await;
+    let c = join("c", Some(&a)).await;
     know_each_other(&[a.clone(), b.clone(), c.clone()]).await;
     b.leave().await;
     let mut seen = Vec::new();
@@ -177,11 +168,4 @@ async fn joining_and_leaving_are_reported() {
     soon("b leaves", left).await;
     assert_eq!(seen.pop(), Some(("b".into(), MemberState::Left)));
     know_each_other(&[a, c]).await;
-}
-
-#[tokio::test]
-async fn unspecified_address_cannot_join() {
-    let node = Node::builder("a").listen("0.0.0.0:0").insecure(true);
-    let error = node.gossip(Gossip::join::<String>([])).start().await.unwrap_err();
-    assert!(matches!(error, StartError::Unspecified(_)), "{error}");
 }

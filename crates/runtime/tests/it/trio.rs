@@ -1,6 +1,6 @@
 //! Helpers for tests with groups, most of which have three members.
 
-use crate::{ports, testing::soon};
+use crate::{addresses, testing::soon};
 use roundelay::{Builder, Deliveries, Events, Gossip, Group, LockError, Node};
 use std::{
     ops::RangeInclusive,
@@ -11,7 +11,7 @@ pub(crate) const NAMES: [&str; 3] = ["p1", "p2", "p3"];
 
 /// Configures the three members, each with its own port and the addresses of the others.
 pub(crate) fn builders(group: &Group) -> [Builder; 3] {
-    let addresses = ports::<3>().map(|port| format!("127.0.0.1:{port}"));
+    let addresses = addresses::<3>();
     [0, 1, 2].map(|own| {
         let builder = Node::builder(NAMES[own]).listen(&addresses[own]).group(group.clone());
         NAMES.iter().zip(&addresses).fold(builder, |it, (peer, address)| it.peer(*peer, address))

@@ -1,6 +1,7 @@
 //! A TCP proxy that detects resets, and can cause them.
 
 use crate::testing::until;
+use futures_util::future::join;
 use std::{
     io,
     net::SocketAddr,
@@ -14,7 +15,7 @@ use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{
         TcpListener, TcpStream,
-        tcp::{OwnedReadHalf, OwnedWriteHalf},
+        tcp::{ReadHalf, WriteHalf},
     },
     sync::watch,
 };
@@ -86,38 +87,32 @@ async fn run(listener: TcpListener, shared: Arc<Shared>) {
         let Ok(far) = TcpStream::connect(target).await else { continue };
         shared.accepted.fetch_add(1, Ordering::SeqCst);
         shared.open.fetch_add(1, Ordering::SeqCst);
-        let shared = Arc::clone(&shared);
-        tokio::spawn(async move {
-            let mut reset = shared.reset.subscribe();
-            let sockets = [&near, &far].map(|s| socket2::SockRef::from(s).try_clone().unwrap());
-            let (from_near, to_near) = near.into_split();
-            let (from_far, to_far) = far.into_split();
-            tokio::select! {
-                () = async {
-                    tokio::join!(
-                        pass(from_near, to_far, &shared),
-                        pass(from_far, to_near, &shared),
-                    );
-                    // A reset may have arrived after the last read.
-                    for socket in &sockets {
-                        shared.note(socket.take_error().unwrap().map_or(Ok(()), Err));
-                    }
-                } => {}
-                _ = reset.changed() => {
-                    for socket in &sockets {
-                        // With this option, closing the socket sends a reset.
-                        socket.set_linger(Some(Duration::ZERO)).unwrap();
-                    }
-                }
-            }
-            shared.open.fetch_sub(1, Ordering::SeqCst);
-        });
+        tokio::spawn(forward(near, far, Arc::clone(&shared)));
     }
 }
 
+async fn forward(mut near: TcpStream, mut far: TcpStream, shared: Arc<Shared>) {
+    let mut reset = shared.reset.subscribe();
+    let ((from_near, to_near), (from_far, to_far)) = (near.split(), far.split());
+    let passing = join(pass(from_near, to_far, &shared), pass(from_far, to_near, &shared));
+    let is_reset = tokio::select! {
+        _ = passing => false,
+        _ = reset.changed() => true,
+    };
+    for socket in [near, far] {
+        if is_reset {
+            // With this option, closing the socket sends a reset.
+            socket2::SockRef::from(&socket).set_linger(Some(Duration::ZERO)).unwrap();
+        } else if let Some(error) = socket.take_error().unwrap() {
+            // A reset may have arrived after the last read.
+            shared.note(&error);
+        }
+    }
+    shared.open.fetch_sub(1, Ordering::SeqCst);
+}
+
 /// Forwards all data in one direction, then the end of the connection.
-async fn pass(mut from: OwnedReadHalf, to: OwnedWriteHalf, shared: &Shared) {
-    let mut to = Writer(Some(to));
+async fn pass(mut from: ReadHalf<'_>, mut to: WriteHalf<'_>, shared: &Shared) {
     let mut buffer = vec![0; 64 << 10];
     let mut is_broken = false;
     let mut frozen = shared.frozen.subscribe();
@@ -127,40 +122,23 @@ async fn pass(mut from: OwnedReadHalf, to: OwnedWriteHalf, shared: &Shared) {
             Ok(0) => break,
             Ok(length) => length,
             Err(error) => {
-                shared.note(Err(error));
+                shared.note(&error);
                 break;
             }
         };
         // After a reset by one side, the other one may still close properly.
-        if !is_broken && let Err(error) = to.half().write_all(&buffer[..length]).await {
-            shared.note(Err(error));
+        if !is_broken && let Err(error) = to.write_all(&buffer[..length]).await {
+            shared.note(&error);
             is_broken = true;
         }
     }
-    let _ = to.half().shutdown().await;
-}
-
-/// A writer that does not close its direction when it is dropped, so that the other side sees the reset.
-struct Writer(Option<OwnedWriteHalf>);
-
-impl Writer {
-    fn half(&mut self) -> &mut OwnedWriteHalf {
-        self.0.as_mut().unwrap()
-    }
-}
-
-impl Drop for Writer {
-    fn drop(&mut self) {
-        self.0.take().unwrap().forget();
-    }
+    let _ = to.shutdown().await;
 }
 
 impl Shared {
-    fn note(&self, result: io::Result<()>) {
+    fn note(&self, error: &io::Error) {
         use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset};
-        if let Err(error) = result
-            && matches!(error.kind(), ConnectionReset | BrokenPipe | ConnectionAborted)
-        {
+        if matches!(error.kind(), ConnectionReset | BrokenPipe | ConnectionAborted) {
             self.resets.fetch_add(1, Ordering::SeqCst);
         }
     }
