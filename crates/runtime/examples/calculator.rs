@@ -41,23 +41,21 @@ fn calculate(listener: &TcpListener) -> Result<(), Box<dyn Error>> {
         let mut stream = stream?;
         let mut line = String::new();
         BufReader::new(&stream).read_line(&mut line)?;
-        let answer = match &*line.split_whitespace().collect::<Vec<_>>() {
-            [fence, a, sign, b] => {
-                let (fence, a, b): (u64, f64, f64) = (fence.parse()?, a.parse()?, b.parse()?);
-                if fence < largest {
-                    format!("refused: fence {largest} was here before")
-                } else {
-                    largest = fence;
-                    let result = match *sign {
-                        "+" => a + b,
-                        "-" => a - b,
-                        "*" => a * b,
-                        _ => a / b,
-                    };
-                    result.to_string()
-                }
-            }
-            _ => "write FENCE A SIGN B".into(),
+        let [fence, a, sign, b] = line.split_whitespace().collect::<Vec<_>>()[..] else {
+            writeln!(stream, "write FENCE A SIGN B")?;
+            continue;
+        };
+        let (fence, a, b): (u64, f64, f64) = (fence.parse()?, a.parse()?, b.parse()?);
+        if fence < largest {
+            writeln!(stream, "refused: fence {largest} was here before")?;
+            continue;
+        }
+        largest = fence;
+        let answer = match sign {
+            "+" => a + b,
+            "-" => a - b,
+            "*" => a * b,
+            _ => a / b,
         };
         writeln!(stream, "{answer}")?;
     }
@@ -76,10 +74,11 @@ async fn ask(name: &str, calculator: &str, peers: &[String]) -> Result<(), Box<d
     node.wait_installed().await;
     loop {
         // The gaps of a Poisson process are exponentially distributed.
-        tokio::time::sleep(Duration::from_secs_f64(-(1.0 - random()).ln() / RATE)).await;
+        let uniform = f64::from(1 + random(1000)) / 1000.0;
+        tokio::time::sleep(Duration::from_secs_f64(uniform.ln().abs() / RATE)).await;
         let guard = node.lock(LockName::default_lock()).await?;
-        let sign = ["+", "-", "*", "/"][usize::from(bits()[0] % 4)];
-        let question = format!("{} {sign} {}", bits()[0] % 10, 1 + bits()[0] % 9);
+        let sign = ["+", "-", "*", "/"][random(4) as usize];
+        let question = format!("{} {sign} {}", random(10), 1 + random(9));
         let mut stream = TcpStream::connect(calculator)?;
         writeln!(stream, "{} {question}", guard.fence())?;
         let mut answer = String::new();
@@ -89,13 +88,7 @@ async fn ask(name: &str, calculator: &str, peers: &[String]) -> Result<(), Box<d
     }
 }
 
-/// Returns a random number between 0 and 1.
-fn random() -> f64 {
-    let [a, b, c, d, ..] = bits();
-    f64::from(u32::from_ne_bytes([a, b, c, d])) / (f64::from(u32::MAX) + 1.0)
-}
-
-/// Returns random bits, which the standard library gets from the system.
-fn bits() -> [u8; 8] {
-    RandomState::new().hash_one(0).to_ne_bytes()
+/// Returns a random number below `end`. The standard library gets its seeds from the system.
+fn random(end: u32) -> u32 {
+    RandomState::new().hash_one(0) as u32 % end
 }

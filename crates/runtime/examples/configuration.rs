@@ -16,8 +16,7 @@ use roundelay::{Event, Gossip, Limits, Node, Rumor};
 use std::{
     env,
     error::Error,
-    io::{self, BufRead as _},
-    thread,
+    io, thread,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 use tokio::sync::mpsc;
@@ -83,11 +82,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
 fn lines() -> mpsc::Receiver<String> {
     let (send, lines) = mpsc::channel(16);
     thread::spawn(move || {
-        for line in io::stdin().lock().lines().map_while(Result::ok) {
-            if send.blocking_send(line).is_err() {
-                return;
-            }
-        }
+        io::stdin().lines().map_while(Result::ok).try_for_each(|line| send.blocking_send(line))
     });
     lines
 }

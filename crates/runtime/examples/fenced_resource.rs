@@ -17,7 +17,7 @@ use std::{
     env,
     error::Error,
     fs::File,
-    io::{self, BufRead as _, Read as _, Seek as _, Write as _},
+    io::{self, Read as _, Seek as _, Write as _},
     path::PathBuf,
     thread,
     time::Duration,
@@ -121,11 +121,7 @@ async fn lost(guard: Option<&Guard>) -> String {
 fn lines() -> mpsc::Receiver<String> {
     let (send, lines) = mpsc::channel(16);
     thread::spawn(move || {
-        for line in io::stdin().lock().lines().map_while(Result::ok) {
-            if send.blocking_send(line).is_err() {
-                return;
-            }
-        }
+        io::stdin().lines().map_while(Result::ok).try_for_each(|line| send.blocking_send(line))
     });
     lines
 }

@@ -13,15 +13,7 @@
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "this is a program")]
 
 use roundelay::{Delivered, Group, Limits, Node, NotReady, SendError};
-use std::{
-    cell::RefCell,
-    collections::BTreeMap,
-    env,
-    error::Error,
-    io::{self, BufRead as _},
-    thread,
-    time::Duration,
-};
+use std::{cell::RefCell, collections::BTreeMap, env, error::Error, io, thread, time::Duration};
 use tokio::sync::mpsc;
 
 /// The state derived from the total order. Only ordered messages may change it.
@@ -126,11 +118,7 @@ async fn run_commands(node: &Node, map: &RefCell<Map>) -> Result<(), SendError> 
 fn lines() -> mpsc::Receiver<String> {
     let (send, lines) = mpsc::channel(16);
     thread::spawn(move || {
-        for line in io::stdin().lock().lines().map_while(Result::ok) {
-            if send.blocking_send(line).is_err() {
-                return;
-            }
-        }
+        io::stdin().lines().map_while(Result::ok).try_for_each(|line| send.blocking_send(line))
     });
     lines
 }
