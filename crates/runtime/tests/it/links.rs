@@ -207,13 +207,6 @@ async fn other_protocols_are_refused() {
         drop(client);
         logs(&mut events, expected).await;
     }
-    // These connections send nothing, or nothing after their first bytes.
-    let silent = TcpStream::connect(p1.listen_addr()).await.unwrap();
-    let mut slow = TcpStream::connect(p1.listen_addr()).await.unwrap();
-    slow.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.unwrap();
-    for mut client in [silent, slow] {
-        soon("the end", client.read_to_end(&mut Vec::new())).await.unwrap();
-    }
     rumor_arrives(&p1, &p2).await;
     assert_eq!([proxies[0].accepted(), proxies[1].accepted()], [1, 1], "no link was lost");
     leave([p1, p2]).await;

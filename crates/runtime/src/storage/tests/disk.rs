@@ -73,7 +73,6 @@ impl Disk {
         self.state().power = power;
     }
 
-    /// Returns whether the power has failed.
     pub(crate) fn lost_power(&self) -> bool {
         self.state().lost_power
     }

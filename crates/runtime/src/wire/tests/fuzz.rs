@@ -1,64 +1,40 @@
 //! Fuzz tests of both decoders. `make fuzz` runs more cases, with new seeds.
 
 use super::*;
-use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint};
+use prost::encoding::{
+    DecodeContext, WireType, decode_key, decode_varint, encode_key, encode_varint, skip_field,
+};
 
 #[derive(Clone)]
 struct Field {
     number: u32,
-    value: Value,
+    wire_type: WireType,
+    /// The encoded value, without a length.
+    value: Vec<u8>,
 }
 
-#[derive(Clone)]
-enum Value {
-    Number(u64),
-    Fixed([u8; 8]),
-    Bytes(Vec<u8>),
-}
-
-/// Splits encoded bytes into fields. No message has fields of 32 bits.
 fn split(mut bytes: &[u8]) -> Option<Vec<Field>> {
     let mut fields = Vec::new();
     while !bytes.is_empty() {
         let (number, wire_type) = decode_key(&mut bytes).ok()?;
-        let value = match wire_type {
-            WireType::Varint => Value::Number(decode_varint(&mut bytes).ok()?),
-            WireType::SixtyFourBit => {
-                let (value, rest) = bytes.split_first_chunk()?;
-                bytes = rest;
-                Value::Fixed(*value)
-            }
-            WireType::LengthDelimited => {
-                let length = usize::try_from(decode_varint(&mut bytes).ok()?).ok()?;
-                let (value, rest) = bytes.split_at_checked(length)?;
-                bytes = rest;
-                Value::Bytes(value.to_vec())
-            }
-            _ => return None,
-        };
-        fields.push(Field { number, value });
+        let mut value = bytes;
+        skip_field(wire_type, number, &mut bytes, DecodeContext::default()).ok()?;
+        if wire_type == WireType::LengthDelimited {
+            decode_varint(&mut value).ok()?;
+        }
+        fields.push(Field { number, wire_type, value: value.strip_suffix(bytes)?.to_vec() });
     }
     Some(fields)
 }
 
 fn join(fields: &[Field]) -> Vec<u8> {
     let mut bytes = Vec::new();
-    for Field { number, value } in fields {
-        match value {
-            Value::Number(value) => {
-                encode_key(*number, WireType::Varint, &mut bytes);
-                encode_varint(*value, &mut bytes);
-            }
-            Value::Fixed(value) => {
-                encode_key(*number, WireType::SixtyFourBit, &mut bytes);
-                bytes.extend_from_slice(value);
-            }
-            Value::Bytes(value) => {
-                encode_key(*number, WireType::LengthDelimited, &mut bytes);
-                encode_varint(value.len() as u64, &mut bytes);
-                bytes.extend_from_slice(value);
-            }
+    for Field { number, wire_type, value } in fields {
+        encode_key(*number, *wire_type, &mut bytes);
+        if *wire_type == WireType::LengthDelimited {
+            encode_varint(value.len() as u64, &mut bytes);
         }
+        bytes.extend_from_slice(value);
     }
     bytes
 }
@@ -67,34 +43,26 @@ fn join(fields: &[Field]) -> Vec<u8> {
 /// inner message.
 fn edit(bytes: &[u8], random: &mut Random) -> Vec<u8> {
     let Some(mut fields) = split(bytes).filter(|fields| !fields.is_empty()) else {
-        let mut bytes = bytes.to_vec();
-        if !bytes.is_empty() {
-            let at = random.below(bytes.len());
-            bytes[at] = random.byte();
-        }
-        return bytes;
+        return random.corrupt(bytes);
     };
-    let count = fields.len();
-    let at = random.below(count);
-    if let Value::Bytes(inner) = &mut fields[at].value
-        && random.below(4) > 0
-    {
-        *inner = edit(inner, random);
+    let (count, at) = (fields.len(), random.below(fields.len()));
+    let Field { number, wire_type, value } = &mut fields[at];
+    if *wire_type == WireType::LengthDelimited && random.below(4) > 0 {
+        *value = edit(value, random);
         return join(&fields);
     }
-    match random.below(6) {
-        0 | 1 => drop(fields.remove(at)),
-        2 => fields.insert(at, fields[at].clone()),
-        3 => fields.swap(at, (at + 1) % count),
-        4 => fields[at].number = 1 + random.below(20) as u32,
-        _ => match &mut fields[at].value {
-            Value::Number(value) => {
-                *value =
-                    random.pick(&[0, 1, 63, 64, 1 << 16, 1 << 32, u64::MAX, value.wrapping_add(1)]);
-            }
-            Value::Fixed(value) => *value = [0xff; 8],
-            Value::Bytes(value) => value.clear(),
-        },
+    match (random.below(6), *wire_type) {
+        (0 | 1, _) => drop(fields.remove(at)),
+        (2, _) => fields.insert(at, fields[at].clone()),
+        (3, _) => fields.swap(at, (at + 1) % count),
+        (4, _) => *number = 1 + random.below(20) as u32,
+        (_, WireType::Varint) => {
+            let next = decode_varint(&mut &value[..]).unwrap().wrapping_add(1);
+            value.clear();
+            encode_varint(random.pick(&[0, 1, 63, 64, 1 << 16, 1 << 32, u64::MAX, next]), value);
+        }
+        (_, WireType::LengthDelimited) => value.clear(),
+        _ => value.fill(0xff),
     }
     join(&fields)
 }

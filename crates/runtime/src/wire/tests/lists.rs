@@ -4,23 +4,17 @@ use super::{
     super::elements::{Content, ELEMENTS_MAX, MESSAGE},
     *,
 };
-use prost::encoding::{WireType, encode_key, encode_varint};
 use std::{collections::BTreeMap, path::Path};
 
 /// Creates a message with `count` empty elements in the last of these nested fields.
 fn empties(path: &[u32], count: usize) -> Bytes {
-    let mut element = Vec::new();
-    encode_key(path[path.len() - 1], WireType::LengthDelimited, &mut element);
-    element.push(0);
-    let mut message = element.repeat(count);
-    for number in path[..path.len() - 1].iter().rev() {
-        let mut outer = Vec::new();
-        encode_key(*number, WireType::LengthDelimited, &mut outer);
-        encode_varint(message.len() as u64, &mut outer);
-        outer.extend_from_slice(&message);
-        message = outer;
-    }
-    message.into()
+    let field = |content: Vec<u8>, number: &u32| {
+        let mut field = Vec::new();
+        prost::encoding::bytes::encode(*number, &content, &mut field);
+        field
+    };
+    let (innermost, outer) = path.split_last().unwrap();
+    outer.iter().rfold(field(Vec::new(), innermost).repeat(count), field).into()
 }
 
 #[test]
