@@ -6,7 +6,7 @@ use crate::{
     transport::{LinkEvent, inbound::FromPeer},
 };
 use roundelay_core::{Input, node::Command, tokenring};
-use std::{future::poll_fn, task::Poll, time::Duration};
+use std::{future::poll_fn, time::Duration};
 use tokio::time::timeout;
 
 /// How long a leaving node waits for earlier requests of the application.
@@ -126,23 +126,18 @@ impl Driver {
 
     /// Waits until the outgoing links have ended.
     async fn drain(&mut self) {
-        poll_fn(|cx| {
-            while self.links.has_outgoing() {
-                match self.poll_wakeup(cx) {
-                    Poll::Ready(Wakeup::Link(LinkEvent::Down { peer, outbox })) => {
-                        self.links.on_down(peer, &outbox);
-                    }
-                    // Two nodes that stop together wait for the end of each other's streams.
-                    Poll::Ready(Wakeup::Peer(FromPeer { peer, link, frame: Ok(None) })) => {
-                        self.links.on_end(peer, link);
-                    }
-                    Poll::Ready(Wakeup::Appended(Err(error))) => self.on_storage_error(error),
-                    Poll::Ready(_) => {}
-                    Poll::Pending => return Poll::Pending,
+        while self.links.has_outgoing() {
+            match poll_fn(|cx| self.poll_wakeup(cx)).await {
+                Wakeup::Link(LinkEvent::Down { peer, outbox }) => {
+                    self.links.on_down(peer, &outbox);
                 }
+                // Two nodes that stop together wait for the end of each other's streams.
+                Wakeup::Peer(FromPeer { peer, link, frame: Ok(None) }) => {
+                    self.links.on_end(peer, link);
+                }
+                Wakeup::Appended(Err(error)) => self.on_storage_error(error),
+                _ => {}
             }
-            Poll::Ready(())
-        })
-        .await;
+        }
     }
 }

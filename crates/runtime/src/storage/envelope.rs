@@ -33,12 +33,6 @@ pub(super) enum Unreadable {
     Newer { program: String },
 }
 
-impl From<prost::DecodeError> for Unreadable {
-    fn from(error: prost::DecodeError) -> Self {
-        Self::Impossible(error.into())
-    }
-}
-
 impl Envelope {
     pub(super) fn new(node: &Name, record: Option<&Record>) -> Self {
         let program = env!("CARGO_PKG_VERSION").to_owned();
@@ -56,12 +50,13 @@ impl Envelope {
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, Unreadable> {
         let kept = unseal(bytes).ok_or(Unreadable::Checksum)?;
-        let v1::Kept { format, program, node, record } = v1::Kept::decode(kept)?;
+        let v1::Kept { format, program, node, record } =
+            v1::Kept::decode(kept).map_err(WireError::from)?;
         if format > FORMAT {
             return Err(Unreadable::Newer { program });
         }
         let node = Name::new(&node).map_err(|_| WireError::Field("name"))?;
-        let record = record.map(v1::Record::decode).transpose()?;
+        let record = record.map(v1::Record::decode).transpose().map_err(WireError::from)?;
         Ok(Self { node, program, record })
     }
 

@@ -333,9 +333,25 @@ fn to_inquiry(inquiry: Option<v1::Inquiry>) -> Checked<gossip::Inquiry> {
 }
 
 fn to_rumor(rumor: v1::Rumor, cache: &mut DecodeCache) -> IfKnown<gossip::Rumor> {
+    use gossip::Content as Core;
+    use v1::rumor::Content;
     let Some(content) = rumor.content else { return Ok(None) };
     let origin = to_origin(rumor.origin)?;
-    let content = to_content(content, &rumor.topic, origin, cache)?;
+    let content = match content {
+        Content::Record(name) => {
+            let name = to_name(&name)?;
+            check(name.id() == origin.node, "name of its origin")?;
+            Core::Record { name }
+        }
+        Content::User(payload) => {
+            Core::User { topic: cache.topic(&rumor.topic)?, payload: cache.payload(&payload) }
+        }
+        Content::Piece(v1::Piece { index, count, payload }) => {
+            check(index < count, "fragment")?;
+            let payload = cache.payload(&payload);
+            Core::Piece { index, count, topic: cache.topic(&rumor.topic)?, payload }
+        }
+    };
     Ok(Some(gossip::Rumor { origin, sequence: rumor.sequence, hops: rumor.hops, content }))
 }
 
@@ -372,29 +388,6 @@ fn to_network_member(member: v1::NetworkMember) -> Checked<gossip::Member> {
         incarnation: member.incarnation,
         state,
         in_group: member.in_group,
-    })
-}
-
-fn to_content(
-    content: v1::rumor::Content,
-    topic: &str,
-    from: gossip::Origin,
-    cache: &mut DecodeCache,
-) -> Checked<gossip::Content> {
-    Ok(match content {
-        v1::rumor::Content::Record(name) => {
-            let name = to_name(&name)?;
-            check(name.id() == from.node, "name of its origin")?;
-            gossip::Content::Record { name }
-        }
-        v1::rumor::Content::User(payload) => {
-            gossip::Content::User { topic: cache.topic(topic)?, payload: cache.payload(&payload) }
-        }
-        v1::rumor::Content::Piece(v1::Piece { index, count, payload }) => {
-            check(index < count, "fragment")?;
-            let payload = cache.payload(&payload);
-            gossip::Content::Piece { index, count, topic: cache.topic(topic)?, payload }
-        }
     })
 }
 
