@@ -1,7 +1,6 @@
 //! A bounded queue from the tasks of the application to the driver.
 //!
-//! The driver takes all waiting items together: this needs one mutex operation for many items, and no allocation
-//! per item.
+//! The driver takes all waiting items with one mutex operation, and no allocation per item.
 
 use crate::sync::lock;
 use futures_util::task::AtomicWaker;
@@ -84,7 +83,7 @@ impl<T> Sender<T> {
         }
     }
 
-    /// Adds an item, or returns it if there is no room.
+    /// Adds an item, or gives it back if there is no room.
     fn try_push(&self, item: T, bytes: usize) -> Result<Option<T>, Stopped> {
         let mut state = lock(&self.shared.state);
         if state.closed {

@@ -134,7 +134,7 @@ struct Driver {
     data_dir: DataDir,
     recording: Option<Recording>,
     cache: wire::DecodeCache,
-    /// The number of messages that only a newer version understands.
+    /// The number of skipped messages, which only a newer version understands.
     unknown: u64,
 }
 

@@ -30,8 +30,7 @@ pub(crate) struct Lease {
     until: AtomicU64,
     /// Guards that are lost and have not been released.
     lost: Mutex<BTreeMap<u64, Loss>>,
-    /// The size of `lost`, so that readers can skip the mutex. It changes before the lease is
-    /// renewed.
+    /// The size of `lost`, so that readers can skip the mutex. It changes before a renewal.
     lost_count: AtomicUsize,
     changed: watch::Sender<()>,
     stopped: AtomicBool,

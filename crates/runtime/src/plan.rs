@@ -80,8 +80,7 @@ pub(crate) enum Neighbors<N> {
 }
 
 impl Plan {
-    /// Returns the peers to dial: members of the group, listed neighbors, and with [`Neighbors::AllLinks`] the whole
-    /// address book.
+    /// Returns the peers to dial: the members of the group, and the neighbors for gossip.
     pub(crate) fn wanted(&self) -> BTreeMap<NodeId, Name> {
         let members = self.group.iter().flat_map(|group| &group.members);
         let neighbors = match &self.gossip {

@@ -1,5 +1,4 @@
-//! Lets the driver skip sources that have not woken it. Polling an idle source would cost more than
-//! handling most messages.
+//! Lets the driver skip idle sources. Polling one would cost more than handling most messages.
 
 use crate::bounded_queue::DriverWaker;
 use std::{

@@ -129,7 +129,7 @@ impl Requests {
         self.queue.send((request, Some(permit))).map_err(|_| Stopped)
     }
 
-    /// Sends a request that ends something, and so cannot wait. A stopped node has nothing to end.
+    /// Sends a release, cancellation or stop without waiting for room. A stopped node ignores it.
     pub(crate) fn send_now(&self, request: Request) {
         let _ = self.queue.send((request, None));
     }

@@ -1,5 +1,4 @@
-//! The data directory of a node. redb stores the *record*, which contains the current view, in one
-//! file.
+//! The data directory of a node. One redb file stores the *record*, which has the current view.
 //!
 //! A save replaces the record in a two-phase transaction. After a crash, the file contains either the old or
 //! the new record, whatever part of the write has reached the disk. A one-phase transaction would be faster,

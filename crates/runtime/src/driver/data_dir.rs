@@ -35,8 +35,7 @@ use tokio::time::timeout;
 
 /// How many seconds a write may take. Other members wait for this node.
 const TIMEOUT_SECONDS: u32 = 30;
-/// The timeout is counted in ticks of this length, so that a suspension of the process counts as
-/// one tick at most.
+/// The timeout is counted in ticks, so that a suspension of the process is one tick at most.
 const SECOND: Duration = Duration::from_secs(1);
 
 /// The data directory of a node, if it has one.

@@ -64,8 +64,7 @@ impl Driver {
         self.shared.lease.set(until);
     }
 
-    /// Saves the record, and returns whether the node continues. A node that cannot remember a promise must not make it
-    /// (V1).
+    /// Returns false if saving fails. A node must not make a promise that it cannot remember (V1).
     fn save(&mut self, record: &Record) -> bool {
         if self.data_dir.has_failed {
             return false;

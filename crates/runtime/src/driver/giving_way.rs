@@ -1,7 +1,6 @@
 //! Stops a node whose branch of a split group has given way to another branch (V12).
 //!
-//! The application has seen messages and locks that no longer count, so it has to restart along
-//! with the node.
+//! The application has to restart, too: it has seen messages and locks that no longer count.
 
 use super::Driver;
 use crate::{error::Failure, event::Event, storage::StorageError};

@@ -55,8 +55,7 @@ struct Peer {
     /// The instance that last caused a redial. Each instance causes one at most, or two processes
     /// with the same name would replace each other forever.
     redialed: Option<InstanceId>,
-    /// The last instance that another one replaced. If it connects again, two nodes have the same
-    /// name.
+    /// The instance that was replaced last. If it connects again, two nodes share a name.
     displaced: Option<InstanceId>,
 }
 
@@ -82,8 +81,7 @@ struct IncomingLink {
     instance: InstanceId,
     closer: Arc<Closer>,
     parts: Parts,
-    /// Whether this is a reverse connection, which this node has dialed. It ends with the outgoing
-    /// link.
+    /// Whether this node has dialed the connection. Then it ends with the outgoing link.
     reverse: bool,
 }
 
@@ -452,8 +450,7 @@ impl Peer {
         }
     }
 
-    /// Closes an incoming link that one from `instance` replaces. Returns a log line if the instance
-    /// has changed.
+    /// Closes the link that `instance` replaces. Returns a log line if that is another instance.
     fn close_replaced(&mut self, old: &IncomingLink, instance: InstanceId) -> Option<String> {
         let name = &self.name;
         let is_restart = old.instance != instance;

@@ -81,8 +81,7 @@ impl Driver {
         }
     }
 
-    /// Asks the application for its state at this position. Without a reader, the request is dropped, and
-    /// thereby refused.
+    /// Asks the application for its state. Without a reader, dropping the request refuses it.
     pub(super) fn want_snapshot(&mut self, position: u64) {
         let (request, answer) = SnapshotRequest::new(position);
         self.deliver(Delivered::Snapshot(request), 0);

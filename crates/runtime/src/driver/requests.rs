@@ -22,8 +22,7 @@ impl Driver {
                     Request::Unlock { lock, ticket, done: None },
                     Some(Request::Lock { lock: wanted, ticket: next, access, wait, reply }),
                 ) if lock == wanted && wait == Wait::Queue && self.phase == Phase::Running => {
-                    // As one command, the new request travels with the token instead of following
-                    // it.
+                    // One command lets the request travel with the token, not after it.
                     self.replies.locks.insert(next, reply);
                     self.shared.lease.forget(ticket);
                     let relock = tokenring::Command::Relock { lock, ticket, next, access };

@@ -79,8 +79,7 @@ impl Alarm {
         Self { clock, sleep, is_ready: ReadyFlag::new(driver), is_set: false }
     }
 
-    /// Fires at `deadline` at the latest. A spurious wake-up costs less than resetting the `Sleep`
-    /// each time.
+    /// Fires by `deadline`. A spurious wake-up costs less than resetting the `Sleep` each time.
     pub(crate) fn set(&mut self, deadline: Time) {
         let deadline = self.clock.instant(deadline);
         if !self.is_set || deadline < self.sleep.deadline().into_std() {
@@ -90,7 +89,6 @@ impl Alarm {
         }
     }
 
-    /// Returns whether the alarm has fired.
     pub(crate) fn poll(&mut self) -> Poll<()> {
         if self.is_set && self.is_ready.poll(|cx| self.sleep.as_mut().poll(cx)).is_ready() {
             self.is_set = false;

@@ -65,13 +65,11 @@ impl Tls {
         Ok(Self { credentials, name, current, handshake_permits })
     }
 
-    /// Returns the current configurations.
     pub(crate) fn configs(&self) -> Arc<Configs> {
         Arc::clone(&lock(&self.current))
     }
 
-    /// Reads the files again at intervals, until the node closes. If that fails, the node continues with the
-    /// earlier credentials.
+    /// Reloads the files until the node closes. After an error, the earlier credentials stay.
     pub(crate) async fn reload_periodically(self: Arc<Self>, mut closing: watch::Receiver<()>) {
         let mut reported = String::new();
         loop {

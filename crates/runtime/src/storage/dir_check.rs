@@ -1,7 +1,6 @@
 //! Notices that the data directory of a running node was moved, deleted or replaced.
 //!
-//! Otherwise the node would keep writing to files that nobody can open again, and lose them when it
-//! stops.
+//! Otherwise the node would keep writing to unlinked files, which are lost when it stops.
 
 use super::{FILE, Result, StorageError, failed, log::Log};
 use std::{

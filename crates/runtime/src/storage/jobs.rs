@@ -1,7 +1,6 @@
 //! Keeps the records of jobs in the data directory, for a restart of all members.
 //!
-//! The file is written in the background after each change. If a record is lost, its job merely
-//! runs once more.
+//! A thread writes the file after each change. A lost record merely lets its job run once more.
 
 use super::file;
 use crate::{

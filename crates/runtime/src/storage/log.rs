@@ -114,8 +114,7 @@ impl Log {
         Ok(!files(dir)?.is_empty())
     }
 
-    /// Writes a batch and syncs it to disk, then deletes files that are not needed. Returns the number of the
-    /// last entry.
+    /// Writes and syncs a batch, deletes obsolete files, and returns the last entry's number.
     pub(crate) fn write(&mut self, batch: &mut Batch) -> Result<u64> {
         if self.last.as_ref().is_none_or(|(_, bytes)| *bytes > FILE_BYTES) {
             self.start_file(batch.first)?;

@@ -410,8 +410,7 @@ pub(super) async fn close_timeout(stopped: &mut watch::Receiver<()>) {
     sleep(CLOSE_TIMEOUT).await;
 }
 
-/// Returns between half of the pause and all of it, so that nodes do not all dial a returning peer
-/// at the same time.
+/// Shortens a pause by up to half, so that nodes do not all dial a returning peer at once.
 fn jittered(pause: Duration) -> Duration {
     let random = getrandom::u32().unwrap_or(u32::MAX);
     pause.mul_f64(0.5 + f64::from(random) / f64::from(u32::MAX) / 2.0)

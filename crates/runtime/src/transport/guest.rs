@@ -51,8 +51,7 @@ impl Guest {
         socket::prepare_guest(&stream)?;
         #[cfg(target_os = "linux")]
         if stream.peer_addr()?.ip().to_canonical().is_loopback() {
-            // The connection of a local client ends with its process, so a slow reader needs no
-            // timeout.
+            // A local connection ends with its process, so a slow reader needs no timeout.
             SockRef::from(&stream).set_tcp_user_timeout(None)?;
         }
         let Some(tls) = self.tls else { return Ok(Either::Left(stream)) };

@@ -64,8 +64,7 @@ pub(super) async fn dial(tls: &Tls, io: GracefulStream) -> Result<Channel, Hands
     Ok(Channel::secured(secured))
 }
 
-/// Secures an accepted connection. With `guests`, a client that is not a peer is returned
-/// unanswered.
+/// Secures an accepted connection. With `guests`, a client's handshake is returned unanswered.
 pub(super) async fn answer(
     tls: &Tls,
     io: GracefulStream,

@@ -78,8 +78,7 @@ impl Outbox {
         Self { state: Mutex::new(State { queues, sending, connection, closed: false }) }
     }
 
-    /// Sends chunks, or queues them. Returns how many were dropped, because the link has ended or its queues
-    /// are full.
+    /// Sends or queues chunks. Returns how many were dropped, because the link is closed or full.
     pub(crate) fn put(&self, chunks: impl Iterator<Item = (Class, Bytes)>) -> u64 {
         let mut state = lock(&self.state);
         if let Some(connection) = &mut state.connection {
@@ -107,8 +106,7 @@ impl Outbox {
         state.send_now();
     }
 
-    /// Sends an empty frame, which the peer answers. Does nothing if the link was idle since the
-    /// last ping.
+    /// Sends an empty frame for the peer to answer, unless the link was idle since the last ping.
     fn ping(&self) {
         let mut state = lock(&self.state);
         let Some(connection) = state.connection.as_mut().filter(|it| it.used) else { return };
@@ -225,7 +223,6 @@ struct Sending {
     /// How many bytes of the length are still to be sent.
     length_left: usize,
     chunks: VecDeque<Bytes>,
-    /// Whether a ping is due.
     needs_ping: bool,
 }
 

@@ -14,8 +14,7 @@ const URGENT_BYTES: usize = 1 << 20;
 const BULK_BYTES: usize = 64 << 10;
 /// The overhead of a chunk in memory, in bytes.
 const OVERHEAD: usize = 64;
-/// A chunk with fewer bytes is copied if it has to wait. Otherwise it could keep a large batch in
-/// memory.
+/// A waiting chunk with fewer bytes is copied, or it could keep a large batch in memory.
 const COPIED_BELOW: usize = 8 << 10;
 
 #[derive(Clone, Copy, PartialEq, Eq)]

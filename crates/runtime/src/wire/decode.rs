@@ -362,10 +362,8 @@ fn to_rumors(rumors: v1::Rumors, cache: &mut DecodeCache) -> Checked<gossip::Mes
     check(lengths_match && !user.is_empty(), "list of rumors")?;
     check(first.checked_add(user.len() as u64).is_some(), "sequence")?;
     let topics = topics.iter().map(String::as_str).chain(iter::repeat(""));
-    let said = hops.into_iter().zip(topics).zip(&user);
-    let said = said
-        .map(|((hops, topic), payload)| Ok((hops, cache.topic(topic)?, cache.payload(payload))));
-    let said = said.collect::<Checked<_>>()?;
+    let rumor = |((hops, topic), payload)| Ok((hops, cache.topic(topic)?, cache.payload(payload)));
+    let said = hops.into_iter().zip(topics).zip(&user).map(rumor).collect::<Checked<_>>()?;
     Ok(gossip::Message::Rumors { origin: to_origin(origin)?, first, said })
 }
 

@@ -356,8 +356,7 @@ impl Header {
         Some(payload)
     }
 
-    /// Writes everything before the body of a lock or order message. `body` is the size of the
-    /// body.
+    /// Writes everything before the body of a lock or order message, which has `body` bytes.
     fn open(&mut self, protocol: u32, view: u64, kind: u32, body: usize) {
         // The body is present even if it is empty, because it determines the kind of message.
         let inner = number_len(view) + 1 + varint_len(body as u64) + body;

@@ -19,8 +19,7 @@ const ADDRESS_BYTES_MAX: usize = 262;
 pub(crate) struct Hello {
     pub(crate) name: Name,
     pub(crate) instance: InstanceId,
-    /// The node that the caller wants to reach. `None` accepts any node, in order to join its
-    /// network.
+    /// The node that the caller wants to reach, or `None` to join the network of any node.
     pub(crate) callee: Option<Name>,
     /// The address of the caller, `host:port`.
     pub(crate) listen: String,

@@ -1,5 +1,4 @@
-//! Splits large messages into parts. Examples are view changes with many locks, and catch-up chunks with a
-//! large message.
+//! Splits large messages into parts, such as view changes with many locks, and catch-up chunks.
 
 use super::{
     fields::{Checked, check},
@@ -14,8 +13,7 @@ const PART_BYTES: usize = 60 << 10;
 /// The maximum number of parts, for 64 MiB.
 const PARTS_MAX: u32 = ((64 << 20) / PART_BYTES as u32) + 1;
 
-/// Splits an encoded message, and adds the parts to `frame`. Returns their ranges, or nothing if the message is
-/// too large.
+/// Appends the parts of a message to `frame`, and returns their ranges: none if it is too large.
 pub(super) fn split(message: &Bytes, frame: &mut BytesMut) -> Vec<Range<usize>> {
     let count = message.len().div_ceil(PART_BYTES);
     let Some(count) = u32::try_from(count).ok().filter(|count| *count <= PARTS_MAX) else {

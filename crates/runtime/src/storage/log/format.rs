@@ -49,8 +49,7 @@ pub(super) fn length(bytes: &[u8]) -> Option<(u8, usize)> {
     is_valid.then_some((header[MARK.len()], u32::from_be_bytes(length) as usize))
 }
 
-/// Returns the entries of the batch at this offset, and the offset of the next one. Returns `None` if the batch is
-/// incomplete or damaged.
+/// Returns the entries of the batch at this offset and its end, unless it is incomplete or damaged.
 pub(super) fn read_batch(bytes: &[u8], at: usize) -> Option<(&[u8], usize)> {
     let rest = &bytes[at..];
     let end = HEADER + length(rest)?.1;

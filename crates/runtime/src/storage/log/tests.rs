@@ -18,7 +18,6 @@ impl Dir {
         Ok((log, entries.iter().map(|entry| entry.number).collect()))
     }
 
-    /// Returns the numbers of the entries.
     fn numbers(&self) -> Vec<u64> {
         self.open().unwrap().1
     }
@@ -71,8 +70,7 @@ fn write(log: &mut Log, entries: &[LogEntry]) -> Result<()> {
     Ok(())
 }
 
-/// Creates a log with three batches: entry 1 (which marks earlier entries as lost), entries 2 and
-/// 3, and entry 4.
+/// Creates a log with the batches [1], [2, 3] and [4]. Entry 1 marks earlier entries as lost.
 fn written() -> Dir {
     let dir = Dir::new();
     let (mut log, entries) = dir.open().unwrap();
