@@ -174,7 +174,7 @@ impl Sender<'_> {
     async fn answer<T>(&self, call: impl Future<Output = Result<T, Status>>) -> anyhow::Result<T> {
         let on_delay = async |reason: Option<&str>| {
             if let Some(reason) = reason.filter(|_| self.topic.is_none()) {
-                self.output.error(format!("the message is waiting: {reason}")).await;
+                self.output.stderr_line(format!("the message is waiting: {reason}")).await;
             }
         };
         let answer = long_call(self.agent, call, on_delay).await.map_err(|silent| {
