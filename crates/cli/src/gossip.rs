@@ -43,9 +43,8 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Runs the program until the user ends it.
 pub(crate) async fn run(args: Gossip, mut console: Console) -> anyhow::Result<()> {
-    let Some(setup) = setup::find(&args, &mut console).await? else { return Ok(()) };
-    let Some(texts) = console.ask_texts(args.words.as_deref()).await? else { return Ok(()) };
-    let Setup { peers, name, gossip, topology } = setup;
+    let Setup { peers, name, gossip, topology } = setup::ask(&args, &mut console).await?;
+    let texts = console.ask_texts(args.words.as_deref()).await?;
     let own = peers.named(&name)?;
     let configure = |builder: Builder| builder.gossip(gossip);
     let (node, events, rumors) = console.start(&peers, own, &args.shared, configure).await?;

@@ -8,6 +8,7 @@ use crate::{
     output::{Output, Printer},
     terminal::Terminal,
 };
+use anyhow::bail;
 use rustyline::{DefaultEditor, error::ReadlineError};
 use std::{
     collections::VecDeque,
@@ -75,6 +76,11 @@ pub(crate) enum InvalidLine {
     NotUtf8,
 }
 
+/// The user has quit instead of answering a question. The program exits with success.
+#[derive(Debug, thiserror::Error)]
+#[error("the user has quit")]
+pub(crate) struct Cancelled;
+
 /// A command, or the end of the input.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Command {
@@ -118,13 +124,13 @@ impl Input {
         matches!(self.kind, Kind::Script)
     }
 
-    /// Asks until the answer is valid; a script has one try. Returns `None` if the user quits.
+    /// Asks until the answer is valid; a script has one try. The user may quit: [`Cancelled`].
     pub(crate) async fn answer<T>(
         &mut self,
         question: &str,
         output: &Output,
         check: impl Fn(&str) -> Result<T, String>,
-    ) -> Result<Option<T>, Usage> {
+    ) -> anyhow::Result<T> {
         loop {
             match &mut self.kind {
                 Kind::Editor { ask, .. } => {
@@ -139,20 +145,16 @@ impl Input {
                     self.last = Some(line.at);
                     line.text.unwrap_or_default()
                 }
-                Some(Received::Interrupted) => return Ok(None),
                 Some(Received::End) | None if self.is_script() => {
-                    let reason = "pass the answer as a flag, or as a line of the input";
-                    return Err(Usage(format!(
-                        "no answer to \"{question}\": the input has ended; {reason}"
-                    )));
+                    let reason =
+                        "the input has ended; pass the answer as a flag, or as a line of the input";
+                    bail!(Usage(format!("no answer to \"{question}\": {reason}")));
                 }
-                Some(Received::End) | None => return Ok(None),
+                Some(Received::Interrupted | Received::End) | None => bail!(Cancelled),
             };
             match check(text.trim()) {
-                Ok(answer) => return Ok(Some(answer)),
-                Err(reason) if self.is_script() => {
-                    return Err(Usage(format!("{question}: {reason}")));
-                }
+                Ok(answer) => return Ok(answer),
+                Err(reason) if self.is_script() => bail!(Usage(format!("{question}: {reason}"))),
                 Err(reason) => output.note(reason).await,
             }
         }
@@ -398,13 +400,13 @@ mod tests {
         let output = Output::start(Format::Json, None, Shutdown::new());
         let check = |text: &str| text.parse::<u8>().map_err(|_| "no number".to_owned());
         write(&read, " 7 ", Instant::now()).await;
-        assert_eq!(input.answer("how many", &output, check).await, Ok(Some(7)));
+        assert_eq!(input.answer("how many", &output, check).await.unwrap(), 7);
         write(&read, "x", Instant::now()).await;
         let error = input.answer("how many", &output, check).await.unwrap_err();
-        assert_eq!(error.0, "how many: no number");
+        assert_eq!(error.downcast_ref(), Some(&Usage("how many: no number".into())));
         read.send(Received::End).await.unwrap();
         let error = input.answer("how many", &output, check).await.unwrap_err();
-        assert!(error.0.starts_with("no answer to \"how many\""));
+        assert!(error.downcast::<Usage>().unwrap().0.starts_with("no answer to \"how many\""));
     }
 
     #[test]

@@ -21,7 +21,7 @@ use args::{
     sim::{SimCommand, TraceCommand},
 };
 use clap::{CommandFactory as _, Parser};
-use input::Input;
+use input::{Cancelled, Input};
 use output::Output;
 use program::Console;
 use roundelay_agent::{
@@ -149,6 +149,7 @@ async fn run_program(program: Program, terminal: &Terminal) -> anyhow::Result<Ex
             demo::node::run(args, context, next).await
         }
     };
+    let ended = ended.or_else(|error| error.downcast().map(|Cancelled| ()));
     finish(ended.map(|()| ExitCode::SUCCESS), &output).await
 }
 

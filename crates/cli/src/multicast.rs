@@ -48,16 +48,13 @@ pub(crate) async fn run(args: Multicast, mut console: Console) -> anyhow::Result
     if args.name.is_none() {
         console.introduce(&peers).await;
     }
-    let Some(name) = console.ask_name(&peers, args.name.as_deref(), "name").await? else {
-        return Ok(());
-    };
+    let name = console.ask_name(&peers, args.name.as_deref(), "name").await?;
     let rate = if args.generate.is_some() || args.no_generate {
-        Some(args.generate)
+        args.generate
     } else {
         console.ask("generate messages? (y, n, or how many per second)", generate_answer).await?
     };
-    let Some(rate) = rate else { return Ok(()) };
-    let Some(texts) = console.ask_texts(args.words.as_deref()).await? else { return Ok(()) };
+    let texts = console.ask_texts(args.words.as_deref()).await?;
     let own = peers.named(&name)?;
     let members = peers.list().iter().map(|peer| peer.name.as_str());
     let group = Group::of(members).trigger(Trigger::FirstOfList).lease(args.lease).lock(false);

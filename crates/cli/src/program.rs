@@ -6,7 +6,7 @@ use crate::{
     args::Shared,
     failure::Usage,
     files::{self, Peer, Peers, address::Host},
-    input::Input,
+    input::{Cancelled, Input},
     output::Output,
     shutdown::Shutdown,
 };
@@ -40,15 +40,15 @@ impl Console {
         Context { output: self.output.clone(), shutdown: self.shutdown.clone() }
     }
 
-    /// Asks a question until `parse` accepts the answer. Returns `None` if the user quits instead.
+    /// Asks a question until `parse` accepts the answer. Fails with [`Cancelled`] if the user quits.
     pub(crate) async fn ask<T>(
         &mut self,
         question: &str,
         parse: impl Fn(&str) -> Result<T, String>,
-    ) -> Result<Option<T>, Usage> {
+    ) -> anyhow::Result<T> {
         tokio::select! {
             answer = self.input.answer(question, &self.output, parse) => answer,
-            () = self.shutdown.requested() => Ok(None),
+            () = self.shutdown.requested() => Err(Cancelled.into()),
         }
     }
 
@@ -58,21 +58,21 @@ impl Console {
         peers: &Peers,
         given: Option<&str>,
         question: &str,
-    ) -> Result<Option<String>, Usage> {
+    ) -> anyhow::Result<String> {
         match given {
-            Some(name) => Ok(Some(name.to_owned())),
+            Some(name) => Ok(name.to_owned()),
             None => self.ask(question, |text| Ok(find(peers, text)?.name.to_string())).await,
         }
     }
 
     /// Reads the texts of `--words`. Without that flag, offers [`WORDS_FILE`] at a terminal.
-    pub(crate) async fn ask_texts(&mut self, given: Option<&Path>) -> Result<Option<Texts>, Usage> {
+    pub(crate) async fn ask_texts(&mut self, given: Option<&Path>) -> anyhow::Result<Texts> {
         let (read, file) = (|path| files::read(path, words::parse), Path::new(WORDS_FILE));
         if let Some(path) = given {
-            return read(path).map(Some);
+            return Ok(read(path)?);
         }
         if self.input.is_script() || !file.is_file() {
-            return Ok(Some(Texts::Plain));
+            return Ok(Texts::Plain);
         }
         let parse = |text: &str| match text.to_ascii_lowercase().as_str() {
             "" | "y" | "yes" => read(file).map_err(|Usage(reason)| reason),

@@ -52,7 +52,7 @@ const RELEASE_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Runs the program until the user ends it.
 pub(crate) async fn run(args: Tokenring, mut console: Console) -> anyhow::Result<()> {
-    let Some(setup) = Setup::ask(&args, &mut console).await? else { return Ok(()) };
+    let setup = Setup::ask(&args, &mut console).await?;
     let (node, events, rumors) = setup.start(&args, &console).await?;
     if args.data_dir.is_none() {
         node.allow_absent().await;

@@ -7,7 +7,7 @@ use crate::{
         Peer, Peers,
         address::{Address, DEFAULT_PORT},
     },
-    program::{self, Console, check_name},
+    program::{Console, check_name, find},
 };
 use roundelay::{Name, NodeId, Strategy};
 
@@ -31,18 +31,18 @@ pub(super) enum Topology {
     },
 }
 
-/// Determines the setup from the flags and by asking. Returns `None` if the user quits.
-pub(super) async fn find(args: &Gossip, console: &mut Console) -> Result<Option<Setup>, Usage> {
+/// Checks the flags, and asks for missing ones.
+pub(super) async fn ask(args: &Gossip, console: &mut Console) -> anyhow::Result<Setup> {
     let strategy = strategy(args)?;
     if let Some(target) = &args.join {
         return joining(args, target, strategy, console).await;
     }
     let peers = Peers::read(&args.identity.machines, args.identity.name())?;
     check_name(&peers, args.identity.name(), &args.shared)?;
-    let Some((name, neighbors)) = ask(args, &peers, console).await? else { return Ok(None) };
+    let (name, neighbors) = ask_names(args, &peers, console).await?;
     let topology = Topology::Neighbors(neighbors.iter().map(|it| NodeId::from_name(it)).collect());
     let gossip = roundelay::Gossip::with_neighbors(neighbors).strategy(strategy);
-    Ok(Some(Setup { peers, name, gossip, topology }))
+    Ok(Setup { peers, name, gossip, topology })
 }
 
 fn strategy(args: &Gossip) -> Result<Strategy, Usage> {
@@ -61,7 +61,7 @@ async fn joining(
     target: &str,
     strategy: Strategy,
     console: &mut Console,
-) -> Result<Option<Setup>, Usage> {
+) -> anyhow::Result<Setup> {
     let listen = args.shared.listen.as_deref();
     // With both addresses given, the file is not needed.
     let peers = if listen.is_none() || !Address::has_port(target) || args.identity.machines.exists()
@@ -76,27 +76,26 @@ async fn joining(
     let target = if Address::has_port(target) {
         Address::parse(target, DEFAULT_PORT)
     } else {
-        program::find(&peers, target).map(|peer| peer.address.clone())
+        find(&peers, target).map(|peer| peer.address.clone())
     };
     let target = target.map_err(|reason| Usage(format!("--join: {reason}")))?;
     let parse = |name: &str| own_entry(name, &peers, listen);
     let own = match args.identity.name() {
-        Some(name) => Some(parse(name).map_err(Usage)?),
+        Some(name) => parse(name).map_err(Usage)?,
         None => console.ask("node name", parse).await?,
     };
-    let Some(own) = own else { return Ok(None) };
-    Ok(Some(Setup {
+    Ok(Setup {
         name: own.name.to_string(),
         topology: Topology::Network { first: own.address == target },
         gossip: roundelay::Gossip::join([target.to_string()]).strategy(strategy),
         // The network knows the addresses of the others.
         peers: Peers::of(vec![own]),
-    }))
+    })
 }
 
 /// The entry of this node: from the file, or else with the address of `--listen`.
 fn own_entry(name: &str, peers: &Peers, listen: Option<&str>) -> Result<Peer, String> {
-    let listen = match (program::find(peers, name), listen) {
+    let listen = match (find(peers, name), listen) {
         (Ok(peer), _) => return Ok(peer.clone()),
         (Err(_), Some(listen)) => listen,
         (Err(why), None) => {
@@ -108,12 +107,12 @@ fn own_entry(name: &str, peers: &Peers, listen: Option<&str>) -> Result<Peer, St
     Ok(Peer { name, address: address.map_err(|reason| format!("--listen: {reason}"))? })
 }
 
-/// Asks for what no flag gave: the name, the number of neighbors, and their names.
-async fn ask(
+/// The names of this node and its neighbors, from the flags or else from the user.
+async fn ask_names(
     args: &Gossip,
     peers: &Peers,
     console: &mut Console,
-) -> Result<Option<(String, Vec<String>)>, Usage> {
+) -> anyhow::Result<(String, Vec<String>)> {
     // Flags are checked before the first question.
     let names = args.neighbors.iter().flat_map(|list| list.split(','));
     let given: Vec<&str> = names.map(str::trim).filter(|name| !name.is_empty()).collect();
@@ -124,30 +123,27 @@ async fn ask(
     if name.is_none() || args.neighbors.is_none() {
         console.introduce(peers).await;
     }
-    let Some(name) = console.ask_name(peers, name, "node name").await? else { return Ok(None) };
+    let name = console.ask_name(peers, name, "node name").await?;
     let mut neighbors: Vec<String> = Vec::new();
     if args.neighbors.is_some() {
         for neighbor in given {
             let checked = check_neighbor(neighbor, &name, &neighbors, peers);
             neighbors.push(checked.map_err(|reason| Usage(format!("--neighbors: {reason}")))?);
         }
-        return Ok(Some((name, neighbors)));
+        return Ok((name, neighbors));
     }
     let most = peers.list().len() - 1;
     let count = |text: &str| match text.parse::<usize>() {
         Ok(count) if count <= most => Ok(count),
         _ => Err(format!("{text:?} is not a number from 0 to {most}")),
     };
-    let Some(count) = console.ask("number of neighbours", count).await? else {
-        return Ok(None);
-    };
+    let count = console.ask("number of neighbours", count).await?;
     while neighbors.len() < count {
         let question = format!("name of neighbour {}", neighbors.len() + 1);
         let check = |text: &str| check_neighbor(text, &name, &neighbors, peers);
-        let Some(neighbor) = console.ask(&question, check).await? else { return Ok(None) };
-        neighbors.push(neighbor);
+        neighbors.push(console.ask(&question, check).await?);
     }
-    Ok(Some((name, neighbors)))
+    Ok((name, neighbors))
 }
 
 fn check_neighbor(
@@ -156,7 +152,7 @@ fn check_neighbor(
     before: &[String],
     peers: &Peers,
 ) -> Result<String, String> {
-    let peer = program::find(peers, text)?;
+    let peer = find(peers, text)?;
     if text == own {
         return Err(format!("{text} is this node itself; name a different one"));
     }

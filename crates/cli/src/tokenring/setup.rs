@@ -2,7 +2,6 @@
 
 use crate::{
     args::{ModeArg, Tokenring},
-    failure::Usage,
     files::Peers,
     program::{Console, check_name, find, with_data_dir},
 };
@@ -16,11 +15,8 @@ pub(super) struct Setup {
 }
 
 impl Setup {
-    /// Checks the flags, and asks for missing ones. Returns `None` if the user quits.
-    pub(super) async fn ask(
-        args: &Tokenring,
-        console: &mut Console,
-    ) -> Result<Option<Self>, Usage> {
+    /// Checks the flags, and asks for missing ones.
+    pub(super) async fn ask(args: &Tokenring, console: &mut Console) -> anyhow::Result<Self> {
         let name = args.identity.name();
         let peers = Peers::read(&args.identity.machines, name)?;
         peers.check_group()?;
@@ -31,15 +27,13 @@ impl Setup {
         if name.is_none() || args.next.is_none() {
             console.introduce(&peers).await;
         }
-        let Some(name) = console.ask_name(&peers, name, "peer name").await? else {
-            return Ok(None);
-        };
+        let name = console.ask_name(&peers, name, "peer name").await?;
         let next = match &args.next {
             // If the flags describe an impossible ring, `start` reports it.
-            Some(next) => Some(next.clone()),
+            Some(next) => next.clone(),
             None => console.ask("next peer name", |text| check_next(text, &name, &peers)).await?,
         };
-        Ok(next.map(|next| Self { peers, name, next }))
+        Ok(Self { peers, name, next })
     }
 
     /// The names of the members, in the order of the file.
