@@ -52,13 +52,12 @@ enum Kind {
     Script,
 }
 
-/// A message from the reading thread.
+/// A message from the reading thread, which closes the channel at the end of the input.
 #[derive(Debug)]
 enum Received {
     Line(Line),
     /// Ctrl-C, seen by the editor.
     Interrupted,
-    End,
 }
 
 #[derive(Debug)]
@@ -98,16 +97,19 @@ impl Input {
     /// Starts to read standard input. With a line editor, also returns a printer that writes above
     /// the line being edited.
     pub(crate) fn start(format: Format, terminal: &Terminal) -> (Self, Option<Printer>) {
-        let (read, lines) = mpsc::channel(64);
-        let is_terminal = io::stdin().is_terminal();
-        let edits = is_terminal && format == Format::Human && io::stdout().is_terminal();
-        if let Some((editor, printer)) = edits.then(|| terminal.editor()).flatten() {
-            let (ask, asked) = blocking::channel();
-            spawn(move || edit_lines(editor, &asked, &read));
-            return (Self::new(Kind::Editor { ask, asked: false }, lines), Some(printer));
-        }
-        spawn(move || read_lines(&read));
-        (Self::new(if is_terminal { Kind::Plain } else { Kind::Script }, lines), None)
+        let edits = format == Format::Human && terminal.exists() && io::stdout().is_terminal();
+        let Some((editor, printer)) = edits.then(|| terminal.editor()).flatten() else {
+            return (Self::plain(), None);
+        };
+        let (ask, asked) = blocking::channel();
+        let lines = spawn(move |read| edit_lines(editor, &asked, read));
+        (Self::new(Kind::Editor { ask, asked: false }, lines), Some(printer))
+    }
+
+    /// Starts to read standard input without a line editor.
+    pub(crate) fn plain() -> Self {
+        let kind = if io::stdin().is_terminal() { Kind::Plain } else { Kind::Script };
+        Self::new(kind, spawn(read_lines))
     }
 
     /// An empty input.
@@ -145,12 +147,12 @@ impl Input {
                     self.last = Some(line.at);
                     line.text.unwrap_or_default()
                 }
-                Some(Received::End) | None if self.is_script() => {
+                None if self.is_script() => {
                     let reason =
                         "the input has ended; pass the answer as a flag, or as a line of the input";
                     bail!(Usage(format!("no answer to \"{question}\": {reason}")));
                 }
-                Some(Received::Interrupted | Received::End) | None => bail!(Cancelled),
+                Some(Received::Interrupted) | None => bail!(Cancelled),
             };
             match check(text.trim()) {
                 Ok(answer) => return Ok(answer),
@@ -178,17 +180,17 @@ impl Input {
             {
                 let _ = ask.send(PROMPT.into());
             }
-            let read = self.lines.recv().await.unwrap_or(Received::End);
+            let read = self.lines.recv().await;
             if let Kind::Editor { asked, .. } = &mut self.kind {
                 *asked = false;
             }
             match read {
-                Received::Interrupted => return Command::Quit { at_once: true },
-                Received::End => {
+                Some(Received::Interrupted) => return Command::Quit { at_once: true },
+                None => {
                     self.ended = true;
                     return Command::End;
                 }
-                Received::Line(line) => {
+                Some(Received::Line(line)) => {
                     let before = self.last.replace(line.at);
                     let is_separate = before.is_none_or(|before| line.at - before > SAME_WRITE);
                     let at_once = is_separate || !self.is_script();
@@ -202,12 +204,11 @@ impl Input {
         }
     }
 
-    /// The next line, whatever it contains.
-    pub(crate) async fn line(&mut self) -> Command {
-        match self.lines.recv().await {
-            Some(Received::Line(line)) => line.text.map_or_else(Command::Invalid, Command::Line),
-            Some(Received::Interrupted) => Command::Quit { at_once: true },
-            Some(Received::End) | None => Command::End,
+    /// The next line, whatever it contains, or `None` at the end of the input. Cancel safe.
+    pub(crate) async fn line(&mut self) -> Option<Result<String, InvalidLine>> {
+        match self.lines.recv().await? {
+            Received::Line(line) => Some(line.text),
+            Received::Interrupted => None,
         }
     }
 
@@ -232,8 +233,12 @@ impl Line {
     }
 }
 
-fn spawn(read: impl FnOnce() + Send + 'static) {
-    thread::Builder::new().name("input".into()).spawn(read).expect("the system can start a thread");
+/// Starts the reading thread.
+fn spawn(read: impl FnOnce(&mpsc::Sender<Received>) + Send + 'static) -> mpsc::Receiver<Received> {
+    let (sender, lines) = mpsc::channel(64);
+    let thread = thread::Builder::new().name("input".into());
+    thread.spawn(move || read(&sender)).expect("the system can start a thread");
+    lines
 }
 
 fn read_lines(read: &mpsc::Sender<Received>) {
@@ -245,7 +250,6 @@ fn read_lines(read: &mpsc::Sender<Received>) {
             return;
         }
     }
-    let _ = read.blocking_send(Received::End);
 }
 
 /// Reads one line without its terminator. Returns `None` at the end of the input.
@@ -281,10 +285,10 @@ fn edit_lines(
                 Received::Line(Line { text: Ok(text), at: Instant::now() })
             }
             Err(ReadlineError::Interrupted) => Received::Interrupted,
-            Err(_) => Received::End,
+            Err(_) => return,
         };
-        let last = !matches!(line, Received::Line(_));
-        if read.blocking_send(line).is_err() || last {
+        let is_last = matches!(line, Received::Interrupted);
+        if read.blocking_send(line).is_err() || is_last {
             return;
         }
     }
@@ -333,16 +337,16 @@ mod tests {
         Command::Line(text.into())
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn script_waits_for_pending_command() {
         let (mut input, read) = script();
         let now = Instant::now();
         for text in ["lock", "unlock", "quit"] {
             write(&read, text, now).await;
         }
-        read.send(Received::End).await.unwrap();
+        drop(read);
         assert_eq!(input.command("quit", false).await, line("lock"));
-        // The end is reported, for the caller to remember. The commands wait.
+        // The end of the input is reported at once, while the commands wait.
         assert_eq!(input.command("quit", true).await, Command::End);
         assert_waits(&mut input, true).await;
         assert!(input.has_commands());
@@ -362,7 +366,7 @@ mod tests {
         assert!(is_quit("/quit", true) && !is_quit("quit smoking", false));
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn separate_quit_acts_at_once() {
         let (mut input, read) = script();
         let now = Instant::now();
@@ -374,7 +378,7 @@ mod tests {
         assert_eq!(input.command("quit", true).await, Command::Quit { at_once: true });
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn reading_ahead_has_a_limit() {
         let (mut input, read) = script();
         let now = Instant::now();
@@ -394,7 +398,7 @@ mod tests {
         writer.await.unwrap();
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn script_has_one_attempt() {
         let (mut input, read) = script();
         let output = Output::start(Format::Json, None, Shutdown::new());
@@ -404,7 +408,7 @@ mod tests {
         write(&read, "x", Instant::now()).await;
         let error = input.answer("how many", &output, check).await.unwrap_err();
         assert_eq!(error.downcast_ref(), Some(&Usage("how many: no number".into())));
-        read.send(Received::End).await.unwrap();
+        drop(read);
         let error = input.answer("how many", &output, check).await.unwrap_err();
         assert!(error.downcast::<Usage>().unwrap().0.starts_with("no answer to \"how many\""));
     }

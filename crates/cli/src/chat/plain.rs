@@ -5,13 +5,11 @@ use super::{
     not_delivered,
 };
 use crate::{
-    args::Format,
     client,
     failure::NoAgent,
     input::{Command, Input},
     output::Output,
     shutdown::Shutdown,
-    terminal::Terminal,
 };
 use std::process::ExitCode;
 
@@ -25,7 +23,7 @@ pub(super) async fn run(
     shutdown: &Shutdown,
 ) -> anyhow::Result<ExitCode> {
     // Without a line editor: a screen reader would read out every redrawn line.
-    let (mut input, _) = Input::start(Format::Json, &Terminal::find());
+    let mut input = Input::plain();
     let (mut ended, mut failed) = (false, false);
     let mut fail = async |reason: &str| {
         failed = true;

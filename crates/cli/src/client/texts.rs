@@ -1,12 +1,6 @@
 //! The content to send: an argument, a file, or the lines of standard input.
 
-use crate::{
-    args::Format,
-    failure::Usage,
-    input::{Command, Input},
-    output::Output,
-    terminal::Terminal,
-};
+use crate::{failure::Usage, input::Input, output::Output};
 use bytes::Bytes;
 use std::{
     fs::File,
@@ -25,27 +19,25 @@ pub(super) struct Lines {
 impl Lines {
     pub(super) async fn start(output: &Output) -> Self {
         // Without a line editor, which would interfere with the printed output.
-        let (input, _) = Input::start(Format::Json, &Terminal::find());
+        let input = Input::plain();
         if !input.is_script() {
             output.stderr_line("type one message per line; Ctrl-D ends the input").await;
         }
         Self { input, read: 0 }
     }
 
-    /// The next line, or `None` after the last one. Nothing is lost if the caller stops waiting.
+    /// The next line, or `None` after the last one. Cancel safe.
     pub(super) async fn next(&mut self) -> Result<Option<Bytes>, Usage> {
-        match self.input.line().await {
-            Command::Line(text) => {
-                self.read += 1;
-                Ok(Some(text.into()))
-            }
-            Command::Invalid(flaw) => Err(Usage(format!(
+        let Some(line) = self.input.line().await else { return Ok(None) };
+        let text = line.map_err(|flaw| {
+            Usage(format!(
                 "line {}: {flaw}; this line and the following ones were not sent. `--file -` sends any input as \
                  one message",
                 self.read + 1
-            ))),
-            Command::Quit { .. } | Command::End => Ok(None),
-        }
+            ))
+        })?;
+        self.read += 1;
+        Ok(Some(text.into()))
     }
 }
 
