@@ -222,12 +222,11 @@ impl Gossiper {
         }
     }
 
-    /// Adds a neighbor: a name, and its address if the file has none.
+    /// Handles `/register` and returns the answer.
     async fn register(&mut self, node: &str) -> Result<String, String> {
         let Topology::Neighbors(neighbors) = &mut self.topology else {
-            return Err("with --join, nodes find their neighbors themselves; start the new node \
-                        with --join, too"
-                .into());
+            let remedy = "start the new node with --join, too";
+            return Err(format!("with --join, nodes find their neighbors themselves; {remedy}"));
         };
         let (peer, address) = parse_neighbor(node, self.node.name().as_str(), &self.peers)?;
         if neighbors.contains(&peer.id()) {
@@ -322,7 +321,7 @@ impl Gossiper {
                 format!("no other node has confirmed {lost} of your rumors; they may be lost");
             self.console.output.error(message).await;
         }
-        self.console.leave(&self.node).await
+        self.console.context().leave(&self.node).await
     }
 }
 

@@ -401,7 +401,8 @@ impl Order {
             self.outbox.flush(&self.console.output).await;
         }
         self.outbox.report_unsent(&self.console.output).await;
-        let mut leave = pin!(self.console.leave(&self.node));
+        let context = self.console.context();
+        let mut leave = pin!(context.leave(&self.node));
         let left = loop {
             tokio::select! {
                 biased;

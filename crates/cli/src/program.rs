@@ -3,7 +3,7 @@
 pub(crate) mod listing;
 
 use crate::{
-    args::Shared,
+    args::{Shared, security::Security},
     failure::Usage,
     files::{self, Peer, Peers, address::Host},
     input::{Cancelled, Input},
@@ -11,8 +11,8 @@ use crate::{
     shutdown::Shutdown,
 };
 use futures_util::future::{BoxFuture, FutureExt};
-pub(crate) use listing::{Listing, Listings, names_difference};
-use roundelay::{Builder, Events, FailedLink, ForceError, Name, Node, Rumors, Topic, View};
+pub(crate) use listing::{Listing, Listings, names_difference, publish_hint};
+use roundelay::{Builder, Events, FailedLink, ForceError, Name, Node, Rumors, View};
 pub(crate) use roundelay_agent::program::{
     Context, Monitor, Program, Timer, maybe, member_names, own_program, refusing_link,
     with_data_dir,
@@ -124,22 +124,11 @@ impl Console {
         context.ready(&node, peers, &shared.security).await;
         Ok((node, events, rumors.expect("a node that has started was configured")))
     }
-
-    /// Leaves gracefully. Fails if the node has already stopped.
-    pub(crate) async fn leave(&self, node: &Node) -> anyhow::Result<()> {
-        self.context().leave(node).await
-    }
 }
 
 /// Looks up a name that the user has typed.
 pub(crate) fn find<'a>(peers: &'a Peers, name: &str) -> Result<&'a Peer, String> {
     peers.named(name).map_err(|Usage(reason)| reason)
-}
-
-/// Publishes a rumor in the background. A failure is ignored: these rumors only serve as hints.
-pub(crate) fn publish_hint(node: &Node, topic: &str, text: String) {
-    let (node, topic) = (node.clone(), Topic::new(topic).expect("the topic is short"));
-    tokio::spawn(async move { node.publish(topic, text).await });
 }
 
 /// Checks that `name` is listed. Without a name, checks the security flags before any question.
@@ -152,12 +141,13 @@ pub(crate) fn check_name(peers: &Peers, name: Option<&str>, shared: &Shared) -> 
 
 /// Refuses network addresses without a key. The node itself checks host names and `--listen`.
 fn check_security(peers: &Peers, shared: &Shared) -> Result<(), Usage> {
-    let is_open = |peer: &Peer| match &peer.address.host {
+    let is_on_network = |peer: &Peer| match &peer.address.host {
         Host::Ip(ip) => !ip.to_canonical().is_loopback(),
         Host::Dns(_) => false,
     };
-    let has_choice = shared.security.insecure || shared.security.keys.credentials().is_some();
-    if has_choice || shared.listen.is_some() || !peers.list().iter().all(is_open) {
+    let Security { insecure, keys, .. } = &shared.security;
+    let has_security_flag = *insecure || keys.credentials().is_some();
+    if has_security_flag || shared.listen.is_some() || !peers.list().iter().all(is_on_network) {
         return Ok(());
     }
     Err(Usage(format!(
@@ -170,12 +160,10 @@ fn check_security(peers: &Peers, shared: &Shared) -> Result<(), Usage> {
 /// A recovery without quorum in progress.
 pub(crate) type Recovery = BoxFuture<'static, Result<View, ForceError>>;
 
-/// Starts a recovery without these nodes. Commas or blanks separate the names.
+/// Starts a recovery without these nodes.
 pub(crate) fn force(node: &Node, names: &str) -> Result<Recovery, String> {
-    let names = names.split([',', ' ', '\t']).filter(|name| !name.is_empty());
-    let names =
-        names.map(|name| Name::new(name).map_err(|_| format!("{name:?} is not a valid name")));
-    let dead = names.collect::<Result<Vec<Name>, String>>()?;
+    let parse = |name| Name::new(name).map_err(|_| format!("{name:?} is not a valid name"));
+    let dead = split_names(names).map(parse).collect::<Result<Vec<Name>, String>>()?;
     if dead.is_empty() {
         return Err("name the nodes that are switched off for good, separated by commas".into());
     }
@@ -203,6 +191,11 @@ pub(crate) fn split_command(line: &str) -> (&str, &str) {
     line.split_once(char::is_whitespace).unwrap_or((line, ""))
 }
 
+/// Splits a list of names at commas and blanks.
+pub(crate) fn split_names(list: &str) -> impl Iterator<Item = &str> {
+    list.split([',', ' ', '\t']).filter(|name| !name.is_empty())
+}
+
 /// The error message for a line that matches no command in `help`.
 pub(crate) fn unknown_command(line: &str, help: &str) -> String {
     let word = line.split_whitespace().next().unwrap_or_default();
@@ -222,7 +215,7 @@ pub(crate) fn unknown_command(line: &str, help: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::args::{Format, OutputArgs, security::Security};
+    use crate::args::{Format, OutputArgs};
 
     #[test]
     fn missing_key_is_reported_first() {

@@ -65,7 +65,6 @@ pub(crate) async fn run(args: Tokenring, mut console: Console) -> anyhow::Result
         setup,
         node,
         console,
-        shown_waiting: Vec::new(),
         absent: Absent::default(),
         starting: None,
         recovery: None,
@@ -83,12 +82,10 @@ struct Ring {
     node: Node,
     monitor: Monitor,
     announcements: Announcements,
-    /// The differences between files that were reported. Each is reported for one node only.
+    /// The file differences that were reported. Each is reported once, however many nodes have it.
     differences: BTreeSet<String>,
     setup: Setup,
     args: Tokenring,
-    /// The nodes that the last "waiting for" named.
-    shown_waiting: Vec<roundelay::NodeId>,
     absent: Absent,
     starting: Option<BoxFuture<'static, Result<View, StartError>>>,
     recovery: Option<Recovery>,
@@ -218,13 +215,20 @@ impl Ring {
         {
             return self.on_answer(absent).await;
         }
+        let output = &self.console.output;
         match split_command(line) {
             ("", _) => {}
-            ("start", "") => self.on_start().await,
+            ("start", "") if self.starting.is_some() => {
+                output.error(refusal(&StartError::Starting)).await;
+            }
+            ("start", "") => {
+                let node = self.node.clone();
+                self.starting = Some(async move { node.start_group().await }.boxed());
+            }
             ("start", rest) if let Some(names) = rest.strip_prefix("without") => {
                 match absent::parse(names, &self.setup.name, &self.setup.peers) {
                     Ok(names) => self.start_without(names),
-                    Err(reason) => self.console.output.error(reason).await,
+                    Err(reason) => output.error(reason).await,
                 }
             }
             ("lock", "") => self.on_lock().await,
@@ -233,19 +237,10 @@ impl Ring {
             ("ring", "") => self.on_ring().await,
             ("force", names) => match force(&self.node, names) {
                 Ok(recovery) => self.recovery = Some(recovery),
-                Err(reason) => self.console.output.error(reason).await,
+                Err(reason) => output.error(reason).await,
             },
-            ("help" | "?" | "/help", "") => self.console.output.line(HELP).await,
-            _ => self.console.output.error(unknown_command(line, HELP)).await,
-        }
-    }
-
-    async fn on_start(&mut self) {
-        if self.starting.is_some() {
-            self.console.output.error(refusal(&StartError::Starting)).await;
-        } else {
-            let node = self.node.clone();
-            self.starting = Some(async move { node.start_group().await }.boxed());
+            ("help" | "?" | "/help", "") => output.line(HELP).await,
+            _ => output.error(unknown_command(line, HELP)).await,
         }
     }
 
@@ -261,12 +256,11 @@ impl Ring {
     async fn on_answer(&mut self, absent: Vec<Name>) {
         let output = &self.console.output;
         if absent.is_empty() {
-            return output
-                .note("still waiting for them; the ring starts when they are there")
-                .await;
+            output.note("still waiting for them; the ring starts when they are there").await;
+        } else {
+            output.note(format!("starting without {}…", join_with_and(&absent))).await;
+            self.start_without(absent);
         }
-        output.note(format!("starting without {}…", join_with_and(&absent))).await;
-        self.start_without(absent);
     }
 
     fn start_without(&mut self, absent: Vec<Name>) {
@@ -377,17 +371,15 @@ impl Ring {
     }
 
     async fn on_waiting(&mut self, names: Vec<Name>) {
-        let ids: Vec<_> = names.iter().map(Name::id).collect();
-        if ids != self.shown_waiting {
-            self.monitor.show_waiting(&ids).await;
-            self.shown_waiting = ids;
+        if names != self.absent.names {
+            self.monitor.show_waiting(&names.iter().map(Name::id).collect::<Vec<_>>()).await;
         }
         self.absent.update(names);
     }
 
     async fn on_view(&mut self, view: &View) {
         let change = self.monitor.describe_change(view);
-        let shown = change.unwrap_or_else(|| format!("the ring is {}", circle(&order(view))));
+        let shown = change.unwrap_or_else(|| format!("the ring is {}", circle(&ring_order(view))));
         if let Some(before) = self.monitor.show_view(view, shown).await {
             let gone = before.members.iter().filter(|member| view.position(member.id).is_none());
             gone.for_each(|member| self.announcements.forget(member.name.as_str()));
@@ -432,7 +424,7 @@ impl Ring {
 
     async fn on_ring(&self) {
         let started = self.monitor.view.is_some();
-        let members = self.monitor.view.as_ref().map_or_else(|| self.setup.members(), order);
+        let members = self.monitor.view.as_ref().map_or_else(|| self.setup.members(), ring_order);
         let next = self.setup.next.clone();
         self.console.output.report(Report::Ring { members, started, next }).await;
     }
@@ -446,7 +438,7 @@ impl Ring {
         {
             tracing::warn!("left before the lock was released");
         }
-        self.console.leave(&self.node).await
+        self.console.context().leave(&self.node).await
     }
 }
 
@@ -465,7 +457,7 @@ impl Lock {
 }
 
 /// The names of a view's members in ring order.
-fn order(view: &View) -> Vec<String> {
+fn ring_order(view: &View) -> Vec<String> {
     view.ring.iter().map(|position| view.members[usize::from(*position)].name.to_string()).collect()
 }
 

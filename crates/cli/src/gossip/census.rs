@@ -13,32 +13,10 @@ const TOPIC: &str = "roundelay.nodes";
 /// How long answers may take.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// Encoded as readable text, because older versions print these messages like any rumor.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Message {
-    /// Asks all nodes to answer. The number identifies the question.
-    AgentArgs(u64),
-    /// Answers the question with this number.
-    Here(u64),
-}
-
-const ASK: &str = "which nodes are there? #";
-const HERE: &str = "this node is there #";
-
-impl Message {
-    fn text(self) -> String {
-        match self {
-            Self::AgentArgs(question) => format!("{ASK}{question}"),
-            Self::Here(question) => format!("{HERE}{question}"),
-        }
-    }
-
-    fn parse(payload: &[u8]) -> Option<Self> {
-        let text = std::str::from_utf8(payload).ok()?;
-        let number = |start| text.strip_prefix(start)?.parse().ok();
-        number(ASK).map(Self::AgentArgs).or_else(|| number(HERE).map(Self::Here))
-    }
-}
+/// A question and an answer are these texts, followed by the number of the question. They are
+/// readable because older versions print them like any rumor.
+const QUESTION: &str = "which nodes are there? #";
+const ANSWER: &str = "this node is there #";
 
 /// Counts nodes, and answers the questions of other nodes.
 pub(super) struct Census {
@@ -59,7 +37,7 @@ impl Census {
         self.question = Some(question);
         self.names = BTreeSet::from([self.node.name().to_string()]);
         self.deadline = Timer::after(ANSWER_TIMEOUT);
-        self.publish(Message::AgentArgs(question));
+        publish_hint(&self.node, TOPIC, format!("{QUESTION}{question}"));
     }
 
     /// Handles a question or an answer. Returns false for any other rumor.
@@ -67,14 +45,12 @@ impl Census {
         if rumor.topic.as_str() != TOPIC {
             return false;
         }
-        match Message::parse(&rumor.payload) {
-            Some(Message::AgentArgs(question)) if rumor.hops > 0 => {
-                self.publish(Message::Here(question));
-            }
-            Some(Message::Here(question)) if self.question == Some(question) => {
-                self.names.insert(rumor.origin.clone());
-            }
-            _ => {}
+        if let Some(question) = number_after(QUESTION, &rumor.payload)
+            && rumor.hops > 0
+        {
+            publish_hint(&self.node, TOPIC, format!("{ANSWER}{question}"));
+        } else if self.question.is_some() && self.question == number_after(ANSWER, &rumor.payload) {
+            self.names.insert(rumor.origin.clone());
         }
         true
     }
@@ -86,10 +62,10 @@ impl Census {
         let nodes = if names.len() == 1 { "node" } else { "nodes" };
         format!("{} {nodes} answered: {}", names.len(), names.join(", "))
     }
+}
 
-    fn publish(&self, message: Message) {
-        publish_hint(&self.node, TOPIC, message.text());
-    }
+fn number_after(prefix: &str, payload: &[u8]) -> Option<u64> {
+    std::str::from_utf8(payload).ok()?.strip_prefix(prefix)?.parse().ok()
 }
 
 #[cfg(test)]
@@ -97,11 +73,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_round_trip_as_text() {
-        for message in [Message::AgentArgs(u64::MAX), Message::Here(7)] {
-            assert_eq!(Message::parse(message.text().as_bytes()), Some(message));
-        }
-        assert_eq!(Message::Here(7).text(), "this node is there #7");
-        assert_eq!(Message::parse(b"hello #7"), None);
+    fn released_texts_are_parsed() {
+        let question = format!("which nodes are there? #{}", u64::MAX);
+        assert_eq!(number_after(QUESTION, question.as_bytes()), Some(u64::MAX));
+        assert_eq!(number_after(ANSWER, b"this node is there #7"), Some(7));
+        assert_eq!(number_after(ANSWER, b"hello #7"), None);
     }
 }

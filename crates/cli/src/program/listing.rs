@@ -4,7 +4,7 @@ use crate::files::{
     Peers,
     address::{Address, DEFAULT_PORT, Host},
 };
-use roundelay::{Node, Rumor};
+use roundelay::{Node, Rumor, Topic};
 use serde::{Deserialize, Serialize};
 
 const TOPIC: &str = "roundelay.file";
@@ -106,7 +106,7 @@ impl Listings {
     /// Publishes the local listing, unless that has been done before.
     pub(crate) fn publish(&mut self) {
         if !std::mem::replace(&mut self.is_published, true) {
-            super::publish_hint(&self.node, TOPIC, self.own.text());
+            publish_hint(&self.node, TOPIC, self.own.text());
         }
     }
 
@@ -127,6 +127,12 @@ impl Listings {
         self.publish();
         Some(format!("{} has a different file: {difference}", rumor.origin))
     }
+}
+
+/// Publishes a rumor in the background. A failure is ignored: these rumors only serve as hints.
+pub(crate) fn publish_hint(node: &Node, topic: &str, text: String) {
+    let (node, topic) = (node.clone(), Topic::new(topic).expect("the topic is short"));
+    tokio::spawn(async move { node.publish(topic, text).await });
 }
 
 /// Parses one `name host port` per line.

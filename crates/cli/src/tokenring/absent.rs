@@ -2,7 +2,7 @@
 
 use crate::{
     files::Peers,
-    program::{Timer, find},
+    program::{Timer, find, split_names},
 };
 use roundelay::Name;
 use roundelay_lab::words::join_with_and;
@@ -14,7 +14,7 @@ const GRACE_PERIOD: Duration = Duration::from_secs(2);
 /// The nodes that `start` is waiting for.
 #[derive(Default)]
 pub(super) struct Absent {
-    names: Vec<Name>,
+    pub(super) names: Vec<Name>,
     /// Expires when it is time for the question.
     pub(super) due: Timer,
     is_asked: bool,
@@ -61,9 +61,8 @@ impl Absent {
 
 /// Parses the names after `start without`.
 pub(super) fn parse(text: &str, own: &str, peers: &Peers) -> Result<Vec<Name>, String> {
-    let words = text.split([',', ' ', '\t']).filter(|word| !word.is_empty());
     let mut names = Vec::new();
-    for word in words {
+    for word in split_names(text) {
         let peer = find(peers, word)?;
         if word == own {
             return Err(format!("{own} is this node itself; name nodes that are not running"));

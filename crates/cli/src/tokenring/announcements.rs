@@ -110,8 +110,8 @@ impl Announcements {
     /// Names the holder of the lock and the nodes that wait for it.
     pub(super) fn describe_lock(&self) -> String {
         let nodes_in = |wanted: LockState| {
-            let doing = self.locks.iter().filter(|(_, (_, lock))| *lock == wanted);
-            doing.map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", ")
+            let nodes = self.locks.iter().filter(|(_, (_, lock))| *lock == wanted);
+            nodes.map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", ")
         };
         let (holder, waiting) = (nodes_in(LockState::Holds), nodes_in(LockState::Waits));
         let holder = if holder.is_empty() { "nobody" } else { &holder };
