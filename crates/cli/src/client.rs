@@ -1,7 +1,7 @@
 //! The commands that use an agent.
 
 mod admin;
-mod calls;
+pub(crate) mod calls;
 mod doctor;
 mod front;
 mod guarded;
@@ -36,6 +36,6 @@ pub(crate) async fn run(command: Client) -> anyhow::Result<ExitCode> {
         Client::Leave(args) => admin::leave(args).await,
         Client::Force(args) => admin::force(args).await,
         Client::Forget(args) => admin::forget(args).await,
-        Client::Doctor(args) => doctor::run(args).await,
+        Client::Doctor(args) => calls::with_agent(&args, None, doctor::check_all).await,
     }
 }

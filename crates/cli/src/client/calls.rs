@@ -16,7 +16,9 @@ use std::{
 use tokio::time::{sleep, timeout};
 
 /// The time limit for a call that a working agent answers at once.
-pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+/// A waiting command survives an absence of the agent of up to this length.
+pub(super) const AGENT_RESTART_MAX: Duration = Duration::from_secs(30);
 /// The interval between calls that watch for changes.
 pub(super) const POLL: Duration = Duration::from_millis(250);
 /// The first pause between checks of the agent during a long call. It doubles up to the maximum, so
@@ -25,7 +27,7 @@ pub(super) const CHECK_DELAY: Duration = Duration::from_secs(2);
 const CHECK_DELAY_MAX: Duration = Duration::from_mins(1);
 
 /// Connects to the agent and runs `work`, until the time limit expires or stdout is closed.
-pub(super) async fn with_agent<T: Termination>(
+pub(crate) async fn with_agent<T: Termination>(
     client: &AgentArgs,
     limit: Option<Duration>,
     work: impl AsyncFnOnce(&Agent, &Output) -> anyhow::Result<T>,
@@ -57,8 +59,13 @@ pub(super) async fn soon<F: Future>(agent: &Agent, call: F) -> Result<F::Output,
 }
 
 /// Returns the response of a call, or an error for the user.
-pub(super) fn response<T>(agent: &Agent, reply: Reply<T>) -> anyhow::Result<T> {
+pub(crate) fn response<T>(agent: &Agent, reply: Reply<T>) -> anyhow::Result<T> {
     reply.map(tonic::Response::into_inner).map_err(|status| agent.explain(&status))
+}
+
+/// The error for an agent that has closed a stream which should not end.
+pub(crate) fn stopped(agent: &Agent) -> NoAgent {
+    NoAgent(format!("the agent at {} has stopped", agent.address))
 }
 
 pub(super) async fn status(agent: &Agent) -> anyhow::Result<v1::StatusResponse> {

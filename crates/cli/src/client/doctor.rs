@@ -1,9 +1,8 @@
 //! `roundelay doctor`: finds problems and says how to solve them.
 
-use super::calls::{self, response, with_agent};
+use super::calls::{self, response};
 use crate::{
     api::v1,
-    args::client::AgentArgs,
     failure::without_codes,
     output::{Check, DrainLine, Finding, Output, Report, grouped},
     web,
@@ -30,12 +29,11 @@ const FREE_BYTES_MIN: u64 = 64 << 20;
 /// A certificate should be renewed before this fraction of its lifetime remains.
 const CERTIFICATE_SHARE: u32 = 10;
 
-/// Runs all checks and prints the results.
-pub(super) async fn run(client: AgentArgs) -> anyhow::Result<ExitCode> {
-    with_agent(&client, None, check_all).await
-}
+/// The result of a check: a description of the healthy state, or of the problem and its remedy.
+type Verdict = Result<String, String>;
 
-async fn check_all(agent: &Agent, output: &Output) -> anyhow::Result<ExitCode> {
+/// Runs all checks and prints the results.
+pub(super) async fn check_all(agent: &Agent, output: &Output) -> anyhow::Result<ExitCode> {
     let status = calls::status(agent).await?;
     let members = calls::members(agent).await?.members;
     let examined =
@@ -51,19 +49,22 @@ async fn check_all(agent: &Agent, output: &Output) -> anyhow::Result<ExitCode> {
     let probes = join_all(others.map(async |it| (probe(&it, &status.node).await, it))).await;
     let answers: Vec<&Probe> = probes.iter().filter_map(|(probe, _)| probe.as_ref().ok()).collect();
 
-    let mut findings = vec![group(&status, &failed, &answers)];
+    let mut findings = vec![finding(Check::Group, &status.node, group(&status, &failed, &answers))];
     let unnamed = failed.iter().filter(|link| link.peer.is_empty());
     findings.extend(unnamed.map(|link| {
         let text =
             format!("{} cannot join a group through this address: {}", status.node, link.reason);
         finding(Check::Member, &link.address, Err(text))
     }));
-    findings.extend(probes.iter().map(|(probe, member)| reach(member, probe, &status, &failed)));
+    findings.extend(probes.iter().map(|(probe, it)| reachability(it, probe, &status, &failed)));
     findings.extend(dead_observers);
-    findings.push(versions(&status, &answers));
-    findings.push(clocks(&answers));
-    findings.push(certificate(examined.certificate.as_ref(), SystemTime::now()));
-    findings.push(disk(examined.disk.as_ref()));
+    let certificate = certificate(examined.certificate.as_ref(), SystemTime::now());
+    findings.extend([
+        finding(Check::Versions, "", versions(&status, &answers)),
+        finding(Check::Clocks, "", clocks(&answers)),
+        finding(Check::Certificate, "", certificate),
+        finding(Check::Disk, "", disk(examined.disk.as_ref())),
+    ]);
     let is_healthy = findings.iter().all(|finding| finding.ok);
     for finding in findings {
         output.report(Report::Checked(finding)).await;
@@ -71,22 +72,19 @@ async fn check_all(agent: &Agent, output: &Output) -> anyhow::Result<ExitCode> {
     Ok(if is_healthy { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-fn finding(check: Check, of: &str, found: Result<String, String>) -> Finding {
-    let (ok, text) = match found {
-        Ok(text) => (true, text),
-        Err(text) => (false, without_codes(text)),
-    };
+fn finding(check: Check, of: &str, verdict: Verdict) -> Finding {
+    let (ok, text) = (verdict.is_ok(), verdict.unwrap_or_else(without_codes));
     Finding { check, of: of.to_owned(), ok, text }
 }
 
-fn group(status: &v1::StatusResponse, failed: &[v1::FailedLink], answers: &[&Probe]) -> Finding {
+fn group(status: &v1::StatusResponse, failed: &[v1::FailedLink], answers: &[&Probe]) -> Verdict {
     // Declaring a running member dead would divide the group.
     let is_running = |name: &String| {
         failed.iter().any(|link| link.peer == *name) || answers.iter().any(|it| it.name == *name)
     };
     let missing = status.missing.iter().filter(|it| it.member && !is_running(&it.name));
     let missing: Vec<&str> = missing.map(|it| it.name.as_str()).collect();
-    let found = if status.view == 0 && status.waiting_for.iter().any(is_running) {
+    if status.view == 0 && status.waiting_for.iter().any(is_running) {
         let names = status.waiting_for.join(", ");
         Err(format!("waiting for {names}; the lines below show why they are not connected"))
     } else if status.view == 0 && status.waiting_for.is_empty() {
@@ -109,8 +107,7 @@ fn group(status: &v1::StatusResponse, failed: &[v1::FailedLink], answers: &[&Pro
         Err(format!("{}; start the agent again when it has left", DrainLine::from(drain.clone())))
     } else {
         Ok(format!("in the group (view {}), with a majority", status.view))
-    };
-    finding(Check::Group, &status.node, found)
+    }
 }
 
 /// The answer of a member.
@@ -153,7 +150,7 @@ fn skew(read: SystemTime, asked: SystemTime, took: Duration) -> Duration {
     ahead.max(behind)
 }
 
-fn reach(
+fn reachability(
     member: &v1::Member,
     probe: &Result<Probe, String>,
     status: &v1::StatusResponse,
@@ -220,34 +217,32 @@ fn dead_observer(member: &v1::Member) -> Option<Finding> {
     })
 }
 
-fn versions(status: &v1::StatusResponse, answers: &[&Probe]) -> Finding {
+fn versions(status: &v1::StatusResponse, answers: &[&Probe]) -> Verdict {
     let (node, version) = (&status.node, &status.version);
     let others = answers.iter().filter(|it| it.version != *version);
     let others: Vec<String> = others.map(|it| format!("{} {}", it.name, it.version)).collect();
-    let found = if others.is_empty() {
+    if others.is_empty() {
         Ok(format!("all members run {version}"))
     } else {
         Err(format!("{node} runs {version}, {}; complete the upgrade", others.join(", ")))
-    };
-    finding(Check::Versions, "", found)
+    }
 }
 
-fn clocks(answers: &[&Probe]) -> Finding {
+fn clocks(answers: &[&Probe]) -> Verdict {
     let wrong = answers.iter().filter(|it| it.skew > CLOCK_SKEW_MAX);
     let wrong: Vec<_> = wrong.map(|it| format!("{} by {} s", it.name, it.skew.as_secs())).collect();
-    let found = match answers.iter().map(|it| it.skew + it.took).max() {
+    match answers.iter().map(|it| it.skew + it.took).max() {
         None => Ok("no other member to compare with".into()),
         Some(max) if wrong.is_empty() => Ok(format!("at most {} ms apart", max.as_millis() + 1)),
         Some(_) => Err(format!(
             "different from the clock of this machine: {}; synchronize all machines with NTP",
             wrong.join(", ")
         )),
-    };
-    finding(Check::Clocks, "", found)
+    }
 }
 
-fn certificate(certificate: Option<&v1::Certificate>, now: SystemTime) -> Finding {
-    let found = match certificate {
+fn certificate(certificate: Option<&v1::Certificate>, now: SystemTime) -> Verdict {
+    match certificate {
         None => Ok("not used".into()),
         Some(v1::Certificate { problem, .. }) if !problem.is_empty() => {
             Err(format!("{problem}; the agent uses the previous certificate until it expires"))
@@ -258,13 +253,13 @@ fn certificate(certificate: Option<&v1::Certificate>, now: SystemTime) -> Findin
         Some(v1::Certificate { valid_from, valid_until, .. }) => {
             let at = |seconds: u64| UNIX_EPOCH + Duration::from_secs(seconds);
             let left = at(*valid_until).duration_since(now).unwrap_or_default();
-            let whole = Duration::from_secs(valid_until.saturating_sub(*valid_from));
+            let lifetime = Duration::from_secs(valid_until.saturating_sub(*valid_from));
             let hours = left.as_secs() / 3600;
             let left_for = match hours / 24 {
                 0 | 1 => format!("{hours} hours"),
                 days => format!("{days} days"),
             };
-            if left < whole / CERTIFICATE_SHARE {
+            if left < lifetime / CERTIFICATE_SHARE {
                 Err(format!(
                     "expires in {left_for}; replace the file, and the agent reads it without a restart"
                 ))
@@ -272,30 +267,26 @@ fn certificate(certificate: Option<&v1::Certificate>, now: SystemTime) -> Findin
                 Ok(format!("valid for another {left_for}"))
             }
         }
-    };
-    finding(Check::Certificate, "", found)
+    }
 }
 
-fn disk(disk: Option<&v1::Disk>) -> Finding {
+fn disk(disk: Option<&v1::Disk>) -> Verdict {
     let Some(v1::Disk { directory, problem, sync_us, free_bytes }) = disk else {
-        let text = "no --data-dir, so the agent does not remember its group after a restart";
-        return finding(Check::Disk, "", Ok(text.into()));
+        return Ok("no --data-dir, so the agent does not remember its group after a restart".into());
     };
     let took = Duration::from_micros(*sync_us);
     let (ms, free) =
         (took.as_secs_f64() * 1000.0, format!("{} MB", grouped(free_bytes / 1_000_000)));
-    let found = if !problem.is_empty() {
+    if !problem.is_empty() {
         Err(format!("cannot write to {directory}: {problem}"))
     } else if took > SYNC_MAX {
-        Err(format!(
-            "a small write to {directory} takes {ms:.0} ms; use a faster or less busy disk"
-        ))
+        let remedy = "use a faster or less busy disk";
+        Err(format!("a small write to {directory} takes {ms:.0} ms; {remedy}"))
     } else if *free_bytes < FREE_BYTES_MIN {
         Err(format!("only {free} free in {directory}; make room"))
     } else {
         Ok(format!("a small write to {directory} takes {ms:.1} ms; {free} free"))
-    };
-    finding(Check::Disk, "", found)
+    }
 }
 
 #[cfg(test)]
@@ -324,9 +315,8 @@ mod tests {
             ..<_>::default()
         };
         let (new, old) = (other("web2", "0.2.0"), other("web3", "0.1.0"));
-        assert!(versions(&status, &[&new]).ok);
-        let Finding { ok, text, .. } = versions(&status, &[&new, &old]);
-        assert!(!ok);
+        assert!(versions(&status, &[&new]).is_ok());
+        let text = versions(&status, &[&new, &old]).unwrap_err();
         assert_eq!(text, "web1 runs 0.2.0, web3 0.1.0; complete the upgrade");
     }
 
@@ -334,21 +324,21 @@ mod tests {
     fn expiring_certificate_is_named() {
         let is_ok = |valid_from, valid_until| {
             let shown = v1::Certificate { problem: String::new(), valid_from, valid_until };
-            certificate(Some(&shown), at(1000)).ok
+            certificate(Some(&shown), at(1000)).is_ok()
         };
         assert!(is_ok(0, 0) && is_ok(0, 1200) && is_ok(900, 1100));
         assert!(!is_ok(0, 1100) && !is_ok(0, 999));
         let problem = v1::Certificate { problem: "no".into(), ..v1::Certificate::default() };
-        assert!(!certificate(Some(&problem), at(1000)).ok);
+        assert!(certificate(Some(&problem), at(1000)).is_err());
     }
 
     #[test]
     fn slow_or_full_disk_is_named() {
         let is_ok = |problem: &str, sync_us, free_bytes| {
             let (directory, problem) = ("data".into(), problem.into());
-            disk(Some(&v1::Disk { directory, problem, sync_us, free_bytes })).ok
+            disk(Some(&v1::Disk { directory, problem, sync_us, free_bytes })).is_ok()
         };
-        assert!(is_ok("", 2000, 1 << 30) && disk(None).ok);
+        assert!(is_ok("", 2000, 1 << 30) && disk(None).is_ok());
         assert!(!is_ok("", 2_000_000, 1 << 30) && !is_ok("", 2000, 1 << 20) && !is_ok("no", 0, 0));
     }
 }

@@ -13,7 +13,7 @@ use anyhow::Context as _;
 use futures_util::{
     StreamExt as _,
     future::join,
-    stream::{BoxStream, SelectAll, unfold},
+    stream::{BoxStream, SelectAll, poll_fn},
 };
 use rustix::{
     io::{FdFlags, fcntl_setfd},
@@ -54,15 +54,16 @@ use tokio::{
 /// so that `pkill` with either of them does not match the keeper.
 const KEEPER: &CStr = c"lock-keeper";
 /// The keeper sends this byte when it holds the lock, and again when it has released it. The front
-/// sends it after the first one, when it forwards signals.
+/// answers the first one with the same byte, once it forwards signals.
 const READY: u8 = 0;
 /// A process that does not answer within this time has been stopped, for instance by Ctrl-Z.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 /// This bit marks a signal that the command has received, too.
 const FROM_TERMINAL: u8 = 0x80;
 
-/// The forwarded signals that ask the command to exit, and those that do not.
-const STOP_SIGNALS: [Signal; 4] = [Signal::INT, Signal::QUIT, Signal::TERM, Signal::HUP];
+/// The signals that the front forwards to the command. All but [`USER_SIGNALS`] ask it to exit.
+const FORWARDED_SIGNALS: [Signal; 6] =
+    [Signal::INT, Signal::QUIT, Signal::TERM, Signal::HUP, Signal::USR1, Signal::USR2];
 pub(super) const USER_SIGNALS: [Signal; 2] = [Signal::USR1, Signal::USR2];
 
 /// Whether this process is a keeper.
@@ -77,7 +78,7 @@ pub(super) async fn run(args: Lock) -> anyhow::Result<ExitCode> {
     guarded::adopt_orphans();
     // Some supervisors ignore SIGCHLD. Without a handler, the keeper's exit status would be lost.
     let changes = signal(SignalKind::child())?;
-    let signals = Signals::all()?;
+    let signals = catch(&FORWARDED_SIGNALS)?;
     // A reader that is slow or absent must not delay anything.
     let output = Output::start(args.format, None, Shutdown::new());
     let line = config::command_line()?;
@@ -95,7 +96,8 @@ pub(super) async fn run(args: Lock) -> anyhow::Result<ExitCode> {
     };
     // A signal to the whole job terminates both processes, in any order.
     let killer = status.terminating_signal().and_then(Signal::from_named_raw);
-    let is_terminated = STOP_SIGNALS.map(Some).contains(&killer);
+    let is_terminated =
+        killer.is_some_and(|it| FORWARDED_SIGNALS.contains(&it) && !USER_SIGNALS.contains(&it));
     let name = &args.name;
     let code = if connection.is_some() {
         // The kill starts before the message is printed, and may take long.
@@ -160,7 +162,7 @@ fn send_arguments(mut link: &Pipe, line: &[OsString]) -> anyhow::Result<()> {
 /// the lock, returns the connection to the agent that holds the lock.
 async fn serve_keeper(
     link: &UnixStream,
-    mut signals: Signals,
+    mut signals: BoxStream<'static, Signal>,
     output: &Output,
 ) -> anyhow::Result<Option<OwnedFd>> {
     let (mut connection, mut messages) = (None, output.log_writers()());
@@ -168,12 +170,12 @@ async fn serve_keeper(
     loop {
         let received = tokio::select! {
             biased;
-            signal = signals.next() => {
+            Some(signal) = signals.next() => {
                 if connection.is_none() {
                     exit_by_signal(signal);
                 }
-                // An error means that the keeper has just exited.
                 let from_terminal = if is_from_terminal(signal) { FROM_TERMINAL } else { 0 };
+                // An error means that the keeper has just exited.
                 let _ = link.try_write(&[signal.as_raw().cast_unsigned() as u8 | from_terminal]);
                 continue;
             }
@@ -219,35 +221,15 @@ async fn wait_for_exit(child: Pid, mut changes: Listener) -> anyhow::Result<Wait
     }
 }
 
-/// A stream of signals.
-struct Signals(SelectAll<BoxStream<'static, Signal>>);
-
-impl Signals {
-    /// The signals that are forwarded to the command. From now on, they have no other effect on
-    /// this process.
-    fn all() -> io::Result<Self> {
-        Self::of(&[STOP_SIGNALS.as_slice(), &USER_SIGNALS].concat())
+/// Receives these signals. From now on, they have no other effect on this process, even if the
+/// stream is dropped. Ignored signals stay ignored.
+fn catch(wanted: &[Signal]) -> io::Result<BoxStream<'static, Signal>> {
+    let mut all = SelectAll::new();
+    for one in wanted.iter().copied().filter(|one| !guarded::is_ignored(*one)) {
+        let mut listener = signal(SignalKind::from_raw(one.as_raw()))?;
+        all.push(poll_fn(move |cx| listener.poll_recv(cx)).map(move |()| one));
     }
-
-    /// Ignored signals stay ignored.
-    fn of(wanted: &[Signal]) -> io::Result<Self> {
-        let mut all = SelectAll::new();
-        for one in wanted.iter().copied().filter(|one| !guarded::is_ignored(*one)) {
-            let signals = signal(SignalKind::from_raw(one.as_raw()))?;
-            let received = unfold(signals, move |mut signals| async move {
-                signals.recv().await.map(|()| (one, signals))
-            });
-            all.push(received.boxed());
-        }
-        Ok(Self(all))
-    }
-
-    async fn next(&mut self) -> Signal {
-        match self.0.next().await {
-            Some(signal) => signal,
-            None => pending().await,
-        }
-    }
+    Ok(all.boxed())
 }
 
 /// The keeper's connection to the front.
@@ -258,7 +240,7 @@ pub(super) struct Front {
     stop: Option<Signal>,
 }
 
-/// What the keeper learns from the front.
+/// A message from the front to the keeper.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FrontEvent {
     /// The front forwards signals from now on.
@@ -278,8 +260,8 @@ impl Front {
         const INTERNAL: &str = "this command is internal to `roundelay lock`";
         // Signals to a whole service or job are meant for the front and the command. They have no
         // effect on this process.
-        Signals::all()?;
-        Signals::of(&[Signal::TSTP, Signal::TTIN, Signal::TTOU])?;
+        drop(catch(&FORWARDED_SIGNALS)?);
+        drop(catch(&[Signal::TSTP, Signal::TTIN, Signal::TTOU])?);
         #[cfg(target_os = "linux")]
         rustix::thread::set_name(KEEPER)?;
         let mut link = Pipe::from(io::stdin().as_fd().try_clone_to_owned()?);

@@ -25,7 +25,6 @@ use crate::{
     output::Output,
     shutdown::Shutdown,
 };
-use batch::{Batch, Position};
 use consumer::Consumer;
 use handler::Handler;
 use link::Link;
@@ -33,7 +32,7 @@ use place::Place;
 use std::{future::pending, io, pin::pin, process::ExitCode, time::Duration};
 use tokio::{
     signal::unix::{SignalKind, signal},
-    sync::mpsc::{self, Sender},
+    sync::mpsc,
     time::sleep,
 };
 
@@ -45,54 +44,43 @@ const LAST_BATCH_TIMEOUT: Duration = Duration::from_secs(5);
 const CHANGES_MAX: usize = 1024;
 
 pub(super) async fn subscribe(args: Subscribe) -> anyhow::Result<ExitCode> {
-    let command = Command {
-        subject: rumors::subject(&args),
-        parallel: args.parallel.into(),
-        shows_topic: args.topic.as_ref().is_none_or(|it| it.as_str().contains('*') && !args.exact),
-        ..Command::new(&args.call, &args.receive)
-    };
-    command.run(async |link, saved, batches| rumors::read(&args, link, saved, batches).await).await
+    Command::new(Source::Rumors(&args), &args.call, &args.receive).run().await
 }
 
 pub(super) async fn deliveries(args: Deliveries) -> anyhow::Result<ExitCode> {
-    let command =
-        Command { subject: "deliveries".into(), ..Command::new(&args.call, &args.receive) };
-    command.run(async |link, saved, batches| order::read(&args, link, saved, batches).await).await
+    Command::new(Source::Order(&args), &args.call, &args.receive).run().await
 }
 
 pub(super) async fn members(Members { display, handle }: Members) -> anyhow::Result<ExitCode> {
     let receive = Receive { handle, ..Receive::default() };
-    let command = Command { ahead: CHANGES_MAX, ..Command::new(&display.call, &receive) };
-    command.run(async |link, _, batches| members::read(link, batches).await).await
+    Command::new(Source::Members, &display.call, &receive).run().await
+}
+
+#[derive(Clone, Copy)]
+enum Source<'a> {
+    Rumors(&'a Subscribe),
+    Order(&'a Deliveries),
+    Members,
 }
 
 /// Runs a source, which reads batches from the saved position on, together with the consumer.
 struct Command<'a> {
+    source: Source<'a>,
     call: &'a Call,
     receive: &'a Receive,
-    /// The command and topic that the name of a subscription belongs to.
-    subject: String,
-    parallel: usize,
-    shows_topic: bool,
-    /// The number of batches that the source reads ahead.
-    ahead: usize,
     /// Requests that the command finishes its current messages and exits.
     stop: Shutdown,
 }
 
 impl<'a> Command<'a> {
-    fn new(call: &'a Call, receive: &'a Receive) -> Self {
-        let (subject, stop) = (String::new(), Shutdown::new());
-        Self { call, receive, subject, parallel: 1, shows_topic: false, ahead: 1, stop }
+    fn new(source: Source<'a>, call: &'a Call, receive: &'a Receive) -> Self {
+        Self { source, call, receive, stop: Shutdown::new() }
     }
 
-    async fn run(
-        self,
-        source: impl AsyncFnOnce(Link, Option<Position>, Sender<Batch>) -> anyhow::Result<()>,
-    ) -> anyhow::Result<ExitCode> {
+    async fn run(self) -> anyhow::Result<ExitCode> {
         // A reader that wants no more lines, such as `head`, ends the command.
         let output = Output::start(self.call.client.output.format, None, self.stop.clone());
-        let mut work = Box::pin(self.work(source, &output));
+        let mut work = Box::pin(self.work(&output));
         let ended = tokio::select! {
             // A service manager signals the handlers, too. Their end must not count as a failure.
             biased;
@@ -109,12 +97,13 @@ impl<'a> Command<'a> {
         crate::finish(ended.map(|()| ExitCode::SUCCESS), &output).await
     }
 
-    async fn work(
-        &self,
-        source: impl AsyncFnOnce(Link, Option<Position>, Sender<Batch>) -> anyhow::Result<()>,
-        output: &Output,
-    ) -> anyhow::Result<()> {
-        let Self { receive, parallel, shows_topic, ref stop, .. } = *self;
+    async fn work(&self, output: &Output) -> anyhow::Result<()> {
+        let Self { source, receive, ref stop, .. } = *self;
+        let (parallel, shows_topic, read_ahead) = match source {
+            Source::Rumors(args) => (args.parallel.into(), rumors::has_many_topics(args), 1),
+            Source::Order(_) => (1, false, 1),
+            Source::Members => (1, false, CHANGES_MAX),
+        };
         let handler = Handler::new(&receive.handle, output, stop)?;
         receive.save.as_deref().map(|dir| files::create_dir(dir, "--save")).transpose()?;
         let (link, place) = tokio::select! {
@@ -122,7 +111,14 @@ impl<'a> Command<'a> {
             () = stop.requested() => return Ok(()),
         };
         let saved = place.as_ref().and_then(|place| place.saved.clone());
-        let (sender, batches) = mpsc::channel(self.ahead);
+        let (sender, batches) = mpsc::channel(read_ahead);
+        let read = async {
+            match source {
+                Source::Rumors(args) => rumors::read(args, link, saved, sender).await,
+                Source::Order(args) => order::read(args, link, saved, sender).await,
+                Source::Members => members::read(link, sender).await,
+            }
+        };
         let left = receive.count.unwrap_or(u64::MAX);
         let consumer = Consumer { receive, output, stop, shows_topic, place, batches, left };
         let mut consume = pin!(async {
@@ -133,10 +129,7 @@ impl<'a> Command<'a> {
         });
         tokio::select! {
             ended = &mut consume => ended,
-            ended = source(link, saved, sender) => {
-                let consumed = consume.await;
-                ended.and(consumed)
-            }
+            ended = read => ended.and(consume.await),
         }
     }
 
@@ -146,12 +139,16 @@ impl<'a> Command<'a> {
         let mut link = Link::open(&self.call.client.target, name.is_some(), output).await?;
         let Some(name) = name else { return Ok((link, None)) };
         let agent = link.with_reconnect(async |link| link.status().await).await?.node;
-        let place = Place::open(state_dir.as_deref(), &agent, name, &self.subject)?;
+        // `members` has no named subscriptions.
+        let subject = match self.source {
+            Source::Rumors(args) => rumors::subject(args),
+            Source::Order(_) | Source::Members => "deliveries".into(),
+        };
+        let place = Place::open(state_dir.as_deref(), &agent, name, &subject)?;
         if place.saved.is_none() {
-            let path = place.path.display();
-            output
-                .stderr_line(format!("new subscription {name}; its place is kept in {path}"))
-                .await;
+            let note =
+                format!("new subscription {name}; its place is kept in {}", place.path.display());
+            output.stderr_line(note).await;
         }
         Ok((link, Some(place)))
     }

@@ -104,7 +104,7 @@ async fn run_locked(
                 let status = held.supervise(&mut child, front, reporter).await?;
                 let killer = status.signal();
                 is_interrupted = held.lost.is_none() && killer == Some(Signal::INT.as_raw());
-                code(status)
+                shell_code(status)
             }
             Err(error) => {
                 // The same exit codes as in a shell.
@@ -122,7 +122,7 @@ async fn run_locked(
         && let Some(signal) = front.stop_signal(&held.agent.socket).await
     {
         reporter.error("the command was asked to stop, so this run does not count as a success");
-        ended = Some(code(ExitStatus::from_raw(signal.as_raw())));
+        ended = Some(shell_code(ExitStatus::from_raw(signal.as_raw())));
     }
     let result = ended.filter(|_| args.every.is_some() && held.lost.is_none());
     let unrecorded = held.release(front, result).await.filter(|_| result == Some(0));
@@ -229,15 +229,14 @@ struct HeldLock {
     events: Streaming<v1::LockEvent>,
     /// Whether the agent may still send events.
     is_open: bool,
-    /// On the boot clock.
+    /// The end of the lease, on the boot clock.
     deadline: Duration,
-    /// How long before the deadline the command gets SIGTERM, and SIGKILL.
+    /// The command gets SIGTERM `grace` before the deadline, and SIGKILL `margin` before it.
     grace: Duration,
     margin: Duration,
     /// The reason if the lock was lost. It never changes back (H7).
     lost: Option<String>,
-    /// Whether to release the lock when the command exits, even if some of its descendants still
-    /// run.
+    /// Whether to release the lock when the command exits, even if its descendants still run.
     ends_with_command: bool,
     /// Notified when a child exits, including adopted ones.
     child_exits: Listener,
@@ -278,9 +277,9 @@ impl HeldLock {
         let group = guarded::own_group();
         let _ = setsid();
         let mut ended: Option<ExitStatus> = None;
-        // Until when an exit counts as requested by a signal, and when all processes got SIGTERM.
-        let (mut stop_until, mut term_sent, mut explained) =
-            (None::<Instant>, None::<Instant>, false);
+        // An exit before this time counts as requested by a signal.
+        let mut stop_until: Option<Instant> = None;
+        let (mut term_sent, mut explained) = (None::<Instant>, false);
         loop {
             if guarded::has_foreign_process() && !std::mem::replace(&mut explained, true) {
                 reporter.error(CANNOT_STOP);
@@ -313,7 +312,8 @@ impl HeldLock {
                 biased;
                 status = child.wait(), if ended.is_none() => {
                     if ended.insert(status?).signal() == Some(Signal::INT.as_raw()) {
-                        stop_until = stop_until.max(stop_request_end(Signal::INT)); // Its cleanup may have been slow.
+                        // The command died of Ctrl-C, perhaps after a slow cleanup.
+                        stop_until = stop_until.max(stop_request_end(Signal::INT));
                     }
                 }
                 event = self.events.message(), if self.is_open => self.on_event(event),
@@ -390,8 +390,8 @@ impl HeldLock {
     }
 }
 
-/// Until when an exit of the command counts as caused by this signal, so that its descendants are
-/// stopped, too. Many programs continue after Ctrl-C, and exit later for another reason.
+/// An exit of the command before the returned time counts as caused by this signal, so its
+/// descendants are stopped, too. Many programs survive Ctrl-C and exit later for another reason.
 fn stop_request_end(signal: Signal) -> Option<Instant> {
     let duration = match signal {
         Signal::USR1 | Signal::USR2 => return None,
@@ -412,7 +412,7 @@ fn forward(signal: Signal, child: &Child, group: i32) {
 }
 
 /// The exit code of a command, as in a shell.
-fn code(status: ExitStatus) -> u8 {
+fn shell_code(status: ExitStatus) -> u8 {
     let code = status.code().or_else(|| status.signal().map(|signal| 128 + signal));
     code.and_then(|code| u8::try_from(code).ok()).unwrap_or(u8::MAX)
 }

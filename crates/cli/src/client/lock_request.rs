@@ -1,7 +1,7 @@
 //! Requests the lock of `roundelay lock`, and explains waits and refusals.
 
 use super::{
-    calls::{CHECK_DELAY, long_call, soon, status},
+    calls::{self, AGENT_RESTART_MAX, CHECK_DELAY, long_call, soon, status},
     reporter::Reporter,
 };
 use crate::{
@@ -12,13 +12,11 @@ use crate::{
     args::{Format, client::Lock},
     boot,
     failure::{NoAgent, Usage},
-    log,
 };
 use roundelay::jobs::{JobError, longest_wait};
 use roundelay_agent::connection::Agent;
 use std::{
     env,
-    io::{self, Write as _},
     time::{Duration, Instant, UNIX_EPOCH},
 };
 use tokio::time::sleep;
@@ -26,8 +24,6 @@ use tonic::{Code, Status, Streaming};
 
 /// The command receives SIGTERM this fraction of a lease before SIGKILL.
 pub(super) const GRACE_DIVISOR: u32 = 5;
-/// A waiting command survives an absence of the agent of up to this length.
-const AGENT_RESTART_MAX: Duration = Duration::from_secs(30);
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// The environment variable that tells the command which lock it runs under.
@@ -42,7 +38,7 @@ const SELF_DEADLOCK: &str = "the command that started this one holds the same lo
 #[error("{0}")]
 pub(super) struct Refused(String);
 
-/// The job is not due, because this run has succeeded.
+/// The job is not due, because this earlier run has succeeded.
 #[derive(Debug, thiserror::Error)]
 #[error("the job is not due")]
 pub(super) struct Skipped(pub(super) v1::Run);
@@ -208,7 +204,7 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// The error for an agent that has ignored the job.
+    /// The error for an agent whose version ignores `--every`.
     async fn too_old(&self, agent: &Agent) -> anyhow::Error {
         let v1::StatusResponse { node, through, .. } = status(agent).await.unwrap_or_default();
         let name = if through.is_empty() { node } else { format!("{node} or {through}") };
@@ -225,9 +221,8 @@ impl<'a> Request<'a> {
         if let Some(reason) = delay_reason {
             self.print_waiting(&format!(": {reason}"));
         } else if self.is_reentrant() {
-            self.print_waiting(&format!(
-                ": {SELF_DEADLOCK}, so this may wait forever; lock only once"
-            ));
+            let details = format!(": {SELF_DEADLOCK}, so this may wait forever; lock only once");
+            self.print_waiting(&details);
         } else if env::var_os(LOCK).is_none()
             && status(agent).await.is_ok_and(|it| it.draining.is_some())
         {
@@ -248,16 +243,12 @@ impl<'a> Request<'a> {
     }
 
     fn print_waiting(&self, details: &str) {
-        let text = format!("waiting for the lock {}{details}", self.args.name);
-        match self.reporter.format {
-            Format::Json => self.reporter.error(&text),
-            Format::Human => drop(writeln!(io::stderr(), "{}", log::note(&text))),
-        }
+        self.reporter.waiting(&format!("waiting for the lock {}{details}", self.args.name));
     }
 }
 
 fn stopped(agent: &Agent) -> anyhow::Error {
-    Unavailable(format!("the agent at {} has stopped", agent.address)).into()
+    Unavailable(calls::stopped(agent).0).into()
 }
 
 /// Connects to the agent. It has to be on this machine, because deadlines refer to its clock.

@@ -33,23 +33,31 @@ type Answers = BoxStream<'static, Result<Vec<u64>, Status>>;
 pub(super) async fn publish(Publish { topic, message, wait }: Publish) -> anyhow::Result<ExitCode> {
     let within_ms = message.call.timeout.map(|limit| limit.as_millis() as u64);
     let audience = wait.map(|nodes| v1::Audience { nodes, within_ms });
-    // With `--wait`, the agent enforces the time limit, and then reports the coverage.
-    let margin = if wait.is_some() { ANSWER_TIMEOUT } else { Duration::ZERO };
-    with_agent(
-        &message.call.client,
-        message.call.timeout.map(|it| it + margin),
-        async |agent, output| {
-            let sender = Sender { agent, output, topic: Some(topic), audience };
-            sender.run(&message, Limits::default().rumor_bytes_max).await
-        },
-    )
-    .await
+    run(message, Some(topic), audience).await
 }
 
 pub(super) async fn send(message: MessageArgs) -> anyhow::Result<ExitCode> {
-    with_agent(&message.call.client, message.call.timeout, async |agent, output| {
-        let sender = Sender { agent, output, topic: None, audience: None };
-        sender.run(&message, Limits::default().message_bytes_max).await
+    run(message, None, None).await
+}
+
+async fn run(
+    MessageArgs { text, file, call }: MessageArgs,
+    topic: Option<Topic>,
+    audience: Option<v1::Audience>,
+) -> anyhow::Result<ExitCode> {
+    let Limits { rumor_bytes_max, message_bytes_max, .. } = Limits::default();
+    let bytes_max = if topic.is_some() { rumor_bytes_max } else { message_bytes_max };
+    // With `--wait`, the agent enforces the time limit, and then reports the coverage.
+    let margin = if audience.is_some() { ANSWER_TIMEOUT } else { Duration::ZERO };
+    with_agent(&call.client, call.timeout.map(|it| it + margin), async |agent, output| {
+        let sender = Sender { agent, output, topic, audience };
+        let ended = match (text, file) {
+            (Some(text), _) => sender.send_one(text.into()).await,
+            (None, Some(path)) => sender.send_one(read_file(path, bytes_max).await?).await,
+            (None, None) => sender.send_lines(Lines::start(output).await).await,
+        };
+        output.flush().await;
+        ended
     })
     .await
 }
@@ -71,16 +79,6 @@ struct Progress {
 }
 
 impl Sender<'_> {
-    async fn run(&self, message: &MessageArgs, bytes_max: usize) -> anyhow::Result<()> {
-        let ended = match (message.text.clone(), message.file.clone()) {
-            (Some(text), _) => self.send_one(text.into()).await,
-            (None, Some(path)) => self.send_one(read_file(path, bytes_max).await?).await,
-            (None, None) => self.send_lines(Lines::start(self.output).await).await,
-        };
-        self.output.flush().await;
-        ended
-    }
-
     async fn send_one(&self, payload: Bytes) -> anyhow::Result<()> {
         let mut calls = self.agent.calls.clone();
         let Some(topic) = &self.topic else {
@@ -204,7 +202,7 @@ async fn feed(
             }
         }
         progress.send_modify(|it| it.sent = lines.read);
-        // The answers say why a call has ended.
+        // If the call has ended, `print_answers` reports why.
         if batches.send(batch).await.is_err() || ended.is_err() {
             return ended;
         }

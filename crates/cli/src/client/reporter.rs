@@ -31,6 +31,14 @@ impl Reporter {
         }
     }
 
+    /// Explains a wait. In JSON, released versions print this as an error event.
+    pub(super) fn waiting(self, text: &str) {
+        match self.format {
+            Format::Json => self.error(text),
+            Format::Human => drop(writeln!(io::stderr(), "{}", log::note(text))),
+        }
+    }
+
     pub(super) fn error(self, text: &str) {
         let _ = writeln!(io::stderr(), "{}", self.format_error(text));
     }

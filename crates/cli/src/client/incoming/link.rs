@@ -1,21 +1,24 @@
 //! A connection to the agent that survives its restart.
 
 use crate::{
-    api::v1, args::agent::AgentTarget, client::calls::soon, failure::NoAgent, output::Output,
+    api::v1,
+    args::agent::AgentTarget,
+    client::calls::{AGENT_RESTART_MAX, soon, stopped},
+    failure::NoAgent,
+    output::Output,
 };
 use roundelay_agent::connection::{Agent, is_unreachable};
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 use tonic::{Code, Status};
 
-/// How long a command without a name waits for its agent to return.
-const AGENT_RESTART_MAX: Duration = Duration::from_secs(30);
 pub(super) const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 pub(super) struct Link {
     pub(super) agent: Agent,
     target: AgentTarget,
     output: Output,
+    /// Whether the command waits for its agent beyond [`AGENT_RESTART_MAX`].
     waits_forever: bool,
     lost_at: Option<Instant>,
     /// Whether the next error ends the command.
@@ -63,9 +66,8 @@ impl Link {
     /// Reports the end of an outage, after a call has succeeded.
     pub(super) async fn confirm(&mut self) {
         if self.lost_at.take().is_some() {
-            self.output
-                .stderr_line(format!("connected to the agent at {}", self.agent.address))
-                .await;
+            let address = &self.agent.address;
+            self.output.stderr_line(format!("connected to the agent at {address}")).await;
         }
     }
 
@@ -87,10 +89,7 @@ impl Link {
 
     /// The next item of a stream that should not end.
     pub(super) fn stream_item<T>(&mut self, next: Result<Option<T>, Status>) -> anyhow::Result<T> {
-        let Some(item) = self.check(next)? else {
-            anyhow::bail!(NoAgent(format!("the agent at {} has stopped", self.agent.address)));
-        };
-        Ok(item)
+        self.check(next)?.ok_or_else(|| stopped(&self.agent).into())
     }
 
     async fn reconnect(&mut self, cause: anyhow::Error) -> anyhow::Result<()> {

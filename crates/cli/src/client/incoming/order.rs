@@ -32,32 +32,29 @@ pub(super) async fn read(
         Some(Position::Order { group, next }) => (Some(group), Some(next)),
         _ => (None, args.from.or(args.once.then_some(1))),
     };
-    let is_named = args.receive.name.is_some();
     link.is_final = args.once;
-    let batch_max = batch_max(&args.receive) as usize;
-    let mut reader = Reader { group, next, last: None, is_named, batch_max, batches };
-    link.with_reconnect(async |link| reader.read(link, args.once).await).await
+    let mut reader = Reader { args, group, next, last: None, batches };
+    link.with_reconnect(async |link| reader.read(link).await).await
 }
 
-struct Reader {
+struct Reader<'a> {
+    args: &'a Deliveries,
     /// The group and the next position may be unknown until the agent is in a group.
     group: Option<Group>,
     next: Option<u64>,
     /// The position at which `--once` ends.
     last: Option<u64>,
-    is_named: bool,
-    batch_max: usize,
     batches: mpsc::Sender<Batch>,
 }
 
-impl Reader {
-    async fn read(&mut self, link: &mut Link, once: bool) -> anyhow::Result<()> {
-        if self.group.is_some() || self.is_named {
+impl Reader<'_> {
+    async fn read(&mut self, link: &mut Link) -> anyhow::Result<()> {
+        if self.group.is_some() || self.args.receive.name.is_some() {
             // A position means nothing without its group.
             let status = link.check(joined(link.agent.calls.clone()).await)?;
             self.note_group(&status).await?;
         }
-        if once {
+        if self.args.once {
             self.last = Some(link.status().await?.position);
         }
         let request = v1::DeliveriesRequest { from: self.next.unwrap_or(0) };
@@ -108,12 +105,12 @@ impl Reader {
         items: &mut Vec<Item>,
         link: &mut Link,
     ) -> anyhow::Result<()> {
-        let mut bytes = 0;
+        let (mut bytes, items_max) = (0, batch_max(&self.args.receive) as usize);
         let ready = std::iter::from_fn(|| order.message().now_or_never());
         for next in [first].into_iter().chain(ready) {
             if let Err(error) = &next
                 && error.code() == Code::Aborted
-                && self.is_named
+                && self.args.receive.name.is_some()
             {
                 // The next connection finds the new group.
                 anyhow::bail!(NoAgent(error.message().into()));
@@ -127,7 +124,7 @@ impl Reader {
             };
             bytes += message.payload.len();
             items.push(Item::Message(message));
-            if items.len() == self.batch_max || bytes >= BATCH_BYTES || self.is_complete() {
+            if items.len() == items_max || bytes >= BATCH_BYTES || self.is_complete() {
                 break;
             }
         }

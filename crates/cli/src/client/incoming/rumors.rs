@@ -15,7 +15,12 @@ use crate::{
 use tokio::sync::mpsc;
 use tonic::Code;
 
-/// The words of the command that select its messages.
+/// Whether the subscription covers more than one topic.
+pub(super) fn has_many_topics(args: &Subscribe) -> bool {
+    !matches!(topics(args), Some(Topics::Topic(_)))
+}
+
+/// The command and topic that the name of a subscription belongs to.
 pub(super) fn subject(args: &Subscribe) -> String {
     match topics(args) {
         None => "subscribe".into(),
@@ -44,8 +49,8 @@ pub(super) async fn read(
     link.with_reconnect(async |link| {
         let answer = link.agent.calls.listen(request.clone()).await;
         if answer.as_ref().is_err_and(|error| error.code() == Code::Unimplemented) {
-            return read_without_cursor(link, &request, args.receive.name.is_some(), &batches)
-                .await;
+            let is_named = args.receive.name.is_some();
+            return read_without_cursor(link, &request, is_named, &batches).await;
         }
         let mut events = link.check(answer)?.into_inner();
         link.confirm().await;
