@@ -14,7 +14,7 @@ use crate::{
     screen::Screen,
     shutdown::Shutdown,
 };
-use link::Link;
+use link::{Link, not_delivered};
 use page::Page;
 use std::{
     io::{self, Write},
@@ -73,9 +73,4 @@ async fn on_screen(mut link: Link, shutdown: &Shutdown) -> anyhow::Result<ExitCo
         let _ = writeln!(io::stderr(), "{}", output::escape(&not_delivered(left)));
     }
     Ok(ExitCode::SUCCESS)
-}
-
-/// The warning about messages that had no position when the chat ended.
-fn not_delivered(count: usize) -> String {
-    format!("{count} of your messages were not delivered yet; they may still be")
 }

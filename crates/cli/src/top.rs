@@ -5,7 +5,7 @@ mod snapshot;
 
 use crate::{
     args::{agent::AgentTarget, tools::Top},
-    client::Agent,
+    client::{Agent, calls::with_agent},
     output::{Output, Report},
     screen::Screen,
     shutdown::Shutdown,
@@ -22,34 +22,27 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// Shows the overview until the user leaves, or prints it once.
 pub(crate) async fn run(args: Top) -> anyhow::Result<ExitCode> {
     let Top { once, client } = args;
-    let shutdown = Shutdown::new();
-    if !once && Screen::is_wanted(client.output.format) {
-        // Log messages would destroy the screen, so there are none.
-        shutdown.on_signals(true)?;
-        let agent = Agent::reach(&client.target).await?;
-        return on_screen(client.target, agent, &shutdown).await;
+    if once || !Screen::is_wanted(client.output.format) {
+        crate::log::start(None, None)?;
+        return with_agent(&client, None, print_once).await;
     }
-    crate::log::start(None, None)?;
-    let output = Output::start(client.output.format, None, shutdown.clone());
-    let ended = print_once(&client.target, &output).await;
-    crate::finish(ended, &output).await
+    // Log messages would destroy the screen, so there are none.
+    on_screen(client.target).await
 }
 
-async fn print_once(target: &AgentTarget, output: &Output) -> anyhow::Result<ExitCode> {
-    let agent = Agent::reach(target).await?;
-    let Snapshot { status, members, locks, .. } = Snapshot::take(&agent).await?;
+async fn print_once(agent: &Agent, output: &Output) -> anyhow::Result<()> {
+    let Snapshot { status, members, locks, .. } = Snapshot::take(agent).await?;
     let view = status.view.unwrap_or_default();
     output.report(Report::AgentStatus(status)).await;
     output.report(Report::Members { view, members }).await;
     output.report(Report::Locks { locks, silent: Vec::new(), draining: Vec::new() }).await;
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }
 
-async fn on_screen(
-    target: AgentTarget,
-    agent: Agent,
-    shutdown: &Shutdown,
-) -> anyhow::Result<ExitCode> {
+async fn on_screen(target: AgentTarget) -> anyhow::Result<ExitCode> {
+    let shutdown = Shutdown::new();
+    shutdown.on_signals(true)?;
+    let agent = Agent::reach(&target).await?;
     let mut page = Page::new(Snapshot::take(&agent).await?);
     let (sender, mut snapshots) = mpsc::channel(1);
     // On a task of its own, so that the user can quit while the agent does not answer.

@@ -4,7 +4,10 @@ use super::{
     item::{Item, Message, Tick, pending_rows},
     link::NEW_GROUP,
 };
-use crate::{api::v1, screen::sanitize};
+use crate::{
+    api::v1::{self, delivery::Kind},
+    screen::sanitize,
+};
 use ratatui::text::Line;
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -65,15 +68,14 @@ impl Conversation {
         self.mark_join();
     }
 
-    /// The chat reconnected, perhaps to another agent. Confirmations arrive with the messages.
+    /// Drops the confirmed texts after a reconnection: their messages arrive with the history.
     pub(super) fn rejoin(&mut self) {
         self.own.retain(|own| own.position.is_none());
     }
 
     /// Adds an event of the total order. Known events are ignored: after a reconnection, the
     /// history is read again.
-    pub(super) fn deliver(&mut self, kind: v1::delivery::Kind, node: &str) {
-        use v1::delivery::Kind;
+    pub(super) fn deliver(&mut self, kind: Kind, node: &str) {
         match kind {
             Kind::Message(message) => self.on_message(message, node),
             Kind::Missed(v1::Missed { from, to }) if to > self.last => {
@@ -126,7 +128,7 @@ impl Conversation {
         let number = self.push(Item::Message(Message { position, time, sender, text, tick }));
         self.numbers.insert(position, number);
         if confirmed.is_some() {
-            self.mark(number);
+            self.update_tick(number);
         }
     }
 
@@ -146,20 +148,16 @@ impl Conversation {
                 self.own[index].position = Some(position);
             }
             // The message arrived before the confirmation, or instead of it.
-            (Ok(position), _) | (Err(_), Some(position)) => self.tick(index, position),
-            (Err(reason), None) => {
-                let text = own.text.clone();
+            (Ok(position), _) | (Err(_), Some(position)) => {
                 self.own.remove(index);
-                self.note(format!("not sent: {text} ({})", sanitize(&reason)));
+                if let Some(&number) = self.numbers.get(&position) {
+                    self.update_tick(number);
+                }
             }
-        }
-    }
-
-    /// Removes an outgoing text, and marks its message at this position as ours.
-    fn tick(&mut self, index: usize, position: u64) {
-        self.own.remove(index);
-        if let Some(number) = self.numbers.get(&position).copied() {
-            self.mark(number);
+            (Err(reason), None) => {
+                self.note(format!("not sent: {} ({})", own.text, sanitize(&reason)));
+                self.own.remove(index);
+            }
         }
     }
 
@@ -167,12 +165,12 @@ impl Conversation {
     pub(super) fn set_stable(&mut self, position: u64) {
         self.stable = position;
         for number in mem::take(&mut self.unstable) {
-            self.mark(number);
+            self.update_tick(number);
         }
     }
 
     /// Updates the tick of an item that was sent from this chat.
-    fn mark(&mut self, number: u64) {
+    fn update_tick(&mut self, number: u64) {
         let index = number.checked_sub(self.first).map(|index| index as usize);
         let item = index.and_then(|index| self.items.get_mut(index));
         let Some(Item::Message(message)) = item else { return };
@@ -354,13 +352,12 @@ impl Conversation {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
-    use v1::delivery::Kind;
 
     const WIDTH: usize = 40;
 
-    fn message(position: u64, sender: &str, text: &str) -> Kind {
+    pub(crate) fn message(position: u64, sender: &str, text: &str) -> Kind {
         let (sender, payload, time) = (sender.into(), text.to_owned().into(), position);
         Kind::Message(v1::Message { position, time, sender, sequence: position, payload })
     }

@@ -3,7 +3,7 @@
 use super::page::Page;
 use ratatui::{
     Frame,
-    layout::{Constraint, Layout, Position},
+    layout::{Constraint, Layout},
     style::{Style, Stylize},
     text::Line,
     widgets::Paragraph,
@@ -33,15 +33,17 @@ pub(super) fn draw(page: &mut Page, frame: &mut Frame) {
     frame.render_widget(text, typed);
     let column = page.input.visual_cursor().saturating_sub(scroll) as u16;
     let last = typed.right().saturating_sub(1);
-    frame.set_cursor_position(Position::new((typed.x + column).min(last), typed.y));
+    frame.set_cursor_position(((typed.x + column).min(last), typed.y));
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::{
-        api::v1::{self, delivery::Kind},
-        chat::link::{State, Update},
+        chat::{
+            conversation::tests::message,
+            link::{State, Update},
+        },
         output::{MemberLine, PeerState, Role},
     };
     use crossterm::event::{Event, KeyCode, KeyEvent, KeyModifiers};
@@ -78,18 +80,6 @@ mod tests {
         crate::screen::render(width, height, |frame| draw(page, frame))
     }
 
-    fn delivery(position: u64, sender: &str, text: &str) -> Update {
-        let (sender, payload) = (sender.into(), text.to_owned().into());
-        let time = position;
-        Update::Delivered(Kind::Message(v1::Message {
-            position,
-            time,
-            sender,
-            sequence: 1,
-            payload,
-        }))
-    }
-
     fn member((name, state): (&str, PeerState)) -> MemberLine {
         MemberLine { name: name.into(), address: None, role: Role::Member, state }
     }
@@ -103,7 +93,7 @@ mod tests {
     fn messages_and_input_are_drawn() {
         let (mut page, mut sent) = page();
         page.on_update(state(true, [PeerState::Up; 3]));
-        page.on_update(delivery(1, "web2", "hello"));
+        page.on_update(Update::Delivered(message(1, "web2", "hello")));
         type_in(&mut page, "hi\n");
         assert_eq!(sent.try_recv().unwrap(), "hi");
         type_in(&mut page, "mroe");
@@ -120,7 +110,7 @@ mod tests {
 
     #[test]
     fn delays_are_explained() {
-        let (mut page, _said) = page();
+        let (mut page, _sent) = page();
         let hint = |page: &mut Page| drawn(page, 80, 24).0[22].clone();
         page.on_update(state(true, [PeerState::Up, PeerState::Suspect, PeerState::Up]));
         assert_eq!(hint(&mut page), "delivery is waiting for web2");
@@ -163,7 +153,7 @@ mod tests {
     #[test]
     fn commands_are_not_sent() {
         let (mut page, mut sent) = page();
-        page.on_update(delivery(1, "web2", "a needle"));
+        page.on_update(Update::Delivered(message(1, "web2", "a needle")));
         type_in(&mut page, "/search needle\n/serach x\n");
         assert!(page.hint().1.starts_with("unknown command /serach"));
         ctrl(&mut page, 'u');
@@ -183,7 +173,7 @@ mod tests {
 
     #[test]
     fn tab_completes_commands_and_names() {
-        let (mut page, _said) = page();
+        let (mut page, _sent) = page();
         page.on_update(state(true, [PeerState::Up; 3]));
         let mut typed = |text: &str| {
             ctrl(&mut page, 'u');
@@ -202,7 +192,7 @@ mod tests {
 
     #[test]
     fn full_queue_is_reported() {
-        let (mut page, _said) = page();
+        let (mut page, _sent) = page();
         type_in(&mut page, "1\n2\n3\n4\n5\n");
         assert_eq!((page.input.value(), page.conversation.pending()), ("5", 4));
         assert!(page.hint().1.starts_with("not sent: too many messages"));
@@ -210,9 +200,9 @@ mod tests {
 
     #[test]
     fn control_characters_are_escaped() {
-        let (mut page, _said) = page();
+        let (mut page, _sent) = page();
         let hostile = "\u{1b}[2J\u{1b}]0;x\u{7}\u{9b}31m\u{202e}\u{61c}\r\n.";
-        page.on_update(delivery(1, hostile, hostile));
+        page.on_update(Update::Delivered(message(1, hostile, hostile)));
         page.on_update(Update::Disconnected(hostile.into()));
         let members = vec![member((hostile, PeerState::Up))];
         page.on_update(Update::State(State { view: 1, quorum: true, members, ..State::default() }));
@@ -225,8 +215,8 @@ mod tests {
 
     #[test]
     fn all_sizes_can_be_drawn() {
-        let (mut page, _said) = page();
-        page.on_update(delivery(1, "web2", &"long 世界 ".repeat(2000)));
+        let (mut page, _sent) = page();
+        page.on_update(Update::Delivered(message(1, "web2", &"long 世界 ".repeat(2000))));
         type_in(&mut page, &"wide 世界 ".repeat(20));
         for (width, height) in [(1, 1), (2, 2), (5, 3), (7, 4), (8, 5), (80, 24), (300, 100)] {
             drawn(&mut page, width, height);

@@ -2,13 +2,15 @@
 //! exited, the chat connects again.
 
 use crate::{
-    api::{OUTCOME, v1},
+    api::{OUTCOME, Reply, v1},
     args::agent::AgentTarget,
-    client::Agent,
+    client::{
+        Agent,
+        calls::{ANSWER_TIMEOUT, response, stopped},
+    },
     failure::NoAgent,
     output::MemberLine,
 };
-use anyhow::bail;
 use std::{convert::Infallible, time::Duration};
 use tokio::{
     sync::{
@@ -17,7 +19,7 @@ use tokio::{
     },
     time::{sleep, timeout},
 };
-use tonic::{Code, Response, Streaming};
+use tonic::{Code, Streaming};
 
 /// The capacity of the update queue. When it is full, the agent has to wait.
 const UPDATES_MAX: usize = 1024;
@@ -27,14 +29,17 @@ const TEXTS_MAX: usize = 1024;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval while a text has a position but some members still lack it.
 const FAST_POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// The time within which a working agent answers.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 const RECONNECT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Displayed when the messages of another group begin.
 pub(super) const NEW_GROUP: &str = "the whole group was restarted; numbering starts again";
 pub(super) const QUEUE_FULL: &str =
     "not sent: too many messages are waiting for delivery; try again in a moment";
+
+/// The warning about messages that had no position when the chat ended.
+pub(super) fn not_delivered(count: usize) -> String {
+    format!("{count} of your messages were not delivered yet; they may still be")
+}
 
 /// An event for the chat.
 #[derive(Clone, Debug)]
@@ -145,9 +150,7 @@ impl Session {
                 }
                 // An event of a newer agent, which this version cannot interpret.
                 Ok(Some(_)) => {}
-                Ok(None) => {
-                    bail!(NoAgent(format!("the agent at {} has stopped", self.agent.address)))
-                }
+                Ok(None) => return Err(stopped(&self.agent).into()),
                 Err(status) if status.code() == Code::Aborted => {
                     self.last_sent.send_replace(0);
                     self.update(Update::NewGroup).await;
@@ -205,13 +208,9 @@ impl Session {
     }
 
     /// Waits for a call that a working agent answers at once.
-    async fn call<T>(
-        &self,
-        call: impl Future<Output = tonic::Result<Response<T>>>,
-    ) -> anyhow::Result<T> {
+    async fn call<T>(&self, call: impl Future<Output = Reply<T>>) -> anyhow::Result<T> {
         let silent = || NoAgent(format!("the agent at {} does not answer", self.agent.address));
-        let answer = timeout(ANSWER_TIMEOUT, call).await.map_err(|_| silent())?;
-        Ok(answer.map_err(|status| self.agent.explain(&status))?.into_inner())
+        response(&self.agent, timeout(ANSWER_TIMEOUT, call).await.map_err(|_| silent())?)
     }
 
     async fn update(&self, update: Update) {

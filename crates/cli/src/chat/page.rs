@@ -154,11 +154,11 @@ impl Page {
             return;
         }
         let is_command = before.starts_with('/') && word.len() == before.len();
-        let known = self.state.iter().flat_map(|state| &state.members);
+        let members = self.state.iter().flat_map(|state| &state.members);
         let known: Vec<String> = if is_command {
             COMMANDS.map(str::to_owned).into()
         } else {
-            known.map(|line| sanitize(&line.name)).collect()
+            members.map(|line| sanitize(&line.name)).collect()
         };
         let matches: Vec<String> = known.into_iter().filter(|one| one.starts_with(&word)).collect();
         let Some(first) = matches.first() else { return };

@@ -1,9 +1,6 @@
 //! The chat without a full screen, for pipes, scripts and screen readers.
 
-use super::{
-    link::{Link, NEW_GROUP, QUEUE_FULL, Update},
-    not_delivered,
-};
+use super::link::{Link, NEW_GROUP, QUEUE_FULL, Update, not_delivered};
 use crate::{
     client,
     failure::NoAgent,

@@ -16,7 +16,6 @@ use ratatui::{
     widgets::{Cell, Row, Table},
 };
 
-#[derive(Debug)]
 pub(super) struct Page {
     snapshot: Snapshot,
     rates: Rates,
@@ -48,7 +47,8 @@ pub(super) fn draw(page: &Page, frame: &mut Frame) {
     let [top, order, members, locks, _, last] =
         Layout::vertical(heights.into_iter().chain([Fill(1), Length(1)])).areas(frame.area());
     frame.render_widget(Line::from(title(snapshot)).style(Style::new().reversed()), top);
-    let (position, rate) = (grouped(snapshot.status.position), rate(page.rates.deliveries));
+    let position = grouped(snapshot.status.position);
+    let rate = rate(page.rates.deliveries.per_second);
     frame.render_widget(Line::from(format!("ordered messages: {position}, {rate}/s")), order);
     draw_members(snapshot, frame, members);
     draw_locks(&snapshot.locks, &page.rates, frame, locks);
@@ -117,7 +117,7 @@ fn draw_locks(locks: &[LockLine], rates: &Rates, frame: &mut Frame, area: Rect) 
     let rows = locks.iter().map(|line| {
         let at = line.at.as_deref().map(sanitize).unwrap_or_default();
         let fence = line.fence.map_or("-".into(), |fence| fence.to_string());
-        let grants = rate(rates.grants.get(&line.lock).copied());
+        let grants = rate(rates.grants.get(&line.lock).and_then(|rate| rate.per_second));
         Row::new([sanitize(&line.lock), at, fence, grants, waiters(line)])
     });
     let longest = locks.iter().map(|line| sanitize(&line.lock).chars().count()).max();
@@ -143,24 +143,13 @@ fn rate(rate: Option<f64>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::output::{AgentStatus, MemberLine};
+    use crate::{api::v1, output::MemberLine};
     use std::time::{Duration, Instant};
 
     fn snapshot(at: Instant, position: u64, fence: u64) -> Snapshot {
-        let status = AgentStatus {
-            changing: false,
-            draining: None,
-            node: "web1".into(),
-            listen: "10.0.0.4:7464".into(),
-            version: "1".into(),
-            view: Some(3),
-            quorum: true,
-            waiting_for: Vec::new(),
-            missing: Vec::new(),
-            position,
-            order_wait: None,
-            through: None,
-        };
+        let (node, listen) = ("web1".into(), "10.0.0.4:7464".into());
+        let status =
+            v1::StatusResponse { node, listen, view: 3, quorum: true, position, ..<_>::default() };
         let known = [("web1", PeerState::Up), ("web2\u{1b}", PeerState::Suspect)];
         let members = known.map(|(name, state)| MemberLine {
             name: name.into(),
@@ -169,17 +158,13 @@ mod tests {
             state,
         });
         let lock = LockLine {
-            lock: "nightly".into(),
             at: Some("web1".into()),
             fence: Some(fence),
             waiting: 2,
             wanted_by: vec!["web2".into()],
-            shared: false,
-            permits: None,
-            holders: Vec::new(),
-            lease_ms: None,
+            ..v1::LockInfo { lock: "nightly".into(), ..<_>::default() }.into()
         };
-        Snapshot { at, status, members: members.into(), locks: vec![lock] }
+        Snapshot { at, status: status.into(), members: members.into(), locks: vec![lock] }
     }
 
     /// The words of each row.

@@ -2,18 +2,13 @@
 
 use crate::{
     api::v1,
-    client::Agent,
+    client::{Agent, calls::ANSWER_TIMEOUT},
     failure::NoAgent,
     output::{AgentStatus, LockLine, MemberLine},
 };
-use std::{
-    collections::BTreeMap,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeMap, time::Instant};
 use tokio::time::timeout;
 
-/// The time within which a working agent answers.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The number of bits below the view number in a fence.
 const FENCE_SEQUENCE_BITS: u32 = 40;
 
@@ -47,47 +42,41 @@ impl Snapshot {
     }
 }
 
-/// Events per second.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Rates {
-    position: Option<(Instant, u64)>,
-    /// The last fence of each lock, with its time.
-    fences: BTreeMap<String, (Instant, u64)>,
-    /// Delivered messages.
-    pub(super) deliveries: Option<f64>,
+    pub(super) deliveries: Rate,
     /// Grants of each lock by any member. Each grant has the next fence.
-    pub(super) grants: BTreeMap<String, f64>,
+    pub(super) grants: BTreeMap<String, Rate>,
 }
 
 impl Rates {
-    pub(super) fn add(&mut self, snapshot: &Snapshot) {
-        let position = snapshot.status.position;
-        let before = self.position.replace((snapshot.at, position));
-        self.deliveries = before.and_then(|(at, before)| {
-            Some(per_second(position.checked_sub(before)?, snapshot.at.duration_since(at)))
-        });
+    pub(super) fn add(&mut self, Snapshot { at, status, locks, .. }: &Snapshot) {
+        self.deliveries.add(*at, status.position);
         // A lock that the agent has dropped needs no rate.
-        let known = |name: &String| snapshot.locks.iter().any(|lock| lock.lock == *name);
-        self.fences.retain(|name, _| known(name));
-        self.grants.retain(|name, _| known(name));
-        for lock in &snapshot.locks {
+        self.grants.retain(|name, _| locks.iter().any(|lock| lock.lock == *name));
+        for lock in locks {
             let Some(fence) = lock.fence else { continue };
-            let Some((at, before)) = self.fences.insert(lock.lock.clone(), (snapshot.at, fence))
-            else {
-                continue;
-            };
-            if fence >> FENCE_SEQUENCE_BITS == before >> FENCE_SEQUENCE_BITS && fence >= before {
-                let rate = per_second(fence - before, snapshot.at.duration_since(at));
-                self.grants.insert(lock.lock.clone(), rate);
-            } else {
-                // Fences start again in a new view.
-                self.grants.remove(&lock.lock);
-            }
+            let rate = self.grants.entry(lock.lock.clone()).or_default();
+            // Fences start again in a new view.
+            rate.last
+                .take_if(|(_, last)| *last >> FENCE_SEQUENCE_BITS != fence >> FENCE_SEQUENCE_BITS);
+            rate.add(*at, fence);
         }
     }
 }
 
-#[expect(clippy::cast_precision_loss, reason = "the counts are small")]
-fn per_second(count: u64, span: Duration) -> f64 {
-    count as f64 / span.as_secs_f64().max(0.001)
+/// The growth of a counter between its last two readings.
+#[derive(Default)]
+pub(super) struct Rate {
+    last: Option<(Instant, u64)>,
+    pub(super) per_second: Option<f64>,
+}
+
+impl Rate {
+    #[expect(clippy::cast_precision_loss, reason = "the differences are small")]
+    fn add(&mut self, now: Instant, count: u64) {
+        self.per_second = self.last.replace((now, count)).and_then(|(then, last)| {
+            Some(count.checked_sub(last)? as f64 / (now - then).as_secs_f64().max(0.001))
+        });
+    }
 }
