@@ -4,17 +4,16 @@ pub(crate) mod client;
 pub(crate) mod receive;
 pub(crate) mod tools;
 
-pub(crate) use roundelay_agent::args::{
-    Format, OutputArgs, Shared, agent, duration, lease, security,
-};
+pub(crate) use roundelay_agent::args::{Format, Shared, agent, duration, lease, security};
 pub(crate) use roundelay_lab::args::{
     bench,
     demo::{Demo, DemoNode},
     maelstrom, sim,
 };
 
-use clap::{Args, Parser, Subcommand, ValueEnum, builder::ArgPredicate};
-use std::{num::ParseFloatError, path::PathBuf, time::Duration};
+use clap::{Args, CommandFactory as _, Parser, Subcommand, ValueEnum, builder::ArgPredicate};
+use roundelay_agent::{config, failure::Usage};
+use std::{env, ffi::OsString, num::ParseFloatError, path::PathBuf, time::Duration};
 
 /// The minimum of `--evict-slow`: two heartbeat intervals.
 const EVICT_SLOW_MIN: Duration = Duration::from_secs(2);
@@ -313,6 +312,12 @@ pub(crate) struct Multicast {
     pub(crate) shared: Shared,
 }
 
+/// The command line, extended by the settings of the environment and the configuration file.
+pub(crate) fn command_line() -> Result<Vec<OsString>, Usage> {
+    let is_lock = env::args_os().nth(1).is_some_and(|word| word == "lock");
+    config::command_line(&if is_lock { client::Lock::program() } else { Cli::command() })
+}
+
 /// Parses the value of `--evict-slow`.
 fn evict_slow(text: &str) -> Result<Duration, String> {
     let too_short = "this must be at least 2s, because nodes report their progress once a second";
@@ -352,7 +357,6 @@ fn k(text: &str) -> Result<f64, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clap::CommandFactory;
 
     #[test]
     fn examples_fit_narrow_terminals() {

@@ -40,7 +40,7 @@ pub(crate) async fn run(args: Chat) -> anyhow::Result<ExitCode> {
         Ok(agent) => plain::run(Link::start(client.target, agent, 0), &output, &shutdown).await,
         Err(error) => Err(error),
     };
-    crate::finish(ended, &output).await
+    crate::exit::finish(ended, &output).await
 }
 
 async fn on_screen(mut link: Link, shutdown: &Shutdown) -> anyhow::Result<ExitCode> {

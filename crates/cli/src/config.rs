@@ -3,22 +3,14 @@
 use crate::{
     args::{
         Cli,
-        client::Lock,
         tools::{Config, Show},
     },
-    failure::Usage,
     output::Output,
     shutdown::Shutdown,
 };
 use clap::CommandFactory as _;
-use roundelay_agent::config::{self as settings, show};
-use std::{env, ffi::OsString, process::ExitCode};
-
-/// The command line, extended by the settings of the environment and the configuration file.
-pub(crate) fn command_line() -> Result<Vec<OsString>, Usage> {
-    let is_lock = env::args_os().nth(1).is_some_and(|word| word == "lock");
-    settings::command_line(&if is_lock { Lock::program() } else { Cli::command() })
-}
+use roundelay_agent::config::show;
+use std::process::ExitCode;
 
 pub(crate) async fn run(Config::Show(Show { config, output }): Config) -> anyhow::Result<ExitCode> {
     let output = Output::start(output.format, None, Shutdown::new());
@@ -29,5 +21,5 @@ pub(crate) async fn run(Config::Show(Show { config, output }): Config) -> anyhow
         }
         Err(error) => Err(error.into()),
     };
-    crate::finish(ended, &output).await
+    crate::exit::finish(ended, &output).await
 }

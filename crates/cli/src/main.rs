@@ -4,6 +4,7 @@ mod args;
 mod chat;
 mod client;
 mod config;
+mod exit;
 mod gossip;
 mod input;
 mod manual;
@@ -51,7 +52,7 @@ fn start() -> anyhow::Result<ExitCode> {
     if client::is_keeper() {
         return block_on(client::run_keeper());
     }
-    let line = config::command_line()?;
+    let line = args::command_line()?;
     let command = match Lock::parse(&line) {
         Some(lock) => Command::Client(Client::Lock(lock)),
         None => Cli::parse_from(line).command,
@@ -111,7 +112,8 @@ async fn run(command: Command, terminal: &Terminal) -> anyhow::Result<ExitCode> 
             let shutdown = prepare()?;
             let output = Output::start(args.output.format, None, shutdown.clone());
             let at_terminal = terminal.exists() && io::stdout().is_terminal();
-            finish(demo::run(args, output.clone(), shutdown, at_terminal).await, &output).await
+            exit::finish(demo::run(args, output.clone(), shutdown, at_terminal).await, &output)
+                .await
         }
     }
 }
@@ -150,17 +152,5 @@ async fn run_program(program: Program, terminal: &Terminal) -> anyhow::Result<Ex
         }
     };
     let ended = ended.or_else(|error| error.downcast().map(|Cancelled| ()));
-    finish(ended.map(|()| ExitCode::SUCCESS), &output).await
-}
-
-/// Flushes the output. In JSON mode, it first adds the error, for programs that read only stdout.
-async fn finish(ended: anyhow::Result<ExitCode>, output: &Output) -> anyhow::Result<ExitCode> {
-    if let Err(error) = &ended
-        && !output.is_human()
-    {
-        output.error(format!("{error:#}")).await;
-    }
-    output.hurry();
-    output.flush().await;
-    ended
+    exit::finish(ended.map(|()| ExitCode::SUCCESS), &output).await
 }

@@ -215,7 +215,7 @@ pub(crate) fn unknown_command(line: &str, help: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::args::{Format, OutputArgs};
+    use roundelay_agent::args::{Format, OutputArgs};
 
     #[test]
     fn missing_key_is_reported_first() {

@@ -1,14 +1,13 @@
 //! The commands that talk to an agent.
 
-use super::{
-    Format, OutputArgs,
-    agent::{AgentTarget, topic},
-    duration,
-    receive::{Handle, Receive},
-};
+use super::receive::{Handle, Receive};
 use clap::{Args, Command, FromArgMatches as _, Subcommand};
 use roundelay::{LockName, Topic, core::tokenring::PERMITS_MAX};
-use roundelay_agent::args::{period, time};
+use roundelay_agent::args::{
+    Format, OutputArgs,
+    agent::{AgentTarget, topic},
+    duration, period, time,
+};
 use std::{ffi::OsString, path::PathBuf, time::Duration};
 
 const PERMITS: i64 = PERMITS_MAX as i64;

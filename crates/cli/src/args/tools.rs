@@ -1,8 +1,9 @@
 //! The command lines of `chat`, `top`, `config`, `completions` and `man`.
 
-use super::{OutputArgs, client::AgentArgs};
+use super::client::AgentArgs;
 use clap::{Args, Subcommand};
 use clap_complete::Shell;
+use roundelay_agent::args::OutputArgs;
 use std::path::PathBuf;
 
 #[derive(Debug, Args)]

@@ -39,7 +39,7 @@ pub(crate) async fn with_agent<T: Termination>(
         ended = within(limit, work) => ended.map(T::report),
         () = closed.requested() => Ok(ExitCode::SUCCESS),
     };
-    crate::finish(ended, &output).await
+    crate::exit::finish(ended, &output).await
 }
 
 /// Fails if `work` exceeds the time limit, if there is one.

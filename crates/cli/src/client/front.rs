@@ -8,7 +8,7 @@
 //! cannot be granted to anyone else before.
 
 use super::{guarded, reporter::Reporter};
-use crate::{args::client::Lock, config, output::Output, program::own_program, shutdown::Shutdown};
+use crate::{args::client::Lock, exit, output::Output, program::own_program, shutdown::Shutdown};
 use anyhow::Context as _;
 use futures_util::{
     StreamExt as _,
@@ -24,7 +24,6 @@ use rustix::{
     process::{Pid, Signal, WaitOptions, WaitStatus, getpgrp, kill_process, waitpid},
     termios::tcgetpgrp,
 };
-use signal_hook::low_level::emulate_default_handler;
 use std::{
     env,
     ffi::{CStr, OsStr, OsString},
@@ -81,7 +80,7 @@ pub(super) async fn run(args: Lock) -> anyhow::Result<ExitCode> {
     let signals = catch(&FORWARDED_SIGNALS)?;
     // A reader that is slow or absent must not delay anything.
     let output = Output::start(args.format, None, Shutdown::new());
-    let line = config::command_line()?;
+    let line = crate::args::command_line()?;
     let (link, keeper_end) = Pipe::pair()?;
     let keeper = spawn_keeper(keeper_end).context("cannot start a process")?;
     // An error means that the keeper has exited, which is handled below.
@@ -117,20 +116,9 @@ pub(super) async fn run(args: Lock) -> anyhow::Result<ExitCode> {
     output.hurry();
     output.flush().await;
     if let Some(killer) = killer.filter(|_| connection.is_none() && is_terminated) {
-        exit_by_signal(killer);
+        exit::by_signal(killer);
     }
     Ok(ExitCode::from(code))
-}
-
-/// Terminates this process by a signal. After Ctrl-C, a shell ends its script only if the program
-/// that it waits for was terminated in this way.
-pub(super) fn exit_by_signal(signal: Signal) -> ! {
-    // The kernel does not terminate the first process of a container by an unhandled signal.
-    if process::id() != 1 {
-        // Returns only if the signal is unknown.
-        let _ = emulate_default_handler(signal.as_raw());
-    }
-    process::exit(128 + signal.as_raw())
 }
 
 /// Starts the keeper. One end of the link also serves as its output, since the terminal may soon
@@ -172,7 +160,7 @@ async fn serve_keeper(
             biased;
             Some(signal) = signals.next() => {
                 if connection.is_none() {
-                    exit_by_signal(signal);
+                    exit::by_signal(signal);
                 }
                 let from_terminal = if is_from_terminal(signal) { FROM_TERMINAL } else { 0 };
                 // An error means that the keeper has just exited.

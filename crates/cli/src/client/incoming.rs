@@ -94,7 +94,7 @@ impl<'a> Command<'a> {
             ended = &mut work => ended,
         };
         drop(work);
-        crate::finish(ended.map(|()| ExitCode::SUCCESS), &output).await
+        crate::exit::finish(ended.map(|()| ExitCode::SUCCESS), &output).await
     }
 
     async fn work(&self, output: &Output) -> anyhow::Result<()> {

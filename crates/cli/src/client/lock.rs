@@ -4,7 +4,7 @@
 //! ends the command before that, even if the agent has died, is stopped or is cut off (H11).
 
 use super::{
-    front::{Front, FrontEvent, Streams, USER_SIGNALS, exit_by_signal},
+    front::{Front, FrontEvent, Streams, USER_SIGNALS},
     guarded::{self, SCAN_INTERVAL, signal_all},
     lock_request::{GRACE_DIVISOR, Grant, LOCK, LOCKS, Refused, Request, Skipped},
     reporter::Reporter,
@@ -12,7 +12,7 @@ use super::{
 use crate::{
     api::v1::{self, lock_event::Kind},
     args::{Format, client::Lock},
-    boot,
+    boot, exit,
     failure::{error_text, exit_code},
     log,
     output::Report,
@@ -144,7 +144,7 @@ async fn run_locked(
     };
     reporter.report(&report);
     if is_interrupted {
-        exit_by_signal(Signal::INT);
+        exit::by_signal(Signal::INT);
     }
     Ok(ExitCode::from(code))
 }
