@@ -23,7 +23,7 @@ const LISTED_LAST: usize = 100;
 const RATE_MAX: f64 = 100_000.0;
 
 /// Locks, publish/subscribe and totally ordered messages for a group of machines, without a central server
-#[derive(Debug, Parser)]
+#[derive(Parser)]
 #[command(name = "roundelay", version, propagate_version = true, max_term_width = 100)]
 #[command(after_help = "\
 Examples:
@@ -47,7 +47,7 @@ pub(crate) struct Cli {
     pub(crate) command: Command,
 }
 
-#[derive(Debug, Subcommand)]
+#[derive(Subcommand)]
 pub(crate) enum Command {
     #[command(flatten)]
     Program(Program),
@@ -81,7 +81,7 @@ pub(crate) enum Command {
 }
 
 /// Programs that run until they are stopped and accept commands on standard input.
-#[derive(Debug, Subcommand)]
+#[derive(Subcommand)]
 pub(crate) enum Program {
     /// Run the agent that makes this machine part of a group
     Agent(agent::Agent),
@@ -99,7 +99,7 @@ pub(crate) enum Program {
     DemoNode(DemoNode),
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, ValueEnum)]
 pub(crate) enum ModeArg {
     /// The token always moves around the ring, and every hop is shown
     Circulate,
@@ -117,7 +117,7 @@ pub(crate) enum StrategyArg {
 }
 
 /// The file that lists the nodes, and the name of this node in it.
-#[derive(Debug, Args)]
+#[derive(Args)]
 pub(crate) struct Identity {
     /// Name of this node in the file, as with --name
     #[arg(value_name = "NAME", conflicts_with = "name")]
@@ -138,7 +138,7 @@ impl Identity {
     }
 }
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 #[command(after_help = "\
 Type these commands while it runs:
   start         create the ring and its token; once, at any one node
@@ -191,7 +191,7 @@ pub(crate) struct Tokenring {
     pub(crate) shared: Shared,
 }
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 #[command(after_help = "\
 Type a text to send it to every node, or one of these commands:
   /send TEXT        send TEXT, even if it begins with a slash
@@ -245,7 +245,7 @@ pub(crate) struct Gossip {
     pub(crate) shared: Shared,
 }
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 #[command(after_help = "\
 Type a text to send it to all nodes, or one of these commands:
   /generate RATE    send RATE random messages per second
@@ -398,7 +398,7 @@ mod tests {
     fn k_implies_the_rumor_strategy() {
         let parse = |text: &str| match Cli::parse_from(text.split(' ')).command {
             Command::Program(Program::Gossip(gossip)) => (gossip.strategy, gossip.k),
-            other => panic!("{other:?}"),
+            _ => panic!("{text} is another command"),
         };
         assert_eq!(parse("roundelay gossip"), (StrategyArg::Tree, None));
         assert_eq!(parse("roundelay gossiping --k 2"), (StrategyArg::Rumor, Some(2.0)));

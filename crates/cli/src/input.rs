@@ -31,7 +31,6 @@ const QUIT_WORDS: [&str; 4] = ["quit", "exit", "/quit", "/exit"];
 
 const PROMPT: &str = "> ";
 
-#[derive(Debug)]
 pub(crate) struct Input {
     kind: Kind,
     lines: mpsc::Receiver<Received>,
@@ -42,7 +41,6 @@ pub(crate) struct Input {
     ended: bool,
 }
 
-#[derive(Debug)]
 enum Kind {
     /// A terminal with a line editor, which reads one line for each prompt that it is sent.
     Editor { ask: blocking::Sender<String>, asked: bool },
@@ -53,14 +51,12 @@ enum Kind {
 }
 
 /// A message from the reading thread, which closes the channel at the end of the input.
-#[derive(Debug)]
 enum Received {
     Line(Line),
     /// Ctrl-C, seen by the editor.
     Interrupted,
 }
 
-#[derive(Debug)]
 struct Line {
     text: Result<String, InvalidLine>,
     at: Instant,

@@ -27,7 +27,6 @@ const FLUSH_TIMEOUT: Duration = Duration::from_millis(200);
 const WORDS_FILE: &str = "words.txt";
 
 /// Input, output and shutdown of a program.
-#[derive(Debug)]
 pub(crate) struct Console {
     pub(crate) input: Input,
     pub(crate) output: Output,

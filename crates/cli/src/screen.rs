@@ -18,7 +18,6 @@ const EVENTS_MAX: usize = 1024;
 const CHARS_MAX: usize = 4096;
 
 /// Full-screen mode. Dropping this value restores the terminal, also after a panic.
-#[derive(Debug)]
 pub(crate) struct Screen {
     terminal: DefaultTerminal,
     events: Receiver<Event>,

@@ -47,7 +47,7 @@ Examples:
 The command prints the position of the message when a majority of the members has it. `roundelay \
 deliveries` prints the messages.";
 
-#[derive(Debug, Subcommand)]
+#[derive(Subcommand)]
 pub(crate) enum Client {
     /// Run a command while holding a lock that is exclusive across the group
     Lock(Lock),
@@ -81,7 +81,7 @@ pub(crate) enum Client {
     Leave(Leave),
 }
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 #[command(after_help = "\
 Examples:
   roundelay lock nightly -- ./backup.sh            wait for the lock, then run
@@ -172,7 +172,7 @@ impl Lock {
     }
 }
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 #[command(after_help = "\
 Examples:
   roundelay jobs
@@ -191,7 +191,7 @@ pub(crate) struct Jobs {
     pub(crate) display: WatchArgs,
 }
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 #[command(after_help = "\
 Examples:
   roundelay leave               stop the commands that hold locks here
@@ -211,7 +211,7 @@ pub(crate) struct Leave {
 }
 
 /// The agent to use, and the output format.
-#[derive(Debug, Args)]
+#[derive(Args)]
 pub(crate) struct AgentArgs {
     #[command(flatten)]
     pub(crate) target: AgentTarget,
@@ -221,7 +221,7 @@ pub(crate) struct AgentArgs {
 }
 
 /// A request to an agent, with a time limit.
-#[derive(Debug, Args)]
+#[derive(Args)]
 pub(crate) struct Call {
     /// Stop after this time, with exit code 4; a request that was sent may still take effect
     #[arg(long, value_name = "TIME", value_parser = duration)]
@@ -231,7 +231,7 @@ pub(crate) struct Call {
     pub(crate) client: AgentArgs,
 }
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 #[command(after_help = "\
 Examples:
   roundelay publish deploys 'web 2.1 is out'
@@ -257,7 +257,7 @@ pub(crate) struct Publish {
     pub(crate) wait: Option<u64>,
 }
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 #[command(after_help = "\
 Examples:
   roundelay subscribe deploys
@@ -304,7 +304,7 @@ pub(crate) struct Subscribe {
     pub(crate) call: Call,
 }
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 #[command(mut_arg("exec", |exec| exec.requires("watch")))]
 pub(crate) struct Members {
     #[command(flatten)]
@@ -315,7 +315,7 @@ pub(crate) struct Members {
 }
 
 /// The flags of `status`, which `members`, `locks` and `jobs` share.
-#[derive(Debug, Args)]
+#[derive(Args)]
 pub(crate) struct WatchArgs {
     /// Keep running, and print again after each change
     #[arg(long)]
@@ -325,7 +325,7 @@ pub(crate) struct WatchArgs {
     pub(crate) call: Call,
 }
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 #[command(after_help = "\
 Examples:
   roundelay locks
@@ -340,7 +340,7 @@ pub(crate) struct Locks {
 }
 
 /// `roundelay send`, and the arguments that `roundelay publish` shares with it.
-#[derive(Debug, Args)]
+#[derive(Args)]
 pub(crate) struct MessageArgs {
     /// Text to send [default: each line of stdin is a message]
     pub(crate) text: Option<String>,
@@ -353,7 +353,7 @@ pub(crate) struct MessageArgs {
     pub(crate) call: Call,
 }
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 #[command(after_help = "\
 Examples:
   roundelay deliveries
@@ -381,7 +381,7 @@ pub(crate) struct Deliveries {
     pub(crate) call: Call,
 }
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 #[command(after_help = "\
 Use this only if the --dead members are switched off for good. If they still run somewhere, there will \
 be two groups, and both grant the same locks.
@@ -405,7 +405,7 @@ pub(crate) struct Force {
     pub(crate) call: Call,
 }
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 #[command(after_help = "\
 Example:
   roundelay forget web3

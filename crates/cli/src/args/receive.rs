@@ -8,7 +8,7 @@ use std::{ffi::OsString, path::PathBuf, time::Duration};
 const NAME_BYTES_MAX: usize = 64;
 
 /// Flags of `roundelay subscribe` and `roundelay deliveries`.
-#[derive(Debug, Default, Args)]
+#[derive(Default, Args)]
 pub(crate) struct Receive {
     /// Continue where the subscription of this name stopped, also after a restart of the machine
     #[arg(long = "as", value_name = "NAME", value_parser = name)]
@@ -35,7 +35,7 @@ pub(crate) struct Receive {
 }
 
 /// The program that handles each message or change.
-#[derive(Debug, Default, Args)]
+#[derive(Default, Args)]
 pub(crate) struct Handle {
     /// Run this program for each event, without a shell
     #[arg(long, value_name = "PROGRAM")]

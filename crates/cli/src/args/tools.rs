@@ -6,7 +6,7 @@ use clap_complete::Shell;
 use roundelay_agent::args::OutputArgs;
 use std::path::PathBuf;
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 #[command(after_help = "\
 In a terminal, PageUp shows earlier messages, Tab completes commands and names, and /help lists the \
 commands. Ctrl-C, Ctrl-D or /quit exits.
@@ -31,7 +31,7 @@ pub(crate) struct Chat {
     pub(crate) client: AgentArgs,
 }
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 #[command(after_help = "\
 The screen shows what the local agent knows, updated every second. Press q to exit.
 
@@ -52,13 +52,13 @@ pub(crate) struct Top {
     pub(crate) client: AgentArgs,
 }
 
-#[derive(Debug, Subcommand)]
+#[derive(Subcommand)]
 pub(crate) enum Config {
     /// Print every setting of the agent, its value, and where the value comes from
     Show(Show),
 }
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 #[command(after_help = "\
 Every flag of `roundelay agent` is a setting. A flag on the command line overrides the environment, \
 which overrides the file:
@@ -90,7 +90,7 @@ pub(crate) struct Show {
     pub(crate) output: OutputArgs,
 }
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 #[command(after_help = "\
 Examples:
   source <(roundelay completions bash)            in ~/.bashrc
@@ -107,7 +107,7 @@ pub(crate) struct Completions {
     pub(crate) shell: Shell,
 }
 
-#[derive(Debug, Args)]
+#[derive(Args)]
 #[command(after_help = "\
 Examples:
   roundelay man lock | man -l -

@@ -19,7 +19,6 @@ use std::{
 const ITEMS_MAX: usize = 12_000;
 
 /// A text that was sent from this chat.
-#[derive(Clone, Debug)]
 struct Outgoing {
     text: String,
     /// The position of a delivered message with the same text, if it preceded the confirmation.
@@ -29,14 +28,14 @@ struct Outgoing {
 }
 
 /// A row on the screen: the number of its item, and the number of rows of that item below it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 struct Row {
     item: u64,
     below: usize,
 }
 
 /// The conversation and the visible part of it.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Conversation {
     items: VecDeque<Item>,
     /// The number of the first item.

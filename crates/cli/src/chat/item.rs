@@ -9,7 +9,6 @@ use ratatui::{
 const COLORS: [Color; 6] =
     [Color::Cyan, Color::Yellow, Color::Magenta, Color::Blue, Color::LightRed, Color::LightCyan];
 
-#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Item {
     Message(Message),
     /// Separates the messages that were sent before this chat started.
@@ -17,7 +16,6 @@ pub(super) enum Item {
     Note(String),
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Message {
     pub(super) position: u64,
     pub(super) time: u64,
@@ -27,7 +25,6 @@ pub(super) struct Message {
 }
 
 /// The state of a text that was sent from this chat.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Tick {
     /// The text was sent elsewhere.
     None,

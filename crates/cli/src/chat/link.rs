@@ -42,7 +42,6 @@ pub(super) fn not_delivered(count: usize) -> String {
 }
 
 /// An event for the chat.
-#[derive(Clone, Debug)]
 pub(super) enum Update {
     /// The chat is connected to the agent `node`, which has delivered up to `position`.
     Connected {
@@ -60,7 +59,7 @@ pub(super) enum Update {
 }
 
 /// The status of the group according to the agent.
-#[derive(Clone, Debug, Default)]
+#[derive(Default)]
 pub(super) struct State {
     /// The number of the view, or 0 outside of a group.
     pub(super) view: u64,
@@ -72,7 +71,6 @@ pub(super) struct State {
 }
 
 /// The queues between the chat and its connection.
-#[derive(Debug)]
 pub(super) struct Link {
     pub(super) texts: Sender<String>,
     pub(super) updates: Receiver<Update>,

@@ -30,7 +30,6 @@ Anything else is sent: … means on its way, ✓ delivered, ✓✓ delivered at 
 const COMMANDS: [&str; 3] = ["/help", "/quit", "/search"];
 
 /// The state of the screen.
-#[derive(Debug)]
 pub(super) struct Page {
     pub(super) conversation: Conversation,
     /// The name of the agent.

@@ -111,7 +111,7 @@ fn group(status: &v1::StatusResponse, failed: &[v1::FailedLink], answers: &[&Pro
 }
 
 /// The answer of a member.
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct Probe {
     name: String,
     took: Duration,

@@ -229,7 +229,7 @@ pub(super) struct Front {
 }
 
 /// A message from the front to the keeper.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum FrontEvent {
     /// The front forwards signals from now on.
     Ready,

@@ -133,7 +133,6 @@ pub(super) fn own_group() -> i32 {
 }
 
 /// A running process.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Process {
     id: Pid,
     group: i32,

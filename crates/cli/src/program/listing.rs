@@ -14,7 +14,7 @@ const REPORTED_MAX: usize = 8;
 const SHOWN_MAX: usize = 3;
 
 /// Names and addresses, in the order of a file.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Listing(Vec<(String, String)>);
 
 impl Listing {

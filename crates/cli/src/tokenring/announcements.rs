@@ -15,7 +15,7 @@ const TOPIC: &str = "roundelay.ring";
 /// The pause after each announcement. It limits the traffic when a script locks rapidly.
 const PAUSE: Duration = Duration::from_millis(100);
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Announcement {
     /// The names in the file of the sender, in their order.
@@ -29,7 +29,7 @@ enum Announcement {
 pub(super) type FileDifference = (String, String);
 
 /// A node's use of the lock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum LockState {
     #[serde(rename = "nothing")]

@@ -13,7 +13,6 @@ use tokio::time::timeout;
 const FENCE_SEQUENCE_BITS: u32 = 40;
 
 /// The state of the group at one moment.
-#[derive(Clone, Debug)]
 pub(super) struct Snapshot {
     pub(super) at: Instant,
     pub(super) status: AgentStatus,

@@ -19,14 +19,13 @@ pub(super) fn batch_max(receive: &Receive) -> u32 {
     if receive.save.is_some() { 1 } else { 1024 }
 }
 
-#[derive(Debug)]
 pub(super) struct Batch {
     pub(super) items: Vec<Item>,
     /// The position after the items, if the source knows it.
     pub(super) position: Option<Position>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(super) enum Item {
     Rumor(v1::Rumor),
     Message(v1::Message),
@@ -37,7 +36,7 @@ pub(super) enum Item {
 }
 
 /// The point at which a subscription continues.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Position {
     Cursor(#[serde(serialize_with = "to_base64", deserialize_with = "from_base64")] Bytes),
@@ -45,7 +44,7 @@ pub(super) enum Position {
 }
 
 /// Identifies the group whose order a position belongs to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Serialize, Deserialize)]
 pub(super) struct Group {
     pub(super) id: u64,
     /// The number of recoveries without a quorum.

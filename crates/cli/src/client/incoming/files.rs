@@ -10,7 +10,6 @@ use std::{
 };
 
 /// A durable temporary file that is not renamed to its final path yet.
-#[derive(Debug)]
 pub(super) struct Staged {
     temporary: PathBuf,
     path: PathBuf,

@@ -14,7 +14,6 @@ use std::{
 };
 
 /// The place of a subscription, which only this process uses.
-#[derive(Debug)]
 pub(super) struct Place {
     pub(super) path: PathBuf,
     /// The position at the start. None for a new subscription.
