@@ -65,10 +65,10 @@ pub(crate) async fn run(args: Gossip, mut console: Console) -> anyhow::Result<()
         census: Census::new(node.clone()),
         node,
         console,
-        shown: 0,
+        own_printed: 0,
         had_neighbor: false,
         received: 0,
-        last: VecDeque::new(),
+        recent: VecDeque::new(),
         confirm: Timer::default(),
     };
     let ended = program.run(events, shutdown).await;
@@ -86,11 +86,11 @@ struct Gossiper {
     census: Census,
     rumors: Rumors,
     /// The number of rumors from this node that have been printed.
-    shown: u64,
+    own_printed: u64,
     /// Whether a neighbor has been connected since this node published its last rumor.
     had_neighbor: bool,
     received: u64,
-    last: VecDeque<Rumor>,
+    recent: VecDeque<Rumor>,
     /// Runs after the end of the input, until the next check for confirmations.
     confirm: Timer,
 }
@@ -114,7 +114,7 @@ impl Program for Gossiper {
 
     /// Whether all texts have been sent, and a neighbor has them.
     async fn is_done(&mut self) -> bool {
-        let waits = self.shown < self.outbox.accepted || self.confirm.is_running();
+        let waits = self.own_printed < self.outbox.accepted || self.confirm.is_running();
         if waits || !self.outbox.is_done(&self.console) {
             return false;
         }
@@ -213,7 +213,7 @@ impl Gossiper {
             ("/peers", "") => self.on_peers().await,
             ("/nodes", "") => self.census.ask(),
             ("/rumors", "") => {
-                let rumors = self.last.iter().cloned().collect();
+                let rumors = self.recent.iter().cloned().collect();
                 self.console.output.report(Report::Rumors { rumors }).await;
             }
             ("/status", "") => self.on_status().await,
@@ -243,7 +243,7 @@ impl Gossiper {
         let rumor = match rumor {
             Ok(rumor) => rumor,
             Err(Lagged(count)) => {
-                let message = format!("{count} rumors are not shown: they came too fast");
+                let message = format!("{count} rumors are not own_printed: they came too fast");
                 return self.console.output.error(message).await;
             }
         };
@@ -258,14 +258,14 @@ impl Gossiper {
         }
         let rumor = Rumor::from(rumor);
         if rumor.hops == 0 {
-            self.shown += 1;
+            self.own_printed += 1;
         } else {
             self.received += 1;
         }
-        if self.last.len() == RUMORS_MAX {
-            self.last.pop_front();
+        if self.recent.len() == RUMORS_MAX {
+            self.recent.pop_front();
         }
-        self.last.push_back(rumor.clone());
+        self.recent.push_back(rumor.clone());
         self.console.output.report(Report::Rumor(rumor)).await;
     }
 

@@ -37,7 +37,7 @@ pub(crate) struct Input {
     /// Lines of a script that wait for a pending command.
     ahead: VecDeque<Line>,
     /// When the last line was read.
-    last: Option<Instant>,
+    last_read: Option<Instant>,
     ended: bool,
 }
 
@@ -114,7 +114,7 @@ impl Input {
     }
 
     fn new(kind: Kind, lines: mpsc::Receiver<Received>) -> Self {
-        Self { kind, lines, ahead: VecDeque::new(), last: None, ended: false }
+        Self { kind, lines, ahead: VecDeque::new(), last_read: None, ended: false }
     }
 
     /// Whether the input is a script, which gets no prompts and runs one command at a time.
@@ -140,7 +140,7 @@ impl Input {
             }
             let text = match self.lines.recv().await {
                 Some(Received::Line(line)) => {
-                    self.last = Some(line.at);
+                    self.last_read = Some(line.at);
                     line.text.unwrap_or_default()
                 }
                 None if self.is_script() => {
@@ -187,7 +187,7 @@ impl Input {
                     return Command::End;
                 }
                 Some(Received::Line(line)) => {
-                    let before = self.last.replace(line.at);
+                    let before = self.last_read.replace(line.at);
                     let is_separate = before.is_none_or(|before| line.at - before > SAME_WRITE);
                     let at_once = is_separate || !self.is_script();
                     if hold && !(at_once && line.is_quit(quit, self.is_script())) {

@@ -88,7 +88,7 @@ pub(crate) async fn run(args: Multicast, mut console: Console) -> anyhow::Result
         console,
         early: Vec::new(),
         incarnation: 0,
-        delivered: 0,
+        own_delivered: 0,
         position: 0,
         recovery: None,
     };
@@ -152,7 +152,7 @@ struct Order {
     /// The incarnation of this instance. Messages with a lower one are from earlier instances.
     incarnation: u64,
     /// The number of delivered messages that this instance has sent.
-    delivered: u64,
+    own_delivered: u64,
     /// The last position that was delivered, or is known to be missed.
     position: u64,
     recovery: Option<Recovery>,
@@ -246,7 +246,7 @@ impl Order {
     /// A lower bound on the typed or generated messages that have no position yet: messages from
     /// browsers and chats count as delivered, too. Too high a number would keep us from exiting.
     fn undelivered(&self) -> u64 {
-        self.outbox.accepted.saturating_sub(self.delivered)
+        self.outbox.accepted.saturating_sub(self.own_delivered)
     }
 
     fn is_own(&self, delivery: &Delivery) -> bool {
@@ -315,7 +315,7 @@ impl Order {
     }
 
     async fn on_message(&mut self, delivery: &Delivery) {
-        self.delivered += u64::from(self.is_own(delivery));
+        self.own_delivered += u64::from(self.is_own(delivery));
         self.position = delivery.position;
         let message = self.message(delivery);
         self.console.output.report(Report::Delivered(message)).await;
@@ -407,7 +407,8 @@ impl Order {
             tokio::select! {
                 biased;
                 Some(next) = self.deliveries.next() => {
-                    self.delivered += u64::from(next.message().is_some_and(|it| self.is_own(&it)));
+                    let is_own = next.message().is_some_and(|it| self.is_own(&it));
+                    self.own_delivered += u64::from(is_own);
                 }
                 left = &mut leave => break left,
             }

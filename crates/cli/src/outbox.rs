@@ -98,8 +98,8 @@ impl Outbox {
             Command::Line(line) => {
                 return ControlFlow::Continue(self.on_line(line.trim(), console).await);
             }
-            Command::Invalid(flaw) => {
-                console.output.error(format!("{} not sent: {flaw}", self.noun)).await;
+            Command::Invalid(reason) => {
+                console.output.error(format!("{} not sent: {reason}", self.noun)).await;
             }
             Command::Quit { at_once: true } => return ControlFlow::Break(()),
             Command::End if self.stay => {}

@@ -39,7 +39,7 @@ impl Console {
         Context { output: self.output.clone(), shutdown: self.shutdown.clone() }
     }
 
-    /// Asks a question until `parse` accepts the answer. Fails with [`Cancelled`] if the user quits.
+    /// Asks until `parse` accepts the answer. Fails with [`Cancelled`] if the user quits.
     pub(crate) async fn ask<T>(
         &mut self,
         question: &str,

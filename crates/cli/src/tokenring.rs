@@ -163,8 +163,8 @@ impl Program for Ring {
                 self.on_command(line.trim()).await;
                 self.console.flush().await;
             }
-            Step::Command(Command::Invalid(flaw)) => {
-                output.error(format!("command ignored: {flaw}")).await;
+            Step::Command(Command::Invalid(reason)) => {
+                output.error(format!("command ignored: {reason}")).await;
             }
             Step::Command(Command::End) if self.args.shared.stay => {}
             Step::Command(Command::End) if self.console.input.is_script() => self.ended = true,

@@ -138,7 +138,7 @@ impl Conversation {
     }
 
     /// Handles the result for the oldest unconfirmed text.
-    pub(super) fn sent(&mut self, sent: Result<u64, String>) {
+    pub(super) fn on_sent(&mut self, sent: Result<u64, String>) {
         let Some(index) = self.own.iter().position(|own| own.position.is_none()) else { return };
         let own = &self.own[index];
         match (sent, own.delivered_at) {
@@ -228,24 +228,24 @@ impl Conversation {
     }
 
     /// The number of items below the screen.
-    pub(super) fn below(&self) -> u64 {
+    pub(super) fn items_below(&self) -> u64 {
         self.bottom.map_or(0, |bottom| self.end() - 1 - bottom.item.max(self.first))
     }
 
     /// Scrolls up by a number of rows, but not beyond the first one.
-    pub(super) fn up(&mut self, rows: usize, width: usize, height: usize) {
+    pub(super) fn scroll_up(&mut self, rows: usize, width: usize, height: usize) {
         let Some(last) = self.end().checked_sub(1).filter(|last| *last >= self.first) else {
             return;
         };
         let bottom = self.bottom.unwrap_or(Row { item: last, below: 0 });
-        let (bottom, _) = self.above(bottom, rows, width);
-        let (_, shown) = self.above(bottom, height.saturating_sub(1), width);
+        let (bottom, _) = self.row_above(bottom, rows, width);
+        let (_, shown) = self.row_above(bottom, height.saturating_sub(1), width);
         self.bottom = Some(bottom);
-        self.down(height.saturating_sub(1) - shown, width);
+        self.scroll_down(height.saturating_sub(1) - shown, width);
     }
 
     /// Moves up by `rows`, but not beyond the first row. Returns the new row and the distance.
-    fn above(&self, from: Row, rows: usize, width: usize) -> (Row, usize) {
+    fn row_above(&self, from: Row, rows: usize, width: usize) -> (Row, usize) {
         let mut row = Row { item: from.item.max(self.first), below: from.below };
         let mut left = rows;
         loop {
@@ -264,7 +264,7 @@ impl Conversation {
     }
 
     /// Scrolls down by a number of rows.
-    pub(super) fn down(&mut self, mut rows: usize, width: usize) {
+    pub(super) fn scroll_down(&mut self, mut rows: usize, width: usize) {
         let Some(mut row) = self.bottom else { return };
         row.item = row.item.max(self.first);
         while rows > row.below {
@@ -303,8 +303,8 @@ impl Conversation {
         })?;
         self.found = Some(number);
         self.bottom = Some(Row { item: number, below: 0 });
-        self.down(height / 2, width);
-        self.up(0, width, height);
+        self.scroll_down(height / 2, width);
+        self.scroll_up(0, width, height);
         Some(position)
     }
 
@@ -382,17 +382,17 @@ pub(super) mod tests {
         // The message arrives before the confirmation.
         conversation.deliver(message(1, "a", "one"), "a");
         assert_eq!(shown(&conversation, 9), ["    1   a: one", "    …   two"]);
-        conversation.sent(Ok(1));
+        conversation.on_sent(Ok(1));
         assert_eq!(shown(&conversation, 9), ["    1✓  a: one", "    …   two"]);
         // The confirmation arrives first.
-        conversation.sent(Ok(3));
+        conversation.on_sent(Ok(3));
         conversation.deliver(message(2, "b", "two"), "a");
         assert_eq!(shown(&conversation, 9), ["    1✓  a: one", "    2   b: two", "    …   two"]);
         conversation.deliver(message(3, "a", "two"), "a");
         assert_eq!(shown(&conversation, 9)[2..], ["    3✓  a: two"]);
         // The text gets no position.
         conversation.submit("three");
-        conversation.sent(Err("why\u{7}".into()));
+        conversation.on_sent(Err("why\u{7}".into()));
         assert_eq!(shown(&conversation, 9)[3..], ["    -   not sent: three (why\\u{7})"]);
         assert_eq!(conversation.pending(), 0);
     }
@@ -402,7 +402,7 @@ pub(super) mod tests {
         let mut conversation = with_messages(2);
         let submit = |conversation: &mut Conversation, position| {
             conversation.submit("x");
-            conversation.sent(Ok(position));
+            conversation.on_sent(Ok(position));
             conversation.deliver(message(position, "a", "x"), "a");
         };
         submit(&mut conversation, 3);
@@ -440,25 +440,25 @@ pub(super) mod tests {
         conversation.deliver(message(21, "b", "a text that is longer than its row"), "a");
         let first_row = "   21   b: a text that is longer than";
         assert_eq!(shown(&conversation, 2), [first_row, "        its row"]);
-        conversation.up(1, WIDTH, 2);
+        conversation.scroll_up(1, WIDTH, 2);
         assert_eq!(shown(&conversation, 2), ["   20   b: no 20", first_row]);
-        conversation.up(3, WIDTH, 2);
+        conversation.scroll_up(3, WIDTH, 2);
         let there = ["   17   b: no 17", "   18   b: no 18"];
         assert_eq!(shown(&conversation, 2), there);
         conversation.deliver(message(22, "b", "new"), "a");
         assert_eq!(shown(&conversation, 2), there);
-        assert_eq!(conversation.below(), 4);
+        assert_eq!(conversation.items_below(), 4);
         // Scrolling stops at the first row, and follows the end again when it gets there.
-        conversation.up(1000, WIDTH, 2);
+        conversation.scroll_up(1000, WIDTH, 2);
         assert_eq!(shown(&conversation, 2), ["    1   b: no 1", "    2   b: no 2"]);
         for _ in 0..21 {
-            conversation.down(1, WIDTH);
+            conversation.scroll_down(1, WIDTH);
         }
         conversation.deliver(message(23, "b", "newer"), "a");
         assert_eq!(shown(&conversation, 1), ["   23   b: newer"]);
         // Everything fits.
-        conversation.up(1, WIDTH, 100);
-        assert_eq!(conversation.below(), 0);
+        conversation.scroll_up(1, WIDTH, 100);
+        assert_eq!(conversation.items_below(), 0);
     }
 
     #[test]
@@ -502,7 +502,7 @@ pub(super) mod tests {
         let mut conversation = with_messages(3);
         conversation.submit("first");
         conversation.rejoin();
-        conversation.sent(Ok(1));
+        conversation.on_sent(Ok(1));
         conversation.deliver(message(1, "a", "first"), "a");
         assert_eq!(shown(&conversation, 1), ["    1✓  a: first"]);
     }
@@ -510,14 +510,14 @@ pub(super) mod tests {
     #[test]
     fn history_is_limited() {
         let mut conversation = with_messages(10);
-        conversation.up(5, WIDTH, 3);
+        conversation.scroll_up(5, WIDTH, 3);
         let more = ITEMS_MAX as u64 + 50;
         (11..=more).for_each(|n| conversation.deliver(message(n, "b", "x"), "a"));
         assert_eq!((conversation.items.len(), conversation.numbers.len()), (ITEMS_MAX, ITEMS_MAX));
         // The visible rows were dropped.
         assert_eq!(shown(&conversation, 1), ["   51   b: x"]);
-        conversation.up(1, WIDTH, 3);
-        conversation.down(1, WIDTH);
+        conversation.scroll_up(1, WIDTH, 3);
+        conversation.scroll_down(1, WIDTH);
         assert_eq!(shown(&conversation, 1), ["   54   b: x"]);
     }
 }

@@ -45,7 +45,7 @@ pub(super) struct Page {
     /// Pasted lines that need a confirmation.
     pasted: Vec<String>,
     /// Feedback on the last input, shown in the hint line.
-    answer: Option<String>,
+    feedback: Option<String>,
     query: String,
     /// The width and height of the conversation when it was last drawn.
     pub(super) size: (usize, usize),
@@ -63,7 +63,7 @@ impl Page {
             history: VecDeque::new(),
             recalled: 0,
             pasted: Vec::new(),
-            answer: None,
+            feedback: None,
             query: String::new(),
             size: (80, 21),
         }
@@ -89,7 +89,7 @@ impl Page {
                 self.conversation.set_stable(state.stable);
                 self.state = Some(state);
             }
-            Update::Sent(sent) => self.conversation.sent(sent),
+            Update::Sent(sent) => self.conversation.on_sent(sent),
             Update::Disconnected(reason) => self.disconnected = Some(reason),
         }
     }
@@ -124,13 +124,13 @@ impl Page {
     }
 
     fn on_editing_key(&mut self, key: KeyEvent) {
-        self.answer = None;
+        self.feedback = None;
         let at_end = self.input.cursor() == self.input.value().chars().count();
         let (width, height) = self.size;
         let page = height.saturating_sub(2).max(1);
         match key.code {
-            KeyCode::PageUp => self.conversation.up(page, width, height),
-            KeyCode::PageDown => self.conversation.down(page, width),
+            KeyCode::PageUp => self.conversation.scroll_up(page, width, height),
+            KeyCode::PageDown => self.conversation.scroll_down(page, width),
             KeyCode::End if at_end => self.conversation.follow(),
             KeyCode::Esc => self.conversation.reset_view(),
             KeyCode::Up => self.recall(self.recalled + 1),
@@ -167,7 +167,7 @@ impl Page {
         let rest: String = first.chars().take(len).skip(word.chars().count()).collect();
         match matches.len() {
             1 => self.insert(&format!("{rest} ")),
-            _ if rest.is_empty() => self.answer = Some(matches.join("  ")),
+            _ if rest.is_empty() => self.feedback = Some(matches.join("  ")),
             _ => self.insert(&rest),
         }
     }
@@ -180,7 +180,7 @@ impl Page {
         let (value, cursor) = (self.input.value(), self.input.cursor());
         if value.len() + text.len() > LINE_BYTES_MAX {
             let max = LINE_BYTES_MAX >> 10;
-            self.answer = Some(format!(
+            self.feedback = Some(format!(
                 "a line can have at most {max} KiB; use `roundelay send` for longer messages"
             ));
             return;
@@ -213,7 +213,7 @@ impl Page {
                 if lines.len() > self.texts.capacity() {
                     let count = lines.len();
                     let reason = "too many at once; use `roundelay chat < FILE`";
-                    self.answer = Some(format!("{count} messages not sent: {reason}"));
+                    self.feedback = Some(format!("{count} messages not sent: {reason}"));
                     return;
                 }
                 for line in lines {
@@ -226,7 +226,7 @@ impl Page {
     }
 
     fn on_enter(&mut self) -> ControlFlow<()> {
-        self.answer = None;
+        self.feedback = None;
         self.recalled = 0;
         let line = self.input.value().trim().to_owned();
         if line.is_empty() {
@@ -242,7 +242,7 @@ impl Page {
             ("/search", text) => self.search(text),
             _ if word.starts_with('/') => {
                 let word = sanitize(word);
-                self.answer = Some(format!("unknown command {word}; /help lists the commands"));
+                self.feedback = Some(format!("unknown command {word}; /help lists the commands"));
                 return ControlFlow::Continue(());
             }
             // Sent untrimmed, because spaces may be significant.
@@ -265,7 +265,7 @@ impl Page {
         if sent {
             self.conversation.submit(&line);
         } else {
-            self.answer = Some(QUEUE_FULL.into());
+            self.feedback = Some(QUEUE_FULL.into());
         }
         sent
     }
@@ -276,13 +276,13 @@ impl Page {
             text.clone_into(&mut self.query);
         }
         if self.query.is_empty() {
-            self.answer = Some("/search needs a text the first time: /search TEXT".into());
+            self.feedback = Some("/search needs a text the first time: /search TEXT".into());
             return;
         }
         let (width, height) = self.size;
         let found = self.conversation.search(&self.query, again, width, height);
         let query = sanitize(&self.query);
-        self.answer = Some(match found {
+        self.feedback = Some(match found {
             Some(position) => format!(
                 "found at {position}; /search finds the match before, Esc returns to the end"
             ),
@@ -307,10 +307,10 @@ impl Page {
             let count = self.pasted.len();
             return (true, format!("send {count} lines as {count} messages ({first}…)? y or n"));
         }
-        if let Some(text) = self.answer.clone().or_else(|| self.delay()) {
+        if let Some(text) = self.feedback.clone().or_else(|| self.delay_reason()) {
             return (true, text);
         }
-        match self.conversation.below() {
+        match self.conversation.items_below() {
             0 => (false, "/help lists commands and keys".into()),
             below => {
                 (false, format!("↓ {below} more below; PageDown scrolls, Esc jumps to the end"))
@@ -319,7 +319,7 @@ impl Page {
     }
 
     /// Explains why messages are not being delivered, if that is the case.
-    fn delay(&self) -> Option<String> {
+    fn delay_reason(&self) -> Option<String> {
         if let Some(reason) = &self.disconnected {
             return Some(format!("reconnecting: {}", sanitize(reason)));
         }

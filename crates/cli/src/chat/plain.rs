@@ -40,7 +40,7 @@ pub(super) async fn run(
                     Ok(()) => pending += 1,
                     Err(_) => fail(QUEUE_FULL).await,
                 },
-                Command::Invalid(flaw) => fail(&format!("not sent: {flaw}")).await,
+                Command::Invalid(reason) => fail(&format!("not sent: {reason}")).await,
                 Command::Quit { at_once: true } => break,
                 Command::Quit { at_once: false } | Command::End => ended = true,
             },

@@ -1,6 +1,6 @@
 //! The commands that show or change the state of the group.
 
-use super::calls::{self, POLL, response, soon, with_agent};
+use super::calls::{self, POLL, response, short_call, with_agent};
 use crate::{
     api::v1,
     args::client::{Force, Forget, Jobs, Leave, Locks, WatchArgs},
@@ -33,7 +33,7 @@ pub(super) async fn locks(Locks { name, display }: Locks) -> anyhow::Result<Exit
         let draining = loop {
             let after = Some(locks.last().map(|last| last.lock.clone()).unwrap_or_default());
             let request = v1::LocksRequest { own: false, after, lock: lock.clone() };
-            let page = response(agent, soon(agent, calls.locks(request)).await?)?;
+            let page = response(agent, short_call(agent, calls.locks(request)).await?)?;
             locks.extend(page.locks.into_iter().map(LockLine::from));
             silent.extend(page.silent);
             if !page.more {
@@ -65,7 +65,7 @@ pub(super) async fn jobs(Jobs { name, forget, display }: Jobs) -> anyhow::Result
         .await;
     }
     show(&display, async |agent| {
-        let reply = soon(agent, agent.calls.clone().jobs(v1::JobsRequest {})).await?;
+        let reply = short_call(agent, agent.calls.clone().jobs(v1::JobsRequest {})).await?;
         let mut jobs = response(agent, reply)?.jobs;
         if let Some(name) = name {
             jobs.retain(|job| job.lock == name);

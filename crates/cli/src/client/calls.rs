@@ -54,7 +54,7 @@ pub(super) async fn within<T>(
 }
 
 /// Waits for a call that a working agent answers at once.
-pub(super) async fn soon<F: Future>(agent: &Agent, call: F) -> Result<F::Output, NoAgent> {
+pub(super) async fn short_call<F: Future>(agent: &Agent, call: F) -> Result<F::Output, NoAgent> {
     timeout(ANSWER_TIMEOUT, call).await.map_err(|_| agent.silent())
 }
 
@@ -69,11 +69,11 @@ pub(crate) fn stopped(agent: &Agent) -> NoAgent {
 }
 
 pub(super) async fn status(agent: &Agent) -> anyhow::Result<v1::StatusResponse> {
-    response(agent, soon(agent, agent.calls.clone().status(v1::StatusRequest {})).await?)
+    response(agent, short_call(agent, agent.calls.clone().status(v1::StatusRequest {})).await?)
 }
 
 pub(super) async fn members(agent: &Agent) -> anyhow::Result<v1::MembersResponse> {
-    response(agent, soon(agent, agent.calls.clone().members(v1::MembersRequest {})).await?)
+    response(agent, short_call(agent, agent.calls.clone().members(v1::MembersRequest {})).await?)
 }
 
 /// Waits for a call that may take long, and fails if the agent stops responding. After a while, it
@@ -87,7 +87,7 @@ pub(super) async fn long_call<T>(
     loop {
         let check = async {
             sleep(pause).await;
-            soon(agent, agent.calls.clone().status(v1::StatusRequest {})).await
+            short_call(agent, agent.calls.clone().status(v1::StatusRequest {})).await
         };
         let status = tokio::select! {
             answer = &mut call => return Ok(answer),

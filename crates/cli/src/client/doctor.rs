@@ -27,7 +27,7 @@ const SYNC_MAX: Duration = Duration::from_secs(1);
 /// With less free space, the data directory may soon be full.
 const FREE_BYTES_MIN: u64 = 64 << 20;
 /// A certificate should be renewed before this fraction of its lifetime remains.
-const CERTIFICATE_SHARE: u32 = 10;
+const RENEWAL_DIVISOR: u32 = 10;
 
 /// The result of a check: a description of the healthy state, or of the problem and its remedy.
 type Verdict = Result<String, String>;
@@ -259,7 +259,7 @@ fn certificate(certificate: Option<&v1::Certificate>, now: SystemTime) -> Verdic
                 0 | 1 => format!("{hours} hours"),
                 days => format!("{days} days"),
             };
-            if left < lifetime / CERTIFICATE_SHARE {
+            if left < lifetime / RENEWAL_DIVISOR {
                 Err(format!(
                     "expires in {left_for}; replace the file, and the agent reads it without a restart"
                 ))

@@ -1,7 +1,7 @@
 //! Requests the lock of `roundelay lock`, and explains waits and refusals.
 
 use super::{
-    calls::{self, AGENT_RESTART_MAX, CHECK_DELAY, long_call, soon, status},
+    calls::{self, AGENT_RESTART_MAX, CHECK_DELAY, long_call, short_call, status},
     reporter::Reporter,
 };
 use crate::{
@@ -235,8 +235,11 @@ impl<'a> Request<'a> {
 
     async fn holders(&self, agent: &Agent) -> Option<String> {
         let (mut calls, lock) = (agent.calls.clone(), self.args.name.to_string());
-        let mut holders =
-            soon(agent, calls.holders(v1::HoldersRequest { lock })).await.ok()?.ok()?.into_inner();
+        let mut holders = short_call(agent, calls.holders(v1::HoldersRequest { lock }))
+            .await
+            .ok()?
+            .ok()?
+            .into_inner();
         // One of them is this request.
         holders.waiting = holders.waiting.saturating_sub(1);
         holders.describe()

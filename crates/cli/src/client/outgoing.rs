@@ -197,7 +197,7 @@ async fn feed(
                     bytes += line.len();
                     batch.push(line);
                 }
-                Some(Err(flaw)) => ended = Err(flaw),
+                Some(Err(reason)) => ended = Err(reason),
                 Some(Ok(None)) | None => break,
             }
         }

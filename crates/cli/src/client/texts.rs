@@ -29,9 +29,9 @@ impl Lines {
     /// The next line, or `None` after the last one. Cancel safe.
     pub(super) async fn next(&mut self) -> Result<Option<Bytes>, Usage> {
         let Some(line) = self.input.line().await else { return Ok(None) };
-        let text = line.map_err(|flaw| {
+        let text = line.map_err(|reason| {
             Usage(format!(
-                "line {}: {flaw}; this line and the following ones were not sent. `--file -` sends any input as \
+                "line {}: {reason}; this line and the following ones were not sent. `--file -` sends any input as \
                  one message",
                 self.read + 1
             ))

@@ -3,7 +3,7 @@
 use crate::{
     api::v1,
     args::agent::AgentTarget,
-    client::calls::{AGENT_RESTART_MAX, soon, stopped},
+    client::calls::{AGENT_RESTART_MAX, short_call, stopped},
     failure::NoAgent,
     output::Output,
 };
@@ -73,7 +73,7 @@ impl Link {
 
     pub(super) async fn status(&mut self) -> anyhow::Result<v1::StatusResponse> {
         let mut calls = self.agent.calls.clone();
-        let answer = soon(&self.agent, calls.status(v1::StatusRequest {})).await?;
+        let answer = short_call(&self.agent, calls.status(v1::StatusRequest {})).await?;
         Ok(self.check(answer)?.into_inner())
     }
 

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     api::{OUTCOME, v1},
-    client::calls::{POLL, soon},
+    client::calls::{POLL, short_call},
     output::{MemberLine, PeerState, Role},
 };
 use std::collections::BTreeMap;
@@ -35,7 +35,7 @@ pub(super) async fn read(mut link: Link, batches: mpsc::Sender<Batch>) -> anyhow
 /// The member list, or None while the agent is outside its group and knows little about others.
 async fn member_list(link: &mut Link) -> anyhow::Result<Option<Vec<MemberLine>>> {
     let mut calls = link.agent.calls.clone();
-    let answer = soon(&link.agent, calls.members(v1::MembersRequest {})).await?;
+    let answer = short_call(&link.agent, calls.members(v1::MembersRequest {})).await?;
     if let Err(error) = &answer
         && error.metadata().contains_key(OUTCOME)
         && matches!(error.code(), Code::Unavailable | Code::Unknown)
