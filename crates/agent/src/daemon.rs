@@ -126,32 +126,19 @@ pub async fn run(
         ran = daemon.run(events, context.shutdown.clone()) => ran,
         () = follow(upstream, &context.output) => Ok(()),
     };
-    let exit = daemon.exit.take();
-    let winning_branch =
-        daemon.node.failure().and_then(|it| it.rejoin_addresses()).map(<[_]>::to_vec);
-    let restarts = winning_branch.is_some() || matches!(exit, Some(Exit::Rejoin(_)));
-    systemd::notify(&[if restarts { NotifyState::Reloading } else { NotifyState::Stopping }]);
-    let ended = daemon.leave().await;
+    let exit = daemon.leave(ran).await;
     watchdog.abort();
     let _ = serving.await;
-    if let (Some(winning_branch), Err(reason)) = (winning_branch, &ended)
-        && !context.shutdown.is_requested()
-    {
-        context.output.error(format!("{reason}; restarting…")).await;
-        context.output.flush().await;
-        return rejoin::restart(&winning_branch);
+    let Some(exit) = exit? else { return Ok(()) };
+    if let (Exit::Rejoin(_), Some(dir)) = (&exit, &args.data_dir) {
+        roundelay::forget_group(dir, &plan.name)?;
     }
-    ended.and(ran)?;
-    match exit {
-        Some(Exit::Rejoin(group)) => {
-            if let Some(dir) = &args.data_dir {
-                roundelay::forget_group(dir, &plan.name)?;
-            }
-            rejoin::restart(&[group.to_string()])
-        }
-        Some(Exit::FencesTooLow(reason)) => Err(reason.into()),
-        None => Ok(()),
-    }
+    exit.conclude(&context).await?.map_or(Ok(()), |addresses| rejoin::restart(&addresses))
+}
+
+/// The addresses of the other branch, if the node has given way to it (V12).
+fn winning_branch(node: &Node) -> Option<Vec<String>> {
+    Some(node.failure()?.rejoin_addresses()?.to_vec())
 }
 
 /// Copies the ordered messages from a member if this agent is an observer. Never returns.
@@ -193,6 +180,27 @@ enum Exit {
     Rejoin(Address),
     /// The group exists already, and its fencing tokens are too low.
     FencesTooLow(Usage),
+    /// The node has given way to the branch at these addresses (V12).
+    GaveWay { addresses: Vec<String>, reason: String },
+}
+
+impl Exit {
+    /// Returns the addresses to rejoin through after a restart, or None if the agent should stop.
+    async fn conclude(self, context: &Context) -> Result<Option<Vec<String>>, Usage> {
+        let Context { output, shutdown } = context;
+        let addresses = match self {
+            Self::Rejoin(address) => vec![address.to_string()],
+            Self::FencesTooLow(reason) => return Err(reason),
+            Self::GaveWay { addresses, reason } => {
+                let next = if shutdown.is_requested() { "" } else { "; restarting…" };
+                output.error(reason + next).await;
+                output.flush().await;
+                addresses
+            }
+        };
+        // The next instance would not know that the agent was asked to stop.
+        Ok((!shutdown.is_requested()).then_some(addresses))
+    }
 }
 
 enum Step {
@@ -333,13 +341,16 @@ impl Daemon<'_> {
         }
     }
 
-    /// Makes clients release their locks, and leaves the group.
-    async fn leave(self) -> anyhow::Result<()> {
-        let Self { context, node, state, .. } = self;
+    /// Makes clients release their locks, and leaves the group. `ran` is the result of the event
+    /// loop.
+    async fn leave(self, ran: anyhow::Result<()>) -> anyhow::Result<Option<Exit>> {
+        let Self { context, node, state, exit, .. } = self;
+        let rejoins = winning_branch(&node).is_some() || matches!(exit, Some(Exit::Rejoin(_)));
+        let restarts = rejoins && !context.shutdown.is_requested();
+        systemd::notify(&[if restarts { NotifyState::Reloading } else { NotifyState::Stopping }]);
         context.output.hurry();
         // A node that has given way has no locks left that a late client could rely on.
-        let gave_way = node.failure().is_some_and(|it| it.rejoin_addresses().is_some());
-        if !state.end_locks().await && !gave_way {
+        if !state.end_locks().await && winning_branch(&node).is_none() {
             // Leaving or dropping the guards would release locks that clients still rely on. The
             // others treat this exit as a crash, and free the locks after the lease.
             let text = "a local client did not release its lock, which becomes available when the lease expires";
@@ -351,6 +362,28 @@ impl Daemon<'_> {
         let _ = timeout(RUMOR_FLUSH_TIMEOUT, flush_rumors(&node)).await;
         let ended = context.leave(&node).await;
         state.close();
-        ended
+        // The node may also give way while it leaves.
+        if let (Some(addresses), Err(reason)) = (winning_branch(&node), &ended) {
+            return Ok(Some(Exit::GaveWay { addresses, reason: reason.to_string() }));
+        }
+        ended.and(ran).map(|()| exit)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::shutdown::Shutdown;
+
+    #[tokio::test]
+    async fn agent_that_gave_way_stops_on_request() {
+        let (output, printed) = Output::captured();
+        let context = Context { output, shutdown: Shutdown::new() };
+        let exit = || Exit::GaveWay { addresses: vec!["web2".into()], reason: "gave way".into() };
+        assert_eq!(exit().conclude(&context).await, Ok(Some(vec!["web2".into()])));
+        context.shutdown.request();
+        assert_eq!(exit().conclude(&context).await, Ok(None));
+        let printed: Vec<String> = printed.try_iter().collect();
+        assert_eq!(printed, ["error: gave way; restarting…", "error: gave way"]);
     }
 }
