@@ -97,13 +97,21 @@ fn seen(what: &str) -> String {
 }
 
 fn quorum(state: QuorumState, unheard: &[String], force: &str) -> String {
-    if state == QuorumState::Regained {
-        return "a majority is reachable again".into();
-    }
-    if unheard.is_empty() {
-        return NO_MAJORITY.into();
-    }
-    let what = format!("no majority without {}, so locks and messages wait", names(unheard));
+    let missing = names(unheard);
+    let what = match (state, unheard) {
+        (QuorumState::Regained, []) => return "a majority is reachable again".into(),
+        // The majority may consist of restarted members that cannot decide the next view (V5).
+        (QuorumState::Regained, _) => {
+            return format!(
+                "locks and messages still wait until the group has removed {missing}. If this lasts, too many \
+                 other members have restarted: start {missing}"
+            );
+        }
+        (QuorumState::Lost, []) => return NO_MAJORITY.into(),
+        (QuorumState::Lost, _) => {
+            format!("no majority without {missing}, so locks and messages wait")
+        }
+    };
     if force.is_empty() {
         return format!(
             "{what}. They are running, but refuse the connection: see \"no link to …\" above"
@@ -453,6 +461,16 @@ mod tests {
             describe(&Report::Queue(queue)),
             "the queue is empty\nthe first message has been waiting for p4 for 320 ms\n\
              missing for 400 ms: clocks of p4; acknowledgements of p3, p4"
+        );
+    }
+
+    #[test]
+    fn stalled_group_is_not_called_reachable() {
+        let regained = |unheard: &[String]| quorum(QuorumState::Regained, unheard, "force");
+        assert_eq!(regained(&[]), "a majority is reachable again");
+        let stalled = regained(&["p3".into()]);
+        assert!(
+            stalled.starts_with("locks and messages still wait until the group has removed p3")
         );
     }
 

@@ -93,7 +93,10 @@ impl Monitor {
                 self.show_outside("the group is already running; joining…").await;
             }
             Event::JoinRefused(reason) => output.error(join_refused_text(reason, node, book)).await,
-            Event::Quorum { regained } => self.show_quorum(regained).await,
+            Event::Quorum { regained } => {
+                let change = node.status().await.change.unwrap_or_default();
+                self.show_quorum(regained, &change.unheard).await;
+            }
             Event::Founding(bootstrap::Event::OtherGroup { peer, its, own, kin }) => {
                 output.error(other_group_text(&book.name(peer, node), its, own, kin)).await;
             }
@@ -143,18 +146,16 @@ impl Monitor {
             self.output.note(NOT_ADMITTED).await;
         } else if self.view.is_some()
             && self.output.is_human()
-            && self.node.status().await.change.is_some_and(|change| !change.quorum)
+            && let Some(change) = self.node.status().await.change.filter(|change| !change.quorum)
         {
-            self.show_quorum(false).await;
+            self.show_quorum(false, &change.unheard).await;
         }
     }
 
     /// Shows whether a majority is reachable, and which members are not.
-    async fn show_quorum(&self, regained: bool) {
+    async fn show_quorum(&self, regained: bool, unreachable: &[NodeId]) {
         let state = if regained { QuorumState::Regained } else { QuorumState::Lost };
-        let change = if regained { None } else { self.node.status().await.change };
-        let unreachable = change.into_iter().flat_map(|change| change.unheard);
-        let unheard: Vec<String> = unreachable.map(|id| self.name(id)).collect();
+        let unheard: Vec<String> = unreachable.iter().map(|id| self.name(*id)).collect();
         let names: Vec<Name> = unheard.iter().filter_map(|name| Name::new(name).ok()).collect();
         let force = if refusing_link(&self.node, &names).is_some() { "" } else { self.force };
         self.output.report(Report::Quorum { state, unheard, force }).await;
