@@ -46,17 +46,21 @@ pub trait Program {
 async fn dispatch(program: &mut (impl Program + ?Sized), mut events: Events) -> anyhow::Result<()> {
     while !program.is_done().await {
         let monitor = program.monitor();
-        let (mut first_view, mut patience) =
-            (monitor.first_view.clone(), monitor.absence_timer.clone());
+        let [mut first_view, mut absence, mut advice] =
+            [&monitor.first_view, &monitor.absence_timer, &monitor.advice_timer].map(Clone::clone);
         tokio::select! {
             // Events come first, so that a token is shown before the grant that it causes.
             biased;
             event = events.next() => program.on_event(event.context(STOPPED)?).await,
-            () = patience.expired() => {
+            () = absence.expired() => {
                 program.monitor().absence_timer.stop();
                 program.on_absence().await;
             }
             () = first_view.expired() => program.monitor().on_no_view().await,
+            () = advice.expired() => {
+                program.monitor().advice_timer.stop();
+                program.monitor().advise().await;
+            }
             step = program.next() => {
                 if program.on_step(step.context(STOPPED)?).await.is_break() {
                     break;

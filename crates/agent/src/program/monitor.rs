@@ -10,7 +10,10 @@ use crate::{
 };
 use roundelay::{
     Event, FailedLink, JoinRefusal, Name, Node, NodeId, View,
-    core::bootstrap::{self, Kin},
+    core::{
+        bootstrap::{self, Kin},
+        change,
+    },
 };
 use std::time::Duration;
 
@@ -20,6 +23,9 @@ const ABSENCE_NOTICE: Duration = Duration::from_secs(1);
 const FIRST_VIEW_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the node waits for its first view once it has found a group.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a restarted node waits before it suggests `force`. Its data may be an old copy, and it
+/// takes some seconds to learn that the group has moved on.
+const ADVICE_DELAY: Duration = Duration::from_secs(10);
 
 /// Why a node that is not a member has to wait, and what to do if that lasts.
 const NOT_ADMITTED: &str = "still not in the group: joining needs a majority of its members. If most of \
@@ -37,6 +43,8 @@ pub struct Monitor {
     pub absence_timer: Timer,
     /// Ends the wait for a first view, after which peers are shown without one.
     pub first_view: Timer,
+    /// Expires when a restarted node without a quorum should suggest `force`.
+    pub(super) advice_timer: Timer,
     /// Whether the group runs without this node.
     pub is_outside: bool,
     node: Node,
@@ -53,6 +61,7 @@ impl Monitor {
             view: None,
             absence_timer: Timer::after(ABSENCE_NOTICE),
             first_view: Timer::default(),
+            advice_timer: Timer::default(),
             is_outside: false,
             node: node.clone(),
             output: output.clone(),
@@ -95,7 +104,7 @@ impl Monitor {
             Event::JoinRefused(reason) => output.error(join_refused_text(reason, node, book)).await,
             Event::Quorum { regained } => {
                 let change = node.status().await.change.unwrap_or_default();
-                self.show_quorum(regained, &change.unheard).await;
+                self.on_quorum(regained, &change).await;
             }
             Event::Founding(bootstrap::Event::OtherGroup { peer, its, own, kin }) => {
                 output.error(other_group_text(&book.name(peer, node), its, own, kin)).await;
@@ -113,6 +122,7 @@ impl Monitor {
     pub async fn show_outside(&mut self, text: &str) {
         self.output.note(text).await;
         self.is_outside = true;
+        self.advice_timer.stop();
         self.absence_timer.stop();
         if self.first_view.is_running() {
             self.first_view = Timer::after(JOIN_TIMEOUT);
@@ -129,6 +139,7 @@ impl Monitor {
         let (number, members) = (view.number, member_names(view));
         self.output.report(Report::View { number, members, shown }).await;
         self.is_outside = false;
+        self.advice_timer.stop();
         self.absence_timer.stop();
         self.first_view.stop();
         self.book.release(&self.output).await;
@@ -144,11 +155,27 @@ impl Monitor {
     pub async fn explain_wait(&self) {
         if self.is_outside {
             self.output.note(NOT_ADMITTED).await;
-        } else if self.view.is_some()
-            && self.output.is_human()
+        } else if self.view.is_some() {
+            self.advise().await;
+        }
+    }
+
+    /// Shows people what to do if no majority is reachable.
+    pub(super) async fn advise(&self) {
+        if self.output.is_human()
             && let Some(change) = self.node.status().await.change.filter(|change| !change.quorum)
         {
             self.show_quorum(false, &change.unheard).await;
+        }
+    }
+
+    async fn on_quorum(&mut self, regained: bool, change: &change::Status) {
+        if change.mute && !regained {
+            self.advice_timer = Timer::after(ADVICE_DELAY);
+            // Without names, the report contains no advice.
+            self.show_quorum(false, &[]).await;
+        } else {
+            self.show_quorum(regained, &change.unheard).await;
         }
     }
 
@@ -227,6 +254,21 @@ fn other_group_text(peer: &str, its: u64, own: u64, kin: Kin) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::files;
+
+    #[tokio::test]
+    async fn restarted_node_delays_advice_to_force() {
+        let node = Node::builder("p1").listen("127.0.0.1:0").start().await.unwrap();
+        let (peers, (output, printed)) = (files::parse("p1 a\np2 b").unwrap(), Output::captured());
+        let mut monitor = Monitor::new(&node, &Peers::of(peers), &output).with_group("force");
+        for mute in [false, true] {
+            let unheard = vec![NodeId::from_name("p2")];
+            monitor.on_quorum(false, &change::Status { mute, unheard, ..<_>::default() }).await;
+            output.flush().await;
+            assert_eq!(printed.try_recv().unwrap().ends_with("`force p2`"), !mute);
+            assert_eq!(monitor.advice_timer.is_running(), mute);
+        }
+    }
 
     #[test]
     fn other_group_text_has_remedy() {
