@@ -102,7 +102,7 @@ impl Peers {
 
 /// Parses a list without knowing the name of this node.
 #[cfg(test)]
-pub fn parse(text: &str) -> Result<Vec<Peer>, ParseError> {
+pub(crate) fn parse(text: &str) -> Result<Vec<Peer>, ParseError> {
     parse_for(text, None)
 }
 
@@ -135,12 +135,9 @@ pub fn read<T>(path: &Path, parse: impl FnOnce(&str) -> Result<T, ParseError>) -
 
 /// The text of a file, without a byte order mark. Windows also saves UTF-16.
 fn text(bytes: &[u8]) -> Result<Cow<'_, str>, ParseError> {
+    let refused = |reason| ParseError { line: 1, column: 1, reason };
     if bytes.len() > FILE_BYTES_MAX {
-        return Err(ParseError::new(
-            1,
-            1,
-            format!("the file is larger than {FILE_BYTES_MAX} bytes"),
-        ));
+        return Err(refused(format!("the file is larger than {FILE_BYTES_MAX} bytes")));
     }
     let utf16: Option<fn([u8; 2]) -> u16> = match bytes {
         [0xff, 0xfe, ..] => Some(u16::from_le_bytes),
@@ -150,9 +147,8 @@ fn text(bytes: &[u8]) -> Result<Cow<'_, str>, ParseError> {
     if let Some(unit) = utf16 {
         let units = bytes[2..].chunks(2).map(|pair| unit([pair[0], *pair.get(1).unwrap_or(&0)]));
         let text: Result<String, _> = char::decode_utf16(units).collect();
-        return text
-            .map(Cow::Owned)
-            .map_err(|_| ParseError::new(1, 1, "the file is damaged UTF-16; save it as UTF-8"));
+        let damaged = |_| refused("the file is damaged UTF-16; save it as UTF-8".into());
+        return text.map(Cow::Owned).map_err(damaged);
     }
     let text = std::str::from_utf8(bytes).map_err(|error| {
         let valid = String::from_utf8_lossy(&bytes[..error.valid_up_to()]);
@@ -161,15 +157,34 @@ fn text(bytes: &[u8]) -> Result<Cow<'_, str>, ParseError> {
     Ok(Cow::Borrowed(text.strip_prefix('\u{feff}').unwrap_or(text)))
 }
 
-/// A parsed node, with the positions of its name and its address in the text.
-struct Entry<P> {
+/// A parsed node, with the parts of the text that give its name and its address.
+struct Entry<'a> {
     peer: Peer,
-    name_at: P,
-    address_at: P,
+    name_at: &'a str,
+    address_at: &'a str,
 }
 
-/// Returns the peers, or the position and the error message of the first duplicate.
-fn without_duplicates<P>(entries: Vec<Entry<P>>) -> Result<Vec<Peer>, (P, String)> {
+/// An error in a part of the text.
+struct Mistake<'a> {
+    part: &'a str,
+    reason: String,
+}
+
+type Parsed<'a, T> = Result<T, Mistake<'a>>;
+
+impl<'a> Mistake<'a> {
+    fn new(part: &'a str, reason: impl Into<String>) -> Self {
+        Self { part, reason: reason.into() }
+    }
+
+    /// The byte offset in `text`, which the part must borrow from.
+    fn offset(&self, text: &str) -> usize {
+        self.part.as_ptr() as usize - text.as_ptr() as usize
+    }
+}
+
+/// Returns the peers, unless two of them have the same name or address.
+fn without_duplicates(entries: Vec<Entry<'_>>) -> Parsed<'_, Vec<Peer>> {
     let mut peers: Vec<Peer> = Vec::new();
     for Entry { peer: Peer { name, address }, name_at, address_at } in entries {
         let Some(other) = peers.iter().find(|it| it.name == name || it.address == address) else {
@@ -178,30 +193,25 @@ fn without_duplicates<P>(entries: Vec<Entry<P>>) -> Result<Vec<Peer>, (P, String
         };
         if other.name == name {
             let reason = format!("the name {name} is used twice; every node needs its own");
-            return Err((name_at, reason));
+            return Err(Mistake::new(name_at, reason));
         }
         let mut reason = format!("{address} is already the address of {}", other.name);
         if address.port == DEFAULT_PORT {
             let hint = format!("write {name} {} 7002", address.host);
             reason = format!("{reason}; without a port, a node has port {DEFAULT_PORT}; {hint}");
         }
-        return Err((address_at, reason));
+        return Err(Mistake::new(address_at, reason));
     }
     Ok(peers)
 }
 
 impl ParseError {
-    /// An error at this line and column.
-    fn new(line: usize, column: usize, reason: impl Into<String>) -> Self {
-        Self { line, column, reason: reason.into() }
-    }
-
     /// An error at this byte of `text`.
     pub fn at(text: &str, byte: usize, reason: impl Into<String>) -> Self {
         let before = &text[..text.floor_char_boundary(byte)];
         let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
         let line = before.matches('\n').count() + 1;
-        Self::new(line, before[line_start..].chars().count() + 1, reason)
+        Self { line, column: before[line_start..].chars().count() + 1, reason: reason.into() }
     }
 }
 
@@ -218,8 +228,8 @@ mod tests {
 
     #[test]
     fn invalid_text_has_a_position() {
-        let wrong = ParseError::new(2, 3, "this is not UTF-8; save the file as UTF-8");
-        assert_eq!(text(b"p1 h\n\xc3\xa4 \xff"), Err(wrong));
+        let wrong = text(b"p1 h\n\xc3\xa4 \xff").unwrap_err();
+        assert_eq!(wrong.to_string(), "2:3: this is not UTF-8; save the file as UTF-8");
         assert!(text(b"\xff\xfe\0\xd8").is_err());
         assert!(text(&vec![b'#'; FILE_BYTES_MAX + 1]).is_err());
     }

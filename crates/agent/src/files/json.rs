@@ -2,7 +2,7 @@
 //! Either may be nested in another object.
 
 use super::{
-    ParseError, Peer,
+    Entry, Mistake, ParseError, Parsed, Peer,
     address::{Address, DEFAULT_PORT, Host, parse_port, without_scheme},
     columns::Columns,
     repair::{QUOTES, repaired},
@@ -26,9 +26,6 @@ type Field<'a> = (&'a RawValue, &'a RawValue);
 /// The fields of an object in the order of the file, including duplicates.
 struct Fields<'a>(Vec<Field<'a>>);
 
-/// Positions are byte offsets.
-type Entry = super::Entry<usize>;
-
 /// The top level of a JSON value.
 enum Shape<'a> {
     Text,
@@ -44,246 +41,227 @@ struct Parts<'a> {
     port: Option<&'a RawValue>,
 }
 
-/// The text of the file, for the positions of errors.
-struct Source<'a> {
-    original: &'a str,
-    /// The repaired text. Its bytes have the same offsets.
-    json: &'a str,
-}
-
 /// Parses JSON that lists nodes.
 pub(super) fn parse(text: &str) -> Result<Vec<Peer>, ParseError> {
+    // The repaired text has the same byte offsets.
     let json = repaired(text);
-    let source = Source { original: text, json: &json };
-    let whole: &RawValue = serde_json::from_str(&json).map_err(|error| source.syntax(&error))?;
-    let entries = source.entries(source.list(whole)?)?;
-    if entries.is_empty() {
-        return Err(source.wrong(whole, format!("the file lists no nodes; {SHAPES}")));
-    }
-    without_duplicates(entries).map_err(|(offset, reason)| ParseError::at(text, offset, reason))
+    peers(&json).map_err(|mistake| ParseError::at(text, mistake.offset(&json), mistake.reason))
 }
 
-impl<'a> Source<'a> {
-    /// The value that lists the nodes: the whole document, or one of its fields.
-    fn list(&self, whole: &'a RawValue) -> Result<&'a RawValue, ParseError> {
-        let Shape::Object(fields) = self.shape(whole)? else { return Ok(whole) };
-        let mut lists = Vec::new();
-        for (key, value) in fields {
-            if self.is_address(value)? {
-                // The document is a map of nodes, so a list in it is reported as a bad address.
-                return Ok(whole);
-            }
-            if self.is_list(value)? {
-                lists.push((self.decode::<String>(key, "text")?.to_lowercase(), value));
-            }
+fn peers(json: &str) -> Parsed<'_, Vec<Peer>> {
+    let whole: &RawValue = serde_json::from_str(json).map_err(|error| syntax(json, &error))?;
+    let list = find_list(whole)?;
+    let entries: Parsed<'_, Vec<_>> = match shape(list)? {
+        Shape::List(items) => items.into_iter().map(list_entry).collect(),
+        Shape::Object(fields) => fields.into_iter().map(map_entry).collect(),
+        _ => Err(wrong(list, format!("this is not a list of nodes; {SHAPES}"))),
+    };
+    let peers = without_duplicates(entries?)?;
+    if peers.is_empty() {
+        return Err(wrong(whole, format!("the file lists no nodes; {SHAPES}")));
+    }
+    Ok(peers)
+}
+
+/// The value that lists the nodes: the whole document, or one of its fields.
+fn find_list(whole: &RawValue) -> Parsed<'_, &RawValue> {
+    let Shape::Object(fields) = shape(whole)? else { return Ok(whole) };
+    let mut lists = Vec::new();
+    for (key, value) in fields {
+        if is_address(value)? {
+            // The document is a map of nodes, so a list in it is reported as a bad address.
+            return Ok(whole);
         }
-        match (lists.iter().find(|(key, _)| LISTS.contains(&key.as_str())), &*lists) {
-            (Some((_, list)), _) | (None, [(_, list)]) => Ok(list),
-            (None, []) => Ok(whole),
-            (None, [(_, first), ..]) => {
-                let keys: Vec<&str> = lists.iter().map(|(key, _)| key.as_str()).collect();
-                let text = "could each be the list of nodes; call the right one \"peers\"";
-                Err(self.wrong(first, format!("{} {text}", keys.join(", "))))
-            }
-        }
-    }
-
-    /// Whether a field is the address of a node.
-    fn is_address(&self, value: &'a RawValue) -> Result<bool, ParseError> {
-        Ok(match self.shape(value)? {
-            Shape::Text => Address::is_complete(without_scheme(&self.text(value, "text")?)),
-            Shape::List(items) => {
-                matches!(*items, [host, port] if host.get().starts_with('"') && parse_port(port.get()).is_ok())
-            }
-            Shape::Object(fields) => self.parts(&fields)?.host.is_some(),
-            Shape::Other => false,
-        })
-    }
-
-    /// Whether a field holds nodes, and not the address of one.
-    fn is_list(&self, value: &'a RawValue) -> Result<bool, ParseError> {
-        let is_number = |item: &&RawValue| item.get().starts_with(|c: char| c.is_ascii_digit());
-        Ok(match self.shape(value)? {
-            // ["127.0.0.1", 7001] is an address.
-            Shape::List(items) => !items.iter().any(is_number),
-            Shape::Object(fields) => {
-                let Parts { host, port, .. } = self.parts(&fields)?;
-                host.is_none() && port.is_none() && !fields.is_empty()
-            }
-            Shape::Text | Shape::Other => false,
-        })
-    }
-
-    fn entries(&self, list: &'a RawValue) -> Result<Vec<Entry>, ParseError> {
-        match self.shape(list)? {
-            Shape::List(items) => items.into_iter().map(|item| self.list_entry(item)).collect(),
-            Shape::Object(fields) => fields.into_iter().map(|it| self.map_entry(it)).collect(),
-            _ => Err(self.wrong(list, format!("this is not a list of nodes; {SHAPES}"))),
+        if is_list(value)? {
+            lists.push((decode::<String>(key, "text")?.to_lowercase(), value));
         }
     }
-
-    /// An entry of a list: an object, an address, or `[name, host, port]`.
-    fn list_entry(&self, item: &'a RawValue) -> Result<Entry, ParseError> {
-        let (name, host, port) = match self.shape(item)? {
-            Shape::Text => (None, item, None),
-            Shape::List(items) => match *items {
-                [name, host, port] => (Some(name), host, Some(port)),
-                [host, port] if parse_port(unquoted(port)).is_ok() => (None, host, Some(port)),
-                [name, host] => (Some(name), host, None),
-                _ => return Err(self.wrong(item, format!("this is not a node; {SHAPES}"))),
-            },
-            Shape::Object(fields) => match (self.parts(&fields)?, &*fields) {
-                (Parts { name, host: Some(host), port }, _) => (name, host, port),
-                (_, [field]) => return self.map_entry(*field),
-                _ => return Err(self.missing(item, "host")),
-            },
-            Shape::Other => {
-                let reason = "this is not an object with \"name\", \"host\" and \"port\"";
-                return Err(self.wrong(item, format!("{reason}; {SHAPES}")));
-            }
-        };
-        let address = self.address(item, host, port)?;
-        let (name_at, address_at) = (self.offset(name.unwrap_or(host)), self.offset(host));
-        let name = match name {
-            Some(name) => self.name(name)?,
-            None => {
-                Name::new(&address.to_string()).map_err(|it| self.wrong(host, it.to_string()))?
-            }
-        };
-        Ok(Entry { peer: Peer { name, address }, name_at, address_at })
-    }
-
-    /// An entry of a map: a name, and `"host:port"`, `{"host", "port"}` or `["host", port]`.
-    fn map_entry(&self, (key, value): Field<'a>) -> Result<Entry, ParseError> {
-        let name = self.name(key)?;
-        let (host, port) = match self.shape(value)? {
-            Shape::Text => (value, None),
-            Shape::List(items) if items.len() == 2 => (items[0], Some(items[1])),
-            Shape::Object(fields) => {
-                let Parts { host, port, .. } = self.parts(&fields)?;
-                (host.ok_or_else(|| self.missing(value, "host"))?, port)
-            }
-            _ => {
-                let hint = format!("write \"{name}\": \"127.0.0.1:7001\"");
-                let reason = format!("the address of {name} must be \"host:port\"; {hint}");
-                return Err(self.wrong(value, reason));
-            }
-        };
-        let peer = Peer { name, address: self.address(value, host, port)? };
-        Ok(Entry { peer, name_at: self.offset(key), address_at: self.offset(value) })
-    }
-
-    fn shape(&self, value: &'a RawValue) -> Result<Shape<'a>, ParseError> {
-        Ok(match value.get().as_bytes()[0] {
-            b'"' => Shape::Text,
-            b'[' => Shape::List(self.decode(value, "a list")?),
-            b'{' => Shape::Object(self.decode::<Fields<'a>>(value, "an object")?.0),
-            _ => Shape::Other,
-        })
-    }
-
-    /// Finds the fields of a node by their labels, and ignores all others.
-    fn parts(&self, fields: &[Field<'a>]) -> Result<Parts<'a>, ParseError> {
-        let mut labels: Vec<String> = Vec::new();
-        for (key, _) in fields {
-            let label: String = self.decode(key, "text")?;
-            if labels.contains(&label) {
-                return Err(self.wrong(key, format!("{label:?} is given twice")));
-            }
-            labels.push(label);
-        }
-        let Columns { name, address, port } = Columns::find(labels.iter().map(String::as_str));
-        let value = |column: Option<usize>| column.map(|column| fields[column].1);
-        Ok(Parts { name: value(name), host: value(address), port: value(port) })
-    }
-
-    fn missing(&self, object: &'a RawValue, field: &str) -> ParseError {
-        self.wrong(object, format!("{field:?} is missing; {SHAPES}"))
-    }
-
-    /// Parses a name, which may also be a number.
-    fn name(&self, value: &'a RawValue) -> Result<Name, ParseError> {
-        let text = if value.get().bytes().all(|offset| offset.is_ascii_digit()) {
-            value.get().to_owned()
-        } else {
-            self.text(value, "the name")?
-        };
-        Name::new(&text).map_err(|error| {
-            let fixed = text.split([' ', ',']).collect::<Vec<_>>().join("-");
-            let hint = Name::new(&fixed).map(|it| format!("; write \"{it}\"")).unwrap_or_default();
-            self.wrong(value, format!("{error}{hint}"))
-        })
-    }
-
-    /// The address of `node`. Without a `port` field, the host must include the port.
-    fn address(
-        &self,
-        node: &'a RawValue,
-        host: &'a RawValue,
-        port: Option<&'a RawValue>,
-    ) -> Result<Address, ParseError> {
-        let text = self.text(host, "the host")?;
-        let place = without_scheme(&text);
-        let Some(port) = port else {
-            if !Address::has_port(place) && Address::parse(place, DEFAULT_PORT).is_ok() {
-                return Err(if node.get().starts_with('"') {
-                    self.wrong(host, format!("{text:?} has no port; write \"{place}:7001\""))
-                } else {
-                    self.missing(node, "port")
-                });
-            }
-            return Address::parse(place, DEFAULT_PORT).map_err(|error| self.wrong(host, error));
-        };
-        if !place.starts_with('[') && Address::has_port(place) {
-            return Err(self.wrong(host, format!("{text:?} contains a port; move it to \"port\"")));
-        }
-        let host = Host::parse_column(place).map_err(|error| self.wrong(host, error))?;
-        let hint = "use a number from 1 to 65535, such as \"port\": 7001";
-        let invalid = |_| self.wrong(port, format!("{} is not a port; {hint}", port.get()));
-        Ok(Address { host, port: parse_port(unquoted(port)).map_err(invalid)? })
-    }
-
-    fn text(&self, value: &'a RawValue, what: &str) -> Result<String, ParseError> {
-        if value.get().starts_with('"') {
-            self.decode(value, "text")
-        } else {
-            Err(self.wrong(value, format!("{what} must be a string in quotes")))
+    match (lists.iter().find(|(key, _)| LISTS.contains(&key.as_str())), &*lists) {
+        (Some((_, list)), _) | (None, [(_, list)]) => Ok(list),
+        (None, []) => Ok(whole),
+        (None, [(_, first), ..]) => {
+            let keys: Vec<&str> = lists.iter().map(|(key, _)| key.as_str()).collect();
+            let text = "could each be the list of nodes; call the right one \"peers\"";
+            Err(wrong(first, format!("{} {text}", keys.join(", "))))
         }
     }
+}
 
-    /// Decodes a value. Its syntax is valid, so only a bad escape or too much nesting fails.
-    fn decode<T: Deserialize<'a>>(&self, value: &'a RawValue, what: &str) -> Result<T, ParseError> {
-        serde_json::from_str(value.get())
-            .map_err(|error| self.wrong(value, format!("this is not {what}: {error}")))
-    }
-
-    /// The byte offset of a value, which borrows from the text.
-    fn offset(&self, value: &RawValue) -> usize {
-        value.get().as_ptr() as usize - self.json.as_ptr() as usize
-    }
-
-    fn wrong(&self, value: &RawValue, reason: impl Into<String>) -> ParseError {
-        ParseError::at(self.original, self.offset(value), reason)
-    }
-
-    /// Converts a syntax error. The parser counts columns in bytes, and may report column 0.
-    fn syntax(&self, error: &serde_json::Error) -> ParseError {
-        let text = error.to_string();
-        // `ParseError` prints the position itself.
-        let reason = text.split(" at line ").next().unwrap_or(&text);
-        let before = self.json.split_inclusive('\n').take(error.line().saturating_sub(1));
-        let start: usize = before.map(str::len).sum();
-        let line = self.json[start..].lines().next().unwrap_or_default();
-        let offset = start + error.column().saturating_sub(1).min(line.len());
-        if self.json[offset..].starts_with(QUOTES) {
-            return ParseError::at(
-                self.original,
-                offset,
-                "the closing quote is missing in this line",
-            );
+/// Whether a field is the address of a node.
+fn is_address(value: &RawValue) -> Parsed<'_, bool> {
+    Ok(match shape(value)? {
+        Shape::Text => Address::is_complete(without_scheme(&string(value, "text")?)),
+        Shape::List(items) => {
+            matches!(*items, [host, port] if host.get().starts_with('"') && parse_port(port.get()).is_ok())
         }
-        ParseError::at(self.original, offset, format!("this is not JSON: {reason}"))
+        Shape::Object(fields) => parts(&fields)?.host.is_some(),
+        Shape::Other => false,
+    })
+}
+
+/// Whether a field holds nodes, and not the address of one.
+fn is_list(value: &RawValue) -> Parsed<'_, bool> {
+    let is_number = |item: &&RawValue| item.get().starts_with(|c: char| c.is_ascii_digit());
+    Ok(match shape(value)? {
+        // ["127.0.0.1", 7001] is an address.
+        Shape::List(items) => !items.iter().any(is_number),
+        Shape::Object(fields) => {
+            let Parts { host, port, .. } = parts(&fields)?;
+            host.is_none() && port.is_none() && !fields.is_empty()
+        }
+        Shape::Text | Shape::Other => false,
+    })
+}
+
+/// An entry of a list: an object, an address, or `[name, host, port]`.
+fn list_entry(item: &RawValue) -> Parsed<'_, Entry<'_>> {
+    let (name, host, port) = match shape(item)? {
+        Shape::Text => (None, item, None),
+        Shape::List(items) => match *items {
+            [name, host, port] => (Some(name), host, Some(port)),
+            [host, port] if parse_port(unquoted(port)).is_ok() => (None, host, Some(port)),
+            [name, host] => (Some(name), host, None),
+            _ => return Err(wrong(item, format!("this is not a node; {SHAPES}"))),
+        },
+        Shape::Object(fields) => match (parts(&fields)?, &*fields) {
+            (Parts { name, host: Some(host), port }, _) => (name, host, port),
+            (_, [field]) => return map_entry(*field),
+            _ => return Err(missing(item, "host")),
+        },
+        Shape::Other => {
+            let reason = "this is not an object with \"name\", \"host\" and \"port\"";
+            return Err(wrong(item, format!("{reason}; {SHAPES}")));
+        }
+    };
+    let address = parse_address(item, host, port)?;
+    let (name_at, address_at) = (name.unwrap_or(host).get(), host.get());
+    let name = match name {
+        Some(name) => parse_name(name)?,
+        None => Name::new(&address.to_string()).map_err(|it| wrong(host, it.to_string()))?,
+    };
+    Ok(Entry { peer: Peer { name, address }, name_at, address_at })
+}
+
+/// An entry of a map: a name, and `"host:port"`, `{"host", "port"}` or `["host", port]`.
+fn map_entry((key, value): Field<'_>) -> Parsed<'_, Entry<'_>> {
+    let name = parse_name(key)?;
+    let (host, port) = match shape(value)? {
+        Shape::Text => (value, None),
+        Shape::List(items) if items.len() == 2 => (items[0], Some(items[1])),
+        Shape::Object(fields) => {
+            let Parts { host, port, .. } = parts(&fields)?;
+            (host.ok_or_else(|| missing(value, "host"))?, port)
+        }
+        _ => {
+            let hint = format!("write \"{name}\": \"127.0.0.1:7001\"");
+            let reason = format!("the address of {name} must be \"host:port\"; {hint}");
+            return Err(wrong(value, reason));
+        }
+    };
+    let peer = Peer { name, address: parse_address(value, host, port)? };
+    Ok(Entry { peer, name_at: key.get(), address_at: value.get() })
+}
+
+fn shape(value: &RawValue) -> Parsed<'_, Shape<'_>> {
+    Ok(match value.get().as_bytes()[0] {
+        b'"' => Shape::Text,
+        b'[' => Shape::List(decode(value, "a list")?),
+        b'{' => Shape::Object(decode::<Fields<'_>>(value, "an object")?.0),
+        _ => Shape::Other,
+    })
+}
+
+/// Finds the fields of a node by their labels, and ignores all others.
+fn parts<'a>(fields: &[Field<'a>]) -> Parsed<'a, Parts<'a>> {
+    let mut labels: Vec<String> = Vec::new();
+    for (key, _) in fields {
+        let label: String = decode(key, "text")?;
+        if labels.contains(&label) {
+            return Err(wrong(key, format!("{label:?} is given twice")));
+        }
+        labels.push(label);
     }
+    let Columns { name, address, port } = Columns::find(labels.iter().map(String::as_str));
+    let value = |column: Option<usize>| column.map(|column| fields[column].1);
+    Ok(Parts { name: value(name), host: value(address), port: value(port) })
+}
+
+fn missing<'a>(object: &'a RawValue, field: &str) -> Mistake<'a> {
+    wrong(object, format!("{field:?} is missing; {SHAPES}"))
+}
+
+/// Parses a name, which may also be a number.
+fn parse_name(value: &RawValue) -> Parsed<'_, Name> {
+    let text = if value.get().bytes().all(|byte| byte.is_ascii_digit()) {
+        value.get().to_owned()
+    } else {
+        string(value, "the name")?
+    };
+    Name::new(&text).map_err(|error| {
+        let fixed = text.split([' ', ',']).collect::<Vec<_>>().join("-");
+        let hint = Name::new(&fixed).map(|it| format!("; write \"{it}\"")).unwrap_or_default();
+        wrong(value, format!("{error}{hint}"))
+    })
+}
+
+/// The address of `node`. Without a `port` field, the host must include the port.
+fn parse_address<'a>(
+    node: &'a RawValue,
+    host: &'a RawValue,
+    port: Option<&'a RawValue>,
+) -> Parsed<'a, Address> {
+    let text = string(host, "the host")?;
+    let place = without_scheme(&text);
+    let Some(port) = port else {
+        if !Address::has_port(place) && Address::parse(place, DEFAULT_PORT).is_ok() {
+            return Err(if node.get().starts_with('"') {
+                wrong(host, format!("{text:?} has no port; write \"{place}:7001\""))
+            } else {
+                missing(node, "port")
+            });
+        }
+        return Address::parse(place, DEFAULT_PORT).map_err(|error| wrong(host, error));
+    };
+    if !place.starts_with('[') && Address::has_port(place) {
+        return Err(wrong(host, format!("{text:?} contains a port; move it to \"port\"")));
+    }
+    let host = Host::parse_column(place).map_err(|error| wrong(host, error))?;
+    let hint = "use a number from 1 to 65535, such as \"port\": 7001";
+    let invalid = |_| wrong(port, format!("{} is not a port; {hint}", port.get()));
+    Ok(Address { host, port: parse_port(unquoted(port)).map_err(invalid)? })
+}
+
+fn string<'a>(value: &'a RawValue, what: &str) -> Parsed<'a, String> {
+    if value.get().starts_with('"') {
+        decode(value, "text")
+    } else {
+        Err(wrong(value, format!("{what} must be a string in quotes")))
+    }
+}
+
+/// Decodes a value. Its syntax is valid, so only a bad escape or too much nesting fails.
+fn decode<'a, T: Deserialize<'a>>(value: &'a RawValue, what: &str) -> Parsed<'a, T> {
+    serde_json::from_str(value.get())
+        .map_err(|error| wrong(value, format!("this is not {what}: {error}")))
+}
+
+fn wrong(value: &RawValue, reason: impl Into<String>) -> Mistake<'_> {
+    Mistake::new(value.get(), reason)
+}
+
+/// Converts a syntax error. The parser counts columns in bytes, and may report column 0.
+fn syntax<'a>(json: &'a str, error: &serde_json::Error) -> Mistake<'a> {
+    let text = error.to_string();
+    // `ParseError` prints the position it
+    let reason = text.split(" at line ").next().unwrap_or(&text);
+    let before = json.split_inclusive('\n').take(error.line().saturating_sub(1));
+    let start: usize = before.map(str::len).sum();
+    let line = json[start..].lines().next().unwrap_or_default();
+    let rest = &json[start + error.column().saturating_sub(1).min(line.len())..];
+    if rest.starts_with(QUOTES) {
+        return Mistake::new(rest, "the closing quote is missing in this line");
+    }
+    Mistake::new(rest, format!("this is not JSON: {reason}"))
 }
 
 /// Removes the quotes around a number, and the `.0` that spreadsheets append.
@@ -294,32 +272,28 @@ fn unquoted(value: &RawValue) -> &str {
 
 impl<'de> Deserialize<'de> for Fields<'de> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Collect;
+        deserializer.deserialize_map(Self(Vec::new()))
+    }
+}
 
-        impl<'de> Visitor<'de> for Collect {
-            type Value = Fields<'de>;
+impl<'de> Visitor<'de> for Fields<'de> {
+    type Value = Self;
 
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("an object")
-            }
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
 
-            fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
-                let mut fields = Vec::new();
-                while let Some(field) = map.next_entry()? {
-                    fields.push(field);
-                }
-                Ok(Fields(fields))
-            }
+    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self, A::Error> {
+        while let Some(field) = map.next_entry()? {
+            self.0.push(field);
         }
-
-        deserializer.deserialize_map(Collect)
+        Ok(self)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
     use crate::files::shown;
 
     #[test]

@@ -2,7 +2,7 @@
 //! accepts other orders and separators, such as those of spreadsheets and `/etc/hosts`.
 
 use super::{
-    ParseError, Peer,
+    Entry, Mistake, ParseError, Parsed, Peer,
     address::{Address, DEFAULT_PORT, Host, parse_port, without_scheme},
     columns::Columns,
     is_comment, without_duplicates,
@@ -19,281 +19,216 @@ const HEADER_LINE_MAX: usize = 5;
 /// Characters that editors leave at the start of a line.
 const INVISIBLE: [char; 2] = ['\u{feff}', '\u{200b}'];
 
-/// A word of a line, and its column, counted from 1 in characters.
-#[derive(Clone, Copy, Debug)]
-struct Word<'a> {
-    text: &'a str,
-    column: usize,
-}
-
-/// A line that is not empty.
-struct Line<'a> {
-    /// Counted from 1.
-    number: usize,
-    /// The text without its comment.
-    content: &'a str,
-}
-
-/// Positions are a line and a column.
-type Entry = super::Entry<(usize, usize)>;
-
-impl Line<'_> {
-    fn wrong(&self, word: &Word<'_>, reason: String) -> ParseError {
-        ParseError::new(self.number, word.column, reason)
-    }
-
-    fn entry(&self, peer: Peer, name: &Word<'_>, host: &Word<'_>) -> Entry {
-        Entry { peer, name_at: (self.number, name.column), address_at: (self.number, host.column) }
-    }
-}
-
 /// Parses a text with one node per line. `own` is the name of this node, if it is known.
 pub(super) fn parse(text: &str, own: Option<&str>) -> Result<Vec<Peer>, ParseError> {
     // Spreadsheets on old Macs end lines with `\r` alone; `lines` takes the `\r` of `\r\n` off.
     let text = if text.contains('\n') { text } else { &text.replace('\r', "\n") };
-    let lines = text.lines().enumerate().map(|(index, line)| Line {
-        number: index + 1,
-        content: line.split('#').next().unwrap_or_default(),
-    });
+    let lines = text.lines().map(|line| line.split_once('#').map_or(line, |(before, _)| before));
     // Excel begins some files with the separator, as `sep=;`.
-    let is_node = |line: &Line<'_>| {
-        let is_other = is_comment(line.content) || line.content.starts_with("sep=");
-        !words(line.content).is_empty() && (!is_other || is_legacy_node(line.content))
+    let is_node = |line: &&str| {
+        let is_other = is_comment(line) || line.starts_with("sep=");
+        !words(line).is_empty() && (!is_other || is_legacy_node(line))
     };
-    let lines: Vec<Line<'_>> = lines.filter(is_node).collect();
+    let lines: Vec<&str> = lines.filter(is_node).collect();
     let (header, lines) = split_header(&lines[caption_lines(&lines)..], own);
     if lines.is_empty() {
         let reason = "the file lists no nodes; write one \"name host port\" per line, such as \
                       p1 127.0.0.1 7001";
-        return Err(ParseError::new(1, 1, reason));
+        return Err(ParseError::at(text, 0, reason));
     }
     let is_legacy = keeps_legacy_names(lines, own);
     let entries = lines.iter().map(|line| match &header {
         Some(header) => header.read(line, is_legacy),
         None => read(line, is_legacy),
     });
-    without_duplicates(entries.collect::<Result<_, _>>()?)
-        .map_err(|((line, column), reason)| ParseError::new(line, column, reason))
+    let peers = entries.collect::<Result<_, _>>().and_then(without_duplicates);
+    peers.map_err(|mistake| ParseError::at(text, mistake.offset(text), mistake.reason))
 }
 
 /// A line with the labels of the columns.
 struct Header<'a> {
     /// None if blanks separate the columns.
     separator: Option<char>,
-    labels: Vec<Word<'a>>,
+    labels: Vec<&'a str>,
     columns: Columns,
 }
 
 /// The number of lines above the header, such as the caption of a spreadsheet. The first release
 /// refused such files, so no meaning changes.
-fn caption_lines(lines: &[Line<'_>]) -> usize {
-    let has_value = |line: &Line<'_>| words(line.content).iter().any(is_value);
+fn caption_lines(lines: &[&str]) -> usize {
     let is_header = |at: &usize| {
-        read_legacy(&lines[*at]).is_none()
+        read_legacy(lines[*at]).is_none()
             && split_header(&lines[*at..], None).0.is_some()
-            && !lines[..*at].iter().any(has_value)
+            && !lines[..*at].iter().any(|line| has_value(&words(line)))
     };
     (1..lines.len().min(HEADER_LINE_MAX)).find(is_header).unwrap_or(0)
 }
 
 /// Splits off the header. Only known labels make one, because `ana ana.local laptop` is a mistyped
 /// node. `node host` stays a node as in the first release, but `name` and `port` are always labels.
-fn split_header<'a, 'b>(
-    lines: &'b [Line<'a>],
+fn split_header<'a>(
+    lines: &'a [&'a str],
     own: Option<&str>,
-) -> (Option<Header<'a>>, &'b [Line<'a>]) {
-    if let [first, others @ ..] = lines {
-        let separator = first.content.chars().find(|c| [';', '\t', ','].contains(c));
-        let labels = cells(first.content, separator);
-        let columns = Columns::find(labels.iter().map(|word| word.text));
-        let is_labeled = columns.address.is_some() && (columns.name.or(columns.port)).is_some();
-        let is_node = read_legacy(first).is_some_and(|node| {
-            let is_reserved = |word: &Word<'_>| {
-                ["name", "port"].iter().any(|label| word.text.eq_ignore_ascii_case(label))
-            };
-            others.is_empty()
-                || own == Some(node.peer.name.as_str())
-                || !labels.iter().any(is_reserved)
-        });
-        if is_labeled && !labels.iter().any(is_value) && !is_node {
-            return (Some(Header { separator, labels, columns }), others);
-        }
+) -> (Option<Header<'a>>, &'a [&'a str]) {
+    let [first, others @ ..] = lines else { return (None, lines) };
+    let separator = first.chars().find(|c| [';', '\t', ','].contains(c));
+    let labels = cells(first, separator);
+    let columns = Columns::find(labels.iter().copied());
+    let is_labeled = columns.address.is_some() && (columns.name.or(columns.port)).is_some();
+    let is_reserved = |word: &&str| ["name", "port"].iter().any(|it| word.eq_ignore_ascii_case(it));
+    let is_node = read_legacy(first).is_some_and(|node| {
+        others.is_empty() || own == Some(node.peer.name.as_str()) || !labels.iter().any(is_reserved)
+    });
+    if is_labeled && !has_value(&labels) && !is_node {
+        return (Some(Header { separator, labels, columns }), others);
     }
     (None, lines)
 }
 
 impl Header<'_> {
     /// Reads a line by the columns of the header.
-    fn read(&self, line: &Line<'_>, is_legacy: bool) -> Result<Entry, ParseError> {
-        let cells = cells(line.content, self.separator);
-        let cell = |column: Option<usize>| {
-            column.and_then(|column| cells.get(column)).filter(|cell| !cell.text.is_empty())
-        };
+    fn read<'a>(&self, line: &'a str, is_legacy: bool) -> Parsed<'a, Entry<'a>> {
+        let cells = cells(line, self.separator);
+        let cell = |column: Option<usize>| cells.get(column?).copied().filter(|it| !it.is_empty());
         let Some(host) = cell(self.columns.address) else { return read(line, is_legacy) };
         if let (Some(_), None) = (self.columns.name, cell(self.columns.name)) {
-            return Err(line.wrong(host, format!("the name of {} is missing", host.text)));
+            return Err(Mistake::new(host, format!("the name of {host} is missing")));
         }
         let port = match self.columns.port {
-            None if !Address::has_port(without_scheme(host.text)) => {
-                self.find_port(line, &cells)?
-            }
-            column => cell(column).copied(),
+            None if !Address::has_port(without_scheme(host)) => self.find_port(&cells)?,
+            column => cell(column),
         };
-        entry(line, cell(self.columns.name).copied(), *host, port)
+        entry(cell(self.columns.name), host, port)
     }
 
     /// Finds the port in a column whose label is not exactly `port`.
-    fn find_port<'a>(
-        &self,
-        line: &Line<'_>,
-        cells: &[Word<'a>],
-    ) -> Result<Option<Word<'a>>, ParseError> {
+    fn find_port<'a>(&self, cells: &[&'a str]) -> Parsed<'a, Option<&'a str>> {
         for (column, cell) in cells.iter().enumerate() {
-            let label = self.labels.get(column).map_or("", |label| label.text);
+            let label = self.labels.get(column).copied().unwrap_or_default();
             // Numbered nodes have an `id` beside their name.
             let is_name = Columns::find([label]).name.is_some();
-            if is_name || Some(column) == self.columns.address || port(cell.text).is_err() {
+            if is_name || Some(column) == self.columns.address || port(cell).is_err() {
                 continue;
             }
             let mut words = label.split(|c: char| !c.is_alphanumeric());
             if label.is_empty() || words.any(|word| word.eq_ignore_ascii_case("port")) {
-                return Ok(Some(*cell));
+                return Ok(Some(cell));
             }
-            let reason = format!(
-                "{} could be a port; write port instead of {label} in the title, or delete this column",
-                cell.text
-            );
-            return Err(line.wrong(cell, reason));
+            let hint = format!("write port instead of {label} in the title, or delete this column");
+            return Err(Mistake::new(cell, format!("{cell} could be a port; {hint}")));
         }
         Ok(None)
     }
 }
 
 /// Reads a line without a header. It begins with the name, or with the address as in `/etc/hosts`.
-fn read(line: &Line<'_>, is_legacy: bool) -> Result<Entry, ParseError> {
+fn read(line: &str, is_legacy: bool) -> Parsed<'_, Entry<'_>> {
     if let Some(entry) = read_legacy(line).filter(|_| is_legacy) {
         return Ok(entry);
     }
-    let words = words(line.content);
-    let (is_address, is_port) =
-        (|word: &Word<'_>| is_address(word.text), |word: &Word<'_>| port(word.text).is_ok());
-    match &*words {
-        [] => unreachable!("lines without words were left out"),
-        [host] if is_address(host) => entry(line, None, *host, None),
-        [host, rest @ ..] if is_address(host) && !rest.iter().any(is_address) => {
-            // Further names in `/etc/hosts` are aliases.
-            let name = rest.iter().find(|word| !is_port(word));
-            let mut ports = rest.iter().filter(|word| is_port(word)).copied();
-            let port = ports.next();
-            if let Some(other) = ports.next() {
-                let reason = format!("{} is a second port; delete one of them", other.text);
-                return Err(line.wrong(&other, reason));
+    let words = words(line);
+    let (&first, rest) = words.split_first().expect("lines without words were left out");
+    match rest.iter().position(|word| is_address(word)) {
+        None if is_address(first) => {
+            let (ports, names): (Vec<_>, Vec<_>) = rest.iter().partition(|word| port(word).is_ok());
+            if let [_, other, ..] = *ports {
+                let reason = format!("{other} is a second port; delete one of them");
+                return Err(Mistake::new(other, reason));
             }
-            entry(line, name.copied(), *host, port)
+            // Further names in `/etc/hosts` are aliases.
+            entry(names.first().copied(), first, ports.first().copied())
         }
-        [name] => {
-            let (name, end) = (name.text, line.content.trim_end().chars().count() + 1);
-            let reason = format!("the host of {name} is missing; write {name} 127.0.0.1 7001");
-            Err(ParseError::new(line.number, end, reason))
+        None if rest.is_empty() => {
+            let reason = format!("the host of {first} is missing; write {first} 127.0.0.1 7001");
+            Err(Mistake::new(&line[line.trim_end().len()..], reason))
         }
-        [name, rest @ ..] => match rest.iter().position(is_address) {
-            Some(at @ 1..) => Err(long_name(line, &words, at + 1)),
-            _ => named(line, *name, rest),
-        },
+        Some(at @ 1..) => {
+            let (name, rest) = words.split_at(at + 1);
+            let (name, hint) =
+                (name.join(" "), format!("write {} {}", name.join("-"), rest.join(" ")));
+            let reason = format!("a name cannot contain blanks, and {name:?} does; {hint}");
+            Err(Mistake::new(first, reason))
+        }
+        _ => named(first, rest),
     }
 }
 
 /// Whether to read lines as the first release did, where `10.0.0.1 p1` named a node 10.0.0.1 and
 /// `p1: 10.0.0.1` named one `p1:`. That applies if another line or this node's name confirms it.
-fn keeps_legacy_names(lines: &[Line<'_>], own: Option<&str>) -> bool {
-    lines.iter().filter_map(read_legacy).any(|node| {
+fn keeps_legacy_names(lines: &[&str], own: Option<&str>) -> bool {
+    lines.iter().copied().filter_map(read_legacy).any(|node| {
         let name = node.peer.name.as_str();
         own == Some(name) || (bare(name) == name && !is_address(name))
     })
 }
 
 /// Whether the first release read this line as a node, even if it looks like a comment or JSON.
-pub(super) fn is_legacy_node(content: &str) -> bool {
-    let node = read_legacy(&Line { number: 1, content });
-    node.is_some_and(|node| node.peer.name.as_str().contains(char::is_alphanumeric))
+pub(super) fn is_legacy_node(line: &str) -> bool {
+    read_legacy(line).is_some_and(|node| node.peer.name.as_str().contains(char::is_alphanumeric))
 }
 
 /// Reads a line as the first release did, which allowed more characters in names. Invisible
 /// characters are the exception, because they are never intended.
-fn read_legacy(line: &Line<'_>) -> Option<Entry> {
-    let mut words = line.content.split_whitespace().map(|text| word(line.content, text));
+fn read_legacy(line: &str) -> Option<Entry<'_>> {
+    let mut words = line.split_whitespace();
     let (name, host, port) = (words.next()?, words.next()?, words.next());
-    if name.text.contains(INVISIBLE) {
+    if name.contains(INVISIBLE) {
         return None;
     }
     let address = match port {
-        None => Address::parse(host.text, DEFAULT_PORT).ok()?,
-        Some(_) if words.next().is_some() || Address::has_port(host.text) => return None,
-        Some(port) => {
-            Address { host: Host::parse(host.text).ok()?, port: parse_port(port.text).ok()? }
-        }
+        None => Address::parse(host, DEFAULT_PORT).ok()?,
+        Some(_) if words.next().is_some() || Address::has_port(host) => return None,
+        Some(port) => Address { host: Host::parse(host).ok()?, port: parse_port(port).ok()? },
     };
-    Some(line.entry(Peer { name: Name::new(name.text).ok()?, address }, &name, &host))
+    let peer = Peer { name: Name::new(name).ok()?, address };
+    Some(Entry { peer, name_at: name, address_at: host })
 }
 
 /// Reads what follows a name: a host, perhaps a port, and further fields, which are ignored.
-fn named(line: &Line<'_>, name: Word<'_>, rest: &[Word<'_>]) -> Result<Entry, ParseError> {
+fn named<'a>(name: &'a str, rest: &[&'a str]) -> Parsed<'a, Entry<'a>> {
     let host = rest[0];
-    let has_port = Address::has_port(without_scheme(host.text));
+    let has_port = Address::has_port(without_scheme(host));
     let further = if has_port { &rest[1..] } else { rest.get(2..).unwrap_or_default() };
-    if further.iter().any(is_value) {
+    if has_value(further) {
         let word = further[0];
-        let reason = if has_port && port(word.text).is_ok() {
-            format!("{:?} already has a port; write {} {}", host.text, name.text, host.text)
+        let reason = if has_port && port(word).is_ok() {
+            format!("{host:?} already has a port; write {name} {host}")
         } else {
-            format!("unexpected {:?}; write one \"name host port\" per line", word.text)
+            format!("unexpected {word:?}; write one \"name host port\" per line")
         };
-        return Err(line.wrong(&word, reason));
+        return Err(Mistake::new(word, reason));
     }
-    entry(line, Some(name), host, rest.get(1).filter(|_| !has_port).copied())
-}
-
-/// The error for several words before the address.
-fn long_name(line: &Line<'_>, words: &[Word<'_>], host: usize) -> ParseError {
-    let text = |words: &[Word<'_>], blank| {
-        words.iter().map(|word| word.text).collect::<Vec<_>>().join(blank)
-    };
-    let (name, rest) = words.split_at(host);
-    let (name, fixed, rest) = (text(name, " "), text(name, "-"), text(rest, " "));
-    let reason = format!("a name cannot contain blanks, and {name:?} does; write {fixed} {rest}");
-    line.wrong(&words[0], reason)
+    entry(Some(name), host, rest.get(1).filter(|_| !has_port).copied())
 }
 
 /// Builds an entry. Without a name, the address is the name.
-fn entry(
-    line: &Line<'_>,
-    name: Option<Word<'_>>,
-    host: Word<'_>,
-    port_word: Option<Word<'_>>,
-) -> Result<Entry, ParseError> {
-    let example = name.map_or("", |name| name.text);
-    let place = without_scheme(host.text);
+fn entry<'a>(
+    name: Option<&'a str>,
+    host: &'a str,
+    port_word: Option<&'a str>,
+) -> Parsed<'a, Entry<'a>> {
+    let (example, place) = (name.unwrap_or_default(), without_scheme(host));
+    let wrong_host = |reason| Mistake::new(host, reason);
     let address = match port_word {
-        None if place != host.text && !Address::has_port(place) => {
-            let reason = format!("{:?} has no port; write {example} {place}:7001", host.text);
-            return Err(line.wrong(&host, reason));
+        None if place != host && !Address::has_port(place) => {
+            return Err(wrong_host(format!("{host:?} has no port; write {example} {place}:7001")));
         }
-        None => Address::parse(place, DEFAULT_PORT).map_err(|error| line.wrong(&host, error))?,
-        Some(port) if Address::has_port(place) => {
-            return Err(line.wrong(&port, format!("{:?} already has a port", host.text)));
+        None => Address::parse(place, DEFAULT_PORT).map_err(wrong_host)?,
+        Some(word) if Address::has_port(place) => {
+            return Err(Mistake::new(word, format!("{host:?} already has a port")));
         }
         Some(word) => Address {
-            host: Host::parse_column(place).map_err(|error| line.wrong(&host, error))?,
-            port: port(word.text).map_err(|error| {
-                let fixed = format!("{example} {} 7001", host.text);
-                line.wrong(&word, format!("{error}, such as {fixed}, or put # before a title"))
+            host: Host::parse_column(place).map_err(wrong_host)?,
+            port: port(word).map_err(|error| {
+                let hint = format!("such as {example} {host} 7001, or put # before a title");
+                Mistake::new(word, format!("{error}, {hint}"))
             })?,
         },
     };
-    let shown = address.to_string();
-    let name = name.unwrap_or(Word { text: &shown, column: host.column });
-    let parsed = Name::new(name.text).map_err(|error| line.wrong(&name, error.to_string()))?;
-    Ok(line.entry(Peer { name: parsed, address }, &name, &host))
+    let name_at = name.unwrap_or(host);
+    let name = Name::new(name.unwrap_or(&address.to_string()));
+    let name = name.map_err(|error| Mistake::new(name_at, error.to_string()))?;
+    Ok(Entry { peer: Peer { name, address }, name_at, address_at: host })
 }
 
 /// Parses a port. Spreadsheets may write it as `7001.0`.
@@ -301,9 +236,9 @@ fn port(text: &str) -> Result<u16, String> {
     parse_port(text.strip_suffix(".0").unwrap_or(text))
 }
 
-/// Whether this is an address or a port, and so neither a label nor a remark.
-fn is_value(word: &Word<'_>) -> bool {
-    is_address(word.text) || port(word.text).is_ok()
+/// Whether one of the words is an address or a port, and so neither a label nor a remark.
+fn has_value(words: &[&str]) -> bool {
+    words.iter().any(|word| is_address(word) || port(word).is_ok())
 }
 
 /// Whether this can only be an address: an IP address, a URL, or `host:port`.
@@ -314,28 +249,24 @@ fn is_address(text: &str) -> bool {
 }
 
 /// The words of a line, without punctuation around them.
-fn words(line: &str) -> Vec<Word<'_>> {
+fn words(line: &str) -> Vec<&str> {
     let mut words = cells(line, None);
     // "p1=127.0.0.1:7001" and "p1:127.0.0.1:7001"
-    if let Some(first) = words.first().copied() {
-        let split = first.text.split_once('=').or_else(|| {
-            let split = first.text.split_once(':')?;
-            (!first.text.contains("::") && is_address(split.1)).then_some(split)
-        });
-        if let Some((name, host)) = split {
-            words.splice(..1, [name, host].map(|text| word(line, bare(text))));
+    if let Some(&first) = words.first() {
+        let at_colon = first.split_once(':').filter(|it| !first.contains("::") && is_address(it.1));
+        if let Some((name, host)) = first.split_once('=').or(at_colon) {
+            words.splice(..1, [name, host].map(bare));
         }
     }
-    words.retain(|word| !word.text.is_empty());
+    words.retain(|word| !word.is_empty());
     words
 }
 
 /// The cells of a line, without blanks and quotes around them.
-fn cells(line: &str, separator: Option<char>) -> Vec<Word<'_>> {
-    let cell = |text| word(line, bare(text));
+fn cells(line: &str, separator: Option<char>) -> Vec<&str> {
     match separator {
-        Some(separator) => line.split(separator).map(cell).collect(),
-        None => line.split(is_blank).map(cell).filter(|word| !word.text.is_empty()).collect(),
+        Some(separator) => line.split(separator).map(bare).collect(),
+        None => line.split(is_blank).map(bare).filter(|word| !word.is_empty()).collect(),
     }
 }
 
@@ -348,12 +279,6 @@ fn is_blank(c: char) -> bool {
 fn bare(text: &str) -> &str {
     let is_edge = |c: char| is_blank(c) || QUOTES.contains(&c);
     text.trim_start_matches(is_edge).trim_end_matches(|c| is_edge(c) || [':', '='].contains(&c))
-}
-
-/// Finds the column of `text`, which borrows from `line`.
-fn word<'a>(line: &str, text: &'a str) -> Word<'a> {
-    let byte = text.as_ptr() as usize - line.as_ptr() as usize;
-    Word { text, column: line[..byte].chars().count() + 1 }
 }
 
 #[cfg(test)]
