@@ -19,104 +19,34 @@ use clap::{
 };
 use file::File;
 use roundelay::Name;
-use std::{env, error::Error as _, ffi::OsString, path::PathBuf};
+use std::{collections::BTreeMap, env, error::Error as _, ffi::OsString, path::PathBuf};
 
 /// The settings of commands that use an agent.
 const CLIENT_SETTINGS: [&str; 5] = ["agent", "group-key", "ca", "cert", "cert-key"];
 
-/// The typed command line with the settings from other sources.
-pub fn command_line(all: &Command) -> Result<Vec<OsString>, Usage> {
-    let mut line: Vec<OsString> = env::args_os().collect();
-    let settings = Settings::find(all, &line)?;
-    // The flags go after the name of the command.
-    let at = line.len().min(2);
-    line.splice(at..at, settings.flags());
-    Ok(line)
-}
-
-/// The settings that do not come from the command line.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Settings(Vec<Entry>);
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Entry {
-    name: String,
+/// A setting in one of the sources.
+#[derive(Debug)]
+struct Entry<'a> {
+    arg: &'a Arg,
     values: Vec<String>,
     /// The environment variable, or the position in the file.
     origin: String,
-    /// Whether the flag takes no value.
-    is_switch: bool,
     /// The error message if the agent will refuse the value.
     flaw: Option<String>,
 }
 
-impl Settings {
-    /// Finds the settings for the command on this line, except those typed there.
-    pub fn find(all: &Command, line: &[OsString]) -> Result<Self, Usage> {
-        let word = line.get(1).and_then(|word| word.to_str());
-        let Some(command) = word.and_then(|word| all.find_subcommand(word)) else {
-            return Ok(Self::default());
-        };
-        let is_agent = command.get_name() == "agent";
-        let known = if is_agent { agent_settings(command) } else { client_settings(command) };
-        let typed: Vec<&str> = line.iter().skip(2).map_while(|word| word.to_str()).collect();
-        let typed = typed.split(|word| *word == "--").next().unwrap_or_default();
-        if known.is_empty()
-            || typed.iter().any(|word| ["-h", "--help", "-V", "--version"].contains(word))
-        {
-            return Ok(Self::default());
-        }
-        let named = if is_agent { value_of(typed, "config") } else { None };
-        let file = File::find(named.map(PathBuf::from), is_agent)?;
-        if is_agent {
-            check_keys(all, &file)?;
-        }
-        let typed = known.iter().filter(|arg| {
-            let others = arg.get_all_aliases().unwrap_or_default();
-            others.into_iter().chain([name(arg)]).any(|name| is_typed(typed, name))
-        });
-        let typed = typed.copied().collect();
-        let chosen =
-            choose(command, typed, [from_environment(&known)?, from_file(&known, &file)?])?;
-        chosen.flaw().map_or(Ok(chosen), Err)
-    }
+/// The typed command line with the settings from other sources.
+pub fn command_line(all: &Command) -> Result<Vec<OsString>, Usage> {
+    let mut line: Vec<OsString> = env::args_os().collect();
+    // The flags go after the name of the command.
+    let at = line.len().min(2);
+    line.splice(at..at, find(all)?.iter().flat_map(Entry::flags));
+    Ok(line)
+}
 
-    /// The first value that the agent will refuse. Overridden values are ignored.
-    fn flaw(&self) -> Option<Usage> {
-        self.0.iter().find_map(|entry| entry.flaw.clone()).map(Usage)
-    }
-
-    fn flags(&self) -> impl Iterator<Item = OsString> {
-        let flags = self.0.iter().flat_map(|entry| {
-            entry.values.iter().filter_map(|value| match (entry.is_switch, value.as_str()) {
-                (false, value) => Some(format!("--{}={value}", entry.name)),
-                (true, "true") => Some(format!("--{}", entry.name)),
-                (true, _) => None,
-            })
-        });
-        flags.map(OsString::from)
-    }
-
-    /// The value of a setting, if one of the other sources has it.
-    fn value(&self, name: &str) -> Option<String> {
-        self.0.iter().find(|entry| entry.name == name).map(|entry| entry.values.join(","))
-    }
-
-    /// Replaces one setting by that of `other`.
-    pub(crate) fn copy_from(&mut self, name: &str, other: &Self) {
-        self.0.retain(|entry| entry.name != name);
-        self.0.extend(other.0.iter().find(|entry| entry.name == name).cloned());
-    }
-
-    /// The settings that differ in `other`, with their new values.
-    pub(crate) fn changes(&self, other: &Self) -> Vec<(String, Option<String>)> {
-        let mut names: Vec<&String> =
-            self.0.iter().chain(&other.0).map(|entry| &entry.name).collect();
-        names.sort_unstable();
-        names.dedup();
-        let changed = names.into_iter().filter(|name| self.value(name) != other.value(name));
-        changed.map(|name| (name.clone(), other.value(name))).collect()
-    }
+/// The values of the settings that do not come from the command line, by name.
+pub(crate) fn values(all: &Command) -> Result<BTreeMap<String, String>, Usage> {
+    Ok(find(all)?.iter().map(|entry| (name(entry.arg).into(), entry.values.join(","))).collect())
 }
 
 /// All settings, and the first value that the agent will refuse.
@@ -124,10 +54,9 @@ pub fn show(all: &Command, config: Option<PathBuf>) -> Result<(Report, Option<Us
     let ([agent, _], known) = all_settings(all);
     let file = File::find(config, true)?;
     check_keys(all, &file)?;
-    let layers = [from_environment(&known)?, from_file(&known, &file)?];
-    let chosen = choose(agent, Vec::new(), layers)?;
+    let chosen = choose(agent, &[], [from_environment(&known)?, from_file(&known, &file)?])?;
     let settings = known.iter().map(|arg| {
-        let entry = chosen.0.iter().find(|entry| entry.name == name(arg));
+        let entry = chosen.iter().find(|entry| name(entry.arg) == name(arg));
         let default =
             arg.get_default_values().iter().map(|value| value.to_string_lossy().into_owned());
         let default = default.reduce(|all, value| format!("{all},{value}"));
@@ -138,44 +67,72 @@ pub fn show(all: &Command, config: Option<PathBuf>) -> Result<(Report, Option<Us
             origin: entry.map(|entry| entry.origin.clone()),
         }
     });
-    let settings = settings.collect();
     let file = file.path.map(|path| path.display().to_string());
-    Ok((Report::Settings { file, settings }, chosen.flaw()))
+    Ok((Report::Settings { file, settings: settings.collect() }, first_flaw(&chosen)))
+}
+
+/// Finds the settings for the running command, except those typed on its command line.
+fn find(all: &Command) -> Result<Vec<Entry<'_>>, Usage> {
+    let line: Vec<OsString> = env::args_os().skip(1).collect();
+    let mut words = line.iter().map_while(|word| word.to_str()).take_while(|word| *word != "--");
+    let Some(command) = words.next().and_then(|word| all.find_subcommand(word)) else {
+        return Ok(Vec::new());
+    };
+    let is_agent = command.get_name() == "agent";
+    let known = if is_agent { agent_settings(command) } else { client_settings(command) };
+    let words: Vec<&str> = words.collect();
+    let wants_help = words.iter().any(|word| ["-h", "--help", "-V", "--version"].contains(word));
+    if known.is_empty() || wants_help {
+        return Ok(Vec::new());
+    }
+    let named = value_of(&words, "config").filter(|_| is_agent);
+    let file = File::find(named.map(PathBuf::from), is_agent)?;
+    if is_agent {
+        check_keys(all, &file)?;
+    }
+    let typed = known.iter().copied().filter(|arg| {
+        let aliases = arg.get_all_aliases().unwrap_or_default();
+        aliases.into_iter().chain([name(arg)]).any(|name| is_typed(&words, name))
+    });
+    let typed: Vec<&Arg> = typed.collect();
+    let chosen = choose(command, &typed, [from_environment(&known)?, from_file(&known, &file)?])?;
+    first_flaw(&chosen).map_or(Ok(chosen), Err)
+}
+
+/// The first value that the agent will refuse.
+fn first_flaw(chosen: &[Entry<'_>]) -> Option<Usage> {
+    chosen.iter().find_map(|entry| entry.flaw.clone()).map(Usage)
 }
 
 /// Selects the settings in effect. An earlier source overrides the same or a conflicting setting.
-fn choose(
+fn choose<'a>(
     command: &Command,
-    typed: Vec<&Arg>,
-    sources: [Vec<(&Arg, Entry)>; 2],
-) -> Result<Settings, Usage> {
-    // The settings of earlier sources, each with whether it is a switch that is off.
-    let mut before: Vec<(&Arg, bool)> = typed.into_iter().map(|arg| (arg, false)).collect();
-    let mut chosen: Vec<Entry> = Vec::new();
+    typed: &[&Arg],
+    sources: [Vec<Entry<'a>>; 2],
+) -> Result<Vec<Entry<'a>>, Usage> {
+    let mut chosen: Vec<Entry<'a>> = Vec::new();
     for source in sources {
-        let mut here: Vec<(&Arg, Entry)> = Vec::new();
-        for (arg, entry) in source {
+        let count = chosen.len();
+        for entry in source {
+            let (earlier, same_source) = chosen.split_at(count);
+            let is_same = |arg: &Arg| arg.get_id() == entry.arg.get_id();
             // A switch that is off conflicts with nothing.
-            let excludes =
-                |other, is_off: bool| !is_off && !entry.is_off() && conflict(command, arg, other);
-            if before
-                .iter()
-                .any(|&(it, is_off)| it.get_id() == arg.get_id() || excludes(it, is_off))
+            let excludes_flag = |arg: &Arg| !entry.is_off() && conflict(command, entry.arg, arg);
+            let excludes = |other: &Entry<'_>| !other.is_off() && excludes_flag(other.arg);
+            if typed.iter().any(|arg| is_same(arg) || excludes_flag(arg))
+                || earlier.iter().any(|other| is_same(other.arg) || excludes(other))
             {
                 continue;
             }
-            if let Some((_, other)) = here.iter().find(|(it, other)| excludes(it, other.is_off())) {
-                return Err(Usage(format!(
-                    "{}: {} cannot be combined with {} ({})",
-                    entry.origin, entry.name, other.name, other.origin
-                )));
+            if let Some(other) = same_source.iter().find(|other| excludes(other)) {
+                let (own, others) = (name(entry.arg), name(other.arg));
+                let reason = format!("{own} cannot be combined with {others} ({})", other.origin);
+                return Err(Usage(format!("{}: {reason}", entry.origin)));
             }
-            here.push((arg, entry));
+            chosen.push(entry);
         }
-        before.extend(here.iter().map(|(arg, entry)| (*arg, entry.is_off())));
-        chosen.extend(here.into_iter().map(|(_, entry)| entry));
     }
-    Ok(Settings(chosen))
+    Ok(chosen)
 }
 
 fn conflict(command: &Command, one: &Arg, other: &Arg) -> bool {
@@ -260,7 +217,7 @@ fn suggested_flag(key: &str, command: &Command) -> Option<String> {
     }
 }
 
-fn from_environment<'a>(known: &[&'a Arg]) -> Result<Vec<(&'a Arg, Entry)>, Usage> {
+fn from_environment<'a>(known: &[&'a Arg]) -> Result<Vec<Entry<'a>>, Usage> {
     let mut found = Vec::new();
     for arg in known {
         let variable = format!("ROUNDELAY_{}", name(arg).to_uppercase().replace('-', "_"));
@@ -268,12 +225,12 @@ fn from_environment<'a>(known: &[&'a Arg]) -> Result<Vec<(&'a Arg, Entry)>, Usag
             continue;
         };
         let value = value.into_string().map_err(|_| Usage(format!("{variable} is not UTF-8")))?;
-        found.push((*arg, Entry::new(arg, vec![value], &variable, &variable)?));
+        found.push(Entry::new(arg, vec![value], &variable, &variable)?);
     }
     Ok(found)
 }
 
-fn from_file<'a>(known: &[&'a Arg], file: &File) -> Result<Vec<(&'a Arg, Entry)>, Usage> {
+fn from_file<'a>(known: &[&'a Arg], file: &File) -> Result<Vec<Entry<'a>>, Usage> {
     let mut found = Vec::new();
     for line in &file.lines {
         let Some(arg) = known.iter().find(|arg| name(arg) == line.key) else { continue };
@@ -285,30 +242,34 @@ fn from_file<'a>(known: &[&'a Arg], file: &File) -> Result<Vec<(&'a Arg, Entry)>
             *value = file.dir().join(&*value).display().to_string();
         }
         let place = format!("{}: {}", line.value_at, line.key);
-        found.push((*arg, Entry::new(arg, values, &line.key_at, &place)?));
+        found.push(Entry::new(arg, values, &line.key_at, &place)?);
     }
     Ok(found)
 }
 
-impl Entry {
-    fn is_off(&self) -> bool {
-        self.is_switch && self.values == ["false"]
-    }
-
+impl<'a> Entry<'a> {
     /// Checks the values of a setting like those of its flag. Errors begin with `place`.
-    fn new(arg: &Arg, values: Vec<String>, origin: &str, place: &str) -> Result<Self, Usage> {
+    fn new(arg: &'a Arg, values: Vec<String>, origin: &str, place: &str) -> Result<Self, Usage> {
         let locate = |why| format!("{place}: {why}");
         if values.len() != 1 && !matches!(arg.get_action(), ArgAction::Append) {
             return Err(Usage(locate("this setting takes one value, not a list".into())));
         }
         values.iter().try_for_each(|value| parse(arg, value)).map_err(|why| Usage(locate(why)))?;
         let flaw = values.iter().find_map(|value| check(name(arg), value).err()).map(locate);
-        Ok(Self {
-            name: name(arg).into(),
-            values,
-            origin: origin.into(),
-            is_switch: is_switch(arg),
-            flaw,
+        Ok(Self { arg, values, origin: origin.into(), flaw })
+    }
+
+    fn is_off(&self) -> bool {
+        is_switch(self.arg) && self.values == ["false"]
+    }
+
+    /// The setting as words of a command line.
+    fn flags(&self) -> impl Iterator<Item = OsString> {
+        let flag = name(self.arg);
+        self.values.iter().filter_map(move |value| match (is_switch(self.arg), value.as_str()) {
+            (false, value) => Some(format!("--{flag}={value}").into()),
+            (true, "true") => Some(format!("--{flag}").into()),
+            (true, _) => None,
         })
     }
 }
@@ -350,6 +311,15 @@ mod tests {
     use super::*;
     use crate::args::agent::Agent;
     use clap::Args as _;
+    use std::sync::LazyLock;
+
+    static AGENT: LazyLock<Command> = LazyLock::new(|| Agent::augment_args(Command::new("agent")));
+
+    fn entry(flag: &str, values: &[&str]) -> Result<Entry<'static>, String> {
+        let arg = AGENT.get_arguments().find(|arg| arg.get_long() == Some(flag)).unwrap();
+        let values = values.iter().map(|value| (*value).to_owned()).collect();
+        Entry::new(arg, values, "origin", "place").map_err(|Usage(reason)| reason)
+    }
 
     #[test]
     fn typed_flags_are_found() {
@@ -362,14 +332,11 @@ mod tests {
 
     #[test]
     fn disabled_switch_conflicts_with_nothing() {
-        let agent = Agent::augment_args(Command::new("agent"));
-        let entry = |flag: &str, value: &str| {
-            let arg = agent.get_arguments().find(|arg| arg.get_long() == Some(flag)).unwrap();
-            (arg, Entry::new(arg, vec![value.into()], "origin", "place").unwrap())
+        let insecure = |value| entry("insecure", &[value]).unwrap();
+        let key = || entry("group-key", &["k"]).unwrap();
+        let flags = |sources| -> Vec<OsString> {
+            choose(&AGENT, &[], sources).unwrap().iter().flat_map(Entry::flags).collect()
         };
-        let (insecure, key) = (|value| entry("insecure", value), || entry("group-key", "k"));
-        let flags =
-            |sources| choose(&agent, Vec::new(), sources).unwrap().flags().collect::<Vec<_>>();
         assert_eq!(flags([vec![insecure("false")], vec![key()]]), ["--group-key=k"]);
         assert_eq!(flags([vec![], vec![insecure("false"), key()]]), ["--group-key=k"]);
         assert_eq!(flags([vec![insecure("true")], vec![key()]]), ["--insecure"]);
@@ -378,12 +345,6 @@ mod tests {
 
     #[test]
     fn values_are_checked_like_flags() {
-        let agent = Agent::augment_args(Command::new("agent"));
-        let entry = |flag: &str, values: &[&str]| {
-            let arg = agent.get_arguments().find(|arg| arg.get_long() == Some(flag)).unwrap();
-            let values = values.iter().map(|value| (*value).to_owned()).collect();
-            Entry::new(arg, values, "origin", "place").map_err(|Usage(reason)| reason)
-        };
         assert!(entry("lease", &["5s"]).is_ok() && entry("insecure", &["true"]).is_ok());
         assert!(entry("join", &["a", "b"]).is_ok());
         let flaw = |name, values: &[&str]| entry(name, values).unwrap().flaw.unwrap_or_default();

@@ -17,7 +17,7 @@ const LOCAL_FILE: &str = "roundelay.toml";
 const SYSTEM_FILE: &str = "/etc/roundelay/roundelay.toml";
 
 /// The settings of a file.
-#[derive(Clone, Debug, Default)]
+#[derive(Default)]
 pub(super) struct File {
     /// The path as given; none without a file.
     pub(super) path: Option<PathBuf>,
@@ -26,7 +26,7 @@ pub(super) struct File {
 }
 
 /// A setting of the file.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(super) struct Line {
     pub(super) key: String,
     pub(super) values: Vec<String>,
@@ -88,11 +88,8 @@ fn parse(text: &str, name: &str) -> Result<Vec<Line>, ParseError> {
         let key = key.get_ref().to_string();
         let Some(values) = values(value.get_ref()) else {
             let kinds = "a string, a whole number, true, false, or a list of strings";
-            return Err(ParseError::at(
-                text,
-                value_at,
-                format!("the value of {key} must be {kinds}"),
-            ));
+            let reason = format!("the value of {key} must be {kinds}");
+            return Err(ParseError::at(text, value_at, reason));
         };
         let line = Line { key, values, key_at: place(key_at), value_at: place(value_at) };
         lines.insert(key_at, line);

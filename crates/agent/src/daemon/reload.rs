@@ -2,13 +2,12 @@
 //! lists the others.
 
 use super::systemd;
-use crate::{config::Settings, log::Level};
+use crate::{config, log::Level};
 use clap::Command;
 use futures_util::future::OptionFuture;
 use sd_notify::NotifyState;
 use std::{
-    env,
-    ffi::OsString,
+    collections::{BTreeMap, BTreeSet},
     io::{self, IsTerminal as _},
 };
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -22,8 +21,7 @@ pub(super) struct Reload {
     signals: Option<Signal>,
     /// The definition of the command line.
     command: Command,
-    line: Vec<OsString>,
-    settings: Settings,
+    settings: BTreeMap<String, String>,
     level: Level,
 }
 
@@ -31,9 +29,7 @@ impl Reload {
     pub(super) fn new(command: Command, level: Level) -> anyhow::Result<Self> {
         let hangup = || signal(SignalKind::hangup());
         let signals = (!io::stdin().is_terminal()).then(hangup).transpose()?;
-        let line: Vec<OsString> = env::args_os().collect();
-        let settings = Settings::find(&command, &line)?;
-        Ok(Self { signals, command, line, settings, level })
+        Ok(Self { signals, settings: config::values(&command)?, command, level })
     }
 
     /// Waits for the request to reload.
@@ -57,19 +53,21 @@ impl Reload {
         let failed = |error| {
             format!("cannot reload the settings: {error}; the agent keeps its current ones")
         };
-        let now = Settings::find(&self.command, &self.line).map_err(failed)?;
-        let (log, rest): (Vec<_>, Vec<_>) =
-            self.settings.changes(&now).into_iter().partition(|(name, _)| name == LOG);
+        let now = config::values(&self.command).map_err(failed)?;
         let mut results = Vec::new();
-        if let Some((_, level)) = log.into_iter().next() {
-            self.level.set(level.as_deref()).map_err(failed)?;
-            results.push(format!("log level is now {}", level.as_deref().unwrap_or("the default")));
+        if self.settings.get(LOG) != now.get(LOG) {
+            let level = now.get(LOG).map(String::as_str);
+            self.level.set(level).map_err(failed)?;
+            self.settings.remove(LOG);
+            self.settings.extend(level.map(|level| (LOG.into(), level.into())));
+            results.push(format!("log level is now {}", level.unwrap_or("the default")));
         }
         // The other settings keep their old values, so the next reload lists them again.
-        self.settings.copy_from(LOG, &now);
-        if !rest.is_empty() {
-            let names: Vec<String> = rest.into_iter().map(|(name, _)| name).collect();
-            results.push(format!("restart the agent to apply {}", names.join(", ")));
+        let names: BTreeSet<&String> = self.settings.keys().chain(now.keys()).collect();
+        let changed = names.into_iter().filter(|name| self.settings.get(*name) != now.get(*name));
+        let changed: Vec<&str> = changed.map(String::as_str).collect();
+        if !changed.is_empty() {
+            results.push(format!("restart the agent to apply {}", changed.join(", ")));
         }
         if results.is_empty() {
             results.push("no changes".into());
