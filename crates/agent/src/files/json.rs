@@ -252,12 +252,12 @@ fn wrong(value: &RawValue, reason: impl Into<String>) -> Mistake<'_> {
 /// Converts a syntax error. The parser counts columns in bytes, and may report column 0.
 fn syntax<'a>(json: &'a str, error: &serde_json::Error) -> Mistake<'a> {
     let text = error.to_string();
-    // `ParseError` prints the position it
+    // `ParseError` prints the position itself.
     let reason = text.split(" at line ").next().unwrap_or(&text);
     let before = json.split_inclusive('\n').take(error.line().saturating_sub(1));
     let start: usize = before.map(str::len).sum();
     let line = json[start..].lines().next().unwrap_or_default();
-    let rest = &json[start + error.column().saturating_sub(1).min(line.len())..];
+    let rest = &json[start + line.floor_char_boundary(error.column().saturating_sub(1))..];
     if rest.starts_with(QUOTES) {
         return Mistake::new(rest, "the closing quote is missing in this line");
     }
@@ -349,6 +349,7 @@ mod tests {
             ("{'p1': 'h:7001\n 'p2': 'h:7002'}", 1, 8, "closing quote is missing"),
             ("{'p1': 'h:7001', 'p2': ‘h:7002\n}", 1, 24, "closing quote is missing"),
             ("{\"p1\": \"h:7001\n}", 1, 14, "not JSON"),
+            ("{\"p1\": \"ä", 1, 9, "not JSON"),
             ("[]", 1, 1, "lists no nodes"),
             ("{}", 1, 1, "lists no nodes"),
             ("[7]", 1, 2, "not an object with"),
