@@ -17,6 +17,11 @@ pub fn now() -> Duration {
     Duration::try_from(clock_gettime(CLOCK)).expect("the time since boot is not negative")
 }
 
+/// A time as the API represents it.
+pub(crate) fn nanos(time: Duration) -> u64 {
+    u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
+}
+
 /// Waits until the boot clock reaches `time`.
 pub(crate) async fn sleep_until(time: Duration) {
     while let Some(left) = time.checked_sub(now()).filter(|left| !left.is_zero()) {

@@ -11,7 +11,6 @@ mod feed;
 mod grants;
 mod group;
 mod group_feed;
-mod health;
 mod http;
 mod jobs;
 mod lock_call;
@@ -28,7 +27,6 @@ mod reload;
 mod rumor_log;
 mod server;
 mod service;
-mod sigterm;
 mod state;
 mod status;
 mod streaming;
@@ -101,13 +99,13 @@ pub async fn run(
         let state = Arc::clone(&state);
         async move { state.serve(callers).await }
     });
-    let (drain, output) = (Arc::clone(&state.calls.drain), context.output.clone());
-    tokio::spawn(sigterm::drain(drain, args.drain, context.shutdown.clone(), output));
+    tokio::spawn(Arc::clone(&state.calls.drain).supervise(args.drain, context.output.clone()));
     context.ready(&node, &plan.peers, &args.security).await;
     context.output.note(format!("local commands connect to {clients}")).await;
     context.output.note(format!("dashboard: http://{clients}/")).await;
     systemd::notify(&[NotifyState::Ready, NotifyState::Status("not in a group yet")]);
-    let watchdog = tokio::spawn(systemd::watchdog(Some(Arc::clone(&state.health))));
+    let status = Arc::clone(&state.calls.status);
+    let watchdog = tokio::spawn(systemd::watchdog(async move || status.is_alive().await));
 
     let monitor = Monitor::new(&node, &plan.peers, &context.output).with_group(FORCE);
     let upstream = state.calls.upstream.clone();

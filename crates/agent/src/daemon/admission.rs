@@ -22,14 +22,20 @@ pub(super) struct Admission {
     remote: Arc<Semaphore>,
     /// The unauthenticated clients that are being served, oldest first.
     unauthenticated: Mutex<VecDeque<oneshot::Sender<()>>>,
-    pub(super) rejected: Rejected,
+    /// Counts the clients without a trusted certificate.
+    pub(super) refused: Count,
+    /// Counts the clients that did not finish the handshake in time.
+    pub(super) silent: Count,
+    /// Counts the clients that came when there were too many connections.
+    pub(super) crowded: Count,
 }
 
 impl Admission {
     /// Permits this many connections from other machines at once.
     pub(super) fn new(is_open: bool, remote_max: usize) -> Self {
         let remote = Arc::new(Semaphore::new(remote_max));
-        Self { is_open, remote, unauthenticated: Mutex::default(), rejected: Rejected::default() }
+        let [refused, silent, crowded] = Default::default();
+        Self { is_open, remote, unauthenticated: Mutex::default(), refused, silent, crowded }
     }
 
     /// Admits a connection from another machine until the permit is dropped. None at the limit.
@@ -52,17 +58,7 @@ impl Admission {
     }
 }
 
-/// Connections that were refused after the node had handed them over.
-#[derive(Debug, Default)]
-pub(super) struct Rejected {
-    /// The client had no trusted certificate.
-    pub(super) refused: Count,
-    /// The client did not finish the handshake in time.
-    pub(super) silent: Count,
-    /// There were too many connections.
-    pub(super) crowded: Count,
-}
-
+/// The number of connections that were refused after the node had handed them over.
 #[derive(Debug, Default)]
 pub(super) struct Count(AtomicU64);
 

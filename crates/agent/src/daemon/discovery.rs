@@ -1,6 +1,6 @@
 //! The standard gRPC services for health checks and reflection.
 
-use super::health;
+use super::status::StatusSource;
 use crate::api::{DESCRIPTORS, Reply, v1::agent_server::SERVICE_NAME};
 use axum::Router;
 use futures_util::stream::{self, BoxStream};
@@ -17,7 +17,7 @@ use tonic_reflection::server::Builder;
 /// How often the health is checked for a `Watch` call.
 const POLL: Duration = Duration::from_millis(500);
 
-pub(super) fn routes(health: Arc<health::Health>) -> Router {
+pub(super) fn routes(status: Arc<StatusSource>) -> Router {
     let builder = || {
         Builder::configure()
             .register_encoded_file_descriptor_set(DESCRIPTORS)
@@ -28,14 +28,14 @@ pub(super) fn routes(health: Arc<health::Health>) -> Router {
     // Some tools still use the older version of the protocol.
     let old_reflection = builder().build_v1alpha().expect(valid);
     Router::new()
-        .route_service("/grpc.health.v1.Health/{call}", HealthServer::new(Health(health)))
+        .route_service("/grpc.health.v1.Health/{call}", HealthServer::new(Health(status)))
         .route_service("/grpc.reflection.v1.ServerReflection/{call}", reflection)
         .route_service("/grpc.reflection.v1alpha.ServerReflection/{call}", old_reflection)
 }
 
 /// Reports the same state as `/readyz`.
 #[derive(Clone, Debug)]
-struct Health(Arc<health::Health>);
+struct Health(Arc<StatusSource>);
 
 impl Health {
     /// The state of a service. The empty name stands for the whole agent.

@@ -76,7 +76,7 @@ impl DnsBootstrap {
         let found = tokio::select! {
             found = self.wait(own, context) => Some(found),
             () = context.shutdown.requested() => None,
-            () = systemd::watchdog(None) => None,
+            () = systemd::watchdog(async || Ok(())) => None,
         };
         // The node needs the port.
         serving.abort();

@@ -1,9 +1,14 @@
 //! Draining: the agent grants no more locks, and leaves when its clients have released theirs.
 
-use super::grants::Grants;
-use crate::{api::v1, shutdown::Shutdown};
-use futures_util::{Stream, stream};
-use std::{sync::Arc, time::Duration};
+use super::{grants::Grants, systemd};
+use crate::{
+    api::v1,
+    output::{DrainLine, Output, Report},
+    shutdown::Shutdown,
+};
+use futures_util::{Stream, StreamExt as _, future::OptionFuture, stream};
+use sd_notify::NotifyState;
+use std::{pin::pin, sync::Arc, time::Duration};
 use tokio::{
     sync::watch,
     time::{Instant, sleep, sleep_until},
@@ -15,6 +20,8 @@ const NAMES_MAX: usize = 100;
 const POLL: Duration = Duration::from_millis(200);
 /// Caps the time limit, so that the deadline cannot overflow.
 const LIMIT_MAX: Duration = Duration::from_hours(365 * 24);
+/// The time to leave the group after a drain, with a margin.
+const LEAVE_MS: u64 = 10_000;
 
 /// Whether the agent drains, and until when.
 #[derive(Debug)]
@@ -68,6 +75,34 @@ impl Drain {
                 }
             }
         })
+    }
+
+    /// Reports the progress of a drain to the log and the service manager. With a `limit`, SIGTERM
+    /// starts a drain instead of stopping the commands. Never returns.
+    pub(super) async fn supervise(self: Arc<Self>, limit: Option<Duration>, output: Output) {
+        let mut signals = limit.map(|_| self.shutdown.intercept_sigterm());
+        let mut changes = pin!(Arc::clone(&self).changes());
+        loop {
+            let status = tokio::select! {
+                Some(_) = OptionFuture::from(signals.as_mut().map(watch::Receiver::changed)) => {
+                    if let Some(limit) = limit.filter(|_| !self.is_active()) {
+                        self.start(limit);
+                    }
+                    self.status().unwrap_or_default()
+                }
+                Some(status) = changes.next() => {
+                    // A drain that was requested in another way survives SIGTERM, too.
+                    signals.get_or_insert_with(|| self.shutdown.intercept_sigterm());
+                    let line = DrainLine::from(status.clone());
+                    systemd::set_status(&line.to_string());
+                    output.report(Report::Draining(line)).await;
+                    status
+                }
+            };
+            // `NotifyState::ExtendTimeoutUsec` has only 32 bits, which are 71 minutes.
+            let extension = format!("EXTEND_TIMEOUT_USEC={}", (status.left_ms + LEAVE_MS) * 1000);
+            systemd::notify(&[NotifyState::Custom(&extension)]);
+        }
     }
 
     async fn leave_when_done(self: Arc<Self>) {

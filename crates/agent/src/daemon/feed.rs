@@ -6,13 +6,15 @@
 use super::{
     group::GroupState,
     message_log::{Cursor, MessageLog},
+    options::Options,
 };
 use crate::{
     api::v1::delivery::Kind,
+    args::security::Keys,
     dashboard::update::{Delivered, Happened, Rumor, State, Story, Update, text},
 };
 use futures_util::{FutureExt, Stream, stream};
-use roundelay::{Event, Events, Node, Rumors};
+use roundelay::{Event, Events, Name, Node, Rumors};
 use std::{sync::Arc, time::Duration};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore, watch},
@@ -30,21 +32,30 @@ const HISTORY: u64 = 200;
 /// The most messages, and the most rumors, in one update.
 const ITEMS_MAX: usize = 100;
 
-/// The parts of the agent that its updates describe.
-#[derive(Debug)]
+/// The parts of the agent that the feeds use.
 pub(super) struct Source {
-    node: Node,
+    pub(super) node: Node,
     log: Arc<MessageLog>,
     group: Arc<GroupState>,
+    /// The members that a file lists, with their addresses.
+    pub(super) listed: Vec<(Name, String)>,
+    /// The credentials for the other members.
+    pub(super) keys: Keys,
     /// A story that the page shows beside the group. The demo has one.
     pub(super) story: watch::Sender<Option<Story>>,
     watchers: Arc<Semaphore>,
 }
 
 impl Source {
-    pub(super) fn new(node: Node, log: Arc<MessageLog>, group: Arc<GroupState>) -> Self {
+    pub(super) fn new(
+        node: Node,
+        log: Arc<MessageLog>,
+        group: Arc<GroupState>,
+        options: &Options,
+    ) -> Self {
+        let (listed, keys) = (options.listed.clone(), options.security.keys.clone());
         let watchers = Arc::new(Semaphore::new(WATCHERS_MAX));
-        Self { node, log, group, story: watch::Sender::default(), watchers }
+        Self { node, log, group, listed, keys, story: watch::Sender::default(), watchers }
     }
 
     /// Admits a watcher until it drops the permit. None if there are too many.

@@ -1,10 +1,11 @@
 //! Merges the dashboard updates of all members, so that each of them can show the whole group.
 
-use crate::{args::security::Keys, web};
+use super::feed::{self, Source};
+use crate::web;
 use axum::body::Body;
 use futures_util::{Stream, StreamExt, stream};
-use roundelay::{Credentials, Name, Node, core::gossip::MemberState};
-use std::{collections::BTreeMap, io, time::Duration};
+use roundelay::{Credentials, Name, core::gossip::MemberState};
+use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 use tokio::{
     sync::mpsc,
     task::{AbortHandle, JoinSet},
@@ -19,21 +20,9 @@ const SILENCE_TIMEOUT: Duration = Duration::from_secs(40);
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 const UPDATE_BYTES_MAX: usize = 4 << 20;
 
-/// Finds the other members and connects to them.
-#[derive(Clone, Debug)]
-pub(super) struct GroupSource {
-    pub(super) node: Node,
-    /// The members that a file lists, with their addresses.
-    pub(super) listed: Vec<(Name, String)>,
-    /// The credentials for the other members.
-    pub(super) keys: Keys,
-}
-
-/// Merges `own` with the updates of all reachable members. Dropping the stream ends all tasks.
-pub(super) fn updates(
-    source: GroupSource,
-    own: impl Stream<Item = String> + Send + 'static,
-) -> impl Stream<Item = String> + Send {
+/// The updates of this member and of all reachable ones. Dropping the stream ends all tasks.
+pub(super) fn updates(source: Arc<Source>) -> impl Stream<Item = String> + Send {
+    let own = feed::updates(Arc::clone(&source));
     let (sender, mut receiver) = mpsc::channel(QUEUE_MAX);
     // The first update names the member that serves the page.
     let first = serde_json::json!({ "self": source.node.name().as_str() }).to_string();
@@ -52,7 +41,7 @@ pub(super) fn updates(
 }
 
 /// Follows all other members: those in the file and those that gossip has found.
-async fn follow_others(source: GroupSource, updates: mpsc::Sender<String>) {
+async fn follow_others(source: Arc<Source>, updates: mpsc::Sender<String>) {
     let mut followed: BTreeMap<Name, (String, AbortHandle)> = BTreeMap::new();
     let mut tasks = JoinSet::new();
     loop {

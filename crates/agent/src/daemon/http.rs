@@ -2,10 +2,10 @@
 
 use super::{
     feed::{self, Source},
-    group_feed::{self, GroupSource},
-    health::Health,
+    group_feed,
     messages::Messages,
     metrics::Metrics,
+    status::StatusSource,
 };
 use crate::{dashboard, shutdown::Shutdown};
 use axum::{
@@ -21,7 +21,8 @@ use axum::{
 };
 use futures_util::{Stream, StreamExt};
 use roundelay::Topic;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
+use serde_json::json;
 use std::{convert::Infallible, fmt::Display, net::IpAddr, sync::Arc};
 
 /// The largest message that a page may send, in bytes.
@@ -57,10 +58,9 @@ pub(super) enum Caller {
 /// The parts of the agent that the HTTP front end uses.
 #[derive(Debug)]
 pub(super) struct FrontEnd {
-    pub(super) health: Arc<Health>,
+    pub(super) status: Arc<StatusSource>,
     pub(super) metrics: Metrics,
     pub(super) feed: Arc<Source>,
-    pub(super) group_feed: GroupSource,
     pub(super) messages: Arc<Messages>,
     /// Signals that the agent has left its group.
     pub(super) left: Shutdown,
@@ -139,11 +139,11 @@ fn is_local_host(host: &str) -> bool {
 }
 
 async fn livez(State(front): State<Arc<FrontEnd>>) -> Response {
-    front.health.is_alive().await.map_or_else(unavailable, |()| "alive\n".into_response())
+    front.status.is_alive().await.map_or_else(unavailable, |()| "alive\n".into_response())
 }
 
 async fn readyz(State(front): State<Arc<FrontEnd>>) -> Response {
-    front.health.is_ready().await.map_or_else(unavailable, |()| "ready\n".into_response())
+    front.status.is_ready().await.map_or_else(unavailable, |()| "ready\n".into_response())
 }
 
 fn unavailable(why: impl Display) -> Response {
@@ -170,8 +170,7 @@ async fn own(State(front): State<Arc<FrontEnd>>) -> Response {
 
 /// The updates of all members.
 async fn group(State(front): State<Arc<FrontEnd>>) -> Response {
-    let own = feed::updates(Arc::clone(&front.feed));
-    watch(&front, group_feed::updates(front.group_feed.clone(), own))
+    watch(&front, group_feed::updates(Arc::clone(&front.feed)))
 }
 
 /// Sends a feed until the client disconnects or the agent exits.
@@ -192,12 +191,6 @@ struct SendRequest {
     text: String,
 }
 
-/// The position or sequence number, as a string: JavaScript numbers are exact only up to 2^53.
-#[derive(Debug, Serialize)]
-struct SendResponse {
-    number: String,
-}
-
 async fn send(State(front): State<Arc<FrontEnd>>, Json(request): Json<SendRequest>) -> Response {
     sent(front.messages.send(request.text.into()).await)
 }
@@ -208,7 +201,8 @@ async fn publish(State(front): State<Arc<FrontEnd>>, Json(request): Json<SendReq
 
 fn sent(number: Result<u64, impl Display>) -> Response {
     match number {
-        Ok(number) => Json(SendResponse { number: number.to_string() }).into_response(),
+        // A string, because JavaScript numbers are exact only up to 2^53.
+        Ok(number) => Json(json!({ "number": number.to_string() })).into_response(),
         Err(error) => unavailable(error),
     }
 }

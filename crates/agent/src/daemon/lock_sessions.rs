@@ -15,7 +15,7 @@ use crate::{
         outcome::unavailable,
         v1::{self, lock_event::Kind},
     },
-    boot,
+    boot::{self, nanos},
     shutdown::Shutdown,
 };
 use std::{sync::Arc, time::Duration};
@@ -184,8 +184,4 @@ async fn client_stopped(call: &LockCall, deadline: Duration) {
     if call.client_may_continue() {
         boot::sleep_until(deadline).await;
     }
-}
-
-fn nanos(time: Duration) -> u64 {
-    u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }

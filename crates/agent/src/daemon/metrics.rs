@@ -2,8 +2,8 @@
 //! read from the node for each request.
 
 use super::{
-    admission::Admission, drain::Drain, examine::free_bytes, feed::Source, grants::Grants,
-    health::Health, jobs, message_log::MessageLog,
+    admission::Admission, drain::Drain, examine::free_bytes, feed::Source, grants::Grants, jobs,
+    message_log::MessageLog, status::StatusSource,
 };
 use prometheus_client::{
     encoding::text::encode,
@@ -28,7 +28,7 @@ use std::{
 #[derive(Debug)]
 pub(super) struct Metrics {
     pub(super) node: Node,
-    pub(super) health: Arc<Health>,
+    pub(super) status: Arc<StatusSource>,
     pub(super) grants: Arc<Grants>,
     pub(super) drain: Arc<Drain>,
     pub(super) log: Arc<MessageLog>,
@@ -62,7 +62,7 @@ impl Metrics {
     }
 
     fn group(&self, registry: &mut Registry, status: &Status) {
-        let (view, quorum) = self.health.view(status);
+        let (view, quorum) = self.status.view(status);
         let members = self.node.view().map_or(0, |view| view.members.len());
         agent(registry, self.node.name(), view);
         gauge(registry, "members", "Members in the current view", members);
@@ -137,7 +137,7 @@ impl Metrics {
     /// Refused connections and invalid messages.
     fn refused(&self, registry: &mut Registry, status: &Status) {
         let RefusedCalls { refused, silent, garbage } = self.node.refused_calls();
-        let clients = &self.admission.rejected;
+        let clients = &self.admission;
         let calls = [
             ("refused", refused + clients.refused.get()),
             ("silent", silent + clients.silent.get()),

@@ -150,20 +150,19 @@ async fn connection(guest: Guest, server: Server) {
         Ok(_) => Caller::Unauthenticated,
         Err(error) => return tracing::debug!(target: TARGET, %error, "a client disconnected early"),
     };
-    let rejected = &admission.rejected;
     let _permit = match (caller != Caller::Local).then(|| admission.admit()) {
-        Some(None) => return rejected.crowded.add("too many connections from other machines"),
+        Some(None) => return admission.crowded.add("too many connections from other machines"),
         permit => permit,
     };
     let stream = match timeout(HANDSHAKE_TIMEOUT, guest.open()).await {
         Ok(Ok(stream)) => stream,
         Ok(Err(error)) if error.kind() == io::ErrorKind::InvalidData => {
-            return rejected.refused.add(error);
+            return admission.refused.add(error);
         }
         Ok(Err(error)) => {
             return tracing::debug!(target: TARGET, %error, "a client disconnected early");
         }
-        Err(_) => return rejected.silent.add("no handshake in time"),
+        Err(_) => return admission.silent.add("no handshake in time"),
     };
     let evicted = (caller == Caller::Unauthenticated).then(|| admission.admit_unauthenticated());
     let service = Service { calls, closed_by_agent: Arc::default() };
@@ -175,7 +174,7 @@ async fn connection(guest: Guest, server: Server) {
     if let Some(evicted) = evicted {
         tokio::select! {
             _ = timeout(PROBE_TIMEOUT, connection) => {}
-            _ = evicted => rejected.crowded.add("newer connections need the slot"),
+            _ = evicted => admission.crowded.add("newer connections need the slot"),
         }
         return;
     }

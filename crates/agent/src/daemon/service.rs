@@ -40,7 +40,7 @@ pub(super) struct Calls {
     pub(super) messages: Arc<Messages>,
     pub(super) log: Arc<MessageLog>,
     pub(super) rumors: RumorLog,
-    pub(super) status: StatusSource,
+    pub(super) status: Arc<StatusSource>,
     pub(super) examiner: Examiner,
     /// The member that an observer passes calls on to.
     pub(super) upstream: Option<Arc<Upstream>>,

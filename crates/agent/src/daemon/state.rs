@@ -9,8 +9,6 @@ use super::{
     feed::Source,
     grants::Grants,
     group::GroupState,
-    group_feed::GroupSource,
-    health::Health,
     http::{self, FrontEnd},
     lock_sessions::LockSessions,
     lock_table::LockTable,
@@ -34,7 +32,6 @@ use tokio::sync::mpsc;
 #[derive(Debug)]
 pub struct AgentState {
     pub(super) group: Arc<GroupState>,
-    pub(super) health: Arc<Health>,
     pub(super) calls: Arc<Calls>,
     feed: Arc<Source>,
     options: Options,
@@ -59,13 +56,6 @@ impl AgentState {
         let upstream = || Arc::new(Upstream::new(node.clone(), log.clone(), keys.clone()));
         let upstream = options.is_observer.then(upstream);
         let drain = Arc::new(Drain::new(grants.clone(), shutdown.clone()));
-        let health = Arc::new(Health {
-            node: node.clone(),
-            group: group.clone(),
-            upstream: upstream.clone(),
-            drain: drain.clone(),
-            shutdown: shutdown.clone(),
-        });
         let table = Arc::new(LockTable {
             node: node.clone(),
             group: group.clone(),
@@ -79,15 +69,16 @@ impl AgentState {
             table: table.clone(),
             upstream: upstream.clone(),
         };
-        let status = StatusSource {
+        let status = Arc::new(StatusSource {
             node: node.clone(),
             listed: options.listed.iter().map(|(name, _)| name.id()).collect(),
-            health: health.clone(),
+            group: group.clone(),
             upstream: upstream.clone(),
             drain: drain.clone(),
             log: log.clone(),
-        };
-        let feed = Arc::new(Source::new(node.clone(), log.clone(), group.clone()));
+            shutdown: shutdown.clone(),
+        });
+        let feed = Arc::new(Source::new(node.clone(), log.clone(), group.clone(), &options));
         let messages =
             Messages::new(node.clone(), group.clone(), upstream.clone(), shutdown.clone());
         let calls = Calls {
@@ -105,14 +96,14 @@ impl AgentState {
             status,
             upstream,
         };
-        Self { group, health, calls: Arc::new(calls), feed, options }
+        Self { group, calls: Arc::new(calls), feed, options }
     }
 
     /// Serves clients until [`AgentState::close`].
     pub async fn serve(&self, guests: mpsc::Receiver<Guest>) {
         let admission = Arc::new(Admission::new(self.options.security.insecure, REMOTE_MAX));
         let pages = http::routes(self.front_end(admission.clone()));
-        let (calls, tools) = (self.calls.clone(), discovery::routes(self.health.clone()));
+        let (calls, tools) = (self.calls.clone(), discovery::routes(self.calls.status.clone()));
         let server = Server { calls: calls.clone(), pages, tools, admission };
         let filling = tokio::spawn(async move { calls.rumors.fill().await });
         server.serve(guests).await;
@@ -120,10 +111,10 @@ impl AgentState {
     }
 
     fn front_end(&self, admission: Arc<Admission>) -> FrontEnd {
-        let Calls { node, grants, drain, log, messages, left, .. } = &*self.calls;
+        let Calls { node, grants, drain, log, messages, status, left, .. } = &*self.calls;
         let metrics = Metrics {
             node: node.clone(),
-            health: self.health.clone(),
+            status: status.clone(),
             grants: grants.clone(),
             drain: drain.clone(),
             log: log.clone(),
@@ -131,20 +122,8 @@ impl AgentState {
             admission,
             data_dir: self.options.data_dir.clone(),
         };
-        let group_feed = GroupSource {
-            node: node.clone(),
-            listed: self.options.listed.clone(),
-            keys: self.options.security.keys.clone(),
-        };
-        let (health, feed) = (self.health.clone(), self.feed.clone());
-        FrontEnd {
-            health,
-            metrics,
-            feed,
-            group_feed,
-            messages: messages.clone(),
-            left: left.clone(),
-        }
+        let (status, feed) = (status.clone(), self.feed.clone());
+        FrontEnd { status, metrics, feed, messages: messages.clone(), left: left.clone() }
     }
 
     /// Notes that a view has begun.

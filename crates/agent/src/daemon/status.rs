@@ -1,12 +1,15 @@
-//! The state of this agent and of the nodes that it knows, for clients.
+//! The state of this agent and of the nodes that it knows, for clients and for probes.
 
-use super::{drain::Drain, health::Health, message_log::MessageLog, observer::Upstream};
-use crate::{api::v1, boot, dashboard::update};
+use super::{drain::Drain, group::GroupState, message_log::MessageLog, observer::Upstream};
+use crate::{api::v1, boot, dashboard::update, shutdown::Shutdown};
 use roundelay::{MemberState, Node, NodeId, PeerState, Time, core::node};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tokio::time::timeout;
 
 /// If an ordered message waits this long, the status names the member that delays it.
 const ORDER_WAIT_MIN: Duration = Duration::from_millis(100);
+/// How long the node may take to respond to a probe.
+const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Reads the state of the agent and of its group.
 #[derive(Debug)]
@@ -14,10 +17,11 @@ pub(super) struct StatusSource {
     pub(super) node: Node,
     /// The members that a file lists.
     pub(super) listed: Vec<NodeId>,
-    pub(super) health: Arc<Health>,
+    pub(super) group: Arc<GroupState>,
     pub(super) upstream: Option<Arc<Upstream>>,
     pub(super) drain: Arc<Drain>,
     pub(super) log: Arc<MessageLog>,
+    pub(super) shutdown: Shutdown,
 }
 
 impl StatusSource {
@@ -68,7 +72,7 @@ impl StatusSource {
     pub(super) async fn agent(&self) -> v1::StatusResponse {
         let node = &self.node;
         let status = node.status().await;
-        let (view, quorum) = self.health.view(&status);
+        let (view, quorum) = self.view(&status);
         let missing = missing(node, &status);
         let group = status.founding.as_ref().and_then(|bootstrap| bootstrap.run);
         let absent = status.founding.map(|bootstrap| bootstrap.absent);
@@ -87,7 +91,7 @@ impl StatusSource {
             group: group.unwrap_or_default(),
             stable: status.order.as_ref().map_or(0, |order| order.stable),
             through: String::new(),
-            clock_ns: u64::try_from(boot::now().as_nanos()).unwrap_or(u64::MAX),
+            clock_ns: boot::nanos(boot::now()),
             missing,
             order_wait: status.order.and_then(|order| order_wait(node, order.waiting_for?)),
             changing,
@@ -98,6 +102,57 @@ impl StatusSource {
         let v1::StatusResponse { node, group, stable, missing, order_wait, changing, .. } =
             member.status;
         v1::StatusResponse { through: node, group, stable, missing, order_wait, changing, ..own }
+    }
+
+    /// The view number, and whether there is a quorum. An observer reports those of its member.
+    pub(super) fn view(&self, status: &node::Status) -> (u64, bool) {
+        if let Some(upstream) = &self.upstream {
+            return upstream.current().map_or((0, false), |it| (it.status.view, it.status.quorum));
+        }
+        let quorum = status.change.as_ref().is_some_and(|change| change.quorum);
+        self.node.view().map_or((0, false), |view| (view.number, quorum))
+    }
+
+    /// Checks that the node runs and responds.
+    pub(super) async fn is_alive(&self) -> Result<(), &'static str> {
+        // A stopped node answers at once, with an empty status.
+        match timeout(NODE_TIMEOUT, self.node.status()).await {
+            Ok(status) if status.gossip.is_some() || status.order.is_some() => Ok(()),
+            Ok(_) => Err("the node has stopped"),
+            Err(_) => Err("the node does not respond"),
+        }
+    }
+
+    /// Checks that locks and messages can make progress through this agent.
+    pub(super) async fn is_ready(&self) -> Result<(), String> {
+        if self.shutdown.is_requested() {
+            return Err("leaving the group".into());
+        }
+        if self.drain.is_active() {
+            return Err("draining: leaving the group when the running commands have ended".into());
+        }
+        let Ok(status) = timeout(NODE_TIMEOUT, self.node.status()).await else {
+            return Err("the node does not respond".into());
+        };
+        if self.upstream.is_some() {
+            let is_connected = self.view(&status).0 > 0;
+            return is_connected.then_some(()).ok_or("cannot reach any member of the group".into());
+        }
+        if self.node.view().is_none() {
+            let absent = status.founding.map(|bootstrap| bootstrap.absent).unwrap_or_default();
+            let names: Vec<String> = absent.iter().map(|id| self.node.name_of(*id)).collect();
+            return Err(if names.is_empty() {
+                "not in a group".into()
+            } else {
+                format!("the group starts when these members are running: {}", names.join(", "))
+            });
+        }
+        if !status.change.is_some_and(|change| change.quorum) {
+            return Err("cannot reach a majority of the group".into());
+        }
+        // An agent that is alone has a majority. But if members refuse it, its group is elsewhere.
+        let Some(link) = self.group.refusing_members().next() else { return Ok(()) };
+        Err(format!("alone in a group, because it cannot join {}: {}", link.address, link.reason))
     }
 }
 

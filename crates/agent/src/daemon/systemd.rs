@@ -1,9 +1,8 @@
 //! Notifies the service manager (`sd_notify(3)`), if one has started the agent.
 
-use super::health::Health;
 use crate::log::TARGET;
 use sd_notify::NotifyState;
-use std::{future::pending, sync::Arc, time::Duration};
+use std::{future::pending, time::Duration};
 use tokio::time::interval;
 
 pub(super) fn notify(states: &[NotifyState<'_>]) {
@@ -18,18 +17,14 @@ pub(super) fn set_status(text: &str) {
 }
 
 /// Sends the watchdog signal while the agent is alive. Without it, the service manager restarts the
-/// agent. `health` is None while the agent has no node yet.
-pub(super) async fn watchdog(health: Option<Arc<Health>>) {
+/// agent.
+pub(super) async fn watchdog(is_alive: impl AsyncFn() -> Result<(), &'static str>) {
     let Some(limit) = sd_notify::watchdog_enabled() else { return pending().await };
     // sd_watchdog_enabled(3) recommends half of the limit.
     let mut ticks = interval((limit / 2).max(Duration::from_millis(1)));
     loop {
         ticks.tick().await;
-        let alive = match &health {
-            Some(health) => health.is_alive().await,
-            None => Ok(()),
-        };
-        match alive {
+        match is_alive().await {
             Ok(()) => notify(&[NotifyState::Watchdog]),
             Err(why) => {
                 tracing::warn!(target: TARGET, "no watchdog signal for the service manager: {why}");
