@@ -305,7 +305,7 @@ impl Daemon<'_> {
         let is_new =
             self.monitor.view.as_ref().is_none_or(|view| view.number == first && view.len() == 1);
         let Ok(address) = Address::parse(address, DEFAULT_PORT) else { return };
-        if self.state.group.alone_until().is_some() && is_new && self.state.give_up() {
+        if self.state.group.alone_until.is_some() && is_new && self.state.give_up() {
             let text = "is still in the previous group of this agent, which now rejoins it";
             self.context.output.line(format!("{name} {text}")).await;
             self.exit = Some(Exit::Rejoin(address));

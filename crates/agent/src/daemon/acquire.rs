@@ -39,21 +39,6 @@ pub(super) enum Grant {
 }
 
 impl Grant {
-    pub(super) fn fence(&self) -> u64 {
-        match self {
-            Self::Own(guard, _) => guard.fence(),
-            Self::Relayed(lock) => lock.granted.fence,
-        }
-    }
-
-    /// The number of the permit, if the lock has several.
-    pub(super) fn slot(&self) -> Option<u32> {
-        match self {
-            Self::Own(guard, _) => slot(guard.access(), guard.slot()),
-            Self::Relayed(lock) => lock.granted.slot,
-        }
-    }
-
     pub(super) fn waited(&self) -> Duration {
         match self {
             Self::Own(guard, _) => guard.waited(),
@@ -124,10 +109,16 @@ impl Acquirer {
         }
     }
 
-    pub(super) fn lease_of(&self, grant: &Grant) -> Duration {
+    /// The event that reports a grant. The caller fills in the ticket and the deadline.
+    pub(super) fn granted(&self, grant: &Grant) -> v1::Granted {
         match grant {
-            Grant::Own(..) => self.lease(),
-            Grant::Relayed(lock) => Duration::from_millis(lock.granted.lease_ms),
+            Grant::Own(guard, _) => v1::Granted {
+                fence: guard.fence(),
+                slot: slot(guard.access(), guard.slot()),
+                lease_ms: self.lease().as_millis() as u64,
+                ..v1::Granted::default()
+            },
+            Grant::Relayed(lock) => lock.granted,
         }
     }
 

@@ -19,10 +19,11 @@ pub(super) struct Grants {
     held: watch::Sender<BTreeMap<u64, Held>>,
     first_ticket: u64,
     next_ticket: AtomicU64,
-    pub(super) times: LockTimes,
+    pub(super) wait_times: Histogram,
+    pub(super) hold_times: Histogram,
+    pub(super) release_times: Histogram,
 }
 
-#[derive(Clone, Debug)]
 struct Held {
     lock: LockName,
     fence: u64,
@@ -40,28 +41,20 @@ pub(super) struct Release {
     pub(super) done: oneshot::Sender<Result<(), Status>>,
 }
 
-/// How long clients of this agent wait for locks and hold them, and how long a release takes.
-#[derive(Debug)]
-pub(super) struct LockTimes {
-    pub(super) waits: Histogram,
-    pub(super) holds: Histogram,
-    pub(super) releases: Histogram,
-}
-
 impl Grants {
     pub(super) fn new() -> Self {
         // Tickets begin at the start time, so that those of an earlier instance release no lock.
         let first_ticket = UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
         // From 0.1 ms, a hand-over, to half an hour, a backup.
         let buckets = || Histogram::new(exponential_buckets(0.0001, 4.0, 13));
-        // From 10 µs, one iteration of the event loop, to 40 s.
-        let releases = Histogram::new(exponential_buckets(0.00001, 4.0, 12));
-        let times = LockTimes { waits: buckets(), holds: buckets(), releases };
         Self {
             held: watch::Sender::default(),
             first_ticket,
             next_ticket: first_ticket.into(),
-            times,
+            wait_times: buckets(),
+            hold_times: buckets(),
+            // From 10 µs, one iteration of the event loop, to 40 s.
+            release_times: Histogram::new(exponential_buckets(0.00001, 4.0, 12)),
         }
     }
 

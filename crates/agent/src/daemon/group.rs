@@ -20,7 +20,7 @@ pub(super) struct GroupState {
     /// Whether too few members are reachable to know who holds a lock.
     lacks_majority: AtomicBool,
     /// Set if this agent has created its group alone. Until then, a previous group may find it.
-    alone_until: Option<Instant>,
+    pub(super) alone_until: Option<Instant>,
     /// Without a data directory, the agent cannot know which locks an earlier instance has granted.
     is_stateless: bool,
     /// The latest end of such locks. Set if a stateless agent has bootstrapped its group.
@@ -29,7 +29,7 @@ pub(super) struct GroupState {
     leases_end: watch::Sender<Option<LeasesEnd>>,
 }
 
-/// The time by which the leases of all members that a view has removed are over.
+/// When the leases of the members that a view has removed end.
 #[derive(Clone, Copy, Debug)]
 struct LeasesEnd {
     view: u64,
@@ -53,12 +53,12 @@ impl GroupState {
     }
 
     pub(super) fn note_view(&self, view: &View) {
-        let until = Instant::now() + longest_elsewhere(view.lease);
+        let left = longest_elsewhere(view.lease);
+        let (at, clock) = (Instant::now() + left, SystemTime::now() + left);
         if self.is_stateless && view.number == 1 {
-            self.created_until.get_or_init(|| until);
+            self.created_until.get_or_init(|| at);
         }
-        let clock = SystemTime::now() + until.saturating_duration_since(Instant::now());
-        self.leases_end.send_replace(Some(LeasesEnd { view: view.number, at: until, clock }));
+        self.leases_end.send_replace(Some(LeasesEnd { view: view.number, at, clock }));
     }
 
     pub(super) fn note_quorum(&self, regained: bool) {
@@ -80,11 +80,6 @@ impl GroupState {
     pub(super) fn leases_end(&self) -> Option<(Duration, SystemTime)> {
         let LeasesEnd { at, clock, .. } = (*self.leases_end.borrow())?;
         Some((at.checked_duration_since(Instant::now())?, clock))
-    }
-
-    /// Until when a previous group may find this agent, if it has created a new one alone.
-    pub(super) fn alone_until(&self) -> Option<Instant> {
-        self.alone_until
     }
 
     /// Whether no lock may be granted yet, because clients of an earlier instance or of a previous

@@ -103,20 +103,21 @@ impl LockSessions {
 
     /// Holds a granted lock, and releases it at the end.
     async fn hold(&self, call: &LockCall, mut grant: Grant) {
-        let (times, lease) = (&self.grants.times, self.acquirer.lease_of(&grant));
-        times.waits.observe(grant.waited().as_secs_f64());
+        let (grants, granted) = (&self.grants, self.acquirer.granted(&grant));
+        grants.wait_times.observe(grant.waited().as_secs_f64());
         let since = Instant::now();
         // `end_all` does not wait for a lock that is granted after it has begun.
         if self.leaving.is_requested() {
             return call.send(Err(unavailable(LEAVING))).await;
         }
-        let (ticket, mut releases) = self.grants.add(call.lock.clone(), grant.fence(), since);
-        let release = self.renew_until_done(call, &mut grant, lease, ticket, &mut releases).await;
+        let (ticket, mut releases) = grants.add(call.lock.clone(), granted.fence, since);
+        let granted = v1::Granted { ticket, ..granted };
+        let release = self.renew_until_done(call, &mut grant, granted, &mut releases).await;
         let released = Instant::now();
         let recorded = grant.release(release.as_ref().and_then(|it| it.exit_code)).await;
-        times.releases.observe(released.elapsed().as_secs_f64());
-        times.holds.observe(since.elapsed().as_secs_f64());
-        self.grants.remove(ticket);
+        grants.release_times.observe(released.elapsed().as_secs_f64());
+        grants.hold_times.observe(since.elapsed().as_secs_f64());
+        grants.remove(ticket);
         // An error means that the `Unlock` call has ended.
         release.map(|release| release.done.send(recorded));
     }
@@ -127,13 +128,12 @@ impl LockSessions {
         &self,
         call: &LockCall,
         grant: &mut Grant,
-        lease: Duration,
-        ticket: u64,
+        mut granted: v1::Granted,
         releases: &mut mpsc::Receiver<Release>,
     ) -> Option<Release> {
+        let lease = Duration::from_millis(granted.lease_ms);
         let mut deadline = extended(Duration::ZERO, grant, lease);
-        let (fence, slot, lease_ms) = (grant.fence(), grant.slot(), lease.as_millis() as u64);
-        let granted = v1::Granted { fence, ticket, deadline_ns: nanos(deadline), lease_ms, slot };
+        granted.deadline_ns = nanos(deadline);
         // If the client is gone, the loop below notices it.
         for kind in grant.due().map(Kind::Due).into_iter().chain([Kind::Granted(granted)]) {
             call.try_send(kind);

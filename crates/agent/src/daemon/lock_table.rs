@@ -13,7 +13,9 @@ use crate::{
 };
 use futures_util::future::join_all;
 use prost::Message as _;
-use roundelay::{Access, Holders, LockError, LockName, Node, core::gossip::MemberState};
+use roundelay::{
+    Access, Holders, LockError, LockName, MemberState, Node, core::tokenring::LockStatus,
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Bound,
@@ -55,32 +57,25 @@ impl LockTable {
         let known = node.known_locks(from, limit).await;
         let (more, ages) = (limit == PAGE_LOCKS && known.len() == limit, self.grants.ages());
         let lease_ms = self.group.leases_end().map(|(left, _)| left.as_millis() as u64);
-        let info = |lock: roundelay::core::tokenring::LockStatus| v1::LockInfo {
-            lease_ms: lease_ms.filter(|_| waits_for_lease(&lock)),
-            lock: lock.lock.to_string(),
-            at: match lock.passed_to {
-                Some(peer) if !lock.token => node.name_of(peer),
-                _ if lock.token => node.name().to_string(),
-                _ => String::new(),
-            },
-            fence: lock.fence,
-            waiting: lock.waiters as u64,
-            wanted_by: lock.wanted_by.iter().map(|id| node.name_of(*id)).collect(),
-            shared: lock.access == Access::Shared,
-            permits: match lock.access {
-                Access::Counted(permits) => permits.into(),
-                _ => 0,
-            },
-            holders: lock
-                .holders
-                .iter()
-                .map(|holder| v1::LockHolder {
-                    member: node.name_of(holder.member),
-                    fence: holder.fence,
-                    slot: slot(lock.access, holder.slot),
-                    held_ms: ages.get(&(lock.lock.clone(), holder.fence)).copied(),
-                })
-                .collect(),
+        let info = |lock: LockStatus| {
+            let holders = lock.holders.iter().map(|holder| v1::LockHolder {
+                member: node.name_of(holder.member),
+                fence: holder.fence,
+                slot: slot(lock.access, holder.slot),
+                held_ms: ages.get(&(lock.lock.clone(), holder.fence)).copied(),
+            });
+            let at = if lock.token { Some(node.name().id()) } else { lock.passed_to };
+            v1::LockInfo {
+                lease_ms: lease_ms.filter(|_| waits_for_lease(&lock)),
+                lock: lock.lock.to_string(),
+                at: at.map(|id| node.name_of(id)).unwrap_or_default(),
+                fence: lock.fence,
+                waiting: lock.waiters as u64,
+                wanted_by: lock.wanted_by.iter().map(|id| node.name_of(*id)).collect(),
+                shared: lock.access == Access::Shared,
+                permits: if let Access::Counted(count) = lock.access { count.into() } else { 0 },
+                holders: holders.collect(),
+            }
         };
         let locks = known.into_iter().map(info).collect();
         let draining =

@@ -33,7 +33,7 @@ pub(super) struct MessageLog {
 }
 
 /// The end of the log.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Default)]
 struct End {
     /// How often a new group has replaced the old one, which restarts the positions.
     generation: u64,
@@ -62,21 +62,12 @@ struct Stored {
     count: u64,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 enum Entry {
+    /// A message from the node. The name of its sender is looked up when a client reads it.
     Message(Delivery),
-    /// A message that an observer received from a member.
-    Relayed(v1::Message),
-    /// Messages that were delivered while this node was outside the group.
-    Missed {
-        from: u64,
-        to: u64,
-    },
-    /// Positions whose messages are lost.
-    Lost {
-        after: u64,
-        to: u64,
-    },
+    /// A gap, or a message that an observer received from a member.
+    Api(Kind),
 }
 
 impl Entry {
@@ -84,9 +75,9 @@ impl Entry {
     fn positions(&self) -> (u64, u64) {
         match *self {
             Self::Message(Delivery { position, .. })
-            | Self::Relayed(v1::Message { position, .. }) => (position, position),
-            Self::Missed { from, to } => (from, to),
-            Self::Lost { after, to } => (after + 1, to),
+            | Self::Api(Kind::Message(v1::Message { position, .. })) => (position, position),
+            Self::Api(Kind::Missed(v1::Missed { from, to })) => (from, to),
+            Self::Api(Kind::Loss(v1::Loss { after, to })) => (after + 1, to),
         }
     }
 
@@ -94,13 +85,17 @@ impl Entry {
         self.positions().1
     }
 
+    /// The payload, if the entry is a message.
+    fn payload(&self) -> Option<&[u8]> {
+        match self {
+            Self::Message(Delivery { payload, .. })
+            | Self::Api(Kind::Message(v1::Message { payload, .. })) => Some(payload),
+            Self::Api(_) => None,
+        }
+    }
+
     fn bytes(&self) -> usize {
-        ENTRY_BYTES
-            + match self {
-                Self::Message(delivery) => delivery.payload.len(),
-                Self::Relayed(message) => message.payload.len(),
-                Self::Missed { .. } | Self::Lost { .. } => 0,
-            }
+        ENTRY_BYTES + self.payload().map_or(0, <[u8]>::len)
     }
 }
 
@@ -146,11 +141,7 @@ impl MessageLog {
 
     /// Notes that this agent has joined after this position.
     pub(super) fn note_joined(&self, position: u64) {
-        self.end.send_if_modified(|end| {
-            let is_new = end.joined_at.is_none();
-            end.joined_at.get_or_insert(position);
-            is_new
-        });
+        self.end.send_modify(|end| _ = end.joined_at.get_or_insert(position));
     }
 
     /// Whether this is a position in the order of a group that no longer exists.
@@ -179,30 +170,30 @@ impl MessageLog {
             self.note_joined(installed.position);
         }
         let after = self.last();
-        let (entry, loss) = match delivered {
-            Delivered::Message(delivery) => (Entry::Message(delivery), None),
-            Delivered::Missed { from, to } => (Entry::Missed { from, to }, None),
-            Delivered::View(view) if view.loss && view.position > after => {
-                (Entry::Lost { after, to: view.position }, Some(after))
+        match delivered {
+            Delivered::Message(delivery) => self.push(Entry::Message(delivery)),
+            Delivered::Missed { from, to } => {
+                self.push(Entry::Api(Kind::Missed(v1::Missed { from, to })));
             }
-            Delivered::View(view) => return view.loss.then_some(after),
+            Delivered::View(view) if view.loss => {
+                if view.position > after {
+                    self.push(Entry::Api(Kind::Loss(v1::Loss { after, to: view.position })));
+                }
+                return Some(after);
+            }
             // An agent has no application state to save.
-            Delivered::Restored { .. } | Delivered::Snapshot(_) => return None,
-        };
-        self.push(entry);
-        loss
+            Delivered::View(_) | Delivered::Restored { .. } | Delivered::Snapshot(_) => {}
+        }
+        None
     }
 
-    /// Adds a delivery that an observer received from a member.
-    pub(super) fn add_relayed(&self, kind: Kind) -> Option<u64> {
-        let (entry, loss) = match kind {
-            Kind::Message(message) => {
-                let payload = self.relayed.detach(message.payload);
-                (Entry::Relayed(v1::Message { payload, ..message }), None)
-            }
-            Kind::Missed(v1::Missed { from, to }) => (Entry::Missed { from, to }, None),
-            Kind::Loss(v1::Loss { after, to }) => (Entry::Lost { after, to }, Some(after)),
-        };
+    /// Like [`MessageLog::add`], for a delivery that an observer received from a member.
+    pub(super) fn add_relayed(&self, mut kind: Kind) -> Option<u64> {
+        let loss = if let Kind::Loss(loss) = &kind { Some(loss.after) } else { None };
+        if let Kind::Message(v1::Message { payload, .. }) = &mut kind {
+            *payload = self.relayed.detach(std::mem::take(payload));
+        }
+        let entry = Entry::Api(kind);
         let (first, last) = entry.positions();
         // Ignores positions that the log already has.
         if first <= self.last() || last < first {
@@ -216,7 +207,7 @@ impl MessageLog {
         let last = entry.last();
         let mut stored = self.stored();
         stored.bytes += entry.bytes();
-        stored.count += u64::from(matches!(entry, Entry::Message(_) | Entry::Relayed(_)));
+        stored.count += u64::from(entry.payload().is_some());
         stored.entries.push_back(entry);
         let bookmarks = stored.bookmarks.iter().filter_map(Weak::upgrade);
         let unread = bookmarks.map(|it| it.load(Ordering::Relaxed)).min().unwrap_or(u64::MAX);
@@ -272,9 +263,8 @@ impl MessageLog {
                 sequence: delivery.sequence,
                 payload: delivery.payload,
             }),
-            Entry::Relayed(message) => Kind::Message(message),
-            Entry::Missed { to, .. } => Kind::Missed(v1::Missed { from: position, to }),
-            Entry::Lost { after, to } => Kind::Loss(v1::Loss { after, to }),
+            Entry::Api(Kind::Missed(_)) => Kind::Missed(v1::Missed { from: position, to: last }),
+            Entry::Api(kind) => kind,
         };
         Some((kind, next))
     }

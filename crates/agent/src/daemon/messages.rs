@@ -131,7 +131,7 @@ impl Messages {
         &self,
         send: impl Future<Output = Result<T, SendError>>,
     ) -> Result<T, SendError> {
-        if let Some(until) = self.group.alone_until().filter(|until| *until > Instant::now()) {
+        if let Some(until) = self.group.alone_until.filter(|until| *until > Instant::now()) {
             let mut given_up = self.is_given_up.subscribe();
             tokio::select! {
                 () = sleep_until(until.into()) => {}

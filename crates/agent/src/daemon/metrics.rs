@@ -80,13 +80,13 @@ impl Metrics {
     }
 
     fn lock(&self, registry: &mut Registry, status: &Status) {
-        let times = &self.grants.times;
+        let Grants { wait_times, hold_times, release_times, .. } = &*self.grants;
         let help = "Time that clients of this agent waited for a lock before they acquired it";
-        registry.register_with_unit("lock_wait", help, Unit::Seconds, times.waits.clone());
+        registry.register_with_unit("lock_wait", help, Unit::Seconds, wait_times.clone());
         let help = "Time that clients of this agent held a lock";
-        registry.register_with_unit("lock_hold", help, Unit::Seconds, times.holds.clone());
+        registry.register_with_unit("lock_hold", help, Unit::Seconds, hold_times.clone());
         let help = "Time from the release of a lock until the next local client had it or the token was sent to another member";
-        registry.register_with_unit("lock_release", help, Unit::Seconds, times.releases.clone());
+        registry.register_with_unit("lock_release", help, Unit::Seconds, release_times.clone());
         let Some(lock) = &status.lock else { return };
         let held = lock.locks.iter().filter(|lock| lock.fence.is_some()).count();
         let waiters: usize = lock.locks.iter().map(|lock| lock.waiters).sum();

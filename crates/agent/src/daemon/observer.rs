@@ -166,19 +166,14 @@ impl Upstream {
     }
 }
 
-/// Like [`relayed`], for a call that a member answers at once. A suspended member does not answer,
-/// although its connection stays open.
+/// Waits for a call that a member answers at once. A suspended member does not answer, although its
+/// connection stays open.
 pub(super) async fn relayed_in_time<T>(call: impl Future<Output = Reply<T>>) -> Reply<T> {
     let silent = |_| unavailable("the member that this observer uses does not respond");
-    relayed(timeout(ANSWER_TIMEOUT, call).await.map_err(silent)?)
+    timeout(ANSWER_TIMEOUT, call).await.map_err(silent)?.map_err(relay_error)
 }
 
-/// Converts the answer of a member for a client of this agent.
-pub(super) fn relayed<T>(answer: Reply<T>) -> Reply<T> {
-    answer.map_err(relay_error)
-}
-
-/// Converts the error of a call to a member.
+/// Converts the error of a call to a member for a client of this agent.
 pub(super) fn relay_error(error: Status) -> Status {
     if error.metadata().contains_key(OUTCOME) {
         return error;
@@ -204,10 +199,7 @@ mod tests {
 
     #[test]
     fn lost_member_makes_outcome_unknown() {
-        let outcome = |error| {
-            let error = relayed::<()>(Err(error)).unwrap_err();
-            error.metadata().get(OUTCOME).unwrap().to_str().unwrap().to_owned()
-        };
+        let outcome = |error| relay_error(error).metadata().get(OUTCOME).unwrap().clone();
         assert_eq!(outcome(Status::unavailable("connection reset")), UNKNOWN);
         assert_eq!(outcome(unavailable("no quorum")), REFUSED);
     }

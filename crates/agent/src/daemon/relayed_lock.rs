@@ -6,7 +6,7 @@
 
 use super::{
     lock_call::{LockCall, NotGranted},
-    observer::{ANSWER_TIMEOUT, Upstream, relayed},
+    observer::{ANSWER_TIMEOUT, Upstream, relay_error},
 };
 use crate::{
     api::{
@@ -141,9 +141,11 @@ impl RelayedLock {
     pub(super) async fn release(mut self, exit_code: Option<u32>) -> Result<(), Status> {
         let request = v1::UnlockRequest { ticket: self.granted.ticket, exit_code };
         let limit = if exit_code.is_some() { SLOW_TIMEOUT } else { ANSWER_TIMEOUT };
-        let released = timeout(limit, self.calls.unlock(request)).await;
-        let silent = |_| Err(unknown("the member that granted the lock does not respond"));
-        let Err(error) = released.map_or_else(silent, relayed) else { return Ok(()) };
+        let error = match timeout(limit, self.calls.unlock(request)).await {
+            Ok(Ok(_)) => return Ok(()),
+            Ok(Err(error)) => relay_error(error),
+            Err(_) => unknown("the member that granted the lock does not respond"),
+        };
         tracing::debug!(target: TARGET, "the lock becomes available when its deadline has passed");
         exit_code.map_or(Ok(()), |_| Err(error))
     }

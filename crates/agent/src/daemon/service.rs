@@ -10,7 +10,7 @@ use super::{
     lock_table::LockTable,
     message_log::MessageLog,
     messages::{Messages, publish_error, send_error, to_topic},
-    observer::{Upstream, relayed, relayed_in_time},
+    observer::{Upstream, relay_error, relayed_in_time},
     rumor_log::RumorLog,
     status::StatusSource,
     streaming, subscription,
@@ -114,7 +114,7 @@ impl v1::agent_server::Agent for Service {
         request: Request<v1::ForgetJobRequest>,
     ) -> Reply<v1::ForgetJobResponse> {
         if let Some(upstream) = &self.calls.upstream {
-            return relayed(upstream.member()?.forget_job(request).await);
+            return upstream.member()?.forget_job(request).await.map_err(relay_error);
         }
         self.calls.sessions.acquirer.forget_job(request.into_inner().lock).await?;
         Ok(Response::new(v1::ForgetJobResponse {}))
@@ -175,7 +175,7 @@ impl v1::agent_server::Agent for Service {
 
     async fn send(&self, request: Request<v1::SendRequest>) -> Reply<v1::SendResponse> {
         if let Some(upstream) = &self.calls.upstream {
-            return relayed(upstream.member()?.send(request).await);
+            return upstream.member()?.send(request).await.map_err(relay_error);
         }
         let sent = self.calls.messages.send(request.into_inner().payload).await;
         Ok(Response::new(v1::SendResponse { position: sent.map_err(send_error)? }))

@@ -3,7 +3,7 @@
 
 use super::{
     messages::{Messages, publish_error, send_error, to_topic},
-    observer::{Upstream, relay_error, relayed},
+    observer::{Upstream, relay_error},
 };
 use crate::api::{
     outcome::{refused, unknown},
@@ -82,12 +82,12 @@ async fn relay_batch(
     match member.send_stream(stream::iter([batch])).boxed().await {
         Err(error) if error.code() == Code::Unimplemented => {
             for payload in payloads {
-                let sent = relayed(member.send(v1::SendRequest { payload }).await)?;
+                let sent = member.send(v1::SendRequest { payload }).await.map_err(relay_error)?;
                 push(receipts, ready(Ok(sent.into_inner().position))).await?;
             }
         }
         answers => {
-            let mut answers = relayed(answers)?.into_inner();
+            let mut answers = answers.map_err(relay_error)?.into_inner();
             while let Some(sent) = answers.message().await.map_err(relay_error)? {
                 for position in sent.positions {
                     push(receipts, ready(Ok(position))).await?;
