@@ -46,19 +46,13 @@ pub const ANSWER_BYTES_MAX: usize = MESSAGE_BYTES_MAX + (8 << 20);
 pub type Reply<T> = Result<tonic::Response<T>, tonic::Status>;
 
 /// A protobuf codec with small buffers, because thousands of clients may wait for a short answer.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Codec<T, U>(PhantomData<(T, U)>);
 
 /// The initial size of a buffer for answers, in bytes.
 const BUFFER_BYTES: usize = 128;
 /// Buffered answers are sent when they reach this size.
 const FULL_BYTES: usize = 32 << 10;
-
-impl<T, U> Default for Codec<T, U> {
-    fn default() -> Self {
-        Self(PhantomData)
-    }
-}
 
 impl<T, U> codec::Codec for Codec<T, U>
 where

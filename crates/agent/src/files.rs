@@ -23,7 +23,7 @@ pub struct Peer {
 }
 
 /// The listed nodes, in the order of the file.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Peers {
     /// The name of the file.
     file: String,

@@ -10,7 +10,7 @@ const BLOCK_BYTES: usize = 4096;
 const LARGE_BYTES: usize = roundelay::RUMOR_BYTES_MAX / 2;
 
 /// Copies payloads that are dropped in about the order of their arrival.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Payloads {
     block: Mutex<BytesMut>,
 }

@@ -88,7 +88,6 @@ impl Grant {
 }
 
 /// Acquires locks from the node or from a member.
-#[derive(Debug)]
 pub(super) struct Acquirer {
     pub(super) node: Node,
     pub(super) group: Arc<GroupState>,

@@ -15,7 +15,6 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 const UNAUTHENTICATED_MAX: usize = 64;
 
 /// Decides which connections from other machines are served.
-#[derive(Debug)]
 pub(super) struct Admission {
     /// Whether every client that reaches the port is trusted.
     pub(super) is_open: bool,
@@ -59,7 +58,7 @@ impl Admission {
 }
 
 /// The number of connections that were refused after the node had handed them over.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Count(AtomicU64);
 
 impl Count {

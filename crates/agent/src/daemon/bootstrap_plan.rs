@@ -24,7 +24,6 @@ use std::path::Path;
 use tokio::sync::mpsc;
 
 /// Everything that is decided before the node starts.
-#[derive(Debug)]
 pub(super) struct Plan {
     pub(super) name: Name,
     /// The agents that create the group, including this one.

@@ -34,7 +34,7 @@ pub(super) fn routes(status: Arc<StatusSource>) -> Router {
 }
 
 /// Reports the same state as `/readyz`.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 struct Health(Arc<StatusSource>);
 
 impl Health {

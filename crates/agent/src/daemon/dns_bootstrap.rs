@@ -38,7 +38,7 @@ const CONNECTIONS_MAX: usize = 64;
 const BACKLOG: u32 = 64;
 
 /// The agents that were found.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Found {
     /// Whether a group exists, which this agent joins or returns to.
     pub(super) group_exists: bool,
@@ -48,7 +48,6 @@ pub(super) struct Found {
 }
 
 /// The agents to wait for.
-#[derive(Debug)]
 pub(super) struct DnsBootstrap {
     pub(super) names: Vec<Address>,
     /// The number of agents that create the group.

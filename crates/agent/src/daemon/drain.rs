@@ -24,7 +24,6 @@ const LIMIT_MAX: Duration = Duration::from_hours(365 * 24);
 const LEAVE_MS: u64 = 10_000;
 
 /// Whether the agent drains, and until when.
-#[derive(Debug)]
 pub(super) struct Drain {
     grants: Arc<Grants>,
     shutdown: Shutdown,

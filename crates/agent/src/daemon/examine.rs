@@ -19,7 +19,6 @@ const PROBE: &str = "doctor.probe";
 /// The time limit for the disk when metrics are read.
 const DISK_TIMEOUT: Duration = Duration::from_secs(1);
 
-#[derive(Debug)]
 pub(super) struct Examiner {
     pub(super) node: Node,
     pub(super) group: Arc<GroupState>,

@@ -14,7 +14,6 @@ use tokio::{
 use tonic::Status;
 
 /// The locks that clients hold, indexed by the ticket that releases them.
-#[derive(Debug)]
 pub(super) struct Grants {
     held: watch::Sender<BTreeMap<u64, Held>>,
     first_ticket: u64,
@@ -32,7 +31,6 @@ struct Held {
 }
 
 /// A request to release a lock.
-#[derive(Debug)]
 pub(super) struct Release {
     /// The result of the job, if the lock has one.
     pub(super) exit_code: Option<u32>,

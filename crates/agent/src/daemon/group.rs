@@ -12,7 +12,6 @@ use std::{
 use tokio::{sync::watch, time::sleep_until};
 
 /// The group as this agent sees it.
-#[derive(Debug)]
 pub(super) struct GroupState {
     node: Node,
     /// An observer has no view of its own.
@@ -30,7 +29,7 @@ pub(super) struct GroupState {
 }
 
 /// When the leases of the members that a view has removed end.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 struct LeasesEnd {
     view: u64,
     at: Instant,

@@ -43,7 +43,7 @@ const HEADERS: [(HeaderName, &str); 6] = [
 ];
 
 /// The rights of a caller, in ascending order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Caller {
     /// An unauthenticated client on another machine.
     Unauthenticated,
@@ -56,7 +56,6 @@ pub(super) enum Caller {
 }
 
 /// The parts of the agent that the HTTP front end uses.
-#[derive(Debug)]
 pub(super) struct FrontEnd {
     pub(super) status: Arc<StatusSource>,
     pub(super) metrics: Metrics,
@@ -186,7 +185,7 @@ fn watch(front: &FrontEnd, feed: impl Stream<Item = String> + Send + 'static) ->
 }
 
 /// A text that a user sends from the dashboard.
-#[derive(Debug, Deserialize)]
+#[derive(Deserialize)]
 struct SendRequest {
     text: String,
 }

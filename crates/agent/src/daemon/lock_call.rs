@@ -38,7 +38,6 @@ pub(super) struct LockCall {
 }
 
 /// The response stream of a call. It is dropped when the client disconnects.
-#[derive(Debug)]
 pub(super) struct LockEvents(mpsc::Receiver<Event>);
 
 /// The reason why a call ends without the lock.

@@ -33,7 +33,6 @@ const LEAVING: &str = "the agent is leaving its group";
 const DRAINING: &str = "the agent is draining, and grants no locks until it is restarted";
 
 /// Serves the calls of clients that wait for a lock or hold one.
-#[derive(Debug)]
 pub(super) struct LockSessions {
     pub(super) acquirer: Acquirer,
     grants: Arc<Grants>,

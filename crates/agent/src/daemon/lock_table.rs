@@ -33,7 +33,6 @@ const PAGE_BYTES_MAX: usize = 3 << 20;
 /// The encoding overhead of each lock: a tag and a length.
 const FIELD_BYTES: usize = 6;
 
-#[derive(Debug)]
 pub(super) struct LockTable {
     pub(super) node: Node,
     pub(super) group: Arc<GroupState>,

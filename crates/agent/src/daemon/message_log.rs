@@ -25,7 +25,7 @@ const BYTES_MAX: usize = (64 << 20) + ENTRIES_MAX * ENTRY_BYTES;
 const ENTRY_BYTES: usize = 192;
 
 /// The last ordered messages. Every position from the first entry on is in exactly one entry.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct MessageLog {
     stored: Mutex<Stored>,
     end: watch::Sender<End>,
@@ -51,7 +51,7 @@ pub(super) struct Cursor {
     pub(super) position: u64,
 }
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct Stored {
     /// The next position of each connected reader. The log keeps the messages from there on while
     /// it has memory, because a burst can be longer than [`ENTRIES_MAX`].

@@ -33,7 +33,6 @@ const TRACKING_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL: Duration = Duration::from_millis(20);
 
 /// Passes the messages of clients to the node.
-#[derive(Debug)]
 pub(super) struct Messages {
     node: Node,
     group: Arc<GroupState>,

@@ -25,7 +25,6 @@ use std::{
 };
 
 /// The parts of the agent that the metrics describe.
-#[derive(Debug)]
 pub(super) struct Metrics {
     pub(super) node: Node,
     pub(super) status: Arc<StatusSource>,

@@ -33,7 +33,6 @@ const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The connection of an observer to a member.
-#[derive(Debug)]
 pub(super) struct Upstream {
     node: Node,
     /// Receives the ordered messages of the group.
@@ -43,7 +42,7 @@ pub(super) struct Upstream {
 }
 
 /// A connected member.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(super) struct UpstreamMember {
     /// Its address and the credentials.
     pub(super) target: AgentTarget,

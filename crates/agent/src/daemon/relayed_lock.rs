@@ -33,7 +33,6 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 const SLOW_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A lock that a member holds for a client of this machine.
-#[derive(Debug)]
 pub(super) struct RelayedLock {
     pub(super) granted: v1::Granted,
     pub(super) due: Option<v1::Due>,
@@ -43,7 +42,6 @@ pub(super) struct RelayedLock {
     validity: watch::Receiver<Validity>,
 }
 
-#[derive(Debug)]
 struct Validity {
     /// On the boot clock of this machine.
     deadline: Duration,

@@ -15,7 +15,6 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 const LOG: &str = "log";
 
 /// The settings that the agent runs with.
-#[derive(Debug)]
 pub(super) struct Reload {
     /// None at a terminal, where SIGHUP means that the terminal was closed and ends the agent.
     signals: Option<Signal>,

@@ -34,7 +34,6 @@ const STREAMS_MAX: usize = 200_000;
 const SETTLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Keeps the rumors that the node delivers.
-#[derive(Debug)]
 pub(super) struct RumorLog {
     node: Node,
     stored: watch::Sender<Stored>,
@@ -46,7 +45,7 @@ pub(super) struct RumorLog {
 type Updated = oneshot::Sender<()>;
 
 /// The content of the log. Entries are numbered from 0.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Stored {
     entries: VecDeque<Entry>,
     /// The number of the first of `entries`.
@@ -66,7 +65,6 @@ pub(super) struct Stored {
 }
 
 /// The rumors of one instance.
-#[derive(Debug)]
 pub(super) struct Stream {
     pub(super) origin: Arc<Origin>,
     /// The sequence numbers that have an entry or are gone.
@@ -74,13 +72,11 @@ pub(super) struct Stream {
     pub(super) gone: RangeSet<u64>,
 }
 
-#[derive(Debug)]
 pub(super) struct Origin {
     pub(super) name: String,
     pub(super) instance: InstanceId,
 }
 
-#[derive(Debug)]
 pub(super) struct Entry {
     pub(super) origin: Arc<Origin>,
     pub(super) topic: Topic,

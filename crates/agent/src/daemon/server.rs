@@ -106,7 +106,7 @@ fn forward_connections(listener: TcpListener, guests: mpsc::Sender<Guest>) {
 }
 
 /// The services behind a connection.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(super) struct Server {
     pub(super) calls: Arc<Calls>,
     /// The HTTP routes.
@@ -216,7 +216,7 @@ fn serve_http<S: AsyncRead + AsyncWrite + Unpin + 'static>(
 }
 
 /// Routes the requests of one connection to gRPC (over HTTP/2) or to the HTTP pages.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 struct ConnectionRouter {
     calls: AgentServer<Service>,
     pages: Router,

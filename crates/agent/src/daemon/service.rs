@@ -30,7 +30,6 @@ use std::{sync::Arc, time::Duration};
 use tonic::{Code, Request, Response, Status, Streaming};
 
 /// The parts of the agent that calls use.
-#[derive(Debug)]
 pub(super) struct Calls {
     pub(super) node: Node,
     pub(super) sessions: LockSessions,
@@ -51,7 +50,7 @@ pub(super) struct Calls {
 }
 
 /// The service for the client of one connection.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(super) struct Service {
     pub(super) calls: Arc<Calls>,
     pub(super) closed_by_agent: ClosedByAgent,

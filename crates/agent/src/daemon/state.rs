@@ -25,16 +25,21 @@ use super::{
 use crate::{dashboard::update::Story, shutdown::Shutdown};
 use bytes::Bytes;
 use roundelay::{Delivered, Guest, Node, Rumors, SendError, View};
-use std::sync::Arc;
+use std::{fmt, sync::Arc};
 use tokio::sync::mpsc;
 
 /// A node that serves clients: an agent, a peer of `roundelay multicast`, or a node of the demo.
-#[derive(Debug)]
 pub struct AgentState {
     pub(super) group: Arc<GroupState>,
     pub(super) calls: Arc<Calls>,
     feed: Arc<Source>,
     options: Options,
+}
+
+impl fmt::Debug for AgentState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("AgentState").field("options", &self.options).finish_non_exhaustive()
+    }
 }
 
 impl AgentState {

@@ -12,7 +12,6 @@ const ORDER_WAIT_MIN: Duration = Duration::from_millis(100);
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Reads the state of the agent and of its group.
-#[derive(Debug)]
 pub(super) struct StatusSource {
     pub(super) node: Node,
     /// The members that a file lists.

@@ -83,7 +83,6 @@ pub(super) fn subscribe(
     }))
 }
 
-#[derive(Debug)]
 struct Subscription {
     topics: Option<Topics>,
     is_fifo: bool,
@@ -105,7 +104,7 @@ struct Subscription {
 }
 
 /// The rumors of an instance that have overtaken an earlier one.
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct Waiting {
     /// The numbers of their entries, by their first sequence number.
     entries: BTreeMap<u64, u64>,

@@ -25,7 +25,6 @@ const ADDRESSES: [&str; 16] = [
 const HOSTS: [&str; 2] = ["host", "hostname"];
 
 /// The indexes of the recognized labels.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Columns {
     pub(super) name: Option<usize>,
     pub(super) address: Option<usize>,
