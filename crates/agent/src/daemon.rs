@@ -43,12 +43,12 @@ use crate::{
     failure::Usage,
     files::address::{Address, DEFAULT_PORT},
     log::Level,
-    output::{Output, Report},
+    output::Report,
     program::{Context, Monitor, Program, Timer, member_names},
 };
 use bootstrap_plan::Plan;
 use clap::Command;
-use observer::Upstream;
+use futures_util::future::OptionFuture;
 use reload::Reload;
 use roundelay::{
     Delivered, Deliveries, Event, Installed, MemberState, Node, NodeId, PeerState, Time,
@@ -108,7 +108,9 @@ pub async fn run(
     let watchdog = tokio::spawn(systemd::watchdog(async move || status.is_alive().await));
 
     let monitor = Monitor::new(&node, &plan.peers, &context.output).with_group(FORCE);
+    // An observer copies the ordered messages from a member for as long as it runs.
     let upstream = state.calls.upstream.clone();
+    let following = OptionFuture::from(upstream.as_ref().map(|it| it.follow(&context.output)));
     let mut daemon = Daemon {
         context: &context,
         node,
@@ -122,7 +124,7 @@ pub async fn run(
     };
     let ran = tokio::select! {
         ran = daemon.run(events, context.shutdown.clone()) => ran,
-        () = follow(upstream, &context.output) => Ok(()),
+        Some(()) = following => Ok(()),
     };
     let exit = daemon.leave(ran).await;
     watchdog.abort();
@@ -137,14 +139,6 @@ pub async fn run(
 /// The addresses of the other branch, if the node has given way to it (V12).
 fn winning_branch(node: &Node) -> Option<Vec<String>> {
     Some(node.failure()?.rejoin_addresses()?.to_vec())
-}
-
-/// Copies the ordered messages from a member if this agent is an observer. Never returns.
-async fn follow(upstream: Option<Arc<Upstream>>, output: &Output) {
-    match upstream {
-        Some(upstream) => upstream.follow(output).await,
-        None => std::future::pending().await,
-    }
 }
 
 /// Waits until another node has all rumors that were published here, if there is another node.
@@ -220,7 +214,7 @@ impl Program for Daemon<'_> {
     async fn next(&mut self) -> Option<Step> {
         tokio::select! {
             delivered = self.deliveries.next() => delivered.map(Step::Delivered),
-            () = self.reload.requested() => Some(Step::Reload),
+            Some(()) = self.reload.requested() => Some(Step::Reload),
         }
     }
 
@@ -371,7 +365,7 @@ impl Daemon<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shutdown::Shutdown;
+    use crate::{output::Output, shutdown::Shutdown};
 
     #[tokio::test]
     async fn agent_that_gave_way_stops_on_request() {

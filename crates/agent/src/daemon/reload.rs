@@ -4,7 +4,6 @@
 use super::systemd;
 use crate::{config, log::Level};
 use clap::Command;
-use futures_util::future::OptionFuture;
 use sd_notify::NotifyState;
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -31,11 +30,9 @@ impl Reload {
         Ok(Self { signals, settings: config::values(&command)?, command, level })
     }
 
-    /// Waits for the request to reload.
-    pub(super) async fn requested(&mut self) {
-        if OptionFuture::from(self.signals.as_mut().map(Signal::recv)).await.flatten().is_none() {
-            std::future::pending::<()>().await;
-        }
+    /// Waits for the request to reload. Returns None at once if there can be none.
+    pub(super) async fn requested(&mut self) -> Option<()> {
+        self.signals.as_mut()?.recv().await
     }
 
     /// Reloads the settings and returns the result as text.

@@ -83,6 +83,7 @@ pub(super) fn subscribe(
     }))
 }
 
+#[derive(Default)]
 struct Subscription {
     topics: Option<Topics>,
     is_fifo: bool,
@@ -115,7 +116,7 @@ struct Waiting {
 
 impl Subscription {
     fn new(request: v1::ListenRequest, log: &Stored, now_ms: u64) -> Result<Self, Status> {
-        let v1::ListenRequest { topics, start, fifo, batch } = request;
+        let v1::ListenRequest { topics, start, fifo: is_fifo, batch } = request;
         if let Some(topics) = &topics {
             topic(topics.text()).map_err(invalid)?;
         }
@@ -136,21 +137,8 @@ impl Subscription {
             }
             Some(Start::Last(0)) | None => before(log, log.end()),
         };
-        Ok(Self {
-            topics,
-            is_fifo: fifo,
-            batch: batch.max(1) as usize,
-            cursor,
-            next,
-            losses: None,
-            dropped: 0,
-            waiting: BTreeMap::new(),
-            event: v1::ListenEvent::default(),
-            bytes: 0,
-            has_moved: false,
-            reported_ms: now_ms,
-            started_ms: now_ms,
-        })
+        let (batch, started_ms, reported_ms) = (batch.max(1) as usize, now_ms, now_ms);
+        Ok(Self { topics, is_fifo, batch, cursor, next, reported_ms, started_ms, ..<_>::default() })
     }
 
     /// Examines further entries. Returns an event if there is something to report.

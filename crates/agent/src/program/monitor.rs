@@ -208,7 +208,9 @@ pub fn refusing_link(node: &Node, dead: &[Name]) -> Option<FailedLink> {
 /// Why the group refuses this node, and what to do.
 fn join_refused_text(reason: JoinRefusal, node: &Node, book: &PeerBook) -> String {
     match reason {
-        JoinRefusal::NameTaken => name_taken_text(node.name().as_str(), book.own_address()),
+        JoinRefusal::NameTaken => {
+            name_taken_text(node.name().as_str(), book.own_address.as_deref())
+        }
         JoinRefusal::Unheard { of, by } => {
             unreachable_text(&book.name(of, node), &book.name(by, node))
         }

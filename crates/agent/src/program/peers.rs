@@ -8,11 +8,11 @@ use roundelay::{Node, NodeId, View};
 use std::collections::BTreeMap;
 
 /// The peers of a node. Each change of a state is reported once.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct PeerBook {
     peers: BTreeMap<NodeId, Entry>,
     /// The address of this node in its file.
-    own_address: Option<String>,
+    pub(super) own_address: Option<String>,
     /// The members of the last view. Their states are needed until the next one.
     members: Vec<NodeId>,
     /// Changes that are reported later.
@@ -40,9 +40,8 @@ impl Entry {
 
 impl PeerBook {
     /// The peers of the node called `own`.
-    pub fn new(peers: &Peers, own: &str) -> Self {
-        let mut book =
-            Self { peers: BTreeMap::new(), own_address: None, members: Vec::new(), held: None };
+    pub(super) fn new(peers: &Peers, own: &str) -> Self {
+        let mut book = Self::default();
         for Peer { name, address } in peers.list() {
             if name.as_str() == own {
                 book.own_address = Some(address.to_string());
@@ -51,11 +50,6 @@ impl PeerBook {
             }
         }
         book
-    }
-
-    /// The address of this node in its file.
-    pub fn own_address(&self) -> Option<&str> {
-        self.own_address.as_deref()
     }
 
     /// Records the address of a node, and returns its id.
@@ -74,19 +68,18 @@ impl PeerBook {
     }
 
     /// Removes nodes that are gone and not in this new view.
-    pub fn retain_for(&mut self, view: &View) {
+    pub(crate) fn retain_for(&mut self, view: &View) {
         self.members = view.members.iter().map(|member| member.id).collect();
         self.peers.retain(|id, entry| entry.is_needed() || self.members.contains(id));
     }
 
     /// Delays all reports until [`PeerBook::release`], so that the first view is shown before them.
-    #[must_use]
-    pub fn holding(self) -> Self {
+    pub(super) fn holding(self) -> Self {
         Self { held: Some(Vec::new()), ..self }
     }
 
     /// Reports the delayed changes, and all later ones immediately.
-    pub async fn release(&mut self, output: &Output) {
+    pub(super) async fn release(&mut self, output: &Output) {
         for report in self.held.take().into_iter().flatten() {
             output.report(report).await;
         }
@@ -121,7 +114,7 @@ impl PeerBook {
     }
 
     /// The difference between two views, such as "p3 is down; view 2: p1 p2".
-    pub fn describe_change(&self, before: &View, view: &View) -> String {
+    pub(super) fn describe_change(&self, before: &View, view: &View) -> String {
         let mut changes = Vec::new();
         for member in before.members.iter().filter(|member| view.position(member.id).is_none()) {
             changes.push(format!("{} {}", member.name, self.removal_reason(member.id)));
@@ -140,12 +133,12 @@ impl PeerBook {
     }
 
     /// The name of a peer, or of another node.
-    pub fn name(&self, id: NodeId, node: &Node) -> String {
+    pub(super) fn name(&self, id: NodeId, node: &Node) -> String {
         self.peers.get(&id).map_or_else(|| node.name_of(id), |entry| entry.name.clone())
     }
 
     /// The report "waiting for …" for these peers.
-    pub fn waiting(&self, ids: &[NodeId], node: &Node) -> Report {
+    pub(super) fn waiting(&self, ids: &[NodeId], node: &Node) -> Report {
         let address = |id| self.peers.get(id).and_then(|entry| entry.address.clone());
         let (names, addresses) =
             ids.iter().map(|id| (self.name(*id, node), address(id).unwrap_or_default())).unzip();
