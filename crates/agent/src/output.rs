@@ -35,7 +35,7 @@ use tokio::{
 
 /// The lines that can wait for the writer. Further callers have to wait.
 const QUEUE_MAX: usize = 1024;
-/// The size at which buffered lines are written, in bytes.
+/// Buffered lines are written when they reach this size.
 const BATCH_BYTES: usize = 64 << 10;
 /// How long an exiting program waits for a reader that does not read.
 const EXIT_TIMEOUT: Duration = Duration::from_millis(200);

@@ -124,7 +124,7 @@ impl LockTable {
     }
 
     /// Whether a client waits for this lock, or holds it in a way that excludes `access`. None if a
-    /// member is unreachable. One that times out is suspended, and loses its locks.
+    /// member is unreachable. A member that times out is suspended, and loses its locks.
     pub(super) async fn is_taken(&self, lock: &LockName, access: Access) -> Option<bool> {
         let started = Instant::now();
         let request = v1::LocksRequest { lock: Some(lock.to_string()), ..Default::default() };

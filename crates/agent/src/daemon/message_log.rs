@@ -161,7 +161,7 @@ impl MessageLog {
         self.stored().count
     }
 
-    /// Adds the next delivery. Returns the position after which messages may be lost, if any are.
+    /// Adds the next delivery. If messages may be lost, returns the position before them.
     pub(super) fn add(&self, delivered: Delivered) -> Option<u64> {
         if let Delivered::View(installed) = &delivered {
             if installed.view.number == 1 && self.last() > 0 {

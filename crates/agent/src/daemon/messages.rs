@@ -124,8 +124,8 @@ impl Messages {
         is_unused
     }
 
-    /// Runs `send` and counts it. An agent that has created its group alone first waits whether a
-    /// previous group finds it, because that group would never receive the message.
+    /// Runs `send` and counts it. An agent that has created its group alone first gives a
+    /// previous group time to find it, because that group would never receive the message.
     async fn send_counted<T>(
         &self,
         send: impl Future<Output = Result<T, SendError>>,

@@ -44,10 +44,10 @@ pub(super) struct Upstream {
 /// A connected member.
 #[derive(Clone)]
 pub(super) struct UpstreamMember {
-    /// Its address and the credentials.
+    /// The address of the member, and the credentials for it.
     pub(super) target: AgentTarget,
     pub(super) calls: Client,
-    /// Its last known status.
+    /// The last status that the member has reported.
     pub(super) status: v1::StatusResponse,
 }
 
@@ -157,7 +157,7 @@ impl Upstream {
         }
     }
 
-    /// The addresses of members, as far as the gossip knows.
+    /// The addresses of members, according to gossip.
     async fn members(&self) -> Vec<String> {
         let known = self.node.status().await.gossip.into_iter().flat_map(|gossip| gossip.group);
         let members = known.filter(|member| member.state == MemberState::Alive);

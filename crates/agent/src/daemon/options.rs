@@ -1,4 +1,4 @@
-//! The settings from which the parts of an agent are built.
+//! The settings that the parts of an agent share.
 
 use crate::args::security::Security;
 use roundelay::Name;

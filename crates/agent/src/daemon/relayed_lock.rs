@@ -43,7 +43,7 @@ pub(super) struct RelayedLock {
 }
 
 struct Validity {
-    /// On the boot clock of this machine.
+    /// When the lock expires, on the boot clock of this machine.
     deadline: Duration,
     /// The reason if the lock is lost.
     lost: Option<String>,

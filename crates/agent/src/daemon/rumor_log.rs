@@ -30,7 +30,7 @@ const RESERVE_BYTES: usize = 8 << 20;
 const AGE_MAX: Duration = Duration::from_hours(24);
 /// The most instances that are remembered, unless all of them have entries.
 const STREAMS_MAX: usize = 200_000;
-/// How often the node is asked for rumors that it has given up, while there are subscribers.
+/// How often the node is asked for rumors that it no longer expects, while there are subscribers.
 const SETTLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Keeps the rumors that the node delivers.
@@ -142,7 +142,7 @@ impl RumorLog {
         });
     }
 
-    /// Marks the rumors that the node has given up as gone.
+    /// Marks the rumors that the node no longer expects as gone.
     async fn settle(&self, rumors: &mut Rumors) {
         let settled = self.node.settled_rumors().await;
         // The node has delivered these before it answered.

@@ -19,7 +19,7 @@ const QUEUE_MAX: usize = 50;
 /// Longer texts are truncated.
 const TEXT_BYTES_MAX: usize = 2000;
 
-/// What a member reports since its last update.
+/// The changes at a member since its last update.
 #[derive(Debug, Default, Serialize)]
 pub struct Update {
     pub node: String,
@@ -63,7 +63,7 @@ pub struct Story {
     pub text: String,
     /// The checks that have passed in this chapter.
     pub seen: Vec<String>,
-    /// What the user has to do to continue, if anything.
+    /// The instruction for continuing, if the tour waits for the user.
     pub next: Option<String>,
 }
 
@@ -172,7 +172,7 @@ impl State {
             members: members.collect(),
             quorum: view.is_some() && status.change.is_some_and(|change| change.quorum),
             view: view.map(|view| view.number.to_string()),
-            waiting_for: bootstrap.iter().flat_map(|f| &f.absent).map(&name).collect(),
+            waiting_for: bootstrap.iter().flat_map(|it| &it.absent).map(&name).collect(),
             missing: missing.iter().map(&name).collect(),
             peers: status.peers.iter().map(|(id, state)| (name(id), (*state).into())).collect(),
             locks: status.lock.map(|lock| locks(lock, &name)).unwrap_or_default(),

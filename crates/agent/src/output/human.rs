@@ -13,7 +13,7 @@ use std::iter;
 
 /// The most items of a list that are shown.
 const LIST_MAX: usize = 100;
-/// The width at which paragraphs are wrapped.
+/// The line width of paragraphs.
 const WIDTH: usize = 80;
 
 const NO_MAJORITY: &str = "no majority is reachable, so locks and messages wait";

@@ -41,7 +41,7 @@ pub struct Monitor {
     pub view: Option<View>,
     /// Expires when absent peers should be reported. It stops once the node has found a group.
     pub absence_timer: Timer,
-    /// Ends the wait for a first view, after which peers are shown without one.
+    /// Expires when the peers should be shown, although there is no view yet.
     pub first_view: Timer,
     /// Expires when a restarted node without a quorum should suggest `force`.
     pub(super) advice_timer: Timer,
