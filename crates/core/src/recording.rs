@@ -47,9 +47,8 @@ pub const HEADER_BYTES_MAX: usize = 4 << 20;
 /// The longest time and input, in bytes.
 pub const INPUT_BYTES_MAX: usize = 256 << 20;
 
-/// The size of a length field.
+/// The sizes of the fields around a part.
 const LENGTH: usize = size_of::<u32>();
-/// The size of a hash field.
 const HASH: usize = size_of::<u64>();
 
 /// The initial state of a node.
@@ -153,10 +152,9 @@ pub fn handle(trace: &mut TraceHasher, effects: &[EffectOf<Node>]) -> u64 {
 
 /// Reads the beginning of a recording. Returns the header and its length, or None if more bytes are needed.
 pub fn header(bytes: &[u8]) -> Result<Option<(Header, usize)>, Error> {
-    if !first_line(bytes)? {
-        return Ok(None);
-    }
-    let bytes = &bytes[FIRST_LINE.len()..];
+    let Some(bytes) = bytes.strip_prefix(FIRST_LINE) else {
+        return if FIRST_LINE.starts_with(bytes) { Ok(None) } else { Err(wrong_first_line(bytes)) };
+    };
     let Some(body) = read_part(bytes, HEADER_BYTES_MAX)? else { return Ok(None) };
     let end = LENGTH + body.len();
     let Some(hash) = read_hash(&bytes[end..]) else { return Ok(None) };
@@ -183,18 +181,12 @@ pub fn entry(bytes: &[u8], last: bool) -> Result<Option<(Entry, usize)>, Error> 
     Ok(Some((Entry { time, input, arrived, handled }, end)))
 }
 
-/// Whether the first line is complete. Fails if it is not that of a recording.
-fn first_line(bytes: &[u8]) -> Result<bool, Error> {
-    if bytes.starts_with(FIRST_LINE) {
-        return Ok(true);
-    }
-    if FIRST_LINE.starts_with(bytes) {
-        return Ok(false);
-    }
-    let Some(version) = bytes.strip_prefix(PREFIX) else { return Err(Error::NotARecording) };
+/// Tells a recording of another version from other data.
+fn wrong_first_line(bytes: &[u8]) -> Error {
+    let Some(version) = bytes.strip_prefix(PREFIX) else { return Error::NotARecording };
     let version = &version[..version.len().min(FIRST_LINE_MAX)];
     let line = version.split(|byte| *byte == b'\n').next().unwrap_or_default();
-    Err(Error::Version(String::from_utf8_lossy(line).escape_debug().collect()))
+    Error::Version(String::from_utf8_lossy(line).escape_debug().collect())
 }
 
 /// The part at the beginning of `bytes`, after its length. None if more bytes are needed.
@@ -227,45 +219,16 @@ fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, Error> {
 
 /// Appends `value` with a length prefix, and returns the offset of `value`.
 fn write_part<T: Serialize>(value: &T, max: usize, out: &mut Vec<u8>) -> Result<usize, Error> {
-    let at = out.len();
-    let start = at + LENGTH;
+    let (at, start) = (out.len(), out.len() + LENGTH);
     out.resize(start, 0);
-    let written = postcard::serialize_with_flavor(value, Tail(out));
-    let checked = written.map_err(Error::Malformed).and_then(|()| match out.len() - start {
-        bytes if bytes > max => Err(Error::TooLong { bytes, max }),
-        bytes => Ok(bytes as u32),
-    });
-    match checked {
-        Ok(length) => {
-            out[at..start].copy_from_slice(&length.to_le_bytes());
-            Ok(start)
-        }
-        Err(error) => {
-            out.truncate(at);
-            Err(error)
-        }
+    *out = postcard::to_extend(value, core::mem::take(out)).expect("derived encoders do not fail");
+    let bytes = out.len() - start;
+    if bytes > max {
+        out.truncate(at);
+        return Err(Error::TooLong { bytes, max });
     }
-}
-
-/// Appends encoded bytes to a buffer.
-struct Tail<'a>(&'a mut Vec<u8>);
-
-impl postcard::ser_flavors::Flavor for Tail<'_> {
-    type Output = ();
-
-    fn try_extend(&mut self, data: &[u8]) -> postcard::Result<()> {
-        self.0.extend_from_slice(data);
-        Ok(())
-    }
-
-    fn try_push(&mut self, data: u8) -> postcard::Result<()> {
-        self.0.push(data);
-        Ok(())
-    }
-
-    fn finalize(self) -> postcard::Result<()> {
-        Ok(())
-    }
+    out[at..start].copy_from_slice(&(bytes as u32).to_le_bytes());
+    Ok(start)
 }
 
 impl fmt::Display for Error {
