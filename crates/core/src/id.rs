@@ -112,7 +112,7 @@ impl fmt::Display for NodeId {
 
 impl fmt::Debug for NodeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "#{:016x}", self.0)
+        fmt::Display::fmt(self, f)
     }
 }
 

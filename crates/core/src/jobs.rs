@@ -7,12 +7,10 @@
 
 mod machine;
 mod record;
-mod table;
 #[cfg(test)]
 mod tests;
 mod types;
 
 pub use machine::Jobs;
-pub use record::{Call, Outcome, Record, Run, longest_wait};
-pub use table::JOBS_MAX;
+pub use record::{Call, JOBS_MAX, Outcome, Record, Run, longest_wait};
 pub use types::{Answer, Command, Event, Message, Refusal, Timer};

@@ -8,12 +8,10 @@ use core::hash::{Hash, Hasher};
 pub(crate) struct Tally(u64);
 
 impl Tally {
-    /// Adds one.
     pub(crate) fn add(&mut self) {
         self.0 += 1;
     }
 
-    /// The count.
     pub(crate) fn count(self) -> u64 {
         self.0
     }

@@ -1,8 +1,7 @@
 //! Exchanges records with all members, and answers requests when all have replied.
 
 use super::{
-    record::{Call, Record, Run, longest_wait},
-    table::Table,
+    record::{Call, Record, Run, Table, longest_wait},
     types::{Answer, Command, Event, Message, Refusal, Timer},
 };
 use crate::{

@@ -1,7 +1,11 @@
-//! The record of a job, and when the job is due.
+//! The record of a job, when the job is due, and the table of records that a member stores.
 
 use crate::{id::Name, tokenring::LockName};
+use alloc::collections::BTreeMap;
 use core::time::Duration;
+
+/// The most jobs that a group remembers.
+pub const JOBS_MAX: usize = 1000;
 
 /// A request to run a job if it is due.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -85,7 +89,7 @@ impl Record {
     }
 
     /// Adds what another member knows. The result does not depend on the order of merges.
-    pub(super) fn merge(&mut self, other: Self) {
+    fn merge(&mut self, other: Self) {
         let forgotten = self.forgotten.max(other.forgotten);
         let counts = |run: &Run| run.number > forgotten;
         self.last = self.last.take().max(other.last).filter(counts);
@@ -99,8 +103,48 @@ impl Record {
         fence.max(newest.saturating_add(1))
     }
 
-    /// Returns the time from which the record no longer keeps the job from running.
-    pub(super) fn expiry_ms(&self) -> u64 {
+    /// Returns when the job is due again. The record can be dropped from then on.
+    fn expiry_ms(&self) -> u64 {
         self.last.iter().chain(&self.success).map(|run| run.call.next_due_ms()).max().unwrap_or(0)
+    }
+}
+
+/// The records, by the names of their locks.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct Table(BTreeMap<LockName, Record>);
+
+impl Table {
+    pub(super) fn records(&self) -> impl Iterator<Item = &Record> {
+        self.0.values()
+    }
+
+    /// Returns the record of a job, which is empty if the job is unknown.
+    pub(super) fn get(&self, lock: &LockName) -> Record {
+        self.0.get(lock).cloned().unwrap_or_else(|| Record::new(lock.clone()))
+    }
+
+    /// Merges a record, and returns whether that changed anything. A full table drops the record
+    /// that expires first.
+    pub(super) fn merge(&mut self, record: Record) -> bool {
+        let before = self.get(&record.lock);
+        let mut merged = before.clone();
+        merged.merge(record);
+        if merged == before {
+            return false;
+        }
+        self.0.insert(before.lock, merged);
+        if self.0.len() > JOBS_MAX
+            && let Some(first) = self.records().min_by_key(|record| record.expiry_ms())
+        {
+            self.0.remove(&first.lock.clone());
+        }
+        true
+    }
+
+    /// Returns whether this job fits without dropping a record that has not expired (J6).
+    pub(super) fn has_room(&self, lock: &LockName, now_ms: u64) -> bool {
+        self.0.len() < JOBS_MAX
+            || self.0.contains_key(lock)
+            || self.records().any(|record| record.expiry_ms() <= now_ms)
     }
 }
