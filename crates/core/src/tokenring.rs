@@ -21,7 +21,6 @@
 mod acks;
 mod clients;
 mod fences;
-mod forgetting;
 mod granting;
 mod guards;
 mod homes;

@@ -39,11 +39,10 @@ impl TokenRing {
         is_repeat: bool,
         cx: &mut Cx<'_>,
     ) {
-        let ring = self.ring.as_ref().expect("messages are handled only in a view");
         let Some(lock) = self.locks.get_mut(name) else { return };
         let Some(number) = lock.waiting_request(requester) else { return };
         if is_repeat {
-            return ring.send(requester, Body::Recorded { lock: name.clone(), number }, cx);
+            return self.ring().send(requester, Body::Recorded { lock: name.clone(), number }, cx);
         }
         if lock.unconfirmed == 0 {
             self.unconfirmed.push(name.clone());

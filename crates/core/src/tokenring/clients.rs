@@ -1,7 +1,7 @@
 //! Commands of local clients: acquiring a lock, releasing it, and cancelling a wait.
 
 use super::{
-    lock::{Lock, Request, Try, Waiter},
+    lock::{Request, Try, Waiter},
     state::{Cx, Leaving, TokenRing},
     types::{Access, Event, LockName, Refusal, Ticket, Wait},
 };
@@ -99,12 +99,10 @@ impl TokenRing {
         cx: &mut Cx<'_>,
     ) {
         let may_wait = self.refusal(&name, next, Wait::Queue, cx.now()).is_none();
-        let is_only_client = |lock: &Lock| {
-            let is_holder = lock.granted.is_some_and(|grant| grant.ticket == ticket);
-            is_holder && lock.token.is_some() && !lock.is_wanted_here()
-        };
-        if let Some(lock) =
-            self.locks.get_mut(&name).filter(|lock| may_wait && is_only_client(lock))
+        if let Some(lock) = self.locks.get_mut(&name).filter(|_| may_wait)
+            && lock.granted.is_some_and(|grant| grant.ticket == ticket)
+            && lock.token.is_some()
+            && !lock.is_wanted_here()
         {
             // The turn is over, so other members come first.
             lock.turn_left = 0;

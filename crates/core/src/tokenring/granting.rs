@@ -82,11 +82,11 @@ impl TokenRing {
     /// Schedules another attempt for a token that is wanted here but may not be granted yet.
     /// Refuses tries during an embargo.
     fn postpone(&mut self, name: &LockName, cx: &mut Cx<'_>) {
-        let embargo = self.embargo_of(&self.locks[name]).filter(|end| cx.now() < *end);
+        let lock = &self.locks[name];
+        let embargo = self.embargo_of(lock).filter(|end| cx.now() < *end);
+        let is_exhausted = lock.token.as_ref().is_some_and(|it| self.ring().fences_exhausted(it));
         let lock = self.locks.get_mut(name).expect("the lock is known");
-        let fences_exhausted =
-            |ring: &Ring| lock.token.as_ref().is_some_and(|it| ring.fences_exhausted(it));
-        if self.ring.as_ref().is_some_and(fences_exhausted) {
+        if is_exhausted {
             lock.refuse_tries(name, cx);
             cx.emit(Event::FencesUsedUp);
         }
@@ -127,11 +127,9 @@ impl TokenRing {
             return;
         }
         for name in self.blocked.clone() {
-            let (Some(ring), Some(lock)) = (&self.ring, self.locks.get(&name)) else { continue };
-            let Some(token) = lock.token.as_ref().filter(|_| lock.granted.is_none()) else {
-                continue;
-            };
-            if let Some(next) = ring.next_holder(token, self.circulates(&name), cx) {
+            if let Some(Lock { token: Some(token), granted: None, .. }) = self.locks.get(&name)
+                && let Some(next) = self.ring().next_holder(token, self.circulates(&name), cx)
+            {
                 self.pass(&name, next, cx);
             }
         }
@@ -158,7 +156,7 @@ impl TokenRing {
     fn grant(&mut self, name: &LockName, slot: u16, cx: &mut Cx<'_>) -> bool {
         let circulates = self.circulates(name);
         let turn = self.turn(name);
-        let ring = self.ring.as_ref().expect("tokens exist only in a view");
+        let ring = self.ring();
         let view = ring.view.number;
         let (fence_view, start) =
             if cx.has(Mutation::ViewNotInFence) { (1, 0) } else { (view, ring.first_sequence) };

@@ -1,38 +1,142 @@
-//! The queue of locks that are checked periodically, and forgotten if they are unused.
+//! Idle locks are forgotten, so memory and reports grow with the locks in use, not with all names ever used.
+//!
+//! A token that is unused for a while returns to its home. The home drops it together with its
+//! record that the lock exists. It keeps one number for all such locks: the *floor*, the largest
+//! sequence of a forgotten token. New tokens begin after the floor, so fences grow (H10). Other
+//! members only cache where they passed the token and which members wanted it.
 
-use super::{lock::Lock, types::LockName};
-use alloc::collections::VecDeque;
+use super::{
+    state::{Cx, TokenRing},
+    types::{LockName, Timer},
+};
+use crate::time::Time;
+use core::time::Duration;
 
-/// The queue does not shrink below this capacity.
-const CAPACITY_MIN: usize = 64;
+/// How many locks are checked in one step. This bounds the delay for clients.
+const CHECKS_PER_STEP: usize = 256;
 
-/// The locks that may be forgotten, in the order of their checks.
-///
-/// Using a lock only sets a flag, which the next check clears. No lock needs a timer of its own.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct IdleQueue {
-    pub(super) names: VecDeque<LockName>,
-    /// How many locks are left to check in this round.
-    pub(super) due: usize,
-    pub(super) timer_is_set: bool,
+/// How many locks are checked to make room for another one.
+const CHECKS_FOR_ROOM: usize = 8;
+
+/// What to do with a lock that was not used for a while.
+enum Action {
+    Keep,
+    /// This is the home, and the token is elsewhere. The lock is checked again when the token is back.
+    KeepRecord,
+    /// Some permits may have been returned without a message: ask for them.
+    RecallPermits,
+    PassHome(usize),
+    Forget,
 }
 
-impl IdleQueue {
-    /// Notes that a lock is used, and queues it for a check.
-    pub(super) fn mark_used(&mut self, name: &LockName, lock: &mut Lock) {
-        lock.used = true;
-        if !core::mem::replace(&mut lock.queued, true) {
-            self.names.push_back(name.clone());
+impl TokenRing {
+    /// Queues all known locks for a check, when a view begins or ends.
+    pub(super) fn requeue_all(&mut self) {
+        self.idle.names.clear();
+        self.idle.due = 0;
+        if self.config.idle.is_some() {
+            for (name, lock) in &mut self.locks {
+                lock.queued = false;
+                self.idle.mark_used(name, lock);
+            }
         }
     }
 
-    pub(super) fn pop(&mut self) -> Option<LockName> {
-        self.due = self.due.saturating_sub(1);
-        // A burst of locks leaves a large buffer behind.
-        let capacity = self.names.capacity();
-        if capacity > CAPACITY_MIN && self.names.len() < capacity / 4 {
-            self.names.shrink_to(capacity / 2);
+    /// Sets the timer if there are locks to check.
+    pub(super) fn set_idle_timer(&mut self, cx: &mut Cx<'_>) {
+        let Some(idle) = self.config.idle.filter(|_| !self.idle.timer_is_set) else { return };
+        if !self.idle.names.is_empty() && !self.is_wedged() {
+            self.idle.timer_is_set = true;
+            let after = if self.idle.due > 0 { Duration::ZERO } else { idle };
+            cx.set_timer(Timer::Idle, after);
         }
-        self.names.pop_front()
+    }
+
+    pub(super) fn on_idle(&mut self, cx: &mut Cx<'_>) {
+        self.idle.timer_is_set = false;
+        if self.is_wedged() {
+            // The report has to stay true (V2).
+            return;
+        }
+        if self.idle.due == 0 {
+            self.idle.due = self.idle.names.len();
+        }
+        for _ in 0..self.idle.due.min(CHECKS_PER_STEP) {
+            let Some(name) = self.idle.pop() else { return };
+            self.check_use(name, cx);
+        }
+    }
+
+    fn check_use(&mut self, name: LockName, cx: &mut Cx<'_>) {
+        let Some(lock) = self.locks.get_mut(&name) else { return };
+        let was_used = core::mem::take(&mut lock.used);
+        let action = if was_used { Action::Keep } else { self.idle_action(&name, cx.now()) };
+        match action {
+            Action::Keep => self.idle.names.push_back(name),
+            Action::RecallPermits => {
+                if let (Some(ring), Some(token)) = (&self.ring, &self.locks[&name].token) {
+                    ring.send_recalls(&name, token, cx);
+                }
+                self.idle.names.push_back(name);
+            }
+            Action::KeepRecord => self.locks.get_mut(&name).expect("seen above").queued = false,
+            Action::PassHome(home) => {
+                self.pass(&name, home, cx);
+                self.idle.names.push_back(name);
+            }
+            Action::Forget => self.forget(&name),
+        }
+    }
+
+    fn idle_action(&self, name: &LockName, now: Time) -> Action {
+        let Some(lock) = self.locks.get(name) else { return Action::Keep };
+        let is_in_use = lock.is_held() || lock.is_wanted_here() || lock.request.is_some();
+        if is_in_use || self.circulates(name) {
+            return Action::Keep;
+        }
+        let Some(ring) = &self.ring else { return Action::Forget };
+        let home = ring.home(name);
+        // The home would create a token that does not wait for the embargo.
+        let must_wait =
+            if ring.homes.are_older_half { now < lock.embargo } else { !ring.unknown_fresh };
+        match &lock.token {
+            None if home == ring.me && lock.exists => Action::KeepRecord,
+            None => Action::Forget,
+            Some(token) if ring.is_wanted_elsewhere(token, false) => Action::Keep,
+            // A new token would list no permits (H8).
+            Some(token) if !token.taken.is_empty() => Action::RecallPermits,
+            Some(token) if token.fresh && must_wait => Action::Keep,
+            Some(_) if home == ring.me => Action::Forget,
+            Some(_) if ring.links[home].accepts_tokens() => Action::PassHome(home),
+            Some(_) => Action::Keep,
+        }
+    }
+
+    /// Forgets a lock. The sequence of a forgotten token raises the floor (H9, H10).
+    fn forget(&mut self, name: &LockName) {
+        self.to_repeat.remove(name);
+        self.blocked.remove(name);
+        let token = self.locks.remove(name).and_then(|lock| lock.token);
+        if let (Some(token), Some(ring)) = (token, &mut self.ring) {
+            ring.floor = ring.floor.max(token.sequence);
+        }
+    }
+
+    /// Returns whether this member can remember a lock, after forgetting a cached one if necessary.
+    pub(super) fn has_room(&mut self, name: &LockName, now: Time) -> bool {
+        if self.locks.contains_key(name) || self.locks.len() < self.config.locks_max {
+            return true;
+        }
+        for _ in 0..CHECKS_FOR_ROOM.min(self.idle.names.len()) {
+            let Some(other) = self.idle.pop() else { break };
+            let is_cache = self.locks.get(&other).is_some_and(|lock| lock.token.is_none())
+                && matches!(self.idle_action(&other, now), Action::Forget);
+            if is_cache {
+                self.forget(&other);
+                return true;
+            }
+            self.idle.names.push_back(other);
+        }
+        false
     }
 }

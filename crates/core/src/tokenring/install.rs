@@ -45,14 +45,13 @@ impl TokenRing {
     }
 
     fn new_report(&self) -> Report {
-        let ring = self.ring.as_ref().expect("checked by the caller");
+        let ring = self.ring();
         let tokens =
             self.locks.iter().filter_map(|(name, lock)| Some((name, lock.token.as_ref()?)));
         let sent = ring.links.iter().enumerate().flat_map(|(to, link)| {
-            link.in_flight().map(move |(number, name, token)| Sent {
-                to: to as u16,
-                number,
-                token: Known::of(name, token),
+            link.unacknowledged.iter().map(move |pass| {
+                let token = Known::of(&pass.lock, &pass.token);
+                Sent { to: to as u16, number: pass.number, token }
             })
         });
         let is_home = |(name, lock): &(&LockName, &Lock)| lock.exists && ring.home(name) == ring.me;
@@ -115,8 +114,8 @@ impl TokenRing {
         self.begin_view(cx);
     }
 
-    /// Starts the wait after which no guard of a lost instance can be valid (§4, rule 4). A new member does not know
-    /// when the last instance was lost, so it always waits.
+    /// Starts the embargo, which lasts until all guards of lost instances have expired (§4, rule
+    /// 4). A new member does not know when the last instance was lost, so it always waits.
     fn set_embargo(&mut self, view: &View, placement: &Placement, joins: bool, cx: &Cx<'_>) {
         let lost = placement.lost && !cx.has(Mutation::NoEmbargo);
         if view.number > 1 && (lost || joins) {
@@ -129,8 +128,8 @@ impl TokenRing {
         }
     }
 
-    /// Returns until when the fresh tokens that are here wait. The loss of an instance that cannot have had a lock
-    /// does not prolong the wait.
+    /// Returns the embargoes of the fresh tokens that are here. The loss of an instance does not
+    /// prolong the embargo of a lock that it cannot have held.
     fn continued_embargoes(&self, next: &View) -> BTreeMap<LockName, Time> {
         let Some(ring) = &self.ring else { return BTreeMap::new() };
         let continues = |(_, lock): &(&LockName, &Lock)| {
@@ -187,12 +186,10 @@ impl TokenRing {
         embargoes: &BTreeMap<LockName, Time>,
         cx: &mut Cx<'_>,
     ) {
-        self.drop_misplaced_guards(placement, cx);
-        let ring = self.ring.as_ref().expect("just installed");
-        let (me, n) = (ring.me, ring.view.len());
+        let (me, n) = (self.ring().me, self.ring().view.len());
+        self.drop_misplaced_guards(placement, me, cx);
         self.reset_locks(n);
         for placed in &placement.tokens {
-            let ring = self.ring.as_ref().expect("just installed");
             let at = usize::from(placed.at);
             if at == me {
                 let turn = self.turn(&placed.lock);
@@ -200,7 +197,7 @@ impl TokenRing {
                 let token = Token { kind, taken, ..Token::new(n, placed.hops, placed.fresh) };
                 let embargo = embargoes.get(&placed.lock).copied().unwrap_or(self.embargo);
                 self.lock_mut(&placed.lock).accept_token(token, me, turn, embargo);
-            } else if ring.home(&placed.lock) == me {
+            } else if self.ring().home(&placed.lock) == me {
                 // The home must not create a second token (H2).
                 let lock = self.lock_mut(&placed.lock);
                 lock.exists = true;
@@ -210,8 +207,7 @@ impl TokenRing {
     }
 
     /// Drops the guards whose token was placed elsewhere, and the permits that no token lists.
-    fn drop_misplaced_guards(&mut self, placement: &Placement, cx: &mut Cx<'_>) {
-        let me = self.ring.as_ref().expect("just installed").me;
+    fn drop_misplaced_guards(&mut self, placement: &Placement, me: usize, cx: &mut Cx<'_>) {
         let is_here = |at: u16| usize::from(at) == me;
         let kept = placement.tokens.iter().filter(|placed| is_here(placed.at) && !placed.fresh);
         let kept: BTreeSet<&LockName> = kept.map(|placed| &placed.lock).collect();
@@ -232,10 +228,7 @@ impl TokenRing {
 
     /// Sends the first stamps of the view, and serves or requests all locks that are wanted here.
     fn begin_view(&mut self, cx: &mut Cx<'_>) {
-        let ring = self.ring.as_ref().expect("just installed");
-        for position in &ring.order {
-            ring.send_stamp(*position, true, cx);
-        }
+        self.ring().send_stamps(true, cx);
         for name in self.known().cloned().collect::<Vec<_>>() {
             self.advance(&name, cx);
         }

@@ -25,17 +25,18 @@ pub(super) struct Link {
     pub(super) was_heard: bool,
     ack_is_due: bool,
     sent: u64,
-    /// The passes by number. A map would allocate for each pass, and there is seldom more than one.
-    unacknowledged: VecDeque<(u64, Pass)>,
+    /// Sorted by number. A map would allocate for each pass, and there is seldom more than one.
+    pub(super) unacknowledged: VecDeque<Pass>,
     received_up_to: u64,
     received_beyond: BTreeSet<u64>,
 }
 
 /// A pass that the peer has not acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Pass {
-    lock: LockName,
-    token: Token,
+pub(super) struct Pass {
+    pub(super) number: u64,
+    pub(super) lock: LockName,
+    pub(super) token: Token,
     sent: Time,
 }
 
@@ -53,46 +54,35 @@ impl Link {
     /// Numbers a pass, and keeps it until it is acknowledged (H1).
     pub(super) fn pass(&mut self, lock: LockName, token: Token, now: Time) -> u64 {
         self.sent += 1;
-        self.unacknowledged.push_back((self.sent, Pass { lock, token, sent: now }));
+        self.unacknowledged.push_back(Pass { number: self.sent, lock, token, sent: now });
         self.sent
     }
 
     /// Drops the passes that the peer has received.
     pub(super) fn acknowledge(&mut self, received: &Received) {
-        while self.unacknowledged.front().is_some_and(|(n, _)| *n <= received.up_to) {
+        while self.unacknowledged.front().is_some_and(|pass| pass.number <= received.up_to) {
             self.unacknowledged.pop_front();
         }
         if !received.also.is_empty() {
-            self.unacknowledged.retain(|(n, _)| received.also.binary_search(n).is_err());
+            self.unacknowledged.retain(|pass| received.also.binary_search(&pass.number).is_err());
         }
     }
 
     /// Drops one pass whose token has returned.
     pub(super) fn acknowledge_one(&mut self, number: u64) {
-        if let Ok(at) = self.unacknowledged.binary_search_by_key(&number, |(n, _)| *n) {
+        if let Ok(at) = self.unacknowledged.binary_search_by_key(&number, |pass| pass.number) {
             self.unacknowledged.remove(at);
         }
     }
 
-    /// Returns number, lock and token of each pass that is not acknowledged.
-    pub(super) fn in_flight(&self) -> impl Iterator<Item = (u64, &LockName, &Token)> {
-        self.unacknowledged.iter().map(|(number, pass)| (*number, &pass.lock, &pass.token))
-    }
-
-    /// Returns how many passes are not acknowledged.
-    pub(super) fn unacknowledged(&self) -> usize {
-        self.unacknowledged.len()
-    }
-
     /// Returns the passes that were last sent `after` ago or earlier. They count as sent `now`.
-    pub(super) fn overdue(&mut self, now: Time, after: Duration) -> Vec<(u64, LockName, Token)> {
-        let overdue = self.unacknowledged.iter_mut().filter(|(_, pass)| pass.sent + after <= now);
+    pub(super) fn overdue(&mut self, now: Time, after: Duration) -> Vec<Pass> {
+        let mut overdue = Vec::new();
+        for pass in self.unacknowledged.iter_mut().filter(|pass| pass.sent + after <= now) {
+            pass.sent = now;
+            overdue.push(pass.clone());
+        }
         overdue
-            .map(|(number, pass)| {
-                pass.sent = now;
-                (*number, pass.lock.clone(), pass.token.clone())
-            })
-            .collect()
     }
 
     /// Records a pass from the peer. Only its number decides whether it is new (H9).
@@ -124,7 +114,7 @@ impl Link {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(PartialEq, Eq)]
 pub(super) enum Receipt {
     New,
     Duplicate,

@@ -123,7 +123,6 @@ impl Lock {
         self.granted.is_some() || !self.permits.is_empty()
     }
 
-    /// Removes the guards of local clients, and returns them.
     pub(super) fn take_guards(&mut self) -> impl Iterator<Item = Grant> {
         self.granted.take().into_iter().chain(self.permits.drain(..))
     }
@@ -194,7 +193,7 @@ impl Lock {
         self.pass_number = 0;
         self.recalled = None;
         if !token.taken.is_empty() {
-            // This member knows best which permits its clients have (H8).
+            // This member is the authority on the permits of its clients (H8).
             token.taken.retain(|taken| usize::from(taken.at) != me);
         }
         self.token = Some(token);

@@ -57,9 +57,7 @@ impl TokenRing {
         let Some(ring) = self.ring.as_ref().filter(|ring| ring.view.number == message.view) else {
             return;
         };
-        let Some(from) = ring.peer_position(from) else {
-            return self.ignored.add();
-        };
+        let Some(from) = ring.peer_position(from) else { return self.ignored.add() };
         let is_wedged = ring.is_wedged();
         match message.body {
             Body::Stamp { stamp, echo, answer, .. } => {

@@ -2,7 +2,7 @@
 
 use super::{
     fences::SEQUENCE_BITS,
-    links::Receipt,
+    links::{Pass, Receipt},
     lock::Request,
     state::{Cx, Ring, TokenRing},
     types::{Body, Event, LockName, Token},
@@ -70,9 +70,7 @@ impl TokenRing {
         if receipt == Receipt::Impossible {
             return self.ignored.add();
         }
-        let hop = token.hops;
-        let sender = ring.view.members[from].id;
-        let view = ring.view.number;
+        let (view, hop, sender) = (ring.view.number, token.hops, ring.view.members[from].id);
         let is_repeat = receipt == Receipt::Duplicate;
         self.acknowledge_pass(number, is_repeat, cx);
         if is_repeat && !cx.has(Mutation::DuplicatePass) {
@@ -123,7 +121,7 @@ impl Ring {
         if cx.has(Mutation::PassSentOnce) {
             return;
         }
-        for (number, lock, token) in self.links[to].overdue(cx.now(), after) {
+        for Pass { number, lock, token, .. } in self.links[to].overdue(cx.now(), after) {
             self.send(to, Body::Pass { number, lock, token }, cx);
         }
     }

@@ -19,7 +19,6 @@ use alloc::vec::Vec;
 const ANSWERED_FACTOR: u32 = 10;
 
 /// Why the next local client does not get a lock, although this member has the token.
-#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Obstacle {
     /// Other clients hold the lock, or all of its permits.
     InUse,
@@ -36,7 +35,6 @@ impl Access {
         }
     }
 
-    /// Returns whether the number of permits is valid.
     pub(super) fn is_valid(self) -> bool {
         !matches!(self, Self::Counted(permits) if !(1..=PERMITS_MAX).contains(&permits))
     }
@@ -79,9 +77,11 @@ impl Lock {
         used.iter().position(|used| !used).map(|slot| slot as u16)
     }
 
-    /// Returns the permits of local clients up to a fence.
-    fn permits_up_to(&self, fence: u64) -> Vec<u16> {
-        slots(self.permits.iter().filter(|grant| grant.fence <= fence))
+    /// Returns the permits of local clients up to a fence. The recall stays open while any is left.
+    fn answer_recall(&mut self, by: usize, fence: u64) -> Vec<u16> {
+        let slots = slots(self.permits.iter().filter(|grant| grant.fence <= fence));
+        self.recalled = (!slots.is_empty()).then_some(Recalled { by, fence, left: slots.len() });
+        slots
     }
 
     /// Returns all permits of local clients, for the token.
@@ -178,14 +178,9 @@ impl TokenRing {
 
     /// Answers which permits are still in use. Another answer follows when one of them ends.
     pub(super) fn on_recall(&mut self, from: usize, name: LockName, fence: u64, cx: &mut Cx<'_>) {
-        let ring = self.ring.as_ref().expect("messages are handled only in a view");
-        let mut slots = Vec::new();
-        if let Some(lock) = self.locks.get_mut(&name) {
-            slots = lock.permits_up_to(fence);
-            let recalled = Recalled { by: from, fence, left: slots.len() };
-            lock.recalled = (!slots.is_empty()).then_some(recalled);
-        }
-        ring.send(from, Body::Returned { lock: name, fence, slots }, cx);
+        let lock = self.locks.get_mut(&name);
+        let slots = lock.map_or_else(Vec::new, |lock| lock.answer_recall(from, fence));
+        self.ring().send(from, Body::Returned { lock: name, fence, slots }, cx);
     }
 
     pub(super) fn on_returned(
@@ -220,10 +215,8 @@ impl TokenRing {
         }
         let Some(ring) = self.ring.as_ref().filter(|ring| !ring.is_wedged()) else { return };
         let Some(Recalled { by, fence, left }) = lock.recalled else { return };
-        let slots = lock.permits_up_to(fence);
+        let slots = lock.answer_recall(by, fence);
         if slots.len() < left {
-            let recalled = Recalled { by, fence, left: slots.len() };
-            lock.recalled = (!slots.is_empty()).then_some(recalled);
             ring.send(by, Body::Returned { lock: name.clone(), fence, slots }, cx);
         }
     }

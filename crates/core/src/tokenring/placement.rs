@@ -10,9 +10,6 @@ use alloc::{
     vec::Vec,
 };
 
-/// By position: the report of a member about its locks, and whether it leaves without a guard.
-type Reports<'a> = [Option<(&'a Report, bool)>];
-
 /// A token that was found in the reports.
 #[derive(Clone, Copy)]
 struct Found<'a> {
@@ -63,9 +60,10 @@ pub(super) fn position_in_next(view: &View, position: usize, next: &View) -> Opt
     (next.members[new].incarnation == member.incarnation).then_some(new)
 }
 
+/// The arguments of [`Placement::of`], with the homes of both views.
 struct Merge<'a> {
     view: &'a View,
-    reports: &'a Reports<'a>,
+    reports: &'a [Option<(&'a Report, bool)>],
     next: &'a View,
     homes: Homes,
     next_homes: Homes,
@@ -80,7 +78,6 @@ impl<'a> Merge<'a> {
         position_in_next(self.view, position, self.next)
     }
 
-    /// Returns whether a member leaves without a guard.
     fn leaves_without_guard(&self, position: usize) -> bool {
         let report = self.reports.get(position).copied().flatten();
         report.is_some_and(|(report, leaves)| leaves && report.guards.is_empty())
@@ -125,10 +122,8 @@ impl<'a> Merge<'a> {
     fn permits(&self) -> BTreeMap<&'a LockName, (Kind, Vec<Taken>)> {
         let mut all: BTreeMap<&LockName, (Kind, Vec<Taken>)> = BTreeMap::new();
         for position in 0..self.view.len() {
-            let (Some(report), Some(at)) = (self.report(position), self.new_position(position))
-            else {
-                continue;
-            };
+            let Some(report) = self.report(position) else { continue };
+            let Some(at) = self.new_position(position) else { continue };
             for Permits { lock, kind, fence, slots } in &report.permits {
                 let (_, taken) = all.entry(lock).or_insert((*kind, Vec::new()));
                 taken.push(Taken { at: at as u16, fence: *fence, slots: slots.clone() });

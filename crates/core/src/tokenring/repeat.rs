@@ -3,7 +3,7 @@
 use super::{
     lock::Lock,
     state::{Cx, Ring, TokenRing},
-    types::{Event, LockName, Refusal, Taken, Timer},
+    types::{Event, LockName, Refusal, Timer},
 };
 use crate::id::NodeId;
 use core::time::Duration;
@@ -27,16 +27,13 @@ impl TokenRing {
         for name in self.to_repeat.clone() {
             self.repeat_lock(&name, cx);
         }
-        let after = self.config.repeat;
-        if let Some(ring) = &mut self.ring {
-            for position in ring.order.clone() {
-                ring.repeat_passes(position, after, cx);
-            }
+        let ring = self.ring.as_mut().expect("seen above");
+        for position in ring.order.clone() {
+            ring.repeat_passes(position, self.config.repeat, cx);
         }
         self.pass_blocked(cx);
         self.update_waiting_for(cx);
-        let unacknowledged = self.ring.as_ref().is_some_and(|ring| ring.unacknowledged() > 0);
-        if unacknowledged || !self.to_repeat.is_empty() || self.waiters > 0 {
+        if self.ring().unacknowledged() > 0 || !self.to_repeat.is_empty() || self.waiters > 0 {
             self.set_repeat_timer(cx);
         }
     }
@@ -46,8 +43,8 @@ impl TokenRing {
         let Some(ring) = &mut self.ring else { return };
         ring.repeat_passes(to, Duration::ZERO, cx);
         for name in self.to_repeat.clone() {
-            let (Some(ring), Some(lock)) = (&self.ring, self.locks.get(&name)) else { continue };
-            let asked = lock.passed_to.unwrap_or_else(|| ring.home(&name));
+            let Some(lock) = self.locks.get(&name) else { continue };
+            let asked = lock.passed_to.unwrap_or_else(|| self.ring().home(&name));
             if asked == to && lock.request.is_some_and(|request| !request.recorded) {
                 self.send_request(&name, cx);
             }
@@ -109,7 +106,7 @@ impl TokenRing {
         let Some(ring) = self.ring.as_ref().filter(|ring| !ring.is_wedged()) else { return };
         let is_down = |p: &&usize| !ring.links[**p].up;
         let is_down_long = |p: &&usize| ring.links[**p].down_since + UNREACHABLE_MIN <= cx.now();
-        let has_pass = |p: &&usize| ring.links[**p].unacknowledged() > 0;
+        let has_pass = |p: &&usize| !ring.links[**p].unacknowledged.is_empty();
         let blocks_token =
             |p: &&usize| self.blocked.iter().any(|name| self.is_blocked_for(ring, name, **p));
         let waits = |lock: &Lock| lock.token.is_none() && !lock.waiters.is_empty();
@@ -119,7 +116,7 @@ impl TokenRing {
             return self.set_repeat_timer(cx);
         }
         let waiting_for = blocker.or_else(|| {
-            // The unreachable member may have the token. Nobody else could tell.
+            // Any unreachable member may have the token that a local client waits for.
             unreachable
                 .find(|p| is_down_long(p) && self.waiters > 0 && self.locks.values().any(waits))
         });
@@ -134,13 +131,9 @@ impl TokenRing {
 
     /// Returns whether this node has the token of a lock, but needs another member to pass or grant it.
     fn is_blocked_for(&self, ring: &Ring, name: &LockName, member: usize) -> bool {
-        let token = self.locks.get(name).and_then(|lock| lock.token.as_ref());
-        let next = ring.order.first();
-        token.is_some_and(|token| {
-            let has_permit = |taken: &Taken| usize::from(taken.at) == member;
-            token.is_wanted_by(member)
-                || (self.circulates(name) && next == Some(&member))
-                || token.taken.iter().any(has_permit)
-        })
+        let Some(Lock { token: Some(token), .. }) = self.locks.get(name) else { return false };
+        token.is_wanted_by(member)
+            || (self.circulates(name) && ring.order.first() == Some(&member))
+            || token.taken.iter().any(|taken| usize::from(taken.at) == member)
     }
 }

@@ -3,6 +3,7 @@
 //! Each member on the way records a request. A try is sent once, and no member records it.
 
 use super::{
+    lock::Lock,
     state::{Cx, TokenRing},
     types::{Body, LockName, Refusal, Token},
 };
@@ -14,12 +15,9 @@ const SENT_TO_ALL: u16 = u16::MAX;
 impl TokenRing {
     /// Sends the request of this member for a lock, or repeats it (§5, rule 1).
     pub(super) fn send_request(&mut self, name: &LockName, cx: &mut Cx<'_>) {
-        let ring = self.ring.as_ref().expect("requests exist only in a view");
-        let Some(request) = self.locks.get_mut(name).and_then(|lock| lock.request.as_mut()) else {
-            return;
-        };
+        let Some(Lock { request: Some(request), .. }) = self.locks.get_mut(name) else { return };
         request.sent = cx.now();
-        let (requester, number) = (ring.me as u16, request.number);
+        let (number, requester) = (request.number, self.ring().me as u16);
         self.to_repeat.insert(name.clone());
         let body = |hops| Body::Request { lock: name.clone(), requester, number, hops };
         self.forward(name, 0, body, cx);
@@ -27,7 +25,7 @@ impl TokenRing {
 
     /// Sends a try of this member.
     pub(super) fn send_try(&mut self, name: &LockName, number: u64, cx: &mut Cx<'_>) {
-        let requester = self.ring.as_ref().expect("checked by the caller").me as u16;
+        let requester = self.ring().me as u16;
         self.to_repeat.insert(name.clone());
         self.set_repeat_timer(cx);
         self.forward(name, 0, |hops| Body::Try { lock: name.clone(), requester, number, hops }, cx);
@@ -40,8 +38,7 @@ impl TokenRing {
         if hops == SENT_TO_ALL {
             return;
         }
-        let ring = self.ring.as_ref().expect("requests exist only in a view");
-        let lock = self.locks.get(name).expect("the lock is known");
+        let (ring, lock) = (self.ring(), &self.locks[name]);
         let goes_in_circles = usize::from(hops) > ring.view.len();
         let hops = (hops + 1).min(SENT_TO_ALL - 1);
         match lock.passed_to.filter(|_| !goes_in_circles) {
@@ -95,8 +92,7 @@ impl TokenRing {
             let body = |hops| Body::Request { lock: name.clone(), requester, number, hops };
             self.forward(&name, hops, body, cx);
         }
-        let ring = self.ring.as_ref().expect("messages are handled only in a view");
-        if position != ring.me {
+        if position != self.ring().me {
             self.serve(&name, cx);
             self.confirm_request(&name, position, is_repeat, cx);
         }
@@ -128,17 +124,16 @@ impl TokenRing {
             let body = |hops| Body::Try { lock: name.clone(), requester, number, hops };
             self.forward(&name, hops, body, cx);
         }
-        let ring = self.ring.as_ref().expect("messages are handled only in a view");
-        let lock = self.locks.get(&name).expect("inserted above");
-        let Some(token) = &lock.token else { return };
+        let (ring, lock) = (self.ring(), &self.locks[&name]);
+        let Some(token) = lock.token.as_ref().filter(|_| position != ring.me) else { return };
         let free = lock.granted.is_none()
             && !lock.is_wanted_here()
             && self.embargo_of(lock).is_none_or(|end| end <= cx.now())
             && !ring.is_wanted_elsewhere(token, false)
             && ring.links[position].accepts_tokens();
-        if free && position != ring.me {
+        if free {
             self.pass(&name, position, cx);
-        } else if position != ring.me {
+        } else {
             ring.send(position, Body::Busy { lock: name, number }, cx);
         }
     }
@@ -161,14 +156,14 @@ impl TokenRing {
     /// `Busy` if there is no room for another lock.
     fn admit(&mut self, name: &LockName, requester: u16, number: u64, cx: &mut Cx<'_>) -> bool {
         let position = usize::from(requester);
-        let is_member = self.ring.as_ref().is_some_and(|ring| position < ring.view.len());
-        let is_valid = is_member && !self.circulates(name);
+        let is_valid = position < self.ring().view.len() && !self.circulates(name);
         if is_valid && self.has_room(name, cx.now()) {
             return true;
         }
-        match self.ring.as_ref().filter(|ring| is_valid && position != ring.me) {
-            Some(ring) => ring.send(position, Body::Busy { lock: name.clone(), number }, cx),
-            None => self.ignored.add(),
+        if is_valid && position != self.ring().me {
+            self.ring().send(position, Body::Busy { lock: name.clone(), number }, cx);
+        } else {
+            self.ignored.add();
         }
         false
     }

@@ -19,10 +19,8 @@ impl TokenRing {
 
     /// Sends a stamp to every member, with each heartbeat.
     pub(super) fn on_beat(&mut self, cx: &mut Cx<'_>) {
-        let Some(ring) = self.open_ring() else { return };
-        let answer = ring.lease.is_short(cx.now());
-        for position in &ring.order {
-            ring.send_stamp(*position, answer, cx);
+        if let Some(ring) = self.open_ring() {
+            ring.send_stamps(ring.lease.is_short(cx.now()), cx);
         }
     }
 
@@ -95,7 +93,12 @@ impl Ring {
         }
     }
 
-    pub(super) fn send_stamp(&self, to: usize, answer: bool, cx: &mut Cx<'_>) {
+    /// Sends a stamp to every other member.
+    pub(super) fn send_stamps(&self, answer: bool, cx: &mut Cx<'_>) {
+        self.order.iter().for_each(|peer| self.send_stamp(*peer, answer, cx));
+    }
+
+    fn send_stamp(&self, to: usize, answer: bool, cx: &mut Cx<'_>) {
         let (stamp, echo) = (cx.now().as_nanos(), self.lease.received[to]);
         self.send(to, Body::Stamp { stamp, echo, answer, shares: true }, cx);
     }

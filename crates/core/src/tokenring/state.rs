@@ -2,7 +2,6 @@
 
 use super::{
     homes::Homes,
-    idle::IdleQueue,
     lease::Lease,
     links::Link,
     lock::{Grant, Lock},
@@ -12,10 +11,13 @@ use super::{
 };
 use crate::{id::NodeId, protocol::Context, tally::Tally, time::Time, view::View};
 use alloc::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     vec::Vec,
 };
 use core::ops::Bound;
+
+/// The queue of idle locks does not shrink below this capacity.
+const IDLE_CAPACITY_MIN: usize = 64;
 
 pub(super) type Cx<'a> = Context<'a, TokenRing>;
 
@@ -39,7 +41,7 @@ pub struct TokenRing {
     pub(super) leaving: Leaving,
     /// The peers with a working link.
     pub(super) reachable: BTreeSet<NodeId>,
-    /// The instant at which the guards of all instances lost so far have expired (§4, rule 4).
+    /// When the guards of all instances lost so far have expired (§4, rule 4).
     pub(super) embargo: Time,
     /// The end of the embargo after the loss of a home. Until then, a lock that no home knows may
     /// be in use (H2).
@@ -172,6 +174,11 @@ impl TokenRing {
         self.locks.keys()
     }
 
+    /// Returns the installed view. Tokens, requests and accepted messages exist only in a view.
+    pub(super) fn ring(&self) -> &Ring {
+        self.ring.as_ref().expect("a view is installed")
+    }
+
     pub(super) fn is_wedged(&self) -> bool {
         self.ring.as_ref().is_some_and(Ring::is_wedged)
     }
@@ -221,12 +228,42 @@ impl Ring {
         self.wedged.is_some()
     }
 
-    /// Returns how many passes are not acknowledged.
     pub(super) fn unacknowledged(&self) -> usize {
-        self.links.iter().map(Link::unacknowledged).sum()
+        self.links.iter().map(|link| link.unacknowledged.len()).sum()
     }
 
     pub(super) fn send(&self, to: usize, body: Body, cx: &mut Cx<'_>) {
         cx.send(self.view.members[to].id, Message { view: self.view.number, body });
+    }
+}
+
+/// The locks that may be forgotten, in the order of their checks.
+///
+/// Using a lock only sets a flag, which the next check clears. No lock needs a timer of its own.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct IdleQueue {
+    pub(super) names: VecDeque<LockName>,
+    /// How many locks are left to check in this round.
+    pub(super) due: usize,
+    pub(super) timer_is_set: bool,
+}
+
+impl IdleQueue {
+    /// Notes that a lock is used, and queues it for a check.
+    pub(super) fn mark_used(&mut self, name: &LockName, lock: &mut Lock) {
+        lock.used = true;
+        if !core::mem::replace(&mut lock.queued, true) {
+            self.names.push_back(name.clone());
+        }
+    }
+
+    pub(super) fn pop(&mut self) -> Option<LockName> {
+        self.due = self.due.saturating_sub(1);
+        // A burst of locks leaves a large buffer behind.
+        let capacity = self.names.capacity();
+        if capacity > IDLE_CAPACITY_MIN && self.names.len() < capacity / 4 {
+            self.names.shrink_to(capacity / 2);
+        }
+        self.names.pop_front()
     }
 }

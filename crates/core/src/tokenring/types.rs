@@ -119,14 +119,14 @@ pub enum Body {
         /// The number of the request.
         number: u64,
     },
-    /// A client wants a lock only if it is free. The question is forwarded to the member with the token, and not
-    /// recorded.
+    /// A client wants a lock only if it is free. The try is forwarded to the member with the
+    /// token, and not recorded.
     Try {
         /// The name of the lock.
         lock: LockName,
         /// The position of the requester.
         requester: u16,
-        /// The number of the question.
+        /// The number of the try.
         number: u64,
         /// How many nodes have forwarded it.
         hops: u16,
@@ -135,7 +135,7 @@ pub enum Body {
     Busy {
         /// The name of the lock.
         lock: LockName,
-        /// The number of the question.
+        /// The number of the try or request.
         number: u64,
     },
     /// Asks which permits are still in use, because a client waits for them. The member with the token repeats this,
