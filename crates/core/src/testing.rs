@@ -2,20 +2,43 @@
 //! and timers fire in virtual time. The full simulator depends on this crate, so it cannot be used here.
 
 use crate::{
-    id::NodeId,
+    id::{InstanceId, Name, NodeId},
     multicast::LogEntry,
     mutation::Mutation,
     protocol::{Context, Effect, EffectOf, Input, InputOf, Protocol, Rng},
     time::Time,
-    view::{Record, Saved},
+    view::{Member, Record, Saved, View, lock::Mode},
 };
 use alloc::{
     boxed::Box,
     collections::{BTreeMap, BTreeSet},
+    format,
+    sync::Arc,
     vec::Vec,
 };
 use core::time::Duration;
 use rand_core::{Rng as _, SeedableRng as _};
+
+/// The name of node number `i`.
+pub(crate) fn name(i: usize) -> Name {
+    Name::new(&format!("p{i}")).unwrap()
+}
+
+pub(crate) fn id(i: usize) -> NodeId {
+    name(i).id()
+}
+
+/// Node `i` as a member since view 1 that runs version 0.1.
+pub(crate) fn member(i: usize) -> Member {
+    Member { id: id(i), name: name(i), life: InstanceId(i as u128), incarnation: 1 }
+}
+
+/// View 1 of these members, in ring order.
+pub(crate) fn view_of(members: impl IntoIterator<Item = Member>) -> View {
+    let members: Arc<[Member]> = members.into_iter().collect();
+    let ring = (0..members.len() as u16).collect();
+    View { number: 1, members, ring, mode: Mode::Rest, lease: Duration::from_hours(1) }
+}
 
 /// Lets a single machine handle one input, and returns the effects.
 pub(crate) fn effects_of<P: Protocol>(

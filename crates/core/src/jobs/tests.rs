@@ -2,11 +2,10 @@
 
 use super::*;
 use crate::{
-    id::{InstanceId, Name},
     protocol::Input,
     rules,
-    testing::{Faults, Group},
-    tokenring::{LockName, Mode},
+    testing::{Faults, Group, id, member, name, view_of},
+    tokenring::LockName,
     view::{Member, View},
 };
 use alloc::{boxed::Box, format, vec};
@@ -26,14 +25,9 @@ struct Cron {
     waited: Duration,
 }
 
-fn name(index: u16) -> Name {
-    Name::new(&format!("p{index}")).unwrap()
-}
-
 impl Cron {
     fn new() -> Self {
-        let ids = (0..5).map(|index| name(index).id());
-        let mut group = Group::new(ids.map(|id| (id, Jobs::new(id))), 1);
+        let mut group = Group::new((0..5).map(id).map(|id| (id, Jobs::new(id))), 1);
         group.faults = Faults { loss: 10, duplication: 10 };
         let (lock, waited) = (LockName::default_lock(), Duration::ZERO);
         let mut cron = Self { group, lock, ticket: 0, waited };
@@ -41,16 +35,14 @@ impl Cron {
         cron
     }
 
-    fn install(&mut self, number: u64, indexes: &[u16]) {
-        let member = |&at: &u16| {
-            let life = if at == 4 { InstanceId(1) } else { rules::instance(InstanceId(1)) };
-            Member { id: name(at).id(), name: name(at), life, incarnation: 1 }
+    fn install(&mut self, number: u64, indexes: &[usize]) {
+        let member = |&at: &usize| match member(at) {
+            old if at == 4 => old,
+            new => Member { life: rules::instance(new.life), ..new },
         };
-        let (members, ring) =
-            (indexes.iter().map(member).collect(), (0..indexes.len() as u16).collect());
-        let view = View { number, members, ring, mode: Mode::Rest, lease: Duration::from_secs(5) };
+        let view = View { number, ..view_of(indexes.iter().map(member)) };
         for at in indexes {
-            self.group.input(name(*at).id(), Input::Command(Command::Install(view.clone())));
+            self.group.input(id(*at), Input::Command(Command::Install(view.clone())));
         }
     }
 
@@ -63,27 +55,27 @@ impl Cron {
         })
     }
 
-    fn ask(&mut self, at: u16, command: impl FnOnce(u64, LockName) -> Command) -> Option<Answer> {
+    fn ask(&mut self, at: usize, command: impl FnOnce(u64, LockName) -> Command) -> Option<Answer> {
         self.ticket += 1;
-        self.group.input(name(at).id(), Input::Command(command(self.ticket, self.lock.clone())));
+        self.group.input(id(at), Input::Command(command(self.ticket, self.lock.clone())));
         self.wait()
     }
 
-    fn begin(&mut self, at: u16, time_ms: u64) -> Answer {
+    fn begin(&mut self, at: usize, time_ms: u64) -> Answer {
         let call = Box::new(Call { machine: name(at), time_ms, period_ms: DAY });
         let waited = self.waited;
         self.ask(at, |ticket, lock| Command::Begin { ticket, lock, fence: ticket, call, waited })
             .unwrap()
     }
 
-    fn finish(&mut self, at: u16, started: Answer, exit_code: u32) -> Option<Answer> {
+    fn finish(&mut self, at: usize, started: Answer, exit_code: u32) -> Option<Answer> {
         let Answer::Started { mut run, .. } = started else { return Some(started) };
         run.outcome = Some(Outcome { duration_ms: 6 * HOUR, exit_code });
         self.ask(at, |ticket, lock| Command::Finish { ticket, lock, run })
     }
 
     /// Runs the job successfully if it is due, and returns whether it was.
-    fn runs(&mut self, at: u16, time_ms: u64) -> bool {
+    fn runs(&mut self, at: usize, time_ms: u64) -> bool {
         let answer = self.begin(at, time_ms);
         self.finish(at, answer, 0) == Some(Answer::Recorded)
     }
@@ -138,7 +130,7 @@ fn failed_and_unfinished_runs_are_repeated() {
 fn success_is_recorded_when_all_have_it() {
     let mut cron = Cron::new();
     let started = cron.begin(0, DAY);
-    cron.group.cut.insert((name(0).id(), name(2).id()));
+    cron.group.cut.insert((id(0), id(2)));
     assert_eq!(cron.finish(0, started, 0), None);
     cron.install(2, &[0, 1]);
     assert_eq!(cron.wait(), Some(Answer::Recorded));
@@ -215,5 +207,5 @@ fn full_table_drops_only_expired_records() {
     }
     assert_eq!(cron.begin(1, DAY + HOUR), Answer::Refused(Refusal::TooMany));
     assert!(cron.runs(1, 2 * DAY) && !cron.runs(2, 2 * DAY));
-    assert_eq!(cron.group.machines[&name(2).id()].records().count(), JOBS_MAX);
+    assert_eq!(cron.group.machines[&id(2)].records().count(), JOBS_MAX);
 }

@@ -7,120 +7,90 @@ use crate::{
     multicast,
     node::{Command, Message, Timer},
     protocol::{Effect, Input, To},
+    testing::{member, name, view_of},
     tokenring::{self, LockName},
     view::{self, Ballot, Member, Record, View},
 };
 use alloc::{boxed::Box, string::ToString, vec};
 use bytes::Bytes;
 use core::time::Duration;
-use proptest::{prelude::*, test_runner::RngSeed};
+use proptest::{prelude::*, sample::Index, test_runner::RngSeed};
 
-fn name(n: u8) -> Name {
-    Name::new(&alloc::format!("p{n}")).unwrap()
-}
+/// Returns messages of several protocols, with fields and lengths that depend on the arguments.
+fn messages(n: u64, life: InstanceId, payload: Bytes) -> [Message; 5] {
+    let count = n as usize % 5;
+    let path = vec![bootstrap::Step { position: n as u16, life, next: 1 }; count];
+    let start = bootstrap::Start { index: 3, run: n };
+    let announce =
+        bootstrap::Message::Announce { nonce: n, run: 1, view: view(n, life), founder: 0 };
 
-fn id() -> impl Strategy<Value = NodeId> {
-    any::<u64>().prop_map(NodeId::from_raw)
-}
+    let (wanted, served) = (vec![n; count], vec![n / 3; count]);
+    let (kind, fresh) = (tokenring::Kind::Counted(3), n.is_multiple_of(2));
+    let taken = vec![tokenring::Taken { at: 1, fence: n, slots: vec![0, 2] }];
+    let token = tokenring::Token { sequence: n, hops: n / 2, wanted, served, fresh, kind, taken };
+    let lock = LockName::new("a lock, with a comma").unwrap();
+    let body = tokenring::Body::Pass { number: n, lock, token };
 
-fn instance() -> impl Strategy<Value = InstanceId> {
-    any::<u128>().prop_map(InstanceId)
-}
-
-fn payload() -> impl Strategy<Value = Bytes> {
-    prop::collection::vec(any::<u8>(), 0..50).prop_map(Bytes::from)
-}
-
-fn view() -> impl Strategy<Value = View> {
-    (any::<u64>(), prop::collection::vec((any::<u8>(), instance(), any::<u64>()), 0..5)).prop_map(
-        |(number, members)| {
-            let ring = (0..members.len() as u16).rev().collect();
-            let member = |(n, life, incarnation): (u8, InstanceId, u64)| {
-                let name = name(n);
-                Member { id: name.id(), name, life, incarnation }
-            };
-            let members = members.into_iter().map(member).collect();
-            let lease = Duration::from_secs(number % 9);
-            View { number, members, ring, mode: tokenring::Mode::Circulate, lease }
-        },
-    )
-}
-
-fn message() -> impl Strategy<Value = Message> {
-    let walk = (any::<u64>(), prop::collection::vec((any::<u16>(), instance()), 0..4)).prop_map(
-        |(digest, path)| {
-            let step = |(position, life)| bootstrap::Step { position, life, next: position ^ 1 };
-            let start = bootstrap::Start { index: 3, run: digest };
-            let path = path.into_iter().map(step).collect();
-            Message::Founding(bootstrap::Message::Walk { start, digest, path })
-        },
-    );
-    let announce = (any::<u64>(), view()).prop_map(|(nonce, view)| {
-        Message::Founding(bootstrap::Message::Announce { nonce, run: 1, view, founder: 0 })
-    });
-    let pass = (any::<u64>(), prop::collection::vec(any::<u64>(), 0..5)).prop_map(|(n, counts)| {
-        let (wanted, served) = (counts.clone(), counts);
-        let (kind, fresh) = (tokenring::Kind::Counted(3), n % 2 == 0);
-        let taken = vec![tokenring::Taken { at: 1, fence: n, slots: vec![0, 2] }];
-        let token =
-            tokenring::Token { sequence: n, hops: n / 2, wanted, served, fresh, kind, taken };
-        let lock = LockName::new("a lock, with a comma").unwrap();
-        let body = tokenring::Body::Pass { number: n, lock, token };
-        Message::Lock(tokenring::Message { view: 1, body })
-    });
-    let rumor =
-        (id(), instance(), any::<u64>(), payload()).prop_map(|(node, life, sequence, text)| {
-            Message::Gossip(gossip::Message::Rumor(gossip::Rumor {
-                origin: gossip::Origin { node, life },
-                sequence,
-                hops: 7,
-                content: gossip::Content::User {
-                    topic: gossip::Topic::new(["default", "a topic"][sequence as usize % 2])
-                        .unwrap(),
-                    payload: text,
-                },
-            }))
-        });
-    let beat = Just(Message::Detector(detector::Message::Heartbeat(detector::Beat::default())));
-    prop_oneof![walk, announce, pass, rumor, beat]
-}
-
-fn input() -> impl Strategy<Value = InputOf<Node>> {
-    let send = (any::<u64>(), payload()).prop_map(|(ticket, payload)| {
-        Input::Command(Command::Order(multicast::Command::Send { ticket, payload }))
-    });
-    prop_oneof![
-        prop::option::of((any::<u64>(), view())).prop_map(|record| {
-            let installed = |view| view::Value::first(view, 0);
-            let record = record.map(|(cluster, view)| Record {
-                promised: Some(Ballot { round: 3, by: 1 }),
-                accepted: Some((Ballot::default(), installed(view.clone()))),
-                ..Record::of(cluster, vec![InstanceId(cluster.into())], installed(view))
-            });
-            Input::Start(record.map(|record| Box::new(record.into())))
-        }),
-        (id(), message()).prop_map(|(from, message)| Input::Message { from, message }),
-        Just(Input::Timer(Timer::Detector(detector::Timer::Tick))),
-        send,
-        Just(Input::Command(Command::Leave)),
-        id().prop_map(Input::LinkUp),
-        id().prop_map(Input::LinkDown),
-        any::<u64>().prop_map(Input::Appended),
+    let topic = gossip::Topic::new(["default", "a topic"][n as usize % 2]).unwrap();
+    let origin = gossip::Origin { node: NodeId::from_raw(n), life };
+    let content = gossip::Content::User { topic, payload };
+    [
+        Message::Founding(bootstrap::Message::Walk { start, digest: n, path }),
+        Message::Founding(announce),
+        Message::Lock(tokenring::Message { view: 1, body }),
+        Message::Gossip(gossip::Message::Rumor(gossip::Rumor {
+            origin,
+            sequence: n,
+            hops: 7,
+            content,
+        })),
+        Message::Detector(detector::Message::Heartbeat(detector::Beat::default())),
     ]
 }
 
-fn effects() -> impl Strategy<Value = Vec<EffectOf<Node>>> {
-    let send =
-        (id(), message()).prop_map(|(to, message)| Effect::Send { to: To::One(to), message });
-    prop::collection::vec(send, 0..3)
+fn view(number: u64, life: InstanceId) -> View {
+    let member = |i| Member { life, incarnation: number, ..member(i) };
+    View {
+        number,
+        mode: tokenring::Mode::Circulate,
+        ..view_of((0..number as usize % 5).map(member))
+    }
+}
+
+/// Returns inputs of each kind.
+fn inputs(n: u64, life: InstanceId, payload: Bytes, message: Message) -> [InputOf<Node>; 9] {
+    let (peer, installed) = (NodeId::from_raw(n), view::Value::first(view(n, life), 0));
+    let record = Record {
+        promised: Some(Ballot { round: 3, by: 1 }),
+        accepted: Some((Ballot::default(), installed.clone())),
+        ..Record::of(n, vec![life], installed)
+    };
+    [
+        Input::Start(None),
+        Input::Start(Some(Box::new(record.into()))),
+        Input::Message { from: peer, message },
+        Input::Timer(Timer::Detector(detector::Timer::Tick)),
+        Input::Command(Command::Order(multicast::Command::Send { ticket: n, payload })),
+        Input::Command(Command::Leave),
+        Input::LinkUp(peer),
+        Input::LinkDown(peer),
+        Input::Appended(n),
+    ]
 }
 
 /// The inputs of one instance, with their times and effects.
 type Run = Vec<(Time, InputOf<Node>, Vec<EffectOf<Node>>)>;
 
 fn run() -> impl Strategy<Value = Run> {
-    let time = any::<u64>().prop_map(Time::from_nanos);
-    prop::collection::vec((time, input(), effects()), 0..8)
+    let step = any::<(u64, u128, Vec<u8>, [Index; 3])>().prop_map(|(n, life, payload, choices)| {
+        let (life, payload) = (InstanceId(life), Bytes::from(payload));
+        let messages = messages(n, life, payload.clone());
+        let inputs = inputs(n, life, payload, choices[0].get(&messages).clone());
+        let send = |message| Effect::Send { to: To::One(NodeId::from_raw(n)), message };
+        let effects = messages.into_iter().skip(choices[1].index(6)).map(send).collect();
+        (Time::from_nanos(n), choices[2].get(&inputs).clone(), effects)
+    });
+    prop::collection::vec(step, 0..8)
 }
 
 fn some_header() -> Header {
@@ -201,9 +171,7 @@ proptest! {
     }
 
     #[test]
-    fn torn_recording_is_read_to_last_entry(
-        run in run(), cut in any::<prop::sample::Index>(),
-    ) {
+    fn torn_recording_is_read_to_last_entry(run in run(), cut in any::<Index>()) {
         let (bytes, ends, _) = record(&run);
         let cut = cut.index(bytes.len() + 1);
         let (entries, length) = read(&bytes[..cut]).unwrap();
@@ -217,9 +185,7 @@ proptest! {
     }
 
     #[test]
-    fn changed_byte_is_detected(
-        run in run(), at in any::<prop::sample::Index>(), change in 1..=u8::MAX,
-    ) {
+    fn changed_byte_is_detected(run in run(), at in any::<Index>(), change in 1..=u8::MAX) {
         // Without entries, a length that became too long cannot be detected.
         prop_assume!(!run.is_empty());
         let (mut bytes, ..) = record(&run);
