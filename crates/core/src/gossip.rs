@@ -32,14 +32,14 @@ mod store;
 #[cfg(test)]
 mod tests;
 mod topic;
-mod vocabulary;
+mod types;
 
 pub use machine::Gossip;
 pub use members::Roster;
 pub use topic::{TOPIC_BYTES_MAX, Topic};
-pub use vocabulary::{
+pub use types::{
     Command, Compared, Config, Content, Event, FOLLOWED_MAX, Have, Heard, Inquiry, MEMBERS_MAX,
     Member, MemberState, Message, Neighbors, Origin, PIECE_BYTES_MIN, Range, Refusal, Rumor,
     Status, Strategy, Ticket, Timer,
 };
-use vocabulary::{RANGES_MAX, WANT_BYTES, WANT_RUMORS};
+use types::{RANGES_MAX, WANT_BYTES, WANT_RUMORS};

@@ -171,13 +171,10 @@ impl DeliveryTracker {
 
     /// The own rumors to ask about now, and the questions to answer now.
     pub(super) fn due(&self, now: Time) -> (Vec<u64>, Vec<Key>) {
-        let followed = self.followed.iter().filter(|(_, followed)| followed.ask_at <= now);
+        let own = self.followed.iter().filter(|(_, followed)| followed.ask_at <= now);
         let is_due = |question: &Question| question.answer_at.is_some_and(|at| at <= now);
         let questions = self.questions.iter().filter(|(_, question)| is_due(question));
-        (
-            followed.map(|(sequence, _)| *sequence).collect(),
-            questions.map(|(key, _)| *key).collect(),
-        )
+        (own.map(|(sequence, _)| *sequence).collect(), questions.map(|(key, _)| *key).collect())
     }
 
     /// When the next round or answer is due.

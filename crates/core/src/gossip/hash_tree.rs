@@ -1,4 +1,4 @@
-//! A tree of hashes, with which two nodes find their differences without exchanging the rest.
+//! A tree of hashes. It lets two nodes find their differences without exchanging all their data.
 //!
 //! Each record or stream belongs to a node id. The ids are divided into equal parts, and each part
 //! once more (a Merkle tree, as in Dynamo, `DeCandia` et al. 2007, section 4.7). The hash of a part
@@ -80,7 +80,6 @@ impl HashTree {
         is_possible.then(|| self.divide(differing)).filter(has_much)
     }
 
-    /// The hashes of these parts.
     pub(super) fn hashes(&self, parts: &[u32]) -> Vec<(u32, u64)> {
         parts.iter().map(|part| (*part, self.hash(*part))).collect()
     }
@@ -117,11 +116,8 @@ pub(super) fn ids(part: u32) -> RangeInclusive<NodeId> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use alloc::{format, vec};
-
-    fn id(n: usize) -> NodeId {
-        NodeId::from_name(&format!("p{n}"))
-    }
+    use crate::testing::id;
+    use alloc::vec;
 
     fn tree(count: usize) -> HashTree {
         let mut tree = HashTree::default();

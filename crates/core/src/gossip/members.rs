@@ -6,7 +6,6 @@
 
 mod contact;
 mod delegation;
-mod departed;
 mod identity;
 mod links;
 mod pacing;
@@ -27,12 +26,11 @@ use contact::Contact;
 use core::time::Duration;
 pub(super) use delegation::Delegates;
 use delegation::Delegation;
-use departed::Departed;
 use identity::Identity;
 use links::{Change, Links};
 use pacing::Pacing;
 pub use table::Roster;
-use table::Table;
+use table::{Departed, Table};
 use watch::Watch;
 
 /// Number of former members to remember; it rises to the number of live members. A forgotten member
@@ -81,12 +79,6 @@ pub(super) struct Members {
     pub(super) watch: Watch,
 }
 
-/// What was known about a member before a new record.
-pub(super) struct Former {
-    pub(super) record: Option<Member>,
-    pub(super) was_alive: bool,
-}
-
 impl Members {
     /// The table of a node that knows some earlier members, and none of their instances.
     pub(super) fn new(own: Member, known: &[(Name, String)]) -> Self {
@@ -125,7 +117,6 @@ impl Members {
 
     // ---- Records ----
 
-    /// The ids of the live members.
     pub(super) fn live(&self) -> &BTreeSet<NodeId> {
         &self.table.live
     }
@@ -181,20 +172,17 @@ impl Members {
         member.is_alive() && self.live().len() >= MEMBERS_MAX && !self.live().contains(&member.id())
     }
 
-    /// Adds a record if it wins against the known one. Returns what was known before.
-    pub(super) fn merge(&mut self, member: &Member) -> Option<Former> {
-        let id = member.id();
-        let before = self.get(id);
-        if self.is_fixed
-            || before.is_some_and(|known| known.rank() >= member.rank())
-            || self.has_no_room_for(member)
-        {
-            return None;
-        }
-        let was_alive = self.live().contains(&id);
-        let former = Former { record: before.cloned(), was_alive };
-        let is_gone = !member.is_alive();
-        let was_gone = !was_alive && before.is_some_and(|known| known.in_group == member.in_group);
+    /// Whether this record wins against the known one.
+    pub(super) fn is_newer(&self, member: &Member) -> bool {
+        !self.is_fixed && self.get(member.id()).is_none_or(|known| known.rank() < member.rank())
+    }
+
+    /// Adds a newer record of another member, and returns the one that it replaces.
+    pub(super) fn replace(&mut self, member: &Member) -> Option<Member> {
+        let (id, is_gone) = (member.id(), !member.is_alive());
+        let before = self.get(id).cloned();
+        let was_gone =
+            before.as_ref().is_some_and(|it| !it.is_alive() && it.in_group == member.in_group);
         self.delegation.reset();
         Arc::make_mut(&mut self.table).insert(member.clone());
         if !(is_gone && was_gone) {
@@ -213,7 +201,7 @@ impl Members {
                 }
             }
         }
-        Some(former)
+        before
     }
 
     // ---- This node ----
@@ -242,7 +230,6 @@ impl Members {
         Some(Ok(own))
     }
 
-    /// Marks the own record as left.
     pub(super) fn leave(&mut self) {
         let own = Member { state: MemberState::Left, ..self.own().clone() };
         Arc::make_mut(&mut self.table).amend(own);
@@ -418,8 +405,7 @@ impl Members {
     /// both come first.
     pub(super) fn helpers(&self, member: NodeId, neighbors: &NeighborTable) -> Vec<NodeId> {
         let its_links = prefix::links(self.live(), member, |_| true, self.width);
-        let others = neighbors.active_ids().filter(|id| *id != member);
-        let mut helpers: Vec<NodeId> = others.collect();
+        let mut helpers: Vec<NodeId> = neighbors.active_ids().filter(|id| *id != member).collect();
         helpers.sort_by_key(|id| !its_links.contains(id));
         helpers
     }
@@ -428,11 +414,11 @@ impl Members {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use alloc::{borrow::ToOwned, format};
+    use crate::testing::{id, name};
+    use MemberState::{Alive, Dead, Left};
 
     fn member(number: usize, incarnation: u64, state: MemberState) -> Member {
-        let name = Name::new(&format!("p{number}")).unwrap();
-        Member { incarnation, state, ..Member::alive(name, InstanceId(1), "h:1".into()) }
+        Member { incarnation, state, ..Member::alive(name(number), InstanceId(1), "h:1".into()) }
     }
 
     fn own() -> Member {
@@ -441,19 +427,17 @@ mod tests {
 
     #[test]
     fn order_of_records_does_not_matter() {
-        use MemberState::{Alive, Dead, Left};
-        let mut records = Vec::new();
-        for incarnation in 0..2 {
-            records.extend([Alive, Dead, Left].map(|state| member(1, incarnation, state)));
-        }
+        let records = [0, 1].map(|n| [Alive, Dead, Left].map(|state| member(1, n, state))).concat();
         for first in 0..records.len() {
             let mut members = Members::new(own(), &[]);
             let (before, after) = records.split_at(first);
             for record in after.iter().chain(before) {
-                members.merge(record);
+                if members.is_newer(record) {
+                    members.replace(record);
+                }
             }
             assert_eq!(members.get(records[5].id()), Some(&records[5]));
-            assert!(members.merge(&records[0]).is_none());
+            assert!(!members.is_newer(&records[0]));
         }
     }
 
@@ -461,22 +445,21 @@ mod tests {
     fn members_of_the_group_are_linked() {
         let mut members = Members::new(Member { in_group: true, ..own() }, &[]);
         for number in 0..60 {
-            let member = member(number, 0, MemberState::Alive);
-            members.merge(&Member { in_group: number < 30, ..member });
+            members.replace(&Member { in_group: number < 30, ..member(number, 0, Alive) });
         }
         let links = members.needed_links(|_| true);
-        assert!((0..30).all(|n| links.contains(&member(n, 0, MemberState::Alive).id())));
+        assert!((0..30).all(|n| links.contains(&id(n))));
         assert!(links.len() < 50, "{} links", links.len());
     }
 
     #[test]
     fn earlier_member_is_dialled_until_it_answers() {
-        let known = [(Name::new("p7").unwrap(), "h:old".to_owned())];
-        let mut members = Members::new(own(), &known);
-        let p7 = member(7, 0, MemberState::Alive);
+        let mut members = Members::new(own(), &[(name(7), "h:old".into())]);
+        let p7 = member(7, 0, Alive);
         assert!(members.needed_links(|_| false).contains(&p7.id()));
         assert_eq!(members.address(p7.id()).unwrap().1, "h:old");
-        assert!(members.merge(&p7).is_some());
+        assert!(members.is_newer(&p7));
+        members.replace(&p7);
         assert_eq!(members.address(p7.id()).unwrap().1, "h:1");
     }
 
@@ -485,16 +468,16 @@ mod tests {
         let mut members = Members::new(own(), &[]);
         let size = |members: &Members| (members.table.records.len(), members.live().len());
         for number in 0..3 * DEPARTED_MAX {
-            members.merge(&member(number, 0, MemberState::Alive));
-            members.merge(&member(number, 0, MemberState::Dead));
+            members.replace(&member(number, 0, Alive));
+            members.replace(&member(number, 0, Dead));
         }
         assert_eq!(size(&members), (DEPARTED_MAX + 1, 1));
         let numbers = || 0..4 * DEPARTED_MAX;
-        numbers().for_each(|number| _ = members.merge(&member(number, 1, MemberState::Alive)));
-        numbers().for_each(|number| _ = members.merge(&member(number, 1, MemberState::Left)));
+        numbers().for_each(|number| _ = members.replace(&member(number, 1, Alive)));
+        numbers().for_each(|number| _ = members.replace(&member(number, 1, Left)));
         assert_eq!(size(&members), (DEPARTED_MAX + 1, 1));
         // A member that is probed may be forgotten in the meantime.
-        members.links.probes = alloc::vec![member(0, 0, MemberState::Dead).id()];
+        members.links.probes = alloc::vec![id(0)];
         assert!(members.needed_links(|_| false).is_empty());
     }
 }

@@ -67,7 +67,7 @@ pub(super) struct MissingRange {
 }
 
 /// What was known about a rumor that has arrived.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Arrival {
     /// All neighbours that were asked for it.
     pub(super) asked: Vec<NodeId>,
@@ -85,7 +85,7 @@ pub(super) struct Overdue {
 }
 
 /// The result of [`MissingRanges::request_due`], apart from the requests.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Outcome {
     /// The links that should join the tree: it has failed to deliver what these neighbours have.
     pub(super) grafts: BTreeSet<NodeId>,
@@ -344,7 +344,8 @@ impl MissingRanges {
             .flat_map(|(peer, requests)| requests.take_unsent().map(move |ranges| (*peer, ranges)))
     }
 
-    /// A requested rumor of this size has arrived. Returns whether more can be requested now.
+    /// A requested rumor of this size has arrived. `request` is the number of the request, if it is
+    /// still open. Returns whether more can be requested now.
     pub(super) fn on_answer(
         &mut self,
         from: NodeId,
@@ -408,9 +409,7 @@ impl MissingRanges {
     fn expire(&mut self, now: Time) {
         let timeout = self.answer_timeout();
         for ((_, first), range) in &mut self.ranges {
-            let Some((peer, number)) = range.request.filter(|_| range.due <= now) else {
-                continue;
-            };
+            let Some((peer, number)) = range.request.filter(|_| range.due <= now) else { continue };
             let requests = self.requests.get_mut(&peer).expect("the peer was asked");
             if requests.progress + timeout > now {
                 range.due = requests.progress + timeout;
@@ -430,7 +429,6 @@ impl MissingRanges {
         unanswered.map(|((origin, _), _)| *origin)
     }
 
-    /// When the next range is due.
     pub(super) fn next_due(&self) -> Option<Time> {
         self.ranges.values().map(|range| range.due).min()
     }
@@ -438,11 +436,8 @@ impl MissingRanges {
     fn overlapping(&self, origin: Origin, first: u64, last: u64) -> Vec<(u64, u64)> {
         let before = self.ranges.range(..(origin, first)).next_back();
         let before = before.filter(|((o, _), range)| *o == origin && range.last >= first);
-        before
-            .into_iter()
-            .chain(self.ranges.range((origin, first)..=(origin, last)))
-            .map(|((_, start), range)| (*start, range.last))
-            .collect()
+        let within = self.ranges.range((origin, first)..=(origin, last));
+        before.into_iter().chain(within).map(|((_, start), range)| (*start, range.last)).collect()
     }
 }
 

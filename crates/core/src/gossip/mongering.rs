@@ -1,6 +1,6 @@
 //! The rumors that a node keeps pushing to random neighbours (Demers et al. 1987, section 1.4).
 
-use super::{Origin, Rumor, WANT_BYTES, WANT_RUMORS, store::Store, vocabulary::fraction};
+use super::{Origin, Rumor, WANT_BYTES, WANT_RUMORS, store::Store, types::fraction};
 use alloc::collections::VecDeque;
 
 /// Maximum number of hot rumors. Beyond that, the oldest are left to repair.

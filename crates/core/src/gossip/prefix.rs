@@ -227,28 +227,21 @@ mod tests {
         (0..count).map(|n| NodeId::from_name(&format!("{seed}-{n}"))).collect()
     }
 
-    /// Broadcasts a rumor. Returns how many copies each member gets, and the longest path.
-    fn broadcast(
-        members: &BTreeSet<NodeId>,
-        origin: NodeId,
-        width: impl Fn(NodeId) -> usize,
-    ) -> (BTreeMap<NodeId, u32>, u32) {
-        let (mut copies, mut longest) = (BTreeMap::new(), 0);
+    /// Checks that a broadcast gives each other member one copy, and returns the longest path.
+    fn hops(members: &BTreeSet<NodeId>, origin: NodeId, width: impl Fn(NodeId) -> usize) -> u32 {
+        let (mut reached, mut longest) = (BTreeSet::new(), 0);
         let mut holders = alloc::vec![(origin, 0, 0)];
         while let Some((holder, level, hops)) = holders.pop() {
+            assert!(reached.insert(holder), "a second copy among {} members", members.len());
             longest = longest.max(hops);
-            let links = links(members, holder, |_| true, width(holder));
-            let links: Vec<NodeId> = links.into_iter().collect();
-            for (level, peers) in
-                delegates(members, holder, level, &links, |_| false, width(holder))
-            {
-                for peer in peers {
-                    *copies.entry(peer).or_default() += 1;
-                    holders.push((peer, level, hops + 1));
-                }
+            let width = width(holder);
+            let links = Vec::from_iter(links(members, holder, |_| true, width));
+            for (level, peers) in delegates(members, holder, level, &links, |_| false, width) {
+                holders.extend(peers.into_iter().map(|peer| (peer, level, hops + 1)));
             }
         }
-        (copies, longest)
+        assert_eq!(reached, *members);
+        longest
     }
 
     #[test]
@@ -257,17 +250,9 @@ mod tests {
             let members = members(count, count);
             let origin = *members.iter().nth(count as usize / 2).unwrap();
             let mixed = |id: NodeId| if id.raw().is_multiple_of(2) { WIDTH_MIN } else { WIDTH_MAX };
-            let broadcasts = [
-                broadcast(&members, origin, |_| WIDTH_MIN),
-                broadcast(&members, origin, mixed),
-                broadcast(&members, origin, |_| WIDTH_MAX),
-            ];
-            for ((copies, longest), most) in broadcasts.iter().zip([5, 5, 3]) {
-                assert!(!copies.contains_key(&origin), "{count}");
-                assert_eq!(copies.len() as u64, count - 1, "{count}");
-                assert!(copies.values().all(|copies| *copies == 1), "{count}");
-                assert!(*longest <= most, "{count}: {longest}");
-            }
+            assert!(hops(&members, origin, |_| WIDTH_MIN) <= 5, "{count}");
+            assert!(hops(&members, origin, mixed) <= 5, "{count}");
+            assert!(hops(&members, origin, |_| WIDTH_MAX) <= 3, "{count}");
         }
     }
 
@@ -275,28 +260,16 @@ mod tests {
     fn large_fan_out_shortens_paths() {
         let members = members(1000, 1);
         for origin in members.iter().step_by(100) {
-            for (width, most) in [(WIDTH_MIN, 6), (WIDTH_MAX, 3)] {
-                let (copies, longest) = broadcast(&members, *origin, |_| width);
-                assert_eq!((copies.len(), copies.values().sum()), (999, 999), "{width}");
-                assert!(longest <= most, "{width}: {longest}");
-            }
+            assert!(hops(&members, *origin, |_| WIDTH_MIN) <= 6);
+            assert!(hops(&members, *origin, |_| WIDTH_MAX) <= 3);
         }
     }
 
     #[test]
     fn fan_out_grows_with_latency() {
-        let micros = Duration::from_micros;
-        for (latency, before, after) in [
-            (50, 8, 8),
-            (400, 8, 8),
-            (500, 8, 16),
-            (500, 32, 32),
-            (400, 32, 16),
-            (100, 32, 8),
-            (30_000, 8, 32),
-        ] {
-            assert_eq!(width(micros(latency), before), after, "{latency} µs from {before}");
-        }
+        let from = |before| move |micros| width(Duration::from_micros(micros), before);
+        assert_eq!([50, 400, 500, 30_000].map(from(8)), [8, 8, 16, 32]);
+        assert_eq!([500, 400, 100].map(from(32)), [32, 16, 8]);
     }
 
     #[test]

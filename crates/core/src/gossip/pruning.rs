@@ -9,8 +9,8 @@ const TRAVERSAL: Duration = Duration::from_millis(100);
 
 /// Selects about one of the rumors that are in flight at the same time.
 ///
-/// The copies of one rumor prune all links but a tree: the links by which the rumor arrived first.
-/// The copies of two rumors may split the network, and a busy network would never settle. All nodes
+/// Duplicates of one rumor leave a tree: they prune all links that did not deliver it first.
+/// Duplicates of two rumors may split the network, and a busy network would never settle. All nodes
 /// select the same rumor: the one whose hash ends in enough zeros.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct PruningSample {

@@ -24,7 +24,7 @@ pub(super) const RUMOR_COST: usize = 64;
 
 /// The additional memory that a retained rumor takes in the structures of the store.
 const INDEX_BYTES: usize = 320;
-/// So many rumors are exempt from [`INDEX_BYTES`], so that a small limit leaves room for repair.
+/// This many rumors are exempt from [`INDEX_BYTES`], so that a small limit leaves room for repair.
 const INDEXED_FREE: usize = 4096;
 
 /// How much of a large rumor is sent before a neighbour confirms some of it.
@@ -122,8 +122,8 @@ pub(super) struct Retained {
 }
 
 impl Retained {
-    /// A rumor that no neighbour has sent.
-    pub(super) fn own(rumor: Rumor, level: u8, arrived: Time) -> Self {
+    /// Creates the entry of a rumor that no neighbour has sent.
+    pub(super) fn new(rumor: Rumor, level: u8, arrived: Time) -> Self {
         let (from, asked, overdue) = (None, Vec::new(), None);
         Self { rumor, arrived, from, asked, overdue, is_hot: false, level }
     }

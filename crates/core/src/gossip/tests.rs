@@ -20,6 +20,7 @@ use super::{prefix::LEVELS, *};
 use crate::{
     id::{InstanceId, Name, NodeId},
     protocol::{Context, Effect, EffectOf, Input, InputOf, Protocol, Rng, To},
+    testing::{id as peer, name},
     time::Time,
 };
 use alloc::{
@@ -76,7 +77,7 @@ impl TestNode {
         for effect in &effects {
             match effect {
                 Effect::SetTimer { timer, after } => {
-                    _ = self.timers.insert(*timer, self.now + *after);
+                    self.timers.insert(*timer, self.now + *after);
                 }
                 Effect::Emit(Event::LinkWanted { name, .. }) => _ = self.wanted.insert(name.id()),
                 Effect::Emit(Event::LinkUnwanted(peer)) => _ = self.wanted.remove(peer),
@@ -165,14 +166,6 @@ fn tree() -> Config {
 fn joined(name: Name) -> Config {
     let neighbors = Neighbors::Joined { address: name.to_string(), in_group: false, known: vec![] };
     Config { name, neighbors, ..tree() }
-}
-
-fn name(n: usize) -> Name {
-    Name::new(&format!("p{n}")).unwrap()
-}
-
-fn peer(n: usize) -> NodeId {
-    name(n).id()
 }
 
 fn origin(n: usize) -> Origin {

@@ -185,14 +185,15 @@ impl Gossip {
     }
 
     /// Describes streams, in messages of limited size.
-    pub(super) fn send_digest(
+    pub(super) fn send_digest<'a>(
         to: &[NodeId],
-        haves: impl Iterator<Item = Have>,
+        streams: impl Iterator<Item = (Origin, &'a SequenceSet)>,
         answer: bool,
         cx: &mut Cx<'_>,
     ) {
         let (mut part, mut entries) = (Vec::new(), 0);
-        for mut have in haves {
+        for (origin, sequences) in streams {
+            let mut have = sequences.to_have(origin);
             if cx.has(Mutation::DigestsHideGaps) {
                 have.up_to = have.beyond.pop().map_or(have.up_to, |(_, last)| last + 1);
                 have.beyond.clear();
@@ -213,7 +214,7 @@ impl Gossip {
 
     /// Describes the streams of these nodes.
     fn send_streams(&self, to: NodeId, nodes: RangeInclusive<NodeId>, cx: &mut Cx<'_>) {
-        Self::send_digest(&[to], self.store.listed_among(nodes).map(to_have), false, cx);
+        Self::send_digest(&[to], self.store.listed_among(nodes), false, cx);
     }
 
     /// Describes what this node has and the neighbour is not known to have.
@@ -221,13 +222,13 @@ impl Gossip {
         let Some(neighbor) = self.neighbors.get(to) else { return };
         let listed = self.store.listed();
         let news = listed.filter(|(origin, sequences)| !neighbor.has_all(*origin, sequences));
-        Self::send_digest(&[to], news.map(to_have), false, cx);
+        Self::send_digest(&[to], news, false, cx);
     }
 
     /// Finds the differences from a neighbour that has other rumors.
     pub(super) fn compare_rumors(&mut self, with: NodeId, cx: &mut Cx<'_>) {
         if self.store.origins() <= DIGEST_ENTRIES {
-            return Self::send_digest(&[with], self.store.listed().map(to_have), true, cx);
+            return Self::send_digest(&[with], self.store.listed(), true, cx);
         }
         self.send_streams(with, with..=with, cx); // It may be waiting for a confirmation.
         self.compare_parts(with, Compared::Rumors, cx);
@@ -329,7 +330,7 @@ impl Gossip {
             (Compared::Rumors, _) => {
                 let listed = parts.iter().flat_map(|part| self.store.listed_among(ids(*part)));
                 let mut sent = 0;
-                Self::send_digest(&[to], listed.map(to_have).inspect(|_| sent += 1), false, cx);
+                Self::send_digest(&[to], listed.inspect(|_| sent += 1), false, cx);
                 sent
             }
         };
@@ -352,8 +353,4 @@ impl Gossip {
             *until = (now + pause).max(*until);
         }
     }
-}
-
-fn to_have((origin, sequences): (Origin, &SequenceSet)) -> Have {
-    sequences.to_have(origin)
 }

@@ -3,11 +3,8 @@
 use super::{Cx, Gossip, arm, send};
 use crate::{
     gossip::{
-        Message, Origin, Rumor, Strategy, Timer,
-        missing::Overdue,
-        neighbors::{Neighbor, NeighborTable},
-        store::Store,
-        vocabulary::fraction,
+        Message, Origin, Rumor, Strategy, Timer, missing::Overdue, neighbors::NeighborTable,
+        store::Store, types::fraction,
     },
     id::NodeId,
     mutation::Mutation,
@@ -54,7 +51,9 @@ impl Gossip {
         }
         let retained = self.store.get(origin, sequence);
         if retained.is_some_and(|retained| retained.asked.contains(&from)) {
-            self.on_answer(from, None, rumor, cx);
+            if self.missing.on_answer(from, None, rumor.payload_bytes(), cx.now()) {
+                self.arm_want(cx);
+            }
             if self.config.strategy == Strategy::Tree {
                 return; // A requested copy says nothing about the tree.
             }
@@ -120,10 +119,8 @@ impl Gossip {
 
     /// Sends a rumor to all eager neighbours that may not have it.
     fn push(&mut self, rumor: &Rumor, cx: &mut Cx<'_>) {
-        let needs_it = |neighbor: &Neighbor| {
-            neighbor.is_eager && !neighbor.has_rumor(rumor.origin, rumor.sequence)
-        };
-        let to = self.neighbors.active().filter(|(_, neighbor)| needs_it(neighbor));
+        let eager = self.neighbors.active().filter(|(_, neighbor)| neighbor.is_eager);
+        let to = eager.filter(|(_, neighbor)| !neighbor.has_rumor(rumor.origin, rumor.sequence));
         let to: Vec<NodeId> = to.map(|(peer, _)| peer).collect();
         send_record(&to, rumor.origin, &mut self.neighbors, &self.store, cx);
         if rumor.sequence > 0 {
@@ -198,10 +195,8 @@ impl Gossip {
             digests.entry(needed.map(|(origin, _)| *origin).collect()).or_default().push(peer);
         }
         for (origins, peers) in digests {
-            let haves = origins
-                .into_iter()
-                .filter_map(|origin| Some(self.store.known(origin)?.to_have(origin)));
-            Self::send_digest(&peers, haves, false, cx);
+            let stream = |origin| Some((origin, self.store.known(origin)?));
+            Self::send_digest(&peers, origins.into_iter().filter_map(stream), false, cx);
         }
     }
 }

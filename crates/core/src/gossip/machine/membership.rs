@@ -3,10 +3,8 @@
 use super::{Cx, Gossip, anti_entropy::RECORDS_MAX, send_shared};
 use crate::{
     gossip::{
-        Content, Event, Member, MemberState, Message, Origin, Rumor, Timer,
-        members::{Delegates, Former},
-        prefix::LEVELS,
-        store::Retained,
+        Content, Event, Member, MemberState, Message, Origin, Rumor, Timer, members::Delegates,
+        prefix::LEVELS, store::Retained,
     },
     id::{Name, NodeId},
 };
@@ -105,16 +103,19 @@ impl Gossip {
             }
             return false;
         }
-        let Some(former) = members.merge(member) else { return false };
-        self.on_member_changed(member, former, cx);
+        if !members.is_newer(member) {
+            return false;
+        }
+        let before = members.replace(member);
+        self.on_member_changed(member, before, cx);
         true
     }
 
     /// Reacts to a record that has changed the member table.
-    fn on_member_changed(&mut self, member: &Member, former: Former, cx: &mut Cx<'_>) {
+    fn on_member_changed(&mut self, member: &Member, before: Option<Member>, cx: &mut Cx<'_>) {
         let (id, now) = (member.id(), cx.now());
         let Some(members) = &mut self.members else { return };
-        let Former { record: before, was_alive } = former;
+        let was_alive = before.as_ref().is_some_and(Member::is_alive);
         let (is_alive, is_dead) = (member.is_alive(), member.state == MemberState::Dead);
         if is_alive {
             members.links.on_announced(id, now);
@@ -181,7 +182,7 @@ impl Gossip {
         let record = Rumor { origin, sequence: 0, hops: 1, content };
         if self.store.admits(&record) {
             self.missing.take(origin, 0, 0);
-            self.store.insert(Retained::own(record.clone(), LEVELS, cx.now()));
+            self.store.insert(Retained::new(record.clone(), LEVELS, cx.now()));
             self.deliver_if_named(&record, cx);
         }
     }

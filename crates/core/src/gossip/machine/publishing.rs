@@ -32,7 +32,7 @@ impl Gossip {
         let content = Content::User { topic, payload };
         let rumor = Rumor { origin: self.own, sequence, hops: 0, content };
         cx.emit(Event::Published { ticket, sequence });
-        self.store.insert(Retained::own(rumor.clone(), 0, cx.now()));
+        self.store.insert(Retained::new(rumor.clone(), 0, cx.now()));
         if cx.has(Mutation::DropsUnconfirmed) {
             self.store.confirm_all();
         }
@@ -57,7 +57,7 @@ impl Gossip {
             let content = Content::Piece { index, count, topic: topic.clone(), payload: slice };
             let (sequence, chunks_sent) = (self.store.own_end(), index + 1);
             let chunk = Rumor { origin: self.own, sequence, hops: 0, content };
-            self.store.insert(Retained::own(chunk.clone(), 0, cx.now()));
+            self.store.insert(Retained::new(chunk.clone(), 0, cx.now()));
             if chunks_sent == count {
                 cx.emit(Event::Published { ticket, sequence });
                 self.deliver(&Rumor { content: Content::User { topic, payload }, ..chunk }, cx);
@@ -87,7 +87,7 @@ impl Gossip {
         if !self.store.knows(self.own, 0) {
             let content = Content::Record { name: self.config.name.clone() };
             let record = Rumor { origin: self.own, sequence: 0, hops: 0, content };
-            self.store.insert(Retained::own(record, LEVELS, now));
+            self.store.insert(Retained::new(record, LEVELS, now));
         }
     }
 }

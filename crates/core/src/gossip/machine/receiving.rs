@@ -30,19 +30,16 @@ impl Gossip {
         let arrival = self.missing.arrive(origin, sequence, from);
         let is_repaired = level == LEVELS && arrival.asked.contains(&from);
         let (asked, overdue) = (arrival.asked, arrival.overdue.filter(|_| is_repaired));
-        let retained = Retained {
-            from: Some(from),
-            asked,
-            overdue,
-            ..Retained::own(rumor.clone(), level, now)
-        };
-        if self.store.insert(retained) {
+        let retained = Retained::new(rumor.clone(), level, now);
+        if self.store.insert(Retained { from: Some(from), asked, overdue, ..retained }) {
             self.note_stream(origin);
         }
         self.deliver_if_named(&rumor, cx);
         if is_repaired {
             self.repaired.add();
-            self.on_answer(from, arrival.request, &rumor, cx);
+            if self.missing.on_answer(from, arrival.request, rumor.payload_bytes(), now) {
+                self.arm_want(cx);
+            }
             if self.config.strategy != Strategy::Direct {
                 self.announce(origin, true, cx);
             }
@@ -51,7 +48,7 @@ impl Gossip {
                 self.on_late_push(overdue, from, cx);
             }
             self.forward(&rumor, level, cx);
-            self.find_gaps(from, origin, sequence, cx);
+            self.find_gaps(from, &rumor, cx);
         }
         self.store.expire(now);
     }

@@ -3,7 +3,7 @@
 use super::{Cx, Gossip, arm};
 use crate::{
     gossip::{
-        Content, Have, Message, Origin, RANGES_MAX, Range, Rumor, Strategy, Timer, Topic,
+        Content, Have, Message, RANGES_MAX, Range, Rumor, Strategy, Timer, Topic,
         sequences::SequenceSet,
     },
     id::{Name, NodeId},
@@ -55,19 +55,6 @@ impl Gossip {
         }
     }
 
-    /// A requested rumor has arrived. `request` is the number of the request, if it is still open.
-    pub(super) fn on_answer(
-        &mut self,
-        from: NodeId,
-        request: Option<u64>,
-        rumor: &Rumor,
-        cx: &mut Cx<'_>,
-    ) {
-        if self.missing.on_answer(from, request, rumor.payload_bytes(), cx.now()) {
-            self.arm_want(cx);
-        }
-    }
-
     /// A neighbour no longer retains these rumors.
     pub(super) fn on_forgotten(&mut self, from: NodeId, ranges: &[Range], cx: &mut Cx<'_>) {
         for range in ranges.iter().take(RANGES_MAX) {
@@ -101,13 +88,8 @@ impl Gossip {
     }
 
     /// Requests the missing rumors that precede a pushed one.
-    pub(super) fn find_gaps(
-        &mut self,
-        from: NodeId,
-        origin: Origin,
-        sequence: u64,
-        cx: &mut Cx<'_>,
-    ) {
+    pub(super) fn find_gaps(&mut self, from: NodeId, rumor: &Rumor, cx: &mut Cx<'_>) {
+        let Rumor { origin, sequence, .. } = *rumor;
         match self.config.strategy {
             // In a joined network, all rumors of an origin take the same path, one after the other.
             Strategy::Tree if self.members.is_some() => {

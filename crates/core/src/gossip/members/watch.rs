@@ -10,8 +10,8 @@ use core::time::Duration;
 
 /// How late a report may be before the member is pinged.
 const LATE: Duration = Duration::from_millis(250);
-/// The number of failed rounds after which a member is dead. It doubles for a member that was
-/// wrongly reported dead or has restarted.
+/// A member counts as dead after this many failed rounds, or after twice as many if it was wrongly
+/// reported dead before or has restarted.
 const ROUNDS: u32 = 4;
 /// The shortest time for an answer to a ping, and the number of one-way latencies it may take.
 const PING_TIMEOUT: Duration = Duration::from_millis(200);

@@ -5,7 +5,7 @@ use super::*;
 const MEMBERS: usize = 20_000;
 /// The number of members that have published a rumor.
 const PUBLISHERS: usize = 2_000;
-/// The neighbour from which the nodes under test get their records and rumors.
+/// The neighbour that sends records and rumors to the nodes under test.
 const SOURCE: usize = 9;
 
 /// Node 0 or 1, which knows all members and rumors, and has a link to the other one.
@@ -74,9 +74,8 @@ fn neighbors_are_compared_in_turn() {
     let mut order = [1, 2, 3];
     order.sort_by_key(|n| peer(*n));
     for n in order.repeat(2) {
-        assert!(
-            node.timer(Timer::AntiEntropy, 10_000).contains(&send(n, Message::Hash(node.hash())))
-        );
+        let effects = node.timer(Timer::AntiEntropy, 10_000);
+        assert!(effects.contains(&send(n, Message::Hash(node.hash()))));
     }
 }
 

@@ -29,22 +29,18 @@ fn each_member_gets_one_copy() {
 }
 
 #[test]
-fn different_fan_outs_send_one_copy() {
+fn large_network_sends_few_records_and_one_copy() {
     let mut network = Network::settled(1, 200);
+    network.assert_settled();
+    // Each member needs each record once; the rest is overhead.
+    assert!(network.records_sent < 4 * 200 * 200, "{} records", network.records_sent);
+    // The members choose different fan-outs.
     for node in 0..200 {
         let latency = Duration::from_micros([50, 700, 30_000][network.scheduler.index(3)]);
         (0..4).for_each(|_| network.command(node, Command::Latency(latency)));
     }
     network.run(4_000);
     assert_eq!(copies_of_100_rumors(&mut network), 100 * 199);
-}
-
-/// Each member needs each record once; the rest is overhead.
-#[test]
-fn mass_join_sends_few_records() {
-    let network = Network::settled(1, 200);
-    network.assert_settled();
-    assert!(network.records_sent < 4 * 200 * 200, "{} records", network.records_sent);
 }
 
 /// The repair happens long before the next comparison.

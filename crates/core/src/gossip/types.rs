@@ -404,7 +404,6 @@ pub enum Message {
 }
 
 impl Message {
-    /// Creates a [`Self::Neighbor`] message.
     pub(super) fn greeting(hash: u64, answer: bool) -> Self {
         Self::Neighbor { hash, answer, by_parts: true }
     }
