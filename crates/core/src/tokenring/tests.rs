@@ -1,31 +1,36 @@
+//! Tests of the lock, and their shared helpers.
+//!
+//! [`Single`] checks the effects of one member, and [`Stepper`] one interleaving of several
+//! members. `walks` runs groups under random faults.
+
 mod acks;
 mod idle;
 mod lease;
 mod permits;
 mod placement;
 mod steps;
-mod views;
+mod walks;
 
 use super::*;
 use crate::{
-    id::{InstanceId, Name, NodeId},
+    id::{InstanceId, NodeId},
     mutation::Mutation,
     protocol::{Effect, EffectOf, Input, InputOf, To},
     rules,
-    testing::{Faults, Group, mutated_effects_of},
+    testing::{id, member, mutated_effects_of, view_of},
     time::Time,
     view::{Member, Value, View},
 };
 use alloc::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     format, vec,
     vec::Vec,
 };
 use core::time::Duration;
 
-fn id(i: usize) -> NodeId {
-    NodeId::from_name(&format!("p{i}"))
-}
+type Out = EffectOf<TokenRing>;
+
+const SECOND: u64 = 1_000_000_000;
 
 fn index(node: NodeId) -> usize {
     (0..64).find(|i| id(*i) == node).unwrap()
@@ -35,20 +40,9 @@ fn name(text: &str) -> LockName {
     LockName::new(text).unwrap()
 }
 
-fn member(i: usize) -> Member {
-    let name = Name::new(&format!("p{i}")).unwrap();
-    Member { id: id(i), name, life: InstanceId(i as u128), incarnation: 1 }
-}
-
 /// Returns view 1, with members of version 0.1.
 fn view(n: usize, mode: Mode) -> View {
-    View {
-        number: 1,
-        members: (0..n).map(member).collect(),
-        ring: (0..n as u16).collect(),
-        mode,
-        lease: Duration::from_hours(1),
-    }
+    View { mode, ..view_of((0..n).map(member)) }
 }
 
 /// Returns the same view with instances that know the current rules.
@@ -89,6 +83,26 @@ fn message(from: usize, view: u64, body: Body) -> InputOf<TokenRing> {
     Input::Message { from: id(from), message: Message { view, body } }
 }
 
+fn stamp(stamp: u64, echo: u64, answer: bool) -> Body {
+    Body::Stamp { stamp, echo, answer, shares: true }
+}
+
+fn send(to: usize, body: Body) -> Out {
+    Effect::Send { to: To::One(id(to)), message: Message { view: 1, body } }
+}
+
+fn timer(timer: Timer, after: Duration) -> Out {
+    Effect::SetTimer { timer, after }
+}
+
+fn released(ticket: Ticket, fence: u64) -> Out {
+    Effect::Emit(Event::Released { lock: name("a"), ticket, fence })
+}
+
+fn seconds(seconds: u64) -> Time {
+    Time::from_nanos(seconds * SECOND)
+}
+
 fn config(i: usize) -> Config {
     Config {
         me: id(i),
@@ -102,267 +116,196 @@ fn config(i: usize) -> Config {
     }
 }
 
-/// Clients of a group that check the invariants.
-struct Clients {
-    group: Group<TokenRing>,
-    ticket: Ticket,
-    holders: BTreeMap<LockName, (usize, Ticket)>,
-    fences: BTreeMap<LockName, u64>,
-    waiting: BTreeMap<Ticket, (usize, LockName)>,
-    grants: Vec<(usize, u64)>,
-    refused: Vec<(Ticket, Refusal)>,
+/// One member. Its clock begins at 10 s, and the lease is 5 s. Its clients use lock "a".
+struct Single {
+    machine: TokenRing,
+    view: View,
+    now: Time,
+    mutation: Option<Mutation>,
 }
 
-impl Clients {
-    fn new(n: usize, mode: Mode, seed: u64) -> Self {
-        let machine = |i: usize| (id(i), TokenRing::new(config(i)));
-        let mut group = Group::new((0..n).map(machine), seed);
-        group.start();
+impl Single {
+    /// Creates member `me` of this view, which it has not installed yet.
+    fn new(me: usize, view: View) -> Self {
+        let view = View { lease: Duration::from_secs(5), ..view };
+        let mut node =
+            Self { machine: TokenRing::new(config(me)), view, now: seconds(10), mutation: None };
+        for peer in (0..node.view.len()).filter(|peer| *peer != me) {
+            node.handle(Input::LinkUp(id(peer)));
+        }
+        node
+    }
+
+    /// Creates member `me` of `n` in view 1, without a lease.
+    fn installed(me: usize, n: usize) -> Self {
+        let mut node = Self::new(me, view(n, Mode::Rest));
+        node.install(1, Placement::default());
+        node
+    }
+
+    /// Creates member `me` of three in view 1, with a lease until 15 s.
+    fn leased(me: usize) -> Self {
+        let mut node = Self::installed(me, 3);
+        node.renew();
+        node
+    }
+
+    fn handle(&mut self, input: InputOf<TokenRing>) -> Vec<Out> {
+        mutated_effects_of(&mut self.machine, self.now, input, self.mutation)
+    }
+
+    fn command(&mut self, command: Command) -> Vec<Out> {
+        self.handle(Input::Command(command))
+    }
+
+    /// Installs the view with this number, as a member of the previous one.
+    fn install(&mut self, number: u64, placement: Placement) -> Vec<Out> {
+        self.view.number = number;
+        self.command(Command::Install { view: self.view.clone(), placement, joins: false })
+    }
+
+    fn receive(&mut self, from: usize, body: Body) -> Vec<Out> {
+        self.handle(message(from, self.view.number, body))
+    }
+
+    /// Lets another member return the clock reading of second `at`.
+    fn echo(&mut self, from: usize, at: u64) -> Vec<Out> {
+        self.receive(from, stamp(1, at * SECOND, false))
+    }
+
+    /// Lets the successor return the reading of the current second, which renews the lease.
+    fn renew(&mut self) -> Vec<Out> {
+        self.echo(self.machine.ring().order[0], self.now.as_nanos() / SECOND)
+    }
+
+    fn fire(&mut self, timer: Timer) -> Vec<Out> {
+        self.handle(Input::Timer(timer))
+    }
+
+    fn lock(&mut self, ticket: Ticket, wait: Wait) -> Vec<Out> {
+        self.handle(acquire(&name("a"), ticket, Access::Exclusive, wait))
+    }
+
+    fn unlock(&mut self, ticket: Ticket) -> Vec<Out> {
+        self.handle(unlock(&name("a"), ticket))
+    }
+}
+
+/// Members whose messages are delivered in order when a test says so.
+struct Stepper {
+    members: Vec<TokenRing>,
+    /// The messages in flight, with sender and receiver.
+    queue: VecDeque<(usize, usize, Message)>,
+    events: Vec<(usize, Event)>,
+    /// The number of sent messages.
+    sent: usize,
+    timers: BTreeSet<(usize, Timer)>,
+    now: Time,
+    mutation: Option<Mutation>,
+}
+
+impl Stepper {
+    /// Creates `n` members of view 1 that have a lease.
+    fn new(n: usize, mode: Mode) -> Self {
+        let config = |i| Config { locks_max: 100_000, waiters_max: 100_000, ..config(i) };
+        let mut net = Self {
+            members: (0..n).map(config).map(TokenRing::new).collect(),
+            queue: VecDeque::new(),
+            events: Vec::new(),
+            sent: 0,
+            timers: BTreeSet::new(),
+            now: Time::from_nanos(1_000),
+            mutation: None,
+        };
         for i in 0..n {
-            group.input(id(i), Input::Command(install_first(&view(n, mode))));
+            (0..n).filter(|j| *j != i).for_each(|j| net.input(i, Input::LinkUp(id(j))));
+            net.input(i, Input::Command(install_first(&view(n, mode))));
         }
-        Self {
-            group,
-            ticket: 0,
-            holders: BTreeMap::new(),
-            fences: BTreeMap::new(),
-            waiting: BTreeMap::new(),
-            grants: Vec::new(),
-            refused: Vec::new(),
-        }
+        net.deliver_except(|body| !matches!(body, Body::Stamp { .. }));
+        net
     }
 
-    fn lock(&mut self, i: usize, lock: &str, wait: Wait) -> Ticket {
-        self.ticket += 1;
-        let (lock, ticket) = (name(lock), self.ticket);
-        self.group.input(id(i), acquire(&lock, ticket, Access::Exclusive, wait));
-        self.waiting.insert(ticket, (i, lock));
-        self.check();
-        ticket
-    }
-
-    fn unlock(&mut self, i: usize, lock: &str, ticket: Ticket) {
-        self.group.input(id(i), unlock(&name(lock), ticket));
-        self.check();
-    }
-
-    fn beat(&mut self) {
-        for i in 0..self.group.machines.len() {
-            self.group.input(id(i), Input::Command(Command::Beat));
-        }
-    }
-
-    fn run(&mut self, span: Duration) {
-        let end = self.group.now + span;
-        while self.group.now < end {
-            self.group.run(Duration::from_millis(1));
-            self.check();
-        }
-    }
-
-    /// Checks that each lock has one token and one holder, and that its fences increase.
-    fn check(&mut self) {
-        let mut tokens = BTreeSet::new();
-        for (name, _) in self.group.machines.values().flat_map(TokenRing::tokens) {
-            assert!(tokens.insert(name), "{name} has two tokens");
-        }
-        for (node, event) in core::mem::take(&mut self.group.events) {
-            let i = index(node);
-            match event {
-                Event::Granted { lock, ticket, fence, .. } => {
-                    assert_eq!(self.waiting.remove(&ticket), Some((i, lock.clone())));
-                    let holder = self.holders.insert(lock.clone(), (i, ticket));
-                    assert_eq!(holder, None, "{lock} is granted twice");
-                    let before = self.fences.insert(lock.clone(), fence).unwrap_or(0);
-                    assert_eq!(before + 1, fence, "{lock}: the fences of view 1 are 1, 2, 3 …");
-                    self.grants.push((i, fence));
+    fn input(&mut self, i: usize, input: InputOf<TokenRing>) {
+        for effect in mutated_effects_of(&mut self.members[i], self.now, input, self.mutation) {
+            match effect {
+                Effect::Send { to: To::One(to), message } => {
+                    self.sent += 1;
+                    self.queue.push_back((i, index(to), message));
                 }
-                Event::Released { lock, ticket, .. } => {
-                    assert_eq!(self.holders.remove(&lock), Some((i, ticket)));
-                }
-                Event::Lost { .. } => panic!("{event:?}"),
-                Event::Refused { ticket, reason, .. } if reason != Refusal::NotHeld => {
-                    assert!(self.waiting.remove(&ticket).is_some(), "{reason:?}");
-                    self.refused.push((ticket, reason));
-                }
-                _ => {}
+                Effect::SetTimer { timer, .. } => _ = self.timers.insert((i, timer)),
+                Effect::CancelTimer(timer) => _ = self.timers.remove(&(i, timer)),
+                Effect::Emit(event) => self.events.push((i, event)),
+                effect => panic!("unexpected effect: {effect:?}"),
             }
         }
     }
 
-    /// Releases all locks until nobody waits.
-    fn drain(&mut self) {
-        for _ in 0..2_000 {
-            for (lock, (i, ticket)) in self.holders.clone() {
-                self.unlock(i, lock.as_str(), ticket);
-            }
-            if self.waiting.is_empty() && self.holders.is_empty() {
-                return;
-            }
-            self.beat();
-            self.run(Duration::from_millis(50));
-        }
-        panic!("still waiting: {:?}", self.waiting);
+    /// Delivers all messages and acknowledgements.
+    fn deliver(&mut self) {
+        self.deliver_except(|_| false);
     }
-}
 
-#[test]
-fn first_grants_follow_ring_order() {
-    let mut clients = Clients::new(3, Mode::Rest, 1);
-    for i in [2, 1, 0] {
-        clients.lock(i, "default", Wait::Queue);
-    }
-    clients.drain();
-    let mut nodes: Vec<usize> = clients.grants.iter().map(|(i, _)| *i).collect();
-    assert_eq!(clients.grants.iter().map(|(_, f)| *f).collect::<Vec<_>>(), [1, 2, 3]);
-    let first = nodes.iter().position(|i| *i == 0).unwrap();
-    nodes.rotate_left(first);
-    assert!(nodes == [0, 1, 2] || nodes == [0, 2, 1], "{nodes:?}");
-}
-
-#[test]
-fn local_relock_sends_no_messages() {
-    let mut clients = Clients::new(3, Mode::Rest, 1);
-    clients.lock(1, "default", Wait::Queue);
-    clients.drain();
-    clients.run(Duration::from_secs(5));
-    let sent = clients.group.sent;
-    for _ in 0..10 {
-        clients.lock(1, "default", Wait::Queue);
-        clients.drain();
-    }
-    clients.run(Duration::from_secs(5));
-    assert_eq!(clients.group.sent, sent);
-    assert_eq!(clients.grants.len(), 11);
-}
-
-#[test]
-fn member_passes_token_after_its_turn() {
-    let mut clients = Clients::new(2, Mode::Rest, 1);
-    for _ in 0..20 {
-        clients.lock(0, "default", Wait::Queue);
-    }
-    clients.run(Duration::from_millis(300));
-    clients.lock(1, "default", Wait::Queue);
-    clients.run(Duration::from_millis(300));
-    clients.drain();
-    let waited = clients.grants.iter().position(|(i, _)| *i == 1).unwrap();
-    assert!(waited <= 1 + 3, "{:?}", clients.grants);
-}
-
-#[test]
-fn try_does_not_wait() {
-    let mut clients = Clients::new(3, Mode::Rest, 1);
-    let held = clients.lock(0, "default", Wait::Try);
-    clients.run(Duration::from_millis(200));
-    assert_eq!(clients.holders.len(), 1);
-    let busy = clients.lock(1, "default", Wait::Try);
-    clients.run(Duration::from_millis(200));
-    assert_eq!(clients.refused, [(busy, Refusal::NotAvailable)]);
-    clients.unlock(0, "default", held);
-    clients.lock(1, "default", Wait::Try);
-    clients.run(Duration::from_millis(200));
-    assert_eq!(clients.grants, [(0, 1), (1, 2)]);
-}
-
-#[test]
-fn circulating_token_visits_all_members() {
-    let mut clients = Clients::new(4, Mode::Circulate, 1);
-    clients.group.faults = Faults { loss: 20, duplication: 20 };
-    let mut hops: Vec<(u64, NodeId)> = Vec::new();
-    let end = clients.group.now + Duration::from_secs(20);
-    while clients.group.now < end {
-        clients.group.step();
-        for (_, event) in &clients.group.events {
-            if let Event::Token { view: 1, hop, from } = event {
-                hops.push((*hop, *from));
-            }
-        }
-        clients.check();
-    }
-    assert!(hops.len() > 40, "{}", hops.len());
-    for (i, (hop, from)) in hops.iter().enumerate() {
-        assert_eq!((*hop, *from), (i as u64 + 1, id(i % 4)));
-    }
-}
-
-#[test]
-fn circulating_token_serves_one_waiter_per_visit() {
-    let mut clients = Clients::new(3, Mode::Circulate, 1);
-    for i in 0..3 {
-        clients.lock(i, "default", Wait::Queue);
-        clients.lock(i, "default", Wait::Queue);
-    }
-    clients.drain();
-    let nodes: Vec<usize> = clients.grants.iter().map(|(i, _)| *i).collect();
-    assert_eq!(nodes, [0, 1, 2, 0, 1, 2]);
-}
-
-#[test]
-fn unreachable_successor_is_reported() {
-    let mut clients = Clients::new(2, Mode::Circulate, 1);
-    clients.group.input(id(0), Input::LinkDown(id(1)));
-    for _ in 0..100 {
-        clients.group.step();
-    }
-    assert!(clients.group.events.contains(&(id(0), Event::WaitingFor(id(1)))));
-    assert_eq!(clients.group.machines[&id(0)].status().waiting_for, Some(id(1)));
-}
-
-#[test]
-fn invalid_messages_are_ignored() {
-    let mut clients = Clients::new(2, Mode::Rest, 1);
-    let lock = LockName::default_lock();
-    let pass = |number, token| Body::Pass { number, lock: lock.clone(), token };
-    for body in [
-        pass(1, Token::new(5, 0, false)),
-        pass(u64::MAX, Token::new(2, 0, false)),
-        pass(1, Token::new(2, u64::MAX, false)),
-        pass(1, Token { sequence: u64::MAX, ..Token::new(2, 0, false) }),
-        Body::Request { lock: lock.clone(), requester: 9, number: 1, hops: 0 },
-        Body::Stamp { stamp: 1, echo: u64::MAX, answer: false, shares: true },
-    ] {
-        clients.group.input(id(0), message(1, 1, body));
-    }
-    assert_eq!(clients.group.machines[&id(0)].status().ignored, 6);
-    assert_eq!(clients.group.machines[&id(0)].tokens().count(), 0);
-}
-
-/// Clients lock and unlock at random, while links fail. Afterwards, every wait ends.
-#[test]
-fn random_runs_keep_one_token_and_end_all_waits() {
-    for seed in 0..400 {
-        let n = 2 + seed as usize % 5;
-        let mode = if seed % 3 == 0 { Mode::Circulate } else { Mode::Rest };
-        let mut clients = Clients::new(n, mode, seed);
-        clients.group.faults = Faults { loss: seed % 40, duplication: seed % 30 };
-        let mut held: Vec<(usize, &str, Ticket)> = Vec::new();
-        for _ in 0..60 {
-            let i = clients.group.dice(n as u64) as usize;
-            let name = ["default", "a", "b"][clients.group.dice(3) as usize];
-            match clients.group.dice(12) {
-                0..5 => held.push((i, name, clients.lock(i, name, Wait::Queue))),
-                5 => held.push((i, name, clients.lock(i, name, Wait::Try))),
-                6..9 if !held.is_empty() => {
-                    let which = clients.group.dice(held.len() as u64) as usize;
-                    let (i, name, ticket) = held.swap_remove(which);
-                    clients.unlock(i, name, ticket);
+    fn deliver_except(&mut self, is_lost: impl Fn(&Body) -> bool) {
+        loop {
+            while let Some((from, to, message)) = self.queue.pop_front() {
+                if !is_lost(&message.body) {
+                    self.input(to, Input::Message { from: id(from), message });
                 }
-                9 => clients.beat(),
-                10 => {
-                    let j = clients.group.dice(n as u64) as usize;
-                    if i != j {
-                        clients.group.input(id(i), Input::LinkDown(id(j)));
-                        clients.run(Duration::from_millis(30));
-                        clients.group.input(id(i), Input::LinkUp(id(j)));
-                    }
-                }
-                _ => {}
             }
-            let pause = clients.group.dice(200);
-            clients.run(Duration::from_millis(pause));
+            let ack = self.timers.extract_if(.., |(_, timer)| *timer == Timer::Acknowledge).next();
+            let Some((i, timer)) = ack else { return };
+            self.input(i, Input::Timer(timer));
         }
-        clients.group.faults = Faults::NONE;
-        clients.drain();
+    }
+
+    /// Lets 100 ms pass, fires all timers and delivers all messages, this many times.
+    fn tick(&mut self, times: usize) {
+        for _ in 0..times {
+            self.now = self.now + Duration::from_millis(100);
+            for (i, timer) in core::mem::take(&mut self.timers) {
+                self.input(i, Input::Timer(timer));
+            }
+            self.deliver();
+        }
+    }
+
+    /// Requests a lock exclusively, and delivers all messages.
+    fn lock(&mut self, i: usize, name: &LockName, ticket: Ticket) {
+        self.input(i, lock(name, ticket));
+        self.deliver();
+    }
+
+    /// Releases a lock, and delivers all messages.
+    fn unlock(&mut self, i: usize, name: &LockName, ticket: Ticket) {
+        self.input(i, unlock(name, ticket));
+        self.deliver();
+    }
+
+    /// Returns the members that have the token of a lock.
+    fn token_at(&self, name: &LockName) -> Vec<usize> {
+        let has_token = |i: &usize| self.members[*i].tokens().any(|(lock, _)| lock == name);
+        (0..self.members.len()).filter(has_token).collect()
+    }
+
+    /// Returns ticket, fence and slot of each grant so far.
+    fn grants(&self) -> Vec<(Ticket, u64, u16)> {
+        let grant = |(_, event): &(usize, Event)| match event {
+            Event::Granted { ticket, fence, slot, .. } => Some((*ticket, *fence, *slot)),
+            _ => None,
+        };
+        self.events.iter().filter_map(grant).collect()
+    }
+
+    /// Returns the ticket of each grant so far.
+    fn tickets(&self) -> Vec<Ticket> {
+        self.grants().iter().map(|(ticket, ..)| *ticket).collect()
+    }
+
+    fn refusals(&self) -> Vec<(Ticket, Refusal)> {
+        let refusal = |(_, event): &(usize, Event)| match event {
+            Event::Refused { ticket, reason, .. } => Some((*ticket, reason.clone())),
+            _ => None,
+        };
+        self.events.iter().filter_map(refusal).collect()
     }
 }

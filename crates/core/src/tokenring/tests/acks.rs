@@ -1,24 +1,20 @@
 //! Acknowledgements: when they are sent, effect by effect.
 
-use super::{
-    lease::{Out, Single, timer},
-    *,
-};
+use super::*;
 
 const REPEAT: Duration = Duration::from_millis(100);
 const DELAY: Duration = Duration::from_millis(25);
 
 /// Returns member 1 of three, which has the token of lock "a" and has acknowledged it.
 fn with_token() -> Single {
-    let mut node = Single::leased(1, None);
+    let mut node = Single::leased(1);
     node.receive(0, unwanted(1, "a"));
     node.fire(Timer::Acknowledge);
     node
 }
 
 fn pass(number: u64, lock: &str, wanted: [u64; 3], served: [u64; 3]) -> Body {
-    let (wanted, served) = (wanted.into(), served.into());
-    let kind = Kind::Plain;
+    let (wanted, served, kind) = (wanted.into(), served.into(), Kind::Plain);
     let token = Token { sequence: 7, wanted, served, kind, ..Token::new(3, 0, false) };
     Body::Pass { number, lock: name(lock), token }
 }
@@ -31,10 +27,6 @@ fn request(requester: u16, number: u64) -> Body {
     Body::Request { lock: name("a"), requester, number, hops: 1 }
 }
 
-fn send(to: usize, body: Body) -> Out {
-    Effect::Send { to: To::One(id(to)), message: Message { view: 1, body } }
-}
-
 fn ack(to: usize, up_to: u64) -> Out {
     send(to, Body::PassAck(Received { up_to, also: vec![] }))
 }
@@ -45,7 +37,7 @@ fn recorded(to: usize, number: u64) -> Out {
 
 #[test]
 fn acknowledgements_are_cumulative() {
-    let mut node = Single::leased(1, None);
+    let mut node = Single::leased(1);
     assert_eq!(node.receive(0, unwanted(1, "a")), [timer(Timer::Acknowledge, DELAY)]);
     assert_eq!(node.receive(0, unwanted(2, "b")), []);
     assert_eq!(node.receive(2, unwanted(1, "c")), []);
@@ -64,7 +56,7 @@ fn repeated_pass_is_acknowledged_at_once() {
 
 #[test]
 fn every_256th_pass_is_acknowledged_at_once() {
-    let mut node = Single::leased(1, None);
+    let mut node = Single::leased(1);
     for number in 1..=255 {
         let effects = node.receive(0, unwanted(number, &format!("l{number}")));
         assert!(number == 1 || effects.is_empty(), "{number}: {effects:?}");
@@ -75,10 +67,9 @@ fn every_256th_pass_is_acknowledged_at_once() {
 
 #[test]
 fn returning_token_acknowledges_one_pass() {
-    let mut node = Single::leased(1, None);
+    let mut node = Single::leased(1);
     // The member p2 wants both tokens.
-    let acknowledge = timer(Timer::Acknowledge, DELAY);
-    let repeat = timer(Timer::Repeat, REPEAT);
+    let (acknowledge, repeat) = (timer(Timer::Acknowledge, DELAY), timer(Timer::Repeat, REPEAT));
     let wanted = |number, lock| pass(number, lock, [0, 0, 1], [0; 3]);
     let effects = node.receive(0, wanted(1, "a"));
     assert_eq!(effects, [acknowledge, send(2, wanted(1, "a")), repeat]);
@@ -111,12 +102,10 @@ fn served_request_is_not_confirmed() {
     let mut node = with_token();
     node.lock(1, Wait::Queue);
     node.receive(2, request(2, 5));
-    let released = Effect::Emit(Event::Released { lock: name("a"), ticket: 1, fence: 8 });
     let token =
         Token { sequence: 8, wanted: vec![0, 0, 5], kind: Kind::Plain, ..Token::new(3, 0, false) };
     let passed = send(2, Body::Pass { number: 1, lock: name("a"), token });
-    let repeat = timer(Timer::Repeat, REPEAT);
-    assert_eq!(node.unlock(1), [released, passed, repeat]);
+    assert_eq!(node.unlock(1), [released(1, 8), passed, timer(Timer::Repeat, REPEAT)]);
     assert_eq!(node.fire(Timer::Acknowledge), []);
     // A late copy of the request follows the token.
     let forwarded = Body::Request { lock: name("a"), requester: 2, number: 5, hops: 2 };
@@ -126,18 +115,10 @@ fn served_request_is_not_confirmed() {
 /// The acknowledgement of a pass is lost. After the repetition, no more messages are sent.
 #[test]
 fn lost_acknowledgement_is_repeated() {
-    let mut clients = Clients::new(2, Mode::Rest, 1);
-    clients.run(REPEAT); // Both have a lease.
-    let lock = lock_with_home(2, 0);
-    clients.lock(1, lock.as_str(), Wait::Queue);
-    while clients.holders.is_empty() {
-        clients.run(Duration::from_millis(1));
-    }
-    clients.group.cut.insert((id(1), id(0)));
-    clients.run(2 * DELAY);
-    clients.group.cut.clear();
-    clients.run(10 * REPEAT);
-    let before = clients.group.sent;
-    clients.run(100 * REPEAT);
-    assert_eq!(clients.group.sent, before);
+    let mut net = Stepper::new(2, Mode::Rest);
+    net.input(1, lock(&lock_with_home(2, 0), 1));
+    net.deliver_except(|body| matches!(body, Body::PassAck(_)));
+    let before = net.sent;
+    net.tick(100);
+    assert_eq!(net.sent, before + 2, "the pass and its acknowledgement");
 }

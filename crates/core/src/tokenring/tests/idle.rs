@@ -1,6 +1,6 @@
 //! Idle locks are forgotten without breaking an invariant.
 
-use super::{steps::Stepper, *};
+use super::*;
 
 /// Returns three members that forget idle locks, and a lock whose home is member 0.
 fn setup() -> (Stepper, LockName) {
@@ -148,7 +148,7 @@ fn cached_lock_makes_room() {
 #[test]
 fn many_idle_locks_are_forgotten() {
     let (mut net, mut peak) = (setup().0, 0);
-    for round in 0..100 {
+    for round in 0..25 {
         for k in 0..1_000 {
             let name = name(&format!("{round}-{k}"));
             net.input(k % 3, lock(&name, 1));

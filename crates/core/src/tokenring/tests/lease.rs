@@ -2,100 +2,35 @@
 
 use super::*;
 
-pub(super) type Out = EffectOf<TokenRing>;
-
-const SECOND: u64 = 1_000_000_000;
-
-/// One member. Its clock begins at 10 s, and the lease is 5 s.
-pub(super) struct Single {
-    pub(super) machine: TokenRing,
-    view: View,
-    now: Time,
-    mutation: Option<Mutation>,
-}
-
-fn seconds(seconds: u64) -> Time {
-    Time::from_nanos(seconds * SECOND)
-}
-
 impl Single {
-    /// Creates the member at position `me` of `n`. It is in no view yet.
-    fn new(me: usize, n: usize, mutation: Option<Mutation>) -> Self {
-        let view = View { lease: Duration::from_secs(5), ..view(n, Mode::Rest) };
-        let machine = TokenRing::new(config(me));
-        let mut node = Self { machine, view, now: seconds(10), mutation };
-        for peer in (0..n).filter(|peer| *peer != me) {
-            node.handle(Input::LinkUp(id(peer)));
-        }
-        node
-    }
-
-    /// Creates a member of view 1 that has a lease until 15 s.
-    pub(super) fn leased(me: usize, mutation: Option<Mutation>) -> Self {
-        let mut node = Self::new(me, 3, mutation);
-        node.install(1, Placement::default());
-        node.echo((me + 1) % 3, 10);
-        node
-    }
-
     /// Like [`Self::leased`], in a group whose instances all know the current rules.
     fn with_current_rules(me: usize) -> Self {
-        let mut node = Self::new(me, 3, None);
-        node.view = with_current_rules(node.view.clone());
+        let mut node = Self::new(me, with_current_rules(view(3, Mode::Rest)));
         node.install(1, Placement::default());
-        node.echo((me + 1) % 3, 10);
+        node.renew();
         node
     }
 
     /// Like [`Self::leased`], and client 1 holds lock "a".
-    fn holder(mutation: Option<Mutation>) -> Self {
-        let mut node = Self::leased(0, mutation);
+    fn holder() -> Self {
+        let mut node = Self::leased(0);
         node.receive(1, pass(1, false));
         assert_eq!(node.granted(1), Some(8));
         node
     }
 
-    fn handle(&mut self, input: InputOf<TokenRing>) -> Vec<Out> {
-        mutated_effects_of(&mut self.machine, self.now, input, self.mutation)
-    }
-
-    fn command(&mut self, command: Command) -> Vec<Out> {
-        self.handle(Input::Command(command))
-    }
-
-    /// Installs the view with this number, as a member of the previous one.
-    fn install(&mut self, number: u64, placement: Placement) -> Vec<Out> {
-        self.view.number = number;
-        self.command(Command::Install { view: self.view.clone(), placement, joins: false })
-    }
-
-    /// Installs view 2 with the same members, and renews the lease.
-    fn install_next(&mut self, placement: Placement, joins: bool) -> Vec<Out> {
-        self.view.number = 2;
-        let effects = self.command(Command::Install { view: self.view.clone(), placement, joins });
-        self.echo(1, self.now.as_nanos() / SECOND);
+    /// Wedges, installs the next view and renews the lease. Returns the effects of installing.
+    fn next_view(&mut self, placement: Placement) -> Vec<Out> {
+        self.command(Command::Wedge);
+        let effects = self.install(self.view.number + 1, placement);
+        self.renew();
         effects
     }
 
-    pub(super) fn receive(&mut self, from: usize, body: Body) -> Vec<Out> {
-        self.handle(message(from, self.view.number, body))
-    }
-
-    /// Receives a stamp in which another member returns this member's reading of second `at`.
-    fn echo(&mut self, from: usize, at: u64) -> Vec<Out> {
-        self.receive(from, Body::Stamp { stamp: 1, echo: at * SECOND, answer: false, shares: true })
-    }
-
-    pub(super) fn fire(&mut self, timer: Timer) -> Vec<Out> {
-        self.handle(Input::Timer(timer))
-    }
-
-    pub(super) fn lock(&mut self, ticket: Ticket, wait: Wait) -> Vec<Out> {
-        self.handle(acquire(&name("a"), ticket, Access::Exclusive, wait))
-    }
-
-    pub(super) fn unlock(&mut self, ticket: Ticket) -> Vec<Out> {
-        self.handle(unlock(&name("a"), ticket))
+    /// Installs view 2 as a new member.
+    fn join(&mut self, placement: Placement) -> Vec<Out> {
+        self.view.number = 2;
+        self.command(Command::Install { view: self.view.clone(), placement, joins: true })
     }
 
     /// Returns the fence if the lock is granted at once.
@@ -134,25 +69,17 @@ fn pass(number: u64, fresh: bool) -> Body {
     Body::Pass { number, lock: name("a"), token }
 }
 
-fn stamp(to: usize, view: u64, at: u64, echo: u64, answer: bool) -> Out {
-    let body = Body::Stamp { stamp: at * SECOND, echo, answer, shares: true };
-    Effect::Send { to: To::One(id(to)), message: Message { view, body } }
+/// A stamp with the reading of second `at`.
+fn sent_stamp(to: usize, at: u64, echo: u64, answer: bool) -> Out {
+    send(to, stamp(at * SECOND, echo, answer))
 }
 
 fn lost(ticket: Ticket, fence: u64, reason: Loss) -> Out {
     Effect::Emit(Event::Lost { lock: name("a"), ticket, fence, reason })
 }
 
-fn released(ticket: Ticket, fence: u64) -> Out {
-    Effect::Emit(Event::Released { lock: name("a"), ticket, fence })
-}
-
 fn refused(ticket: Ticket, reason: Refusal) -> Out {
     Effect::Emit(Event::Refused { lock: name("a"), ticket, reason })
-}
-
-pub(super) fn timer(timer: Timer, after: Duration) -> Out {
-    Effect::SetTimer { timer, after }
 }
 
 fn sends(effects: &[Out]) -> usize {
@@ -169,8 +96,8 @@ fn placed(at: u16, fresh: bool) -> Placement {
 
 #[test]
 fn lease_starts_at_reading_returned_by_quorum() {
-    let mut node = Single::new(1, 3, None);
-    let stamps = [stamp(2, 1, 10, 0, true), stamp(0, 1, 10, 0, true)];
+    let mut node = Single::new(1, view(3, Mode::Rest));
+    let stamps = [sent_stamp(2, 10, 0, true), sent_stamp(0, 10, 0, true)];
     assert_eq!(node.install(1, Placement::default()), stamps);
     assert_eq!(node.lease(), Time::ZERO);
     node.now = seconds(12);
@@ -181,8 +108,7 @@ fn lease_starts_at_reading_returned_by_quorum() {
 #[test]
 fn lease_needs_quorum_with_tie_rule() {
     let lease = |me: usize, n: usize, echoes: &[(usize, u64)]| {
-        let mut node = Single::new(me, n, None);
-        node.install(1, Placement::default());
+        let mut node = Single::installed(me, n);
         node.now = seconds(14);
         for (from, at) in echoes {
             node.echo(*from, *at);
@@ -204,8 +130,7 @@ fn lease_needs_quorum_with_tie_rule() {
 #[test]
 fn no_grant_without_lease() {
     for (mutation, at_once) in [(None, false), (Some(Mutation::GrantsWithoutLease), true)] {
-        let mut node = Single::new(0, 3, mutation);
-        node.install(1, Placement::default());
+        let mut node = Single { mutation, ..Single::installed(0, 3) };
         node.receive(1, pass(1, false));
         assert_eq!(node.granted(1).is_some(), at_once, "{mutation:?}");
         if !at_once {
@@ -216,34 +141,34 @@ fn no_grant_without_lease() {
 
 #[test]
 fn reading_from_the_future_is_ignored() {
-    let mut node = Single::new(0, 3, None);
-    node.install(1, Placement::default());
+    let mut node = Single::installed(0, 3);
     node.echo(1, 11);
     assert_eq!((node.lease(), node.machine.status().ignored), (Time::ZERO, 1));
 }
 
 #[test]
 fn stamps_leave_with_heartbeats_and_answers() {
-    let mut node = Single::leased(0, None);
+    let mut node = Single::leased(0);
     node.now = seconds(11);
-    let beat = [stamp(1, 1, 11, 1, false), stamp(2, 1, 11, 0, false)];
+    let beat = [sent_stamp(1, 11, 1, false), sent_stamp(2, 11, 0, false)];
     assert_eq!(node.command(Command::Beat), beat);
     // A stamp that needs an answer gets it at once. The answer requests one in turn if that member
     // has not returned a reading yet.
-    let needs = |stamp| Body::Stamp { stamp, echo: 0, answer: true, shares: true };
-    assert_eq!(node.receive(1, needs(7)), [stamp(1, 1, 11, 7, false)]);
-    assert_eq!(node.receive(2, needs(9)), [stamp(2, 1, 11, 9, true)]);
-    assert_eq!(node.receive(2, needs(8)), [stamp(2, 1, 11, 9, true)], "the newest is echoed");
+    let needs = |reading| stamp(reading, 0, true);
+    assert_eq!(node.receive(1, needs(7)), [sent_stamp(1, 11, 7, false)]);
+    assert_eq!(node.receive(2, needs(9)), [sent_stamp(2, 11, 9, true)]);
+    assert_eq!(node.receive(2, needs(8)), [sent_stamp(2, 11, 9, true)], "the newest is echoed");
     // Less than half of the lease is left.
     node.now = seconds(13);
-    assert_eq!(node.command(Command::Beat), [stamp(1, 1, 13, 7, true), stamp(2, 1, 13, 9, true)]);
+    let beat = [sent_stamp(1, 13, 7, true), sent_stamp(2, 13, 9, true)];
+    assert_eq!(node.command(Command::Beat), beat);
 }
 
 // ---- Guards ----
 
 #[test]
 fn expired_guard_stays_invalid() {
-    let mut node = Single::holder(None);
+    let mut node = Single::holder();
     node.now = seconds(15);
     // The guard expires before the lease is renewed.
     assert_eq!(node.echo(1, 14), [lost(1, 8, Loss::LeaseEnded)]);
@@ -254,7 +179,7 @@ fn expired_guard_stays_invalid() {
 
 #[test]
 fn expired_guard_frees_token() {
-    let mut node = Single::holder(None);
+    let mut node = Single::holder();
     node.request_from(2);
     node.now = seconds(15);
     let effects = node.fire(Timer::Lease);
@@ -266,7 +191,7 @@ fn expired_guard_frees_token() {
 
 #[test]
 fn one_timer_serves_all_guards() {
-    let mut node = Single::leased(0, None);
+    let mut node = Single::leased(0);
     node.receive(1, pass(1, false));
     assert!(node.lock(1, Wait::Queue).contains(&timer(Timer::Lease, Duration::from_secs(5))));
     node.unlock(1);
@@ -283,18 +208,18 @@ fn one_timer_serves_all_guards() {
 
 #[test]
 fn removed_member_loses_guards() {
-    let mut node = Single::holder(None);
+    let mut node = Single::holder();
     node.lock(2, Wait::Queue);
     assert_eq!(node.command(Command::Out)[0], lost(1, 8, Loss::Excluded));
     assert_eq!((node.guards(), node.lease(), node.has_token()), (0, Time::ZERO, false));
     assert_eq!(node.machine.status().locks[0].waiters, 1, "the client still waits");
-    assert_eq!(sends(&node.install_next(Placement::default(), true)), 3, "it requests again");
+    assert_eq!(sends(&node.join(Placement::default())), 3, "it requests again");
 }
 
 /// The token must move on, because another member may have a lease.
 #[test]
 fn member_without_lease_passes_token_later() {
-    let mut node = Single::leased(0, None);
+    let mut node = Single::leased(0);
     node.now = seconds(16);
     node.receive(1, pass(1, false));
     node.lock(1, Wait::Queue);
@@ -308,7 +233,7 @@ fn member_without_lease_passes_token_later() {
 /// A wedged member grants, passes and accepts no token (V2), and returns no reading (H6).
 #[test]
 fn wedged_member_only_reports() {
-    let mut node = Single::holder(None);
+    let mut node = Single::holder();
     node.receive(1, Body::Pass { number: 3, lock: name("b"), token: Token::new(3, 4, true) });
     node.request_from(2);
     node.command(Command::Wedge);
@@ -336,15 +261,14 @@ fn wedged_member_only_reports() {
     for timer in [Timer::Acknowledge, Timer::Repeat] {
         assert_eq!(node.fire(timer), []);
     }
-    assert_eq!(node.receive(1, Body::Stamp { stamp: 9, echo: 0, answer: true, shares: true }), []);
+    assert_eq!(node.receive(1, stamp(9, 0, true)), []);
     node.command(Command::Wedge);
     assert_eq!(node.machine.report(), report, "the report is the same for every ballot");
 }
 
 #[test]
 fn own_vote_stays_at_promise() {
-    let mut node = Single::new(0, 2, None);
-    node.install(1, Placement::default());
+    let mut node = Single::installed(0, 2);
     let token = Token::new(2, 0, false);
     node.receive(1, Body::Pass { number: 1, lock: name("a"), token });
     assert_eq!(node.granted(1), Some(1));
@@ -356,7 +280,7 @@ fn own_vote_stays_at_promise() {
 
 #[test]
 fn wedged_member_counts_returned_readings() {
-    let mut node = Single::holder(None);
+    let mut node = Single::holder();
     node.now = seconds(12);
     node.command(Command::Wedge);
     node.now = seconds(14);
@@ -368,7 +292,7 @@ fn wedged_member_counts_returned_readings() {
 
 #[test]
 fn guard_survives_with_its_token() {
-    let mut node = Single::holder(None);
+    let mut node = Single::holder();
     node.lock(2, Wait::Queue);
     node.command(Command::Wedge);
     node.now = seconds(12);
@@ -383,33 +307,27 @@ fn guard_survives_with_its_token() {
 
 #[test]
 fn guard_without_token_is_lost() {
-    let mut node = Single::holder(None);
-    node.command(Command::Wedge);
-    let effects = node.install_next(placed(1, false), false);
-    assert_eq!(node.guards(), 0);
-    assert!(effects.contains(&lost(1, 8, Loss::Elsewhere)));
-    // A replaced token is a different one.
-    let mut node = Single::holder(None);
-    node.command(Command::Wedge);
-    node.install_next(placed(0, true), false);
-    assert_eq!(node.guards(), 0);
+    // The token is placed elsewhere, or it is replaced with a new one here.
+    for placement in [placed(1, false), placed(0, true)] {
+        let mut node = Single::holder();
+        assert!(node.next_view(placement).contains(&lost(1, 8, Loss::Elsewhere)));
+        assert_eq!(node.guards(), 0);
+    }
 }
 
 #[test]
 fn expired_guard_is_lost_before_next_view() {
-    let mut node = Single::holder(None);
+    let mut node = Single::holder();
     node.command(Command::Wedge);
     node.now = seconds(15);
-    let effects = node.install_next(placed(0, false), false);
-    assert_eq!(effects[0], lost(1, 8, Loss::LeaseEnded));
+    assert_eq!(node.next_view(placed(0, false))[0], lost(1, 8, Loss::LeaseEnded));
 }
 
 #[test]
 fn fence_contains_view() {
     for (mutation, has_view) in [(None, true), (Some(Mutation::ViewNotInFence), false)] {
-        let mut node = Single::leased(0, mutation);
-        node.command(Command::Wedge);
-        node.install_next(placed(0, false), false);
+        let mut node = Single { mutation, ..Single::leased(0) };
+        node.next_view(placed(0, false));
         let first = if has_view { first_fence(&node.view) } else { 1 };
         assert_eq!(node.granted(1), Some(first));
     }
@@ -419,12 +337,11 @@ fn fence_contains_view() {
 #[test]
 fn views_of_same_number_have_different_fences() {
     let fence = |instance| {
-        let mut node = Single::leased(0, None);
-        node.command(Command::Wedge);
+        let mut node = Single::leased(0);
         let mut members = node.view.members.to_vec();
         members[2].life = InstanceId(instance);
         node.view.members = members.into();
-        node.install_next(placed(0, false), false);
+        node.next_view(placed(0, false));
         node.granted(1).expect("it has a lease")
     };
     let [first, other] = [fence(1000), fence(1001)];
@@ -434,14 +351,12 @@ fn views_of_same_number_have_different_fences() {
 
 #[test]
 fn no_grants_after_last_view() {
-    let mut node = Single::leased(0, None);
-    node.install((1 << 23) + 1, placed(0, false));
-    node.echo(1, 10);
-    assert_eq!(node.lock(1, Wait::Queue), [refused(1, Refusal::FencesUsedUp)]);
-    let mut node = Single::new(0, 3, None);
-    node.install(1 << 23, placed(0, false));
-    node.echo(1, 10);
+    let (mut node, last) = (Single::leased(0), 1 << 23);
+    node.install(last, placed(0, false));
     assert_eq!(node.granted(1), Some(first_fence(&node.view)));
+    node.unlock(1);
+    node.next_view(placed(0, false));
+    assert_eq!(node.lock(2, Wait::Queue), [refused(2, Refusal::FencesUsedUp)]);
 }
 
 /// ⌈5 s · 1.1 / 0.9⌉ + 1 ns.
@@ -450,9 +365,8 @@ const EMBARGO: Duration = Duration::from_nanos(6_111_111_113);
 #[test]
 fn replaced_token_waits_for_embargo() {
     for (mutation, wait) in [(None, Some(EMBARGO)), (Some(Mutation::NoEmbargo), None)] {
-        let mut node = Single::leased(0, mutation);
-        node.command(Command::Wedge);
-        let effects = node.install_next(placed(0, true), false);
+        let mut node = Single { mutation, ..Single::leased(0) };
+        let effects = node.next_view(placed(0, true));
         assert!(effects.contains(&Effect::Emit(Event::Regenerated { lock: name("a") })));
         let effects = node.lock(1, Wait::Queue);
         assert_eq!(fence(&effects).is_some(), wait.is_none());
@@ -473,21 +387,19 @@ fn replaced_token_waits_for_embargo() {
 
 #[test]
 fn new_member_waits_for_embargo() {
-    let mut node = Single::new(0, 3, None);
-    let placement = Placement { lost: false, ..placed(0, true) };
-    node.install_next(placement, true);
+    let mut node = Single::new(0, view(3, Mode::Rest));
+    node.join(Placement { lost: false, ..placed(0, true) });
+    node.renew();
     assert_eq!(node.granted(1), None);
     assert!(node.machine.status().embargo_until > node.now);
     // Before view 1 there were no guards.
-    let mut node = Single::new(0, 3, None);
-    node.install(1, Placement::default());
-    assert_eq!(node.machine.status().embargo_until, Time::ZERO);
+    assert_eq!(Single::installed(0, 3).machine.status().embargo_until, Time::ZERO);
 }
 
 #[test]
 fn second_loss_prolongs_embargo_by_old_rules() {
-    let mut node = Single::leased(0, None);
-    node.install_next(placed(0, true), false);
+    let mut node = Single::leased(0);
+    node.next_view(placed(0, true));
     node.now = seconds(12);
     node.install(3, placed(0, true));
     assert_eq!(node.machine.status().embargo_until, seconds(12) + EMBARGO);
@@ -499,10 +411,8 @@ fn second_loss_prolongs_embargo_by_old_rules() {
 #[test]
 fn unknown_lock_waits_by_old_rules() {
     let me = home(&view(3, Mode::Rest), &name("a"));
-    let mut node = Single::leased(me, None);
-    node.command(Command::Wedge);
-    node.install(2, Placement { lost: true, unknown_fresh: true, tokens: vec![] });
-    node.echo((me + 1) % 3, 10);
+    let mut node = Single::leased(me);
+    node.next_view(Placement { lost: true, unknown_fresh: true, tokens: vec![] });
     assert_eq!(node.granted(1), None);
     assert!(node.has_token());
 }
@@ -512,14 +422,11 @@ fn unknown_lock_waits_only_after_loss_of_home() {
     let me = home(&with_current_rules(view(3, Mode::Rest)), &name("a"));
     for unknown_fresh in [false, true] {
         let mut node = Single::with_current_rules(me);
-        node.command(Command::Wedge);
-        node.install(2, Placement { lost: true, unknown_fresh, tokens: vec![] });
-        node.echo((me + 1) % 3, 10);
+        node.next_view(Placement { lost: true, unknown_fresh, tokens: vec![] });
         assert_eq!(node.granted(1).is_none(), unknown_fresh);
         // The next loss does not concern the lock.
         node.now = seconds(10) + EMBARGO;
-        node.install(3, Placement { lost: true, ..Placement::default() });
-        node.echo((me + 1) % 3, 16);
+        node.next_view(Placement { lost: true, ..Placement::default() });
         assert!(node.guards() == 1 || node.granted(2).is_some());
     }
 }
@@ -529,20 +436,18 @@ fn unknown_lock_waits_only_after_loss_of_home() {
 fn wait_outlasts_view_with_earlier_version() {
     let me = home(&with_current_rules(view(3, Mode::Rest)), &name("a"));
     let mut node = Single::with_current_rules(me);
-    node.install(2, Placement { lost: true, ..Placement::default() });
-    node.install(3, Placement { unknown_fresh: true, ..Placement::default() });
-    node.install(4, Placement::default());
-    node.echo((me + 1) % 3, 10);
+    node.next_view(Placement { lost: true, ..Placement::default() });
+    node.next_view(Placement { unknown_fresh: true, ..Placement::default() });
+    node.next_view(Placement::default());
     assert_eq!(node.granted(1), None);
 }
 
 #[test]
 fn later_loss_does_not_prolong_wait() {
     let mut node = Single::with_current_rules(0);
-    node.install_next(placed(0, true), false);
+    node.next_view(placed(0, true));
     node.now = seconds(12);
-    node.install(3, placed(0, true));
-    node.echo(1, 12);
+    node.next_view(placed(0, true));
     let after = EMBARGO.checked_sub(Duration::from_secs(2)).unwrap();
     assert!(node.lock(1, Wait::Queue).contains(&timer(Timer::Embargo, after)));
     node.now = seconds(10) + EMBARGO;
@@ -555,7 +460,7 @@ fn loss_of_permit_holder_restarts_wait() {
     let mut node = Single::with_current_rules(0);
     let mut placement = placed(0, true);
     placement.tokens[0].taken = vec![Taken { at: 2, fence: 1, slots: vec![0] }];
-    node.install_next(placement, false);
+    node.next_view(placement);
     node.now = seconds(12);
     node.view.members = node.view.members[..2].into();
     node.view.ring = [0, 1].into();
@@ -567,24 +472,19 @@ fn loss_of_permit_holder_restarts_wait() {
 fn token_is_fresh_until_its_wait_ends() {
     for (now, is_fresh) in [(seconds(12), true), (seconds(10) + EMBARGO, false)] {
         let mut node = Single::with_current_rules(0);
-        node.install_next(placed(0, true), false);
+        node.next_view(placed(0, true));
         node.now = now;
         node.echo(1, 12);
-        let effects = node.request_from(2);
-        let fresh = effects.iter().find_map(|effect| match effect {
-            Effect::Send { message: Message { body: Body::Pass { token, .. }, .. }, .. } => {
-                Some(token.fresh)
-            }
-            _ => None,
-        });
-        assert_eq!(fresh, Some(is_fresh));
+        let token = Token { wanted: vec![0, 0, 1], ..Token::new(3, 0, is_fresh) };
+        let message = Message { view: 2, body: Body::Pass { number: 1, lock: name("a"), token } };
+        assert!(node.request_from(2).contains(&Effect::Send { to: To::One(id(2)), message }));
     }
 }
 
 #[test]
 fn passed_token_stays_fresh() {
-    let mut node = Single::leased(0, None);
-    node.install_next(Placement { lost: true, ..Placement::default() }, false);
+    let mut node = Single::leased(0);
+    node.next_view(Placement { lost: true, ..Placement::default() });
     node.receive(1, pass(1, true));
     assert_eq!(node.granted(1), None);
 }
@@ -592,9 +492,9 @@ fn passed_token_stays_fresh() {
 #[test]
 fn home_creates_no_second_token() {
     let me = home(&view(3, Mode::Rest), &name("a"));
-    let mut node = Single::leased(me, None);
+    let mut node = Single::leased(me);
     let holder = (me + 1) % 3;
-    node.install_next(placed(holder as u16, false), false);
+    node.next_view(placed(holder as u16, false));
     let effects = node.request_from(((me + 2) % 3) as u16);
     assert!(matches!(&effects[..], [Effect::Send { to: To::One(to), .. }] if *to == id(holder)));
     assert!(!node.has_token());
@@ -605,7 +505,7 @@ fn home_creates_no_second_token() {
 
 #[test]
 fn waiting_client_requests_again_in_next_view() {
-    let mut node = Single::leased(0, None);
+    let mut node = Single::leased(0);
     let away = lock_with_home(3, 1);
     for (ticket, wait) in [(1, Wait::Try), (2, Wait::Queue)] {
         node.handle(acquire(&away, ticket, Access::Exclusive, wait));
@@ -618,19 +518,19 @@ fn waiting_client_requests_again_in_next_view() {
 
 #[test]
 fn message_of_other_view_is_ignored() {
-    let mut node = Single::leased(0, None);
-    node.install_next(Placement::default(), false);
+    let mut node = Single::leased(0);
+    node.next_view(Placement::default());
     node.handle(message(1, 1, pass(1, false)));
     assert!(!node.has_token());
     // Installing the same view again has no effect.
-    let mut node = Single::holder(None);
+    let mut node = Single::holder();
     assert_eq!(node.install(1, Placement::default()), []);
     assert_eq!(node.guards(), 1);
 }
 
 #[test]
 fn leaving_member_dismisses_clients() {
-    let mut node = Single::holder(None);
+    let mut node = Single::holder();
     node.lock(2, Wait::Queue);
     node.request_from(2);
     let effects = node.command(Command::Leave);

@@ -1,6 +1,6 @@
 //! Shared and counted locks: how permits are granted and recalled.
 
-use super::{steps::Stepper, *};
+use super::*;
 use Access::{Counted, Exclusive, Shared};
 
 /// The lock of these tests, whose home is member 0.
@@ -143,6 +143,17 @@ fn late_answer_does_not_end_newer_permit() {
 }
 
 #[test]
+fn try_does_not_wait() {
+    let mut net = Stepper::new(3, Mode::Rest);
+    net.try_lock(1, 1, Exclusive);
+    net.try_lock(2, 2, Exclusive);
+    assert_eq!(net.refusals(), [(2, Refusal::NotAvailable)]);
+    net.release(1, 1);
+    net.try_lock(2, 3, Exclusive);
+    assert_eq!(net.grants(), [(1, 1, 0), (3, 2, 0)]);
+}
+
+#[test]
 fn try_recalls_permits() {
     let mut net = Stepper::new(3, Mode::Rest);
     net.want(1, 1, Shared);
@@ -178,16 +189,13 @@ fn try_is_refused_when_token_leaves() {
 #[test]
 fn sharing_waits_for_stamp_of_new_member() {
     let mut net = Stepper::new(3, Mode::Rest);
-    let mut next = view(3, Mode::Rest);
-    let mut members = next.members.to_vec();
-    (members[2].life, members[2].incarnation, next.number) = (InstanceId(9), 2, 2);
-    next.members = members.into();
+    let restarted = Member { life: InstanceId(9), incarnation: 2, ..member(2) };
+    let next = View { number: 2, ..view_of([member(0), member(1), restarted]) };
     let install = Command::Install { view: next, placement: Placement::default(), joins: false };
     net.input(0, Input::Command(install));
     net.want(0, 1, Shared);
     assert_eq!((net.grants().len(), net.refusals().len()), (0, 0));
-    let body = Body::Stamp { stamp: 9, echo: 0, answer: false, shares: true };
-    net.input(0, message(2, 2, body));
+    net.input(0, message(2, 2, stamp(9, 0, false)));
     assert_eq!((net.grants().len(), net.refusals().len()), (1, 0));
 }
 

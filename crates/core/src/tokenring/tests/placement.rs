@@ -14,12 +14,11 @@ struct Change {
 }
 
 fn change() -> Change {
-    let received = || vec![Received::default(); 3];
-    let report = || Some(Report { received: received(), ..Report::default() });
+    let report = Report { received: vec![Received::default(); 3], ..Report::default() };
     Change {
         old: view(3, Mode::Rest),
         placement: Placement::default(),
-        reports: vec![report(), report(), report()],
+        reports: vec![Some(report); 3],
         leavers: vec![],
         survivors: vec![0, 1, 2],
     }
@@ -49,9 +48,8 @@ impl Change {
     }
 
     fn next(&self) -> View {
-        let members = self.survivors.iter().map(|p| self.old.members[*p].clone()).collect();
-        let ring = (0..self.survivors.len() as u16).collect();
-        View { number: 2, members, ring, ..self.old.clone() }
+        let members = self.survivors.iter().map(|p| self.old.members[*p].clone());
+        View { number: 2, mode: self.old.mode, ..view_of(members) }
     }
 
     fn place(&self) -> Placement {
@@ -85,8 +83,7 @@ fn token_stays_with_surviving_member() {
     // The position of the member changes, and a fresh token stays fresh.
     change.lose(0);
     change.report(2).held[0].fresh = true;
-    let placement = change.place();
-    assert_eq!(placement.tokens, [Placed { hops: 7, fresh: true, ..placed("a", 1) }]);
+    assert_eq!(change.place().tokens, [Placed { hops: 7, fresh: true, ..placed("a", 1) }]);
 }
 
 #[test]
@@ -205,19 +202,14 @@ fn member_without_memory_counts_as_lost() {
 
 #[test]
 fn few_homes_move_with_members() {
-    let (old, names) = (view(5, Mode::Rest), (0..1_000).map(|k| name(&format!("l{k}"))));
-    let next = view(4, Mode::Rest);
+    let (old, next) = (view(5, Mode::Rest), view(4, Mode::Rest));
     let mut moved = 0;
-    for lock in names {
+    for lock in (0..1_000).map(|k| name(&format!("l{k}"))) {
         let (before, after) = (home(&old, &lock), home(&next, &lock));
         assert!(before == after || before == 4, "only homes at the removed member move");
         moved += usize::from(before == 4);
     }
     assert!((150..250).contains(&moved), "{moved}");
-}
-
-fn permits(lock: &str, fence: u64) -> Permits {
-    Permits { lock: name(lock), kind: Kind::Plain, fence, slots: vec![0] }
 }
 
 /// H8: the member whose client has a permit is the authority on it.
@@ -228,7 +220,8 @@ fn permits_are_placed_as_reported() {
     change.report(0).held[0].kind = Kind::Plain;
     // The token lists the permits of two members. One of them has ended.
     change.report(0).held[0].taken = 0b110;
-    change.report(2).permits.push(permits("a", 4));
+    let permits = Permits { lock: name("a"), kind: Kind::Plain, fence: 4, slots: vec![0] };
+    change.report(2).permits.push(permits);
     let taken = |at| Taken { at, fence: 4, slots: vec![0] };
     let plain = |at| Placed { kind: Kind::Plain, ..placed("a", at) };
     assert_eq!(change.place().tokens, [Placed { taken: vec![taken(2)], ..plain(0) }]);
@@ -240,8 +233,8 @@ fn permits_are_placed_as_reported() {
 
     // The token is lost, and only the readers know of the lock.
     change.report(0).held.clear();
-    let anew = Placed { kind: Kind::Plain, taken: vec![taken(1)], ..change.regenerated("a") };
-    assert_eq!(change.place().tokens, [anew]);
+    let replaced = Placed { kind: Kind::Plain, taken: vec![taken(1)], ..change.regenerated("a") };
+    assert_eq!(change.place().tokens, [replaced]);
 }
 
 #[test]
@@ -259,15 +252,12 @@ fn older_half_of_members_are_homes() {
     let homes = |view: &View| -> BTreeSet<usize> {
         (0..200).map(|k| home(view, &name(&format!("l{k}")))).collect()
     };
-    let mut view = with_current_rules(view(5, Mode::Rest));
-    let ages = view.members.iter().zip([4, 1, 3, 1, 2]);
-    let members = ages.map(|(member, incarnation)| Member { incarnation, ..member.clone() });
-    let mut members: Vec<Member> = members.collect();
-    view.members = members.clone().into();
+    let members = (0..5).map(|i| Member { incarnation: [4, 1, 3, 1, 2][i], ..member(i) });
+    let view = with_current_rules(view_of(members));
     assert_eq!(homes(&view), [1, 3, 4].into());
-    members[0].life = InstanceId(7);
-    view.members = members.into();
-    assert_eq!(homes(&view), (0..5).collect());
+    // With one member of version 0.1, all members are homes.
+    let mixed = view_of(view.members[..4].iter().cloned().chain([member(4)]));
+    assert_eq!(homes(&mixed), (0..5).collect());
 }
 
 #[test]

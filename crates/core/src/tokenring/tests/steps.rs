@@ -1,117 +1,76 @@
-//! Single interleavings that a random network seldom produces.
+//! Turns, circulation and limits, each in one interleaving.
 
 use super::*;
-use alloc::collections::VecDeque;
+use crate::testing::{Faults, Group};
 
-/// Members whose messages are delivered in order when a test says so.
-pub(super) struct Stepper {
-    pub(super) members: Vec<TokenRing>,
-    /// The messages in flight, with sender and receiver.
-    pub(super) queue: VecDeque<(usize, usize, Message)>,
-    pub(super) events: Vec<(usize, Event)>,
-    timers: BTreeSet<(usize, Timer)>,
-    now: Time,
-    mutation: Option<Mutation>,
+#[test]
+fn local_relock_sends_no_messages() {
+    let (mut net, name) = (Stepper::new(3, Mode::Rest), lock_with_home(3, 0));
+    net.lock(1, &name, 0);
+    let before = net.sent;
+    for ticket in 1..=10 {
+        net.unlock(1, &name, ticket - 1);
+        net.lock(1, &name, ticket);
+    }
+    net.tick(50);
+    assert_eq!((net.sent, net.grants().len()), (before, 11));
 }
 
-impl Stepper {
-    /// Creates `n` members of view 1 that have a lease.
-    pub(super) fn new(n: usize, mode: Mode) -> Self {
-        let config = |i| Config { locks_max: 100_000, waiters_max: 100_000, ..config(i) };
-        let mut net = Self {
-            members: (0..n).map(config).map(TokenRing::new).collect(),
-            queue: VecDeque::new(),
-            events: Vec::new(),
-            timers: BTreeSet::new(),
-            now: Time::from_nanos(1_000),
-            mutation: None,
-        };
-        for i in 0..n {
-            (0..n).filter(|j| *j != i).for_each(|j| net.input(i, Input::LinkUp(id(j))));
-            net.input(i, Input::Command(install_first(&view(n, mode))));
-        }
-        net.deliver_except(|body| !matches!(body, Body::Stamp { .. }));
-        net
-    }
+#[test]
+fn member_passes_token_after_its_turn() {
+    let (mut net, name) = (Stepper::new(2, Mode::Rest), name("default"));
+    (1..=20).for_each(|ticket| net.lock(0, &name, ticket));
+    net.lock(1, &name, 21);
+    (1..=3).for_each(|ticket| net.unlock(0, &name, ticket));
+    assert_eq!(net.tickets(), [1, 2, 3, 21]);
+}
 
-    pub(super) fn input(&mut self, i: usize, input: InputOf<TokenRing>) {
-        for effect in mutated_effects_of(&mut self.members[i], self.now, input, self.mutation) {
-            match effect {
-                Effect::Send { to, message } => {
-                    let copies = to.peers().iter().map(|peer| (i, index(*peer), message.clone()));
-                    self.queue.extend(copies);
-                }
-                Effect::SetTimer { timer, .. } => _ = self.timers.insert((i, timer)),
-                Effect::CancelTimer(timer) => _ = self.timers.remove(&(i, timer)),
-                Effect::Emit(event) => self.events.push((i, event)),
-                _ => {}
-            }
-        }
+#[test]
+fn circulating_token_visits_all_members() {
+    let mut group = Group::new((0..4).map(|i| (id(i), TokenRing::new(config(i)))), 1);
+    group.start();
+    (0..4)
+        .for_each(|i| group.input(id(i), Input::Command(install_first(&view(4, Mode::Circulate)))));
+    group.faults = Faults { loss: 20, duplication: 20 };
+    group.run(Duration::from_secs(20));
+    assert!(group.events.len() > 40, "{:?}", group.events);
+    for (i, (_, event)) in group.events.iter().enumerate() {
+        assert_eq!(*event, Event::Token { view: 1, hop: i as u64 + 1, from: id(i % 4) });
     }
+}
 
-    /// Delivers all messages and acknowledgements.
-    pub(super) fn deliver(&mut self) {
-        self.deliver_except(|_| false);
-    }
+#[test]
+fn circulating_token_serves_one_waiter_per_visit() {
+    let (mut net, name) = (Stepper::new(3, Mode::Circulate), name("default"));
+    (0..6).for_each(|ticket| net.lock(ticket as usize % 3, &name, ticket));
+    (0..6).for_each(|ticket| net.unlock(ticket as usize % 3, &name, ticket));
+    assert_eq!(net.tickets(), [0, 1, 2, 3, 4, 5]);
+}
 
-    pub(super) fn deliver_except(&mut self, is_lost: impl Fn(&Body) -> bool) {
-        loop {
-            while let Some((from, to, message)) = self.queue.pop_front() {
-                if !is_lost(&message.body) {
-                    self.input(to, Input::Message { from: id(from), message });
-                }
-            }
-            let ack = self.timers.extract_if(.., |(_, timer)| *timer == Timer::Acknowledge).next();
-            let Some((i, timer)) = ack else { return };
-            self.input(i, Input::Timer(timer));
-        }
-    }
+#[test]
+fn unreachable_successor_is_reported() {
+    let mut net = Stepper::new(2, Mode::Circulate);
+    net.input(0, Input::LinkDown(id(1)));
+    net.tick(20);
+    assert!(net.events.contains(&(0, Event::WaitingFor(id(1)))));
+    assert_eq!(net.members[0].status().waiting_for, Some(id(1)));
+}
 
-    /// Lets 100 ms pass, fires all timers and delivers all messages, this many times.
-    pub(super) fn tick(&mut self, times: usize) {
-        for _ in 0..times {
-            self.now = self.now + Duration::from_millis(100);
-            for (i, timer) in core::mem::take(&mut self.timers) {
-                self.input(i, Input::Timer(timer));
-            }
-            self.deliver();
-        }
+#[test]
+fn invalid_messages_are_ignored() {
+    let mut node = Single::installed(0, 2);
+    let pass = |number, token| Body::Pass { number, lock: name("a"), token };
+    for body in [
+        pass(1, Token::new(5, 0, false)),
+        pass(u64::MAX, Token::new(2, 0, false)),
+        pass(1, Token::new(2, u64::MAX, false)),
+        pass(1, Token { sequence: u64::MAX, ..Token::new(2, 0, false) }),
+        Body::Request { lock: name("a"), requester: 9, number: 1, hops: 0 },
+        stamp(1, u64::MAX, false),
+    ] {
+        node.receive(1, body);
     }
-
-    /// Requests a lock exclusively, and delivers all messages.
-    pub(super) fn lock(&mut self, i: usize, name: &LockName, ticket: Ticket) {
-        self.input(i, lock(name, ticket));
-        self.deliver();
-    }
-
-    /// Releases a lock, and delivers all messages.
-    pub(super) fn unlock(&mut self, i: usize, name: &LockName, ticket: Ticket) {
-        self.input(i, unlock(name, ticket));
-        self.deliver();
-    }
-
-    /// Returns the members that have the token of a lock.
-    pub(super) fn token_at(&self, name: &LockName) -> Vec<usize> {
-        let has_token = |i: &usize| self.members[*i].tokens().any(|(lock, _)| lock == name);
-        (0..self.members.len()).filter(has_token).collect()
-    }
-
-    /// Returns ticket, fence and slot of each grant so far.
-    pub(super) fn grants(&self) -> Vec<(Ticket, u64, u16)> {
-        let grant = |(_, event): &(usize, Event)| match event {
-            Event::Granted { ticket, fence, slot, .. } => Some((*ticket, *fence, *slot)),
-            _ => None,
-        };
-        self.events.iter().filter_map(grant).collect()
-    }
-
-    pub(super) fn refusals(&self) -> Vec<(Ticket, Refusal)> {
-        let refusal = |(_, event): &(usize, Event)| match event {
-            Event::Refused { ticket, reason, .. } => Some((*ticket, reason.clone())),
-            _ => None,
-        };
-        self.events.iter().filter_map(refusal).collect()
-    }
+    assert_eq!((node.machine.status().ignored, node.machine.tokens().count()), (6, 0));
 }
 
 #[test]
@@ -176,7 +135,7 @@ fn relock_request_travels_in_token() {
         assert!(net.queue.iter().all(|(.., message)| matches!(message.body, Body::Pass { .. })));
         net.deliver();
         net.unlock(1, &name("default"), 2);
-        net.grants().iter().map(|(ticket, ..)| *ticket).collect::<Vec<_>>()
+        net.tickets()
     };
     assert_eq!(tickets(None), [1, 2, 3]);
     assert_eq!(tickets(Some(Mutation::EndlessTurn)), [1, 3]);
