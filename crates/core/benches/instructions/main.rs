@@ -1,7 +1,7 @@
-//! Counts the instructions of the core's common operations, and compares them with the recorded counts.
+//! Counts the instructions of the core's common operations, and compares them with recorded counts.
 //!
-//! A group of nodes works in this process. The inputs of one node are recorded and repeated at a copy of it under
-//! valgrind, which counts the instructions. Without clock and randomness, the counts depend only on the code, the
+//! A group of nodes works in this process. The inputs of one node are recorded, and repeated at a
+//! copy of it under valgrind. Without clock and randomness, the counts depend only on the code, the
 //! compiler and the allocator, and not on how busy the machine is.
 //!
 //! ```text
@@ -61,11 +61,8 @@ fn compare(counted: &[(&str, u64)]) -> ExitCode {
         };
         let is_off = now.abs_diff(*before) * 1000 > before * TOLERANCE;
         differs |= is_off;
-        let change = per_cent(*now, *before);
-        println!(
-            "{name:44} {now:>12} {before:>12} {change:>+7.1}%{}",
-            if is_off { " !" } else { "" }
-        );
+        let (change, mark) = (per_cent(*now, *before), if is_off { " !" } else { "" });
+        println!("{name:44} {now:>12} {before:>12} {change:>+7.1}%{mark}");
     }
     if compiler != rustc() {
         println!("\nThe recorded counts are for another compiler, so they are not compared:");
@@ -132,12 +129,12 @@ fn execute(path: &Path) {
     let (mut node, mut rng) = (work.node, rand_core::SeedableRng::seed_from_u64(1));
     let mut effects: Vec<EffectOf<Node>> = Vec::with_capacity(1024);
     let mut inputs = 0;
-    for arrival in work.inputs {
-        if path.filter.is_none_or(|filter| filter(&arrival.1)) {
+    for (now, input) in work.inputs {
+        if path.filter.is_none_or(|filter| filter(&input)) {
             inputs += 1;
-            counted_input(&mut node, arrival, &mut rng, &mut effects);
+            counted_input(&mut node, (now, input), &mut rng, &mut effects);
         } else {
-            other_input(&mut node, arrival, &mut rng, &mut effects);
+            node.handle(input, &mut Context::new(now, &mut rng, &mut effects));
         }
         effects.clear();
     }
@@ -145,7 +142,7 @@ fn execute(path: &Path) {
     println!("{}", if path.filter.is_none() { work.operations } else { inputs });
 }
 
-/// Handles an input that belongs to the operation. Valgrind counts the instructions in this function.
+/// Handles an input of the operation. Valgrind counts only the instructions in this function.
 #[inline(never)]
 fn counted_input(
     node: &mut Node,
@@ -155,16 +152,4 @@ fn counted_input(
 ) {
     node.handle(input, &mut Context::new(now, rng, effects));
     black_box("counted");
-}
-
-/// Handles any other input.
-#[inline(never)]
-fn other_input(
-    node: &mut Node,
-    (now, input): network::Arrival,
-    rng: &mut Rng,
-    effects: &mut Vec<EffectOf<Node>>,
-) {
-    node.handle(input, &mut Context::new(now, rng, effects));
-    black_box("not");
 }

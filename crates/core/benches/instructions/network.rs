@@ -40,9 +40,8 @@ pub(crate) struct Network {
 impl Network {
     /// Nodes with links to each other that have created their group.
     pub(crate) fn new(configs: Vec<node::Config>, application: Application) -> Self {
-        let nodes: Vec<Node> = configs.into_iter().map(Node::new).collect();
         let mut network = Self {
-            nodes,
+            nodes: configs.into_iter().map(Node::new).collect(),
             now: Time::ZERO,
             rng: rand_core::SeedableRng::seed_from_u64(1),
             application,
@@ -69,12 +68,12 @@ impl Network {
     /// Handles the next input or timer. Returns false if there is none.
     pub(crate) fn step(&mut self) -> bool {
         let due = |(_, at): &(&(usize, Timer), &Option<Time>)| at.is_some_and(|at| at <= self.now);
-        let boundary = |(_, at): &(&(usize, Timer), &Option<Time>)| at.is_none();
+        let batch_end = |(_, at): &(&(usize, Timer), &Option<Time>)| at.is_none();
         let (node, input) = if let Some((key, _)) = self.timers.iter().find(due) {
             (key.0, Input::Timer(key.1))
         } else if let Some(next) = self.queue.pop_front() {
             next
-        } else if let Some((key, _)) = self.timers.iter().find(boundary) {
+        } else if let Some((key, _)) = self.timers.iter().find(batch_end) {
             (key.0, Input::Timer(key.1))
         } else {
             return false;
@@ -94,6 +93,7 @@ impl Network {
         true
     }
 
+    /// Handles inputs until none is left.
     pub(crate) fn settle(&mut self) {
         while self.step() {}
     }
@@ -131,7 +131,7 @@ impl Network {
 }
 
 /// The protocol that a group runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Part {
     Lock,
     Order,

@@ -63,9 +63,9 @@ pub(crate) const PATHS: &[Path] = &[
     per_input("order of 5: receive a clock", order::<5>, is_clock),
     per_input("gossip: publish a rumor", gossip::<0>, is_publish),
     per_input("gossip: forward a rumor", gossip::<1>, is_rumor),
-    per_input("gossip of 5,000: add a member", crowd, is_members),
-    per_input("gossip of 5,000: forward a rumor", crowd, is_delegated),
-    per_input("gossip of 5,000: compare a different table", crowd, is_table),
+    per_input("gossip of 5,000: add a member", large_network, is_members),
+    per_input("gossip of 5,000: forward a rumor", large_network, is_delegated),
+    per_input("gossip of 5,000: compare a different table", large_network, is_table),
     per_input("node: receive a heartbeat", heartbeats, is_heartbeat),
 ];
 
@@ -95,11 +95,8 @@ fn lock() -> Work {
     let (lock, access, wait) = (LockName::default_lock(), Access::Exclusive, Wait::Queue);
     let mut network = Network::new(configs(3, Part::Lock), relock);
     for node in 0..3 {
-        let lock = lock.clone();
-        network.command(
-            node,
-            Command::Lock(tokenring::Command::Lock { lock, ticket: 1, access, wait }),
-        );
+        let command = tokenring::Command::Lock { lock: lock.clone(), ticket: 1, access, wait };
+        network.command(node, Command::Lock(command));
     }
     record(&mut network, 1, |network| {
         // A round ends with the next grant at the first node.
@@ -147,10 +144,10 @@ fn gossip<const AT: usize>() -> Work {
 }
 
 /// The number of members in the large network. Each has published a rumor.
-const CROWD: usize = 5_000;
+const MEMBERS: usize = 5_000;
 
 /// Gossip in a large network. These counts must not grow with the number of members.
-fn crowd() -> Work {
+fn large_network() -> Work {
     let mut config = configs(3, Part::Gossip).swap_remove(0);
     let (address, in_group, known) = (String::new(), false, Vec::new());
     let gossip = config.gossip.as_mut().expect("gossip is enabled");
@@ -167,11 +164,9 @@ fn crowd() -> Work {
     let receive = |message| Input::Message { from, message: Message::Gossip(message) };
     handle(&mut node, Input::Start(None));
     handle(&mut node, Input::LinkUp(from));
-    handle(
-        &mut node,
-        receive(gossip::Message::Neighbor { hash: 0, answer: false, by_parts: true }),
-    );
-    for n in 0..CROWD {
+    let neighbor = gossip::Message::Neighbor { hash: 0, answer: false, by_parts: true };
+    handle(&mut node, receive(neighbor));
+    for n in 0..MEMBERS {
         let members = vec![member(n)];
         handle(&mut node, receive(gossip::Message::Members { level: LAST_LEVEL, members }));
     }
@@ -180,13 +175,13 @@ fn crowd() -> Work {
             handle(&mut node, Input::LinkUp(name.id()));
         }
     }
-    for n in 0..CROWD {
+    for n in 0..MEMBERS {
         handle(&mut node, receive(gossip::Message::Rumor(rumor(n, 1))));
     }
     let inputs = (0..ROUNDS).flat_map(|n| {
         let (hash, rumors, whole, watch_me) = (1, Some(1), false, Some(false));
         [
-            gossip::Message::Members { level: 1, members: vec![member(CROWD + n)] },
+            gossip::Message::Members { level: 1, members: vec![member(MEMBERS + n)] },
             gossip::Message::Delegated { level: 1, rumor: rumor(n, 2) },
             gossip::Message::Table { hash, rumors, whole, watch_me },
         ]
