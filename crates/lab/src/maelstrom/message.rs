@@ -5,28 +5,27 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 /// A client or node that waits for an answer.
-#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Caller {
     pub(super) client: String,
     /// The id of the request, or `None` if no answer is expected.
     pub(super) message: Option<u64>,
 }
 
-#[derive(Debug, Deserialize)]
+#[derive(Deserialize)]
 pub(super) struct Incoming {
     pub(super) src: String,
     pub(super) dest: String,
     pub(super) body: Value,
 }
 
-#[derive(Debug, PartialEq, Serialize)]
+#[derive(Serialize)]
 pub(super) struct Outgoing {
     pub(super) src: String,
     pub(super) dest: String,
     pub(super) body: Body,
 }
 
-#[derive(Debug, PartialEq, Serialize)]
+#[derive(Serialize)]
 pub(super) struct Body {
     /// The id of the request that this message answers.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -36,12 +35,12 @@ pub(super) struct Body {
 }
 
 /// The body of an incoming message.
-#[derive(Debug, Deserialize)]
+#[derive(Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub(super) enum Request {
     /// The first message that a node receives.
     Init { node_id: String, node_ids: Vec<String> },
-    /// The neighbors that the bench suggests. Ignored, since every node can reach all others.
+    /// The neighbors that Maelstrom suggests. Ignored, since every node can reach all others.
     Topology,
     /// A frame of another node.
     Frame { frame: String },
@@ -69,7 +68,7 @@ pub(super) enum Request {
 }
 
 /// The body of an outgoing message, without its `in_reply_to`.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Serialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub(super) enum Reply {
     /// To another node: the frame that TCP would carry, in Base64.
@@ -110,7 +109,7 @@ pub(super) enum Reply {
 
 /// Error codes of Maelstrom. All but `Crash` are definite: the operation was not executed and never
 /// will be.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy)]
 pub(super) enum Code {
     NotSupported = 10,
     TemporarilyUnavailable = 11,

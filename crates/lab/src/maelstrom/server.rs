@@ -74,11 +74,8 @@ impl Server {
                 }
             }
             Request::Unknown => {
-                self.refuse(
-                    caller,
-                    Code::NotSupported,
-                    "this workload does not support the request",
-                );
+                let text = "this workload does not support the request";
+                self.refuse(caller, Code::NotSupported, text);
             }
             request if let Some(Member { engine, app, .. }) = &mut self.member => {
                 let answers = &mut self.answers;

@@ -2,8 +2,7 @@
 //! operation takes effect at one point between its request and its answer, which makes the map
 //! linearizable.
 
-use super::{App, Caller, Context, Reply, Request, enqueue, not_supported};
-use crate::maelstrom::message::Code;
+use super::{App, Caller, Code, Context, Reply, Request, enqueue, not_supported};
 use roundelay::{
     Delivery, NodeId, SNAPSHOT_BYTES_MAX,
     core::{
@@ -30,7 +29,7 @@ pub(super) struct Map {
     last: Option<(u64, Reply)>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 enum Operation {
     Read { key: Value },
     Write { key: Value, value: Value },
@@ -66,18 +65,6 @@ impl Map {
                 }
                 None => missing(),
             },
-        }
-    }
-
-    /// Sends waiting operations until the total order accepts no more.
-    fn send(&mut self, cx: &mut Context<'_>) {
-        while self.is_member && cx.engine.node().accepts_sends() {
-            let Some((caller, operation)) = self.waiting.pop_front() else { break };
-            self.tickets += 1;
-            let ticket = self.tickets;
-            self.sent.insert(ticket, caller);
-            let payload = serde_json::to_vec(&operation).expect("plain data is JSON").into();
-            cx.command(Command::Order(multicast::Command::Send { ticket, payload }));
         }
     }
 
@@ -132,7 +119,7 @@ impl App for Map {
             _ => return cx.answer(caller, not_supported()),
         };
         enqueue(&mut self.waiting, caller, operation, cx);
-        self.send(cx);
+        self.on_batch(cx);
     }
 
     fn on_event(&mut self, event: Event, cx: &mut Context<'_>) -> anyhow::Result<()> {
@@ -161,7 +148,15 @@ impl App for Map {
         Ok(())
     }
 
+    /// Sends waiting operations until the total order accepts no more.
     fn on_batch(&mut self, cx: &mut Context<'_>) {
-        self.send(cx);
+        while self.is_member && cx.engine.node().accepts_sends() {
+            let Some((caller, operation)) = self.waiting.pop_front() else { break };
+            self.tickets += 1;
+            let ticket = self.tickets;
+            self.sent.insert(ticket, caller);
+            let payload = serde_json::to_vec(&operation).expect("plain data is JSON").into();
+            cx.command(Command::Order(multicast::Command::Send { ticket, payload }));
+        }
     }
 }

@@ -6,11 +6,8 @@
 //! twice, which does not change the set. A missing rumor is detected when the next one of its
 //! origin arrives, so a few empty rumors follow the last one.
 
-use super::{App, Caller, Context, ROUND_TRIP, Reply, Request, not_supported};
-use crate::{
-    args::maelstrom::{Maelstrom, Workload},
-    maelstrom::message::Code,
-};
+use super::{App, Caller, Code, Context, ROUND_TRIP, Reply, Request, not_supported};
+use crate::args::maelstrom::{Maelstrom, Workload};
 use roundelay::{
     Time,
     core::{
@@ -138,9 +135,7 @@ impl App for Rumors {
     fn on_request(&mut self, caller: Caller, request: Request, cx: &mut Context<'_>) {
         match (request, self.workload) {
             (Request::Broadcast { message: value }, Workload::Broadcast)
-            | (Request::Add { element: value }, Workload::GSet) => {
-                self.add(caller, value, cx);
-            }
+            | (Request::Add { element: value }, Workload::GSet) => self.add(caller, value, cx),
             (Request::Collect { values }, _) => {
                 for value in values {
                     self.collect(cx.now, value);
