@@ -10,12 +10,12 @@ mod page;
 pub mod sim;
 pub mod words;
 
-use roundelay_agent::{
-    daemon as agent, dashboard, failure, files, key, log, output, program, shutdown,
-};
+use roundelay_agent::{daemon, dashboard, failure, files, key, log, output, program, shutdown};
 
 /// The exit code after Ctrl-C.
 const INTERRUPTED: u8 = 130;
+/// The error when a node's stream of deliveries or events ends.
+const STOPPED: &str = "the node stopped unexpectedly";
 
 /// Returns the name of a benchmark or demo node: `n1` for index 0.
 fn node_name(index: usize) -> String {

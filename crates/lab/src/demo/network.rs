@@ -68,11 +68,9 @@ struct Gate {
 impl Gate {
     async fn pass(&mut self) {
         let [from, to] = self.ends;
+        let is_open = |nodes: &BTreeSet<usize>| nodes.contains(&from) == nodes.contains(&to);
         // An error means that the network was dropped, and its relays with it.
-        let _ = self
-            .isolated
-            .wait_for(|isolated| isolated.contains(&from) == isolated.contains(&to))
-            .await;
+        let _ = self.isolated.wait_for(is_open).await;
     }
 }
 

@@ -3,12 +3,14 @@
 //! on), `send TEXT` and the `story` for its dashboard. It exits when its input ends.
 
 use crate::{
-    agent::{AgentState, GUESTS, Options},
+    STOPPED,
     args::demo::DemoNode,
+    daemon::{AgentState, GUESTS, Options},
     failure::Usage,
     generator::Generator,
-    output::{Message, Output, QuorumState, Report},
+    output::{Message, QuorumState, Report},
     program::{Context, member_names},
+    shutdown::Shutdown,
 };
 use anyhow::Context as _;
 use roundelay::{
@@ -27,10 +29,7 @@ use tokio::{
     time::sleep,
 };
 
-const STOPPED: &str = "the node stopped unexpectedly";
-
 /// The workload of a node.
-#[derive(Clone, Copy, Debug)]
 struct Pace {
     /// How long the lock is held: long enough for another node to notice an overlap.
     hold: Duration,
@@ -57,8 +56,14 @@ pub(super) fn counter(dir: &Path) -> PathBuf {
     dir.join("counter")
 }
 
+/// Parses the counter and the fence under which it was written.
+pub(super) fn parse_counter(text: &str) -> Option<(u64, u64)> {
+    let (value, fence) = text.split_once(' ')?;
+    Some((value.parse().ok()?, fence.parse().ok()?))
+}
+
 /// The work that a node has done.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Default)]
 struct Totals {
     grants: u64,
     rumors: u64,
@@ -100,17 +105,18 @@ pub async fn run(
     let streams = (events, rumors, node.deliveries());
     let ready = Report::Ready { node: args.name, listen: node.listen_addr().to_string() };
     context.output.report(ready).await;
-    let resting = watch::Sender::new(false);
-    let options = Options { listed, ..Options::default() };
-    let state = Arc::new(AgentState::new(&node, options, &context.shutdown));
-    let mut tasks = JoinSet::new();
-    tasks.spawn(serve(incoming, Arc::clone(&state), resting.subscribe()));
+    let state = AgentState::new(&node, Options { listed, ..Options::default() }, &context.shutdown);
     let pace = if args.gently { GENTLE } else { BUSY };
-    let keep = watch::Sender::new(false);
-    let mut worker = Worker { node, context, dir: args.dir, pace, state, resting, keep, tasks };
-    worker.run(streams, commands).await?;
-    worker.resting.send_replace(true);
-    worker.tasks.shutdown().await;
+    let (resting, keep) = (Shutdown::new(), watch::Sender::new(false));
+    let (dir, socket) = (args.dir, UnixDatagram::unbound().context("cannot create a socket")?);
+    socket.connect(ledger(&dir)).context("cannot reach the demo")?;
+    let worker =
+        Arc::new(Worker { node, context, dir, ledger: socket, pace, state, resting, keep });
+    let mut tasks = JoinSet::new();
+    tasks.spawn(Arc::clone(&worker).serve(incoming));
+    worker.run(&mut tasks, streams, commands).await?;
+    worker.resting.request();
+    tasks.shutdown().await;
     // Leaving earlier would release a lock that a client still relies on.
     let released = worker.state.end_locks().await;
     anyhow::ensure!(released, "a command does not give its lock back");
@@ -124,22 +130,27 @@ fn parse_group(text: &str) -> Result<Vec<(&str, &str)>, Usage> {
     entries.ok_or_else(|| Usage(format!("{text:?} is not NAME=HOST:PORT,…")))
 }
 
+/// The tasks of a node. Each returns its work when the node rests.
+type Tasks = JoinSet<anyhow::Result<Totals>>;
+
+/// The state that these tasks share.
 struct Worker {
     node: Node,
     context: Context,
     dir: PathBuf,
+    ledger: UnixDatagram,
     pace: Pace,
-    state: Arc<AgentState>,
-    /// Whether all tasks should stop working.
-    resting: watch::Sender<bool>,
+    state: AgentState,
+    /// Requested when all tasks should stop working.
+    resting: Shutdown,
     /// Whether the next holder at this node keeps the lock instead of releasing it.
     keep: watch::Sender<bool>,
-    tasks: JoinSet<anyhow::Result<Totals>>,
 }
 
 impl Worker {
     async fn run(
-        &mut self,
+        self: &Arc<Self>,
+        tasks: &mut Tasks,
         (mut events, mut rumors, mut deliveries): (Events, Rumors, Deliveries),
         mut commands: impl AsyncFnMut() -> Option<String>,
     ) -> anyhow::Result<()> {
@@ -148,7 +159,7 @@ impl Worker {
             tokio::select! {
                 () = self.context.shutdown.requested() => return Ok(()),
                 command = commands() => match command {
-                    Some(line) => self.on_command(&line).await?,
+                    Some(line) => self.on_command(&line, tasks).await?,
                     None => return Ok(()),
                 },
                 event = events.next() => self.on_event(event.context(STOPPED)?).await,
@@ -157,12 +168,12 @@ impl Worker {
                     self.context.output.report(Report::Rumor(rumor.into())).await;
                 }
                 delivered = deliveries.next() => self.on_delivered(delivered.context(STOPPED)?).await?,
-                Some(task) = self.tasks.join_next() => {
+                Some(task) = tasks.join_next() => {
                     let part = task.context("a task of the node failed")??;
                     totals.grants += part.grants;
                     totals.rumors += part.rumors;
                     totals.messages += part.messages;
-                    if self.tasks.is_empty() {
+                    if tasks.is_empty() {
                         let Totals { grants, rumors, messages } = totals;
                         self.context.output.report(Report::Rested { grants, rumors, messages }).await;
                     }
@@ -171,33 +182,17 @@ impl Worker {
         }
     }
 
-    /// Starts to lock, to publish and to send.
-    fn work(&mut self) -> anyhow::Result<()> {
-        let socket = UnixDatagram::unbound().context("cannot create a socket")?;
-        socket.connect(ledger(&self.dir)).context("cannot reach the demo")?;
-        let resting = || self.resting.subscribe();
-        let incrementer = Incrementer {
-            node: self.node.clone(),
-            counter: counter(&self.dir),
-            ledger: socket,
-            output: self.context.output.clone(),
-            pace: self.pace,
-            keep: self.keep.clone(),
-        };
-        self.tasks.spawn(incrementer.run(resting()));
-        for kind in [Kind::Rumor, Kind::Message] {
-            self.tasks.spawn(generate(self.node.clone(), kind, self.pace.rate, resting()));
-        }
-        Ok(())
-    }
-
-    async fn on_command(&mut self, line: &str) -> anyhow::Result<()> {
+    async fn on_command(self: &Arc<Self>, line: &str, tasks: &mut Tasks) -> anyhow::Result<()> {
         match line.split_once(' ').unwrap_or((line, "")) {
-            ("work", "") => self.work()?,
+            ("work", "") => {
+                tasks.spawn(Arc::clone(self).use_lock());
+                tasks.spawn(Arc::clone(self).generate(Kind::Rumor));
+                tasks.spawn(Arc::clone(self).generate(Kind::Message));
+            }
             ("keep", "") => _ = self.keep.send_replace(true),
             ("rest", "") => {
                 self.keep.send_replace(false);
-                self.resting.send_replace(true);
+                self.resting.request();
             }
             ("send", text) => self.state.submit(text.to_owned().into()).await?,
             ("story", story) => self.state.show_story(serde_json::from_str(story)?),
@@ -245,27 +240,16 @@ impl Worker {
         };
         output.report(report).await;
     }
-}
 
-/// Increments the counter under the lock.
-struct Incrementer {
-    node: Node,
-    counter: PathBuf,
-    ledger: UnixDatagram,
-    output: Output,
-    pace: Pace,
-    keep: watch::Sender<bool>,
-}
-
-impl Incrementer {
-    async fn run(self, mut resting: watch::Receiver<bool>) -> anyhow::Result<Totals> {
+    /// Increments the counter under the lock, again and again.
+    async fn use_lock(self: Arc<Self>) -> anyhow::Result<Totals> {
         // Only the times of the generator are used.
         let mut pace = Generator::new(Some(1.0 / self.pace.think.as_secs_f64()));
         let mut grants = 0;
-        while !*resting.borrow() {
+        while !self.resting.is_requested() {
             let guard = tokio::select! {
                 guard = self.node.lock(LockName::default_lock()) => guard?,
-                _ = resting.wait_for(|resting| *resting) => break,
+                () = self.resting.requested() => break,
             };
             let fence = guard.fence();
             self.log(format!("acquired {fence}")).await?;
@@ -279,7 +263,7 @@ impl Incrementer {
             grants += 1;
             tokio::select! {
                 _ = pace.next() => {}
-                _ = resting.wait_for(|resting| *resting) => break,
+                () = self.resting.requested() => break,
             }
         }
         Ok(Totals { grants, ..Totals::default() })
@@ -288,8 +272,8 @@ impl Incrementer {
     /// Reads the counter, waits and writes it, which is correct only under a lock. Does not write
     /// if the lock is lost meanwhile.
     async fn increment(&self, guard: &Guard) -> anyhow::Result<Option<u64>> {
-        let fence = guard.fence();
-        let before = std::fs::read_to_string(&self.counter).context("cannot read the counter")?;
+        let (fence, path) = (guard.fence(), counter(&self.dir));
+        let before = std::fs::read_to_string(&path).context("cannot read the counter")?;
         let mut keep = self.keep.subscribe();
         tokio::select! {
             () = sleep(self.pace.hold) => {}
@@ -308,18 +292,18 @@ impl Incrementer {
         }
         let Some((value, last)) = parse_counter(&before) else {
             let what = format!("the counter was {before:?}: another process was writing it");
-            self.output.report(Report::Violation { what }).await;
+            self.context.output.report(Report::Violation { what }).await;
             return Ok(Some(0));
         };
         if last >= fence {
             let what =
                 format!("the fence {fence} is not above {last}, which wrote the counter before");
-            self.output.report(Report::Violation { what }).await;
+            self.context.output.report(Report::Violation { what }).await;
         }
         // Replaces the file atomically, because this process may be killed at any moment.
-        let new = self.counter.with_extension(self.node.name().as_str());
+        let new = path.with_extension(self.node.name().as_str());
         std::fs::write(&new, format!("{} {fence}", value + 1))
-            .and_then(|()| std::fs::rename(&new, &self.counter))
+            .and_then(|()| std::fs::rename(&new, &path))
             .context("cannot write the counter")?;
         Ok(Some(value + 1))
     }
@@ -330,61 +314,44 @@ impl Incrementer {
         self.ledger.send(line.as_bytes()).await.context("the demo has ended")?;
         Ok(())
     }
-}
 
-/// Parses the counter and the fence under which it was written.
-pub(super) fn parse_counter(text: &str) -> Option<(u64, u64)> {
-    let (value, fence) = text.split_once(' ')?;
-    Some((value.parse().ok()?, fence.parse().ok()?))
-}
-
-/// Serves the dashboard and commands. Their messages count as the work of this node.
-async fn serve(
-    incoming: mpsc::Receiver<Guest>,
-    state: Arc<AgentState>,
-    mut resting: watch::Receiver<bool>,
-) -> anyhow::Result<Totals> {
-    let end = async {
-        // An error means that the node leaves without resting.
-        let _ = resting.wait_for(|resting| *resting).await;
-        state.end_locks().await;
-        state.close();
-    };
-    tokio::join!(state.serve(incoming), end);
-    let (rumors, messages) = state.message_counts();
-    Ok(Totals { grants: 0, rumors, messages })
-}
-
-#[derive(Clone, Copy)]
-enum Kind {
-    Rumor,
-    Message,
-}
-
-/// Publishes rumors or sends ordered messages at random times, until the node rests.
-async fn generate(
-    node: Node,
-    kind: Kind,
-    rate: f64,
-    mut resting: watch::Receiver<bool>,
-) -> anyhow::Result<Totals> {
-    let (mut generator, mut totals) = (Generator::new(Some(rate)), Totals::default());
-    loop {
-        let text = tokio::select! {
-            text = generator.next() => text,
-            _ = resting.wait_for(|resting| *resting) => return Ok(totals),
-        };
-        match kind {
-            Kind::Rumor => {
-                node.publish(Topic::default(), text).await?;
-                totals.rumors += 1;
-            }
-            Kind::Message => {
-                node.multicast().submit(text).await?;
-                totals.messages += 1;
+    /// Publishes rumors or sends ordered messages at random times.
+    async fn generate(self: Arc<Self>, kind: Kind) -> anyhow::Result<Totals> {
+        let (mut generator, mut totals) = (Generator::new(Some(self.pace.rate)), Totals::default());
+        loop {
+            let text = tokio::select! {
+                text = generator.next() => text,
+                () = self.resting.requested() => return Ok(totals),
+            };
+            match kind {
+                Kind::Rumor => {
+                    self.node.publish(Topic::default(), text).await?;
+                    totals.rumors += 1;
+                }
+                Kind::Message => {
+                    self.node.multicast().submit(text).await?;
+                    totals.messages += 1;
+                }
             }
         }
     }
+
+    /// Serves the dashboard and commands. Their messages count as the work of this node.
+    async fn serve(self: Arc<Self>, incoming: mpsc::Receiver<Guest>) -> anyhow::Result<Totals> {
+        let end = async {
+            self.resting.requested().await;
+            self.state.end_locks().await;
+            self.state.close();
+        };
+        tokio::join!(self.state.serve(incoming), end);
+        let (rumors, messages) = self.state.message_counts();
+        Ok(Totals { grants: 0, rumors, messages })
+    }
+}
+
+enum Kind {
+    Rumor,
+    Message,
 }
 
 #[cfg(test)]

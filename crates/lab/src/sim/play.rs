@@ -8,8 +8,8 @@ mod frames;
 
 use super::stories;
 use crate::{
-    agent::guarded,
     args::sim::Play,
+    daemon::guarded,
     dashboard,
     failure::Usage,
     output::{escape, print_line},

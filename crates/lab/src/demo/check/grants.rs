@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 /// Checks that grants never overlap, that fences increase, and that no increment of the counter is
 /// lost.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Grants {
     /// The holder and its fence.
     held: Option<(String, u64)>,

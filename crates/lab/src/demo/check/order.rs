@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Checks that all nodes deliver the same messages at the same positions without gaps, and the
 /// messages of one sender in the order in which they were sent.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(crate) struct Order {
     /// The last position that each node delivered, or `None` for a killed node.
     at: Vec<Option<u64>>,
@@ -83,8 +83,7 @@ impl Order {
         self.rejoining.insert(node_name(node));
     }
 
-    /// Records that a node was killed. The others must still deliver what it has
-    /// delivered.
+    /// Records that a node was killed. The others must still deliver what it has delivered.
     pub(crate) fn killed(&mut self, node: usize) {
         self.at[node] = None;
         self.trim();

@@ -5,7 +5,6 @@ use anyhow::{Result, ensure};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Checks that each rumor reaches every node exactly once and unchanged.
-#[derive(Debug)]
 pub(crate) struct Rumors {
     /// The nodes that were not killed. A rumor is complete when it has reached all of them.
     alive: BTreeSet<usize>,
@@ -13,14 +12,13 @@ pub(crate) struct Rumors {
 }
 
 /// The rumors of one origin.
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct Stream {
     /// All rumors up to this sequence number are complete, and no longer stored.
     up_to: u64,
     later: BTreeMap<u64, Rumor>,
 }
 
-#[derive(Debug)]
 struct Rumor {
     text: String,
     receivers: BTreeSet<usize>,
