@@ -4,6 +4,7 @@ pub mod args;
 pub mod bench;
 pub mod demo;
 pub mod generator;
+mod json;
 mod machine;
 pub mod maelstrom;
 mod page;

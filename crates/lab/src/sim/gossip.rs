@@ -5,12 +5,10 @@
 
 mod page;
 
-use super::{
-    progress::Meter,
-    stdout::{Event, Stdout},
-};
+use super::{progress::Meter, stdout::Stdout};
 use crate::{
-    INTERRUPTED, args::sim::Gossip, failure::Usage, machine, output::grouped, shutdown::Shutdown,
+    INTERRUPTED, args::sim::Gossip, failure::Usage, json::Object, machine, output::grouped,
+    shutdown::Shutdown,
 };
 use roundelay_sim::gossip::{self, Progress, Report};
 use std::{
@@ -45,11 +43,7 @@ pub(super) fn run(args: &Gossip, stop: &Shutdown) -> anyhow::Result<ExitCode> {
             return Ok(ExitCode::from(INTERRUPTED));
         };
         let outcome = Outcome { strategy: strategy.clone(), report, took: since.elapsed() };
-        if out.is_json {
-            out.line(outcome.event(args));
-        } else {
-            out.line(outcome.text());
-        }
+        out.line(if out.is_json { outcome.event(args).to_string() } else { outcome.text() });
         out.flush();
         outcomes.push(outcome);
     }
@@ -134,10 +128,10 @@ impl Outcome {
         format!("{row}\n{:10}  every node knew all members: {when}", "")
     }
 
-    fn event(&self, args: &Gossip) -> Event {
+    fn event(&self, args: &Gossip) -> Object {
         let report = &self.report;
         let millis = |time: Option<Duration>| time.map(|time| time.as_secs_f64() * 1000.0);
-        Event::new("result")
+        Object::event("result")
             .with("strategy", &self.strategy)
             .with("nodes", args.nodes)
             .with("living", report.living)

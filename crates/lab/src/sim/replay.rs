@@ -1,7 +1,7 @@
 //! `roundelay sim replay`: repeats recorded runs of real nodes.
 
-use super::stdout::{Event, Stdout};
-use crate::{INTERRUPTED, args::sim::Replay, failure::Usage, shutdown::Shutdown};
+use super::stdout::Stdout;
+use crate::{INTERRUPTED, args::sim::Replay, failure::Usage, json::Object, shutdown::Shutdown};
 use roundelay_core::node::Node;
 use roundelay_sim::{
     NodeNames as _, Step,
@@ -84,7 +84,7 @@ fn print_instance(instance: &RecordedInstance<Node, File>, path: &Path, out: &mu
     let (file, torn) = (path.display().to_string(), instance.reader().is_torn());
     let node = instance.reader().header().config.name.as_str();
     if out.is_json {
-        let event = Event::new("replayed").with("file", file).with("node", node);
+        let event = Object::event("replayed").with("file", file).with("node", node);
         return out.line(event.with("inputs", inputs).with("hash", hash).with("torn", torn));
     }
     let torn = if torn { "; the last entry is incomplete" } else { "" };
@@ -98,7 +98,7 @@ fn print_history(history: &mut History<Node, File>, names: &RecordedNames, out: 
     let (gap, checked) = (history.gap(), history.checked());
     let whole = gap.map_or(inputs, |gap| gap.inputs);
     if out.is_json {
-        let event = Event::new("history").with("nodes", nodes).with("inputs", inputs);
+        let event = Object::event("history").with("nodes", nodes).with("inputs", inputs);
         let event = event.with("unmatched", unmatched).with("whole", whole);
         return out.line(event.with("checked", checked));
     }
@@ -131,7 +131,8 @@ fn print_failure(
         let text = trace::describe(names, &step).to_string();
         [text].into_iter().chain(effects.iter().map(|effect| format!("{effect:?}"))).collect()
     });
-    let event = |kind| Event::new(kind).with("file", &file).with("node", node).with("input", input);
+    let event =
+        |kind| Object::event(kind).with("file", &file).with("node", node).with("input", input);
     match problem {
         Problem::Unreadable(error) => {
             return Err(Usage(format!("cannot read {file} after input {}: {error}", input - 1)));

@@ -2,11 +2,8 @@
 
 mod page;
 
-use super::{
-    Case, counts, failure,
-    stdout::{Event, Stdout},
-};
-use crate::{args::sim::Run, failure::Usage, output::grouped};
+use super::{case::Case, counts, stdout::Stdout};
+use crate::{args::sim::Run, failure::Usage, json::Object, output::grouped};
 use page::Recorder;
 use roundelay_sim::{attempt, run::Report, trace};
 use std::{collections::BTreeSet, process::ExitCode};
@@ -29,7 +26,7 @@ pub(super) fn run(args: &Run) -> anyhow::Result<ExitCode> {
     });
     match &ended {
         Ok(report) => print(report, out),
-        Err(failure) => out.line(failure::describe(&case, failure, out.is_json)),
+        Err(failure) => out.line(case.describe_failure(failure, out.is_json)),
     }
     if let (Some(path), Some(recorder)) = (&args.html, recorder) {
         recorder.page(&case, &ended).write(path)?;
@@ -38,16 +35,14 @@ pub(super) fn run(args: &Run) -> anyhow::Result<ExitCode> {
 }
 
 fn case(args: &Run) -> Result<Case, Usage> {
-    let whole = Case::new(args.seed, args.selection.selection());
-    let find = |flag, names: &String| {
-        whole.whole.find(names).map_err(|unknown| Usage(format!("{flag}: {unknown}")))
-    };
+    let case = Case::new(args.seed, args.selection.selection());
+    let find = |flag, names| case.whole.find(names).map_err(|why| Usage(format!("{flag}: {why}")));
     let removed = match (&args.without, &args.only) {
         (Some(names), _) => find("--without", names)?,
-        (None, Some(names)) => &whole.remaining() - &find("--only", names)?,
+        (None, Some(names)) => &case.remaining() - &find("--only", names)?,
         (None, None) => BTreeSet::new(),
     };
-    Ok(Case { removed, storm: args.storm, ..whole })
+    Ok(Case { removed, storm: args.storm, ..case })
 }
 
 fn print_heading(case: &Case, out: &mut Stdout) {
@@ -57,9 +52,8 @@ fn print_heading(case: &Case, out: &mut Stdout) {
     let nodes: Vec<_> = case.whole.nodes.iter().map(|node| node.config.name.as_str()).collect();
     let parts: Vec<_> =
         case.remaining().iter().map(|it| case.whole.part_names(&[*it].into())).collect();
-    out.line(
-        Event::new("run").with("seed", case.seed).with("nodes", nodes).with("ingredients", parts),
-    );
+    let event = Object::event("run").with("seed", case.seed).with("nodes", nodes);
+    out.line(event.with("ingredients", parts));
 }
 
 fn print(report: &Report, out: &mut Stdout) {
@@ -67,7 +61,7 @@ fn print(report: &Report, out: &mut Stdout) {
     let (hash, work, faults) =
         (format!("{hash:016x}"), counts::work(counts), counts::faults(faults));
     if out.is_json {
-        let event = Event::new("result")
+        let event = Object::event("result")
             .with("hash", hash)
             .with("steps", steps)
             .with("seconds", time.as_secs_f64())
@@ -98,8 +92,7 @@ mod tests {
         let protocols = Protocols { gossip: false, ..Protocols::ALL };
         for selection in [Selection::ALL, Selection { protocols, nodes: Some(4) }] {
             for seed in 0..20 {
-                let whole = Case::new(seed, selection);
-                let all = whole.whole.scenario_parts();
+                let all = Case::new(seed, selection).whole.scenario_parts();
                 let many: BTreeSet<_> = all.iter().copied().skip(2).collect();
                 let few: BTreeSet<_> = all.iter().copied().take(2).collect();
                 for removed in [BTreeSet::new(), all, many, few] {
@@ -115,16 +108,13 @@ mod tests {
 
     #[test]
     fn printed_command_is_short() {
-        let whole = Case::new(11, Selection::ALL);
-        assert_eq!(whole.reproduction(), "roundelay sim run --seed 11");
-        let mut removed = whole.whole.scenario_parts();
-        let last = removed.pop_last().unwrap();
-        let name = whole.whole.part_names(&[last].into());
-        let one_left = Case { removed, ..Case::new(11, Selection::ALL) };
-        let line = one_left.reproduction();
-        assert!(line.ends_with(&format!(" --only {name}")), "{line}");
-        let one_gone = Case { removed: [last].into(), ..whole };
-        let line = one_gone.reproduction();
-        assert!(line.ends_with(&format!(" --without {name}")), "{line}");
+        let case = |removed| Case { removed, ..Case::new(11, Selection::ALL) };
+        let whole = case(BTreeSet::new()).whole;
+        let mut others = whole.scenario_parts();
+        let last = BTreeSet::from([others.pop_last().unwrap()]);
+        let (start, name) = ("roundelay sim run --seed 11", whole.part_names(&last));
+        assert_eq!(case(BTreeSet::new()).reproduction(), start);
+        assert_eq!(case(others).reproduction(), format!("{start} --only {name}"));
+        assert_eq!(case(last).reproduction(), format!("{start} --without {name}"));
     }
 }

@@ -1,11 +1,10 @@
 //! The output of the simulator: lines of text or JSON on a buffered stdout.
 
-use crate::{args::Format, output::note_failure};
+use crate::{args::Format, json::Object, output::note_failure};
 use roundelay_core::{node::Node, time::Time};
 use roundelay_sim::{NodeNames, Step, trace};
-use serde::Serialize;
 use std::{
-    fmt::{self, Display},
+    fmt::Display,
     io::{self, BufWriter, StdoutLock, Write},
 };
 
@@ -41,7 +40,8 @@ impl Stdout {
         if !self.is_json {
             return self.line(step);
         }
-        let event = Event::new("step").with("seconds", step.time.since(Time::ZERO).as_secs_f64());
+        let event =
+            Object::event("step").with("seconds", step.time.since(Time::ZERO).as_secs_f64());
         let event = event.with("node", step.node.trim_end());
         self.line(event.with("input", step.input).with("effects", step.effects));
     }
@@ -62,27 +62,5 @@ impl Stdout {
 impl Drop for Stdout {
     fn drop(&mut self) {
         self.flush();
-    }
-}
-
-/// A JSON object with an `event` field. Unlike `serde_json::Value`, it keeps its fields in order.
-pub(super) struct Event(Vec<u8>);
-
-impl Event {
-    pub(super) fn new(kind: &'static str) -> Self {
-        Self(format!(r#""event":"{kind}""#).into())
-    }
-
-    /// Appends a field. Its name must need no escaping.
-    pub(super) fn with(mut self, name: &'static str, value: impl Serialize) -> Self {
-        let _ = write!(self.0, r#","{name}":"#);
-        serde_json::to_writer(&mut self.0, &value).expect("plain data is JSON");
-        self
-    }
-}
-
-impl Display for Event {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{{{}}}", String::from_utf8_lossy(&self.0))
     }
 }

@@ -1,10 +1,7 @@
 //! `roundelay sim story`: plays a script. Some scripts are built in.
 
-use super::{
-    diagram::diagram,
-    stdout::{Event, Stdout},
-};
-use crate::{args::sim::Story, failure::Usage, page::Page};
+use super::{diagram::diagram, stdout::Stdout};
+use crate::{args::sim::Story, failure::Usage, json::Object, page::Page};
 use roundelay_core::id::Name;
 use roundelay_sim::story::{self, KNOWN, Played, Script, play};
 use std::{fs, process::ExitCode};
@@ -51,7 +48,8 @@ fn list(out: &mut Stdout) {
     for known in KNOWN {
         let summary = known.summary();
         if out.is_json {
-            let event = Event::new("story").with("name", known.name).with("subject", known.subject);
+            let event =
+                Object::event("story").with("name", known.name).with("subject", known.subject);
             out.line(event.with("summary", summary));
             continue;
         }
@@ -67,13 +65,13 @@ fn print_json(outcome: &Played, out: &mut Stdout) {
     for line in outcome.transcript.lines() {
         let (seconds, text) = line.split_once("s ").unwrap_or_default();
         let seconds: f64 = seconds.parse().unwrap_or_default();
-        out.line(Event::new("line").with("seconds", seconds).with("text", text));
+        out.line(Object::event("line").with("seconds", seconds).with("text", text));
     }
     if let Some(failure) = &outcome.failure {
-        let event = Event::new("violation").with("promise", failure.property());
+        let event = Object::event("violation").with("promise", failure.property());
         out.line(event.with("source", failure.source()).with("what", failure.to_string()));
     }
-    out.line(Event::new("result").with("violations", outcome.failure.iter().count()));
+    out.line(Object::event("result").with("violations", outcome.failure.iter().count()));
 }
 
 /// Creates a page with the description, the diagram and the script of a story.

@@ -1,12 +1,13 @@
 //! `roundelay sim sweep`: simulates one run per seed, on all cores, until a guarantee is violated.
 
-use super::{
-    Case, counts, failure,
-    progress::Meter,
-    stdout::{Event, Stdout},
-};
+use super::{case::Case, counts, progress::Meter, stdout::Stdout};
 use crate::{
-    INTERRUPTED, args::sim::Sweep, machine::cpu_time, output::grouped, page::Page,
+    INTERRUPTED,
+    args::sim::Sweep,
+    json::Object,
+    machine::{cores, cpu_time},
+    output::grouped,
+    page::Page,
     shutdown::Shutdown,
 };
 use roundelay_core::id::mix64;
@@ -35,10 +36,7 @@ const SHRINK_RUNS_MAX: usize = 400;
 
 pub(super) fn run(args: &Sweep, stop: &Shutdown) -> anyhow::Result<ExitCode> {
     let selection = args.selection.selection();
-    let jobs = match args.jobs {
-        Some(jobs) => usize::from(jobs),
-        None => thread::available_parallelism()?.get(),
-    };
+    let jobs = args.jobs.map_or_else(cores, usize::from);
     let out = &mut Stdout::new(args.output.format);
     let (since, cpu) = (Instant::now(), cpu_time());
     let count = args.seeds.end - args.seeds.start;
@@ -57,13 +55,13 @@ pub(super) fn run(args: &Sweep, stop: &Shutdown) -> anyhow::Result<ExitCode> {
     drop(meter);
     if let Some((seed, failure)) = &outcome.failure {
         let case = Case::new(*seed, selection);
-        out.line(failure::describe(&case, failure, out.is_json));
+        out.line(case.describe_failure(failure, out.is_json));
         // Reducing the scenario takes a while, so the failure is printed first.
         out.flush();
         let stopped = || stop.is_requested();
         let shrunk = shrink(&case.whole, failure.clone(), SHRINK_RUNS_MAX, &stopped);
         if !shrunk.removed.is_empty() || shrunk.fault_time.is_some() {
-            out.line(failure::describe_shrunk(case, shrunk, out.is_json));
+            out.line(case.describe_shrunk(shrunk, out.is_json));
         }
     }
     let cpu = cpu_time().saturating_sub(cpu);
@@ -78,7 +76,6 @@ pub(super) fn run(args: &Sweep, stop: &Shutdown) -> anyhow::Result<ExitCode> {
     })
 }
 
-#[derive(Debug)]
 struct Outcome {
     /// The seeds up to the first failure, or as many as there was time for.
     seeds: Range<u64>,
@@ -157,7 +154,8 @@ fn print(outcome: &Outcome, wall: Duration, cpu: Duration, jobs: usize, out: &mu
     let (tried, hash) = (end - start, format!("{:016x}", totals.hash));
     let (work, faults) = (counts::work(&totals.counts), counts::faults(&totals.faults));
     if out.is_json {
-        let event = Event::new("summary").with("from", start).with("to", end).with("seeds", tried);
+        let event =
+            Object::event("summary").with("from", start).with("to", end).with("seeds", tried);
         let mut event = event.with("violations", u8::from(failure.is_some()));
         // After a failure, the totals include later seeds and so depend on timing.
         if failure.is_none() {

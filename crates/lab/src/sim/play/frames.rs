@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 const FRAMES_MAX: usize = 40_000;
 
 /// A whole run. Times are in milliseconds.
-#[derive(Debug, Serialize)]
+#[derive(Serialize)]
 pub(super) struct Run {
     nodes: Vec<String>,
     /// The start of the transcript, and the end of the run.
@@ -37,14 +37,14 @@ pub(super) struct Run {
 }
 
 /// An update of the page, in the format of an agent.
-#[derive(Debug, Serialize)]
+#[derive(Serialize)]
 #[serde(untagged)]
 enum Frame {
     Update(Box<Update>),
     Unseen { node: String, unseen: &'static str },
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Serialize)]
 struct Violation {
     at: f64,
     promise: String,
@@ -138,9 +138,10 @@ impl Recorder<'_> {
     }
 
     fn add_event(&self, event: &node::Event, machine: &Node, update: &mut Update) {
+        let Update { delivered, rumors, happened, .. } = update;
         match event {
             node::Event::Order(multicast::Event::Delivered(delivery)) => {
-                update.delivered.push(Delivered {
+                delivered.push(Delivered {
                     position: delivery.position.to_string(),
                     time: delivery.time.to_string(),
                     sender: self.name(delivery.sender),
@@ -151,7 +152,7 @@ impl Recorder<'_> {
             node::Event::Gossip(gossip::Event::Heard(heard)) => {
                 let gossip::Heard { origin, name, sequence, hops, topic, payload } = heard;
                 let from = machine.gossip().and_then(|it| it.brought_by(*origin, *sequence));
-                update.rumors.push(Rumor {
+                rumors.push(Rumor {
                     origin: name.to_string(),
                     life: origin.life.0.to_string(),
                     sequence: sequence.to_string(),
@@ -162,22 +163,18 @@ impl Recorder<'_> {
                 });
             }
             node::Event::Order(multicast::Event::Missed { from, to }) => {
-                update
-                    .happened
-                    .push(Happened::Missed { from: from.to_string(), to: to.to_string() });
+                happened.push(Happened::Missed { from: from.to_string(), to: to.to_string() });
             }
             node::Event::View { loss: true, position, .. } => {
-                update.happened.push(Happened::Loss { after: position.to_string() });
+                happened.push(Happened::Loss { after: position.to_string() });
             }
             node::Event::Peer { peer, state } => {
-                update
-                    .happened
-                    .push(Happened::Peer { name: self.name(*peer), state: (*state).into() });
+                happened.push(Happened::Peer { name: self.name(*peer), state: (*state).into() });
             }
             node::Event::Change(change::Event::Quorum { regained }) => {
-                update.happened.push(Happened::Quorum { regained: *regained });
+                happened.push(Happened::Quorum { regained: *regained });
             }
-            node::Event::Lock(event) => update.happened.extend(Happened::to_lock(event)),
+            node::Event::Lock(event) => happened.extend(Happened::to_lock(event)),
             _ => {}
         }
     }

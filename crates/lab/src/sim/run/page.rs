@@ -4,7 +4,8 @@ use crate::{
     output::grouped,
     page::Page,
     sim::{
-        Case, counts,
+        case::Case,
+        counts,
         diagram::diagram,
         export::{describe, message_key},
     },
