@@ -11,6 +11,7 @@
 
 mod agent;
 pub(crate) mod assertion;
+mod cost;
 mod fleet;
 mod gossip;
 mod lock;
@@ -25,6 +26,7 @@ use crate::{
         Format,
         bench::{Bench, ReportArgs, Workload},
     },
+    json::Object,
     output::print_line,
     shutdown::Shutdown,
 };
@@ -37,7 +39,6 @@ use table::Table;
 pub async fn run(args: Bench, shutdown: Shutdown) -> anyhow::Result<ExitCode> {
     let run = async {
         match args.workload {
-            Workload::Lock(args) if args.relock => lock::relock::run(args).await,
             Workload::Lock(args) => lock::run(args).await,
             Workload::Multicast(args) => multicast::run(args).await,
             Workload::Gossip(args) => gossip::run(args).await,
@@ -51,28 +52,34 @@ pub async fn run(args: Bench, shutdown: Shutdown) -> anyhow::Result<ExitCode> {
     }
 }
 
+/// Starts the result of a benchmark with `n` nodes. `docs/performance.md` defines all fields.
+fn result_of(what: &str, n: usize) -> Object {
+    Object::default().with("sys", "roundelay").with("what", what).with("n", n)
+}
+
 /// Prints the result as a table or as JSON. Fails if there are violations or an assertion is false.
 fn finish(
-    result: &impl Serialize,
+    result: Object,
     table: Option<Table>,
     mut violations: Vec<String>,
     args: &ReportArgs,
 ) -> anyhow::Result<ExitCode> {
-    let fields = serde_json::to_value(result)?;
+    let result = result.to_string();
+    let fields = serde_json::from_str(&result)?;
     violations.extend(args.assertions.iter().filter_map(|it| it.check(&fields).err()));
     if let (Some(table), Some(path)) = (&table, &args.html) {
         table.page(&fields, &violations).write(path)?;
     }
     match table {
         Some(table) if args.output.format == Format::Human => print_line(&table.text())?,
-        _ => print_line(&serde_json::to_string(result)?)?,
+        _ => print_line(&result)?,
     }
     anyhow::ensure!(violations.is_empty(), "{}", violations.join("; "));
     Ok(ExitCode::SUCCESS)
 }
 
 /// The usual percentiles of a latency, in microseconds.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
 struct Latency {
     p50us: f64,
     p99us: f64,
@@ -122,7 +129,7 @@ mod tests {
     fn violations_fail_the_run() {
         let output = crate::args::OutputArgs { format: Format::Json };
         let args = ReportArgs { assertions: Vec::new(), html: None, quiet: true, output };
-        let finish = |violations| finish(&Latency::default(), None, violations, &args);
+        let finish = |violations| finish(Object::default(), None, violations, &args);
         assert!(finish(Vec::new()).is_ok());
         assert_eq!(finish(vec!["overlap".into()]).unwrap_err().to_string(), "overlap");
     }

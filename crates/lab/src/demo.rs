@@ -11,21 +11,17 @@ use crate::{
     args::demo::Demo,
     dashboard,
     failure::Usage,
-    machine, node_name,
+    machine::TempDir,
+    node_name,
     output::{Output, QuorumState, Report},
     shutdown::Shutdown,
 };
 use anyhow::{Context, anyhow, bail};
 use check::{Grants, Order, Rumors};
 use children::{Children, Event};
+use futures_util::future::OptionFuture;
 use std::{
-    collections::BTreeSet,
-    fs,
-    ops::ControlFlow,
-    os::unix::fs::DirBuilderExt,
-    path::{Path, PathBuf},
-    process::ExitCode,
-    time::Duration,
+    collections::BTreeSet, fs, ops::ControlFlow, path::Path, process::ExitCode, time::Duration,
 };
 use tokio::{
     net::UnixDatagram,
@@ -60,7 +56,7 @@ pub async fn run(
         let text = format!("--tour needs at least {} processes; raise --nodes", tour::NODES_MIN);
         return Err(Usage(text).into());
     }
-    let scratch = Scratch::new()?;
+    let scratch = TempDir::new("demo")?;
     let dir = &scratch.0;
     let ledger = UnixDatagram::bind(node::ledger(dir)).context("cannot create a socket")?;
     fs::write(node::counter(dir), "0 0").context("cannot write the counter")?;
@@ -125,7 +121,7 @@ async fn start(
     for attempt in 1.. {
         let mut children = Children::start(args, dir, gently)?;
         let started = tokio::select! {
-            started = children.installed() => started,
+            started = children.wait_for_group() => started,
             () = shutdown.requested() => {
                 children.leave().await;
                 return Ok(None);
@@ -220,7 +216,7 @@ impl Supervisor {
             tokio::select! {
                 seen = self.observe() => if seen?.is_break() { return Ok(Ended::Early) },
                 () = shutdown.requested() => return Ok(Ended::Early),
-                () = until(end) => return Ok(Ended::TimeOver),
+                Some(()) = OptionFuture::from(end.map(sleep_until)) => return Ok(Ended::TimeOver),
             }
         }
         Ok(Ended::Reached)
@@ -398,31 +394,5 @@ impl Supervisor {
         let [grants, rumors, messages] = self.counts();
         self.output.report(Report::Summary { nodes, grants, rumors, messages, violations }).await;
         Ok(if self.violations == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
-    }
-}
-
-async fn until(end: Option<Instant>) {
-    match end {
-        Some(end) => sleep_until(end).await,
-        None => std::future::pending().await,
-    }
-}
-
-/// A directory for files that the processes share. It is deleted with this value.
-struct Scratch(PathBuf);
-
-impl Scratch {
-    fn new() -> anyhow::Result<Self> {
-        let path = machine::temp_path("demo");
-        // No other user may write into it.
-        fs::DirBuilder::new().mode(0o700).create(&path)?;
-        Ok(Self(path))
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        // The system removes what remains.
-        let _ = fs::remove_dir_all(&self.0);
     }
 }

@@ -1,4 +1,4 @@
-//! The resources of this machine: clocks, memory, ports, network counters and cores.
+//! The resources of this machine: clocks, memory, temporary files, ports and cores.
 
 use crate::{args::bench::Pin, failure::Usage};
 use anyhow::Context as _;
@@ -7,7 +7,8 @@ use std::{
     fs,
     hash::{BuildHasher, RandomState},
     io,
-    net::{IpAddr, Ipv4Addr, TcpListener, TcpStream},
+    net::{Ipv4Addr, TcpListener, TcpStream},
+    os::unix::fs::DirBuilderExt as _,
     path::PathBuf,
     time::Duration,
 };
@@ -30,10 +31,24 @@ pub(crate) fn memory_kb(pid: impl std::fmt::Display, field: &str) -> Option<u64>
     line.split_whitespace().nth(1)?.parse().ok()
 }
 
-/// Returns an unpredictable path in the temporary directory.
-pub(crate) fn temp_path(prefix: &str) -> PathBuf {
-    let random = RandomState::new().hash_one(std::process::id());
-    std::env::temp_dir().join(format!("roundelay-{prefix}-{random:016x}"))
+/// A temporary directory that only this user can access. It is deleted with this value.
+pub(crate) struct TempDir(pub(crate) PathBuf);
+
+impl TempDir {
+    pub(crate) fn new(prefix: &str) -> anyhow::Result<Self> {
+        let random = RandomState::new().hash_one(std::process::id());
+        let path = std::env::temp_dir().join(format!("roundelay-{prefix}-{random:016x}"));
+        let created = fs::DirBuilder::new().mode(0o700).create(&path);
+        created.with_context(|| format!("cannot write {}", path.display()))?;
+        Ok(Self(path))
+    }
+}
+
+impl Drop for TempDir {
+    fn drop(&mut self) {
+        // Leftovers are harmless: nothing uses them any more, and the system removes them.
+        let _ = fs::remove_dir_all(&self.0);
+    }
 }
 
 /// Finds free loopback addresses, and reserves them for about a minute. A reserved port is in the
@@ -47,50 +62,6 @@ pub(crate) fn free_addresses(count: usize) -> anyhow::Result<Vec<String>> {
         Ok(address.to_string())
     };
     (0..count).map(reserve).collect::<io::Result<_>>().context("there are no free ports")
-}
-
-/// The network devices that carry the packets of an address.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Devices {
-    Loopback,
-    Others,
-}
-
-/// The number of packets and bytes that devices have sent.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Sent {
-    pub(crate) bytes: u64,
-    pub(crate) packets: u64,
-}
-
-impl Devices {
-    /// The devices for `HOST:PORT`.
-    pub(crate) fn of(address: &str) -> Self {
-        let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-        let ip = host.trim_matches(['[', ']']).parse::<IpAddr>();
-        let local = ip.map_or(host == "localhost", |ip| ip.is_loopback());
-        if local { Self::Loopback } else { Self::Others }
-    }
-
-    /// Reads the counters of these devices. Returns zeros if the system does not report them.
-    pub(crate) fn sent(self) -> Sent {
-        self.sum(&fs::read_to_string("/proc/self/net/dev").unwrap_or_default())
-    }
-
-    fn sum(self, table: &str) -> Sent {
-        let mut sum = Sent::default();
-        for line in table.lines() {
-            let Some((name, columns)) = line.split_once(':') else { continue };
-            if (name.trim() == "lo") != (self == Self::Loopback) {
-                continue;
-            }
-            // The first eight columns count received packets.
-            let mut sent = columns.split_whitespace().skip(8).map_while(|text| text.parse().ok());
-            sum.bytes += sent.next().unwrap_or(0);
-            sum.packets += sent.next().unwrap_or(0);
-        }
-        sum
-    }
 }
 
 /// The number of cores that this process may use.
@@ -132,33 +103,10 @@ pub(crate) fn pin(_: Pin, _: usize) -> anyhow::Result<()> {
     Ok(())
 }
 
-#[cfg(test)]
+#[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
 
-    const TABLE: &str = "\
-Inter-|   Receive                                                |  Transmit
- face |bytes    packets errs drop fifo frame compressed multicast|bytes    packets errs drop
-    lo:     100       2    0    0    0     0          0         0      300       4    0    0
-  eth0:    1000      20    0    0    0     0          0         0     3000      40    0    0
-  eth1:       1       1    0    0    0     0          0         0        5       6    0    0
-";
-
-    #[test]
-    fn device_counters_are_summed() {
-        let sent = |bytes, packets| Sent { bytes, packets };
-        assert_eq!(Devices::Loopback.sum(TABLE), sent(300, 4));
-        assert_eq!(Devices::Others.sum(TABLE), sent(3005, 46));
-        assert_eq!(Devices::Others.sum(""), sent(0, 0));
-        for local in ["127.0.0.1:1", "127.7.0.1:1", "[::1]:1", "localhost:1"] {
-            assert_eq!(Devices::of(local), Devices::Loopback, "{local}");
-        }
-        for other in ["10.77.0.1:7900", "host:1", "[fe80::1]:1"] {
-            assert_eq!(Devices::of(other), Devices::Others, "{other}");
-        }
-    }
-
-    #[cfg(target_os = "linux")]
     #[test]
     fn thread_is_pinned() {
         let pinned = std::thread::spawn(|| {

@@ -1,7 +1,7 @@
 //! `roundelay bench agent`: measures a gRPC client that writes to one agent and reads from another.
 
 use super::{
-    finish, histogram, micros, per,
+    finish, histogram, micros, per, result_of,
     table::{Table, number},
 };
 use crate::{args::bench::BenchAgent, machine};
@@ -13,7 +13,6 @@ use roundelay_agent::{
     args::{agent::AgentTarget, security::Keys},
     connection::{Agent, Connection},
 };
-use serde::Serialize;
 use std::{
     env,
     pin::pin,
@@ -36,32 +35,15 @@ const WINDOW: u64 = 16;
 
 type Client = AgentClient<Connection>;
 
-#[derive(Serialize)]
-struct Figures {
-    sys: &'static str,
-    what: &'static str,
-    n: u16,
-    size: u32,
-    msgs: u64,
-    send_rate: f64,
-    publish_rate: f64,
-    send_p50us: f64,
-    send_p99us: f64,
-    publish_p50us: f64,
-    publish_p99us: f64,
-    lock_p50us: f64,
-    lock_p99us: f64,
-    rss_kb: u64,
-}
-
 pub(super) async fn run(args: BenchAgent) -> anyhow::Result<ExitCode> {
-    let addresses = machine::free_addresses(args.nodes.into())?;
+    let BenchAgent { nodes, size, count, calls, report } = args;
+    let addresses = machine::free_addresses(nodes.into())?;
     let mut agents = Vec::new();
     for index in 0..addresses.len() {
         agents.push(in_time("the start of an agent", Box::pin(start(&addresses, index))).await??);
     }
     let (mut writer, mut reader) = (agents[0].1.clone(), agents[agents.len() - 1].1.clone());
-    let load = Load { count: args.count, size: args.size };
+    let load = Load { count, size };
     // The first message of a new group is delayed, so it is not measured.
     let single = v1::SendRequest { payload: load.payload(0) };
     in_time("the first message", writer.send(single.clone())).await??;
@@ -72,47 +54,34 @@ pub(super) async fn run(args: BenchAgent) -> anyhow::Result<ExitCode> {
 
     let rumor = v1::PublishRequest { payload: load.payload(0), ..Default::default() };
     let send = async || Ok(writer.send(single.clone()).await?.into_inner().position);
-    let [send_p50us, send_p99us] = latency("position", args.calls, send).await?;
+    let sends = latency("position", calls, send).await?;
     let publish = async || Ok(writer.publish(rumor.clone()).await?.into_inner().sequence);
-    let [publish_p50us, publish_p99us] = latency("sequence number", args.calls, publish).await?;
-    let [lock_p50us, lock_p99us] =
-        latency("fencing token", args.calls, async || lock(&mut writer).await).await?;
+    let publishes = latency("sequence number", calls, publish).await?;
+    let locks = latency("fencing token", calls, async || lock(&mut writer).await).await?;
 
-    let figures = Figures {
-        sys: "roundelay",
-        what: "agent",
-        n: args.nodes,
-        size: args.size,
-        msgs: args.count,
-        send_rate,
-        publish_rate,
-        send_p50us,
-        send_p99us,
-        publish_p50us,
-        publish_p99us,
-        lock_p50us,
-        lock_p99us,
-        rss_kb,
-    };
-    finish(&figures, Some(figures.table()), Vec::new(), &args.report)
-}
-
-impl Figures {
-    fn table(&self) -> Table {
-        let Self { n, size, msgs, .. } = self;
-        let rate = |rate| {
-            format!("{} messages per second, until another agent has delivered them", number(rate))
-        };
-        let memory = format!("{} MiB in the first agent after both streams", self.rss_kb >> 10);
-        Table::new(format!("agent: {n} agents, {msgs} messages of {size} bytes"), &["p50", "p99"])
-            .times("one send", &[self.send_p50us, self.send_p99us])
-            .times("one publish", &[self.publish_p50us, self.publish_p99us])
-            .times("lock and unlock", &[self.lock_p50us, self.lock_p99us])
-            .note("send stream", rate(self.send_rate))
-            .note("publish stream", rate(self.publish_rate))
-            .note("memory", memory)
-            .note("verified", "each message arrived once, unchanged, in order and as answered")
-    }
+    let result = result_of("agent", nodes.into())
+        .with("size", size)
+        .with("msgs", count)
+        .with("send_rate", send_rate)
+        .with("publish_rate", publish_rate)
+        .with("send_p50us", sends[0])
+        .with("send_p99us", sends[1])
+        .with("publish_p50us", publishes[0])
+        .with("publish_p99us", publishes[1])
+        .with("lock_p50us", locks[0])
+        .with("lock_p99us", locks[1])
+        .with("rss_kb", rss_kb);
+    let title = format!("agent: {nodes} agents, {count} messages of {size} bytes");
+    let rate = "messages per second, until another agent has delivered them";
+    let table = Table::new(title, &["p50", "p99"])
+        .times("one send", &sends)
+        .times("one publish", &publishes)
+        .times("lock and unlock", &locks)
+        .note("send stream", format!("{} {rate}", number(send_rate)))
+        .note("publish stream", format!("{} {rate}", number(publish_rate)))
+        .note("memory", format!("{} MiB in the first agent after both streams", rss_kb >> 10))
+        .note("verified", "each message arrived once, unchanged, in order and as answered");
+    finish(result, Some(table), Vec::new(), &report)
 }
 
 /// Starts an agent without the settings of this machine, and waits until it is in the group.
@@ -137,6 +106,7 @@ async fn start(addresses: &[String], index: usize) -> anyhow::Result<(Child, Cli
     bail!("the agent {name} has exited")
 }
 
+/// Streams ordered messages. Returns how many per second reach the reader.
 async fn send(writer: &mut Client, reader: &mut Client, load: Load) -> anyhow::Result<f64> {
     let order = reader.deliveries(v1::DeliveriesRequest { from: 2 }).await?.into_inner();
     let arrivals = order.map(|delivery| match delivery?.kind {
@@ -150,6 +120,7 @@ async fn send(writer: &mut Client, reader: &mut Client, load: Load) -> anyhow::R
     Ok(per(load.count, started.elapsed().as_secs_f64()))
 }
 
+/// Streams rumors. Returns how many per second reach the reader.
 async fn publish(writer: &mut Client, reader: &mut Client, load: Load) -> anyhow::Result<f64> {
     let request = v1::ListenRequest { fifo: true, batch: BATCH, ..Default::default() };
     let events = reader.listen(request).await?.into_inner();
@@ -194,10 +165,8 @@ async fn latency(
 }
 
 async fn in_time<F: Future>(what: &str, work: F) -> anyhow::Result<F::Output> {
-    timeout(STALL_TIMEOUT, work)
-        .await
-        .ok()
-        .with_context(|| format!("waited {STALL_TIMEOUT:?} for {what}"))
+    let output = timeout(STALL_TIMEOUT, work).await.ok();
+    output.with_context(|| format!("waited {STALL_TIMEOUT:?} for {what}"))
 }
 
 /// The messages of a stream.

@@ -1,10 +1,10 @@
 //! Assertions about the result of a benchmark, as given by a flag.
 
-use serde_json::Value;
+use serde_json::{Map, Value};
 use std::str::FromStr;
 
 /// A bound on one field of a result, like `p50<40us`.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug)]
 pub struct Assertion {
     text: String,
     field: String,
@@ -35,7 +35,7 @@ impl FromStr for Assertion {
 impl Assertion {
     /// Checks the assertion. Times are in microseconds. The suffix `us` of a field may be left out,
     /// and so may the `_min` of the slowest member.
-    pub(super) fn check(&self, result: &Value) -> Result<(), String> {
+    pub(super) fn check(&self, result: &Map<String, Value>) -> Result<(), String> {
         let named = ["", "us", "_us", "_min"].map(|suffix| format!("{}{suffix}", self.field));
         let value = named.iter().find_map(|name| result.get(name)?.as_f64());
         match value {
@@ -50,11 +50,10 @@ impl Assertion {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
 
     #[test]
     fn assertions_are_parsed() {
-        let result = json!({"p50us": 35.5, "rate": 1000.0});
+        let result = serde_json::from_str(r#"{"p50us": 35.5, "rate": 1000.0}"#).unwrap();
         let check = |text: &str| text.parse::<Assertion>().unwrap().check(&result);
         assert_eq!(check("p50<40us"), Ok(()));
         assert_eq!(check("p50 < 0.04ms"), Ok(()));

@@ -2,7 +2,7 @@
 
 use super::{
     finish,
-    member::{self, Cost, Work},
+    member::{self, Benchmark},
 };
 use crate::{
     args::{
@@ -10,20 +10,22 @@ use crate::{
         security::{Keys, Security},
     },
     failure::Usage,
-    key, machine, node_name,
+    json::Object,
+    key,
+    machine::{self, TempDir},
+    node_name,
 };
 use anyhow::{Context, anyhow, bail, ensure};
 use futures_util::future::try_join_all;
 use std::{
-    path::PathBuf,
     process::{ExitCode, Stdio},
     slice, thread,
 };
 use tokio::{process::Command, runtime, sync::oneshot};
 
 /// Runs the whole group, or with `--node` a single member, and prints the result.
-pub(super) async fn run<W: Work>(
-    work: &W,
+pub(super) async fn run<B: Benchmark>(
+    benchmark: &B,
     members: &Members,
     args: &ReportArgs,
 ) -> anyhow::Result<ExitCode> {
@@ -32,80 +34,49 @@ pub(super) async fn run<W: Work>(
         let no_html = "--html cannot be used with --node, which measures only one member; omit it";
         ensure!(args.html.is_none(), Usage(no_html.into()));
         check_group(number, &members.group)?;
-        let figures = member::run(work, members, number - 1, !args.quiet).await?;
-        return finish(&figures, None, work.violations(slice::from_ref(&figures)), args);
+        let figures = member::run(benchmark, members, number - 1, !args.quiet).await?;
+        let violations = benchmark.violations(slice::from_ref(&figures));
+        return finish(Object::default().with_fields(figures), None, violations, args);
     }
     let group = machine::free_addresses(members.nodes.into())?;
-    let key = members.tls.then(GroupKey::new).transpose()?;
-    let security = key.as_ref().map_or_else(|| members.security.clone(), GroupKey::security);
+    let key = members.tls.then(temporary_key).transpose()?;
+    let security = key.as_ref().map_or(&members.security, |(security, _)| security).clone();
     let members = &Members { group, security, ..members.clone() };
     // The members share a terminal, so only the first one shows its progress. The first error drops
     // the futures of the others, which kills their processes.
     let runs = (0..members.group.len()).map(|index| async move {
         let show_progress = index == 0 && !args.quiet;
         if members.in_process {
-            run_thread(work.clone(), members.clone(), index, show_progress).await
+            run_thread(benchmark.clone(), members.clone(), index, show_progress).await
         } else {
-            run_process(work, members, index, show_progress).await
+            run_process(benchmark, members, index, show_progress).await
         }
     });
     let all = try_join_all(runs).await?;
-    let violations = work.violations(&all);
-    let outcome = work.outcome(members, &all, violations.len());
-    finish(&outcome, Some(W::table(&outcome)), violations, args)
+    let (result, table) = benchmark.combine(&all, members.in_process);
+    finish(result, Some(table), benchmark.violations(&all), args)
 }
 
-/// The key file of one run. It is deleted at the end.
-pub(super) struct GroupKey(PathBuf);
-
-impl GroupKey {
-    pub(super) fn new() -> anyhow::Result<Self> {
-        let path = machine::temp_path("bench").with_extension("key");
-        key::generate(&path).with_context(|| format!("cannot write {}", path.display()))?;
-        Ok(Self(path))
-    }
-
-    pub(super) fn security(&self) -> Security {
-        let keys = Keys { group_key: Some(self.0.clone()), ..Keys::default() };
-        Security { keys, insecure: false }
-    }
-}
-
-impl Drop for GroupKey {
-    fn drop(&mut self) {
-        // A leftover key is harmless: no group uses it any more.
-        let _ = std::fs::remove_file(&self.0);
-    }
-}
-
-/// Adds up the costs of the members. Meaningful only if all of them ran on this machine.
-pub(super) fn total(members: &Members, costs: impl Iterator<Item = Cost>) -> Cost {
-    costs.fold(Cost::default(), |sum, cost| Cost {
-        // All threads share the clock of the process.
-        cpu_us: if members.in_process {
-            sum.cpu_us.max(cost.cpu_us)
-        } else {
-            sum.cpu_us + cost.cpu_us
-        },
-        // All members share the same network devices.
-        packets: sum.packets.max(cost.packets),
-        bytes: sum.bytes.max(cost.bytes),
-        lock_messages: sum.lock_messages + cost.lock_messages,
-        clock_messages: sum.clock_messages + cost.clock_messages,
-    })
+/// Creates a group key for one run. It is deleted with its directory.
+pub(super) fn temporary_key() -> anyhow::Result<(Security, TempDir)> {
+    let dir = TempDir::new("bench")?;
+    let path = dir.0.join("group.key");
+    key::generate(&path).with_context(|| format!("cannot write {}", path.display()))?;
+    let keys = Keys { group_key: Some(path), ..Keys::default() };
+    Ok((Security { keys, insecure: false }, dir))
 }
 
 /// Runs a member on a thread with its own runtime.
-async fn run_thread<W: Work>(
-    work: W,
+async fn run_thread<B: Benchmark>(
+    benchmark: B,
     members: Members,
     index: usize,
     show_progress: bool,
-) -> anyhow::Result<W::Figures> {
+) -> anyhow::Result<B::Figures> {
     let (done, figures) = oneshot::channel();
     let run = move || {
         let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
-        let figures = runtime.block_on(member::run(&work, &members, index, show_progress));
+        let figures = runtime.block_on(member::run(&benchmark, &members, index, show_progress));
         runtime.shutdown_background();
         figures
     };
@@ -116,15 +87,15 @@ async fn run_thread<W: Work>(
 }
 
 /// Runs a member as a child process with `--node`.
-async fn run_process<W: Work>(
-    work: &W,
+async fn run_process<B: Benchmark>(
+    benchmark: &B,
     members: &Members,
     index: usize,
     show_progress: bool,
-) -> anyhow::Result<W::Figures> {
+) -> anyhow::Result<B::Figures> {
     let pin = clap::ValueEnum::to_possible_value(&members.pin).expect("no variant is skipped");
     let mut command = Command::new(std::env::current_exe().context("cannot find this program")?);
-    command.arg("bench").args(work.flags().split(' ')).args(["--pin", pin.get_name()]);
+    command.arg("bench").args(benchmark.flags().split(' ')).args(["--pin", pin.get_name()]);
     command.args(["--node", &(index + 1).to_string(), "--group", &members.group.join(",")]);
     command.args(members.own_thread.then_some("--own-thread"));
     command.args((!show_progress).then_some("--quiet"));

@@ -1,24 +1,25 @@
 //! Measures a contended lock: each client requests it again as soon as it has released it.
 
 mod history;
-pub(super) mod relock;
+mod relock;
 
 use super::{
-    Latency, fleet,
-    member::{self, Cost, Member},
+    Latency,
+    cost::Cost,
+    fleet,
+    member::{Benchmark, Member},
     per,
     progress::Progress,
+    result_of,
     table::{Table, number},
 };
 use crate::{
-    args::bench::{BenchLock, Members},
-    failure::Usage,
-    machine::now_ns,
-    node_name,
+    STOPPED, args::bench::BenchLock, failure::Usage, json::Object, machine::now_ns, node_name,
 };
 use anyhow::{Context, ensure};
 use bytes::Bytes;
 use history::{Grant, History, Measured};
+use relock::Uncontended;
 use roundelay::{LockName, Node};
 use serde::{Deserialize, Serialize};
 use std::{ops::RangeInclusive, process::ExitCode, time::Duration};
@@ -30,8 +31,8 @@ const GRANTS_PER_MESSAGE: usize = 1000;
 /// Maximum number of violations that a member lists.
 const LISTED_MAX: usize = 20;
 
-#[derive(Clone, Debug)]
-struct Work {
+#[derive(Clone)]
+struct Contended {
     clients: u16,
     hold: Duration,
     warmup: Duration,
@@ -39,7 +40,7 @@ struct Work {
 }
 
 /// The figures of a member. They cover the whole group, since the members exchange their grants.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 struct Figures {
     id: usize,
     /// The grants of the member's own clients.
@@ -48,7 +49,7 @@ struct Figures {
     bad: usize,
     hash: String,
     #[serde(flatten)]
-    group: Group,
+    measured: Measured,
     #[serde(flatten)]
     cost: Cost,
     /// The first of these violations.
@@ -56,49 +57,19 @@ struct Figures {
     broken: Vec<String>,
 }
 
-/// The grants of all members.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-struct Group {
-    grants: u64,
-    /// Includes the warm-up.
-    all_grants: u64,
-    rate: f64,
-    fairness: f64,
-    handoffs_pct: f64,
-    #[serde(flatten)]
-    handoff: Latency,
-    wait_p50us: f64,
-    wait_p99us: f64,
-    wait_p999us: f64,
-}
-
-#[derive(Debug, Serialize)]
-struct Outcome {
-    sys: &'static str,
-    what: &'static str,
-    n: usize,
-    clients: usize,
-    hold_us: f64,
-    secs: f64,
-    #[serde(flatten)]
-    group: Group,
-    messages_per_grant: f64,
-    packets_per_grant: f64,
-    cpu_us_per_grant: f64,
-    violations: usize,
-}
-
 pub(super) async fn run(args: BenchLock) -> anyhow::Result<ExitCode> {
     let BenchLock { clients, warmup, duration, .. } = args;
+    if args.relock {
+        return fleet::run(&Uncontended { warmup, duration }, &args.members, &args.report).await;
+    }
     let hold = args.hold.unwrap_or_default();
     let too_long = "--hold: the benchmark would take such a long hold for a stalled node";
     ensure!(hold <= HOLD_MAX, Usage(format!("{too_long}; use {} s or less", HOLD_MAX.as_secs())));
-    fleet::run(&Work { clients, hold, warmup, duration }, &args.members, &args.report).await
+    fleet::run(&Contended { clients, hold, warmup, duration }, &args.members, &args.report).await
 }
 
-impl member::Work for Work {
+impl Benchmark for Contended {
     type Figures = Figures;
-    type Outcome = Outcome;
 
     fn flags(&self) -> String {
         let [warmup, duration, hold] =
@@ -130,7 +101,6 @@ impl member::Work for Work {
         cost.lock_messages = member.cost().since(before).lock_messages;
         // All members measure the interval in which all of them worked, so their figures agree.
         let counted = begins.end() + nanos(self.warmup)..begins.start() + span;
-        let seconds = counted.end.saturating_sub(counted.start) as f64 / 1e9;
         let late = Duration::from_nanos(begins.end() - begins.start());
         ensure!(
             counted.start < counted.end,
@@ -142,8 +112,7 @@ impl member::Work for Work {
         let bad = history.violations.len();
         history.violations.truncate(LISTED_MAX);
         let (id, got, hash) = (member.index + 1, own.len() as u64, history.hash());
-        let group = group(&history, &measured, seconds);
-        Ok(Figures { id, got, bad, hash, group, cost, broken: history.violations })
+        Ok(Figures { id, got, bad, hash, measured, cost, broken: history.violations })
     }
 
     fn violations(&self, all: &[Figures]) -> Vec<String> {
@@ -162,59 +131,39 @@ impl member::Work for Work {
         violations
     }
 
-    fn outcome(&self, members: &Members, all: &[Figures], violations: usize) -> Outcome {
-        let cost = fleet::total(members, all.iter().map(|one| one.cost));
-        let grants = all[0].group.all_grants as f64;
-        Outcome {
-            sys: "roundelay",
-            what: "lock",
-            n: all.len(),
-            clients: usize::from(self.clients) * all.len(),
-            hold_us: self.hold.as_secs_f64() * 1e6,
-            secs: self.duration.as_secs_f64(),
-            group: all[0].group.clone(),
-            messages_per_grant: per(cost.lock_messages, grants),
-            packets_per_grant: per(cost.packets, grants),
-            cpu_us_per_grant: per(cost.cpu_us, grants),
-            violations,
-        }
-    }
+    fn combine(&self, all: &[Figures], in_process: bool) -> (Object, Table) {
+        let (n, measured, violations) = (all.len(), &all[0].measured, self.violations(all).len());
+        let (clients, secs) = (usize::from(self.clients) * n, self.duration.as_secs_f64());
+        let cost = Cost::total(in_process, all.iter().map(|one| one.cost));
+        let Measured { all_grants, rate, fairness, handoffs_pct, .. } = *measured;
+        let [messages, packets, cpu] =
+            [cost.lock_messages, cost.packets, cost.cpu_us].map(|it| per(it, all_grants as f64));
+        let result = result_of("lock", n)
+            .with("clients", clients)
+            .with("hold_us", self.hold.as_secs_f64() * 1e6)
+            .with("secs", secs)
+            .with_fields(measured)
+            .with("messages_per_grant", messages)
+            .with("packets_per_grant", packets)
+            .with("cpu_us_per_grant", cpu)
+            .with("violations", violations);
 
-    fn table(outcome: &Outcome) -> Table {
-        let Outcome { n, clients, secs, group, .. } = outcome;
-        let (rate, handoffs) = (number(group.rate), group.handoffs_pct);
-        let [messages, packets] =
-            [outcome.messages_per_grant, outcome.packets_per_grant].map(number);
-        let [cpu, all] = [outcome.cpu_us_per_grant, group.all_grants as f64].map(number);
+        let [messages, packets, cpu, rate, grants] =
+            [messages, packets, cpu, rate, all_grants as f64].map(number);
         let cost = format!("{messages} messages, {packets} packets, {cpu} us of CPU time");
-        let verified = match outcome.violations {
-            0 => format!("mutual exclusion and fencing tokens of {all} grants"),
-            violations => format!("{violations} VIOLATIONS in {all} grants"),
+        let verified = match violations {
+            0 => format!("mutual exclusion and fencing tokens of {grants} grants"),
+            _ => format!("{violations} VIOLATIONS in {grants} grants"),
         };
-        Table::new(format!("lock: {n} nodes, {clients} clients, {secs:.1} s"), Latency::COLUMNS)
-            .times("hand-off", &group.handoff.row())
-            .times("wait", &[group.wait_p50us, group.wait_p99us, group.wait_p999us])
-            .note("rate", format!("{rate} grants/s, {handoffs:.0} % of them hand-offs"))
-            .note("fairness", format!("{:.3} (fewest grants of any client / most)", group.fairness))
+        let title = format!("lock: {n} nodes, {clients} clients, {secs:.1} s");
+        let table = Table::new(title, Latency::COLUMNS)
+            .times("hand-off", &measured.handoff.row())
+            .times("wait", &[measured.wait_p50us, measured.wait_p99us, measured.wait_p999us])
+            .note("rate", format!("{rate} grants/s, {handoffs_pct:.0} % of them hand-offs"))
+            .note("fairness", format!("{fairness:.3} (fewest grants of any client / most)"))
             .note("per grant", cost)
-            .note("verified", verified)
-    }
-}
-
-/// The figures that all members must agree on.
-fn group(history: &History, measured: &Measured, seconds: f64) -> Group {
-    let Measured { waits, handoffs, fairness } = measured;
-    let [wait_p50us, wait_p99us, wait_p999us] = Latency::of(waits).row();
-    Group {
-        grants: waits.len(),
-        all_grants: history.grants.len() as u64,
-        rate: waits.len() as f64 / seconds,
-        fairness: *fairness,
-        handoffs_pct: 100.0 * per(handoffs.len(), waits.len() as f64),
-        handoff: Latency::of(handoffs),
-        wait_p50us,
-        wait_p99us,
-        wait_p999us,
+            .note("verified", verified);
+        (result, table)
     }
 }
 
@@ -267,8 +216,7 @@ async fn exchange(
     let receive = async {
         let (mut history, mut begins, mut done) = (History::default(), begin..=begin, 0);
         while done < names.len() {
-            let delivery =
-                deliveries.next_message().await.context("the node stopped unexpectedly")?;
+            let delivery = deliveries.next_message().await.context(STOPPED)?;
             let sender = node.name_of(delivery.sender);
             let index = names.iter().position(|name| *name == sender);
             let index = index.context("the group has an unknown member")?;
@@ -295,21 +243,20 @@ fn nanos(span: Duration) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::bench::member::Work as _;
 
     #[test]
     fn violations_are_reported_once() {
         let time = Duration::ZERO;
-        let work = Work { clients: 1, hold: time, warmup: time, duration: time };
+        let benchmark = Contended { clients: 1, hold: time, warmup: time, duration: time };
         let mut all = [1, 2].map(|id| Figures { id, ..Figures::default() });
-        assert!(work.violations(&all).is_empty());
+        assert!(benchmark.violations(&all).is_empty());
         for one in &mut all {
             (one.bad, one.broken) = (1, vec!["bad".into()]);
         }
-        assert_eq!(work.violations(&all), ["bad"]);
+        assert_eq!(benchmark.violations(&all), ["bad"]);
         all[1].bad = 3;
-        assert_eq!(work.violations(&all), ["bad", "n2 reports 2 more"]);
+        assert_eq!(benchmark.violations(&all), ["bad", "n2 reports 2 more"]);
         all[1].hash = "1".into();
-        assert!(work.violations(&all)[2].contains("n2 and n1 saw different grants"));
+        assert!(benchmark.violations(&all)[2].contains("n2 and n1 saw different grants"));
     }
 }

@@ -1,29 +1,25 @@
 //! One member of a measured group: a process or a thread.
 
-use super::{progress::Progress, table::Table};
-use crate::{
-    args::bench::Members,
-    failure::Usage,
-    machine::{self, Devices, Sent},
-    node_name,
+use super::{
+    cost::{Cost, Devices},
+    progress::Progress,
+    table::Table,
 };
+use crate::{STOPPED, args::bench::Members, failure::Usage, json::Object, machine, node_name};
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use roundelay::{Delivered, Deliveries, Group, Limits, Node, PeerState, StartError};
-use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use std::{io::ErrorKind, time::Duration};
+use serde::{Serialize, de::DeserializeOwned};
+use std::{io::ErrorKind, slice, time::Duration};
 use tokio::time::timeout;
 
 /// The time limit for the members to form a group.
 const START_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// A benchmark that every member of a group runs. `docs/performance.md` defines the JSON fields of
-/// its results.
-pub(super) trait Work: Clone + Send + 'static {
+/// A benchmark that every member of a group runs.
+pub(super) trait Benchmark: Clone + Send + 'static {
     /// The result of one member.
     type Figures: Serialize + DeserializeOwned + Send + 'static;
-    /// The result of the group.
-    type Outcome: Serialize;
 
     /// The subcommand and flags that make a child process run this benchmark.
     fn flags(&self) -> String;
@@ -33,11 +29,8 @@ pub(super) trait Work: Clone + Send + 'static {
     async fn run(&self, member: &mut Member) -> anyhow::Result<Self::Figures>;
     /// Lists the guarantees that these members have violated.
     fn violations(&self, all: &[Self::Figures]) -> Vec<String>;
-    /// Combines the figures of all members.
-    fn outcome(&self, members: &Members, all: &[Self::Figures], violations: usize)
-    -> Self::Outcome;
-    /// Formats the outcome for a terminal.
-    fn table(outcome: &Self::Outcome) -> Table;
+    /// Combines the figures of all members into the result, as JSON and as a table.
+    fn combine(&self, all: &[Self::Figures], in_process: bool) -> (Object, Table);
 }
 
 /// A member that has joined its group.
@@ -51,36 +44,23 @@ pub(super) struct Member {
     devices: Devices,
 }
 
-/// The resources that a piece of work used.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Cost {
-    /// The processor time of the process, in microseconds.
-    pub(super) cpu_us: u64,
-    /// The packets that the devices of the network namespace sent.
-    pub(super) packets: u64,
-    pub(super) bytes: u64,
-    /// The lock messages that this member sent.
-    pub(super) lock_messages: u64,
-    pub(super) clock_messages: u64,
-}
-
 /// Joins the group as member `index`, runs the benchmark, and leaves.
-pub(super) async fn run<W: Work>(
-    work: &W,
+pub(super) async fn run<B: Benchmark>(
+    benchmark: &B,
     members: &Members,
     index: usize,
     show_progress: bool,
-) -> anyhow::Result<W::Figures> {
+) -> anyhow::Result<B::Figures> {
     machine::pin(members.pin, index)?;
     let mut member = Member::join(members, index).await?;
-    let (unit, total) = work.goal();
+    let (unit, total) = benchmark.goal();
     let display = show_progress.then(|| member.progress.show(unit, total));
     let (node, progress) = (member.node.clone(), member.progress.clone());
     // On a task of its own, so that the check does not wake the work.
     let stalled = tokio::spawn(async move { progress.stalled().await });
     let figures = tokio::select! {
         biased;
-        figures = work.run(&mut member) => figures?,
+        figures = benchmark.run(&mut member) => figures?,
         _ = stalled => bail!("the benchmark makes no progress{}", describe_blocker(&node).await),
     };
     // On another thread: the node may share the current one, and a terminal may be slow.
@@ -117,7 +97,7 @@ impl Member {
         self.node.multicast().submit(Bytes::new()).await?;
         let mut missing = self.names.len();
         while missing > 0 {
-            match self.deliveries.next().await.context("the node stopped unexpectedly")? {
+            match self.deliveries.next().await.context(STOPPED)? {
                 Delivered::Message(delivery) => {
                     let is_barrier = delivery.payload.is_empty();
                     ensure!(is_barrier, "a message was delivered at the wrong position");
@@ -135,23 +115,7 @@ impl Member {
 
     /// Reads the resources that this member has used so far.
     pub(super) fn cost(&self) -> Cost {
-        let Sent { bytes, packets } = self.devices.sent();
-        let (traffic, cpu_us) = (self.node.traffic(), machine::cpu_time().as_micros() as u64);
-        let (lock_messages, clock_messages) = (traffic.lock, traffic.order_clocks);
-        Cost { cpu_us, packets, bytes, lock_messages, clock_messages }
-    }
-}
-
-impl Cost {
-    /// The difference to an earlier reading.
-    pub(super) fn since(self, before: Self) -> Self {
-        Self {
-            cpu_us: self.cpu_us - before.cpu_us,
-            packets: self.packets.saturating_sub(before.packets),
-            bytes: self.bytes.saturating_sub(before.bytes),
-            lock_messages: self.lock_messages - before.lock_messages,
-            clock_messages: self.clock_messages - before.clock_messages,
-        }
+        Cost::read(slice::from_ref(&self.node), self.devices)
     }
 }
 

@@ -3,16 +3,15 @@
 mod order;
 
 use super::{
-    Latency, fleet, histogram,
-    member::{self, Cost, Member},
-    per,
+    Latency,
+    cost::Cost,
+    fleet, histogram,
+    member::{Benchmark, Member},
+    per, result_of,
     table::{Table, number},
 };
 use crate::{
-    args::bench::{BenchMulticast, Members},
-    failure::Usage,
-    machine::now_ns,
-    node_name,
+    STOPPED, args::bench::BenchMulticast, failure::Usage, json::Object, machine::now_ns, node_name,
 };
 use anyhow::{Context, ensure};
 use order::Order;
@@ -20,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use std::{collections::VecDeque, process::ExitCode};
 
 #[derive(Clone, Debug)]
-struct Work {
+struct TotalOrder {
     size: u32,
     senders: usize,
     window: u32,
@@ -30,7 +29,7 @@ struct Work {
     warmup: u64,
 }
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 struct Figures {
     id: usize,
     got: u64,
@@ -47,34 +46,11 @@ struct Figures {
     cost: Cost,
 }
 
-#[derive(Debug, Serialize)]
-struct Outcome {
-    sys: &'static str,
-    what: &'static str,
-    n: usize,
-    size: u32,
-    senders: usize,
-    window: u32,
-    msgs: u64,
-    warmup: u64,
-    rate_min: f64,
-    #[serde(rename = "MBps")]
-    megabytes: f64,
-    #[serde(flatten)]
-    latency: Latency,
-    ack_frames_per_msg: f64,
-    packets_per_msg: f64,
-    cpu_us_per_msg: f64,
-    resent: u64,
-    same_order: bool,
-    complete: bool,
-}
-
 pub(super) async fn run(args: BenchMulticast) -> anyhow::Result<ExitCode> {
-    fleet::run(&Work::new(&args)?, &args.members, &args.report).await
+    fleet::run(&TotalOrder::new(&args)?, &args.members, &args.report).await
 }
 
-impl Work {
+impl TotalOrder {
     fn new(args: &BenchMulticast) -> anyhow::Result<Self> {
         let BenchMulticast { ref members, size, window, count, .. } = *args;
         let n = if members.node.is_some() { members.group.len() } else { members.nodes.into() };
@@ -98,9 +74,8 @@ impl Work {
     }
 }
 
-impl member::Work for Work {
+impl Benchmark for TotalOrder {
     type Figures = Figures;
-    type Outcome = Outcome;
 
     fn flags(&self) -> String {
         let Self { size, senders, window, count, warmup } = self;
@@ -129,8 +104,7 @@ impl member::Work for Work {
                 multicast.submit(payload.clone()).await?;
                 unsent -= 1;
             }
-            let delivery =
-                member.deliveries.next_message().await.context("the node stopped unexpectedly")?;
+            let delivery = member.deliveries.next_message().await.context(STOPPED)?;
             now = now_ns();
             order.add(&delivery);
             if order.got == first {
@@ -180,70 +154,66 @@ impl member::Work for Work {
         found
     }
 
-    fn outcome(&self, members: &Members, all: &[Figures], _: usize) -> Outcome {
-        let total = self.total();
-        let least =
-            |value: fn(&Figures) -> f64| all.iter().map(value).fold(f64::INFINITY, f64::min);
-        let senders = all[..self.senders].iter();
-        let worst =
-            |at: usize| senders.clone().map(|one| one.latency.row()[at]).fold(0.0, f64::max);
-        let cost = fleet::total(members, all.iter().map(|one| one.cost));
-        let counted = (total - self.uncounted()) as f64;
-        Outcome {
-            sys: "roundelay",
-            what: "multicast",
-            n: all.len(),
-            size: self.size,
-            senders: self.senders,
-            window: self.window,
-            msgs: total,
-            warmup: self.uncounted(),
-            rate_min: least(|one| one.rate),
-            megabytes: least(|one| one.megabytes),
-            latency: Latency { p50us: worst(0), p99us: worst(1), p999us: worst(2) },
-            ack_frames_per_msg: per(cost.clock_messages, counted),
-            packets_per_msg: per(cost.packets, counted),
-            cpu_us_per_msg: per(cost.cpu_us, counted),
-            resent: all.iter().map(|one| one.resent).sum(),
-            same_order: all.iter().all(|one| one.hash == all[0].hash && one.bad == 0),
-            complete: all.iter().all(|one| one.got == total),
-        }
-    }
+    fn combine(&self, all: &[Figures], in_process: bool) -> (Object, Table) {
+        let Self { size, senders, window, .. } = *self;
+        let (n, counted) = (all.len(), (self.total() - self.uncounted()) as f64);
+        let rate = all.iter().map(|one| one.rate).fold(f64::INFINITY, f64::min);
+        let megabytes = rate * f64::from(size) / 1e6;
+        let latencies = all[..senders].iter().map(|one| one.latency.row());
+        let worst = |at: usize| latencies.clone().map(|row| row[at]).fold(0.0, f64::max);
+        let latency = Latency { p50us: worst(0), p99us: worst(1), p999us: worst(2) };
+        let cost = Cost::total(in_process, all.iter().map(|one| one.cost));
+        let [clocks, packets, cpu] =
+            [cost.clock_messages, cost.packets, cost.cpu_us].map(|it| per(it, counted));
+        let resent: u64 = all.iter().map(|one| one.resent).sum();
+        let same_order = all.iter().all(|one| one.hash == all[0].hash && one.bad == 0);
+        let complete = all.iter().all(|one| one.got == self.total());
+        let result = result_of("multicast", n)
+            .with("size", size)
+            .with("senders", senders)
+            .with("window", window)
+            .with("msgs", self.total())
+            .with("warmup", self.uncounted())
+            .with("rate_min", rate)
+            .with("MBps", megabytes)
+            .with_fields(latency)
+            .with("ack_frames_per_msg", clocks)
+            .with("packets_per_msg", packets)
+            .with("cpu_us_per_msg", cpu)
+            .with("resent", resent)
+            .with("same_order", same_order)
+            .with("complete", complete);
 
-    fn table(outcome: &Outcome) -> Table {
-        let Outcome { n, senders, size, window, .. } = outcome;
         let title =
             format!("multicast: {n} members, {senders} senders, {size} bytes, window {window}");
-        let [rate, megabytes] = [outcome.rate_min, outcome.megabytes].map(number);
-        let [clocks, packets] = [outcome.ack_frames_per_msg, outcome.packets_per_msg].map(number);
-        let cpu = number(outcome.cpu_us_per_msg);
-        let cost = format!("{clocks} clock messages, {packets} packets, {cpu} us of CPU time");
-        let counted = number((outcome.msgs - outcome.warmup) as f64);
-        let resent = match outcome.resent {
-            0 => String::new(),
-            resent => format!(", {resent} messages sent again"),
-        };
-        let verified = match (outcome.complete, outcome.same_order) {
+        let [rate, megabytes, clocks, packets, cpu, counted] =
+            [rate, megabytes, clocks, packets, cpu, counted].map(number);
+        let mut cost = format!("{clocks} clock messages, {packets} packets, {cpu} us of CPU time");
+        if resent > 0 {
+            cost = format!("{cost}, {resent} messages sent again");
+        }
+        let verified = match (complete, same_order) {
             (true, true) => "complete, and in the same order at every member",
             (true, false) => "complete, but NOT in the same order",
             (false, true) => "NOT complete",
             (false, false) => "NOT complete, and NOT in the same order",
         };
-        Table::new(title, Latency::COLUMNS)
-            .times("own delivery", &outcome.latency.row())
+        let table = Table::new(title, Latency::COLUMNS)
+            .times("own delivery", &latency.row())
             .note("slowest member", format!("{rate} messages/s, {megabytes} MB/s"))
-            .note("per message", cost + &resent)
-            .note("verified", format!("{counted} messages measured: {verified}"))
+            .note("per message", cost)
+            .note("verified", format!("{counted} messages measured: {verified}"));
+        (result, table)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{args::parse, bench::member::Work as _};
+    use crate::args::parse;
 
-    fn work(flags: &str) -> anyhow::Result<Work> {
-        Work::new(&parse(flags))
+    fn benchmark(flags: &str) -> anyhow::Result<TotalOrder> {
+        TotalOrder::new(&parse(flags))
     }
 
     fn figures(id: usize) -> Figures {
@@ -255,17 +225,16 @@ mod tests {
 
     #[test]
     fn figures_are_combined() {
-        let args = parse("--nodes 3 --senders 2 --count 100");
-        let (work, all) = (Work::new(&args).unwrap(), [1, 2, 3].map(figures));
-        let outcome = work.outcome(&args.members, &all, 0);
-        assert_eq!((outcome.msgs, outcome.warmup), (200, 20));
-        assert!((outcome.rate_min - 1000.0).abs() < 1e-9);
-        assert!((outcome.latency.p99us - 40.0).abs() < 1e-9);
-        assert!((outcome.packets_per_msg - 1.0).abs() < 1e-9);
-        assert!((outcome.cpu_us_per_msg - 1.5).abs() < 1e-9);
-        assert_eq!(outcome.resent, 6);
-        assert!(outcome.same_order && outcome.complete);
-        assert!(work.violations(&all).is_empty());
+        let benchmark = benchmark("--nodes 3 --senders 2 --count 100").unwrap();
+        let all = [1, 2, 3].map(figures);
+        let expected = concat!(
+            r#"{"sys":"roundelay","what":"multicast","n":3,"size":64,"senders":2,"window":256,"#,
+            r#""msgs":200,"warmup":20,"rate_min":1000.0,"MBps":0.064,"p50us":0.0,"p99us":40.0,"#,
+            r#""p999us":0.0,"ack_frames_per_msg":0.0,"packets_per_msg":1.0,"cpu_us_per_msg":1.5,"#,
+            r#""resent":6,"same_order":true,"complete":true}"#,
+        );
+        assert_eq!(benchmark.combine(&all, false).0.to_string(), expected);
+        assert!(benchmark.violations(&all).is_empty());
     }
 
     #[test]
@@ -273,7 +242,7 @@ mod tests {
         let seen = |change: fn(&mut Figures)| {
             let mut all = [figures(1), figures(2)];
             change(&mut all[1]);
-            work("--senders 2 --count 100").unwrap().violations(&all).join("; ")
+            benchmark("--senders 2 --count 100").unwrap().violations(&all).join("; ")
         };
         assert_eq!(seen(|_| ()), "");
         assert!(seen(|one| one.got -= 1).contains("n2 delivered 199 of 200"));
@@ -284,14 +253,14 @@ mod tests {
 
     #[test]
     fn member_flags_round_trip() {
-        let parent = work("--size 7 --senders 1 --window 9 --count 30").unwrap();
-        let child = work(parent.flags().strip_prefix("multicast ").unwrap()).unwrap();
+        let parent = benchmark("--size 7 --senders 1 --window 9 --count 30").unwrap();
+        let child = benchmark(parent.flags().strip_prefix("multicast ").unwrap()).unwrap();
         assert_eq!(format!("{parent:?}"), format!("{child:?}"));
     }
 
     #[test]
     fn invalid_combinations_are_refused() {
-        assert!(work("--senders 4").unwrap_err().to_string().contains("there are only 3"));
-        assert!(work("--count 5 --warmup 5").is_err());
+        assert!(benchmark("--senders 4").unwrap_err().to_string().contains("there are only 3"));
+        assert!(benchmark("--count 5 --warmup 5").is_err());
     }
 }

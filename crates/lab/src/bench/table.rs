@@ -1,24 +1,23 @@
-//! Tables for terminals.
+//! The result of a benchmark for people: a table in the terminal, or a page.
 
 use crate::{
     output::grouped,
     page::{Page, Span, spans},
 };
-use serde_json::Value;
+use serde_json::{Map, Value};
 use std::fmt::Write as _;
 
 /// Rows with a label and times, aligned by column.
-#[derive(Debug)]
 pub(super) struct Table {
     title: String,
-    head: Vec<&'static str>,
+    head: &'static [&'static str],
     rows: Vec<(&'static str, Vec<f64>)>,
     notes: Vec<(&'static str, String)>,
 }
 
 impl Table {
-    pub(super) fn new(title: String, head: &[&'static str]) -> Self {
-        Self { title, head: head.to_vec(), rows: Vec::new(), notes: Vec::new() }
+    pub(super) fn new(title: String, head: &'static [&'static str]) -> Self {
+        Self { title, head, rows: Vec::new(), notes: Vec::new() }
     }
 
     /// Adds a row of times in microseconds.
@@ -63,7 +62,7 @@ impl Table {
     }
 
     /// The same figures as a page, with all fields of the result and the violations.
-    pub(super) fn page(&self, fields: &Value, violations: &[String]) -> Page {
+    pub(super) fn page(&self, fields: &Map<String, Value>, violations: &[String]) -> Page {
         let about = "Measured on one machine. The guarantees were checked in the same run.";
         let mut page = Page::new(&self.title, about);
         for what in violations {
@@ -72,7 +71,7 @@ impl Table {
         let mut latencies = Vec::new();
         for (name, times) in &self.rows {
             // A time of zero was not measured.
-            let times = times.iter().zip(&self.head).filter(|(time, _)| **time > 0.0);
+            let times = times.iter().zip(self.head).filter(|(time, _)| **time > 0.0);
             let points = times.map(|(&time, head)| (time, format!("{head} {}", format_time(time))));
             latencies.push(Span { name, points: points.collect() });
         }
@@ -82,12 +81,12 @@ impl Table {
         }
         page.table(false, &[], self.notes.iter().map(|(label, text)| [*label, text]));
         page.heading("All figures (docs/performance.md defines the fields)");
-        let fields =
-            fields.as_object().into_iter().flatten().map(|(name, value)| match value.as_f64() {
-                Some(number) if value.is_f64() => [name.clone(), format!("{number:.3}")],
-                _ => [name.clone(), value.to_string()],
-            });
-        page.table(false, &["field", "value"], fields);
+        let text = |value: &Value| match value.as_f64() {
+            Some(number) if value.is_f64() => format!("{number:.3}"),
+            _ => value.to_string(),
+        };
+        let rows = fields.iter().map(|(name, value)| [name.clone(), text(value)]);
+        page.table(false, &["field", "value"], rows);
         page
     }
 }

@@ -21,7 +21,7 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 const TERMINATE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The JSON lines of a node that the demo uses. See [`Report`](crate::output::Report).
-#[derive(Debug, Deserialize)]
+#[derive(Deserialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub(super) enum Event {
     /// The node is in a group with these members.
@@ -99,7 +99,7 @@ impl Children {
     }
 
     /// Waits until every node is in the group.
-    pub(super) async fn installed(&mut self) -> anyhow::Result<()> {
+    pub(super) async fn wait_for_group(&mut self) -> anyhow::Result<()> {
         let mut missing = self.nodes.len();
         while missing > 0 {
             match self.next().await {

@@ -2,9 +2,13 @@
 
 use super::tracker::Tracker;
 use crate::{
-    args::security::Security,
-    bench::progress::Progress,
-    machine::{self, Devices, Sent},
+    args::bench::{BenchGossip, Graph},
+    bench::{
+        cost::{Cost, Devices},
+        fleet::temporary_key,
+        progress::Progress,
+    },
+    machine::{self, TempDir},
     node_name,
 };
 use anyhow::Context;
@@ -23,34 +27,27 @@ const LOSS_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(super) struct Nodes {
     handles: Vec<Node>,
+    /// The number of threads that the nodes share, including the current one.
+    pub(super) threads: usize,
     pub(super) tracker: Arc<Tracker>,
-}
-
-/// A reading of the clocks and of the traffic of all nodes.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Counters {
-    pub(super) secs: f64,
-    pub(super) cpu_us: u64,
-    pub(super) packets: u64,
-    pub(super) bytes: u64,
-    /// Copies of rumors that were sent.
-    pub(super) copies: u64,
-    /// Other gossip messages that were sent.
-    pub(super) control: u64,
+    pub(super) progress: Progress,
+    _key: Option<TempDir>,
 }
 
 impl Nodes {
-    /// Starts the nodes on `threads` threads, including the current one, and waits until they are
-    /// connected. With `joins`, they join through the first node and choose their own neighbors.
+    /// Starts the nodes and waits until they are connected. With [`Graph::Join`], they join through
+    /// the first node and choose their own neighbors.
     pub(super) async fn start(
+        args: &BenchGossip,
         neighbors: &[Vec<usize>],
-        joins: bool,
-        threads: usize,
-        tracker: &Arc<Tracker>,
-        progress: &Progress,
-        security: &Security,
+        tracker: Tracker,
     ) -> anyhow::Result<Self> {
-        let addresses = machine::free_addresses(neighbors.len())?;
+        let (count, joins) = (neighbors.len(), args.graph == Graph::Join);
+        let threads = args.threads.map_or_else(machine::cores, usize::from).min(count);
+        let (security, key) = args.tls.then(temporary_key).transpose()?.unzip();
+        let security = security.unwrap_or_default();
+        let (tracker, progress) = (Arc::new(tracker), Progress::default());
+        let addresses = machine::free_addresses(count)?;
         let mut runtimes = (1..threads).map(start_runtime).collect::<io::Result<Vec<_>>>()?;
         runtimes.insert(0, Handle::current());
         let mut handles = Vec::new();
@@ -67,9 +64,9 @@ impl Nodes {
             let mut builder = security.apply(builder.gossip(gossip));
             let (rumors, runtime) = (builder.subscribe_all(), &runtimes[index % threads]);
             handles.push(runtime.spawn(builder.spawn()).await??);
-            runtime.spawn(receive(index, rumors, Arc::clone(tracker), progress.clone()));
+            runtime.spawn(receive(index, rumors, Arc::clone(&tracker), progress.clone()));
         }
-        let nodes = Self { handles, tracker: Arc::clone(tracker) };
+        let nodes = Self { handles, threads, tracker, progress, _key: key };
         let connected = timeout(START_TIMEOUT, nodes.connected(neighbors, joins)).await;
         connected.context("the nodes did not connect to their neighbors in time")?;
         Ok(nodes)
@@ -99,12 +96,8 @@ impl Nodes {
         sum
     }
 
-    pub(super) fn counters(&self) -> Counters {
-        let (secs, cpu) = (machine::now_ns() as f64 / 1e9, machine::cpu_time());
-        let Sent { bytes, packets } = Devices::Loopback.sent();
-        let copies = self.handles.iter().map(|node| node.traffic().rumors).sum();
-        let control = self.handles.iter().map(|node| node.traffic().gossip_control).sum();
-        Counters { secs, cpu_us: cpu.as_micros() as u64, packets, bytes, copies, control }
+    pub(super) fn cost(&self) -> Cost {
+        Cost::read(&self.handles, Devices::Loopback)
     }
 
     /// Publishes the rumor with this number at a node.
@@ -127,20 +120,6 @@ impl Nodes {
                 (last, since) = (deliveries, Instant::now());
             }
             sleep(POLL_INTERVAL).await;
-        }
-    }
-}
-
-impl Counters {
-    /// The difference to an earlier reading.
-    pub(super) fn since(self, before: Self) -> Self {
-        Self {
-            secs: self.secs - before.secs,
-            cpu_us: self.cpu_us - before.cpu_us,
-            packets: self.packets.saturating_sub(before.packets),
-            bytes: self.bytes.saturating_sub(before.bytes),
-            copies: self.copies - before.copies,
-            control: self.control - before.control,
         }
     }
 }

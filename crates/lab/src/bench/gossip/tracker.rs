@@ -30,14 +30,11 @@ pub(super) struct Tracker {
 }
 
 /// The deliveries of a range of rumors.
-#[derive(Debug)]
 pub(super) struct Stats {
     /// The latency of each delivery.
     pub(super) to_one: Histogram<u64>,
-    /// For each rumor, the time until all nodes had it.
+    /// For each rumor that reached all nodes, the time until the last one had it.
     pub(super) to_all: Histogram<u64>,
-    /// The number of rumors that reached all nodes.
-    pub(super) complete: u64,
     /// The number of missing deliveries at all nodes.
     pub(super) missing: u64,
 }
@@ -118,7 +115,7 @@ impl Tracker {
     }
 
     pub(super) fn stats(&self, rumors: Range<usize>) -> Stats {
-        let mut stats = Stats { to_one: histogram(), to_all: histogram(), complete: 0, missing: 0 };
+        let mut stats = Stats { to_one: histogram(), to_all: histogram(), missing: 0 };
         for number in rumors {
             for latency in &self.latency[number * self.nodes..(number + 1) * self.nodes] {
                 match latency.load(Relaxed) {
@@ -129,10 +126,8 @@ impl Tracker {
             }
             let completed_at = self.completed_at[number].load(Relaxed);
             if completed_at > 0 {
-                stats.complete += 1;
-                stats
-                    .to_all
-                    .saturating_record(completed_at - self.published_at[number].load(Relaxed));
+                let latency = completed_at - self.published_at[number].load(Relaxed);
+                stats.to_all.saturating_record(latency);
             }
         }
         stats
@@ -160,7 +155,7 @@ mod tests {
         tracker.receive(2, false, &payload);
         assert!(tracker.is_complete(1));
         let stats = tracker.stats(1..2);
-        assert_eq!((stats.complete, stats.missing, stats.to_one.len()), (1, 0, 2));
+        assert_eq!((stats.to_all.len(), stats.missing, stats.to_one.len()), (1, 0, 2));
         assert_eq!((tracker.deliveries(1..2), tracker.faults()), (3, (0, 0)));
     }
 
@@ -179,6 +174,6 @@ mod tests {
         tracker.receive(2, false, &tracker.payload(2));
         tracker.receive(2, false, &tracker.payload(3));
         assert_eq!(tracker.faults(), (1, 5), "changed, truncated, never published, out of range");
-        assert_eq!((tracker.stats(1..2).missing, tracker.stats(1..2).complete), (2, 0));
+        assert_eq!((tracker.stats(1..2).missing, tracker.stats(1..2).to_all.len()), (2, 0));
     }
 }

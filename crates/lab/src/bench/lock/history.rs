@@ -1,12 +1,12 @@
 //! Checks and measures the grants of all members.
 
 use crate::{
-    bench::{histogram, mix, per},
+    bench::{Latency, histogram, micros, mix, per},
     node_name,
 };
 use anyhow::ensure;
 use bytes::Bytes;
-use hdrhistogram::Histogram;
+use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, ops::Range};
 
 /// One grant. Its times are nanoseconds of the machine's monotonic clock.
@@ -45,15 +45,24 @@ type Client = (usize, u16);
 /// The grants of all members, in the order of their fences.
 #[derive(Default)]
 pub(super) struct History {
-    pub(super) grants: BTreeMap<u64, (Client, Grant)>,
+    grants: BTreeMap<u64, (Client, Grant)>,
     pub(super) violations: Vec<String>,
 }
 
-/// The figures of a span of time.
+/// The figures of a span of time. All members must agree on them.
+#[derive(Default, Serialize, Deserialize)]
 pub(super) struct Measured {
-    pub(super) waits: Histogram<u64>,
-    pub(super) handoffs: Histogram<u64>,
+    grants: u64,
+    /// Includes the warm-up.
+    pub(super) all_grants: u64,
+    pub(super) rate: f64,
     pub(super) fairness: f64,
+    pub(super) handoffs_pct: f64,
+    #[serde(flatten)]
+    pub(super) handoff: Latency,
+    pub(super) wait_p50us: f64,
+    pub(super) wait_p99us: f64,
+    pub(super) wait_p999us: f64,
 }
 
 impl History {
@@ -99,7 +108,17 @@ impl History {
         }
         let fewest = counts.values().min().copied().unwrap_or(0);
         let most = counts.values().max().copied().unwrap_or(0);
-        Measured { waits, handoffs, fairness: per(fewest, most as f64) }
+        Measured {
+            grants: waits.len(),
+            all_grants: self.grants.len() as u64,
+            rate: per(waits.len(), (counted.end - counted.start) as f64 / 1e9),
+            fairness: per(fewest, most as f64),
+            handoffs_pct: 100.0 * per(handoffs.len(), waits.len() as f64),
+            handoff: Latency::of(&handoffs),
+            wait_p50us: micros(&waits, 0.5),
+            wait_p99us: micros(&waits, 0.99),
+            wait_p999us: micros(&waits, 0.999),
+        }
     }
 
     /// A hash of fences and clients. Equal histories have equal hashes.
@@ -132,8 +151,8 @@ mod tests {
         let mut history =
             history(&[(0, grant(1, 10, 20)), (0, grant(2, 21, 30)), (1, grant(3, 37, 40))]);
         let measured = history.measure(&(0..100));
-        assert_eq!((measured.waits.len(), measured.handoffs.len()), (3, 1));
-        assert_eq!(measured.handoffs.max(), 7);
+        assert_eq!((measured.grants, measured.handoffs_pct.round() as u64), (3, 33));
+        assert!((measured.handoff.p999us - 0.007).abs() < 1e-9);
         assert!((measured.fairness - 0.5).abs() < 1e-9);
         assert!(history.violations.is_empty());
     }

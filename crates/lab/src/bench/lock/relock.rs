@@ -1,34 +1,36 @@
 //! Measures an uncontended lock: one client locks and unlocks while the token stays at its node.
 
 use crate::{
-    args::bench::{BenchLock, Members},
     bench::{
-        Latency, fleet, histogram,
-        member::{self, Cost, Member},
-        per,
+        Latency,
+        cost::Cost,
+        histogram,
+        member::{Benchmark, Member},
+        per, result_of,
         table::{Table, number},
     },
+    json::Object,
     machine::now_ns,
     node_name,
 };
 use hdrhistogram::Histogram;
 use roundelay::LockName;
 use serde::{Deserialize, Serialize};
-use std::{process::ExitCode, time::Duration};
+use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 /// Acknowledgements are batched, so the last ones may arrive this long after the token.
 const ACK_DELAY: Duration = Duration::from_millis(500);
 
 /// The task of each member. Only the first one uses the lock.
-#[derive(Clone, Debug)]
-struct Work {
-    warmup: Duration,
-    duration: Duration,
+#[derive(Clone)]
+pub(super) struct Uncontended {
+    pub(super) warmup: Duration,
+    pub(super) duration: Duration,
 }
 
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-struct Figures {
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Figures {
     id: usize,
     got: u64,
     /// The number of gaps between fencing tokens.
@@ -40,31 +42,8 @@ struct Figures {
     cost: Cost,
 }
 
-#[derive(Debug, Serialize)]
-struct Outcome {
-    sys: &'static str,
-    what: &'static str,
-    n: usize,
-    secs: f64,
-    pairs: u64,
-    rate: f64,
-    #[serde(flatten)]
-    latency: Latency,
-    lock_messages: u64,
-    packets: u64,
-    packets_per_pair: f64,
-    cpu_us_per_pair: f64,
-    violations: usize,
-}
-
-pub(in crate::bench) async fn run(args: BenchLock) -> anyhow::Result<ExitCode> {
-    let work = Work { warmup: args.warmup, duration: args.duration };
-    fleet::run(&work, &args.members, &args.report).await
-}
-
-impl member::Work for Work {
+impl Benchmark for Uncontended {
     type Figures = Figures;
-    type Outcome = Outcome;
 
     fn flags(&self) -> String {
         let (warmup, duration) = (self.warmup.as_secs_f64(), self.duration.as_secs_f64());
@@ -124,40 +103,37 @@ impl member::Work for Work {
         found
     }
 
-    fn outcome(&self, _: &Members, all: &[Figures], violations: usize) -> Outcome {
+    fn combine(&self, all: &[Figures], _: bool) -> (Object, Table) {
         let Figures { got, rate, latency, cost, .. } = all[0];
-        Outcome {
-            sys: "roundelay",
-            what: "relock",
-            n: all.len(),
-            secs: self.duration.as_secs_f64(),
-            pairs: got,
-            rate,
-            latency,
-            lock_messages: all.iter().map(|one| one.cost.lock_messages).sum(),
-            packets: cost.packets,
-            packets_per_pair: per(cost.packets, got as f64),
-            cpu_us_per_pair: per(cost.cpu_us, got as f64),
-            violations,
-        }
-    }
+        let (n, secs) = (all.len(), self.duration.as_secs_f64());
+        let lock_messages: u64 = all.iter().map(|one| one.cost.lock_messages).sum();
+        let (cpu, violations) = (per(cost.cpu_us, got as f64), self.violations(all).len());
+        let result = result_of("relock", n)
+            .with("secs", secs)
+            .with("pairs", got)
+            .with("rate", rate)
+            .with_fields(latency)
+            .with("lock_messages", lock_messages)
+            .with("packets", cost.packets)
+            .with("packets_per_pair", per(cost.packets, got as f64))
+            .with("cpu_us_per_pair", cpu)
+            .with("violations", violations);
 
-    fn table(outcome: &Outcome) -> Table {
-        let Outcome { n, secs, lock_messages, packets, violations, .. } = outcome;
         let title =
             format!("lock by the node that has the token: {n} nodes, 1 client, {secs:.1} s");
-        let pairs = number(outcome.pairs as f64);
+        let pairs = number(got as f64);
         let verified = match violations {
             0 => format!("fencing tokens of {pairs} grants, and that no message was needed"),
-            violations => format!("{violations} VIOLATIONS in {pairs} grants"),
+            _ => format!("{violations} VIOLATIONS in {pairs} grants"),
         };
-        Table::new(title, Latency::COLUMNS)
-            .times("lock + unlock", &outcome.latency.row())
-            .note("rate", format!("{} pairs/s", number(outcome.rate)))
+        let table = Table::new(title, Latency::COLUMNS)
+            .times("lock + unlock", &latency.row())
+            .note("rate", format!("{} pairs/s", number(rate)))
             .note("messages", format!("{lock_messages} for the lock"))
-            .note("packets", format!("{packets} in total, including heartbeats"))
-            .note("per pair", format!("{} us of CPU time", number(outcome.cpu_us_per_pair)))
-            .note("verified", verified)
+            .note("packets", format!("{} in total, including heartbeats", cost.packets))
+            .note("per pair", format!("{} us of CPU time", number(cpu)))
+            .note("verified", verified);
+        (result, table)
     }
 }
 
@@ -190,11 +166,11 @@ mod tests {
 
     #[test]
     fn violations_are_found() {
-        let work = Work { warmup: Duration::ZERO, duration: Duration::ZERO };
+        let benchmark = Uncontended { warmup: Duration::ZERO, duration: Duration::ZERO };
         let seen = |bad, lock_messages| {
             let cost = Cost { lock_messages, ..Cost::default() };
             let figures = Figures { id: 2, bad, cost, ..Figures::default() };
-            member::Work::violations(&work, &[figures]).join("; ")
+            benchmark.violations(&[figures]).join("; ")
         };
         assert_eq!(seen(0, 0), "");
         assert!(seen(1, 0).contains("1 grants have a fence that does not follow"));

@@ -8,7 +8,6 @@ use roundelay::{Delivery, NodeId};
 const PERIOD: usize = 251;
 
 /// The deliveries of one member.
-#[derive(Debug)]
 pub(super) struct Order {
     /// The number of deliveries.
     pub(super) got: u64,
