@@ -18,6 +18,7 @@ use crate::{
 use anyhow::{Context, anyhow, bail, ensure};
 use futures_util::future::try_join_all;
 use std::{
+    ffi::OsStr,
     process::{ExitCode, Stdio},
     slice, thread,
 };
@@ -99,9 +100,7 @@ async fn run_process<B: Benchmark>(
     command.args(["--node", &(index + 1).to_string(), "--group", &members.group.join(",")]);
     command.args(members.own_thread.then_some("--own-thread"));
     command.args((!show_progress).then_some("--quiet"));
-    if let Some(key) = &members.security.keys.group_key {
-        command.arg("--group-key").arg(key);
-    }
+    command.args(key_flags(&members.security.keys));
     command.stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true);
     let child = command.spawn().context("cannot start a process")?;
     let output = child.wait_with_output().await.context("cannot wait for a process")?;
@@ -111,6 +110,14 @@ async fn run_process<B: Benchmark>(
         bail!("{name} ended without a result ({})", output.status);
     }
     serde_json::from_str(&line).map_err(|error| anyhow!("{name} printed {line:?}: {error}"))
+}
+
+/// The flags that pass these credentials to a child process.
+fn key_flags(Keys { group_key, ca, cert, cert_key }: &Keys) -> Vec<&OsStr> {
+    let flags =
+        [("--group-key", group_key), ("--ca", ca), ("--cert", cert), ("--cert-key", cert_key)];
+    let given = flags.into_iter().filter_map(|(flag, path)| Some((flag, path.as_ref()?)));
+    given.flat_map(|(flag, path)| [OsStr::new(flag), path.as_os_str()]).collect()
 }
 
 /// Checks the values of `--node` and `--group`.
@@ -139,6 +146,13 @@ fn check_group(number: usize, group: &[String]) -> Result<(), Usage> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn children_get_all_credentials() {
+        for flags in ["--group-key a", "--ca a --cert b --cert-key c"] {
+            assert_eq!(key_flags(&crate::args::parse(flags)).join(OsStr::new(" ")), flags);
+        }
+    }
 
     #[test]
     fn groups_are_checked() {
