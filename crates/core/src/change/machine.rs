@@ -1,4 +1,4 @@
-//! Routes each input to its handler, by the role of the node.
+//! Routes each input to its handler.
 
 use super::{
     joiners::Joiner,
@@ -11,7 +11,7 @@ use super::{
 use crate::{
     id::{Name, NodeId},
     protocol::{Context, Input, InputOf, Protocol},
-    view::{Ballot, Record, View},
+    view::{Ballot, Record, Value, View},
 };
 use alloc::vec::Vec;
 
@@ -22,60 +22,124 @@ impl Protocol for ViewChange {
     type Event = Event;
 
     fn handle(&mut self, input: InputOf<Self>, cx: &mut Context<'_, Self>) {
-        let node = &mut self.node;
-        node.repeating &= !matches!(input, Input::Timer(Timer::Repeat));
-        match (input, &mut self.role) {
-            (Input::Start(Some(saved)), _) => self.on_start(saved.record, cx),
-            (Input::Message { from, message }, _) => self.on_message(from, message, cx),
-            (Input::Timer(Timer::Grace), _) => self.on_grace(cx),
-            (Input::Timer(Timer::Repeat), Role::Member(member)) => member.on_repeat(node, cx),
-            (Input::Timer(Timer::Repeat), Role::Outside(outside)) => outside.on_repeat(node, cx),
-            (Input::Timer(Timer::Patience), Role::Member(member)) => member.on_patience(node, cx),
-            (Input::Timer(Timer::Patience), Role::Outside(it)) => it.on_patience(node, cx),
-            (Input::Command(Command::Found { cluster, value }), Role::None | Role::Outside(_)) => {
-                node.cluster = cluster;
-                self.install(*value, cx);
+        match input {
+            Input::Start(Some(saved)) => self.on_start(saved.record, cx),
+            Input::Message { from, message } => self.on_message(from, message, cx),
+            Input::Timer(Timer::Grace) => self.on_grace(cx),
+            Input::Timer(Timer::Repeat) => self.on_repeat(cx),
+            Input::Timer(Timer::Patience) => self.on_patience(cx),
+            Input::Command(Command::Found { cluster, value }) => self.on_found(cluster, *value, cx),
+            Input::Command(Command::Join { cluster }) => self.on_join(cluster),
+            Input::Command(Command::Trust(peer)) => self.on_trust(peer, cx),
+            Input::Command(Command::Suspect { peer, link }) => self.on_suspect(peer, link, cx),
+            Input::Command(Command::Pace(pace)) => {
+                self.in_view(|member, node| member.on_pace(pace, node, cx));
             }
-            (Input::Command(Command::Join { cluster }), _) => self.on_join(cluster),
-            (Input::Command(Command::Trust(peer)), _) => self.on_trust(peer, cx),
-            (Input::Command(Command::Suspect { peer, link }), _) => self.on_suspect(peer, link, cx),
-            (Input::Command(Command::Remember(report)), _) => node.stored_order = Some(report),
-            (Input::Command(Command::Lacking), _) => self.on_cut_missing(cx),
-            (Input::Command(Command::Leave), _) => self.on_leave(cx),
-            (Input::Command(Command::Pace(pace)), Role::Member(it)) => it.on_pace(pace, node, cx),
-            (Input::Command(Command::Beat), Role::Member(member)) => member.on_beat_due(node, cx),
-            (Input::Command(Command::Beat), Role::Outside(outside)) => outside.notified.clear(),
-            (Input::Command(Command::Report { order, lock }), Role::Member(member)) => {
+            Input::Command(Command::Beat) => self.on_beat_due(cx),
+            Input::Command(Command::Report { order, lock }) => {
                 let report = Report { order, lock: lock.map(|lock| *lock), ..Report::default() };
-                member.on_report(report, node, cx);
+                self.in_view(|member, node| member.on_report(report, node, cx));
             }
-            (Input::Command(Command::Gathered), Role::Member(it)) => it.on_gathered(node, cx),
-            (Input::Command(Command::Stray { peer, view }), Role::Member(member)) => {
-                member.on_stray(peer, view, node, cx);
+            Input::Command(Command::Remember(report)) => self.node.stored_order = Some(report),
+            Input::Command(Command::Gathered) => {
+                self.in_view(|member, node| member.on_gathered(node, cx));
             }
-            (Input::Command(Command::Raise { position }), Role::Member(member)) => {
-                member.on_raise(position, node, cx);
+            Input::Command(Command::Lacking) => self.on_cut_missing(cx),
+            Input::Command(Command::Stray { peer, view }) => {
+                self.in_view(|member, node| member.on_stray(peer, view, node, cx));
             }
-            (Input::Command(Command::Renew), Role::Member(member)) => member.on_renew(0, node, cx),
-            (Input::Command(Command::Exceed(view)), Role::Member(member)) => {
-                member.on_renew(view, node, cx);
+            Input::Command(Command::Raise { position }) => {
+                self.in_view(|member, node| member.on_raise(position, node, cx));
             }
-            (Input::Command(Command::Ready), Role::Outside(outside)) => outside.on_ready(node, cx),
-            (Input::Command(Command::Force(names)), _) => self.on_force(&names, cx),
-            // The other inputs mean nothing in this role.
-            _ => {}
+            Input::Command(Command::Renew) => self.in_view(|it, node| it.on_renew(0, node, cx)),
+            Input::Command(Command::Exceed(view)) => {
+                self.in_view(|member, node| member.on_renew(view, node, cx));
+            }
+            Input::Command(Command::Ready) => self.on_ready(cx),
+            Input::Command(Command::Leave) => self.on_leave(cx),
+            Input::Command(Command::Force(names)) => self.on_force(&names, cx),
+            Input::Start(None) | Input::LinkUp(_) | Input::LinkDown(_) | Input::Appended(_) => {}
         }
         self.install_successor(cx);
     }
 }
 
 impl ViewChange {
+    fn on_message(&mut self, peer: NodeId, message: Message, cx: &mut Cx<'_>) {
+        if message.body.value().is_some_and(|value| !is_possible(value)) {
+            return self.node.ignored.add();
+        }
+        if message.cluster != self.node.cluster || self.node.cluster == 0 {
+            return self.on_other_group(peer, &message, cx);
+        }
+        self.announce_removal(peer, &message, cx);
+        let Message { view, body, .. } = message;
+        let (node, mut member) = (&mut self.node, self.role.member_mut());
+        if let (Body::Beat { .. }, Some(member)) = (&body, &mut member) {
+            member.ending.highest_view = member.ending.highest_view.max(view);
+        }
+        let from = member.as_ref().and_then(|member| member.peer_position(peer));
+        let owns = |ballot: Ballot| from == Some(ballot.by.into());
+        match (body, member, from) {
+            (Body::Decided { value }, ..) => self.on_decided(peer, *value, cx),
+            (Body::JoinRefused { reason }, ..) => self.on_join_refused(reason, cx),
+            (Body::Beat { .. }, None, _) => self.on_beat_outside(peer, view, cx),
+            (_, None, _) => {} // The other messages are for members.
+            (Body::Join { name, life, next, hears, .. }, Some(member), _) if name.id() == peer => {
+                let (first, last) = (cx.now(), cx.now());
+                member.on_join(Joiner { name, instance: life, next, hears, first, last }, node, cx);
+            }
+            (_, Some(member), _) if view != member.view().number => {
+                member.on_stray(peer, view, node, cx);
+            }
+            (Body::Beat { hears, joiners, wedged, pace }, Some(member), Some(from)) => {
+                (member.paces.reported[from], member.joiners.heard_by[from]) = (pace, joiners);
+                member.on_beat(from, hears, wedged, node, cx);
+            }
+            (Body::Prepare { ballot }, Some(member), _) if owns(ballot) => {
+                member.on_prepare(ballot, node, cx);
+            }
+            (Body::Promise { ballot, accepted, report }, Some(member), Some(from)) => {
+                member.on_promise(from, ballot, Promise { accepted, report }, node, cx);
+            }
+            (Body::Refuse { promised }, Some(member), Some(_)) => {
+                member.on_refused(promised, node, cx);
+            }
+            (Body::Accept { ballot, value }, Some(member), _)
+                if owns(ballot) && follows(&value, &member.installed) =>
+            {
+                member.on_accept(ballot, *value, node, cx);
+            }
+            (Body::Accepted { ballot }, Some(member), Some(from)) => {
+                member.on_accepted(from, ballot, node, cx);
+            }
+            (Body::Leave, Some(member), Some(from)) => member.on_leave(from, node, cx),
+            // No correct member sends these.
+            (Body::Prepare { .. } | Body::Accept { .. }, ..) | (_, _, None) => node.ignored.add(),
+            (Body::Ask | Body::Claim(_) | Body::Join { .. }, ..) => {}
+        }
+    }
+
+    /// Calls `handle` if the installed view lists this node.
+    fn in_view(&mut self, handle: impl FnOnce(&mut MemberState, &mut Local)) {
+        if let Some(member) = self.role.member_mut() {
+            handle(member, &mut self.node);
+        }
+    }
+
     fn on_start(&mut self, record: Record, cx: &mut Cx<'_>) {
         self.node.earlier.clone_from(&record.lives);
         if record.is_blank() {
             self.node.saved = Some(record.into());
         } else {
             self.restore(record, cx);
+        }
+    }
+
+    fn on_found(&mut self, cluster: u64, value: Value, cx: &mut Cx<'_>) {
+        if !self.is_listed() {
+            self.node.cluster = cluster;
+            self.install(value, cx);
         }
     }
 
@@ -89,20 +153,6 @@ impl ViewChange {
         match &mut self.role {
             Role::Member(member) => member.on_force(names, &mut self.node, cx),
             _ => cx.emit(Event::ForceRefused(ForceError::NotAMember)),
-        }
-    }
-
-    fn on_message(&mut self, from: NodeId, message: Message, cx: &mut Cx<'_>) {
-        if message.body.value().is_some_and(|value| !is_possible(value)) {
-            self.node.ignored.add();
-        } else if message.cluster != self.node.cluster || self.node.cluster == 0 {
-            self.on_other_group(from, &message, cx);
-        } else if let Body::Decided { value } = message.body {
-            self.on_decided(from, *value, cx);
-        } else if let Role::Member(member) = &mut self.role {
-            member.on_message(from, message, &mut self.node, cx);
-        } else if let Role::Outside(outside) = &mut self.role {
-            outside.on_message(from, &message, &mut self.node, cx);
         }
     }
 
@@ -144,6 +194,31 @@ impl ViewChange {
         member.connectivity.expire(cx.now());
         self.node.arm_grace(member.connectivity.beats_due, cx);
         member.on_links_changed(&mut self.node, cx);
+    }
+
+    fn on_repeat(&mut self, cx: &mut Cx<'_>) {
+        self.node.repeating = false;
+        match &self.role {
+            Role::Member(member) => member.on_repeat(&mut self.node, cx),
+            Role::Outside(outside) => outside.on_repeat(&mut self.node, cx),
+            Role::None => {}
+        }
+    }
+
+    fn on_patience(&mut self, cx: &mut Cx<'_>) {
+        match &mut self.role {
+            Role::Member(member) => member.on_patience(&mut self.node, cx),
+            Role::Outside(outside) => outside.on_patience(&mut self.node, cx),
+            Role::None => {}
+        }
+    }
+
+    fn on_beat_due(&mut self, cx: &mut Cx<'_>) {
+        match &mut self.role {
+            Role::Member(member) => member.on_beat_due(&mut self.node, cx),
+            Role::Outside(outside) => outside.notified.clear(),
+            Role::None => {}
+        }
     }
 
     fn on_leave(&mut self, cx: &mut Cx<'_>) {
@@ -226,44 +301,6 @@ impl ViewChange {
             unheard: each(member.all() & !member.heard(&self.node)).map(|p| member.id(p)).collect(),
             complete: member.paces.behind() == 0 && !member.connectivity.reported.contains(&None),
             ignored: self.node.ignored.count(),
-        }
-    }
-}
-
-impl MemberState {
-    /// Handles any message but `Decided`.
-    fn on_message(&mut self, peer: NodeId, message: Message, node: &mut Local, cx: &mut Cx<'_>) {
-        let Message { view, body, .. } = message;
-        if let Body::Beat { .. } = body {
-            self.ending.highest_view = self.ending.highest_view.max(view);
-        }
-        let position = self.view().position(peer).filter(|position| *position != self.me);
-        let owns = |ballot: Ballot| position == Some(ballot.by.into());
-        match (body, position) {
-            (Body::Join { name, life: instance, next, hears, .. }, _) if name.id() == peer => {
-                let (first, last) = (cx.now(), cx.now());
-                self.on_join(Joiner { name, instance, next, hears, first, last }, node, cx);
-            }
-            (Body::JoinRefused { .. }, _) => {}
-            _ if view != self.view().number => self.on_stray(peer, view, node, cx),
-            (Body::Beat { hears, joiners, wedged, pace }, Some(from)) => {
-                (self.paces.reported[from], self.joiners.heard_by[from]) = (pace, joiners);
-                self.on_beat(from, hears, wedged, node, cx);
-            }
-            (Body::Prepare { ballot }, _) if owns(ballot) => self.on_prepare(ballot, node, cx),
-            (Body::Promise { ballot, accepted, report }, Some(from)) => {
-                self.on_promise(from, ballot, Promise { accepted, report }, node, cx);
-            }
-            (Body::Refuse { promised }, Some(_)) => self.on_refused(promised, node, cx),
-            (Body::Accept { ballot, value }, _)
-                if owns(ballot) && follows(&value, &self.installed) =>
-            {
-                self.on_accept(ballot, *value, node, cx);
-            }
-            (Body::Accepted { ballot }, Some(from)) => self.on_accepted(from, ballot, node, cx),
-            (Body::Leave, Some(from)) => self.on_leave(from, node, cx),
-            (Body::Prepare { .. } | Body::Accept { .. }, _) | (_, None) => node.ignored.add(),
-            (Body::Ask | Body::Claim(_) | Body::Decided { .. } | Body::Join { .. }, _) => {}
         }
     }
 }

@@ -59,6 +59,11 @@ impl MemberState {
         self.view().members[position].id
     }
 
+    /// The position of another member.
+    pub(super) fn peer_position(&self, peer: NodeId) -> Option<usize> {
+        self.view().position(peer).filter(|position| *position != self.me)
+    }
+
     /// Whether the lock and the total order are frozen (V2).
     pub(super) fn is_wedged(&self) -> bool {
         self.mute || self.paxos.promised.is_some() || self.paxos.decided().is_some()

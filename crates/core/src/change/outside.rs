@@ -1,8 +1,8 @@
 //! The steps of a node that is not a member: it asks to join, or waits until its leave is known.
 
 use super::{
-    state::{Cx, LINGER, Leaving, Local, Outside},
-    types::{Body, Event, Message, Timer},
+    state::{Cx, LINGER, Leaving, Local, Outside, Role, ViewChange},
+    types::{Body, Event, JoinRefusal, Message, Timer},
 };
 use crate::{id::NodeId, view::Record};
 use alloc::vec::Vec;
@@ -11,15 +11,11 @@ use alloc::vec::Vec;
 /// member that has not noticed the end of this node's earlier instance.
 const REFUSALS_MAX: u32 = 10;
 
-impl Outside {
-    /// The view that removed this node, or 0. Older views list an earlier incarnation (V7).
-    pub(super) fn since(&self) -> u64 {
-        self.decided.as_ref().map_or(0, |value| value.view.number)
-    }
-
+impl ViewChange {
     /// Saves this instance before the group can learn of it (V6), and asks to join.
-    pub(super) fn on_ready(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
-        self.ready = true;
+    pub(super) fn on_ready(&mut self, cx: &mut Cx<'_>) {
+        let Self { node, role: Role::Outside(outside) } = self else { return };
+        outside.ready = true;
         let instances = node.instances();
         if node.saved.as_ref().is_none_or(|saved| saved.lives != instances) {
             let blank =
@@ -28,8 +24,54 @@ impl Outside {
             saved.lives = instances;
             cx.save((**saved).clone());
         }
-        self.ask_to_join(None, node, cx);
+        outside.ask_to_join(None, node, cx);
         node.repeat_later(cx);
+    }
+
+    /// Sends the decision that removed this node to a peer that is still in an earlier view (V1).
+    pub(super) fn announce_removal(&mut self, peer: NodeId, message: &Message, cx: &mut Cx<'_>) {
+        let Self { node, role: Role::Outside(outside) } = self else { return };
+        let decided = outside.decided.as_ref().filter(|value| message.view < value.view.number);
+        let Some(value) = decided else { return };
+        let remains = match &message.body {
+            Body::Decided { .. } => return,
+            // A new instance of a member would repeat its `Join` forever.
+            Body::Join { life, .. } => value.view.position_of(peer, *life),
+            _ => value.view.position(peer),
+        };
+        outside.is_awaited |= remains.is_some();
+        if outside.notified.insert(peer) {
+            cx.send(peer, node.decided(value));
+        }
+    }
+
+    /// A beat of a view without this node shows that the group no longer needs it.
+    pub(super) fn on_beat_outside(&mut self, from: NodeId, view: u64, cx: &mut Cx<'_>) {
+        let Self { node, role: Role::Outside(outside) } = self else { return };
+        let since = outside.since();
+        outside.is_released |= view >= since;
+        if view >= since && node.leaves() {
+            node.finish_leaving(cx);
+        }
+        // An unknown view may list an earlier instance of this node, and wait for it (V6).
+        if view > since && !node.earlier.is_empty() {
+            cx.send(from, Message { cluster: node.cluster, view: since, body: Body::Ask });
+        }
+    }
+
+    pub(super) fn on_join_refused(&mut self, reason: JoinRefusal, cx: &mut Cx<'_>) {
+        let Role::Outside(Outside { refused: (last, times), .. }) = &mut self.role else { return };
+        *times = if last.replace(reason) == Some(reason) { *times + 1 } else { 1 };
+        if *times == REFUSALS_MAX {
+            cx.emit(Event::JoinRefused(reason));
+        }
+    }
+}
+
+impl Outside {
+    /// The view that removed this node, or 0. Older views list an earlier incarnation (V7).
+    pub(super) fn since(&self) -> u64 {
+        self.decided.as_ref().map_or(0, |value| value.view.number)
     }
 
     /// Sends a join request to one member or to all reachable ones.
@@ -40,48 +82,6 @@ impl Outside {
             let (name, next) = (node.config.name.clone(), node.config.next.clone());
             let body = Body::Join { name, life: node.config.life, next, hears, shares: true };
             cx.send_many(&to, Message { cluster: node.cluster, view: self.since(), body });
-        }
-    }
-
-    /// Handles any message but `Decided`.
-    pub(super) fn on_message(
-        &mut self,
-        from: NodeId,
-        message: &Message,
-        node: &mut Local,
-        cx: &mut Cx<'_>,
-    ) {
-        let since = self.since();
-        if let Some(value) = self.decided.as_ref().filter(|_| message.view < since) {
-            let remains = match &message.body {
-                // A new instance of a member would repeat its `Join` forever.
-                Body::Join { life, .. } => value.view.position_of(from, *life),
-                _ => value.view.position(from),
-            };
-            self.is_awaited |= remains.is_some();
-            if self.notified.insert(from) {
-                cx.send(from, node.decided(value));
-            }
-        }
-        match message.body {
-            Body::Beat { .. } if message.view >= since => {
-                self.is_released = true;
-                if node.leaves() {
-                    node.finish_leaving(cx);
-                }
-                // An unknown view may list an earlier instance of this node, and wait for it (V6).
-                if message.view > since && !node.earlier.is_empty() {
-                    cx.send(from, Message { cluster: node.cluster, view: since, body: Body::Ask });
-                }
-            }
-            Body::JoinRefused { reason } => {
-                let (last, times) = &mut self.refused;
-                *times = if last.replace(reason) == Some(reason) { *times + 1 } else { 1 };
-                if *times == REFUSALS_MAX {
-                    cx.emit(Event::JoinRefused(reason));
-                }
-            }
-            _ => {}
         }
     }
 

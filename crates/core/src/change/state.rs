@@ -41,6 +41,12 @@ pub(super) enum Role {
     Outside(Outside),
 }
 
+impl Role {
+    pub(super) fn member_mut(&mut self) -> Option<&mut MemberState> {
+        if let Self::Member(member) = self { Some(member) } else { None }
+    }
+}
+
 /// The state that outlasts views.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Local {
