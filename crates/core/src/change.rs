@@ -27,7 +27,6 @@ mod next_view;
 mod outside;
 mod pace;
 mod paxos;
-mod positions;
 mod proposer;
 mod recovery;
 mod state;

@@ -9,6 +9,7 @@ pub(crate) mod lock;
 pub(crate) mod lock_name;
 mod members;
 pub(crate) mod order;
+pub(crate) mod positions;
 
 pub use members::{EPOCH_VIEWS, MEMBERS_MAX, Member, VIEWS_MAX, View, is_successor};
 

@@ -4,21 +4,20 @@
 //! off from one that is cut off. The walk then passes all other members, which must be a strict majority of the list.
 
 use super::{
-    Message, Refusal, Start, Step,
+    Refusal, Step,
     state::{Active, Bootstrap, Cx, State},
 };
 use crate::{
-    id::{Name, NodeId, mix64},
+    id::{Name, NodeId},
+    view::positions::{all, contains, each, select},
     view::{EPOCH_VIEWS, Member, View},
 };
-use alloc::vec::Vec;
 
 impl Bootstrap {
     /// Starts without these members, even if a start of this node already waits for them. If the
     /// others are no majority, the start waits for all.
     pub(super) fn on_start_without(&mut self, names: &[Name], cx: &mut Cx<'_>) {
-        let is_named = |p: &usize| names.contains(&self.config.list[*p]);
-        let named = bits((0..self.ids.len()).filter(is_named));
+        let named = select(all(self.ids.len()), |p| names.contains(&self.config.list[p]));
         let is_possible = named != 0 && self.absent.allowed && self.is_majority_without(named);
         if self.own_start().is_none() && (is_possible || !self.wants_start) {
             self.wants_start = false;
@@ -31,45 +30,35 @@ impl Bootstrap {
     /// list.
     pub(super) fn is_majority_without(&self, absent: u64) -> bool {
         let (n, gone) = (self.ids.len(), absent.count_ones() as usize);
-        let is_inside = absent.checked_shr(n as u32).unwrap_or(0) == 0;
-        is_inside && absent >> self.me & 1 == 0 && 2 * (n - gone) > n
+        absent & !all(n) == 0 && !contains(absent, self.me.into()) && 2 * (n - gone) > n
     }
 
-    /// Returns those of the `absent` members that are in fact connected to this node.
-    pub(super) fn running(&self, absent: u64) -> u64 {
-        let is_running = |p: &usize| absent >> p & 1 == 1 && self.connected.contains(&self.ids[*p]);
-        bits((0..self.ids.len()).filter(is_running))
+    /// Returns those of the listed `members` that are connected to this node.
+    pub(super) fn running(&self, members: u64) -> u64 {
+        select(members & all(self.ids.len()), |p| self.connected.contains(&self.ids[p]))
     }
 
     /// Returns the reason to refuse a walk without these members, if there is one.
     pub(super) fn check_absent(&self, absent: u64) -> Option<Refusal> {
         let needed = if self.absent.allowed { self.running(absent) } else { absent };
-        (needed != 0).then(|| Refusal::LeftOut(positions(needed)))
+        (needed != 0).then(|| Refusal::LeftOut(each(needed).map(|p| p as u16).collect()))
     }
 
     /// Gives up the current walk if it leaves out a member that has just connected.
     pub(super) fn on_absent_up(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
         let State::Tentative(start) = self.state else { return };
-        let position = self.ids.iter().position(|id| *id == peer);
-        if position.is_none_or(|position| self.absent.agreed >> position & 1 == 0) {
-            return;
-        }
-        if start.index == self.me {
-            self.withdraw(cx);
-            self.wants_start = true;
-        } else {
-            self.abandon();
-            self.refuse(start, Refusal::Forgotten, cx);
+        if each(self.absent.agreed).any(|p| self.ids[p] == peer) {
+            self.take_back_yes(cx);
+            self.wants_start |= start.index == self.me;
         }
     }
 
     /// Stops leaving out the members that a refusal names. Returns whether there were any.
     pub(super) fn stop_leaving_out(&mut self, reason: &Refusal) -> bool {
         let Refusal::LeftOut(positions) = reason else { return false };
-        let running = bits(positions.iter().map(|p| usize::from(*p)));
-        let has_changed = self.absent.named & running != 0;
+        let running = select(self.absent.named, |p| positions.contains(&(p as u16)));
         self.absent.named &= !running;
-        has_changed
+        running != 0
     }
 
     /// Returns the next node of a walk that skips `absent`. It is the target of the `next` pointer,
@@ -77,9 +66,8 @@ impl Bootstrap {
     /// starter.
     pub(super) fn next_without(&self, path: &[Step], absent: u64) -> u16 {
         let n = self.ids.len() as u16;
-        let is_ahead = |p: &u16| {
-            *p != self.me && absent >> p & 1 == 0 && path.iter().all(|step| step.position != *p)
-        };
+        let has_passed = |p: u16| p == self.me || path.iter().any(|step| step.position == p);
+        let is_ahead = |p: &u16| !has_passed(*p) && !contains(absent, usize::from(*p));
         let starter = path.first().map_or(self.me, |step| step.position);
         (0..n).map(|i| (self.next + i) % n).find(is_ahead).unwrap_or(starter)
     }
@@ -107,37 +95,4 @@ impl Bootstrap {
     pub(super) fn active_needed(&self, view: &View) -> usize {
         if self.is_partial_view(view) { self.ids.len() / 2 + 1 } else { view.majority() }
     }
-
-    pub(super) fn send_own_walk(&self, start: Start, cx: &mut Cx<'_>) {
-        let (absent, path) = (self.absent.agreed, [self.step(&[])].to_vec());
-        cx.send(self.id(self.next_of(&[])), walk(start, self.digest, absent, path));
-    }
-
-    /// The next node of the walk that this node has agreed to.
-    pub(super) fn next_of(&self, path: &[Step]) -> u16 {
-        match self.absent.agreed {
-            0 => self.next,
-            absent => self.next_without(path, absent),
-        }
-    }
-}
-
-/// The message of a walk with or without absent members. `digest` is that of the list.
-pub(super) fn walk(start: Start, digest: u64, absent: u64, path: Vec<Step>) -> Message {
-    match absent {
-        0 => Message::Walk { start, digest, path },
-        _ => Message::WalkWithout { start, digest: digest_without(digest, absent), absent, path },
-    }
-}
-
-pub(super) fn digest_without(digest: u64, absent: u64) -> u64 {
-    mix64(digest ^ mix64(absent))
-}
-
-fn bits(positions: impl Iterator<Item = usize>) -> u64 {
-    positions.fold(0, |bits, p| bits | 1 << p)
-}
-
-fn positions(bits: u64) -> Vec<u16> {
-    (0..u64::BITS as u16).filter(|p| bits >> p & 1 == 1).collect()
 }

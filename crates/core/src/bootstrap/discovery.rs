@@ -2,12 +2,12 @@
 
 use super::{
     Config, Event, Message, Refusal, Start, StartError, Step, Timer, Trigger,
-    absent::{digest_without, walk},
     state::{ABANDONED_MAX, Bootstrap, Cx, REPEAT, State},
 };
 use crate::{
-    id::NodeId,
+    id::{NodeId, mix64},
     mutation::Mutation,
+    view::positions::{all, each},
     view::{EPOCH_VIEWS, Member, View},
 };
 use alloc::{collections::BTreeSet, vec::Vec};
@@ -41,12 +41,11 @@ impl Bootstrap {
         from: NodeId,
         start: Start,
         (digest, absent): (u64, u64),
-        mut path: Vec<Step>,
+        path: Vec<Step>,
         cx: &mut Cx<'_>,
     ) {
         let run = start.run;
-        let own = if absent == 0 { self.digest } else { digest_without(self.digest, absent) };
-        if digest != own {
+        if digest != self.digest_without(absent) {
             // Positions mean nothing in another list. The node that forwarded the walk has the starter's list, and
             // returns the refusal.
             return cx.send(from, Message::Refuse { run, reason: Refusal::OtherList });
@@ -76,10 +75,31 @@ impl Bootstrap {
         if self.state != State::Tentative(start) && !keeps_own {
             self.say_yes(start, absent, cx);
         }
-        let next = self.next_of(&path);
-        path.push(self.step(&path));
-        cx.send(self.id(next), walk(start, self.digest, absent, path));
+        self.send_walk(start, absent, path, cx);
         cx.set_timer(Timer::Repeat, REPEAT);
+    }
+
+    /// Adds this node to a walk, and sends the walk to the next node.
+    pub(super) fn send_walk(&self, start: Start, absent: u64, path: Vec<Step>, cx: &mut Cx<'_>) {
+        let (step, digest) = (self.step(&path), self.digest_without(absent));
+        let path = path.into_iter().chain([step]).collect();
+        let walk = match absent {
+            0 => Message::Walk { start, digest, path },
+            _ => Message::WalkWithout { start, digest, absent, path },
+        };
+        cx.send(self.id(step.next), walk);
+    }
+
+    /// The step that this node adds to the walk that it has agreed to.
+    pub(super) fn step(&self, path: &[Step]) -> Step {
+        let absent = self.absent.agreed;
+        let next = if absent == 0 { self.next } else { self.next_without(path, absent) };
+        Step { position: self.me, life: self.config.life, next }
+    }
+
+    /// The hash of the list and of the members that a walk leaves out.
+    fn digest_without(&self, absent: u64) -> u64 {
+        if absent == 0 { self.digest } else { mix64(self.digest ^ mix64(absent)) }
     }
 
     /// Whether `from` can have forwarded this walk to this node.
@@ -119,26 +139,23 @@ impl Bootstrap {
         if self.wants_start && self.me < start.index {
             return Verdict::No(Refusal::GaveWay { to: self.me });
         }
+        let is_new = path.iter().all(|step| step.position != self.me);
         if absent != 0 {
-            // The `next` pointers need not form a ring: the walk finds its way past the absent nodes.
-            let is_new = path.iter().all(|step| step.position != self.me);
+            // The `next` pointers need not form a ring: the walk skips the absent nodes.
             let objection = self.check_absent(absent).map_or(Verdict::Yes, Verdict::No);
             return if is_new { objection } else { Verdict::Ignore };
         }
+        let (sender, next) = (path[path.len() - 1].position, self.me);
+        let shared = |first, second| Verdict::No(Refusal::SharedSuccessor { first, second, next });
         // A node that is its own next one has two predecessors: itself and the sender.
         if self.next == self.me && start.index != self.me {
-            let (first, second, next) = (path[path.len() - 1].position, self.me, self.me);
-            return Verdict::No(Refusal::SharedSuccessor { first, second, next });
+            return shared(sender, self.me);
         }
         // A walk passes each node once. If it returns to a node that is not its starter, that node has two
         // predecessors. The starter may have forgotten the walk.
-        if path.iter().any(|step| step.position == self.me) {
+        if !is_new {
             return match path.iter().find(|step| step.next == self.me) {
-                Some(first) if start.index != self.me && path.len() > 1 => {
-                    let second = path[path.len() - 1].position;
-                    let first = first.position;
-                    Verdict::No(Refusal::SharedSuccessor { first, second, next: self.me })
-                }
+                Some(it) if start.index != self.me && path.len() > 1 => shared(it.position, sender),
                 _ => Verdict::Ignore,
             };
         }
@@ -153,10 +170,9 @@ impl Bootstrap {
     /// Creates the first view after the walk of this node has returned, unless it has missed a
     /// node.
     pub(super) fn on_walk_returned(&mut self, path: &[Step], cx: &mut Cx<'_>) {
-        let absent = self.absent.agreed;
-        let all = (0..self.ids.len() as u16).filter(|p| absent >> p & 1 == 0);
+        let needed = each(all(self.ids.len()) & !self.absent.agreed).map(|p| p as u16);
         let left_out: Vec<u16> =
-            all.filter(|p| path.iter().all(|step| step.position != *p)).collect();
+            needed.filter(|p| path.iter().all(|step| step.position != *p)).collect();
         if !left_out.is_empty() {
             return self.on_refusal(Refusal::LeftOut(left_out), cx);
         }
@@ -234,6 +250,15 @@ impl Bootstrap {
         if let Some(start) = self.own_start() {
             self.abandon();
             cx.send_many(&self.others, Message::Withdraw { run: start.run });
+        }
+    }
+
+    /// Withdraws the walk of this node, or tells the starter of another one that the yes is void.
+    pub(super) fn take_back_yes(&mut self, cx: &mut Cx<'_>) {
+        self.withdraw(cx);
+        if let State::Tentative(start) = self.state {
+            self.abandon();
+            self.refuse(start, Refusal::Forgotten, cx);
         }
     }
 

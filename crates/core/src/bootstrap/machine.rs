@@ -1,13 +1,14 @@
 //! The state machine of the bootstrap: starting, becoming active, and following others.
 
 use super::{
-    Command, Config, Event, Message, Phase, Refusal, Start, StartError, Status, Step, Timer,
+    Command, Config, Event, Message, Phase, Refusal, Start, StartError, Status, Timer,
     state::{Absent, Active, Bootstrap, Cx, REPEAT, State},
 };
 use crate::{
     id::{InstanceId, Name, NodeId, hash64},
     mutation::Mutation,
     protocol::{Input, InputOf, Protocol},
+    view::positions::{all, each},
     view::{MEMBERS_MAX, Record, Value, View, instances_of},
 };
 use alloc::{
@@ -148,20 +149,19 @@ impl Bootstrap {
     pub(super) fn start_or_wait(&mut self, cx: &mut Cx<'_>) {
         // Nodes that have connected since take part.
         self.absent.named &= !self.running(self.absent.named);
-        let needed =
-            |(p, name): &(usize, &Name)| self.absent.named >> p & 1 == 0 && self.is_missing(name);
-        let absent = self.config.list.iter().enumerate().filter(needed);
-        let absent: Vec<Name> = absent.map(|(_, name)| name.clone()).collect();
-        if !absent.is_empty() {
-            return cx.emit(Event::WaitingFor(absent));
+        let needed = all(self.ids.len()) & !self.absent.named & !(1 << self.me);
+        let missing = needed & !self.running(needed);
+        if missing != 0 {
+            let names = each(missing).map(|p| self.config.list[p].clone());
+            return cx.emit(Event::WaitingFor(names.collect()));
         }
         self.wants_start = false;
         let start = Start { index: self.me, run: cx.random() };
         self.say_yes(start, self.absent.named, cx);
-        if self.next_of(&[]) == self.me {
+        if self.step(&[]).next == self.me {
             return self.on_walk_returned(&[self.step(&[])], cx);
         }
-        self.send_own_walk(start, cx);
+        self.send_walk(start, self.absent.agreed, Vec::new(), cx);
         cx.set_timer(Timer::Repeat, REPEAT);
     }
 
@@ -181,15 +181,6 @@ impl Bootstrap {
             let instances = instances_of(&self.earlier, self.config.life);
             cx.save(Record::of_lives(run, &self.config.name, instances));
         }
-    }
-
-    fn is_missing(&self, name: &Name) -> bool {
-        *name != self.config.name && !self.connected.contains(&name.id())
-    }
-
-    /// The step that this node adds to a walk.
-    pub(super) fn step(&self, path: &[Step]) -> Step {
-        Step { position: self.me, life: self.config.life, next: self.next_of(path) }
     }
 
     /// Sends a refusal to the starter of a walk.
@@ -416,7 +407,8 @@ impl Bootstrap {
             }
             State::Idle | State::Tentative(_) | State::Outside(_) => {
                 // This node had asked to join, and then said yes to another bootstrap.
-                self.retract(cx);
+                self.wants_start = false;
+                self.take_back_yes(cx);
                 self.on_change(run, view, cx);
             }
         }
@@ -424,18 +416,8 @@ impl Bootstrap {
 
     /// Takes part in no further bootstrap.
     fn on_leave(&mut self, cx: &mut Cx<'_>) {
-        self.leaving = true;
-        self.retract(cx);
-    }
-
-    /// Gives up the start of this node, and takes back a yes that has not become a view.
-    fn retract(&mut self, cx: &mut Cx<'_>) {
-        self.wants_start = false;
-        self.withdraw(cx);
-        if let State::Tentative(start) = self.state {
-            self.abandon();
-            self.refuse(start, Refusal::Forgotten, cx);
-        }
+        (self.leaving, self.wants_start) = (true, false);
+        self.take_back_yes(cx);
     }
 
     fn on_repeat(&mut self, cx: &mut Cx<'_>) {
@@ -446,7 +428,9 @@ impl Bootstrap {
                 }
             }
             State::Idle | State::Outside(_) => return,
-            State::Tentative(start) if start.index == self.me => self.send_own_walk(*start, cx),
+            State::Tentative(start) if start.index == self.me => {
+                self.send_walk(*start, self.absent.agreed, Vec::new(), cx);
+            }
             State::Tentative(start) => self.ask(self.id(start.index), cx),
             State::Active(active) => {
                 // Disconnected nodes get the message when their link comes up. Active nodes get it

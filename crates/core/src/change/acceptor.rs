@@ -2,14 +2,13 @@
 
 use super::{
     paxos::{Promise, Proposer, Purpose},
-    positions::contains,
     state::{Cx, Local, MemberState},
     types::{Body, Event, Report, Timer},
 };
 use crate::{
     id::NodeId,
     multicast::Holder,
-    view::{Ballot, Value},
+    view::{Ballot, Value, positions::contains},
 };
 use alloc::{boxed::Box, collections::BTreeSet, vec};
 

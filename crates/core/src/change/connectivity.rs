@@ -1,6 +1,6 @@
 //! Selects the members that can hear each other (V10). Safety does not depend on this file.
 
-use super::positions::{all, contains, each, select};
+use crate::view::positions::{all, contains, each, select};
 use crate::{id::NodeId, time::Time, view::View};
 use alloc::{
     collections::{BTreeMap, BTreeSet},

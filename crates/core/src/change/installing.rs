@@ -2,7 +2,6 @@
 
 use super::{
     connectivity::Links,
-    positions::{contains, each},
     state::{Cx, LINGER, MemberState, Outside, Role, ViewChange},
     types::{Body, Event, ForceError, Message, Report, Timer},
     validity::{follows, is_consistent},
@@ -11,6 +10,7 @@ use crate::{
     id::NodeId,
     mutation::Mutation,
     time::Time,
+    view::positions::{contains, each},
     view::{Record, Value, is_successor},
 };
 

@@ -1,10 +1,10 @@
 //! The nodes that ask a member to admit them (V4).
 
-use super::{positions::each, types::JoinRefusal};
+use super::types::JoinRefusal;
 use crate::{
     id::{InstanceId, Name, NodeId},
     time::Time,
-    view::View,
+    view::{View, positions::each},
 };
 use alloc::{collections::BTreeMap, vec, vec::Vec};
 

@@ -3,7 +3,6 @@
 use super::{
     joiners::Joiner,
     paxos::Promise,
-    positions::each,
     state::{Cx, Leaving, Local, MemberState, Outside, Role, ViewChange},
     types::{Body, Command, Config, Event, ForceError, Message, Report, Status, Timer},
     validity::{follows, is_possible},
@@ -11,7 +10,7 @@ use super::{
 use crate::{
     id::{Name, NodeId},
     protocol::{Context, Input, InputOf, Protocol},
-    view::{Ballot, Record, Value, View},
+    view::{Ballot, Record, Value, View, positions::each},
 };
 use alloc::vec::Vec;
 

@@ -6,7 +6,6 @@ use super::{
     next_view::NextView,
     pace::Paces,
     paxos::{Paxos, Proposer},
-    positions::all,
     state::{Cx, Ending, LINGER, Local, MemberState},
     types::{Body, Event, Message},
 };
@@ -15,7 +14,7 @@ use crate::{
     mutation::Mutation,
     rules,
     time::Time,
-    view::{MEMBERS_MAX, POSITIONS_AHEAD, Record, Value, View},
+    view::{MEMBERS_MAX, POSITIONS_AHEAD, Record, Value, View, positions::all},
 };
 use alloc::{collections::BTreeSet, vec::Vec};
 

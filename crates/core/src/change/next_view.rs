@@ -1,17 +1,13 @@
 //! Computes the next view from the reports (V3 to V5), without side effects.
 
-use super::{
-    joiners::Joiner,
-    positions::{all, contains, select},
-    state::Cx,
-    types::Report,
-};
+use super::{joiners::Joiner, state::Cx, types::Report};
 use crate::{
     branch::{self, Branch},
     id::{InstanceId, NodeId},
     multicast::Cut,
     rules,
     tokenring::{self, Placement},
+    view::positions::{all, contains, select},
     view::{EPOCH_VIEWS, Member, Recovery, VIEWS_MAX, Value, View},
 };
 use alloc::vec::Vec;

@@ -1,6 +1,6 @@
 //! Finds members that are running but too slow (V11). Safety does not depend on this file.
 
-use super::positions::{all, contains, select};
+use crate::view::positions::{all, contains, select};
 use crate::{id::InstanceId, multicast::Pace, time::Time, view::View};
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;

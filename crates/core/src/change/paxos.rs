@@ -1,12 +1,9 @@
 //! The state of the Paxos instance that ends one view (V1, V3). It ignores the members' health.
 
-use super::{
-    positions::contains,
-    types::{Body, Report},
-};
+use super::types::{Body, Report};
 use crate::{
     multicast::Holder,
-    view::{Ballot, Value, View},
+    view::{Ballot, Value, View, positions::contains},
 };
 use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
 

@@ -5,12 +5,12 @@
 //! group number, so messages of the old group have no effect in the new one.
 
 use super::{
-    positions::{each, select},
     state::{Local, MemberState},
     types::ForceError,
 };
 use crate::{
     id::Name,
+    view::positions::{each, select},
     view::{EPOCH_VIEWS, VIEWS_MAX},
 };
 use alloc::vec::Vec;

@@ -4,7 +4,6 @@ use super::{
     joiners::Joiner,
     next_view::number_towards,
     paxos::{Phase, Proposer},
-    positions::{contains, each},
     state::{Cx, Local, MemberState},
     types::{Body, Event, ForceError, JoinRefusal, Timer},
 };
@@ -12,6 +11,7 @@ use crate::{
     id::Name,
     multicast::Pace,
     mutation::Mutation,
+    view::positions::{contains, each},
     view::{Ballot, MEMBERS_MAX},
 };
 use core::{mem::replace, time::Duration};

@@ -6,11 +6,6 @@
 use super::{queue::Queue, types::UNSTABLE_MESSAGES_MAX};
 use alloc::vec::Vec;
 
-/// The bit of a position in a set of positions.
-pub(super) const fn bit(position: usize) -> u64 {
-    1 << position
-}
-
 /// What this member has announced to the others, and what it owes them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Acks {

@@ -1,7 +1,7 @@
 //! A member within a view: it sends, receives, acknowledges and delivers messages.
 
 use super::{
-    acks::{Audience, bit},
+    acks::Audience,
     journal::Journal,
     queue::Head,
     resend::{PART_MESSAGES_MAX, part_limit},
@@ -10,7 +10,11 @@ use super::{
     types::{Body, Delivery, Event, Message, Pace, Ticket, Timer, UNSTABLE_MESSAGES_MAX},
     window::Outgoing,
 };
-use crate::{id::NodeId, mutation::Mutation, view::POSITIONS_AHEAD};
+use crate::{
+    id::NodeId,
+    mutation::Mutation,
+    view::{POSITIONS_AHEAD, positions::each},
+};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use core::{mem::replace, time::Duration};
@@ -240,7 +244,7 @@ impl Membership {
         heeds: bool,
         cx: &mut Cx<'_>,
     ) -> bool {
-        self.collector.supporting |= if heeds { bit(from) } else { 0 };
+        self.collector.supporting |= u64::from(heeds) << from;
         if self.is_leap(time) || !self.can_be_received(received) {
             return false;
         }
@@ -325,8 +329,7 @@ impl Membership {
             self.send_clock(was_withheld || self.acks.withheld, cx);
         }
         self.send_collected_clocks(cx);
-        let replies = core::mem::take(&mut self.acks.replies);
-        for member in (0..self.members.len()).filter(|member| replies & bit(*member) != 0) {
+        for member in each(core::mem::take(&mut self.acks.replies)) {
             cx.send(self.members[member], self.clock());
         }
         self.request_missing(cx);
@@ -343,7 +346,7 @@ impl Membership {
             // Acknowledgements that were withheld may concern others too.
             Audience::Collector(member) if !is_withheld && self.queue.has_only(member) => {
                 (self.acks.announced, _) = self.own_clock();
-                self.acks.replies &= !bit(member);
+                self.acks.replies &= !(1 << member);
                 self.acks.audience = Audience::Nobody;
                 cx.send(self.members[member], self.clock());
             }
@@ -399,7 +402,7 @@ impl Membership {
 
     /// Schedules a clock for a member that seems to have missed the last one.
     fn owe_reply(&mut self, member: usize, cx: &mut Cx<'_>) {
-        self.acks.replies |= bit(member);
+        self.acks.replies |= 1 << member;
         self.arm_flush(cx);
     }
 
@@ -515,7 +518,7 @@ impl Membership {
         let resend = &mut self.resends[member];
         let is_next = resend.acknowledge(acknowledged, &self.order.window, cx.now());
         if resend.timeout.has_been_below(self.order.config.near) {
-            self.collector.near |= bit(member);
+            self.collector.near |= 1 << member;
         }
         if is_next {
             self.resend_next(member, cx);

@@ -1,6 +1,6 @@
 //! Detects members that respond but delay the order (V11). Safety does not depend on this file.
 
-use super::{acks::bit, queue::Queue};
+use super::queue::Queue;
 use crate::time::Time;
 use alloc::{vec, vec::Vec};
 use core::{mem::replace, time::Duration};
@@ -66,7 +66,7 @@ impl SlowMembers {
         let debts = self.debts[member].iter_mut().zip(owed);
         let waited = debts.map(|(debt, owed)| debt.update(owed, span)).max().unwrap_or_default();
         if waited >= allowed {
-            self.accused |= bit(member);
+            self.accused |= 1 << member;
         }
         !waited.is_zero()
     }

@@ -1,7 +1,7 @@
 //! Slow members are removed, and for longer each time (V11).
 
 use super::*;
-use crate::change::positions::{all, each};
+use crate::view::positions::{all, each};
 
 const ALLOWED: Duration = Duration::from_secs(10);
 
