@@ -10,7 +10,7 @@
 //! | handlers | parts that they use |
 //! | --- | --- |
 //! | `member.rs`: within a view | `queue`, `stream`, `receipts`, `acks`, `window`, `resend`, `slow` |
-//! | `views.rs`: from view to view | `gather`, `cut`, `previous` |
+//! | `views.rs`: from view to view | `gather`, `cut` |
 //! | `joining.rs`: catch-up | `catch_up`, `snapshot`, `history` |
 //! | `order.rs`, `restart.rs`: across views | `journal`, `replay` |
 
@@ -24,7 +24,6 @@ mod journal;
 mod machine;
 mod member;
 mod order;
-mod previous;
 mod queue;
 mod receipts;
 mod replay;

@@ -79,7 +79,7 @@ pub(super) struct Collector {
     /// The last own message that asked for clocks.
     last: u64,
     /// The last own messages that the others know to be deliverable, and to be stable.
-    announced: [u64; 2],
+    pub(super) announced: [u64; 2],
 }
 
 impl Collector {
@@ -102,14 +102,6 @@ impl Collector {
     /// Whether the others need the collected clocks, now that own messages are delivered and stable
     /// up to these sequences.
     pub(super) fn is_due(&self, progress: [u64; 2]) -> bool {
-        self.announced
-            .iter()
-            .zip(progress)
-            .any(|(announced, now)| self.last > *announced && now > *announced)
-    }
-
-    /// Notes that the collected clocks were sent.
-    pub(super) fn note_sent(&mut self, progress: [u64; 2]) {
-        self.announced = progress;
+        self.announced.iter().zip(progress).any(|(known, now)| self.last > *known && now > *known)
     }
 }

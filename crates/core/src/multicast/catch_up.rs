@@ -211,7 +211,6 @@ impl CatchUp {
         self.snapshot = Snapshot::Unrequested;
     }
 
-    /// Takes a part of a snapshot.
     pub(super) fn on_part(
         &mut self,
         from: NodeId,

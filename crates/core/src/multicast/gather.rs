@@ -130,7 +130,7 @@ impl Gathering {
         }
     }
 
-    /// Whether the holders have been silent for so long that the missing messages may be lost.
+    /// Whether the missing messages may be lost, because no holder has answered for a long time.
     pub(super) fn is_silent(&self, repeat: Duration, now: Time) -> bool {
         now.since(self.answered) > repeat * (SILENT_ROUNDS_MAX * self.holders.len()) as u32
     }
@@ -162,5 +162,23 @@ impl Gathering {
         let holder = holder.node;
         self.request = Some(Request { holder, sender, to, bytes: 0, largest: 0, since: now });
         Some((holder, Body::Fetch { sender: sender as u16, from, to }))
+    }
+}
+
+/// The messages of the view that ended last, for members that still gather its cut.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct PreviousView {
+    pub(super) number: u64,
+    pub(super) members: Vec<NodeId>,
+    pub(super) streams: Vec<Stream>,
+}
+
+impl PreviousView {
+    /// Keeps only the messages that some surviving member may need: those that are not stable.
+    pub(super) fn without_stable(mut self, stable: &[u64], limits: &Limits) -> Self {
+        for (stream, stable) in self.streams.iter_mut().zip(stable) {
+            stream.release(*stable, limits);
+        }
+        self
     }
 }

@@ -6,7 +6,7 @@ use super::{
     resend::{PART_MESSAGES_MAX, part_limit},
     snapshot::{Answer, Donation, NO_SNAPSHOT, PATIENCE},
     state::{Cx, Multicast, Order},
-    types::{Body, Delivery, Event, Message, Timer},
+    types::{Body, Delivery, Event, Message, SNAPSHOT_BYTES_MAX, Timer},
 };
 use crate::{id::NodeId, mutation::Mutation};
 use alloc::vec::Vec;
@@ -224,7 +224,8 @@ impl Order {
         let position = self.position;
         let is_useful = |donation: &Donation| self.history.follows(donation.position, position);
         if !self.donation.as_ref().is_some_and(is_useful) {
-            self.donation = Some(Donation::new(cx.random().max(1), position, from));
+            let (name, answer) = (cx.random().max(1), Answer::Pending);
+            self.donation = Some(Donation { name, position, answer, receiver: from });
             self.history.hold(Some(position));
             cx.emit(Event::SnapshotWanted { position });
         }
@@ -254,7 +255,8 @@ impl Order {
         if cx.has(Mutation::MisplacesSnapshots) {
             donation.position = self.position;
         }
-        donation.set_state(state);
+        let state = state.filter(|state| state.len() <= SNAPSHOT_BYTES_MAX);
+        donation.answer = state.map_or(Answer::Refused, Answer::State);
         if donation.answer == Answer::Refused {
             self.history.hold(None);
         }

@@ -12,9 +12,8 @@ use alloc::{boxed::Box, collections::VecDeque, vec::Vec};
 const ANCHORS_MAX: usize = 64;
 /// Catch-up pauses while more entries than this wait for the disk.
 const BACKLOG_MAX: u64 = 1024;
-/// A mark is written after at least this many messages.
+/// The limits for the number of messages between two marks.
 const MARK_MESSAGES_MIN: usize = 16;
-/// A mark is written after at most this many messages.
 const MARK_MESSAGES_MAX: usize = 1024;
 /// A mark is written after at most this many bytes.
 const MARK_BYTES: usize = 1 << 20;
@@ -99,11 +98,8 @@ impl Journal {
 
     /// Continues the log for another group, which needs none of the entries so far.
     pub(super) fn begin_new_group(self) -> Self {
-        Self {
-            durable: self.durable,
-            last_caught_up: self.last_caught_up,
-            ..Self::after(self.last)
-        }
+        let Self { last, durable, last_caught_up, .. } = self;
+        Self { durable, last_caught_up, ..Self::after(last) }
     }
 
     fn append(&mut self, line: Line) -> LogEntry {

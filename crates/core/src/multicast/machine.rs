@@ -71,16 +71,6 @@ impl Multicast {
         Self { membership: None, order: Some(Order::new(config)), catch_up: None }
     }
 
-    fn order(&self) -> &Order {
-        let order = self.membership.as_ref().map(|member| &member.order).or(self.order.as_ref());
-        order.expect("the order is here or in the membership")
-    }
-
-    fn order_mut(&mut self) -> &mut Order {
-        let order = self.membership.as_mut().map(|member| &mut member.order);
-        order.or(self.order.as_mut()).expect("the order is here or in the membership")
-    }
-
     /// Calls `handle` if this node is in a view.
     fn in_view(&mut self, handle: impl FnOnce(&mut Membership)) {
         if let Some(member) = &mut self.membership {
@@ -110,11 +100,8 @@ impl Multicast {
             (Body::Loaded { snapshot, position, size, offset, bytes }, ..) => {
                 self.on_loaded(from, &Part { snapshot, position, size, offset, bytes }, cx)
             }
-            (Body::Fetch { sender, from: first, to }, Some(member), _) => {
-                member.on_fetch(from, sender.into(), (first, to), cx)
-            }
-            (Body::Fetch { sender, from: first, to }, None, _) => {
-                self.order().on_fetch_previous(from, (view, sender.into()), (first, to), cx)
+            (Body::Fetch { sender, from: first, to }, ..) => {
+                self.on_fetch(from, view, sender, (first, to), cx)
             }
             (_, None, _) => true,  // T2: the message belongs to another view.
             (_, _, None) => false, // The sender is not a member.

@@ -71,7 +71,6 @@ impl Membership {
         self.queue.note_empty();
     }
 
-    /// Delivers the first message of the queue.
     pub(super) fn deliver_head(&mut self, Head { sequence, sender, .. }: Head, cx: &mut Cx<'_>) {
         let Received { time, payload } = self.queue.deliver(sender);
         if self.acks.withheld {
@@ -368,7 +367,7 @@ impl Membership {
         if !self.collector.is_due(progress) {
             return;
         }
-        self.collector.note_sent(progress);
+        self.collector.announced = progress;
         let mut after: Vec<u64> = self.queue.streams.iter().map(Stream::received).collect();
         after[self.me] = self.sent();
         let received = self.queue.receipts.column(self.me).to_vec();

@@ -9,7 +9,6 @@ use alloc::collections::VecDeque;
 use bytes::Bytes;
 
 impl Order {
-    /// Delivers the next message.
     pub(super) fn deliver(&mut self, delivery: Delivery, cx: &mut Cx<'_>) {
         self.position = delivery.position;
         self.unread += delivery.payload.len() + DELIVERY_OVERHEAD;

@@ -1,8 +1,8 @@
 //! Reads the durable log after a restart (T9).
 
 use super::{
+    gather::PreviousView,
     history::History,
-    previous::PreviousView,
     stream::{Limits, Received, Stream},
     types::{Config, Cut, Delivery, Line, LogEntry},
 };
@@ -24,7 +24,6 @@ pub(super) struct Segment {
 }
 
 impl Segment {
-    /// A segment without messages.
     pub(super) fn new(view: View, begins: Vec<u64>, start: u64) -> Self {
         let (before, messages) = (vec![Vec::new(); view.len()], vec![Vec::new(); view.len()]);
         Self { view, begins, start, before, messages }
@@ -106,8 +105,9 @@ impl Segment {
             while stream.deliver().is_some() {}
         }
         let limits = Limits::new(config, self.view.len());
-        let members = self.view.members.iter().map(|member| member.id).collect();
-        PreviousView::new(self.view.number, members, streams, &cut.stable, &limits)
+        let View { number, ref members, .. } = self.view;
+        let members = members.iter().map(|member| member.id).collect();
+        PreviousView { number, members, streams }.without_stable(&cut.stable, &limits)
     }
 }
 
@@ -129,7 +129,6 @@ pub(super) struct Replay {
 }
 
 impl Replay {
-    /// Reads the entries of a log.
     pub(super) fn new(entries: Vec<LogEntry>, history: History) -> Self {
         let mut replay = Self {
             history,

@@ -1,6 +1,6 @@
 //! The snapshot of the application's state that a donor provides in place of old messages (T8).
 
-use super::types::{Body, SNAPSHOT_BYTES_MAX};
+use super::types::Body;
 use crate::id::NodeId;
 use bytes::Bytes;
 use core::time::Duration;
@@ -20,7 +20,7 @@ pub(super) const NO_SNAPSHOT: Body =
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Donation {
     /// A random name, different for every snapshot of every node.
-    snapshot: u64,
+    pub(super) name: u64,
     /// The position of the last message that the state includes.
     pub(super) position: u64,
     pub(super) answer: Answer,
@@ -37,25 +37,14 @@ pub(super) enum Answer {
 }
 
 impl Donation {
-    /// A snapshot that is requested from the application.
-    pub(super) fn new(snapshot: u64, position: u64, receiver: NodeId) -> Self {
-        Self { snapshot, position, answer: Answer::Pending, receiver }
-    }
-
-    /// Takes the answer of the application.
-    pub(super) fn set_state(&mut self, state: Option<Bytes>) {
-        let state = state.filter(|state| state.len() <= SNAPSHOT_BYTES_MAX);
-        self.answer = state.map_or(Answer::Refused, Answer::State);
-    }
-
     /// The part of `snapshot` from `offset` on. A node that has begun to load another snapshot gets
     /// the first part of this one. None if there is no such part.
     pub(super) fn part(&self, snapshot: u64, offset: u64, fragment_bytes: usize) -> Option<Body> {
         let Answer::State(state) = &self.answer else { return Some(NO_SNAPSHOT) };
-        let offset = if snapshot == self.snapshot { offset } else { 0 };
+        let offset = if snapshot == self.name { offset } else { 0 };
         let start = usize::try_from(offset).ok().filter(|start| *start <= state.len())?;
         let end = state.len().min(start + PART_FRAGMENTS * fragment_bytes);
-        let (snapshot, position, size) = (self.snapshot, self.position, state.len() as u64);
+        let (snapshot, position, size) = (self.name, self.position, state.len() as u64);
         Some(Body::Loaded { snapshot, position, size, offset, bytes: state.slice(start..end) })
     }
 }

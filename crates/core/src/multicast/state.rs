@@ -3,10 +3,9 @@
 use super::{
     acks::{Acks, Collector},
     catch_up::CatchUp,
-    gather::Gathering,
+    gather::{Gathering, PreviousView},
     history::History,
     journal::Journal,
-    previous::PreviousView,
     queue::Queue,
     replay::Replay,
     resend::Resend,
@@ -52,7 +51,6 @@ pub(super) struct Order {
     /// The sends that are not delivered here. Their messages are the last ones of the window.
     pub(super) tickets: VecDeque<Ticket>,
     pub(super) former: FormerSends,
-    /// The view that ended last, for members that have not ended it.
     pub(super) previous: Option<PreviousView>,
     /// The durable log, if there is one (T9).
     pub(super) journal: Option<Journal>,
@@ -87,7 +85,6 @@ pub(super) struct FormerSend {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Membership {
     pub(super) order: Order,
-    /// The number of the view.
     pub(super) view: u64,
     pub(super) me: usize,
     pub(super) members: Vec<NodeId>,
@@ -98,7 +95,6 @@ pub(super) struct Membership {
     pub(super) delivered_early: u64,
     /// The report of this member, once it is wedged (V2).
     pub(super) report: Option<Report>,
-    /// The cut that this member gathers.
     pub(super) gathering: Option<Gathering>,
     pub(super) queue: Queue,
     pub(super) acks: Acks,
@@ -146,6 +142,18 @@ impl Role {
     /// Whether this node represents an earlier instance.
     pub(super) fn is_restored(&self) -> bool {
         self.restored.is_some()
+    }
+}
+
+impl Multicast {
+    pub(super) fn order(&self) -> &Order {
+        let order = self.membership.as_ref().map(|member| &member.order).or(self.order.as_ref());
+        order.expect("the order is here or in the membership")
+    }
+
+    pub(super) fn order_mut(&mut self) -> &mut Order {
+        let order = self.membership.as_mut().map(|member| &mut member.order);
+        order.or(self.order.as_mut()).expect("the order is here or in the membership")
     }
 }
 

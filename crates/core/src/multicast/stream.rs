@@ -45,14 +45,8 @@ pub(super) fn fragments(
     let count = payload.len().div_ceil(fragment_bytes).max(1);
     (0..count).map(move |index| {
         let start = index * fragment_bytes;
-        let end = payload.len().min(start + fragment_bytes);
-        Fragment {
-            sequence,
-            time,
-            index: index as u32,
-            count: count as u32,
-            payload: payload.slice(start..end),
-        }
+        let payload = payload.slice(start..payload.len().min(start + fragment_bytes));
+        Fragment { sequence, time, index: index as u32, count: count as u32, payload }
     })
 }
 
@@ -289,8 +283,7 @@ impl Stream {
 
     /// Takes a fragment from the network.
     pub(super) fn receive(&mut self, fragment: Fragment, limits: &Limits) -> Outcome {
-        if fragment.count == 0
-            || fragment.index >= fragment.count
+        if fragment.index >= fragment.count
             || fragment.count as usize > limits.fragments
             || fragment.payload.len() > limits.message
             || fragment.sequence == 0

@@ -29,7 +29,6 @@ impl AckTimeout {
         Self { min, smoothed: None, deviation: 0, shortest: u64::MAX, doublings: 0 }
     }
 
-    /// The current time-out.
     pub(super) fn duration(&self) -> Duration {
         let measured =
             self.smoothed.map_or(0, |time| time.saturating_add(self.deviation.saturating_mul(4)));

@@ -2,14 +2,13 @@
 
 use super::{
     acks::{Acks, Collector},
-    gather::Gathering,
+    gather::{Gathering, PreviousView},
     journal::Journal,
-    previous::PreviousView,
     queue::Queue,
     replay::Segment,
     resend::{PART_MESSAGES_MAX, Resend, part_limit},
     slow::SlowMembers,
-    state::{Cx, FormerSend, Membership, Memory, Order, Role, Timers},
+    state::{Cx, FormerSend, Membership, Memory, Multicast, Order, Role, Timers},
     stream::{Fragment, Limits, Received, Stream, fragments},
     types::{Cut, Event, Holder, Message, Report, Timer},
 };
@@ -258,24 +257,6 @@ impl Membership {
         }
     }
 
-    /// Sends the requested messages of `sender`, which were received in the view or fetched.
-    pub(super) fn on_fetch(
-        &self,
-        from: NodeId,
-        sender: usize,
-        (first, to): (u64, u64),
-        cx: &mut Cx<'_>,
-    ) -> bool {
-        if sender >= self.members.len() || !self.members.contains(&from) {
-            return false;
-        }
-        let fetched = self.gathering.iter().map(|gathering| &gathering.streams[sender]);
-        let streams = [&self.queue.streams[sender]].into_iter().chain(fetched);
-        let messages = streams.flat_map(|stream| stream.range(first, to));
-        self.order.send_fetched(from, (self.view, sender), messages, cx);
-        true
-    }
-
     /// Adds the fetched messages of the cut to those that were received in the view.
     fn take_gathered(&mut self, cut: &Cut) {
         let has_memory = self.has_memory();
@@ -355,44 +336,42 @@ impl Membership {
     }
 
     fn keep_for_others(mut self, stable: &[u64]) -> Order {
-        let (members, streams) = (self.members, self.queue.streams);
-        let previous = PreviousView::new(self.view, members, streams, stable, &self.queue.limits);
-        self.order.previous = Some(previous);
+        let (number, members, streams) = (self.view, self.members, self.queue.streams);
+        let previous = PreviousView { number, members, streams };
+        self.order.previous = Some(previous.without_stable(stable, &self.queue.limits));
         self.order
     }
 }
 
-impl Order {
-    /// Sends messages of the previous view to a member that has not ended it yet.
-    pub(super) fn on_fetch_previous(
+impl Multicast {
+    /// Sends the requested messages of this view or the previous one, as many as fit into one part.
+    pub(super) fn on_fetch(
         &self,
         from: NodeId,
-        (view, sender): (u64, usize),
+        view: u64,
+        sender: u16,
         (first, to): (u64, u64),
         cx: &mut Cx<'_>,
     ) -> bool {
-        let Some(previous) = self.previous.as_ref().filter(|it| it.number == view) else {
-            return true;
+        let Order { previous, config, .. } = self.order();
+        let (members, streams, gathering) = match (&self.membership, previous) {
+            (Some(it), _) if it.view == view => (&it.members, &it.queue.streams, &it.gathering),
+            (_, Some(it)) if it.number == view => (&it.members, &it.streams, &None),
+            _ => return true,
         };
-        let Some(stream) = previous.stream_for(from, sender) else { return false };
-        self.send_fetched(from, (view, sender), stream.range(first, to), cx);
-        true
-    }
-
-    /// Sends these messages of one sender, as many as fit into one part.
-    fn send_fetched<'a>(
-        &self,
-        to: NodeId,
-        (view, sender): (u64, usize),
-        messages: impl Iterator<Item = (u64, &'a Received)>,
-        cx: &mut Cx<'_>,
-    ) {
+        let position = usize::from(sender);
+        let Some(received) = streams.get(position).filter(|_| members.contains(&from)) else {
+            return false;
+        };
+        let fetched = gathering.iter().map(|gathering| &gathering.streams[position]);
+        let messages = [received].into_iter().chain(fetched).flat_map(|it| it.range(first, to));
         let mut fits = part_limit();
         let part = messages.take(PART_MESSAGES_MAX).take_while(|(_, it)| fits(&it.payload));
         for (sequence, Received { time, payload }) in part {
-            for fragment in fragments(sequence, *time, payload, self.config.fragment_bytes) {
-                cx.send(to, Message { view, body: fragment.fetched(sender as u16) });
+            for fragment in fragments(sequence, *time, payload, config.fragment_bytes) {
+                cx.send(from, Message { view, body: fragment.fetched(sender) });
             }
         }
+        true
     }
 }

@@ -17,8 +17,8 @@ pub(super) struct Outgoing {
 /// The messages of this node that some member has not received, or that are not delivered here.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Window {
+    /// The limit for `bytes`: the share of this member in the unstable bytes of the view.
     share: usize,
-    /// The sequence of the last message.
     last: u64,
     messages: VecDeque<Outgoing>,
     bytes: usize,
@@ -27,7 +27,6 @@ pub(super) struct Window {
 }
 
 impl Window {
-    /// An empty window with room for `share` bytes.
     pub(super) fn new(share: usize) -> Self {
         Self { share, last: 0, messages: VecDeque::new(), bytes: 0, parked: None }
     }
@@ -67,8 +66,8 @@ impl Window {
 
     /// Returns the message that waited, if there is room for it now.
     pub(super) fn unpark(&mut self) -> Option<(Ticket, Bytes)> {
-        let bytes = self.parked.as_ref().map(|(_, payload)| payload.len())?;
-        if self.has_room(bytes) { self.parked.take() } else { None }
+        let (_, payload) = self.parked.as_ref()?;
+        if self.has_room(payload.len()) { self.parked.take() } else { None }
     }
 
     /// Drops all messages, except the one that waits for room.
