@@ -116,7 +116,6 @@ pub struct Detector {
 struct Peer {
     state: State,
     has_link: bool,
-    /// The time when the link came up.
     linked_at: Time,
     /// Whether the peer is exempt from heartbeats: see [`Detector::rest`].
     is_exempt: bool,
@@ -160,10 +159,10 @@ impl Detector {
     }
 
     fn peer(&mut self, id: NodeId) -> &mut Peer {
-        if self.peers.len() >= PEERS_MAX && !self.peers.contains_key(&id) {
-            // Peers come and go, so the table would grow without limit.
-            let gone = self.peers.iter().find(|(_, peer)| !peer.has_link).map(|(id, _)| *id);
-            gone.map(|gone| self.peers.remove(&gone));
+        // Peers come and go, so the table would grow without limit.
+        let is_full = self.peers.len() >= PEERS_MAX && !self.peers.contains_key(&id);
+        if is_full && let Some((&gone, _)) = self.peers.iter().find(|(_, peer)| !peer.has_link) {
+            self.peers.remove(&gone);
         }
         let gap = nanos(self.config.heartbeat);
         self.peers.entry(id).or_insert(Peer {
@@ -288,10 +287,8 @@ impl Detector {
     }
 
     fn on_leave(&mut self, cx: &mut Context<'_, Self>) {
-        for (id, peer) in &self.peers {
-            if peer.has_link {
-                cx.send(*id, Message::Goodbye);
-            }
+        for (id, _) in self.peers.iter().filter(|(_, peer)| peer.has_link) {
+            cx.send(*id, Message::Goodbye);
         }
     }
 }
@@ -333,13 +330,13 @@ impl Protocol for Detector {
             Input::Message { from, message: Message::Heartbeat(beat) } => {
                 self.on_heartbeat(from, beat, cx.now());
             }
-            Input::Appended(_) => {}
             Input::Message { from, message: Message::Goodbye } => self.on_goodbye(from, cx),
             Input::Timer(Timer::Tick) => self.on_tick(cx),
             Input::Command(Command::Heard(peer)) => self.on_heard(peer, cx),
             Input::Command(Command::Leave) => self.on_leave(cx),
             Input::LinkUp(peer) => self.on_link_up(peer, cx),
             Input::LinkDown(peer) => self.on_link_down(peer, cx),
+            Input::Appended(_) => {}
         }
     }
 }

@@ -374,17 +374,15 @@ impl Protocol for Node {
             Input::Command(command) => self.on_command(command, cx),
             Input::LinkUp(peer) => self.on_link(peer, true, cx),
             Input::LinkDown(peer) => self.on_link(peer, false, cx),
-            Input::Appended(number) => {
-                if let Some(group) = &mut self.group {
-                    group.drive_order(Input::Appended(number), cx);
-                }
+            Input::Appended(number) if let Some(group) = &mut self.group => {
+                group.drive_order(Input::Appended(number), cx);
             }
+            Input::Appended(_) => {}
         }
-        if let Some(group) = self.group.as_mut().filter(|group| group.has_events()) {
-            group.on_events(cx);
-            if group.take_left() {
-                self.finish_leave(cx);
-            }
+        let group = self.group.as_mut().filter(|group| group.has_events());
+        let has_left = group.is_some_and(|group| group.on_events(cx));
+        if has_left {
+            self.finish_leave(cx);
         }
     }
 }
@@ -505,10 +503,7 @@ impl Node {
             (Command::Force(_), None) => {
                 cx.emit(change::Event::ForceRefused(change::ForceError::NotAMember).into());
             }
-            (
-                Command::Lock(_) | Command::Order(_) | Command::Jobs(_) | Command::AllowAbsent,
-                None,
-            ) => {}
+            (_, None) => {}
         }
     }
 

@@ -109,7 +109,6 @@ pub(super) struct Absent {
 pub(super) struct Outsider {
     /// How often it has been asked for its group.
     pub(super) asked: u32,
-    /// Whether it has been reported.
     pub(super) is_reported: bool,
     /// Whether recovery without quorum created its group after the one of this node.
     pub(super) is_newer: bool,

@@ -17,7 +17,7 @@ use crate::{
     tokenring::{self, TokenRing},
     view::{Record, Saved, Value, View},
 };
-use alloc::{boxed::Box, collections::BTreeSet, vec, vec::Vec};
+use alloc::{boxed::Box, collections::BTreeSet, vec};
 
 /// A current or future member of a group.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -50,9 +50,6 @@ enum Leaving {
     Draining,
     /// Waits for a view without this node.
     Asking,
-    /// This node has left, but has not reported that yet.
-    Done,
-    /// This node has left.
     Left,
 }
 
@@ -71,15 +68,6 @@ impl Group {
             is_silent: false,
             has_sent: false,
         }
-    }
-
-    /// Returns true once, after this node has left the group.
-    pub(super) fn take_left(&mut self) -> bool {
-        let done = self.leaving == Leaving::Done;
-        if done {
-            self.leaving = Leaving::Left;
-        }
-        done
     }
 
     // ---- Inputs ----
@@ -313,19 +301,16 @@ impl Group {
         }
         let is_trusted = is_up && self.is_in_group(peer);
         let link = !matches!(state, Some(State::Suspect | State::Left));
-        if is_trusted == self.trusted.contains(&peer) {
+        if is_trusted && self.trusted.insert(peer) {
+            self.change.command(change::Command::Trust(peer), cx);
+        } else if !is_trusted && self.trusted.remove(&peer) {
+            self.change.command(change::Command::Suspect { peer, link }, cx);
+        } else {
             if went_down {
                 // It may have asked to join before it was known to be active.
                 self.change.command(change::Command::Suspect { peer, link }, cx);
             }
             return;
-        }
-        if is_trusted {
-            self.trusted.insert(peer);
-            self.change.command(change::Command::Trust(peer), cx);
-        } else {
-            self.trusted.remove(&peer);
-            self.change.command(change::Command::Suspect { peer, link }, cx);
         }
         self.drive_lock(link_input(peer, is_trusted), cx);
         self.drive_order(link_input(peer, is_trusted), cx);
@@ -385,8 +370,10 @@ impl Group {
             || self.order.as_ref().is_some_and(|order| !order.events.is_empty())
     }
 
-    /// Handles the events of the protocols. Those of the view change come first, in order.
-    pub(super) fn on_events(&mut self, cx: &mut Cx<'_>) {
+    /// Handles the events of the protocols. Those of the view change come first, in order. Returns
+    /// true if they complete the leave of this node.
+    pub(super) fn on_events(&mut self, cx: &mut Cx<'_>) -> bool {
+        let had_left = self.leaving == Leaving::Left;
         while self.has_events() {
             if !self.change.events.is_empty() {
                 let event = self.change.events.remove(0);
@@ -403,6 +390,7 @@ impl Group {
                 self.on_order_event(&event, cx);
             }
         }
+        !had_left && self.leaving == Leaving::Left
     }
 
     fn on_bootstrap_event(&mut self, event: bootstrap::Event, cx: &mut Cx<'_>) {
@@ -415,9 +403,7 @@ impl Group {
                 cx.emit(Event::Out { left: false, slow: false });
                 self.catch_up(cx);
             }
-            bootstrap::Event::WaitingFor(_)
-            | bootstrap::Event::Refused(_)
-            | bootstrap::Event::OtherGroup { .. } => {}
+            _ => {} // The other events go to the application.
         }
     }
 
@@ -453,18 +439,14 @@ impl Group {
                     cx.emit(Event::Out { left, slow });
                 }
                 if left {
-                    self.leaving = Leaving::Done;
+                    self.leaving = Leaving::Left;
                 } else if self.leaving == Leaving::No {
                     self.catch_up(cx);
                 } else {
                     self.change.command(change::Command::Leave, cx);
                 }
             }
-            change::Event::Quorum { .. }
-            | change::Event::JoinRefused(_)
-            | change::Event::Split { .. }
-            | change::Event::GaveWay { .. }
-            | change::Event::ForceRefused(_) => {}
+            _ => {} // The other events go to the application.
         }
     }
 
@@ -569,7 +551,7 @@ impl Group {
         if self.order.is_none() {
             return self.change.command(change::Command::Ready, cx);
         }
-        let teachers: Vec<NodeId> = self.trusted.iter().copied().collect();
+        let teachers = self.trusted.iter().copied().collect();
         self.drive_order(Input::Command(multicast::Command::Learn { teachers }), cx);
     }
 
