@@ -1,23 +1,20 @@
+//! Tests of the bootstrap, on a simulated network and in single steps.
+
 mod absent;
 
 use super::*;
 use crate::{
     id::hash64,
-    protocol::{Effect, Input},
+    protocol::{Effect, Input, InputOf},
     testing::{Faults, Group, effects_of},
     time::Time,
+    view::samples::{id, name, view},
 };
-use alloc::{boxed::Box, collections::BTreeSet, format, vec};
+use alloc::{boxed::Box, collections::BTreeSet, vec};
 
 const LONG: Duration = Duration::from_secs(20);
-
-fn name(i: usize) -> Name {
-    Name::new(&format!("p{}", i + 1)).unwrap()
-}
-
-fn id(i: usize) -> NodeId {
-    name(i).id()
-}
+/// p1 → p2 → p3 → p1
+const RING: &[usize] = &[1, 2, 0];
 
 fn config(i: usize, n: usize, next: usize) -> Config {
     Config {
@@ -46,9 +43,9 @@ fn start(group: &mut Group<Bootstrap>, i: usize) {
     group.input(id(i), Input::Command(Command::Start));
 }
 
-/// Returns a ring of three nodes whose group node `leader` has started.
-fn started(leader: usize, seed: u64) -> Group<Bootstrap> {
-    let mut group = group(&[1, 2, 0], seed);
+/// Returns such a group, some time after node `leader` has started it.
+fn started(next: &[usize], leader: usize, seed: u64) -> Group<Bootstrap> {
+    let mut group = group(next, seed);
     start(&mut group, leader);
     group.run(LONG);
     group
@@ -68,6 +65,10 @@ fn walk_to_p3(run: u64, first: u128) -> Message {
     let step = |p: u16| Step { position: p, life: InstanceId(first + u128::from(p)), next: p + 1 };
     let (start, digest) = (Start { index: 0, run }, hash64(b"p1,p2,p3,"));
     Message::Walk { start, digest, path: vec![step(0), step(1)] }
+}
+
+fn feed(node: &mut Bootstrap, inputs: impl IntoIterator<Item = InputOf<Bootstrap>>) {
+    inputs.into_iter().for_each(|input| drop(effects_of(node, Time::ZERO, input)));
 }
 
 /// Passes a message to a single node, and returns the messages that it sends.
@@ -98,10 +99,7 @@ fn refusals(group: &Group<Bootstrap>, i: usize) -> Vec<StartError> {
 #[test]
 fn start_creates_same_view_everywhere() {
     // p1 → p3 → p2 → p1
-    let mut group = group(&[2, 0, 1], 1);
-    start(&mut group, 1);
-    group.run(LONG);
-    let installed = installed(&group);
+    let installed = installed(&started(&[2, 0, 1], 1, 1));
     assert_eq!(installed.len(), 3);
     for (_, view, leader) in &installed {
         assert_eq!((view.number, *leader), (1, 1));
@@ -125,15 +123,11 @@ fn start_names_absent_nodes() {
 #[test]
 fn open_rings_are_refused() {
     // p1 and p3 both name p2.
-    let mut shared = group(&[1, 2, 1], 1);
-    start(&mut shared, 0);
-    shared.run(LONG);
+    let shared = started(&[1, 2, 1], 0, 1);
     let reason = StartError::SharedSuccessor(name(0), name(2), name(1));
     assert_eq!(refusals(&shared, 0), [reason]);
     // p1 → p2 → p1 leaves p3 and p4 out.
-    let mut short = group(&[1, 0, 3, 2], 1);
-    start(&mut short, 0);
-    short.run(LONG);
+    let short = started(&[1, 0, 3, 2], 0, 1);
     assert_eq!(refusals(&short, 0), [StartError::LeftOut(vec![name(2), name(3)])]);
     assert!(installed(&shared).is_empty() && installed(&short).is_empty());
     // All nodes are free for another start.
@@ -176,9 +170,10 @@ fn different_list_is_refused() {
     assert_eq!(refusals(&group, 0), [StartError::OtherList]);
 }
 
+/// It takes part in a new bootstrap once the group is gone.
 #[test]
 fn restarted_member_is_outside() {
-    let mut group = started(0, 1);
+    let mut group = started(RING, 0, 1);
     group.start_instance(id(2), instance(2, 3, 999), None);
     group.run(LONG);
     let last = group.events.last();
@@ -186,6 +181,12 @@ fn restarted_member_is_outside() {
     start(&mut group, 2);
     assert_eq!(refusals(&group, 2), [StartError::AlreadyStarted(name(0))]);
     assert_eq!(phase(&group, 2), Phase::Outside);
+    (0..2).for_each(|i| group.kill_node(id(i)));
+    (0..2).for_each(|i| group.start_instance(id(i), instance(i, 3, 555 + i as u128), None));
+    group.events.clear();
+    start(&mut group, 0);
+    group.run(LONG);
+    assert_eq!(installed(&group).len(), 3, "{:?}", group.events);
 }
 
 /// Messages are lost and duplicated, links break, and several nodes start the group. At most one view is installed, and
@@ -200,9 +201,8 @@ fn faults_never_create_two_groups() {
             match group.dice(3) {
                 0 => start(&mut group, i),
                 _ if i != j => {
-                    let (node, peer) = (id(i), id(j));
-                    group.input(node, Input::LinkDown(peer));
-                    group.input(node, Input::LinkUp(peer));
+                    group.input(id(i), Input::LinkDown(id(j)));
+                    group.input(id(i), Input::LinkUp(id(j)));
                 }
                 _ => {}
             }
@@ -224,7 +224,7 @@ fn faults_never_create_two_groups() {
 #[test]
 fn refused_starter_learns_of_group() {
     for seed in 0..200 {
-        let mut group = started(0, seed);
+        let mut group = started(RING, 0, seed);
         group.faults = Faults { loss: 50, duplication: 0 };
         group.machines.insert(id(0), instance(0, 3, 999));
         for i in [1, 2] {
@@ -239,7 +239,7 @@ fn refused_starter_learns_of_group() {
 
 #[test]
 fn impossible_walks_are_ignored() {
-    let mut group = group(&[1, 2, 0], 1);
+    let mut group = group(RING, 1);
     let digest = hash64(b"p1,p2,p3,");
     let step = |position, next| Step { position, life: InstanceId(1), next };
     for path in [vec![], vec![step(7, 1)], vec![step(0, 1), step(0, 1)], vec![step(0, 9)]] {
@@ -255,18 +255,14 @@ fn impossible_walks_are_ignored() {
 
 #[test]
 fn late_answer_is_not_fresh() {
-    let old_view = installed(&started(0, 1)).remove(0).1;
+    let old_view = installed(&started(RING, 0, 1)).remove(0).1;
     let mut p3 = instance(2, 3, 102);
-    for i in [0, 1] {
-        effects_of(&mut p3, Time::ZERO, Input::LinkUp(id(i)));
-    }
+    feed(&mut p3, [0, 1].map(|i| Input::LinkUp(id(i))));
     // The first instance of p1 is active in group 7, and p3 asks for the view.
     let sent = receive(&mut p3, 0, Message::Active { run: 7, answer: true });
     let [Message::Ask { nonce, .. }] = sent[..] else { panic!("{sent:?}") };
     // The answer is delayed. p1 and p2 restart, and p3 says yes to walk 8 of p1.
-    for input in [0, 1].map(|i| [Input::LinkDown(id(i)), Input::LinkUp(id(i))]).concat() {
-        effects_of(&mut p3, Time::ZERO, input);
-    }
+    feed(&mut p3, [0, 1].map(|i| [Input::LinkDown(id(i)), Input::LinkUp(id(i))]).concat());
     receive(&mut p3, 1, walk_to_p3(8, 200));
     assert_eq!(p3.status().phase, Phase::Tentative);
     // Now the delayed messages of the first instance of p1 arrive.
@@ -275,32 +271,13 @@ fn late_answer_is_not_fresh() {
     assert_eq!(p3.status().phase, Phase::Tentative);
 }
 
-#[test]
-fn outside_node_joins_new_bootstrap() {
-    let mut group = started(0, 1);
-    group.start_instance(id(2), instance(2, 3, 999), None);
-    group.run(LONG);
-    for i in [0, 1] {
-        group.kill_node(id(i));
-    }
-    for i in [0, 1] {
-        group.start_instance(id(i), instance(i, 3, 555 + i as u128), None);
-    }
-    group.events.clear();
-    start(&mut group, 0);
-    group.run(LONG);
-    assert_eq!(installed(&group).len(), 3, "{:?}", group.events);
-}
-
 /// The token of view 1 begins at the bootstrap leader. A restarted member must not name another
 /// leader, which would create a second token (H3).
 #[test]
 fn restarted_member_knows_leader() {
-    let record = started(1, 1).records[&id(0)].clone();
+    let record = started(RING, 1, 1).records[&id(0)].clone();
     let mut p1 = instance(0, 3, 200);
-    for input in [Input::Start(Some(Box::new(record.into()))), Input::LinkUp(id(2))] {
-        effects_of(&mut p1, Time::ZERO, input);
-    }
+    feed(&mut p1, [Input::Start(Some(Box::new(record.into()))), Input::LinkUp(id(2))]);
     let sent = receive(&mut p1, 2, Message::Ask { run: None, nonce: 5 });
     assert!(matches!(sent[..], [Message::Announce { founder: 1, .. }]), "{sent:?}");
 }
@@ -308,7 +285,7 @@ fn restarted_member_knows_leader() {
 /// Another instance of p3 waits to join, and p1 has forgotten the group.
 #[test]
 fn joining_node_starts_no_other_group() {
-    let mut group = started(0, 1);
+    let mut group = started(RING, 0, 1);
     let view = installed(&group).remove(0).1;
     for i in [2, 0] {
         group.start_instance(id(i), instance(i, 3, 999), None);
@@ -326,11 +303,8 @@ fn joining_node_starts_no_other_group() {
 /// nodes would reject an announcement with that position as malformed.
 #[test]
 fn small_group_names_own_leader() {
-    let mut group = started(2, 1);
-    let first = installed(&group).remove(0).1;
-    let view =
-        View { number: 1 << 16, members: first.members[..1].into(), ring: [0].into(), ..first };
-    group.input(id(0), Input::Command(Command::Change { run: 7, view }));
+    let mut group = started(RING, 2, 1);
+    group.input(id(0), Input::Command(Command::Change { run: 7, view: view(1 << 16, 1) }));
     let p1 = group.machines.get_mut(&id(0)).unwrap();
     let sent = receive(p1, 1, Message::Ask { run: None, nonce: 5 });
     assert!(matches!(sent[..], [Message::Announce { founder: 0, run: 7, .. }]), "{sent:?}");
@@ -339,11 +313,9 @@ fn small_group_names_own_leader() {
 /// A member that became active before this node counts without repeating that (rule 6).
 #[test]
 fn earlier_active_nodes_count() {
-    let view = installed(&started(0, 1)).remove(0).1;
+    let view = installed(&started(RING, 0, 1)).remove(0).1;
     let mut p3 = instance(2, 3, 102);
-    for i in [0, 1] {
-        effects_of(&mut p3, Time::ZERO, Input::LinkUp(id(i)));
-    }
+    feed(&mut p3, [0, 1].map(|i| Input::LinkUp(id(i))));
     receive(&mut p3, 1, walk_to_p3(9, 100));
     receive(&mut p3, 1, Message::Active { run: 9, answer: true });
     receive(&mut p3, 0, Message::Announce { nonce: 0, run: 9, view, founder: 0 });

@@ -9,25 +9,27 @@ mod restart;
 
 use super::*;
 use crate::{
-    id::{InstanceId, Name, NodeId},
+    id::{InstanceId, NodeId},
     multicast::{self, Cut, Pace},
     mutation::Mutation,
-    protocol::{Context, Effect, EffectOf, Input, InputOf, Protocol, Rng},
-    testing::Group,
+    protocol::{Context, Effect, EffectOf, Input, InputOf, Protocol},
+    testing::{Group, mutated_effects_of},
     time::Time,
-    tokenring::{self, Mode, Received},
-    view::{Ballot, Member, POSITIONS_AHEAD, Value, View},
+    tokenring::{self, Received},
+    view::samples::{id, name, view, view_of},
+    view::{Ballot, POSITIONS_AHEAD, Value, View},
 };
 use alloc::{
     collections::{BTreeMap, BTreeSet, VecDeque},
-    format, vec,
+    vec,
     vec::Vec,
 };
 use bytes::Bytes;
 use core::time::Duration;
-use rand_core::SeedableRng as _;
 
 const CLUSTER: u64 = 7;
+
+type Effects = Vec<EffectOf<Idle>>;
 
 /// A view change with an idle lock and total order.
 #[derive(Clone, Debug)]
@@ -81,14 +83,6 @@ fn idle_report(members: usize, instance: usize) -> Report {
     }
 }
 
-fn name(i: usize) -> Name {
-    Name::new(&format!("p{}", i + 1)).unwrap()
-}
-
-fn id(i: usize) -> NodeId {
-    name(i).id()
-}
-
 fn machine(i: usize, instance: u128) -> Idle {
     let config = Config {
         name: name(i),
@@ -102,19 +96,13 @@ fn machine(i: usize, instance: u128) -> Idle {
     Idle { change: ViewChange::new(config), members: 0 }
 }
 
-/// View 1 with `n` members. The instance of each one is its position.
 fn first(n: usize) -> Value {
-    let member =
-        |i| Member { id: id(i), name: name(i), life: InstanceId(i as u128), incarnation: 1 };
-    let (members, ring) = ((0..n).map(member).collect(), (0..n as u16).collect());
-    let lease = Duration::from_secs(5);
-    Value::first(View { number: 1, members, ring, mode: Mode::Rest, lease }, 0)
+    Value::first(view(1, n), 0)
 }
 
 /// The successor of `first(n)`, without p1. The value contains data of a later version.
 fn second(n: usize) -> Value {
-    let (members, ring) = (first(n).view.members[1..].into(), (0..n as u16 - 1).collect());
-    let view = View { number: 2, members, ring, ..first(n).view };
+    let view = view_of(2, &(1..n).map(|i| (i, 1)).collect::<Vec<_>>());
     let order = Cut { ends: vec![0; n], stable: vec![0; n], ..Cut::bootstrap(n - 1) };
     Value { view, order, later: Bytes::from_static(b"later"), ..first(n) }
 }
@@ -159,10 +147,8 @@ impl Group<Idle> {
         (0..2 * seconds).for_each(|_| self.beat());
     }
 
-    /// Removes a node. The others notice.
     fn kill(&mut self, i: usize) {
-        self.machines.remove(&id(i));
-        self.ids().into_iter().for_each(|peer| self.input(peer, Input::LinkDown(id(i))));
+        self.kill_node(id(i));
     }
 
     /// Starts a node that knows its group, hears all others, and asks to join.
@@ -178,9 +164,8 @@ impl Group<Idle> {
 
     /// Separates the first two of four members from the others.
     fn split(&mut self) {
-        for (a, b) in [(0, 2), (2, 0), (0, 3), (3, 0), (1, 2), (2, 1), (1, 3), (3, 1)] {
-            self.cut.insert((id(a), id(b)));
-            self.input(id(a), Input::LinkDown(id(b)));
+        for (a, b) in [(0, 2), (0, 3), (1, 2), (1, 3)] {
+            self.set_link(id(a), id(b), false);
         }
     }
 
@@ -227,26 +212,17 @@ fn names(value: &Value) -> Vec<&str> {
 
 impl Idle {
     /// Handles these inputs, and returns the effects of the last one.
-    fn feed(
-        &mut self,
-        now: Time,
-        mutation: Option<Mutation>,
-        inputs: impl IntoIterator<Item = InputOf<Self>>,
-    ) -> Vec<EffectOf<Self>> {
-        let (mut rng, mut effects) = (Rng::seed_from_u64(0), Vec::new());
+    fn feed(&mut self, now: Time, mutation: Option<Mutation>, inputs: &[InputOf<Self>]) -> Effects {
+        let mut effects = Vec::new();
         for input in inputs {
-            effects.clear();
-            self.handle(
-                input,
-                &mut Context::new(now, &mut rng, &mut effects).with_mutation(mutation),
-            );
+            effects = mutated_effects_of(self, now, input.clone(), mutation);
         }
         effects
     }
 }
 
 /// The sent messages with their receivers.
-fn sent(effects: Vec<EffectOf<Idle>>) -> impl Iterator<Item = (Vec<NodeId>, Body)> {
+fn sent(effects: Effects) -> impl Iterator<Item = (Vec<NodeId>, Body)> {
     effects.into_iter().filter_map(|effect| match effect {
         Effect::Send { to, message } => Some((to.peers().to_vec(), message.body)),
         _ => None,
@@ -254,8 +230,8 @@ fn sent(effects: Vec<EffectOf<Idle>>) -> impl Iterator<Item = (Vec<NodeId>, Body
 }
 
 /// The effects of the last of these inputs at p1 of five.
-fn effects(mutation: Option<Mutation>, inputs: &[InputOf<Idle>]) -> Vec<EffectOf<Idle>> {
-    machine(0, 0).feed(Time::ZERO, mutation, [&[Input::Command(bootstrap(5))], inputs].concat())
+fn effects(mutation: Option<Mutation>, inputs: &[InputOf<Idle>]) -> Effects {
+    machine(0, 0).feed(Time::ZERO, mutation, &[&[Input::Command(bootstrap(5))], inputs].concat())
 }
 
 /// The messages that p1 of five sends after the last of these inputs.

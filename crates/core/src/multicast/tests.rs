@@ -13,12 +13,11 @@ mod walks;
 
 use super::*;
 use crate::{
-    id::{InstanceId, Name, NodeId},
-    mutation::Mutation,
+    id::InstanceId,
     protocol::{Context, Effect, EffectOf, Input, InputOf, Protocol, Rng, To},
     time::Time,
-    tokenring::Mode,
-    view::{Member, View},
+    view::View,
+    view::samples::{id, name, view, view_of},
 };
 use alloc::{boxed::Box, format, vec, vec::Vec};
 use bytes::Bytes;
@@ -30,46 +29,10 @@ type Out = EffectOf<Multicast>;
 const HEARTBEAT: Duration = Duration::from_millis(50);
 const REPEAT: Duration = Duration::from_millis(100);
 
-fn name(position: usize) -> Name {
-    Name::new(&format!("p{}", position + 1)).unwrap()
-}
-
-fn id(position: usize) -> NodeId {
-    name(position).id()
-}
-
-/// A view of the first nodes, all in their first incarnation.
-fn view(number: u64, members: usize) -> View {
-    view_of(number, &(0..members).map(|position| (position, 1)).collect::<Vec<_>>())
-}
-
-/// A view of these nodes, each with its incarnation.
-fn view_of(number: u64, members: &[(usize, u64)]) -> View {
-    let ring = (0..members.len() as u16).collect();
-    let members = members.iter().map(|&(node, incarnation)| member(node, incarnation)).collect();
-    View { number, members, ring, mode: Mode::Rest, lease: Duration::from_secs(10) }
-}
-
-fn member(node: usize, incarnation: u64) -> Member {
-    Member { id: id(node), name: name(node), life: InstanceId(1), incarnation }
-}
-
 /// The end of a first view whose members all continue. No message is stable.
 fn cut(ends: &[u64], clock: u64) -> Cut {
     let (stable, position) = (vec![0; ends.len()], ends.iter().sum());
     Cut { ends: ends.to_vec(), stable, begins: ends.to_vec(), clock, position, lost: false }
-}
-
-/// The cut that results from these reports at the end of `old`.
-fn cut_of(
-    (old, began): (&View, &Cut),
-    reports: &[(usize, &Report)],
-    next: &View,
-    mutation: Option<Mutation>,
-) -> Cut {
-    let (mut rng, mut effects) = (Rng::seed_from_u64(1), Vec::new());
-    let cx = Context::<Multicast>::new(Time::ZERO, &mut rng, &mut effects).with_mutation(mutation);
-    Cut::of(old, began, reports, next, &cx)
 }
 
 fn report(received: &[u64], clock: u64) -> Report {
@@ -272,13 +235,8 @@ const GATHERED: [Out; 2] = [Effect::CancelTimer(Timer::Fetch), Effect::Emit(Even
 
 fn delivered(position: u64, time: u64, sender: usize, sequence: u64, payload: &'static str) -> Out {
     let (sender, payload) = (id(sender), payload.into());
-    Effect::Emit(Event::Delivered(Delivery {
-        time,
-        sender,
-        sequence,
-        payload,
-        ..delivery(position)
-    }))
+    let delivery = Delivery { position, time, sender, incarnation: 1, sequence, payload };
+    Effect::Emit(Event::Delivered(delivery))
 }
 
 fn sent(ticket: Ticket, position: u64) -> Out {

@@ -14,6 +14,7 @@ use crate::{
     protocol::Effect,
     rules,
     testing::{Faults, Group, effects_of},
+    view::samples::{id, name},
     view::{EPOCH_VIEWS, Record, Value},
 };
 use alloc::{
@@ -25,14 +26,6 @@ use core::ops::Range;
 
 const MS: Duration = Duration::from_millis(1);
 const LEASE: Duration = Duration::from_secs(2);
-
-fn name(i: usize) -> Name {
-    Name::new(&format!("p{}", i + 1)).unwrap()
-}
-
-fn id(i: usize) -> NodeId {
-    name(i).id()
-}
 
 /// Returns the settings of an instance of node `i` of `n`, with or without a durable log.
 pub(crate) fn config(i: usize, n: usize, instance: u128, durable: bool) -> Config {
@@ -444,14 +437,8 @@ fn member_that_missed_view_1_rejoins() {
 fn unavailable_cut_ends_with_a_loss() {
     let mut group = group(3, 1);
     let installed = group.records[&id(0)].installed.clone();
-    let order = multicast::Cut {
-        ends: vec![1, 0, 0],
-        stable: vec![0; 3],
-        begins: vec![1, 0, 0],
-        clock: 1,
-        position: 1,
-        lost: false,
-    };
+    let (ends, stable, begins) = (vec![1, 0, 0], vec![0; 3], vec![1, 0, 0]);
+    let order = multicast::Cut { ends, stable, begins, clock: 1, position: 1, lost: false };
     let view = View { number: 2, ..installed.view.clone() };
     let value = Value { view, order, ..installed };
     (0..3).for_each(|i| group.announce((i + 1) % 3, i, value.clone()));

@@ -163,8 +163,7 @@ fn wrong_absence_creates_one_group() {
 #[test]
 fn two_groups_need_two_majorities() {
     let mut group = ring(5, &[0, 1, 2, 3, 4], 1);
-    let sides = [(0, 2), (0, 3), (0, 4), (1, 2), (1, 3), (1, 4)];
-    for (a, b) in sides {
+    for (a, b) in [(0, 2), (0, 3), (0, 4), (1, 2), (1, 3), (1, 4)] {
         group.set_link(id(a), id(b), false);
     }
     start_without(&mut group, 4, &[0, 1]);

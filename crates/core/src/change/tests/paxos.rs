@@ -17,11 +17,8 @@ fn smaller_ballot_is_refused() {
 #[test]
 fn acceptor_in_quorum_installs_at_once() {
     let mut p2 = machine(1, 1);
-    p2.feed(
-        Time::ZERO,
-        None,
-        [Input::Command(bootstrap(2)), prepare(1, 0), accept(1, 0, second(2))],
-    );
+    let inputs = [Input::Command(bootstrap(2)), prepare(1, 0), accept(1, 0, second(2))];
+    p2.feed(Time::ZERO, None, &inputs);
     assert_eq!(p2.change.view().map(|view| view.number), Some(2));
 }
 

@@ -11,7 +11,7 @@ fn record() -> Record {
 /// Instance 100 of p1, started with this record.
 fn restarted(mutation: Option<Mutation>, record: Record) -> Idle {
     let mut p1 = machine(0, 100);
-    p1.feed(Time::ZERO, mutation, [Input::Start(Some(Saved::from(record).into()))]);
+    p1.feed(Time::ZERO, mutation, &[Input::Start(Some(Saved::from(record).into()))]);
     p1
 }
 
@@ -25,9 +25,8 @@ fn stored_votes_bind_the_next_instance() {
     let (promised, accepted) = (ballot(3, 1), (ballot(3, 1), second(5)));
     let record = Record { promised: Some(promised), accepted: Some(accepted.clone()), ..record() };
     let answer = |mutation, round| {
-        let effects =
-            restarted(mutation, record.clone()).feed(Time::ZERO, None, [prepare(round, 2)]);
-        sent(effects).next().unwrap().1
+        let mut p1 = restarted(mutation, record.clone());
+        sent(p1.feed(Time::ZERO, None, &[prepare(round, 2)])).next().unwrap().1
     };
     assert_eq!(answer(None, 2), Body::Refuse { promised });
     assert!(matches!(answer(None, 4), Body::Promise { accepted: Some(it), .. } if *it == accepted));
@@ -40,13 +39,11 @@ fn stored_votes_bind_the_next_instance() {
 #[test]
 fn view_may_list_any_earlier_instance() {
     let record = Record::of(CLUSTER, [0, 7, 8].map(InstanceId).into(), first(3));
-    let mut value = first(3);
-    let mut members = value.view.members.to_vec();
-    (members[0].life, members[0].incarnation) = (InstanceId(7), 2);
-    value.view = View { number: 2, members: members.into(), ..value.view };
+    let mut value = Value::first(view_of(2, &[(0, 2), (1, 1), (2, 1)]), 0);
+    alloc::sync::Arc::make_mut(&mut value.view.members)[0].life = InstanceId(7);
     (value.order.ends, value.order.stable) = (vec![0; 3], vec![0; 3]);
     let decided = message(1, Body::Decided { value: value.clone().into() });
-    let effects = restarted(None, record).feed(Time::ZERO, None, [decided]);
+    let effects = restarted(None, record).feed(Time::ZERO, None, &[decided]);
     let event = effects.into_iter().find(|effect| matches!(effect, Effect::Emit(_)));
     assert_eq!(event, Some(Effect::Emit(Event::Restored { value: value.into() })));
 }
@@ -75,11 +72,11 @@ fn cut_needs_three_memories_of_five() {
 fn new_value_needs_all_its_messages() {
     for (accepted, expected) in [(None, true), (Some((ballot(1, 1), second(5))), false)] {
         let mut p1 = restarted(None, Record { accepted, ..record() });
-        let links = (1..5).map(|peer| Input::LinkUp(id(peer)));
-        p1.feed(Time::ZERO, None, links.chain((1..5).map(|peer| beat(peer, 0b11111))));
+        p1.feed(Time::ZERO, None, &[1, 2, 3, 4].map(|peer| Input::LinkUp(id(peer))));
+        p1.feed(Time::ZERO, None, &[1, 2, 3, 4].map(|peer| beat(peer, 0b11111)));
         // The others had time to report that the group has moved on.
-        let inputs = [Input::Timer(Timer::Grace)].into_iter().chain((1..5).map(promise));
-        let effects = p1.feed(Time::ZERO + Duration::from_secs(3), None, inputs);
+        let inputs = [Input::Timer(Timer::Grace), promise(1), promise(2), promise(3), promise(4)];
+        let effects = p1.feed(Time::ZERO + Duration::from_secs(3), None, &inputs);
         let insists = effects.into_iter().find_map(|effect| match effect {
             Effect::Emit(Event::Gather { insists, .. }) => Some(insists),
             _ => None,

@@ -1,6 +1,14 @@
 //! The cut, computed from reports.
 
 use super::*;
+use crate::mutation::Mutation;
+
+/// The cut at the end of a view of three that began at `began`, computed without this `rule`.
+fn cut_of(began: &Cut, reports: &[(usize, &Report)], next: &View, rule: Option<Mutation>) -> Cut {
+    let (mut rng, mut effects) = (Rng::seed_from_u64(1), Vec::new());
+    let cx = Context::<Multicast>::new(Time::ZERO, &mut rng, &mut effects).with_mutation(rule);
+    Cut::of(&view(1, 3), began, reports, next, &cx)
+}
 
 #[test]
 fn cut_contains_all_received_messages() {
@@ -16,9 +24,8 @@ fn cut_contains_all_received_messages() {
         position: 7 + 2 + 4,
         lost: false,
     };
-    assert_eq!(cut_of((&view(1, 3), &began), &[(0, &a), (2, &c)], &next, None), expected);
-    let least =
-        cut_of((&view(1, 3), &began), &[(0, &a), (2, &c)], &next, Some(Mutation::CutIsLeast));
+    assert_eq!(cut_of(&began, &[(0, &a), (2, &c)], &next, None), expected);
+    let least = cut_of(&began, &[(0, &a), (2, &c)], &next, Some(Mutation::CutIsLeast));
     assert_eq!((least.ends, least.position), (vec![3, 3, 5], 7 + 1 + 3));
 }
 
@@ -27,13 +34,13 @@ fn nothing_is_stable_without_all_reports() {
     let began = Cut::bootstrap(3);
     let (a, b) = (report(&[2, 1, 0], 3), report(&[2, 2, 0], 3));
     let next = view(2, 3);
-    let cut = cut_of((&view(1, 3), &began), &[(0, &a), (1, &b)], &next, None);
+    let cut = cut_of(&began, &[(0, &a), (1, &b)], &next, None);
     assert_eq!((cut.ends, cut.stable), (vec![2, 2, 0], vec![0, 0, 0]));
 }
 
 #[test]
 fn cut_without_reports_is_empty() {
     let began = Cut { begins: vec![2, 0, 5], clock: 10, position: 7, ..Cut::default() };
-    let cut = cut_of((&view(1, 3), &began), &[], &view_of(2, &[(0, 1)]), None);
+    let cut = cut_of(&began, &[], &view_of(2, &[(0, 1)]), None);
     assert_eq!((cut.ends, cut.position, cut.clock), (vec![2, 0, 5], 7, 10));
 }

@@ -55,11 +55,7 @@ fn message_is_acknowledged_once_durable() {
 fn own_receipt_counts_once_durable() {
     let mut b = durable(1);
     b.receive(0, data(1, 1, "x"));
-    assert_eq!(
-        b.receive(2, plain_clock(1, 0, &[0, 0, 0])),
-        [],
-        "a restart could still lose it here"
-    );
+    assert_eq!(b.receive(2, plain_clock(1, 0, &[0, 0, 0])), [], "a restart could still lose it");
     assert_eq!(b.handle(Input::Appended(2)), [FLUSH, delivered(1, 1, 0, 1, "x")]);
 }
 
@@ -326,11 +322,8 @@ fn restarts_do_not_grow_the_log() {
         }
         disk.restart();
         assert_eq!(disk.cut.position, 30 * restarts);
-        assert!(
-            disk.entries.len() < 120,
-            "{} entries after {restarts} restarts",
-            disk.entries.len()
-        );
+        let entries = disk.entries.len();
+        assert!(entries < 120, "{entries} entries after {restarts} restarts");
     }
 }
 

@@ -145,14 +145,15 @@ fn sole_member_delivers_immediately() {
 
 #[test]
 fn refused_sends_have_a_reason() {
-    let mut a = Driver::outside(config(0));
-    assert!(a.machine.accepts_sends());
-    assert_eq!(a.send(1, "x"), [refused(1, Refusal::NotStarted)]);
-    a.bootstrap(2);
-    assert_eq!(a.send(2, vec![0; 1001]), [refused(2, Refusal::TooLarge)]);
-    assert_eq!(a.command(Command::Leave), [DRAINED]);
-    assert!(a.machine.accepts_sends());
-    assert_eq!(a.send(3, "x"), [refused(3, Refusal::Leaving)]);
+    let (mut outside, mut member) = (Driver::outside(config(0)), Driver::new(0, 2));
+    assert!(outside.machine.accepts_sends());
+    assert_eq!(outside.send(1, "x"), [refused(1, Refusal::NotStarted)]);
+    assert_eq!(member.send(2, vec![0; 1001]), [refused(2, Refusal::TooLarge)]);
+    for mut a in [outside, member] {
+        assert_eq!(a.command(Command::Leave), [DRAINED], "it has no messages to wait for");
+        assert!(a.machine.accepts_sends());
+        assert_eq!(a.send(3, "x"), [refused(3, Refusal::Leaving)]);
+    }
 }
 
 #[test]
@@ -289,11 +290,4 @@ fn leaving_waits_for_own_messages() {
     let done = a.receive(1, clock(3, 1, &[2, 1]));
     assert_eq!(done[1..], [sent(2, 2), delivered(3, 3, 1, 1, "y"), DRAINED]);
     assert_eq!(a.command(Command::Leave), [], "once");
-}
-
-#[test]
-fn leaving_without_messages_is_immediate() {
-    let mut a = Driver::outside(config(0));
-    assert_eq!(a.command(Command::Leave), [DRAINED]);
-    assert_eq!(a.send(1, "x"), [refused(1, Refusal::Leaving)]);
 }

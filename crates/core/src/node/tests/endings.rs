@@ -22,8 +22,7 @@ fn group_survives_loss_within_accepted_cut() {
     group.cut.clear();
     group.kill(2);
     group.run_until(|group| group.records[&id(0)].accepted.is_some());
-    (0..2).for_each(|i| group.remove(id(i)));
-    (0..3).for_each(|i| group.restart(config(i, 3, 100 + i as u128, false)));
+    group.power_cut(3, 3, false);
     group.run(20_000 * MS);
     assert!(works(&mut group, 2));
 }

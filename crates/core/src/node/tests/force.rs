@@ -95,9 +95,7 @@ fn unjustified_recovery_is_refused() {
     assert_eq!(view(&group, 0), Some((1, vec![0, 1, 2, 3, 4])));
     // The refusal has no effect: the others return.
     group.cut.clear();
-    for i in [2, 3, 4] {
-        group.restart(config(i, 5, 100 + i as u128, false));
-    }
+    (2..5).for_each(|i| group.restart(config(i, 5, 100 + i as u128, false)));
     group.run(10_000 * MS);
     for i in 0..5 {
         let view = group.view_size(i);
@@ -200,13 +198,8 @@ fn recovered_group_survives_restart() {
         group.run(1000 * MS);
         let order = group.delivered(1);
         let position = order.last().expect("it was sent").0;
-        for i in [0, 1] {
-            group.remove(id(i));
-        }
         group.events.clear();
-        for i in [0, 1] {
-            group.restart(config(i, 5, 100 + i as u128, durable));
-        }
+        group.power_cut(5, 2, durable);
         group.run(5000 * MS);
         group.send(0, 21);
         group.lock(0, 21);
@@ -303,9 +296,7 @@ fn random_run(seed: u64) -> bool {
             if !outsiders(&group, i, Kin::Newer).is_empty() {
                 count += 1;
                 group.remove(id(i));
-                group
-                    .events
-                    .retain(|(node, it)| *node != id(i) || !matches!(it, Event::Founding(_)));
+                group.events.retain(|(at, it)| *at != id(i) || !matches!(it, Event::Founding(_)));
                 group.replace(config(i, n, u128::from(count), false));
             }
         }
@@ -336,11 +327,9 @@ fn kill_gradually(
         let (stays, runs) = (!dead.contains(&a), group.is_running(a));
         *count += 1;
         match group.dice(8) {
-            0 | 1 => group.kill(dying.pop().expect("seen above")),
+            0 | 1 => group.kill(dying.pop().expect("checked by the loop")),
             2 if stays && runs => group.kill(a),
-            3 | 4 if stays && !runs => {
-                group.restart(config(a, n, u128::from(*count), durable));
-            }
+            3 | 4 if stays && !runs => group.restart(config(a, n, u128::from(*count), durable)),
             _ => {
                 group.send(a, *count);
                 group.lock(a, *count);

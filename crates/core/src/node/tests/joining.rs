@@ -62,8 +62,7 @@ fn former_joiner_starts_no_group() {
 fn node_joins_the_group_of_its_contact() {
     let mut group = nodes(3, 2);
     (0..3).for_each(|i| group.input(id(i), Input::Start(None)));
-    let address = "p2:1".into();
-    let join = gossip::Command::Join { name: name(1), address };
+    let join = gossip::Command::Join { name: name(1), address: "p2:1".into() };
     group.command(2, Command::Gossip(join));
     group.cut.extend([(id(1), id(2)), (id(2), id(1))]);
     for i in 0..2 {
