@@ -142,7 +142,9 @@ fn random_faults_keep_one_chain() {
             let span = group.dice(1_500);
             group.run(Duration::from_millis(span));
         }
+        group.faults = Faults::NONE;
         group.heal(60);
+        group.run_secs(5); // Longer than the patience, so that a needless ballot would show.
         group.chain();
         assert_eq!(group.common_view().map(View::len), Some(n), "seed {seed}");
     }
@@ -154,16 +156,28 @@ impl Group<Idle> {
         !self.machines[&node].change.is_outside() || self.machines[&node].members > 0
     }
 
-    /// Runs without faults, and connects all nodes once per second.
-    pub(super) fn heal(&mut self, seconds: u64) {
+    /// Whether all nodes are members of one view that has no reason to end.
+    fn is_healthy(&self) -> bool {
+        let mut statuses = self.machines.values().map(|machine| machine.change.status());
+        self.common_view().is_some()
+            && statuses.all(|status| status.complete && !status.wedged && status.unheard.is_empty())
+    }
+
+    /// Runs without faults until the group is healthy, and connects all nodes once per second.
+    pub(super) fn heal(&mut self, seconds_max: u64) {
         let faults = core::mem::replace(&mut self.faults, Faults::NONE);
-        for _ in 0..seconds {
+        for _ in 0..seconds_max {
+            let was_healthy = self.is_healthy();
             let audible: Vec<_> =
                 self.ids().into_iter().filter(|id| self.is_audible(*id)).collect();
             for a in self.ids() {
                 audible.iter().filter(|b| **b != a).for_each(|b| self.input(a, Input::LinkUp(*b)));
             }
             self.run_secs(1);
+            // A newcomer looks healthy for a while even before the others have links to it.
+            if was_healthy && self.is_healthy() {
+                break;
+            }
         }
         self.faults = faults;
     }
