@@ -9,7 +9,6 @@ mod slow;
 mod snapshot;
 mod steps;
 mod views;
-mod walks;
 
 use super::*;
 use crate::{

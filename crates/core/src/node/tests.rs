@@ -6,6 +6,7 @@ mod endings;
 mod force;
 mod impossible;
 mod joining;
+mod order;
 mod slow;
 
 use super::*;
@@ -142,6 +143,11 @@ impl Group<Node> {
         self.command(i, Command::Order(multicast::Command::Send { ticket, payload }));
     }
 
+    /// Lets the application read all delivered messages.
+    fn read(&mut self, i: usize) {
+        self.command(i, Command::Order(multicast::Command::Read { bytes: usize::MAX }));
+    }
+
     /// Recovers without a quorum.
     fn force(&mut self, i: usize, dead: &[usize]) {
         self.command(i, Command::Force(dead.iter().copied().map(name).collect()));
@@ -253,6 +259,31 @@ impl Group<Node> {
         let payloads: BTreeSet<&Bytes> = order.values().collect();
         assert_eq!(payloads.len(), order.len(), "seed {seed}: a message has two positions");
         order
+    }
+
+    /// Returns the position of each successful send, by ticket.
+    fn positions(&self) -> BTreeMap<u64, u64> {
+        let sent = |(_, event): &(NodeId, Event)| match event {
+            Event::Order(multicast::Event::Sent { ticket, position }) => Some((*ticket, *position)),
+            _ => None,
+        };
+        self.events.iter().filter_map(sent).collect()
+    }
+
+    /// Checks that `n` nodes share a view and have delivered the whole order without a loss, and
+    /// that each send was answered with its position.
+    fn check_settled(&self, n: usize, seed: u64) {
+        assert_eq!(self.losses(), 0, "seed {seed}");
+        let order = self.total_order(n, seed);
+        for (ticket, position) in self.positions() {
+            assert_eq!(order.get(&position), Some(&payload(ticket)), "seed {seed}: at {position}");
+        }
+        for i in 0..n {
+            assert_eq!(self.members(i).len(), n, "seed {seed}: p{} {:?}", i + 1, self.change(i));
+            let status = self.node(i).order().unwrap().status();
+            assert_eq!(status.position, order.len() as u64, "seed {seed}: p{}", i + 1);
+            assert!(status.queue.is_empty(), "seed {seed}: p{}", i + 1);
+        }
     }
 
     /// Returns how often a node has reported that messages may be lost.

@@ -2,15 +2,6 @@
 
 use super::*;
 
-/// The position of each successful send.
-fn sent(group: &Group<Node>) -> BTreeMap<u64, u64> {
-    let of = |(_, event): &(NodeId, Event)| match event {
-        Event::Order(multicast::Event::Sent { ticket, position }) => Some((*ticket, *position)),
-        _ => None,
-    };
-    group.events.iter().filter_map(of).collect()
-}
-
 #[test]
 fn full_restart_loses_nothing() {
     for n in [1, 2, 3, 5] {
@@ -20,7 +11,7 @@ fn full_restart_loses_nothing() {
             group.run(2 * MS);
         }
         group.run(20 * MS);
-        let sent = sent(&group);
+        let sent = group.positions();
         assert!(!sent.is_empty());
         group.events.clear();
         group.power_cut(n, n, true);
@@ -90,17 +81,7 @@ fn random_run(seed: u64) {
         }
     }
     group.run(30_000 * MS);
-    assert_eq!(group.losses(), 0, "seed {seed}");
-    let order = group.total_order(n, seed);
-    for (ticket, position) in sent(&group) {
-        assert_eq!(order.get(&position), Some(&payload(ticket)), "seed {seed}: at {position}");
-    }
-    for i in 0..n {
-        assert_eq!(group.members(i).len(), n, "seed {seed}: p{} {:?}", i + 1, group.change(i));
-        let status = group.node(i).order().unwrap().status();
-        assert_eq!(status.position, order.len() as u64, "seed {seed}: p{}", i + 1);
-        assert!(status.queue.is_empty(), "seed {seed}: p{}", i + 1);
-    }
+    group.check_settled(n, seed);
 }
 
 /// The power fails when only some members know view 1. The others have nothing to forget.

@@ -39,8 +39,7 @@ fn slow_reader_is_removed_until_it_reads() {
     group.run(10_000 * MS);
     assert_eq!(group.members(0).len(), 2, "the slow member does not read yet");
     for _ in 0..100 {
-        let bytes = group.node(2).order().unwrap().status().unread_bytes;
-        group.command(2, Command::Order(multicast::Command::Read { bytes }));
+        group.read(2);
         group.run(100 * MS);
     }
     assert_eq!(group.members(0).len(), 3);
