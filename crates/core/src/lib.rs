@@ -51,6 +51,15 @@ pub mod founding {
     pub use crate::bootstrap::{Bootstrap as Founding, *};
 }
 
+/// The former name of [`mutation`].
+#[deprecated(note = "use `mutation`")]
+pub mod planted {
+    pub use crate::mutation::Mutation as Bug;
+
+    /// Whether a simulator can leave out rules. Every build supports that.
+    pub const ENABLED: bool = true;
+}
+
 /// The former name of [`InstanceId`]. A type alias would not provide the constructor `Life(…)`.
 #[deprecated(note = "use `InstanceId`")]
 pub use id::InstanceId as Life;

@@ -147,6 +147,13 @@ impl<'a, P: Protocol + ?Sized> Context<'a, P> {
         Self { mutation, ..self }
     }
 
+    /// The former name of [`Self::with_mutation`].
+    #[deprecated(note = "use `with_mutation`")]
+    #[must_use]
+    pub fn planting(self, mutation: Option<Mutation>) -> Self {
+        Self { mutation, ..self }
+    }
+
     /// Whether this rule is left out.
     #[inline]
     pub fn has(&self, mutation: Mutation) -> bool {

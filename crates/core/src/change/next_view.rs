@@ -82,7 +82,7 @@ impl NextView<'_> {
         let orders: Vec<_> = (0..n).filter_map(reported).collect();
         let order = Cut::of(old, order, &orders, &view, cx);
         let locks: Vec<_> = (0..n).map(|p| self.lock_memory(p)).collect();
-        let lock = Placement::of(old, lock, &locks, &view);
+        let lock = Placement::next(old, lock, &locks, &view);
         Value { view, order, lock, loss: false, lineage: None, later: Bytes::new() }
     }
 

@@ -4,7 +4,7 @@ use super::{
     homes::Homes,
     types::{Kind, Known, LockName, Mode, Permits, Placed, Placement, Received, Report, Taken},
 };
-use crate::view::View;
+use crate::{Context, Protocol, view::View};
 use alloc::{
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
@@ -19,11 +19,23 @@ struct Found<'a> {
 }
 
 impl Placement {
+    /// The former form of [`Self::next`], which needs no context.
+    #[deprecated(note = "use `Placement::next`")]
+    pub fn of<P: Protocol>(
+        view: &View,
+        old: &Self,
+        reports: &[Option<(&Report, bool)>],
+        next: &View,
+        _: &Context<'_, P>,
+    ) -> Self {
+        Self::next(view, old, reports, next)
+    }
+
     /// Returns where the tokens are in `next`, the view that follows `view`.
     ///
     /// `old` is how `view` began. `reports` has, for each position of `view`, the report of the member, and whether it
     /// leaves without a guard. It has none for a member that did not report, or does not remember its locks (H3, H18).
-    pub fn of(view: &View, old: &Self, reports: &[Option<(&Report, bool)>], next: &View) -> Self {
+    pub fn next(view: &View, old: &Self, reports: &[Option<(&Report, bool)>], next: &View) -> Self {
         let (homes, next_homes) = (Homes::new(view), Homes::new(next));
         let merge = Merge { view, reports, next, homes, next_homes };
         let lost = (0..view.len()).filter(|p| merge.is_lost(*p)).fold(0, |all, p| all | 1 << p);
@@ -60,7 +72,7 @@ pub(super) fn position_in_next(view: &View, position: usize, next: &View) -> Opt
     (next.members[new].incarnation == member.incarnation).then_some(new)
 }
 
-/// The arguments of [`Placement::of`], with the homes of both views.
+/// The arguments of [`Placement::next`], with the homes of both views.
 struct Merge<'a> {
     view: &'a View,
     reports: &'a [Option<(&'a Report, bool)>],

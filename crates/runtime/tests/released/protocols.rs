@@ -1,10 +1,12 @@
 //! Names in `roundelay::core` that the rest of the code has replaced by other terms.
 
 use roundelay::core::{
-    Life,
+    Context, Life, View,
     founding::{self, Founding, GroupId},
     multicast::Cut,
-    node::{Event, GroupConfig, Message, Timer},
+    node::{Event, GroupConfig, Message, Node, Timer},
+    planted::{self, Bug},
+    tokenring::Placement,
     view::{LINEAGE_VIEWS, LIVES_MAX, Lineage, Value},
 };
 
@@ -20,4 +22,9 @@ fn items() {
 fn fields(config: &GroupConfig, value: &Value, group: GroupId) {
     let _: (&founding::Config, Option<Lineage>, u64) =
         (&config.founding, value.lineage, group.lineage);
+}
+
+fn contexts(cx: Context<'_, Node>, view: &View, old: &Placement) {
+    let _: Placement = Placement::of(view, old, &[], view, &cx);
+    let _: bool = cx.planting(None).has(Bug::NoClocks) && planted::ENABLED;
 }

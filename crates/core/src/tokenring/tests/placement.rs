@@ -58,7 +58,7 @@ impl Change {
 
     fn place_in(&self, next: &View) -> Placement {
         let report = |p: usize| Some((self.reports[p].as_ref()?, self.leavers.contains(&p)));
-        Placement::of(&self.old, &self.placement, &[0, 1, 2].map(report), next)
+        Placement::next(&self.old, &self.placement, &[0, 1, 2].map(report), next)
     }
 
     /// Returns a new token at the home of the lock.

@@ -419,7 +419,7 @@ impl Walk {
             Some((peer.machine.ring().wedged.as_ref()?, peer.leaving))
         };
         let reports: Vec<_> = reporters.iter().map(report).collect();
-        let placement = Placement::of(&last, &self.views.last().unwrap().1, &reports, &next);
+        let placement = Placement::next(&last, &self.views.last().unwrap().1, &reports, &next);
         self.views.push((next, placement));
     }
 
