@@ -259,7 +259,7 @@ impl Acquirer {
         unavailable(if self.group.is_cut_off() {
             "the agent cannot reach a majority of the group, so it cannot know whether the lock is free"
         } else {
-            "the group has just changed, and the agent does not know yet whether the lock is free"
+            "the group is changing, so the agent does not know yet whether the lock is free"
         })
     }
 }

@@ -74,7 +74,6 @@ fn doctor_names_wrong_clock() {
     group.stop();
 }
 
-/// A member that was declared dead must not get the advice to declare the others dead.
 /// A majority runs, but too few of it remember the ordered messages (V5).
 #[test]
 fn stalled_group_is_reported() {
@@ -92,6 +91,7 @@ fn stalled_group_is_reported() {
     group.stop();
 }
 
+/// A member that was declared dead must not get the advice to declare the others dead.
 #[test]
 fn running_member_cannot_be_forced_out() {
     let mut group = Group::joined(2, "");
@@ -106,7 +106,7 @@ fn running_member_cannot_be_forced_out() {
     assert_eq!(failed.iter().map(|[check, _]| check).collect::<Vec<_>>(), ["group", "member"]);
     assert!(code == Some(1) && !failed[0][1].contains("force"), "{failed:?}");
     assert_contains(&failed[1][1], "in a group without web1");
-    // The agent gives way and joins again. A signal in between would end it with an error.
+    // The agent gives way and joins again.
     group.wait_view();
     group.stop();
 }
