@@ -16,7 +16,7 @@ pub use fault_plan::{FaultPlan, Outage};
 pub(crate) use part::Kind;
 pub use part::{ScenarioPart, Unknown};
 pub(crate) use shape::closed_ring;
-pub use versions::Versions;
+pub use versions::{Versions, set_instance};
 
 use crate::{
     invariant::Instance,

@@ -13,6 +13,7 @@ mod crash_loop;
 mod golden;
 mod gossip;
 mod model;
+mod modified;
 mod mutations;
 mod operator;
 mod random_runs;

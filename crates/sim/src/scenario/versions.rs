@@ -58,7 +58,8 @@ pub(super) fn draw_instance(dice: &mut Dice) -> InstanceId {
     if id.0.is_multiple_of(8) { id } else { rules::instance(id) }
 }
 
-fn set_instance(config: &mut node::Config, instance: InstanceId) {
+/// Changes the instance id in the settings of a node and of its protocols.
+pub fn set_instance(config: &mut node::Config, instance: InstanceId) {
     config.life = instance;
     if let Some(gossip) = &mut config.gossip {
         gossip.life = instance;

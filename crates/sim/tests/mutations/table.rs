@@ -4,61 +4,44 @@
 //! cargo test --workspace --test simulator -- mutations::table --nocapture
 //! ```
 
-use super::{lock, rows};
+use super::{MODEL_CHECKED, Symptom, TESTED};
 use roundelay_core::mutation::Mutation;
 use roundelay_sim::invariant::Invariants;
-use std::fmt::Write as _;
 
 /// No mutation violates these invariants. Their unit tests contain histories that do.
 const UNIT_TESTED: [&str; 2] = ["one_group", "answers"];
 
-#[test]
-fn all_invariants_and_mutations_are_tested() {
-    println!("{}\n{}", invariants(), mutations());
-}
-
 /// Lists each invariant with its definition, its source in the literature, and the mutations that
 /// violate it.
-fn invariants() -> String {
-    let mut table = String::from("INVARIANTS, checked after every simulated step\n");
+#[test]
+fn all_invariants_are_tested() {
+    let mut table = vec!["INVARIANTS, checked after every simulated step".to_owned()];
     for [name, definition, paper] in Invariants::properties() {
-        let violates = format!("breaks {name}");
-        let mutations = rows().filter(|row| row.found == violates);
-        let mutations: Vec<String> = mutations.map(|row| format!("{:?}", row.mutation)).collect();
+        let rows = TESTED.iter().filter(|(_, symptom, _)| *symptom == Symptom::Violates(name));
+        let mutations: Vec<String> = rows.map(|(mutation, ..)| format!("{mutation:?}")).collect();
         let unit_tested = UNIT_TESTED.contains(&name);
         assert_eq!(mutations.is_empty(), unit_tested, "mutations that violate {name}");
         let violated_by = if unit_tested { "unit tests only".into() } else { mutations.join(", ") };
-        let _ = writeln!(table, "\n{name}\n  defined in   {definition}\n  literature   {paper}");
-        let _ = writeln!(table, "  violated by  {violated_by}");
+        table.push(format!("\n{name}\n  defined in   {definition}\n  literature   {paper}"));
+        table.push(format!("  violated by  {violated_by}"));
     }
-    table
+    println!("{}", table.join("\n"));
 }
 
 /// Lists each mutation with the check that detects it, the necessary number of seeds, and the
 /// missing rule.
-fn mutations() -> String {
-    let mut table = String::from("MUTATIONS: each leaves out one rule, which a check detects\n\n");
-    let _ = writeln!(table, "{:24}{:38}{:>6}  rule", "mutation", "detected by", "seeds");
+#[test]
+fn all_mutations_are_tested() {
+    let mut table = vec!["MUTATIONS: each leaves out one rule, which a check detects\n".to_owned()];
+    table.push(format!("{:24}{:38}{:>6}  rule", "mutation", "symptom", "seeds"));
     for mutation in Mutation::ALL {
-        let row = rows().find(|row| row.mutation == *mutation);
-        let is_tested = row.is_some() || lock::SHOWN_BY_STEPS.contains(mutation);
-        assert!(is_tested, "{mutation:?} has no test");
-        let (check, seeds) = match row {
-            Some(row) => (check(row.found), row.seeds.to_string()),
-            None => ("unit test in the core".into(), String::new()),
+        let (symptom, seeds) = match TESTED.iter().find(|(tested, ..)| tested == mutation) {
+            Some((_, symptom, seeds)) => (format!("{symptom:?}"), seeds.to_string()),
+            None if MODEL_CHECKED.contains(mutation) => ("model checker".into(), String::new()),
+            None => panic!("{mutation:?} has no test"),
         };
         let name = format!("{mutation:?}");
-        let _ = writeln!(table, "{name:24}{check:38}{seeds:>6}  {}", mutation.rule().trim());
+        table.push(format!("{name:24}{symptom:38}{seeds:>6}  {}", mutation.rule().trim()));
     }
-    table
-}
-
-/// Describes the check that detects a mutation.
-fn check(found: &str) -> String {
-    match found.split_once(' ') {
-        Some(("breaks", invariant)) => format!("invariant {invariant}"),
-        Some(("never_reaches", goal)) => format!("unreached goal: {goal}"),
-        Some(("never_rests", message)) => format!("endless messages: {message}"),
-        _ => unreachable!("mutations are detected in three ways"),
-    }
+    println!("{}", table.join("\n"));
 }

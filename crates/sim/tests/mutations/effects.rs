@@ -1,0 +1,60 @@
+//! Changes the effects of nodes, for properties that no single rule protects.
+
+use crate::modified::{self, Change, grant_all, unchanged};
+use roundelay_core::{
+    gossip::Message,
+    node::{self, Node},
+    protocol::{Effect, EffectOf},
+};
+use roundelay_sim::{Scenario, run::Failure};
+
+/// Returns the failures of modified nodes with the first 50 seeds.
+fn failures(change: Change) -> impl Iterator<Item = Failure> {
+    (0..50).filter_map(move |seed| modified::run(&Scenario::new(seed), change).failure)
+}
+
+/// Expects that a joined network of modified nodes misses this goal.
+#[track_caller]
+fn misses(goal: &str, change: Change) {
+    let joined = (0..).map(Scenario::new).filter(|it| it.joined && it.nodes.len() < 8);
+    let is_missed = |scenario| match modified::run(&scenario, change).failure {
+        Some(Failure::Unreached(unmet)) => unmet.iter().any(|it| it.goal.name == goal),
+        _ => false,
+    };
+    assert!(joined.take(20).any(is_missed), "no run misses {goal}");
+}
+
+fn drop_gossip(effects: &mut Vec<EffectOf<Node>>, is_dropped: fn(&Message) -> bool) {
+    effects.retain(|effect| match effect {
+        Effect::Send { message: node::Message::Gossip(message), .. } => !is_dropped(message),
+        _ => true,
+    });
+}
+
+#[test]
+fn wrapper_alone_causes_no_failure() {
+    assert_eq!(failures(unchanged).next(), None);
+}
+
+#[test]
+fn two_holders_are_found() {
+    // Other failures do not count, because unsafe nodes may also get stuck.
+    let found = failures(grant_all).find(|it| matches!(it, Failure::Violation { .. })).unwrap();
+    assert!(["exclusion", "answers", "fences"].contains(&found.property()), "{found:?}");
+}
+
+#[test]
+fn missing_receipts_are_found() {
+    let change: Change = |_, all| drop_gossip(all, |it| matches!(it, Message::Hearers { .. }));
+    misses("followed_to_all", change);
+}
+
+#[test]
+fn differing_tables_are_found() {
+    misses("members_agree", |_, all| drop_gossip(all, |it| matches!(it, Message::Members { .. })));
+}
+
+#[test]
+fn missing_copies_are_found() {
+    misses("one_copy", |_, all| drop_gossip(all, |it| matches!(it, Message::Delegated { .. })));
+}
