@@ -8,17 +8,13 @@
 //! UPDATE_GOLDEN=1 cargo test --workspace --test simulator -- golden      updates the transcripts
 //! ```
 
-mod diff;
 mod guide;
 
 use roundelay_sim::{
     run::Failure,
     story::{KNOWN, Script, play},
 };
-use std::{
-    env, fs,
-    path::{Path, PathBuf},
-};
+use std::{env, fs, path::Path};
 
 const SEPARATOR: &str = "----------------------------------------";
 /// Longer transcripts are hard to read.
@@ -27,7 +23,10 @@ const LINES_MAX: usize = 45;
 #[test]
 fn stories_match_their_transcripts() {
     let update = env::var_os("UPDATE_GOLDEN").is_some();
-    let stories = stories();
+    let folder = fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden"));
+    let mut stories: Vec<_> = folder.unwrap().map(|entry| entry.unwrap().path()).collect();
+    stories.retain(|path| path.extension().is_some_and(|end| end == "txt"));
+    stories.sort();
     assert!(stories.len() >= 12, "only {} stories", stories.len());
     let wrong: Vec<String> = stories.iter().filter_map(|path| check(path, update).err()).collect();
     assert!(
@@ -36,16 +35,6 @@ fn stories_match_their_transcripts() {
          UPDATE_GOLDEN=1 cargo test --workspace --test simulator -- golden\nand read the diff.",
         wrong.join("\n")
     );
-}
-
-fn stories() -> Vec<PathBuf> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden");
-    let entries = fs::read_dir(folder).unwrap().map_while(Result::ok);
-    let paths = entries.map(|entry| entry.path());
-    let mut stories: Vec<PathBuf> =
-        paths.filter(|path| path.extension().is_some_and(|end| end == "txt")).collect();
-    stories.sort();
-    stories
 }
 
 /// Runs a story, and compares or updates its transcript.
@@ -66,27 +55,37 @@ fn check(path: &Path, update: bool) -> Result<(), String> {
         let story = format!("{script}{SEPARATOR}\n{transcript}");
         return fs::write(path, story).map_err(|error| format!("{name}: {error}"));
     }
-    let Some(diff) = diff::lines(expected, &transcript) else { return Ok(()) };
+    let Some(diff) = diff(expected, &transcript) else { return Ok(()) };
     Err(format!("{name} differs (- expected, + actual):\n{diff}"))
+}
+
+/// Returns the lines from the first difference to the last one, or `None` if there is none.
+fn diff(expected: &str, actual: &str) -> Option<String> {
+    let (old, new): (Vec<&str>, Vec<&str>) = (expected.lines().collect(), actual.lines().collect());
+    let head = old.iter().zip(&new).take_while(|(a, b)| a == b).count();
+    let (old, new) = (&old[head..], &new[head..]);
+    let tail = old.iter().rev().zip(new.iter().rev()).take_while(|(a, b)| a == b).count();
+    let [removed, added] = [old, new].map(|lines| &lines[..lines.len() - tail]);
+    (old != new).then(|| format!("- {}\n+ {}", removed.join("\n- "), added.join("\n+ ")))
 }
 
 /// Returns the transcript of a script.
 fn run(script: &str) -> Result<String, String> {
-    let told = play(&Script::parse(script)?, &mut |_| ())?;
-    match told.failure {
-        None => Ok(told.transcript),
-        Some(failure) => Err(format!("{failure}\n{}", told.transcript)),
+    let played = play(&Script::parse(script)?, &mut |_| ())?;
+    match played.failure {
+        None => Ok(played.transcript),
+        Some(failure) => Err(format!("{failure}\n{}", played.transcript)),
     }
 }
 
 #[test]
 fn story_fails_without_its_rule() {
     for known in KNOWN {
-        for (mutation, promise) in known.rules {
+        for (mutation, property) in known.rules {
             let script = Script::parse(known.script()).unwrap().without(&format!("{mutation:?}"));
-            let told = play(&script.unwrap(), &mut |_| ()).unwrap();
-            let violated = told.failure.as_ref().map(Failure::property);
-            assert_eq!(violated, Some(*promise), "{} without {mutation:?}:\n{told}", known.name);
+            let played = play(&script.unwrap(), &mut |_| ()).unwrap();
+            let violated = played.failure.as_ref().map(Failure::property);
+            assert_eq!(violated, Some(*property), "{} without {mutation:?}:\n{played}", known.name);
         }
     }
 }
@@ -103,10 +102,7 @@ fn invalid_scripts_are_rejected() {
 }
 
 #[test]
-fn same_script_gives_same_transcript() {
-    let script = "# Two nodes.\nnodes p1 p2\nparts lock\nshow lock\nfounded by p1\n\
-                  at 1s p2: lock default\nuntil 2s\n";
-    let story = run(script).unwrap();
-    assert_eq!(run(script).unwrap(), story);
-    assert!(story.contains("p2 ! granted default, fence 1"), "{story}");
+fn different_lines_are_marked() {
+    assert_eq!(diff("a\nb", "a\nb\n"), None);
+    assert_eq!(diff("a\nb\nc", "a\nx\ny\nc").unwrap(), "- b\n+ x\n+ y");
 }

@@ -17,7 +17,7 @@ fn guide_has_current_transcripts() {
         let current = updated(&text);
         if env::var_os("UPDATE_GOLDEN").is_some() {
             fs::write(&path, current).unwrap();
-        } else if let Some(diff) = diff::lines(&text, &current) {
+        } else if let Some(diff) = diff(&text, &current) {
             panic!("{} is outdated; UPDATE_GOLDEN=1 updates it:\n{diff}", path.display());
         }
     }
@@ -48,7 +48,7 @@ fn output(arguments: &str) -> String {
     if let Some(rule) = rule {
         script = script.without(rule).unwrap();
     }
-    let told = play(&script, &mut |_| ()).unwrap();
-    assert_eq!(told.failure.is_some(), rule.is_some(), "{arguments}:\n{told}");
-    format!("{}\n\n{told}", comment_of(text))
+    let played = play(&script, &mut |_| ()).unwrap();
+    assert_eq!(played.failure.is_some(), rule.is_some(), "{arguments}:\n{played}");
+    format!("{}\n\n{played}", comment_of(text))
 }
