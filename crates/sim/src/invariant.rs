@@ -200,7 +200,7 @@ impl Facts {
 }
 
 /// A violated property.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Violation {
     /// The name of the invariant.
     pub invariant: &'static str,

@@ -16,8 +16,8 @@
 //! * *depth*: the distance of the farthest state;
 //! * *exhausted* if there are no other states, or *bound* if there are more beyond this depth.
 //!
-//! A violation is printed with the steps that lead to it. Each line has the node, its input (`<`
-//! for a message, `*` for a timer, `?` for a command), and the resulting events after `!`.
+//! A violation is printed with the steps that lead to it. Each line has the node, its input and
+//! its effects.
 //!
 //! A model without activity would prove nothing. So each exploration has goals, such as a delivery
 //! at every member, and fails if no state reaches them.

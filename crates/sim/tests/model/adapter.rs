@@ -54,8 +54,7 @@ use roundelay_sim::{
 use stateright::{Model, Property};
 use std::{
     collections::{BTreeSet, HashMap},
-    fmt::Debug,
-    hash::{BuildHasherDefault, Hash, Hasher},
+    hash::{BuildHasherDefault, Hash},
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -82,7 +81,6 @@ pub(crate) struct Setup {
     pub(crate) order: Option<usize>,
     /// Whether the group exists before the exploration begins.
     pub(crate) bootstrapped: bool,
-
     /// The commands of each application, which it sends in this order and at any time.
     pub(crate) scripts: Vec<Vec<Command>>,
     /// The peers that each node may suspect, in this order and at any time.
@@ -124,11 +122,15 @@ pub(crate) struct SmallGroup {
     pub(crate) setup: Setup,
     pub(crate) names: Vec<Name>,
     pub(crate) ids: Vec<NodeId>,
-    cache: Cache,
+    /// A node always does the same in the same state, so most steps have been computed before.
+    /// The keys are the hashes of the node's state and of the action.
+    outcomes: Cache<[u64; 2], Arc<Outcome>>,
+    /// The keys are the hashes of the invariants, of the node's state and of the action.
+    verdicts: Cache<[u64; 3], Verdict>,
 }
 
 /// A state of the model.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Hash)]
 pub(crate) struct State {
     pub(crate) members: Vec<Shared<Member>>,
     /// All messages that were ever sent, ordered by their hashes.
@@ -168,21 +170,19 @@ pub(crate) enum Action {
 pub(crate) struct Outcome {
     member: Shared<Member>,
     input: InputOf<Node>,
-    pub(crate) effects: Vec<EffectOf<Node>>,
+    effects: Vec<EffectOf<Node>>,
     packets: Vec<Shared<Packet>>,
 }
 
-/// A cache of previous steps. A node always does the same in the same state, so most steps of a
-/// group have been computed before.
-#[derive(Default)]
-struct Cache {
-    /// Keyed by the hashes of the node's state and of the action.
-    outcomes: Table<[u64; 2], Arc<Outcome>>,
-    /// Keyed by the hashes of the invariants, of the node's state and of the action.
-    verdicts: Table<[u64; 3], Verdict>,
+impl Outcome {
+    pub(crate) fn step(&self) -> Step<'_, Node> {
+        let (input, effects, machine) = (self.input.clone(), &self.effects, &self.member.machine);
+        let clock = Reading { shows: NOW, slow_ppm: 0 };
+        Step { time: NOW, node: machine.id(), clock, input, effects, machine, ended: None }
+    }
 }
 
-type Table<K, V> = Mutex<HashMap<K, V, BuildHasherDefault<TraceHasher>>>;
+type Cache<K, V> = Mutex<HashMap<K, V, BuildHasherDefault<TraceHasher>>>;
 
 /// The invariants after a step, or their violation.
 type Verdict = Result<Shared<Invariants>, Arc<Violation>>;
@@ -192,14 +192,14 @@ impl SmallGroup {
         let name = |n| Name::new(&format!("p{}", n + 1)).expect("a name");
         let names: Vec<Name> = (0..setup.scripts.len()).map(name).collect();
         let ids = names.iter().map(Name::id).collect();
-        Self { setup, names, ids, cache: Cache::default() }
+        Self { setup, names, ids, outcomes: Cache::default(), verdicts: Cache::default() }
     }
 
     /// Returns the result of the node's step.
     pub(crate) fn outcome(&self, state: &State, action: &Action) -> Arc<Outcome> {
         let member = &state.members[action.node()];
         let key = [member.digest(), digest(action)];
-        cached(&self.cache.outcomes, key, || Arc::new(self.compute(member, action)))
+        cached(&self.outcomes, key, || Arc::new(self.compute(member, action)))
     }
 
     fn compute(&self, before: &Shared<Member>, action: &Action) -> Outcome {
@@ -249,19 +249,10 @@ impl SmallGroup {
     fn verdict(&self, state: &State, action: &Action, outcome: &Outcome) -> Verdict {
         let node = action.node();
         let key = [state.invariants.digest(), state.members[node].digest(), digest(action)];
-        cached(&self.cache.verdicts, key, || {
+        cached(&self.verdicts, key, || {
             let mut invariants = Invariants::clone(&state.invariants);
-            let step = Step {
-                time: NOW,
-                node: self.ids[node],
-                clock: Reading { shows: NOW, slow_ppm: 0 },
-                input: outcome.input.clone(),
-                effects: &outcome.effects,
-                machine: &outcome.member.machine,
-                ended: None,
-            };
             let who = Instance { node: self.ids[node], id: outcome.member.instance };
-            invariants.check(who, &step).map_err(Arc::new)?;
+            invariants.check(who, &outcome.step()).map_err(Arc::new)?;
             Ok(state.invariants.with(invariants))
         })
     }
@@ -316,8 +307,13 @@ impl SmallGroup {
         let links = pairs
             .filter(|(node, peer)| node != peer)
             .map(|(node, peer)| Action::Prepare(node, Input::LinkUp(self.ids[peer])));
-        let state = self.apply(state, starts.chain(links));
-        let state = if self.setup.bootstrapped { self.bootstrap(state) } else { state };
+        let mut state = self.apply(state, starts.chain(links));
+        if self.setup.bootstrapped {
+            let start = Action::Prepare(0, Input::Command(Command::Start));
+            state = self.settle(self.apply(state, [start]));
+            assert!(state.counts().all(|counts| counts.views > 0), "the bootstrap has not ended");
+            assert_eq!(state.violation, None);
+        }
         self.apply(state, self.setup.opening.clone())
     }
 
@@ -332,16 +328,6 @@ impl SmallGroup {
                 state = self.after(&state, &action).unwrap_or(state);
             }
         }
-        state
-    }
-
-    /// Lets the first node start the group: delivers all messages of the bootstrap, and fires its
-    /// timers, until there are none left.
-    fn bootstrap(&self, state: State) -> State {
-        let start = Action::Prepare(0, Input::Command(Command::Start));
-        let state = self.settle(self.apply(state, [start]));
-        assert!(state.counts().all(|counts| counts.views > 0), "the bootstrap has not finished");
-        assert_eq!(state.violation, None);
         state
     }
 
@@ -439,7 +425,7 @@ impl SmallGroup {
 }
 
 /// Returns the value for this key, and computes it if the table has none.
-fn cached<K: Eq + Hash, V: Clone>(table: &Table<K, V>, key: K, make: impl FnOnce() -> V) -> V {
+fn cached<K: Eq + Hash, V: Clone>(table: &Cache<K, V>, key: K, make: impl FnOnce() -> V) -> V {
     if let Some(known) = table.lock().unwrap().get(&key) {
         return known.clone();
     }
@@ -474,15 +460,6 @@ impl State {
         if self.network.iter().any(|packet| is_dropped(packet)) {
             self.network = self.network.iter().filter(|it| !is_dropped(it)).cloned().collect();
         }
-    }
-}
-
-impl Hash for State {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.members.hash(state);
-        self.network.hash(state);
-        self.invariants.hash(state);
-        self.violation.is_some().hash(state);
     }
 }
 

@@ -1,19 +1,17 @@
 //! Runs the checker, and reports its results.
 
 use super::adapter::{Action, INVARIANTS, Setup, SmallGroup, State};
-use roundelay_core::{Name, protocol::Effect};
+use roundelay_core::Name;
+use roundelay_sim::trace::{self, StepText};
 use stateright::{Checker, HasDiscoveries, Model};
 use std::{
-    fmt::{self, Write as _},
+    fmt,
     sync::atomic::{AtomicUsize, Ordering},
-    time::{Duration, Instant},
+    time::Instant,
 };
 
 /// More steps than any exploration needs.
 const STEPS_MAX: usize = 1000;
-
-/// The longest description of a step.
-const TEXT_MAX: usize = 300;
 
 /// The number of states in all explorations so far.
 static STATES: AtomicUsize = AtomicUsize::new(0);
@@ -21,54 +19,60 @@ static STATES: AtomicUsize = AtomicUsize::new(0);
 /// Explores all states of a group, and prints the counts.
 #[track_caller]
 pub(crate) fn exhaust(name: &str, setup: &Setup) {
-    let explored = explore(name, setup, STEPS_MAX);
-    assert!(explored.is_exhausted(), "{name}: the exploration ended at its depth limit");
+    assert!(explore(name, setup, STEPS_MAX), "{name}: the exploration ended at its depth limit");
 }
 
-/// Explores all states within a number of steps, and prints the counts.
+/// Explores all states within a number of steps, and prints the counts. Returns true if there are
+/// no other states.
 #[track_caller]
-pub(crate) fn explore(name: &str, setup: &Setup, steps: usize) -> Explored {
-    let explored = Explored::new(setup, steps);
-    let total = STATES.fetch_add(explored.states, Ordering::Relaxed) + explored.states;
-    println!("{name:<44} {explored}, {total:>9} so far");
-    if let Some(counterexample) = &explored.counterexample {
+pub(crate) fn explore(name: &str, setup: &Setup, steps: usize) -> bool {
+    let began = Instant::now();
+    let checker = search(setup, steps);
+    let seconds = began.elapsed().as_secs_f64();
+    let (states, transitions) = (checker.unique_state_count(), checker.state_count());
+    let total = STATES.fetch_add(states, Ordering::Relaxed) + states;
+    let farthest = checker.max_depth() - 1;
+    let (depth, is_exhausted) = (farthest.min(steps), farthest <= steps);
+    let end = if is_exhausted { "exhausted" } else { "bound" };
+    println!(
+        "{name:<44} {states:>8} states, {transitions:>9} transitions, depth {depth:>2}, {end:<9}, \
+         {seconds:>5.1} s, {total:>9} so far"
+    );
+    if let Some(counterexample) = counterexample(&checker) {
         panic!("{name}: these steps violate an invariant:\n{counterexample}");
     }
-    assert_eq!(explored.unreached, [""; 0], "{name}: no state reaches these goals");
-    explored
+    let reached = checker.discoveries();
+    for (goal, _) in &setup.goals {
+        assert!(reached.contains_key(goal), "{name}: no state reaches the goal: {goal}");
+    }
+    is_exhausted
 }
 
 /// Finds and prints a shortest path to a violation, and returns the name of the invariant.
 #[track_caller]
 pub(crate) fn find_violation(name: &str, setup: &Setup) -> &'static str {
-    let explore = |steps| Explored::new(setup, steps).counterexample;
-    let mut counterexample = explore(STEPS_MAX).unwrap_or_else(|| panic!("{name}: not found"));
+    let within = |steps| counterexample(&search(setup, steps));
+    let mut shortest = within(STEPS_MAX).unwrap_or_else(|| panic!("{name}: not found"));
     // The first violation may not have the shortest path, since the checker does not stop at once.
-    while let Some(sooner) = explore(counterexample.steps.len() - 1) {
-        counterexample = sooner;
+    while let Some(shorter) = within(shortest.steps.len() - 1) {
+        shortest = shorter;
     }
-    println!(
-        "{name}: {} is broken in {} steps:\n{counterexample}",
-        counterexample.invariant,
-        counterexample.steps.len()
-    );
-    counterexample.invariant
+    let (invariant, steps) = (shortest.invariant, shortest.steps.len());
+    println!("{name}: {invariant} is violated in {steps} steps:\n{shortest}");
+    invariant
 }
 
-/// The result of an exploration.
-pub(crate) struct Explored {
-    /// The number of different states.
-    states: usize,
-    /// The number of steps between them, without those that change nothing.
-    transitions: usize,
-    /// The distance of the farthest state.
-    depth: usize,
-    /// The limit of the exploration.
-    depth_max: usize,
-    time: Duration,
-    /// Goals that no state has reached.
-    unreached: Vec<&'static str>,
-    counterexample: Option<Counterexample>,
+/// Explores all states within `steps` steps, breadth first, and stops soon after the first
+/// violation.
+fn search(setup: &Setup, steps: usize) -> impl Checker<SmallGroup> {
+    // Several threads would not explore strictly breadth first. The tests run in parallel instead.
+    SmallGroup::new(setup.clone())
+        .checker()
+        // The checker counts states instead of steps, and leaves out the last.
+        .target_max_depth(steps + 2)
+        .finish_when(HasDiscoveries::AnyFailures)
+        .spawn_bfs()
+        .join()
 }
 
 /// A violated invariant.
@@ -77,51 +81,6 @@ struct Counterexample {
     /// A description of each step.
     steps: Vec<String>,
     violation: String,
-}
-
-impl Explored {
-    /// Explores all states within `steps` steps, breadth first, and stops soon after the first
-    /// violation.
-    fn new(setup: &Setup, steps: usize) -> Self {
-        let began = Instant::now();
-        // Several threads would not explore strictly breadth first. The tests run in parallel
-        // instead.
-        let checker = SmallGroup::new(setup.clone())
-            .checker()
-            // The checker counts states instead of steps, and leaves out the last.
-            .target_max_depth(steps + 2)
-            .finish_when(HasDiscoveries::AnyFailures)
-            .spawn_bfs()
-            .join();
-        let mut discoveries = checker.discoveries();
-        let group = checker.model();
-        let counterexample = discoveries.remove(INVARIANTS);
-        let goals = setup.goals.iter().map(|(goal, _)| *goal);
-        Self {
-            states: checker.unique_state_count(),
-            transitions: checker.state_count(),
-            depth: checker.max_depth() - 1,
-            depth_max: steps,
-            time: began.elapsed(),
-            unreached: goals.filter(|goal| !discoveries.contains_key(goal)).collect(),
-            counterexample: counterexample.map(|path| group.counterexample(&path.into_actions())),
-        }
-    }
-
-    fn is_exhausted(&self) -> bool {
-        self.depth <= self.depth_max
-    }
-}
-
-impl fmt::Display for Explored {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { states, transitions, depth, depth_max, time, .. } = self;
-        let depth = depth.min(depth_max);
-        let end = if self.is_exhausted() { "exhausted" } else { "bound    " };
-        let seconds = time.as_secs_f64();
-        write!(f, "{states:>8} states, {transitions:>9} transitions, depth {depth:>2}, {end}")?;
-        write!(f, ", {seconds:>5.1} s")
-    }
 }
 
 impl fmt::Display for Counterexample {
@@ -133,51 +92,29 @@ impl fmt::Display for Counterexample {
     }
 }
 
-impl SmallGroup {
-    /// Describes the steps to a violation.
-    fn counterexample(&self, actions: &[Action]) -> Counterexample {
-        let mut state = self.init_states().remove(0);
-        let mut steps = Vec::new();
-        for action in actions {
-            steps.push(self.line(&state, action));
-            state = self.apply(state, [action.clone()]);
-        }
-        let violation = state.violation.expect("these steps violate an invariant");
-        let text = self.named(format!("{}: {}", violation.node, violation.what));
-        Counterexample { invariant: violation.invariant, steps, violation: text }
+/// Describes the steps to a violation, if the checker has found one.
+fn counterexample(checker: &impl Checker<SmallGroup>) -> Option<Counterexample> {
+    let (group, actions) = (checker.model(), checker.discovery(INVARIANTS)?.into_actions());
+    let mut state = group.init_states().remove(0);
+    let mut steps = Vec::new();
+    for action in actions {
+        steps.push(describe(group, &state, &action));
+        state = group.apply(state, [action]);
     }
+    let violation = state.violation.expect("these steps violate an invariant");
+    // Ids are hashes, so names replace them.
+    let with_name = |text: String, name: &Name| text.replace(&name.id().to_string(), name.as_str());
+    let text = format!("{}: {}", violation.node, violation.what);
+    let text = group.names.iter().fold(text, with_name);
+    Some(Counterexample { invariant: violation.invariant, steps, violation: text })
+}
 
-    /// Describes a step: the node, its input and the resulting events.
-    fn line(&self, state: &State, action: &Action) -> String {
-        let mut line = format!("{} ", self.names[action.node()]);
-        let _ = match action {
-            Action::Arrive(packet) => {
-                write!(line, "< {} {:?}", self.names[packet.from], packet.message)
-            }
-            Action::Fire(_, timer) => write!(line, "* {timer:?}"),
-            Action::Request(node, at) => write!(line, "? {:?}", self.setup.scripts[*node][*at]),
-            Action::Suspect(node, at) => {
-                let peer = self.setup.suspects[*node][*at];
-                write!(line, "~ does not reach {}", self.names[peer])
-            }
-            Action::Unlock(_, lock, ticket) => write!(line, "? Unlock {lock}, {ticket}"),
-            Action::Restart(_) => return line + "= ends, and starts with its disk",
-            Action::Prepare(_, input) => write!(line, "= {input:?}"),
-        };
-        for effect in &self.outcome(state, action).effects {
-            if let Effect::Emit(event) = effect {
-                let _ = write!(line, " ! {event:?}");
-            }
-        }
-        let line = self.named(line);
-        let cut = line.char_indices().nth(TEXT_MAX);
-        cut.map_or(line.clone(), |(at, _)| format!("{}…", &line[..at]))
+/// Describes a step in the words of a trace.
+fn describe(group: &SmallGroup, state: &State, action: &Action) -> String {
+    if let Action::Restart(node) = action {
+        return format!("{}  restarts with its disk", group.names[*node]);
     }
-
-    /// Replaces ids, which are hashes, by names.
-    fn named(&self, text: String) -> String {
-        let replace =
-            |text: String, name: &Name| text.replace(&name.id().to_string(), name.as_str());
-        self.names.iter().fold(text, replace)
-    }
+    let StepText { node, input, effects, .. } =
+        trace::describe(&group.names, &group.outcome(state, action).step());
+    format!("{node}  {input} → {}", effects.join(" · "))
 }
