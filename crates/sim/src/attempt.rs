@@ -30,19 +30,19 @@ pub fn attempt(
     scenario: &Scenario,
     watch: &mut dyn FnMut(&Step<'_, Node>),
 ) -> Result<Report, Failure> {
-    guard(|| run::run(scenario, watch))
+    guard(|| run::run(scenario, watch))?
 }
 
 /// Runs a closure, and turns a panic into [`Failure::Panic`].
-pub(crate) fn guard<T>(run: impl FnOnce() -> Result<T, Failure>) -> Result<T, Failure> {
+pub(crate) fn guard<T>(run: impl FnOnce() -> T) -> Result<T, Failure> {
     install_hook();
     let before = ATTEMPTING.replace(true);
     // The state that a panic leaves behind is not used again.
     let ended = panic::catch_unwind(AssertUnwindSafe(run));
     ATTEMPTING.set(before);
-    ended.unwrap_or_else(|_| {
+    ended.map_err(|_| {
         let (place, message) = PANIC.take().expect("the hook has recorded the panic");
-        Err(Failure::Panic { place, message })
+        Failure::Panic { place, message }
     })
 }
 

@@ -82,17 +82,12 @@ impl Dice {
         choices[self.index(choices.len())]
     }
 
-    /// Shuffles `items` (Fisher and Yates).
-    pub fn shuffle<T>(&mut self, items: &mut [T]) {
+    /// Returns the items in a random order (Fisher and Yates).
+    pub fn shuffled<T>(&mut self, items: impl IntoIterator<Item = T>) -> Vec<T> {
+        let mut items: Vec<T> = items.into_iter().collect();
         for last in (1..items.len()).rev() {
             items.swap(last, self.index(last + 1));
         }
-    }
-
-    /// Returns the items in a random order.
-    pub fn shuffled<T>(&mut self, items: impl IntoIterator<Item = T>) -> Vec<T> {
-        let mut items: Vec<T> = items.into_iter().collect();
-        self.shuffle(&mut items);
         items
     }
 }
@@ -132,8 +127,7 @@ mod tests {
 
     #[test]
     fn shuffle_keeps_all_items() {
-        let mut items: Vec<u32> = (0..50).collect();
-        Dice::new(1).shuffle(&mut items);
+        let mut items = Dice::new(1).shuffled(0..50);
         assert_ne!(items, (0..50).collect::<Vec<_>>());
         items.sort_unstable();
         assert_eq!(items, (0..50).collect::<Vec<_>>());

@@ -4,6 +4,7 @@ use crate::{
     invariant::{Instance, Seen},
     scenario::Scenario,
 };
+use core::fmt::Display;
 use roundelay_core::{
     bootstrap, change,
     gossip::{self, Origin},
@@ -72,6 +73,19 @@ pub struct Unmet {
 impl Goal {
     pub(crate) fn unmet(self, what: String) -> Unmet {
         Unmet { goal: self, what }
+    }
+}
+
+/// A list of goals that are not reached.
+struct UnmetList<'a> {
+    scenario: &'a Scenario,
+    all: Vec<Unmet>,
+}
+
+impl UnmetList<'_> {
+    /// Adds a goal, with a sentence that begins with the name of the node.
+    fn add(&mut self, goal: Goal, who: &Instance, what: impl Display) {
+        self.all.push(goal.unmet(format!("{} {what}", self.scenario.name(who.node))));
     }
 }
 
@@ -198,7 +212,7 @@ impl Goals {
                     self.counts.evicted += u64::from(*slow);
                     self.views.remove(&who);
                 }
-                node::Event::Founding(event) => self.on_bootstrap(who, event),
+                node::Event::Founding(bootstrap::Event::Refused(_)) => self.on_start_refused(who),
                 node::Event::Lock(event) => self.on_lock(who, event),
                 node::Event::Order(event) => self.on_order(who, event),
                 node::Event::Gossip(event) => self.on_gossip(who, event),
@@ -215,19 +229,17 @@ impl Goals {
 
     /// Lists the goals that the running instances have not reached.
     pub(crate) fn unmet(&self, scenario: &Scenario, running: &[Instance]) -> Vec<Unmet> {
-        let mut unmet = Vec::new();
+        let mut unmet = UnmetList { scenario, all: Vec::new() };
         for who in self.starting.keys() {
-            let name = scenario.name(who.node);
-            let what = format!("{name} does not know what became of its start");
-            unmet.push(ANSWERED_START.unmet(what));
+            unmet.add(ANSWERED_START, who, "does not know what became of its start");
         }
         if scenario.group_can_start() {
-            self.check_group(scenario, running, &mut unmet);
+            self.check_group(running, &mut unmet);
         }
         if scenario.protocols.gossip {
-            self.check_rumors(scenario, running, &mut unmet);
+            self.check_rumors(running, &mut unmet);
         }
-        unmet
+        unmet.all
     }
 
     /// Whether the group can never continue. That is the case if the members that could decide the
@@ -305,74 +317,60 @@ impl Goals {
         self.newest.as_ref().is_some_and(|view| view.members.iter().all(has_left))
     }
 
-    fn check_group(&self, scenario: &Scenario, running: &[Instance], unmet: &mut Vec<Unmet>) {
-        for Instance { node, .. } in &self.leaving {
-            unmet.push(LEFT.unmet(format!("{} has not left", scenario.name(*node))));
+    fn check_group(&self, running: &[Instance], unmet: &mut UnmetList<'_>) {
+        for who in &self.leaving {
+            unmet.add(LEFT, who, "has not left");
         }
-        self.check_view(scenario, running, unmet);
+        self.check_view(running, unmet);
         // These goals include nodes that have left: they had to answer before.
         for ((who, ticket), lock) in &self.waiting {
-            let name = scenario.name(who.node);
-            unmet.push(GRANTED.unmet(format!("{name} waits for lock {lock} (ticket {ticket})")));
+            unmet.add(GRANTED, who, format!("waits for lock {lock} (ticket {ticket})"));
         }
         for ((who, ticket), lock) in &self.held {
-            let name = scenario.name(who.node);
-            let what = format!("{name} has not released lock {lock} (ticket {ticket})");
-            unmet.push(RELEASED.unmet(what));
+            unmet.add(RELEASED, who, format!("has not released lock {lock} (ticket {ticket})"));
         }
         for (who, ticket) in &self.unsent {
-            let name = scenario.name(who.node);
-            let what = format!("{name} does not know what became of message {ticket}");
-            unmet.push(SENT.unmet(what));
+            unmet.add(SENT, who, format!("does not know what became of message {ticket}"));
         }
     }
 
     /// All running nodes must be in one view, and have delivered the same messages.
-    fn check_view(&self, scenario: &Scenario, running: &[Instance], unmet: &mut Vec<Unmet>) {
+    fn check_view(&self, running: &[Instance], unmet: &mut UnmetList<'_>) {
         let staying = running.iter().filter(|who| !self.left.contains(who));
         // The group ends with its last member.
         let Some(first) = staying.clone().next() else { return };
         let Some(View { number, members, .. }) = &self.newest else {
-            let name = scenario.name(first.node);
-            return unmet.push(BOOTSTRAPPED.unmet(format!("{name} is in no group")));
+            return unmet.add(BOOTSTRAPPED, first, "is in no group");
         };
         let most = staying.clone().map(|who| self.delivered(*who)).max().unwrap_or(0);
         for who in staying {
-            let (name, all) = (scenario.name(who.node), self.delivered(*who));
             match self.views.get(who) {
-                Some(view) if view == number => {}
-                Some(view) => {
-                    unmet.push(ONE_VIEW.unmet(format!("{name} is in view {view}, not {number}")));
-                }
-                None => {
-                    unmet.push(ONE_VIEW.unmet(format!("{name} is in no view, not in {number}")));
-                }
+                Some(own) if own == number => {}
+                Some(own) => unmet.add(ONE_VIEW, who, format!("is in view {own}, not {number}")),
+                None => unmet.add(ONE_VIEW, who, format!("is in no view, not in {number}")),
             }
-            if scenario.protocols.order && all < most {
-                let what = format!("{name} has delivered {all} of {most} messages");
-                unmet.push(DELIVERED.unmet(what));
+            let count = self.delivered(*who);
+            if unmet.scenario.protocols.order && count < most {
+                unmet.add(DELIVERED, who, format!("has delivered {count} of {most} messages"));
             }
         }
         for who in members.iter().map(Instance::of) {
             if !running.contains(&who) || self.left.contains(&who) {
-                let name = scenario.name(who.node);
-                unmet.push(ONE_VIEW.unmet(format!("{name} is gone, but is in view {number}")));
+                unmet.add(ONE_VIEW, &who, format!("is gone, but is in view {number}"));
             }
         }
     }
 
-    fn check_rumors(&self, scenario: &Scenario, running: &[Instance], unmet: &mut Vec<Unmet>) {
+    fn check_rumors(&self, running: &[Instance], unmet: &mut UnmetList<'_>) {
+        let scenario = unmet.scenario;
         for (who, ticket) in &self.unpublished {
-            let name = scenario.name(who.node);
-            let what = format!("{name} does not know what became of rumor {ticket}");
-            unmet.push(PUBLISHED.unmet(what));
+            unmet.add(PUBLISHED, who, format!("does not know what became of rumor {ticket}"));
         }
         for (who, streams) in &self.in_order {
             for (origin, progress) in streams {
-                let Some(first) = progress.waiting.first() else { continue };
-                let (name, of) = (scenario.name(who.node), scenario.name(origin.node));
-                let what = format!("{name} waits for the turn of rumor {first} of {of}");
-                unmet.push(IN_ORDER.unmet(what));
+                let Some(next) = progress.waiting.first() else { continue };
+                let of = scenario.name(origin.node);
+                unmet.add(IN_ORDER, who, format!("waits for the turn of rumor {next} of {of}"));
             }
         }
         if !scenario.gossip_retains() {
@@ -383,28 +381,31 @@ impl Goals {
             running.iter().any(|other| other.node != who.node && !self.left.contains(other))
         };
         for (who, sequence) in self.followed.iter().filter(|(who, _)| has_peers(who)) {
-            let name = scenario.name(who.node);
-            let what = format!("{name} has not been told that all have heard its rumor {sequence}");
-            unmet.push(FOLLOWED.unmet(what));
+            let what = format!("has not been told that all have heard its rumor {sequence}");
+            unmet.add(FOLLOWED, who, what);
         }
-        // A rumor that one connected node has received must reach all of them.
         for part in scenario.connected(running) {
-            let mut all: BTreeMap<Origin, Received> = BTreeMap::new();
-            for (origin, heard) in part.iter().filter_map(|who| self.received.get(who)).flatten() {
-                let most = all.entry(*origin).or_default();
-                if heard.count >= most.count {
-                    *most = *heard;
-                }
+            self.check_spread(&part, unmet);
+        }
+    }
+
+    /// A rumor that one of these connected instances has received must reach all of them.
+    fn check_spread(&self, connected: &[Instance], unmet: &mut UnmetList<'_>) {
+        let mut all: BTreeMap<Origin, Received> = BTreeMap::new();
+        for (origin, heard) in connected.iter().filter_map(|who| self.received.get(who)).flatten() {
+            let most = all.entry(*origin).or_default();
+            if heard.count >= most.count {
+                *most = *heard;
             }
-            for who in &part {
-                for (origin, most) in &all {
-                    let heard = self.received.get(who).and_then(|all| all.get(origin)).copied();
-                    if heard != Some(*most) {
-                        let (name, of) = (scenario.name(who.node), scenario.name(origin.node));
-                        let (count, all) = (heard.unwrap_or_default().count, most.count);
-                        let what = format!("{name} has heard {count} of {all} rumors of {of}");
-                        unmet.push(SPREAD.unmet(what));
-                    }
+        }
+        for who in connected {
+            let received = self.received.get(who);
+            for (origin, most) in &all {
+                let heard = received.and_then(|all| all.get(origin)).copied().unwrap_or_default();
+                if heard != *most {
+                    let (count, all, of) =
+                        (heard.count, most.count, unmet.scenario.name(origin.node));
+                    unmet.add(SPREAD, who, format!("has heard {count} of {all} rumors of {of}"));
                 }
             }
         }
@@ -449,15 +450,11 @@ impl Goals {
         }
     }
 
-    fn on_bootstrap(&mut self, who: Instance, event: &bootstrap::Event) {
-        if let bootstrap::Event::Refused(_) = event {
-            self.counts.refused_starts += 1;
-            if let Some(asked) = self.starting.get_mut(&who) {
-                *asked -= 1;
-                if *asked == 0 {
-                    self.starting.remove(&who);
-                }
-            }
+    fn on_start_refused(&mut self, who: Instance) {
+        self.counts.refused_starts += 1;
+        match self.starting.get_mut(&who) {
+            Some(count @ 2..) => *count -= 1,
+            _ => _ = self.starting.remove(&who),
         }
     }
 
@@ -578,7 +575,7 @@ pub fn is_background(message: &node::Message, scenario: &Scenario, stuck: bool) 
         node::Message::Lock(message) => {
             let circulates = match &message.body {
                 tokenring::Body::Stamp { .. } => return true,
-                tokenring::Body::Pass { lock, .. } => *lock == LockName::default_lock(),
+                tokenring::Body::Pass { lock, .. } => lock.is_default(),
                 tokenring::Body::PassAck(_) => true,
                 _ => false,
             };

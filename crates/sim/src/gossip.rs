@@ -15,7 +15,6 @@ mod peer;
 mod plumtree;
 mod production;
 mod push_pull;
-mod queue;
 mod report;
 
 pub use report::Report;

@@ -30,6 +30,7 @@ pub mod gossip;
 pub mod invariant;
 mod limits;
 mod network;
+mod queue;
 pub mod replay;
 pub mod run;
 pub mod scenario;

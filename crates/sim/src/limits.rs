@@ -1,29 +1,69 @@
 //! Bounds: a node never keeps more than its settings allow, and its buffers are empty in the end.
 
-use crate::scenario::Scenario;
+use crate::{Step, SystemUnderTest, goal::EMPTIED, invariant::Violation, scenario::Scenario};
 use roundelay_core::{
     gossip,
     id::NodeId,
-    multicast,
-    node::{Config, Status},
+    multicast::{self, Command},
+    node::{self, Config, Status},
+    protocol::Input,
     tokenring::{LockStatus, Mode},
+    view::View,
 };
+use std::collections::BTreeMap;
 
 /// The memory that a retained rumor needs beside its payload.
 const RUMOR_COST: usize = 64;
+/// A node's buffers are measured after this number of steps. That costs more than a step.
+const MEASURE_EVERY: u64 = 64;
+
+/// Measures the buffers of nodes after each request to send a message, and at regular intervals.
+#[derive(Default)]
+pub(crate) struct Meter {
+    /// The number of steps since a node was measured.
+    unmeasured: u64,
+    allowances: BTreeMap<NodeId, Allowance>,
+}
+
+impl Meter {
+    pub(crate) fn measure<P: SystemUnderTest>(
+        &mut self,
+        scenario: &Scenario,
+        step: &Step<'_, P>,
+    ) -> Result<(), Violation> {
+        let (node, time, machine) = (step.node, step.time, step.machine.node());
+        if step.events().any(|event| matches!(event, node::Event::View { .. })) {
+            let unread = machine.order().map_or(0, |order| order.status().unread_bytes);
+            let members = machine.view().map_or(usize::MAX, View::len);
+            let members = self.allowances.get(&node).map_or(members, |it| it.members.min(members));
+            self.allowances.insert(node, Allowance { unread, members });
+        }
+        self.unmeasured += 1;
+        let sends =
+            matches!(step.input, Input::Command(node::Command::Order(Command::Send { .. })));
+        if self.unmeasured < MEASURE_EVERY && !sends {
+            return Ok(());
+        }
+        self.unmeasured = 0;
+        let allowance = self.allowances.get(&node).unwrap_or(&Allowance { unread: 0, members: 1 });
+        check(&scenario.node(node).config, &machine.status(), *allowance).map_err(|what| {
+            Violation { invariant: "limits", source: EMPTIED.source, time, node, what }
+        })
+    }
+}
 
 /// How far the views of a node raise its limits.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Allowance {
+struct Allowance {
     /// The bytes that the application had not read when the view began. They may exceed the limit,
     /// because the cut of a view is always delivered.
-    pub(crate) unread: usize,
+    unread: usize,
     /// The size of the node's smallest view. Messages that it sent then had a larger share.
-    pub(crate) members: usize,
+    members: usize,
 }
 
 /// Checks a node's buffers against its settings.
-pub(crate) fn check(config: &Config, status: &Status, allowance: Allowance) -> Result<(), String> {
+fn check(config: &Config, status: &Status, allowance: Allowance) -> Result<(), String> {
     let order = config.group.as_ref().and_then(|group| group.order.as_ref());
     // A node that restarted with its log has all messages of the view in it.
     let mute = status.change.as_ref().is_some_and(|change| change.mute);

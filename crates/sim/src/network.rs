@@ -77,16 +77,11 @@ impl<M> Network<M> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Fault, dice::ms};
-    use roundelay_core::time::Time;
-
-    fn id(n: u64) -> NodeId {
-        NodeId::from_raw(n)
-    }
-
-    fn at(millis: u64) -> Time {
-        Time::ZERO + ms(millis)
-    }
+    use crate::{
+        Fault,
+        dice::ms,
+        sim::tests::{at, id},
+    };
 
     fn network(rules: impl IntoIterator<Item = Rule<()>>) -> Network<()> {
         let mut network = Network::new(Dice::new(1));

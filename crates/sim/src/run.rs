@@ -12,9 +12,10 @@ use crate::{
     dice::{Dice, ms},
     fault::Fault,
     goal::{EMPTIED, Goals, Unmet, is_background},
-    invariant::{Instance, Invariants, Seen, Violation},
-    limits::{self, Allowance},
+    invariant::{Instance, Invariants, Seen},
+    limits::{self, Meter},
     network::Partition,
+    queue::Queue,
     scenario::{NodePlan, Outage, Scenario, Split},
     sim::{Simulator, Step},
     system::SystemUnderTest,
@@ -24,9 +25,7 @@ use core::time::Duration;
 use links::Links;
 use operator::Operator;
 pub use outcome::{Failure, Report};
-use roundelay_core::{
-    gossip, id::NodeId, multicast::Command, node, protocol::Input, time::Time, view::View,
-};
+use roundelay_core::{gossip, id::NodeId, node, protocol::Input, time::Time};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A run with more steps than this counts as endless.
@@ -34,8 +33,6 @@ const STEPS_MAX: u64 = 2_000_000;
 /// [`STEPS_MAX`] applies up to this number of nodes. All nodes talk to each other, so the limit of
 /// larger groups grows with the square of their size.
 const STEPS_MAX_NODES: u64 = 7;
-/// A node's buffers are measured after this number of steps. That costs more than a step.
-const MEASURE_EVERY: u64 = 64;
 /// The goals are checked at this interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// After all goals are reached, a group may go on sending for at least this time, by its slowest
@@ -53,19 +50,18 @@ pub fn run<P: SystemUnderTest>(
     scenario: &Scenario,
     watch: &mut dyn FnMut(&Step<'_, P>),
 ) -> Result<Report, Failure> {
-    let mut run = Run::<P>::new(scenario);
-    let healed = Time::ZERO + scenario.fault_time;
-    run.advance(healed, watch)?;
+    let mut run = Run::new(scenario, watch);
+    run.advance(Time::ZERO + scenario.fault_time)?;
     run.sim.heal();
-    let (reached, healing) = run.reach_goals(watch)?;
-    let settled = run.finish_joining(reached, watch)? + settling_time(scenario);
-    run.advance(settled, watch)?;
+    let healing = run.reach_goals()?;
+    run.finish_joining()?;
+    run.advance(run.sim.now() + settling_time(scenario))?;
     run.quiet = true;
-    run.advance(settled + QUIET, watch)?;
+    run.advance(run.sim.now() + QUIET)?;
     run.expect_nothing_left()?;
-    run.expect_one_copy_each(watch)?;
+    run.expect_one_copy_each()?;
     let has_operator = scenario.has_operator() && !run.stuck;
-    if has_operator && !Operator::new(scenario, &mut run.sim, watch).run()? {
+    if has_operator && !Operator::new(scenario, &mut run.sim, run.watch).run()? {
         run.goals.counts.stuck += 1;
     }
     Ok(Report {
@@ -94,6 +90,7 @@ fn settling_time(scenario: &Scenario) -> Duration {
 
 struct Run<'a, P: SystemUnderTest> {
     scenario: &'a Scenario,
+    watch: &'a mut dyn FnMut(&Step<'_, P>),
     sim: Simulator<P>,
     /// The random stream for everything around each node.
     dice: BTreeMap<NodeId, Dice>,
@@ -103,9 +100,8 @@ struct Run<'a, P: SystemUnderTest> {
     instances: BTreeMap<NodeId, Instance>,
     /// Nodes that have restarted.
     restarted: BTreeSet<NodeId>,
-    /// Planned events, ordered by their time, then by their number.
-    controls: BTreeMap<(Time, u64), Control>,
-    controls_made: u64,
+    /// Planned events.
+    controls: Queue<Time, Control>,
     /// The end of all planned events.
     planned_until: Time,
     /// Whether only background messages are allowed.
@@ -146,7 +142,7 @@ enum Control {
 }
 
 impl<'a, P: SystemUnderTest> Run<'a, P> {
-    fn new(scenario: &'a Scenario) -> Self {
+    fn new(scenario: &'a Scenario, watch: &'a mut dyn FnMut(&Step<'_, P>)) -> Self {
         let mut dice = Dice::new(!scenario.seed);
         let mut sim = Simulator::new(dice.split(), scenario.settings);
         scenario.fault_plan.apply(&mut sim.network);
@@ -159,6 +155,7 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
         let pairs = (scenario.nodes.len() as u64).pow(2);
         let mut run = Self {
             scenario,
+            watch,
             sim,
             dice: scenario.ids().map(|node| (node, dice.split())).collect(),
             invariants: Invariants::new(scenario.ring.clone(), scenario.turn()),
@@ -166,8 +163,7 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
             applications: scenario.nodes.iter().map(application).collect(),
             instances: scenario.nodes.iter().map(|node| (node.id(), node.who())).collect(),
             restarted: BTreeSet::new(),
-            controls: BTreeMap::new(),
-            controls_made: 0,
+            controls: Queue::new(),
             planned_until: Time::ZERO + scenario.fault_time,
             quiet: false,
             stuck: false,
@@ -233,23 +229,14 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
         self.sim.input_at(at, node, report);
     }
 
+    /// Plans an event that the run waits for.
     fn control(&mut self, at: Time, control: Control) {
         self.planned_until = self.planned_until.max(at);
-        self.control_unawaited(at, control);
+        self.controls.push(at, control);
     }
 
-    /// Plans an event that the run does not wait for, because it may repeat forever.
-    fn control_unawaited(&mut self, at: Time, control: Control) {
-        self.controls_made += 1;
-        self.controls.insert((at, self.controls_made), control);
-    }
-
-    /// Runs until all goals are reached. Returns the time, and the duration since the last planned
-    /// event.
-    fn reach_goals(
-        &mut self,
-        watch: &mut dyn FnMut(&Step<'_, P>),
-    ) -> Result<(Time, Duration), Failure> {
+    /// Runs until all goals are reached. Returns the time since the last planned event.
+    fn reach_goals(&mut self) -> Result<Duration, Failure> {
         loop {
             let now = self.sim.now();
             if now >= self.planned_until {
@@ -259,7 +246,7 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
                 }
                 let waited = now.since(self.planned_until);
                 if unmet.is_empty() {
-                    return Ok((now, waited));
+                    return Ok(waited);
                 }
                 if waited > self.scenario.patience {
                     let record = |node| self.sim.disk(node).record();
@@ -270,10 +257,10 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
                     }
                     self.stuck = true;
                     self.goals.counts.stuck += 1;
-                    return Ok((now, waited));
+                    return Ok(waited);
                 }
             }
-            self.advance(now + POLL_INTERVAL, watch)?;
+            self.advance(now + POLL_INTERVAL)?;
         }
     }
 
@@ -302,27 +289,18 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
     }
 
     /// Processes all steps up to `limit`, and the planned events between them.
-    fn advance(&mut self, limit: Time, watch: &mut dyn FnMut(&Step<'_, P>)) -> Result<(), Failure> {
+    fn advance(&mut self, limit: Time) -> Result<(), Failure> {
         loop {
-            let next = self.controls.keys().next().copied().filter(|(time, _)| *time <= limit);
-            let until = next.map_or(limit, |(time, _)| time);
-            if self.advance_one(until, watch)? {
-                continue;
-            }
-            let Some(control) = next.and_then(|key| self.controls.remove(&key)) else {
-                return Ok(());
-            };
+            while self.step(self.controls.next_time().map_or(limit, |next| next.min(limit)))? {}
+            let Some((.., control)) = self.controls.pop(limit) else { return Ok(()) };
             self.apply(control);
         }
     }
 
-    fn advance_one(
-        &mut self,
-        until: Time,
-        watch: &mut dyn FnMut(&Step<'_, P>),
-    ) -> Result<bool, Failure> {
+    /// Processes the next step that is due by `until`. Returns false if there is none.
+    fn step(&mut self, until: Time) -> Result<bool, Failure> {
         let Some(step) = self.sim.step_until(until) else { return Ok(false) };
-        watch(&step);
+        (self.watch)(&step);
         let (node, time, who) = (step.node, step.time, self.instances[&step.node]);
         let name = || self.scenario.name(node).into();
         self.invariants
@@ -332,10 +310,9 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
         self.goals.see(who, Seen::Input(&step.input));
         for seen in step.effects.iter().filter_map(Seen::of) {
             self.goals.see(who, seen);
-            if let Seen::Sent(_, message) = seen
-                && self.quiet
-                && !is_background(message, self.scenario, self.stuck)
-            {
+            let Seen::Sent(to, message) = seen else { continue };
+            self.links.count_copies(to, message);
+            if self.quiet && !is_background(message, self.scenario, self.stuck) {
                 let message = format!("{message:?}");
                 return Err(Failure::Restless { time, name: name(), message });
             }
@@ -350,13 +327,9 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
         if self.sim.steps() > self.steps_max { Err(Failure::Busy) } else { Ok(true) }
     }
 
-    fn react(
-        &mut self,
-        who: Instance,
-        Reaction { commands, links, has_started, has_left }: Reaction,
-    ) {
+    fn react(&mut self, who: Instance, reaction: Reaction) {
+        let Reaction { commands, links, has_started, has_left } = reaction;
         let (node, now) = (who.node, self.sim.now());
-
         for (after, command) in commands {
             self.planned_until = self.planned_until.max(now + after);
             if command == node::Command::Leave {
@@ -401,40 +374,5 @@ impl Reaction {
         });
         let has_left = step.events().any(|event| *event == node::Event::LeaveDone);
         Self { commands, links: links.collect(), has_started, has_left }
-    }
-}
-
-/// Measures the buffers of nodes after each request to send a message, and at regular intervals.
-#[derive(Default)]
-struct Meter {
-    /// The number of steps since a node was measured.
-    unmeasured: u64,
-    allowances: BTreeMap<NodeId, Allowance>,
-}
-
-impl Meter {
-    fn measure<P: SystemUnderTest>(
-        &mut self,
-        scenario: &Scenario,
-        step: &Step<'_, P>,
-    ) -> Result<(), Violation> {
-        let (node, time, machine) = (step.node, step.time, step.machine.node());
-        if step.events().any(|event| matches!(event, node::Event::View { .. })) {
-            let unread = machine.order().map_or(0, |order| order.status().unread_bytes);
-            let members = machine.view().map_or(usize::MAX, View::len);
-            let members = self.allowances.get(&node).map_or(members, |it| it.members.min(members));
-            self.allowances.insert(node, Allowance { unread, members });
-        }
-        self.unmeasured += 1;
-        let sends =
-            matches!(step.input, Input::Command(node::Command::Order(Command::Send { .. })));
-        if self.unmeasured < MEASURE_EVERY && !sends {
-            return Ok(());
-        }
-        self.unmeasured = 0;
-        let allowance = self.allowances.get(&node).unwrap_or(&Allowance { unread: 0, members: 1 });
-        limits::check(&scenario.node(node).config, &machine.status(), *allowance).map_err(|what| {
-            Violation { invariant: "limits", source: EMPTIED.source, time, node, what }
-        })
     }
 }

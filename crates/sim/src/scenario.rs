@@ -222,6 +222,11 @@ impl Scenario {
         node.map_or("nobody", |node| node.config.name.as_str())
     }
 
+    /// Returns the names of nodes, separated by commas.
+    pub(crate) fn names<'a>(&self, ids: impl IntoIterator<Item = &'a NodeId>) -> String {
+        ids.into_iter().map(|id| self.name(*id)).collect::<Vec<_>>().join(",")
+    }
+
     /// Whether the group can complete all work. It cannot begin if its ring is not closed, or if no
     /// node starts it.
     pub fn group_can_start(&self) -> bool {
@@ -280,13 +285,6 @@ impl Scenario {
 mod tests {
     use super::*;
     use crate::network::Shape;
-
-    #[test]
-    fn seed_determines_the_scenario() {
-        let text = |seed| format!("{:?}", Scenario::new(seed));
-        assert_eq!(text(3), text(3));
-        assert_ne!(text(3), text(4));
-    }
 
     #[test]
     fn edges_connect_all_nodes() {

@@ -8,16 +8,16 @@
 mod clock;
 mod disk;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use crate::{
     dice::Dice,
     fault::{Fault, Tally},
     network::{Network, Packet},
+    queue::Queue,
 };
 pub use clock::{Clock, Reading};
 use core::{
-    cmp::Ordering,
     hash::{Hash, Hasher},
     mem,
     time::Duration,
@@ -31,7 +31,7 @@ use roundelay_core::{
     trace::TraceHasher,
     view::Saved,
 };
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::BTreeMap;
 
 /// The timing that the simulator uses, within the contract.
 #[derive(Clone, Copy, Debug)]
@@ -98,8 +98,7 @@ pub enum CrashPoint {
 /// A seeded, single-threaded simulation in virtual time.
 pub(crate) struct Simulator<P: Protocol> {
     now: Time,
-    queue: BinaryHeap<Scheduled<P>>,
-    scheduled: u64,
+    queue: Queue<Time, Scheduled<P>>,
     nodes: Vec<Slot<P>>,
     index: BTreeMap<NodeId, usize>,
     pub(crate) network: Network<P::Message>,
@@ -136,18 +135,14 @@ struct Slot<P: Protocol> {
 enum State<P: Protocol> {
     Absent,
     Running,
-    /// The node is suspended; its inputs wait.
-    Paused(Vec<Scheduled<P>>),
+    /// The node is suspended; its events wait, with their numbers.
+    Paused(Vec<(u64, Scheduled<P>)>),
 }
 
 struct Scheduled<P: Protocol> {
-    time: Time,
-    /// Events of the same time happen in the order of their numbers.
-    number: u64,
     node: usize,
     generation: u32,
-    /// Boxed, because the queue moves its events.
-    kind: Box<Event<P>>,
+    kind: Event<P>,
 }
 
 enum Event<P: Protocol> {
@@ -171,8 +166,7 @@ impl<P: Protocol> Simulator<P> {
     pub(crate) fn new(mut dice: Dice, settings: Settings) -> Self {
         Self {
             now: Time::ZERO,
-            queue: BinaryHeap::new(),
-            scheduled: 0,
+            queue: Queue::new(),
             nodes: Vec::new(),
             index: BTreeMap::new(),
             network: Network::new(dice.split()),
@@ -300,19 +294,16 @@ impl<P: Protocol> Simulator<P> {
     /// Processes the next input of a running node that is due by `limit`. Returns `None` if there
     /// is none, and advances the time to `limit`.
     pub(crate) fn step_until(&mut self, limit: Time) -> Option<Step<'_, P>> {
-        loop {
-            if self.queue.peek().is_none_or(|next| next.time > limit) {
-                self.now = self.now.max(limit);
-                return None;
-            }
-            let next = self.queue.pop().expect("peeked");
-            assert!(next.time >= self.now, "time never goes back");
-            self.now = next.time;
-            let node = next.node;
-            if let Some(input) = self.admit(next) {
+        while let Some((time, number, event)) = self.queue.pop(limit) {
+            assert!(time >= self.now, "time never goes back");
+            self.now = time;
+            let node = event.node;
+            if let Some(input) = self.admit(number, event) {
                 return Some(self.perform(node, input));
             }
         }
+        self.now = self.now.max(limit);
+        None
     }
 
     /// Returns the true time.
@@ -361,33 +352,32 @@ impl<P: Protocol> Simulator<P> {
         &mut self.nodes[self.index[&node]]
     }
 
-    fn schedule(&mut self, time: Time, node: usize, kind: Event<P>) -> u64 {
-        self.scheduled += 1;
-        let (time, number, generation) =
-            (time.max(self.now), self.scheduled, self.nodes[node].generation);
-        self.queue.push(Scheduled { time, number, node, generation, kind: Box::new(kind) });
-        number
+    fn schedule(&mut self, time: Time, node: usize, kind: Event<P>) {
+        let generation = self.nodes[node].generation;
+        self.queue.push(time.max(self.now), Scheduled { node, generation, kind });
     }
 
     /// Turns a due event into an input, unless it is obsolete, or its node is suspended.
-    fn admit(&mut self, event: Scheduled<P>) -> Option<InputOf<P>> {
+    fn admit(&mut self, number: u64, event: Scheduled<P>) -> Option<InputOf<P>> {
         if self.nodes[event.node].generation != event.generation
             || self.is_rejected_by_handshake(&event.kind)
         {
             return None;
         }
         let slot = &mut self.nodes[event.node];
-        match (&mut slot.state, &*event.kind) {
+        match (&mut slot.state, &event.kind) {
             (State::Absent, Event::Input(Input::Start(_))) => slot.state = State::Running,
             (State::Absent, _) => return None,
             (State::Paused(waiting), Event::Wake) => {
                 // They keep their numbers, so that a cancelled timer is still recognized.
-                self.queue.extend(waiting.drain(..).map(|it| Scheduled { time: self.now, ..it }));
+                for (number, event) in waiting.drain(..) {
+                    self.queue.insert(self.now, number, event);
+                }
                 slot.state = State::Running;
                 return None;
             }
             (State::Paused(waiting), _) => {
-                waiting.push(event);
+                waiting.push((number, event));
                 return None;
             }
             (State::Running, Event::Pause) => {
@@ -397,12 +387,12 @@ impl<P: Protocol> Simulator<P> {
             }
             (State::Running, _) => {}
         }
-        match *event.kind {
+        match event.kind {
             Event::Input(input) => Some(input),
             Event::Message { from, message, .. } => {
                 Some(Input::Message { from: self.nodes[from].id, message })
             }
-            Event::Timer(timer) if slot.timers.get(&timer) == Some(&event.number) => {
+            Event::Timer(timer) if slot.timers.get(&timer) == Some(&number) => {
                 slot.timers.remove(&timer);
                 Some(Input::Timer(timer))
             }
@@ -497,8 +487,8 @@ impl<P: Protocol> Simulator<P> {
                     let late = slot.dice.up_to(self.settings.lateness_max);
                     slot.clock.true_span(*after) + late
                 };
-                let number = self.schedule(self.now + wait, node, Event::Timer(*timer));
-                self.nodes[node].timers.insert(*timer, number);
+                self.schedule(self.now + wait, node, Event::Timer(*timer));
+                self.nodes[node].timers.insert(*timer, self.queue.last_number());
             }
             Effect::CancelTimer(timer) => _ = self.nodes[node].timers.remove(timer),
             Effect::Save(record) => self.nodes[node].disk.save((**record).clone()),
@@ -543,24 +533,3 @@ impl<P: Protocol> Slot<P> {
         !matches!(self.state, State::Absent)
     }
 }
-
-impl<P: Protocol> Ord for Scheduled<P> {
-    /// The heap returns the greatest element first, so the earliest event is the greatest.
-    fn cmp(&self, other: &Self) -> Ordering {
-        (other.time, other.number).cmp(&(self.time, self.number))
-    }
-}
-
-impl<P: Protocol> PartialOrd for Scheduled<P> {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl<P: Protocol> PartialEq for Scheduled<P> {
-    fn eq(&self, other: &Self) -> bool {
-        self.cmp(other).is_eq()
-    }
-}
-
-impl<P: Protocol> Eq for Scheduled<P> {}

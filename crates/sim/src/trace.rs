@@ -4,13 +4,13 @@ mod heading;
 
 use crate::{
     sim::{CrashPoint, Step},
-    system::SystemUnderTest,
     words::{NodeNames, Wording, ticket},
 };
 use core::{fmt, time::Duration};
 pub use heading::{faults, heading};
 use roundelay_core::{
     id::NodeId,
+    node::Node,
     protocol::{Effect, EffectOf, Input},
     time::Time,
 };
@@ -34,10 +34,10 @@ pub struct StepText {
 }
 
 /// Describes a step.
-pub fn describe<P: SystemUnderTest>(names: &dyn NodeNames, step: &Step<'_, P>) -> StepText {
+pub fn describe(names: &dyn NodeNames, step: &Step<'_, Node>) -> StepText {
     let width = names.width();
-    let wording = Wording { names, view: step.machine.node().view() };
-    let mut effects = effects::<P>(wording, step.effects);
+    let wording = Wording { names, view: step.machine.view() };
+    let mut effects = effects(wording, step.effects);
     effects.extend(step.ended.map(|crash_point| match crash_point {
         CrashPoint::BetweenEffects => "crashes in the middle of this step".into(),
         CrashPoint::FailedSave => "cannot save, and stops".into(),
@@ -60,7 +60,7 @@ impl fmt::Display for StepText {
     }
 }
 
-fn input<P: SystemUnderTest>(wording: Wording<'_>, step: &Step<'_, P>) -> String {
+fn input(wording: Wording<'_>, step: &Step<'_, Node>) -> String {
     let name = |node: &NodeId| wording.names.name(*node);
     match &step.input {
         Input::Start(None) => "starts".into(),
@@ -77,7 +77,7 @@ fn input<P: SystemUnderTest>(wording: Wording<'_>, step: &Step<'_, P>) -> String
 }
 
 /// Describes the effects. A message to several peers appears once.
-fn effects<P: SystemUnderTest>(wording: Wording<'_>, effects: &[EffectOf<P>]) -> Vec<String> {
+fn effects(wording: Wording<'_>, effects: &[EffectOf<Node>]) -> Vec<String> {
     // Each text with the receivers, if it is a message.
     let mut texts: Vec<(Option<Vec<String>>, String)> = Vec::new();
     for effect in effects {

@@ -221,6 +221,6 @@ impl Application {
     }
 }
 
-fn unlock(lock: LockName, ticket: u64) -> Command {
+pub(crate) fn unlock(lock: LockName, ticket: u64) -> Command {
     Command::Lock(tokenring::Command::Unlock { lock, ticket })
 }

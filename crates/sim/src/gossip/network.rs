@@ -6,10 +6,9 @@ mod turnover;
 use super::{
     Links, Options, Progress, Report,
     peer::{Notice, Peer, Population, TABLES_MAX, name},
-    queue::Queue,
     report::{MS, Tally},
 };
-use crate::Dice;
+use crate::{Dice, dice::nanos, queue::Queue};
 use core::time::Duration;
 use roundelay_core::{
     Name,
@@ -81,7 +80,7 @@ pub(super) struct Network<'a, P: Peer> {
     /// The nodes that run from before the first rumor until the end, with their names.
     contacts: Vec<(u32, Name)>,
     tables: Tables,
-    queue: Queue<Due<P>>,
+    queue: Queue<u64, Due<P>>,
     now: u64,
     /// The time of the first rumor. Messages before it take no time, and are not counted.
     begin: u64,
@@ -213,7 +212,7 @@ impl<'a, P: Peer> Network<'a, P> {
 
     /// Runs until `end`. Returns `None` if `watch` stops the run.
     fn run_until(&mut self, end: u64, watch: &mut dyn FnMut(Progress) -> bool) -> Option<()> {
-        while let Some((at, due)) = self.queue.pop(end) {
+        while let Some((at, _, due)) = self.queue.pop(end) {
             self.now = at;
             self.tally.report.events += 1;
             if self.tally.report.events.is_multiple_of(WATCH_INTERVAL) && !watch(self.progress()) {
@@ -481,8 +480,4 @@ fn draw(dice: &mut Dice, mut nodes: Vec<u32>, count: u32) -> Vec<u32> {
     }
     nodes.truncate(count as usize);
     nodes
-}
-
-fn nanos(duration: Duration) -> u64 {
-    u64::try_from(duration.as_nanos()).expect("runs are shorter than centuries")
 }

@@ -9,7 +9,6 @@ use roundelay_core::{
     id::NodeId,
     protocol::Protocol,
 };
-
 use std::{collections::BTreeSet, sync::Arc};
 
 /// Up to this number, every node has its own member list, and detects dead members.

@@ -71,7 +71,7 @@ impl Passes {
 
 /// Whether the token of `lock` circulates in this view without requests.
 pub(super) fn circulates(view: &View, lock: &LockName) -> bool {
-    view.mode == Mode::Circulate && *lock == LockName::default_lock()
+    view.mode == Mode::Circulate && lock.is_default()
 }
 
 /// Returns the positions of the other members in ring order, beginning after `me`.

@@ -5,7 +5,7 @@ use super::{Control, Failure, POLL_INTERVAL, Run};
 use crate::{
     goal::{JOINED, ONE_COPY, Unmet},
     invariant::Instance,
-    sim::Step,
+    sim::Simulator,
     system::SystemUnderTest,
 };
 use core::time::Duration;
@@ -13,7 +13,7 @@ use roundelay_core::{
     gossip::{self, Command, Event, Strategy, Topic},
     id::NodeId,
     node,
-    protocol::{Effect, EffectOf, Input},
+    protocol::{Input, To},
     time::Time,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,6 +37,16 @@ pub(super) struct Links {
     joined: BTreeSet<NodeId>,
     /// Nodes that found no other node when they started. Others must join through them.
     alone: BTreeSet<NodeId>,
+    /// The number of copies of rumors that were sent by prefix delegation.
+    copies: usize,
+}
+
+impl Links {
+    pub(super) fn count_copies(&mut self, to: &To, message: &node::Message) {
+        if let node::Message::Gossip(gossip::Message::Delegated { .. }) = message {
+            self.copies += to.peers().len();
+        }
+    }
 }
 
 impl<P: SystemUnderTest> Run<'_, P> {
@@ -89,7 +99,8 @@ impl<P: SystemUnderTest> Run<'_, P> {
     fn dial_in(&mut self, longest: Duration, from: NodeId, to: NodeId) {
         if self.links.due.insert((from, to)) {
             let after = self.dice_of(from).span(Duration::from_millis(1), longest);
-            self.control_unawaited(self.sim.now() + after, Control::Dial { from, to });
+            // The run does not wait for a dial, because it may repeat forever.
+            self.controls.push(self.sim.now() + after, Control::Dial { from, to });
         }
     }
 
@@ -172,9 +183,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         if !self.scenario.joined || all.len() == 1 {
             return Vec::new();
         }
-        let names = |nodes: &BTreeSet<NodeId>| {
-            nodes.iter().map(|node| self.scenario.name(*node)).collect::<Vec<_>>().join(",")
-        };
+        let names = |nodes: &BTreeSet<NodeId>| self.scenario.names(nodes);
         let wrong = all.iter().map(|node| (*node, self.members_of(*node)));
         let wrong = wrong.filter(|(_, members)| *members != all);
         let unmet = wrong.map(|(node, members)| {
@@ -185,30 +194,24 @@ impl<P: SystemUnderTest> Run<'_, P> {
     }
 
     /// Waits for the nodes that still have a contact. Each of them changes its links once more, when
-    /// the contact next compares its member table with it. Returns the time at the end.
+    /// the contact next compares its member table with it.
     ///
     /// An idle contact may take minutes to come to this node. That only costs a link, so it is no
     /// failure.
-    pub(super) fn finish_joining(
-        &mut self,
-        mut now: Time,
-        watch: &mut dyn FnMut(&Step<'_, P>),
-    ) -> Result<Time, Failure> {
-        let until = now + self.scenario.patience;
+    pub(super) fn finish_joining(&mut self) -> Result<(), Failure> {
+        let until = self.sim.now() + self.scenario.patience;
         let is_joining =
             |(_, it): (_, &P)| it.node().gossip().is_some_and(gossip::Gossip::is_joining);
-        while now < until && self.sim.running().count() > 1 && self.sim.running().any(is_joining) {
-            now = now + POLL_INTERVAL;
-            self.advance(now, watch)?;
+        let must_wait =
+            |sim: &Simulator<P>| sim.running().count() > 1 && sim.running().any(is_joining);
+        while self.sim.now() < until && must_wait(&self.sim) {
+            self.advance(self.sim.now() + POLL_INTERVAL)?;
         }
-        Ok(now)
+        Ok(())
     }
 
     /// Publishes one more rumor in the idle network. Each member must receive exactly one copy.
-    pub(super) fn expect_one_copy_each(
-        &mut self,
-        watch: &mut dyn FnMut(&Step<'_, P>),
-    ) -> Result<(), Failure> {
+    pub(super) fn expect_one_copy_each(&mut self) -> Result<(), Failure> {
         let running = self.running();
         let gossip = self.scenario.nodes[0].config.gossip.as_ref();
         let is_tree = gossip.is_some_and(|gossip| gossip.strategy == Strategy::Tree);
@@ -220,26 +223,14 @@ impl<P: SystemUnderTest> Run<'_, P> {
         let (topic, payload) = (Topic::default(), b"the last word"[..].into());
         let publish = Command::Publish { ticket: u64::MAX, topic, payload };
         self.sim.command(publisher, node::Command::Gossip(publish));
-        let mut copies = 0;
-        let mut count = |step: &Step<'_, P>| {
-            copies += step.effects.iter().map(copies_in::<P>).sum::<usize>();
-            watch(step);
-        };
-        self.advance(self.sim.now() + LAST_RUMOR, &mut count)?;
+        self.links.copies = 0;
+        self.advance(self.sim.now() + LAST_RUMOR)?;
+        let copies = self.links.copies;
         let mut unmet = self.goals.unmet(self.scenario, &running);
         if copies + 1 != running.len() {
             let what = format!("the last rumor took {copies} copies for {} members", running.len());
             unmet.push(ONE_COPY.unmet(what));
         }
         if unmet.is_empty() { Ok(()) } else { Err(Failure::Unreached(unmet)) }
-    }
-}
-
-fn copies_in<P: SystemUnderTest>(effect: &EffectOf<P>) -> usize {
-    match effect {
-        Effect::Send { to, message: node::Message::Gossip(gossip::Message::Delegated { .. }) } => {
-            to.peers().len()
-        }
-        _ => 0,
     }
 }

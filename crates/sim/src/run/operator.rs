@@ -15,7 +15,7 @@ use crate::{
     scenario::Scenario,
     sim::{Disk, Simulator, Step},
     system::SystemUnderTest,
-    work::{Application, Plan},
+    work::{Application, Plan, unlock},
 };
 use core::time::Duration;
 use ledger::Ledger;
@@ -336,8 +336,7 @@ impl<'a, P: SystemUnderTest> Operator<'a, P> {
                 let name = self.scenario.name(node).into();
                 let checked = self.ledger.grant(node, fence, now);
                 checked.map_err(|violation| Failure::Violation { violation, name })?;
-                let unlock = tokenring::Command::Unlock { lock, ticket };
-                self.sim.command_at(now + KEEP, node, Command::Lock(unlock));
+                self.sim.command_at(now + KEEP, node, unlock(lock, ticket));
             }
             Event::Change(change::Event::Split { .. }) => self.split.extend([node]),
             Event::Change(change::Event::GaveWay { .. }) => self.restart(node, None),

@@ -142,15 +142,10 @@ impl FaultPlan {
     }
 
     /// Draws one or two power cuts. The second one may happen while nodes restart.
-    pub(super) fn draw_power_cuts(
-        &mut self,
-        dice: &mut Dice,
-        nodes: &[NodeId],
-        fault_time: Duration,
-    ) {
+    pub(super) fn draw_power_cuts(&mut self, dice: &mut Dice, nodes: &[NodeId], time: Duration) {
         let disks_are_lost = dice.chance(250);
         for _ in 0..dice.between(1, 2) {
-            let at = Time::ZERO + dice.up_to(fault_time);
+            let at = Time::ZERO + dice.up_to(time);
             let longest = dice.pick(&[ms(20), ms(1000), ms(6000)]);
             let mut draw = |node: &NodeId| {
                 let span = dice.span(ms(1), longest);

@@ -81,11 +81,11 @@ pub(super) fn record() -> Record {
     Record::of(7, [roundelay_core::id::InstanceId(1)].into(), installed)
 }
 
-fn id(n: u64) -> NodeId {
+pub(crate) fn id(n: u64) -> NodeId {
     NodeId::from_raw(n)
 }
 
-fn at(millis: u64) -> Time {
+pub(crate) fn at(millis: u64) -> Time {
     Time::ZERO + ms(millis)
 }
 
@@ -152,7 +152,7 @@ fn cancelled_timer_never_fires() {
     let mut sim = group(1, 1);
     sim.command_at(at(25), id(0), Request::CancelTick);
     assert_eq!(fired(&inputs(&mut sim, 0, 9000), Alarm::Tick).len(), 2);
-    assert!(sim.queue.is_empty());
+    assert_eq!(sim.queue.next_time(), None);
 }
 
 #[test]

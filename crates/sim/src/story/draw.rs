@@ -89,10 +89,14 @@ mod tests {
         for seed in 0..6 {
             let text = draw(seed, 2 + seed as usize, seed % 2 == 1);
             assert_eq!(text, draw(seed, 2 + seed as usize, seed % 2 == 1));
-            let told = play(&Script::parse(&text).unwrap(), &mut |_| ()).unwrap();
-            assert_eq!(told.failure, None, "{text}");
+            let played = play(&Script::parse(&text).unwrap(), &mut |_| ()).unwrap();
+            assert_eq!(played.failure, None, "{text}");
             for what in ["granted default", "delivered 3:", "received rumor"] {
-                assert!(told.transcript.contains(what), "no {what}:\n{text}\n{}", told.transcript);
+                assert!(
+                    played.transcript.contains(what),
+                    "no {what}:\n{text}\n{}",
+                    played.transcript
+                );
             }
         }
     }

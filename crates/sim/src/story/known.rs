@@ -50,13 +50,13 @@ pub fn find(name: &str) -> Option<&'static Known> {
 }
 
 macro_rules! known {
-    ($($subject:literal { $($name:literal $([$rule:ident: $promise:literal])*,)* })*) => {
+    ($($subject:literal { $($name:literal $([$rule:ident: $property:literal])*,)* })*) => {
         /// All stories by topic, beginning with the simplest.
         pub const KNOWN: &[Known] = &[$($(Known {
             subject: $subject,
             name: $name,
             text: include_str!(concat!("../../tests/golden/", $name, ".txt")),
-            rules: &[$((Mutation::$rule, $promise)),*],
+            rules: &[$((Mutation::$rule, $property)),*],
         },)*)*];
     };
 }

@@ -15,6 +15,7 @@ use crate::{
     scenario::closed_ring,
     sim::{Clock, Settings, Simulator},
     words::NodeNames as _,
+    work::unlock,
 };
 use core::{cell::RefCell, fmt::Write as _, time::Duration};
 use roundelay_core::{
@@ -41,14 +42,11 @@ const LINGER: Duration = ms(100);
 /// every end of an instance. Returns an error if the script cannot be executed.
 pub fn play(script: &Script, watch: &mut dyn FnMut(Moment<'_>)) -> Result<Played, String> {
     let mut transcript = Transcript::default();
-    let ended = guard(|| match Play::new(script, &mut transcript, watch).play() {
-        Ok(()) => Ok(Ok(())),
-        Err(Stop::Impossible(why)) => Ok(Err(why)),
-        Err(Stop::Violated(failure)) => Err(*failure),
-    });
-    let failure = match ended {
-        Ok(possible) => possible.map(|()| None)?,
-        Err(failure) => Some(failure),
+    let failure = match guard(|| Play::new(script, &mut transcript, watch).play()) {
+        Ok(Ok(())) => None,
+        Ok(Err(Stop::Impossible(why))) => return Err(why.into()),
+        Ok(Err(Stop::Violated(failure))) => Some(*failure),
+        Err(panic) => Some(panic),
     };
     let Transcript { text: transcript, arrows, .. } = transcript;
     Ok(Played { transcript, arrows, failure })
@@ -57,15 +55,9 @@ pub fn play(script: &Script, watch: &mut dyn FnMut(Moment<'_>)) -> Result<Played
 /// The reason why a story ends early.
 enum Stop {
     /// The script contains an impossible instruction.
-    Impossible(String),
+    Impossible(&'static str),
     /// A property is violated.
     Violated(Box<Failure>),
-}
-
-impl From<&str> for Stop {
-    fn from(why: &str) -> Self {
-        Self::Impossible(why.into())
-    }
 }
 
 struct Play<'a> {
@@ -100,11 +92,12 @@ impl<'a> Play<'a> {
             mutation: script.mutation,
             ..Settings::default()
         };
+        let ring = if script.open { Some(vec![0]) } else { closed_ring(&script.next) };
         let mut play = Self {
             script,
             watch,
             sim: Simulator::new(Dice::new(1), settings),
-            invariants: Invariants::new(ring(script), TURN),
+            invariants: Invariants::new(ring, TURN),
             instances: BTreeMap::new(),
             delivered: Rc::default(),
             tickets: BTreeMap::new(),
@@ -181,8 +174,7 @@ impl<'a> Play<'a> {
             self.transcript.arrive(*from, step.node, message, step.time);
         }
         if step.time >= self.script.from {
-            let writer = TranscriptWriter { script: self.script, delivered };
-            writer.write(&step, self.transcript);
+            TranscriptWriter::new(self.script, &step, delivered).write(self.transcript);
         }
         checked.map_err(|violation| {
             let name = self.script.nodes.name(violation.node);
@@ -194,8 +186,7 @@ impl<'a> Play<'a> {
             } else if let node::Event::Lock(tokenring::Event::Granted { lock, ticket, .. }) = event
                 && let Some(span) = self.keeps.remove(&ticket)
             {
-                let unlock = node::Command::Lock(tokenring::Command::Unlock { lock, ticket });
-                self.sim.command_at(self.sim.now() + span, node, unlock);
+                self.sim.command_at(self.sim.now() + span, node, unlock(lock, ticket));
             }
         }
         if ended {
@@ -224,7 +215,7 @@ impl<'a> Play<'a> {
             }
             Action::CannotSave(node) => self.sim.plan_crash(*node, CrashPoint::FailedSave),
             Action::Restart { node, .. } if self.sim.runs(*node) => {
-                return Err("a node can restart only after it has crashed".into());
+                return Err(Stop::Impossible("a node can restart only after it has crashed"));
             }
             Action::Restart { node, keeps_disk } => self.restart(*node, *keeps_disk),
             Action::Fault(..) => {}
@@ -256,10 +247,8 @@ impl<'a> Play<'a> {
                 node::Command::Lock(tokenring::Command::Lock { lock, ticket, access, wait })
             }
             Command::Unlock(lock) => {
-                let (lock, ticket) = (lock.clone(), self.tickets.get(&(node, lock.clone())));
-                let ticket =
-                    ticket.ok_or("a node cannot unlock a lock that it has not requested")?;
-                node::Command::Lock(tokenring::Command::Unlock { lock, ticket: *ticket })
+                let why = Stop::Impossible("a node cannot unlock a lock that it has not requested");
+                unlock(lock.clone(), *self.tickets.get(&(node, lock.clone())).ok_or(why)?)
             }
             Command::Send(text) => {
                 let payload = text.clone().into();
@@ -276,7 +265,7 @@ impl<'a> Play<'a> {
 
     fn write_status(&mut self, node: NodeId) -> Result<(), Stop> {
         let (now, name) = (clock(self.sim.now()), self.script.nodes.name(node));
-        let machine = self.sim.machine(node).ok_or("this node is not running")?;
+        let machine = self.sim.machine(node).ok_or(Stop::Impossible("this node is not running"))?;
         for line in status(self.script, &machine.status()) {
             let _ = writeln!(self.transcript, "{now} {name} = {line}");
         }
@@ -356,11 +345,6 @@ fn config(script: &Script, index: usize, life: InstanceId) -> node::Config {
     let detector = detector::Config { heartbeat: ms(500), suspect_min: ms(1500) };
     let (group, gossip) = (Some(group), has("gossip").then_some(gossip));
     node::Config { name, life, detector, group, gossip }
-}
-
-/// Returns the ring of the first view.
-fn ring(script: &Script) -> Option<Vec<u16>> {
-    if script.open { Some(vec![0]) } else { closed_ring(&script.next) }
 }
 
 fn add_rule(network: &mut Network<node::Message>, fault: &NetworkFault, since: Time, until: Time) {

@@ -40,6 +40,12 @@ use std::{collections::BTreeSet, time::Duration};
 const LONGEST: Duration = Duration::from_mins(10);
 const NO_COMMENT: &str =
     "a script begins with a comment about what it shows, like \"# The holder of the lock dies\"";
+const NO_END: &str = "the end is missing, or before the beginning; add a line like: until 10s";
+const UNKNOWN_EVENT: &str = "unknown event; write one like p2 crashes, p2 pauses 2s or p2 restarts";
+const UNKNOWN_FAULT: &str =
+    "unknown network fault; write one like cut p1 -> p2, or split p1 | p2 p3";
+const UNKNOWN_COMMAND: &str =
+    "unknown command; write one like lock default, send hello or publish hello";
 
 /// A parsed script.
 #[derive(Clone, Debug)]
@@ -155,11 +161,9 @@ impl Script {
             return Err("the nodes are missing; add a line like: nodes p1 p2 p3".into());
         }
         if script.until <= script.from {
-            return Err(
-                "the end is missing, or before the beginning; add a line like: until 10s".into()
-            );
+            return Err(NO_END.into());
         }
-        script.timeline.sort_by_key(|words| words.at);
+        script.timeline.sort_by_key(|line| line.at);
         Ok(script)
     }
 
@@ -231,11 +235,7 @@ impl Script {
             [node, "restarts", disk @ ..] if matches!(disk, [] | ["without", "disk"]) => {
                 Action::Restart { node: self.node(node)?, keeps_disk: disk.is_empty() }
             }
-            _ => {
-                return Err(
-                    "unknown event; write one like p2 crashes, p2 pauses 2s or p2 restarts".into(),
-                );
-            }
+            _ => return Err(UNKNOWN_EVENT.into()),
         })
     }
 
@@ -254,12 +254,7 @@ impl Script {
                 let island = |names: &[&str]| names.iter().map(|name| self.node(name)).collect();
                 NetworkFault::Split(islands.map(island).collect::<Result<_, String>>()?)
             }
-            _ => {
-                return Err(
-                    "unknown network fault; write one like cut p1 -> p2, or split p1 | p2 p3"
-                        .into(),
-                );
-            }
+            _ => return Err(UNKNOWN_FAULT.into()),
         })
     }
 
@@ -292,11 +287,7 @@ fn command(words: &[&str]) -> Result<Command, String> {
             Command::Force(names.iter().map(name).collect::<Result<_, _>>()?)
         }
         ["publish", text @ ..] if !text.is_empty() => Command::Publish(text.join(" ")),
-        _ => {
-            return Err(
-                "unknown command; write one like lock default, send hello or publish hello".into(),
-            );
-        }
+        _ => return Err(UNKNOWN_COMMAND.into()),
     })
 }
 

@@ -12,7 +12,6 @@ use roundelay_core::{
     node::{self, Node},
     protocol::Effect,
     time::Time,
-    view::View,
 };
 
 /// The text so far.
@@ -69,66 +68,13 @@ impl NodeNames for Vec<Name> {
 
 /// Writes down one step.
 pub(super) struct TranscriptWriter<'a> {
-    pub(super) script: &'a Script,
-    /// The copies of messages that were not lost.
-    pub(super) delivered: Vec<(NodeId, node::Message)>,
-}
-
-impl TranscriptWriter<'_> {
-    pub(super) fn write(mut self, step: &Step<'_, Node>, transcript: &mut Transcript) {
-        let wording = wording(self.script, step.machine.view());
-        let (now, name) = (clock(step.time), wording.names.name(step.node));
-        let mut sent = Vec::new();
-        for effect in step.effects {
-            match effect {
-                Effect::Send { to, message } => {
-                    self.on_send(to.peers(), message, wording, &mut sent);
-                }
-                // The reports of the failure detector are left out.
-                Effect::Emit(node::Event::Peer { .. }) => {}
-                Effect::Emit(event) => {
-                    write_sent(step, wording, &mut sent, transcript);
-                    let _ = writeln!(transcript, "{now} {name} ! {}", wording.event(event));
-                }
-                _ => {}
-            }
-        }
-        write_sent(step, wording, &mut sent, transcript);
-    }
-
-    /// Messages to several peers with the same text become one line.
-    fn on_send(
-        &mut self,
-        peers: &[NodeId],
-        message: &node::Message,
-        wording: Wording<'_>,
-        sent: &mut Vec<Sent>,
-    ) {
-        for peer in peers {
-            let copies = take_copies(&mut self.delivered, *peer, message);
-            let text = wording.message(message);
-            if !self.is_shown(protocol(message), kind(&text)) {
-                continue;
-            }
-            let text = match copies {
-                0 => text + " (lost)",
-                1 => text,
-                _ => text + " (doubled)",
-            };
-            if let Some(same) = sent.iter_mut().find(|same| same.text == text) {
-                same.peers.push(*peer);
-            } else {
-                let (message, is_lost, peers) = (message.clone(), copies == 0, vec![*peer]);
-                sent.push(Sent { text, message, is_lost, peers });
-            }
-        }
-    }
-
-    fn is_shown(&self, protocol: &str, kind: &str) -> bool {
-        // Messages that accompany heartbeats are shown only by their kind.
-        let is_routine = matches!(kind, "stamp" | "beat" | "claim");
-        !is_routine && self.script.show.contains(protocol) || self.script.show.contains(kind)
-    }
+    script: &'a Script,
+    step: &'a Step<'a, Node>,
+    wording: Wording<'a>,
+    /// The copies of the step's messages that were not lost.
+    delivered: Vec<(NodeId, node::Message)>,
+    /// The messages that are not written yet.
+    sent: Vec<Sent>,
 }
 
 /// Messages of one step with the same text.
@@ -139,43 +85,82 @@ struct Sent {
     peers: Vec<NodeId>,
 }
 
-fn write_sent(
-    step: &Step<'_, Node>,
-    wording: Wording<'_>,
-    sent: &mut Vec<Sent>,
-    transcript: &mut Transcript,
-) {
-    let (now, name) = (clock(step.time), wording.names.name(step.node));
-    for Sent { text, message, is_lost, peers } in sent.drain(..) {
-        for to in &peers {
-            if !is_lost {
-                transcript.in_flight.push((transcript.arrows.len(), message.clone()));
-            }
-            let (line, from, to) = (transcript.lines, step.node, *to);
-            transcript.arrows.push(Arrow { line, from, to, arrived: None });
-        }
-        let _ = writeln!(transcript, "{now} {name} > {}: {text}", wording.nodes(peers));
+impl<'a> TranscriptWriter<'a> {
+    pub(super) fn new(
+        script: &'a Script,
+        step: &'a Step<'a, Node>,
+        delivered: Vec<(NodeId, node::Message)>,
+    ) -> Self {
+        let wording = Wording { names: &script.nodes, view: step.machine.view() };
+        Self { script, step, wording, delivered, sent: Vec::new() }
     }
-}
 
-/// Removes the copies of a message to `peer` that were not lost, and returns their number.
-fn take_copies(
-    delivered: &mut Vec<(NodeId, node::Message)>,
-    peer: NodeId,
-    message: &node::Message,
-) -> usize {
-    let before = delivered.len();
-    delivered.retain(|(to, copy)| (*to, copy) != (peer, message));
-    before - delivered.len()
-}
+    pub(super) fn write(mut self, transcript: &mut Transcript) {
+        let prefix =
+            format!("{} {}", clock(self.step.time), self.script.nodes.name(self.step.node));
+        for effect in self.step.effects {
+            match effect {
+                Effect::Send { to, message } => {
+                    for peer in to.peers() {
+                        self.on_send(*peer, message);
+                    }
+                }
+                // The reports of the failure detector are left out.
+                Effect::Emit(node::Event::Peer { .. }) => {}
+                Effect::Emit(event) => {
+                    self.write_sent(&prefix, transcript);
+                    let _ = writeln!(transcript, "{prefix} ! {}", self.wording.event(event));
+                }
+                _ => {}
+            }
+        }
+        self.write_sent(&prefix, transcript);
+    }
 
-fn wording<'a>(script: &'a Script, view: Option<&'a View>) -> Wording<'a> {
-    Wording { names: &script.nodes, view }
+    /// Messages to several peers with the same text become one line.
+    fn on_send(&mut self, peer: NodeId, message: &node::Message) {
+        let is_copy = |(to, copy): &mut (NodeId, node::Message)| *to == peer && copy == message;
+        let copies = self.delivered.extract_if(.., is_copy).count();
+        let text = self.wording.message(message);
+        if !self.is_shown(protocol(message), kind(&text)) {
+            return;
+        }
+        let text = match copies {
+            0 => text + " (lost)",
+            1 => text,
+            _ => text + " (doubled)",
+        };
+        if let Some(same) = self.sent.iter_mut().find(|same| same.text == text) {
+            same.peers.push(peer);
+        } else {
+            let (message, is_lost, peers) = (message.clone(), copies == 0, vec![peer]);
+            self.sent.push(Sent { text, message, is_lost, peers });
+        }
+    }
+
+    fn write_sent(&mut self, prefix: &str, transcript: &mut Transcript) {
+        for Sent { text, message, is_lost, peers } in self.sent.drain(..) {
+            for to in &peers {
+                if !is_lost {
+                    transcript.in_flight.push((transcript.arrows.len(), message.clone()));
+                }
+                let (line, from, to) = (transcript.lines, self.step.node, *to);
+                transcript.arrows.push(Arrow { line, from, to, arrived: None });
+            }
+            let _ = writeln!(transcript, "{prefix} > {}: {text}", self.wording.nodes(peers));
+        }
+    }
+
+    fn is_shown(&self, protocol: &str, kind: &str) -> bool {
+        // Messages that accompany heartbeats are shown only by their kind.
+        let is_routine = matches!(kind, "stamp" | "beat" | "claim");
+        !is_routine && self.script.show.contains(protocol) || self.script.show.contains(kind)
+    }
 }
 
 /// Describes the locks and the message queue of a node.
 pub(super) fn status(script: &Script, status: &node::Status) -> Vec<String> {
-    let wording = wording(script, None);
+    let wording = Wording { names: &script.nodes, view: None };
     let mut lines = Vec::new();
     for known in status.lock.iter().flat_map(|lock| &lock.locks) {
         let token = if known.token { "at this node" } else { "elsewhere" };

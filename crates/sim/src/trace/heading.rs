@@ -151,17 +151,20 @@ fn describe(scenario: &Scenario, ScenarioPart { kind, number }: ScenarioPart) ->
         }
         Kind::Bursts => fault_plan.bursts.map_or_else(String::new, |bursts| {
             let Bursts { begin, end, loss } = bursts;
-            format!("links turn bad ({begin} of 1000), then lose {loss} of 1000 messages, then recover ({end})")
+            format!(
+                "links turn bad ({begin} of 1000), then lose {loss} of 1000 messages, \
+                 then recover ({end})"
+            )
         }),
         Kind::Blackout => {
-let Blackout { cut, reported_down, .. } = fault_plan.blackouts[number - 1];
+            let Blackout { cut, reported_down, .. } = fault_plan.blackouts[number - 1];
             let (from, to) = (scenario.name(cut.from), scenario.name(cut.to));
-let note = if reported_down.is_some() { "" } else { ", unnoticed" };
+            let note = if reported_down.is_some() { "" } else { ", unnoticed" };
             format!("{}  {from} → {to} is cut{note}", period(cut.since, cut.until))
         }
         Kind::Partition => {
-let Split { partition, report_delay } = &fault_plan.splits[number - 1];
-let note = if report_delay.is_some() { "" } else { ", unnoticed" };
+            let Split { partition, report_delay } = &fault_plan.splits[number - 1];
+            let note = if report_delay.is_some() { "" } else { ", unnoticed" };
             let shape = shape(scenario, &partition.shape);
             format!("{}  {shape}{note}", period(partition.since, partition.until))
         }
@@ -180,7 +183,7 @@ let note = if report_delay.is_some() { "" } else { ", unnoticed" };
             let Pause { node, at, span } = fault_plan.pauses[number - 1];
             format!("{}  {} stops", period(at, at + span), scenario.name(node))
         }
-Kind::Outage => outage(scenario, fault_plan.outages[number - 1]),
+        Kind::Outage => outage(scenario, number),
         Kind::Force => "at the end, an operator uses force during partitions".into(),
         Kind::Restore => "at the end, an operator restores backups during partitions".into(),
         Kind::PowerCut => power_cut(scenario, number),
@@ -188,10 +191,9 @@ Kind::Outage => outage(scenario, fault_plan.outages[number - 1]),
     }
 }
 
-fn outage(
-    scenario: &Scenario,
-    Outage { node, at, crash_point, span, keeps_disk }: Outage,
-) -> String {
+fn outage(scenario: &Scenario, number: usize) -> String {
+    let Outage { node, at, crash_point, span, keeps_disk } =
+        scenario.fault_plan.outages[number - 1];
     let how = match crash_point {
         None => "crashes",
         Some(CrashPoint::BetweenEffects) => "crashes in the middle of a step",
@@ -223,15 +225,9 @@ fn path_text(scenario: &Scenario, path: Path) -> String {
 }
 
 fn shape(scenario: &Scenario, shape: &Shape) -> String {
-    let names = |nodes: &[NodeId]| {
-        let names: Vec<&str> = nodes.iter().map(|node| scenario.name(*node)).collect();
-        names.join(",")
-    };
+    let names = |nodes: &Vec<NodeId>| scenario.names(nodes);
     match shape {
-        Shape::Islands(islands) => {
-            let islands: Vec<String> = islands.iter().map(|island| names(island)).collect();
-            islands.join(" | ")
-        }
+        Shape::Islands(islands) => islands.iter().map(names).collect::<Vec<_>>().join(" | "),
         Shape::Circle(nodes) => format!("only neighbors reach each other in {}", names(nodes)),
     }
 }
