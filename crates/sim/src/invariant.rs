@@ -107,9 +107,9 @@ pub(crate) struct End<'a> {
     /// The true time.
     time: Time,
     /// The locks whose tokens the node has.
-    tokens: &'a [LockName],
+    tokens: &'a [&'a LockName],
     /// The locks that the node remembers.
-    known: &'a [LockName],
+    known: &'a [&'a LockName],
     /// The true time until which the node considers its guards valid.
     lease_until: Time,
     /// Whether the instance crashed within the step.
@@ -154,29 +154,9 @@ trait Invariant {
     const ALLOWS_GAPS: bool = false;
 
     /// Checks one observation of the instance `who`. The `facts` already include it.
+    ///
+    /// Mark it `#[inline]`: it ignores most observations, and a call costs more than that.
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked;
-}
-
-/// The `dyn`-compatible form of [`Invariant`].
-trait AnyInvariant {
-    /// Returns the name, the source and the paper.
-    fn describe(&self) -> [&'static str; 3];
-    fn applies(&self, facts: &Facts) -> bool;
-    fn see(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked;
-}
-
-impl<I: Invariant> AnyInvariant for I {
-    fn describe(&self) -> [&'static str; 3] {
-        [I::NAME, I::SOURCE, I::PAPER]
-    }
-
-    fn applies(&self, facts: &Facts) -> bool {
-        I::ALLOWS_GAPS || !facts.has_gaps
-    }
-
-    fn see(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
-        if self.applies(facts) { self.check(who, seen, facts) } else { Ok(()) }
-    }
 }
 
 /// Facts about the history so far that several invariants need.
@@ -245,14 +225,15 @@ impl Invariants {
     }
 
     /// Returns the names of the invariants that are checked.
-    pub(crate) fn checked(&mut self) -> Vec<&'static str> {
-        let checked = self.table.all().into_iter().filter(|one| one.applies(&self.facts));
-        checked.map(|one| one.describe()[0]).collect()
+    pub(crate) fn checked(&self) -> Vec<&'static str> {
+        let checked =
+            PROPERTIES.iter().filter(|(_, allows_gaps)| *allows_gaps || !self.facts.has_gaps);
+        checked.map(|([name, ..], _)| *name).collect()
     }
 
     /// Returns the name, the source and the paper of each invariant.
     pub fn properties() -> Vec<[&'static str; 3]> {
-        Table::default().all().map(|one| one.describe()).into()
+        PROPERTIES.iter().map(|(texts, _)| *texts).collect()
     }
 
     /// Checks one step of the instance `who`.
@@ -262,57 +243,82 @@ impl Invariants {
         step: &Step<'_, P>,
     ) -> Result<(), Violation> {
         let (time, input) = (step.time, Seen::Input(&step.input));
-        let effects = step.effects.iter().filter_map(Seen::of);
+        self.see(who, time, input)?;
         // Skipping pure gossip saves time: inspecting a node costs more than most inputs. The
         // effects count too: a gossip message shows that its sender is up, which affects the lock.
-        let only_gossip = input.is_gossip() && effects.clone().all(Seen::is_gossip);
-        self.see(who, time, input, only_gossip)?;
-        for effect in effects {
-            self.see(who, time, effect, effect.is_gossip())?;
+        let mut only_gossip = input.is_gossip();
+        for effect in step.effects.iter().filter_map(Seen::of) {
+            self.see(who, time, effect)?;
+            only_gossip &= effect.is_gossip();
         }
         if only_gossip {
             return Ok(());
         }
-        let lock = step.machine.node().lock();
-        let tokens: Vec<LockName> =
-            lock.iter().flat_map(|lock| lock.tokens()).map(|(lock, _)| lock.clone()).collect();
-        let known: Vec<LockName> = lock.iter().flat_map(|lock| lock.known()).cloned().collect();
-        let lease = lock.map_or(Time::ZERO, |lock| lock.lease_until(step.clock.shows));
-        let lease_until = step.clock.when(time, lease);
-        let crashed = step.ended.is_some();
+        let (mut tokens, mut known, mut lease) = (Vec::new(), Vec::new(), Time::ZERO);
+        if let Some(lock) = step.machine.node().lock() {
+            tokens.extend(lock.tokens().map(|(name, _)| name));
+            known.extend(lock.known());
+            lease = lock.lease_until(step.clock.shows);
+        }
+        let (lease_until, crashed) = (step.clock.when(time, lease), step.ended.is_some());
         let end = End { time, tokens: &tokens, known: &known, lease_until, crashed };
-        self.see(who, time, Seen::End(&end), false)
+        self.see(who, time, Seen::End(&end))
     }
 
-    /// Passes an observation to the invariants that it can affect.
-    fn see(
-        &mut self,
-        who: Instance,
-        time: Time,
-        seen: Seen<'_>,
-        only_gossip: bool,
-    ) -> Result<(), Violation> {
+    fn see(&mut self, who: Instance, time: Time, seen: Seen<'_>) -> Result<(), Violation> {
         self.facts.see(who, seen);
-        let skipped = if only_gossip { Table::UNAFFECTED_BY_GOSSIP } else { 0 };
-        for one in self.table.all().into_iter().skip(skipped) {
-            if let Err(what) = one.see(who, seen, &self.facts) {
-                let [invariant, source, _] = one.describe();
-                return Err(Violation { invariant, source, time, node: who.node, what });
-            }
-        }
-        Ok(())
+        let checked = self.table.check(who, seen, &self.facts);
+        checked.map_err(|(invariant, source, what)| Violation {
+            invariant,
+            source,
+            time,
+            node: who.node,
+            what,
+        })
     }
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-struct Table {
-    peer_states: peer_states::PeerStates,
+/// An error has the name and the source of the violated invariant, and the details.
+type Verdict = Result<(), (&'static str, &'static str, String)>;
+
+/// Passes an observation to an invariant, unless it needs a complete history and there is none.
+#[inline]
+fn check<I: Invariant>(it: &mut I, who: Instance, seen: Seen<'_>, facts: &Facts) -> Verdict {
+    if facts.has_gaps && !I::ALLOWS_GAPS {
+        return Ok(());
+    }
+    it.check(who, seen, facts).map_err(|what| (I::NAME, I::SOURCE, what))
+}
+
+/// Declares a table with one field for each invariant, and checks them in this order. Trait objects
+/// would do the same, but their calls take more than a tenth of the time of a run.
+macro_rules! table {
+    ($($field:ident: $type:ty,)*) => {
+        #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+        struct Table {
+            $($field: $type,)*
+        }
+
+        impl Table {
+            fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Verdict {
+                $(check(&mut self.$field, who, seen, facts)?;)*
+                Ok(())
+            }
+        }
+
+        /// The name, the source and the paper of each invariant, and whether it allows gaps.
+        const PROPERTIES: &[([&str; 3], bool)] = &[$(
+            ([<$type>::NAME, <$type>::SOURCE, <$type>::PAPER], <$type>::ALLOWS_GAPS),
+        )*];
+    };
+}
+
+table! {
     one_chain: one_chain::OneChain,
     one_group: one_group::OneGroup,
     consent: consent::Consent,
     active_majority: active_majority::ActiveMajority,
     one_token: one_token::OneToken,
-    answers: answers::Answers,
     exclusion: exclusion::Exclusion,
     fences: fences::Fences,
     once_per_period: once_per_period::OncePerPeriod,
@@ -329,48 +335,11 @@ struct Table {
     view_synchrony: view_synchrony::ViewSynchrony,
     whole_snapshots: whole_snapshots::WholeSnapshots,
     durability: durability::Durability,
+    peer_states: peer_states::PeerStates,
+    answers: answers::Answers,
     no_duplicate_rumors: no_duplicate_rumors::NoDuplicateRumors,
     true_digests: true_digests::TrueDigests,
     kept_rumors: kept_rumors::KeptRumors,
     true_reach: true_reach::TrueReach,
     rumors_in_order: rumors_in_order::RumorsInOrder,
-}
-
-impl Table {
-    /// The number of invariants at the front of [`all`](Self::all) that gossip cannot violate.
-    const UNAFFECTED_BY_GOSSIP: usize = 21;
-
-    /// Returns the invariants in the order in which they are checked.
-    fn all(&mut self) -> [&mut dyn AnyInvariant; 28] {
-        [
-            &mut self.one_chain,
-            &mut self.one_group,
-            &mut self.consent,
-            &mut self.active_majority,
-            &mut self.one_token,
-            &mut self.exclusion,
-            &mut self.fences,
-            &mut self.once_per_period,
-            &mut self.recorded,
-            &mut self.ring_order,
-            &mut self.bounded_turns,
-            &mut self.circulation,
-            &mut self.one_order,
-            &mut self.integrity,
-            &mut self.causal_order,
-            &mut self.kept_clocks,
-            &mut self.true_receipts,
-            &mut self.uniformity,
-            &mut self.view_synchrony,
-            &mut self.whole_snapshots,
-            &mut self.durability,
-            &mut self.peer_states,
-            &mut self.answers,
-            &mut self.no_duplicate_rumors,
-            &mut self.true_digests,
-            &mut self.kept_rumors,
-            &mut self.true_reach,
-            &mut self.rumors_in_order,
-        ]
-    }
 }

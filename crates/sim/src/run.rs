@@ -372,7 +372,7 @@ impl Reaction {
             node::Event::Gossip(event) => Some(event.clone()),
             _ => None,
         });
-        let has_left = step.events().any(|event| *event == node::Event::LeaveDone);
+        let has_left = step.events().any(|event| matches!(event, node::Event::LeaveDone));
         Self { commands, links: links.collect(), has_started, has_left }
     }
 }

@@ -142,7 +142,8 @@ enum State<P: Protocol> {
 struct Scheduled<P: Protocol> {
     node: usize,
     generation: u32,
-    kind: Event<P>,
+    /// Boxed, because it is large, and is moved several times.
+    kind: Box<Event<P>>,
 }
 
 enum Event<P: Protocol> {
@@ -354,7 +355,7 @@ impl<P: Protocol> Simulator<P> {
 
     fn schedule(&mut self, time: Time, node: usize, kind: Event<P>) {
         let generation = self.nodes[node].generation;
-        self.queue.push(time.max(self.now), Scheduled { node, generation, kind });
+        self.queue.push(time.max(self.now), Scheduled { node, generation, kind: Box::new(kind) });
     }
 
     /// Turns a due event into an input, unless it is obsolete, or its node is suspended.
@@ -365,7 +366,7 @@ impl<P: Protocol> Simulator<P> {
             return None;
         }
         let slot = &mut self.nodes[event.node];
-        match (&mut slot.state, &event.kind) {
+        match (&mut slot.state, &*event.kind) {
             (State::Absent, Event::Input(Input::Start(_))) => slot.state = State::Running,
             (State::Absent, _) => return None,
             (State::Paused(waiting), Event::Wake) => {
@@ -387,7 +388,7 @@ impl<P: Protocol> Simulator<P> {
             }
             (State::Running, _) => {}
         }
-        match event.kind {
+        match *event.kind {
             Event::Input(input) => Some(input),
             Event::Message { from, message, .. } => {
                 Some(Input::Message { from: self.nodes[from].id, message })

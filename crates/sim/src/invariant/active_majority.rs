@@ -35,6 +35,7 @@ impl Invariant for ActiveMajority {
         "docs/protocols/token-ring.md, bootstrap: used once a majority is active (V8)";
     const PAPER: &str = "Gifford 1979: quorums intersect";
 
+    #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
         match seen {
             Seen::Input(Input::Message {

@@ -32,6 +32,7 @@ impl Invariant for Answers {
     const PAPER: &str = "Herlihy and Wing 1990: each call has one response";
     const ALLOWS_GAPS: bool = true;
 
+    #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         if let Seen::Input(Input::Command(command)) = seen
             && let Some(request) = request(command)

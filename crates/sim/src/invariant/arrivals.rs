@@ -64,17 +64,17 @@ impl Arrivals {
                 }
             }
             Seen::Sent(_, node::Message::Order(message)) => {
-                if let Some(member) = self.member(who, message.view)
-                    && let Body::Data { sequence, .. } = message.body
+                if let Body::Data { sequence, .. } = message.body
+                    && let Some(member) = self.member(who, message.view)
                 {
                     member.sent = member.sent.max(sequence);
                 }
             }
             Seen::Sent(_, node::Message::Change(message)) => {
                 use change::Body::{Accepted, Prepare, Promise};
-                let promises =
-                    matches!(message.body, Promise { .. } | Prepare { .. } | Accepted { .. });
-                if let Some(member) = self.member(who, message.view).filter(|_| promises) {
+                if let Promise { .. } | Prepare { .. } | Accepted { .. } = message.body
+                    && let Some(member) = self.member(who, message.view)
+                {
                     member.listens = false;
                 }
             }

@@ -48,6 +48,7 @@ impl Invariant for BoundedTurns {
     const SOURCE: &str = "docs/protocols/token-ring.md: bounded waiting; on demand (§5, rule 3)";
     const PAPER: &str = "Lamport 1974: bounded bypass";
 
+    #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
         match seen {
             Seen::Sent(to, node::Message::Lock(message)) => self.on_send(who, to, message, facts),

@@ -43,6 +43,7 @@ impl Invariant for CausalOrder {
     const SOURCE: &str = "docs/protocols/multicast.md: FIFO and causal order";
     const PAPER: &str = "Lamport 1978: happened before; Birman, Schiper and Stephenson 1991";
 
+    #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
         match seen {
             Seen::Input(_) => self.pending = None,

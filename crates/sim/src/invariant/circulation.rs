@@ -23,6 +23,7 @@ impl Invariant for Circulation {
         "docs/protocols/token-ring.md, circulating mode: each hop once, and counted";
     const PAPER: &str = "Le Lann 1977: the circulating token";
 
+    #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
         let Seen::Emitted(&node::Event::Lock(Event::Token { view, hop, from })) = seen else {
             return Ok(());

@@ -37,6 +37,7 @@ impl Invariant for Consent {
     const SOURCE: &str = "docs/protocols/token-ring.md, bootstrap: all members consent (V8, S3)";
     const PAPER: &str = "Chang and Roberts 1979: an election on a ring; Gray 1978: unanimous votes";
 
+    #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         match seen {
             Seen::Input(input) => self.on_input(who, input),
@@ -90,7 +91,7 @@ impl Consent {
 
     fn on_consent(&mut self, who: Instance, start: Start, path: &[Step]) -> Checked {
         let Some(own) = path.last().filter(|step| step.life == who.id) else {
-            return Err(format!("sends on a walk without a step of its own: {path:?}"));
+            return Err(format!("passes on a ring discovery without a step of its own: {path:?}"));
         };
         self.positions.insert(own.position, who.node);
         let voter = self.voter(who);

@@ -48,6 +48,7 @@ impl Invariant for Durability {
     const SOURCE: &str = "docs/protocols/multicast.md: writing ahead (T9)";
     const PAPER: &str = "Mohan et al. 1992: write-ahead logging";
 
+    #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         match seen {
             Seen::Input(Input::Start(saved)) => {

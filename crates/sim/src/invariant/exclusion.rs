@@ -50,6 +50,7 @@ impl Invariant for Exclusion {
     const SOURCE: &str = "docs/protocols/token-ring.md: exclusion (H5, H6, H7; the lease rule)";
     const PAPER: &str = "Dijkstra 1965: mutual exclusion; Gray and Cheriton 1989: leases";
 
+    #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         match seen {
             Seen::Emitted(node::Event::Lock(event)) => self.on_event(who, event),

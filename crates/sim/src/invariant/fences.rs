@@ -22,6 +22,7 @@ impl Invariant for Fences {
     const SOURCE: &str = "docs/protocols/token-ring.md: fences (H10)";
     const PAPER: &str = "Burrows 2006 (Chubby), 2.4: sequencers";
 
+    #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
         let Seen::Emitted(node::Event::Lock(Event::Granted { lock, fence, .. })) = seen else {
             return Ok(());

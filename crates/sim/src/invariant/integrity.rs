@@ -36,6 +36,7 @@ impl Invariant for Integrity {
     const SOURCE: &str = "docs/protocols/multicast.md: integrity, FIFO order (T8, T10)";
     const PAPER: &str = "Hadzilacos and Toueg 1994: integrity, FIFO order";
 
+    #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
         match seen {
             Seen::Input(Input::Command(node::Command::Order(Command::Send {

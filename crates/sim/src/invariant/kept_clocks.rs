@@ -29,6 +29,7 @@ impl Invariant for KeptClocks {
     const PAPER: &str = "Lamport 1978, rules IR1 and IR2";
     const ALLOWS_GAPS: bool = true;
 
+    #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
         let Seen::Sent(_, node::Message::Order(message)) = seen else {
             return Ok(());

@@ -25,6 +25,7 @@ impl Invariant for KeptRumors {
         "docs/protocols/gossip.md, Retention and back-pressure: three kinds are never dropped";
     const PAPER: &str = "Demers et al. 1987: a rumor is kept until it is known to be known";
 
+    #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         match seen {
             Seen::Input(Input::Message { message: node::Message::Gossip(message), .. }) => {

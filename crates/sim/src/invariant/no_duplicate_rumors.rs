@@ -24,6 +24,7 @@ impl Invariant for NoDuplicateRumors {
     const SOURCE: &str = "docs/protocols/gossip.md: once";
     const PAPER: &str = "Demers et al. 1987; Leitão, Pereira and Rodrigues 2007 (Plumtree)";
 
+    #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         let own = who.origin();
         match seen {

@@ -42,6 +42,7 @@ impl Invariant for OncePerPeriod {
     const SOURCE: &str = "docs/protocols/jobs.md: J1 to J7";
     const PAPER: &str = "Attiya, Bar-Noy and Dolev 1995: a read returns the last completed write";
 
+    #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         match seen {
             Seen::Input(Input::Command(node::Command::Jobs(command))) => {

@@ -45,6 +45,7 @@ impl Invariant for OneChain {
     const PAPER: &str = "Lamport 2001 (Paxos); Birman and Joseph 1987: one sequence of views";
     const ALLOWS_GAPS: bool = true;
 
+    #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         match seen {
             Seen::Emitted(node::Event::View { view, joins, loss, position }) => {

@@ -44,6 +44,7 @@ impl Invariant for OneGroup {
     const PAPER: &str = "Birman and Joseph 1987: one sequence of views";
     const ALLOWS_GAPS: bool = true;
 
+    #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         match seen {
             Seen::Saved(record) => self.on_save(who, record),

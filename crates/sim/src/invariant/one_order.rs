@@ -29,6 +29,7 @@ impl Invariant for OneOrder {
     const PAPER: &str = "Défago, Schiper and Urbán 2004, section 2: uniform total order";
     const ALLOWS_GAPS: bool = true;
 
+    #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
         match seen {
             Seen::Emitted(node::Event::View { view, joins: false, position, .. })

@@ -47,8 +47,8 @@ impl Invariant for OneToken {
         "docs/protocols/token-ring.md: one token per lock and view; passing (H1, H9, H17)";
     const PAPER: &str = "Le Lann 1977; Suzuki and Kasami 1985";
 
+    #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
-        let view = facts.views.number(who);
         match seen {
             Seen::Input(input) => self.arrived = arrival(who.node, input),
             Seen::Sent(to, node::Message::Lock(message)) => {
@@ -56,7 +56,7 @@ impl Invariant for OneToken {
                 for to in to.peers() {
                     let pass =
                         Pass { view: message.view, from: who.node, to: *to, number: *number };
-                    let is_current = view == Some(pass.view);
+                    let is_current = facts.views.number(who) == Some(pass.view);
                     ensure!(is_current, "passes {lock} in a view that it does not use: {pass:?}");
                     self.on_pass(pass, lock, token.sequence)?;
                 }
@@ -64,7 +64,7 @@ impl Invariant for OneToken {
             // A crashed node keeps its tokens: no other node may have them. A pass that it had
             // not sent yet never left it.
             Seen::End(end) if !end.crashed => {
-                self.on_tokens(who, view, end.tokens)?;
+                self.on_tokens(who, facts.views.number(who), end.tokens)?;
                 self.arrived = None;
             }
             _ => {}
@@ -80,25 +80,25 @@ impl OneToken {
             ensure!(is_same, "{pass:?} carried {first:?} and now {lock}, {sequence}");
             return Ok(());
         }
-        self.expect_at(pass.from, pass.view, lock, "passes on")?;
+        self.move_token(pass.from, pass.view, lock, Place::Passed(pass))?;
         self.passes.insert(pass, (lock.clone(), sequence));
-        self.places.insert((pass.view, lock.clone()), Place::Passed(pass));
         Ok(())
     }
 
-    fn on_tokens(&mut self, who: Instance, view: Option<u64>, held: &[LockName]) -> Checked {
+    fn on_tokens(&mut self, who: Instance, view: Option<u64>, held: &[&LockName]) -> Checked {
         let node = who.node;
-        let before = self.held.insert(who, held.to_vec()).unwrap_or_default();
-        let Some(view) = view else {
-            ensure!(held.is_empty(), "{node} has a token of {} without using a view", held[0]);
-            return Ok(());
-        };
         for lock in held {
-            self.expect_at(node, view, lock, "has")?;
-            self.places.insert((view, lock.clone()), Place::At(node));
+            let without_view = || format!("{node} has a token of {lock} without using a view");
+            self.move_token(node, view.ok_or_else(without_view)?, lock, Place::At(node))?;
         }
-        for lock in before.iter().filter(|lock| !held.contains(lock)) {
-            if let Some(place) = self.places.get_mut(&(view, lock.clone()))
+        let before = self.held.entry(who).or_default();
+        if before.iter().eq(held.iter().copied()) {
+            return Ok(());
+        }
+        let before = core::mem::replace(before, held.iter().copied().cloned().collect());
+        let Some(view) = view else { return Ok(()) };
+        for lock in before.into_iter().filter(|lock| !held.contains(&lock)) {
+            if let Some(place) = self.places.get_mut(&(view, lock))
                 && *place == Place::At(node)
             {
                 *place = Place::Retired;
@@ -107,12 +107,13 @@ impl OneToken {
         Ok(())
     }
 
-    /// Checks whether the token of `lock` can be at `node` now.
-    fn expect_at(&self, node: NodeId, view: u64, lock: &LockName, verb: &str) -> Checked {
-        match self.places.get(&(view, lock.clone())) {
+    /// Checks whether the token of `lock` can be at `node` now, and notes its next place.
+    fn move_token(&mut self, node: NodeId, view: u64, lock: &LockName, next: Place) -> Checked {
+        let verb = if next == Place::At(node) { "has" } else { "passes on" };
+        match self.places.insert((view, lock.clone()), next) {
             None | Some(Place::Retired) => Ok(()),
-            Some(Place::At(there)) if *there == node => Ok(()),
-            Some(Place::Passed(pass)) if self.arrived == Some(*pass) => Ok(()),
+            Some(Place::At(there)) if there == node => Ok(()),
+            Some(Place::Passed(pass)) if self.arrived == Some(pass) => Ok(()),
             Some(elsewhere) => Err(format!(
                 "{node} {verb} a token of {lock} in view {view}, but the token is {elsewhere:?}"
             )),

@@ -32,6 +32,7 @@ impl Invariant for PeerStates {
     const SOURCE: &str = "crates/core/src/detector.rs: up, suspect, down, left";
     const PAPER: &str = "Chandra and Toueg 1996: a detector may be wrong";
 
+    #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         match seen {
             Seen::Input(input) => {

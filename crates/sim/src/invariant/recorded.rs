@@ -31,13 +31,20 @@ impl Invariant for Recorded {
     const PAPER: &str =
         "Suzuki and Kasami 1985; Naimi, Trehel and Arnold 1996: requests along the last passes";
 
+    #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
-        let Some(view) = facts.views.of(who) else { return Ok(()) };
         match seen {
-            Seen::Sent(to, node::Message::Lock(message)) => {
+            Seen::Sent(to, node::Message::Lock(message))
+                if let Some(view) = facts.views.of(who) =>
+            {
                 self.on_send(who, view, to, &message.body)?;
             }
-            Seen::End(end) if !end.crashed => self.on_end(who, view.number, end),
+            Seen::End(end)
+                if !end.crashed
+                    && let Some(view) = facts.views.number(who) =>
+            {
+                self.on_end(who, view, end);
+            }
             _ => {}
         }
         Ok(())
@@ -71,27 +78,22 @@ impl Recorded {
         Ok(())
     }
 
-    fn record(
-        &mut self,
-        who: Instance,
-        view: &View,
-        lock: &LockName,
-        position: usize,
-        number: u64,
-    ) {
+    fn record(&mut self, who: Instance, view: &View, lock: &LockName, at: usize, number: u64) {
         let newest = self.records.entry((view.number, who, lock.clone()));
-        let newest = &mut newest.or_insert_with(|| vec![0; view.len()])[position];
+        let newest = &mut newest.or_insert_with(|| vec![0; view.len()])[at];
         *newest = number.max(*newest);
     }
 
     /// Drops the records that the node has dropped.
     fn on_end(&mut self, who: Instance, number: u64, end: &End<'_>) {
-        let known = end.known.iter().map(|lock| (lock.clone(), end.tokens.contains(lock)));
-        let Some((before, known)) = self.known.insert(who, (number, known.collect())) else {
+        let now = end.known.iter().map(|lock| (*lock, end.tokens.contains(lock)));
+        let last = self.known.entry(who).or_default();
+        if last.0 == number && last.1.iter().map(|(lock, has)| (lock, *has)).eq(now.clone()) {
             return;
-        };
-        let forgotten =
-            known.into_iter().filter(|(lock, _)| end.known.binary_search(lock).is_err());
+        }
+        let now = now.map(|(lock, has_token)| (lock.clone(), has_token)).collect();
+        let (before, known) = core::mem::replace(last, (number, now));
+        let forgotten = known.into_iter().filter(|(lock, _)| !end.known.contains(&lock));
         for (lock, had_token) in forgotten.filter(|_| before == number) {
             self.records.remove(&(number, who, lock.clone()));
             if let Some(token) = self.tokens.get_mut(&(number, lock)).filter(|_| had_token) {

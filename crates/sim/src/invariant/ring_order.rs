@@ -29,6 +29,7 @@ impl Invariant for RingOrder {
     const SOURCE: &str = "docs/protocols/token-ring.md, on demand (§5, rule 3; H16)";
     const PAPER: &str = "Le Lann 1977; Suzuki and Kasami 1985: the token's two vectors";
 
+    #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
         match seen {
             Seen::Input(input) => {

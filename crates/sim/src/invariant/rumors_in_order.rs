@@ -21,6 +21,7 @@ impl Invariant for RumorsInOrder {
     const PAPER: &str = "Hadzilacos and Toueg 1994: FIFO order";
     const ALLOWS_GAPS: bool = true;
 
+    #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         let Seen::Emitted(node::Event::Gossip(Event::InOrder { missed, heard })) = seen else {
             return Ok(());

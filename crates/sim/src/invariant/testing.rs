@@ -60,13 +60,14 @@ impl<I: Invariant + Clone> History<I> {
     }
 
     fn check(&mut self, (n, line): &(u64, Line)) -> Checked {
-        let end;
+        let (end, names): (_, Vec<&LockName>);
         let seen = match *line {
             Line::Input(ref input) => Seen::Input(input),
             Line::Effect(ref effect) => Seen::of(effect).unwrap(),
             Line::End { ref tokens, time, lease_until, crashed } => {
                 let (time, lease_until) = (Time::from_nanos(time), Time::from_nanos(lease_until));
-                end = End { time, tokens, known: tokens, lease_until, crashed };
+                names = tokens.iter().collect();
+                end = End { time, tokens: &names, known: &names, lease_until, crashed };
                 Seen::End(&end)
             }
         };

@@ -29,6 +29,7 @@ impl Invariant for TrueDigests {
     const PAPER: &str = "Demers et al. 1987, 1.3: anti-entropy";
     const ALLOWS_GAPS: bool = true;
 
+    #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         match seen {
             Seen::Input(Input::Command(node::Command::Gossip(Command::Publish {

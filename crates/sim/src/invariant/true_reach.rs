@@ -20,6 +20,7 @@ impl Invariant for TrueReach {
     const SOURCE: &str = "docs/protocols/gossip.md: followed rumors";
     const PAPER: &str = "Segall 1983: propagation of information with feedback";
 
+    #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         let Seen::Emitted(node::Event::Gossip(event)) = seen else { return Ok(()) };
         match event {

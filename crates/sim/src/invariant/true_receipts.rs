@@ -14,6 +14,7 @@ impl Invariant for TrueReceipts {
     const SOURCE: &str = "docs/protocols/multicast.md, T2: vectors are absolute within the view";
     const PAPER: &str = "Amir et al. 1995 (Totem): safe delivery needs true receipts";
 
+    #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
         let Seen::Sent(_, node::Message::Order(message)) = seen else { return Ok(()) };
         let Facts { views, arrivals, .. } = facts;

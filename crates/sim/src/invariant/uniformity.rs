@@ -25,6 +25,7 @@ impl Invariant for Uniformity {
     const SOURCE: &str = "docs/protocols/multicast.md: uniform agreement (T3)";
     const PAPER: &str = "Hadzilacos and Toueg 1994: uniform agreement";
 
+    #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
         match seen {
             Seen::Input(_) => self.pending = None,

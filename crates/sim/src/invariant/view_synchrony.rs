@@ -28,6 +28,7 @@ impl Invariant for ViewSynchrony {
     const PAPER: &str =
         "Birman and Joseph 1987; Chockler, Keidar and Vitenberg 2001: virtual synchrony";
 
+    #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
         match seen {
             Seen::Emitted(&node::Event::View { ref view, joins, loss, position }) => {

@@ -25,6 +25,7 @@ impl Invariant for WholeSnapshots {
     const PAPER: &str =
         "Schneider 1990, section 6: a new replica gets a state between two requests";
 
+    #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         match seen {
             Seen::Input(Input::Command(node::Command::Order(Command::Snapshot {

@@ -293,7 +293,7 @@ impl<P: SystemUnderTest, R: Read> History<P, R> {
     }
 
     /// Returns the names of the invariants that are still checked.
-    pub fn checked(&mut self) -> Vec<&'static str> {
+    pub fn checked(&self) -> Vec<&'static str> {
         self.invariants.checked()
     }
 }

@@ -20,15 +20,11 @@ use roundelay_core::{
     tokenring::{Access, LockName, Mode, Wait},
 };
 
-/// The name of the random stream for durable logs.
+// The names of the separate random streams.
 const DURABLE: u64 = 0x6475_7261_626c_6521;
-/// The name of the random stream for power cuts.
 const POWER: u64 = 0x706f_7765_7263_7574;
-/// The name of the random stream for applications that stop reading.
 const STALL: u64 = 0x7374_616c_6c65_6421;
-/// The name of the random stream for crash loops.
 const CRASH_LOOP: u64 = 0x6372_6173_685f_6c70;
-/// The name of the random stream for operators.
 const OPERATOR: u64 = 0x6861_6e64_735f_6f6e;
 
 impl Scenario {
