@@ -1,7 +1,7 @@
-//! The errors of requests whose agent exits before it can answer.
+//! What a sender learns if the group cannot order its message.
 
 use crate::harness::{
-    Group, SOON,
+    Group, PROGRAM, SOON,
     calls::{connect, v1},
     ms,
 };
@@ -34,4 +34,16 @@ async fn unconfirmed_message_has_unknown_outcome() {
     let outcome = error.metadata().get(OUTCOME).expect("the agent itself has answered");
     assert_eq!(outcome, "unknown", "{error}");
     group[1].exit_code();
+}
+
+#[test]
+fn waiting_message_is_no_error() {
+    let mut group = Group::joined(2, "");
+    group.kill(&[0]);
+    group[1].find_quorum("lost");
+    let script = format!("-e -c exec '{PROGRAM}' send late --agent {} 2>&1", group.address(1));
+    let mut sender = group.dir.start_other("sh", &script);
+    assert!(sender.line().starts_with("the message is waiting: "));
+    group.start(0, "--data-dir $NAME");
+    sender.expect_exit(0);
 }
