@@ -3,7 +3,8 @@
 use super::types::{Body, Report};
 use crate::{
     multicast::Holder,
-    view::{Ballot, Value, View, positions::contains},
+    view::positions::{contains, set_of},
+    view::{Ballot, Value, View},
 };
 use alloc::{boxed::Box, collections::BTreeMap, vec::Vec};
 
@@ -118,7 +119,7 @@ impl Proposer {
 
     /// The members that have promised.
     pub(super) fn promised(&self) -> u64 {
-        self.promises.keys().map(|position| 1 << position).sum()
+        set_of(self.promises.keys().copied())
     }
 
     /// The reports by position.

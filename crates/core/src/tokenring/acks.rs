@@ -10,6 +10,7 @@ use super::{
     state::{Cx, TokenRing},
     types::{Body, LockName, Received, Timer},
 };
+use crate::view::positions::each;
 use core::time::Duration;
 
 impl TokenRing {
@@ -62,8 +63,7 @@ impl TokenRing {
         }
         for name in self.unconfirmed.drain(..) {
             let Some(lock) = self.locks.get_mut(&name) else { continue };
-            let unconfirmed = core::mem::take(&mut lock.unconfirmed);
-            for position in (0..ring.links.len()).filter(|p| unconfirmed >> p & 1 == 1) {
+            for position in each(core::mem::take(&mut lock.unconfirmed)) {
                 // If the token has left, the requester repeats its request to the next holder.
                 if let Some(number) = lock.waiting_request(position) {
                     ring.send(position, Body::Recorded { lock: name.clone(), number }, cx);

@@ -5,6 +5,7 @@ use crate::{
     id::{hash64, mix64},
     rules,
     view::View,
+    view::positions::{each, set_of},
 };
 use alloc::vec::Vec;
 
@@ -15,7 +16,7 @@ use alloc::vec::Vec;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Homes {
     /// One bit per position.
-    positions: u64,
+    pub(super) positions: u64,
     /// Whether only the older half are homes, and a token waits only for the loss that concerns it.
     pub(super) are_older_half: bool,
 }
@@ -28,8 +29,7 @@ impl Homes {
             by_age.sort_by_key(|position| view.members[*position].incarnation);
             by_age.truncate(view.len().div_ceil(2));
         }
-        let positions = by_age.into_iter().fold(0, |all, position| all | 1 << position);
-        Self { positions, are_older_half }
+        Self { positions: set_of(by_age), are_older_half }
     }
 
     /// The home of a lock: the one with the largest hash of lock and member (rendezvous hashing, Thaler and
@@ -37,11 +37,7 @@ impl Homes {
     pub(super) fn home(self, view: &View, name: &LockName) -> usize {
         let lock = hash64(name.as_str().as_bytes());
         let weight = |p: &usize| mix64(lock ^ view.members[*p].id.raw());
-        self.positions(view).max_by_key(weight).expect("a view has members")
-    }
-
-    pub(super) fn positions(self, view: &View) -> impl Iterator<Item = usize> + use<> {
-        (0..view.len()).filter(move |position| self.positions >> position & 1 == 1)
+        each(self.positions).max_by_key(weight).expect("a view has members")
     }
 }
 

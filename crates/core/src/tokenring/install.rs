@@ -15,7 +15,7 @@ use super::{
 use crate::{
     mutation::Mutation,
     time::{Time, longest_elsewhere},
-    view::View,
+    view::{View, positions::set_of},
 };
 use alloc::{
     collections::{BTreeMap, BTreeSet},
@@ -285,7 +285,7 @@ fn order(view: &View, me: usize) -> Vec<usize> {
 impl Known {
     fn of(lock: &LockName, token: &Token) -> Self {
         let Token { sequence, hops, fresh, kind, .. } = *token;
-        let taken = token.taken.iter().fold(0, |all, taken| all | 1 << taken.at);
+        let taken = set_of(token.taken.iter().map(|taken| taken.at.into()));
         Self { lock: lock.clone(), sequence, hops, fresh, kind, taken }
     }
 }

@@ -5,7 +5,7 @@
 //! earlier. Only readings of the same clock are compared, so a delayed message cannot extend the
 //! lease (H5).
 
-use crate::{time::Time, view::View};
+use crate::{time::Time, view::View, view::positions::set_of};
 use alloc::{vec, vec::Vec};
 use core::time::Duration;
 
@@ -65,9 +65,8 @@ impl Lease {
     /// Returns the newest reading that a quorum has returned. The own vote is never older.
     fn newest_at_quorum(&self, view: &View, me: usize) -> Option<Time> {
         let is_enough = |since: Time| {
-            let has_returned = |p: &usize| *p != me && self.returned[*p] >= since;
-            let quorum = (0..view.len()).filter(has_returned).fold(1 << me, |all, p| all | 1 << p);
-            view.is_quorum(quorum)
+            let has_returned = |p: &usize| *p == me || self.returned[*p] >= since;
+            view.is_quorum(set_of((0..view.len()).filter(has_returned)))
         };
         let returned = self.returned.iter().copied().filter(|reading| *reading > Time::ZERO);
         returned.filter(|reading| is_enough(*reading)).max()

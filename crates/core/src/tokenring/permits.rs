@@ -11,7 +11,7 @@ use super::{
     state::{Cx, Ring, TokenRing},
     types::{Access, Body, Kind, LockName, PERMITS_MAX, Permits, Refusal, Taken, Timer, Token},
 };
-use crate::view::Member;
+use crate::view::{Member, positions::contains};
 use alloc::vec::Vec;
 
 /// A member that has answered a recall reports the end of each permit without being asked. The
@@ -62,7 +62,7 @@ impl Lock {
     /// Returns whether all members that the token lists have answered the recall.
     fn is_answered(&self) -> bool {
         let answered = self.recall.map_or(0, |recall| recall.answered);
-        self.token.iter().flat_map(|token| &token.taken).all(|taken| answered >> taken.at & 1 == 1)
+        self.token.iter().flat_map(|token| &token.taken).all(|it| contains(answered, it.at.into()))
     }
 
     /// Returns the first permit that is not in use.

@@ -4,6 +4,7 @@ use super::{
     homes::Homes,
     types::{Kind, Known, LockName, Mode, Permits, Placed, Placement, Received, Report, Taken},
 };
+use crate::view::positions::{each, set_of};
 use crate::{Context, Protocol, view::View};
 use alloc::{
     collections::{BTreeMap, BTreeSet},
@@ -38,7 +39,7 @@ impl Placement {
     pub fn next(view: &View, old: &Self, reports: &[Option<(&Report, bool)>], next: &View) -> Self {
         let (homes, next_homes) = (Homes::new(view), Homes::new(next));
         let merge = Merge { view, reports, next, homes, next_homes };
-        let lost = (0..view.len()).filter(|p| merge.is_lost(*p)).fold(0, |all, p| all | 1 << p);
+        let lost = set_of((0..view.len()).filter(|p| merge.is_lost(*p)));
         let unknown_fresh = match (homes.are_older_half, next_homes.are_older_half) {
             (true, true) => merge.has_lost_home(),
             // A member of version 0.1 does not remember when the last home was lost.
@@ -161,7 +162,7 @@ impl<'a> Merge<'a> {
 
     /// Returns whether some home has not reported which locks it knows.
     fn has_lost_home(&self) -> bool {
-        self.homes.positions(self.view).any(|home| self.report(home).is_none())
+        each(self.homes.positions).any(|home| self.report(home).is_none())
     }
 
     /// Places the token where it was found, or a new one at the home of the lock.

@@ -5,6 +5,11 @@ pub(crate) fn all(n: usize) -> u64 {
     u64::MAX >> (64 - n)
 }
 
+/// The set of these positions.
+pub(crate) fn set_of(positions: impl IntoIterator<Item = usize>) -> u64 {
+    positions.into_iter().fold(0, |set, position| set | 1 << position)
+}
+
 pub(crate) fn contains(set: u64, position: usize) -> bool {
     set >> position & 1 == 1
 }
@@ -16,5 +21,5 @@ pub(crate) fn each(set: u64) -> impl Iterator<Item = usize> {
 
 /// The positions of a set that meet a condition.
 pub(crate) fn select(set: u64, condition: impl Fn(usize) -> bool) -> u64 {
-    each(set).filter(|position| condition(*position)).map(|position| 1 << position).sum()
+    set_of(each(set).filter(|position| condition(*position)))
 }
