@@ -12,7 +12,7 @@ mod machine;
 mod outsiders;
 mod state;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 pub use state::Bootstrap;
 

@@ -31,7 +31,7 @@ mod proposer;
 mod recovery;
 mod state;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod triggers;
 mod types;
 mod validity;

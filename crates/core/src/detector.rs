@@ -344,30 +344,31 @@ impl Protocol for Detector {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{protocol::Effect, testing::effects_of};
+    use crate::protocol::Effect;
+    use crate::testing::{Driver, messages, seconds};
     use core::ops::RangeInclusive;
 
     const PEER: NodeId = NodeId::from_raw(7);
     const HEARD: InputOf<Detector> = Input::Command(Command::Heard(PEER));
 
     /// Returns a detector whose peer came up at time zero.
-    fn connected() -> Detector {
+    fn connected() -> Driver<Detector> {
         let (heartbeat, suspect_min) = (Duration::from_secs(1), Duration::from_secs(3));
-        let mut detector = Detector::new(Config { heartbeat, suspect_min });
+        let mut detector = Driver::of(Detector::new(Config { heartbeat, suspect_min }));
         detector.changes(0, Input::Start(None));
         assert_eq!(detector.changes(0, Input::LinkUp(PEER)), [State::Up]);
         detector
     }
 
-    impl Detector {
+    impl Driver<Detector> {
         /// Returns the state changes that `input` causes at this second.
-        fn changes(&mut self, second: u64, input: InputOf<Self>) -> Vec<State> {
-            let effects = effects_of(self, Time::ZERO + Duration::from_secs(second), input);
+        fn changes(&mut self, second: u64, input: InputOf<Detector>) -> Vec<State> {
+            self.now = seconds(second);
             let state = |effect| match effect {
                 Effect::Emit(Event::Changed { peer: PEER, state }) => Some(state),
                 _ => None,
             };
-            effects.into_iter().filter_map(state).collect()
+            self.handle(input).into_iter().filter_map(state).collect()
         }
 
         fn ticks(&mut self, seconds: RangeInclusive<u64>) -> Vec<State> {
@@ -426,20 +427,13 @@ mod tests {
         let ms = |ms: u64| Time::from_nanos(ms * 1_000_000);
         let mut detectors = [connected(), connected()];
         let clock = [ms(5), ms(u64::from(u32::MAX) / 1000 - 2000)];
-        let mut input = |node: usize, at: u64, input: InputOf<Detector>| {
-            let now = clock[node] + Duration::from_millis(at);
-            let effects = effects_of(&mut detectors[node], now, input);
-            let sent = effects.into_iter().find_map(|effect| match effect {
-                Effect::Send { message, .. } => Some(message),
-                _ => None,
-            });
-            (sent, detectors[node].latency())
-        };
         for second in 1..=6 {
             for (node, other, at) in [(0, 1, 1000 * second), (1, 0, 1000 * second + 400)] {
-                let message = input(node, at, Input::Timer(Timer::Tick)).0.unwrap();
-                let heard = Input::Message { from: PEER, message };
-                let (_, latency) = input(other, at + 30, heard);
+                detectors[node].now = clock[node] + Duration::from_millis(at);
+                let (_, message) = messages(detectors[node].fire(Timer::Tick)).next().unwrap();
+                detectors[other].now = clock[other] + Duration::from_millis(at + 30);
+                detectors[other].handle(Input::Message { from: PEER, message });
+                let latency = detectors[other].machine.latency();
                 let known = second > 1 || node == 1;
                 assert_eq!(latency, known.then_some(Duration::from_millis(30)), "{second}");
             }

@@ -30,7 +30,7 @@ mod pruning;
 mod sequences;
 mod store;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod topic;
 mod types;
 

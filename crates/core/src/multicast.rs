@@ -34,7 +34,7 @@ mod snapshot;
 mod state;
 mod stream;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod timeout;
 mod types;
 mod views;

@@ -38,7 +38,7 @@ mod requests;
 mod stamps;
 mod state;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod types;
 
 pub use crate::view::lock_name::{BadLockName, LOCK_NAME_BYTES_MAX};

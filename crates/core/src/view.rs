@@ -10,8 +10,6 @@ pub(crate) mod lock_name;
 mod members;
 pub(crate) mod order;
 pub(crate) mod positions;
-#[cfg(test)]
-pub(crate) mod samples;
 
 pub use members::{EPOCH_VIEWS, MEMBERS_MAX, Member, VIEWS_MAX, View, is_successor};
 

@@ -13,10 +13,8 @@ use crate::{
     multicast::{self, Cut, Pace},
     mutation::Mutation,
     protocol::{Context, Effect, EffectOf, Input, InputOf, Protocol},
-    testing::{Group, mutated_effects_of},
-    time::Time,
+    testing::{Driver, Group, MS, id, member, messages, name, view, view_of},
     tokenring::{self, Received},
-    view::samples::{id, name, view, view_of},
     view::{Ballot, POSITIONS_AHEAD, Value, View},
 };
 use alloc::{
@@ -83,17 +81,20 @@ fn idle_report(members: usize, instance: usize) -> Report {
     }
 }
 
-fn machine(i: usize, instance: u128) -> Idle {
-    let config = Config {
+pub(crate) fn config(i: usize, instance: u128) -> Config {
+    Config {
         name: name(i),
         life: InstanceId(instance),
         next: None,
-        grace: Duration::from_millis(100),
-        patience: Duration::from_secs(3),
-        repeat: Duration::from_millis(200),
+        grace: 100 * MS,
+        patience: 3000 * MS,
+        repeat: 200 * MS,
         evict_slow: None,
-    };
-    Idle { change: ViewChange::new(config), members: 0 }
+    }
+}
+
+fn machine(i: usize, instance: u128) -> Idle {
+    Idle { change: ViewChange::new(config(i, instance)), members: 0 }
 }
 
 fn first(n: usize) -> Value {
@@ -102,7 +103,7 @@ fn first(n: usize) -> Value {
 
 /// The successor of `first(n)`, without p1. The value contains data of a later version.
 fn second(n: usize) -> Value {
-    let view = view_of(2, &(1..n).map(|i| (i, 1)).collect::<Vec<_>>());
+    let view = view_of(2, (1..n).map(member));
     let order = Cut { ends: vec![0; n], stable: vec![0; n], ..Cut::bootstrap(n - 1) };
     Value { view, order, later: Bytes::from_static(b"later"), ..first(n) }
 }
@@ -115,7 +116,7 @@ fn bootstrap(n: usize) -> Command {
 
 /// `n` members of view 1 that can hear each other, before their first heartbeat.
 fn new_group(n: usize, seed: u64) -> Group<Idle> {
-    let mut group = Group::new((0..n).map(|i| (id(i), machine(i, i as u128))), seed);
+    let mut group = Group::new(n, seed, |i| machine(i, i as u128));
     (0..n).for_each(|i| group.command(i, bootstrap(n)));
     group.start();
     group
@@ -129,35 +130,23 @@ fn group(n: usize) -> Group<Idle> {
 }
 
 impl Group<Idle> {
-    fn ids(&self) -> Vec<NodeId> {
-        self.machines.keys().copied().collect()
-    }
-
-    fn command(&mut self, i: usize, command: Command) {
-        self.input(id(i), Input::Command(command));
-    }
-
     /// Sends heartbeats, and runs until the next ones are due.
     fn beat(&mut self) {
-        self.ids().into_iter().for_each(|id| self.input(id, Input::Command(Command::Beat)));
-        self.run(Duration::from_millis(500));
+        self.running().into_iter().for_each(|i| self.command(i, Command::Beat));
+        self.run(500 * MS);
     }
 
     fn run_secs(&mut self, seconds: u64) {
         (0..2 * seconds).for_each(|_| self.beat());
     }
 
-    fn kill(&mut self, i: usize) {
-        self.kill_node(id(i));
-    }
-
     /// Starts a node that knows its group, hears all others, and asks to join.
     fn join(&mut self, i: usize, machine: Idle) {
-        let others = self.ids();
-        self.machines.insert(id(i), machine);
+        let others = self.running();
+        self.machines.insert(i, machine);
         self.command(i, Command::Join { cluster: CLUSTER });
         for peer in others {
-            self.input(id(i), Input::LinkUp(peer));
+            self.input(i, Input::LinkUp(id(peer)));
         }
         self.command(i, Command::Ready);
     }
@@ -165,12 +154,12 @@ impl Group<Idle> {
     /// Separates the first two of four members from the others.
     fn split(&mut self) {
         for (a, b) in [(0, 2), (0, 3), (1, 2), (1, 3)] {
-            self.set_link(id(a), id(b), false);
+            self.set_link(a, b, false);
         }
     }
 
     fn has_event(&self, i: usize, event: Event) -> bool {
-        self.events.contains(&(id(i), event))
+        self.events.contains(&(i, event))
     }
 
     fn has_left_group(&self, i: usize) -> bool {
@@ -194,7 +183,7 @@ impl Group<Idle> {
     }
 
     fn view_at(&self, i: usize) -> &View {
-        self.machines[&id(i)].change.view().expect("the node is a member")
+        self.machines[&i].change.view().expect("the node is a member")
     }
 
     /// The view that all nodes share, if there is one.
@@ -210,28 +199,16 @@ fn names(value: &Value) -> Vec<&str> {
 
 // ---- Single steps ----
 
-impl Idle {
-    /// Handles these inputs, and returns the effects of the last one.
-    fn feed(&mut self, now: Time, mutation: Option<Mutation>, inputs: &[InputOf<Self>]) -> Effects {
-        let mut effects = Vec::new();
-        for input in inputs {
-            effects = mutated_effects_of(self, now, input.clone(), mutation);
-        }
-        effects
-    }
-}
-
 /// The sent messages with their receivers.
 fn sent(effects: Effects) -> impl Iterator<Item = (Vec<NodeId>, Body)> {
-    effects.into_iter().filter_map(|effect| match effect {
-        Effect::Send { to, message } => Some((to.peers().to_vec(), message.body)),
-        _ => None,
-    })
+    messages(effects).map(|(to, message)| (to.peers().to_vec(), message.body))
 }
 
 /// The effects of the last of these inputs at p1 of five.
 fn effects(mutation: Option<Mutation>, inputs: &[InputOf<Idle>]) -> Effects {
-    machine(0, 0).feed(Time::ZERO, mutation, &[&[Input::Command(bootstrap(5))], inputs].concat())
+    let mut p1 = Driver { mutation, ..Driver::of(machine(0, 0)) };
+    p1.command(bootstrap(5));
+    p1.feed(inputs)
 }
 
 /// The messages that p1 of five sends after the last of these inputs.

@@ -455,12 +455,12 @@ mod tests {
     #[test]
     fn earlier_member_is_dialled_until_it_answers() {
         let mut members = Members::new(own(), &[(name(7), "h:old".into())]);
-        let p7 = member(7, 0, Alive);
-        assert!(members.needed_links(|_| false).contains(&p7.id()));
-        assert_eq!(members.address(p7.id()).unwrap().1, "h:old");
-        assert!(members.is_newer(&p7));
-        members.replace(&p7);
-        assert_eq!(members.address(p7.id()).unwrap().1, "h:1");
+        let known = member(7, 0, Alive);
+        assert!(members.needed_links(|_| false).contains(&known.id()));
+        assert_eq!(members.address(known.id()).unwrap().1, "h:old");
+        assert!(members.is_newer(&known));
+        members.replace(&known);
+        assert_eq!(members.address(known.id()).unwrap().1, "h:1");
     }
 
     #[test]

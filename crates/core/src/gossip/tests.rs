@@ -13,14 +13,13 @@ mod joined;
 mod membership;
 mod repair;
 mod retention;
-mod scheduler;
 mod tracking;
 
 use super::{prefix::LEVELS, *};
 use crate::{
     id::{InstanceId, Name, NodeId},
-    protocol::{Context, Effect, EffectOf, Input, InputOf, Protocol, Rng, To},
-    testing::{id as peer, name},
+    protocol::{Effect, EffectOf, Input, InputOf, Rng, To},
+    testing::{Due, MS, Scheduler, effects_of, id as peer, messages, name},
     time::Time,
 };
 use alloc::{
@@ -72,8 +71,7 @@ impl TestNode {
     }
 
     fn input(&mut self, input: InputOf<Gossip>) -> Effects {
-        let mut effects = Vec::new();
-        self.gossip.handle(input, &mut Context::new(self.now, &mut self.rng, &mut effects));
+        let effects = effects_of(&mut self.gossip, input, self.now, &mut self.rng, None);
         for effect in &effects {
             match effect {
                 Effect::SetTimer { timer, after } => {
@@ -146,7 +144,7 @@ impl TestNode {
 // ---- Settings and nodes ----
 
 /// The settings of node 0, for which every linked peer is a neighbour.
-fn tree() -> Config {
+pub(crate) fn tree() -> Config {
     Config {
         name: name(0),
         life: InstanceId(1),
@@ -259,8 +257,32 @@ fn deliveries(effects: &Effects) -> impl Iterator<Item = &Heard> {
 
 /// The messages that are sent to this peer.
 fn sent_to(n: usize, effects: Effects) -> impl Iterator<Item = Message> {
-    effects.into_iter().filter_map(move |effect| match effect {
-        Effect::Send { to, message } if to.peers().contains(&peer(n)) => Some(message),
-        _ => None,
-    })
+    let to_peer = messages(effects).filter(move |(to, _)| to.peers().contains(&peer(n)));
+    to_peer.map(|(_, message)| message)
+}
+
+// ---- Networks ----
+
+/// The number of sent messages by their [`kind`].
+type Counts = BTreeMap<&'static str, usize>;
+
+#[track_caller]
+fn assert_sent_only(sent: &Counts, kinds: &[&str]) {
+    assert!(sent.keys().all(|kind| kinds.contains(kind)), "{sent:?}");
+}
+
+/// Names the kinds of messages that tests count.
+fn kind(message: &Message) -> &'static str {
+    match message {
+        Message::Rumor(rumor) if rumor.sequence > 0 => "rumor",
+        Message::Prune => "prune",
+        Message::Hash(_) => "hash",
+        Message::Digest { .. } => "digest",
+        Message::Want { .. } => "want",
+        Message::Forgotten(_) => "forgotten",
+        Message::Delegated { .. } => "delegated",
+        Message::Members { .. } => "members",
+        Message::Table { .. } => "table",
+        _ => "other",
+    }
 }

@@ -2,11 +2,10 @@
 
 use super::*;
 use crate::{
-    protocol::Input,
     rules,
     testing::{Faults, Group, id, member, name, view_of},
     tokenring::LockName,
-    view::{Member, View},
+    view::Member,
 };
 use alloc::{boxed::Box, format, vec};
 use core::time::Duration;
@@ -27,7 +26,7 @@ struct Cron {
 
 impl Cron {
     fn new() -> Self {
-        let mut group = Group::new((0..5).map(id).map(|id| (id, Jobs::new(id))), 1);
+        let mut group = Group::new(5, 1, |at| Jobs::new(id(at)));
         group.faults = Faults { loss: 10, duplication: 10 };
         let (lock, waited) = (LockName::default_lock(), Duration::ZERO);
         let mut cron = Self { group, lock, ticket: 0, waited };
@@ -40,9 +39,9 @@ impl Cron {
             old if at == 4 => old,
             new => Member { life: rules::instance(new.life), ..new },
         };
-        let view = View { number, ..view_of(indexes.iter().map(member)) };
+        let view = view_of(number, indexes.iter().map(member));
         for at in indexes {
-            self.group.input(id(*at), Input::Command(Command::Install(view.clone())));
+            self.group.command(*at, Command::Install(view.clone()));
         }
     }
 
@@ -57,7 +56,7 @@ impl Cron {
 
     fn ask(&mut self, at: usize, command: impl FnOnce(u64, LockName) -> Command) -> Option<Answer> {
         self.ticket += 1;
-        self.group.input(id(at), Input::Command(command(self.ticket, self.lock.clone())));
+        self.group.command(at, command(self.ticket, self.lock.clone()));
         self.wait()
     }
 
@@ -88,7 +87,7 @@ fn job_runs_once_every_night_of_a_year() {
     for day in 0..365 {
         let summer = if (85..300).contains(&day) { HOUR } else { 0 };
         let runs = (0..3).filter(|at| {
-            let skew = cron.group.dice(10 * MINUTE);
+            let skew = cron.group.dice(10 * MINUTE as usize) as u64;
             cron.runs(*at, (day + 1) * DAY - summer + skew)
         });
         assert_eq!(runs.count(), 1, "day {day}");
@@ -130,7 +129,7 @@ fn failed_and_unfinished_runs_are_repeated() {
 fn success_is_recorded_when_all_have_it() {
     let mut cron = Cron::new();
     let started = cron.begin(0, DAY);
-    cron.group.cut.insert((id(0), id(2)));
+    cron.group.cut.insert((0, 2));
     assert_eq!(cron.finish(0, started, 0), None);
     cron.install(2, &[0, 1]);
     assert_eq!(cron.wait(), Some(Answer::Recorded));
@@ -207,5 +206,5 @@ fn full_table_drops_only_expired_records() {
     }
     assert_eq!(cron.begin(1, DAY + HOUR), Answer::Refused(Refusal::TooMany));
     assert!(cron.runs(1, 2 * DAY) && !cron.runs(2, 2 * DAY));
-    assert_eq!(cron.group.machines[&id(2)].records().count(), JOBS_MAX);
+    assert_eq!(cron.group.machines[&2].records().count(), JOBS_MAX);
 }

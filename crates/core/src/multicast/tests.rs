@@ -13,16 +13,16 @@ mod views;
 use super::*;
 use crate::{
     id::InstanceId,
-    protocol::{Context, Effect, EffectOf, Input, InputOf, Protocol, Rng, To},
+    protocol::{Effect, EffectOf, Input, To},
+    testing::{self, id, messages, name, view, view_with},
     time::Time,
     view::View,
-    view::samples::{id, name, view, view_of},
 };
 use alloc::{boxed::Box, format, vec, vec::Vec};
 use bytes::Bytes;
 use core::{ops::RangeInclusive, time::Duration};
-use rand_core::SeedableRng as _;
 
+type Driver = testing::Driver<Multicast>;
 type Out = EffectOf<Multicast>;
 
 const HEARTBEAT: Duration = Duration::from_millis(50);
@@ -42,7 +42,7 @@ fn holder(node: usize, received: &[u64]) -> Holder {
     Holder { node: id(node), received: received.to_vec() }
 }
 
-fn config(position: usize) -> Config {
+pub(crate) fn config(position: usize) -> Config {
     Config {
         me: id(position),
         message_bytes_max: 1000,
@@ -59,14 +59,6 @@ fn config(position: usize) -> Config {
     }
 }
 
-/// A single machine. The test passes its inputs and checks the effects.
-#[derive(Clone)]
-struct Driver {
-    machine: Multicast,
-    now: Time,
-    rng: Rng,
-}
-
 impl Driver {
     /// The member at `position` of a view with this many members.
     fn new(position: usize, members: usize) -> Self {
@@ -81,17 +73,7 @@ impl Driver {
 
     /// A node without a view.
     fn outside(config: Config) -> Self {
-        Self { machine: Multicast::new(config), now: Time::ZERO, rng: Rng::seed_from_u64(1) }
-    }
-
-    fn handle(&mut self, input: InputOf<Multicast>) -> Vec<Out> {
-        let mut effects = Vec::new();
-        self.machine.handle(input, &mut Context::new(self.now, &mut self.rng, &mut effects));
-        effects
-    }
-
-    fn command(&mut self, command: Command) -> Vec<Out> {
-        self.handle(Input::Command(command))
+        Self::of(Multicast::new(config))
     }
 
     /// Begins view 1 with this many members.
@@ -132,14 +114,6 @@ impl Driver {
 
     fn receive_in(&mut self, view: u64, from: usize, body: Body) -> Vec<Out> {
         self.handle(Input::Message { from: id(from), message: Message { view, body } })
-    }
-
-    fn fire(&mut self, timer: Timer) -> Vec<Out> {
-        self.handle(Input::Timer(timer))
-    }
-
-    fn pass(&mut self, span: Duration) {
-        self.now = self.now + span;
     }
 
     fn status(&self) -> Status {
@@ -215,11 +189,7 @@ fn request(source: usize, from: u64) -> Out {
 
 /// The messages that these effects send.
 fn bodies(effects: &[Out]) -> Vec<Body> {
-    let body = |effect: &Out| match effect {
-        Effect::Send { message, .. } => Some(message.body.clone()),
-        _ => None,
-    };
-    effects.iter().filter_map(body).collect()
+    messages(effects.to_vec()).map(|(_, message)| message.body).collect()
 }
 
 const FLUSH: Out = Effect::SetTimer { timer: Timer::Flush, after: Duration::ZERO };

@@ -14,8 +14,7 @@ use crate::{
     mutation::Mutation,
     protocol::Effect,
     rules,
-    testing::{Faults, Group, effects_of},
-    view::samples::{id, name},
+    testing::{Driver, Faults, Group, MS, id, name, seconds},
     view::{EPOCH_VIEWS, Record, Value},
 };
 use alloc::{
@@ -25,55 +24,30 @@ use alloc::{
 use bytes::Bytes;
 use core::ops::Range;
 
-const MS: Duration = Duration::from_millis(1);
 const LEASE: Duration = Duration::from_secs(2);
 
 /// Returns the settings of an instance of node `i` of `n`, with or without a durable log.
 pub(crate) fn config(i: usize, n: usize, instance: u128, durable: bool) -> Config {
     let (name, life) = (name(i), InstanceId(instance));
     let bootstrap = bootstrap::Config {
-        name: name.clone(),
         life,
-        list: (0..n).map(self::name).collect(),
         next: None,
-        trigger: bootstrap::Trigger::Command,
         mode: tokenring::Mode::Rest,
         lease: LEASE,
-        first_view: 1,
-        open: false,
+        ..bootstrap::tests::config(i, n, 0)
     };
-    let change = change::Config {
-        name: name.clone(),
-        life,
-        next: None,
-        grace: 100 * MS,
-        patience: 1000 * MS,
-        repeat: 200 * MS,
-        evict_slow: None,
-    };
-    let lock = tokenring::Config {
-        me: id(i),
-        hold: 100 * MS,
-        turn: 4,
-        waiters_max: 100,
-        locks_max: 100,
-        repeat: 200 * MS,
-        try_timeout: 1000 * MS,
-        idle: None,
-    };
+    let change = change::Config { patience: 1000 * MS, ..change::tests::config(i, instance) };
+    let lock = tokenring::Config { repeat: 200 * MS, ..tokenring::tests::config(i) };
     let order = multicast::Config {
-        me: id(i),
         message_bytes_max: 100,
         fragment_bytes: 40,
-        unstable_bytes_max: 3000,
         unread_bytes_max: 1 << 30,
         history_messages_max: 1000,
         history_bytes_max: 100_000,
         heartbeat: 200 * MS,
         repeat: 200 * MS,
-        near: Duration::ZERO,
         durable,
-        snapshots: false,
+        ..multicast::tests::config(i)
     };
     let detector = detector::Config { heartbeat: 500 * MS, suspect_min: 1500 * MS };
     let group =
@@ -88,7 +62,7 @@ fn current(number: u128) -> u128 {
 
 /// Returns `n` linked nodes, the first of which has just started the bootstrap.
 fn starting(n: usize, seed: u64, config: impl Fn(usize) -> Config) -> Group<Node> {
-    let mut group = Group::new((0..n).map(|i| (id(i), Node::new(config(i)))), seed);
+    let mut group = Group::new(n, seed, |i| Node::new(config(i)));
     group.start();
     group.command(0, Command::Start);
     group
@@ -110,6 +84,11 @@ fn group(n: usize, seed: u64) -> Group<Node> {
     group_with(n, seed, false)
 }
 
+/// Returns a group whose members know the current rules.
+fn current_group(n: usize) -> Group<Node> {
+    group_of(n, 1, |i| config(i, n, current(i as u128), false))
+}
+
 fn payload(ticket: u64) -> Bytes {
     format!("message {ticket}, which is long enough to be cut in two").into()
 }
@@ -121,12 +100,7 @@ fn seeds() -> Range<u64> {
     variable("FROM").unwrap_or(0)..variable("TO").unwrap_or(60)
 }
 
-/// These methods take the index of a node.
 impl Group<Node> {
-    fn command(&mut self, i: usize, command: Command) {
-        self.input(id(i), Input::Command(command));
-    }
-
     fn lock(&mut self, i: usize, ticket: u64) {
         let (lock, wait) = (tokenring::LockName::default_lock(), tokenring::Wait::Queue);
         let access = tokenring::Access::Exclusive;
@@ -155,55 +129,37 @@ impl Group<Node> {
 
     /// Tells node `to` that `value` was decided as the successor of the view before it.
     fn announce(&mut self, from: usize, to: usize, value: Value) {
-        let (cluster, view) = (self.records[&id(from)].cluster, value.view.number.wrapping_sub(1));
+        let (cluster, view) = (self.records[&from].cluster, value.view.number.wrapping_sub(1));
         let body = change::Body::Decided { value: value.into() };
         let message = Message::Change(change::Message { cluster, view, body });
-        self.input(id(to), Input::Message { from: id(from), message });
-    }
-
-    fn kill(&mut self, i: usize) {
-        self.kill_node(id(i));
+        self.input(to, Input::Message { from: id(from), message });
     }
 
     /// Starts a new instance with the record and the log of the previous one.
     fn restart(&mut self, config: Config) {
-        let node = config.name.id();
-        let log = self.logs.get(&node).map(|log| log.entries.clone()).unwrap_or_default();
-        let saved = self.records.get(&node).cloned().map(|record| Saved { record, log });
-        self.start_instance(node, Node::new(config), saved);
+        let i = self.index(config.name.id());
+        self.start_instance(i, Node::new(config), self.saved(i));
     }
 
     /// Starts a new instance without a disk.
     fn replace(&mut self, config: Config) {
-        self.start_instance(config.name.id(), Node::new(config), None);
+        self.start_instance(self.index(config.name.id()), Node::new(config), None);
     }
 
     /// Crashes all `n` nodes at once, and restarts the first `returning` ones with their disks.
     fn power_cut(&mut self, n: usize, returning: usize, durable: bool) {
-        (0..n).for_each(|i| self.remove(id(i)));
+        (0..n).for_each(|i| self.remove(i));
         (0..returning).for_each(|i| self.restart(config(i, n, 100 + i as u128, durable)));
     }
 
     /// Lets a random time of up to three seconds pass.
     fn pause(&mut self) {
-        let longest = [1, 10, 100, 3000][self.dice(4) as usize];
-        let span = Duration::from_millis(self.dice(longest));
-        self.run(span);
-    }
-
-    #[track_caller]
-    fn run_until(&mut self, is_done: impl Fn(&Self) -> bool) {
-        while !is_done(self) {
-            assert!(self.step(), "nothing happens any more");
-        }
-    }
-
-    fn is_running(&self, i: usize) -> bool {
-        self.machines.contains_key(&id(i))
+        let longest = [1, 10, 100, 3000][self.dice(4)];
+        self.run_up_to(longest * MS);
     }
 
     fn node(&self, i: usize) -> &Node {
-        &self.machines[&id(i)]
+        &self.machines[&i]
     }
 
     fn change(&self, i: usize) -> change::Status {
@@ -217,7 +173,7 @@ impl Group<Node> {
     /// Returns the members of a node's view, or none if it is outside.
     fn members(&self, i: usize) -> Vec<usize> {
         let members = self.node(i).view().into_iter().flat_map(|view| view.members.iter());
-        members.filter_map(|member| (0..64).find(|i| id(*i) == member.id)).collect()
+        members.map(|member| self.index(member.id)).collect()
     }
 
     /// Returns the number and the size of a node's view.
@@ -230,7 +186,7 @@ impl Group<Node> {
             Event::Lock(tokenring::Event::Granted { fence, .. }) => Some(*fence),
             _ => None,
         };
-        self.events_at(id(i)).filter_map(fence).collect()
+        self.events_at(i).filter_map(fence).collect()
     }
 
     /// Returns the first fence of a lock in the view of a member.
@@ -246,7 +202,7 @@ impl Group<Node> {
             }
             _ => None,
         };
-        self.events_at(id(i)).filter_map(message).collect()
+        self.events_at(i).filter_map(message).collect()
     }
 
     /// Returns the messages of `n` nodes by position, and checks that each has a single position.
@@ -263,7 +219,7 @@ impl Group<Node> {
 
     /// Returns the position of each successful send, by ticket.
     fn positions(&self) -> BTreeMap<u64, u64> {
-        let sent = |(_, event): &(NodeId, Event)| match event {
+        let sent = |(_, event): &(usize, Event)| match event {
             Event::Order(multicast::Event::Sent { ticket, position }) => Some((*ticket, *position)),
             _ => None,
         };
@@ -295,14 +251,15 @@ impl Group<Node> {
 #[test]
 fn leaving_suspect_is_never_up() {
     let detector = detector::Config { heartbeat: 1000 * MS, suspect_min: 1000 * MS };
-    let mut node = Node::new(Config { detector, group: None, ..config(0, 2, 1, false) });
-    let mut states = |seconds, input| {
-        let effects = effects_of(&mut node, Time::ZERO + Duration::from_secs(seconds), input);
+    let config = Config { detector, group: None, ..config(0, 2, 1, false) };
+    let mut node = Driver::of(Node::new(config));
+    let mut states = |second, input| {
+        node.now = seconds(second);
         let state = |effect| match effect {
             Effect::Emit(Event::Peer { state, .. }) => Some(state),
             _ => None,
         };
-        effects.into_iter().filter_map(state).collect::<Vec<_>>()
+        node.handle(input).into_iter().filter_map(state).collect::<Vec<_>>()
     };
     assert_eq!(states(0, Input::Start(None)), []);
     assert_eq!(states(0, Input::LinkUp(id(1))), [detector::State::Up]);
@@ -431,7 +388,7 @@ fn members_leave_and_the_last_one_stops() {
         group.send(i, 7);
         group.command(i, Command::Leave);
         group.run(500 * MS);
-        assert!(group.events.contains(&(id(i), Event::LeaveDone)), "p{}", i + 1);
+        assert!(group.events.contains(&(i, Event::LeaveDone)), "p{}", i + 1);
         group.kill(i);
     }
 }
@@ -442,18 +399,18 @@ fn members_leave_and_the_last_one_stops() {
 fn member_that_missed_view_1_rejoins() {
     let (n, late, last) = (7, 6, 5);
     let mut group = starting(n, 1, |i| config(i, n, i as u128, false));
-    group.cut.extend((1..last).map(|i| (id(i), id(late))));
+    group.cut.extend((1..last).map(|i| (i, late)));
     let is_active = |group: &Group<Node>| {
         let bootstrap = group.node(late).status().founding;
         bootstrap.is_some_and(|bootstrap| bootstrap.phase == bootstrap::Phase::Active)
     };
     group.run_until(is_active);
-    group.cut.extend([0, last].map(|i| (id(i), id(late))));
+    group.cut.extend([0, last].map(|i| (i, late)));
     for i in 0..last {
         group.run(2000 * MS);
         group.command(i, Command::Leave);
         group.run(2000 * MS);
-        assert!(group.events.contains(&(id(i), Event::LeaveDone)), "p{}", i + 1);
+        assert!(group.events.contains(&(i, Event::LeaveDone)), "p{}", i + 1);
         group.kill(i);
     }
     assert!(is_active(&group), "it waits for a majority");
@@ -467,7 +424,7 @@ fn member_that_missed_view_1_rejoins() {
 #[test]
 fn unavailable_cut_ends_with_a_loss() {
     let mut group = group(3, 1);
-    let installed = group.records[&id(0)].installed.clone();
+    let installed = group.records[&0].installed.clone();
     let (ends, stable, begins) = (vec![1, 0, 0], vec![0; 3], vec![1, 0, 0]);
     let order = multicast::Cut { ends, stable, begins, clock: 1, position: 1, lost: false };
     let view = View { number: 2, ..installed.view.clone() };
@@ -489,7 +446,7 @@ fn quorum_restarts_without_total_order() {
         config
     };
     let mut group = group_of(3, 1, |i| without_order(i, i as u128));
-    (0..3).for_each(|i| group.remove(id(i)));
+    (0..3).for_each(|i| group.remove(i));
     (0..2).for_each(|i| group.restart(without_order(i, 100 + i as u128)));
     group.run(5000 * MS);
     assert_eq!([0, 1].map(|i| group.members(i).len()), [2, 2]);
@@ -503,15 +460,13 @@ fn earlier_view_is_stable_once_confirmed() {
     let stable = |group: &Group<Node>| group.node(0).status().order.unwrap().stable;
     assert_eq!(stable(&group), 1);
     group.kill(3);
-    let mut is_first = false;
-    while (1..3).any(|i| group.view_number(i) == Some(1)) {
-        assert!(group.step());
-        if group.view_number(0) == Some(2) {
-            is_first = true;
-            assert_eq!(stable(&group), 0, "another member may still fetch the message");
-        }
-    }
-    assert!(is_first, "choose a seed with which p1 installs the view first");
+    group.run_until(|group| group.view_number(0) == Some(2));
+    let is_installed = |group: &Group<Node>| (1..3).all(|i| group.view_number(i) == Some(2));
+    assert!(!is_installed(&group), "choose a seed with which p1 is not the last to install");
+    group.run_until(|group| {
+        assert_eq!(stable(group), 0, "another member may still fetch the message");
+        is_installed(group)
+    });
     group.run(1000 * MS);
     assert_eq!(stable(&group), 1);
 }

@@ -13,7 +13,6 @@ use crate::{
 };
 use alloc::{boxed::Box, string::ToString, vec};
 use bytes::Bytes;
-use core::time::Duration;
 use proptest::{prelude::*, sample::Index, test_runner::RngSeed};
 
 /// Returns messages of several protocols, with fields and lengths that depend on the arguments.
@@ -50,11 +49,8 @@ fn messages(n: u64, life: InstanceId, payload: Bytes) -> [Message; 5] {
 
 fn view(number: u64, life: InstanceId) -> View {
     let member = |i| Member { life, incarnation: number, ..member(i) };
-    View {
-        number,
-        mode: tokenring::Mode::Circulate,
-        ..view_of((0..number as usize % 5).map(member))
-    }
+    let members = (0..number as usize % 5).map(member);
+    View { mode: tokenring::Mode::Circulate, ..view_of(number, members) }
 }
 
 /// Returns inputs of each kind.
@@ -94,20 +90,9 @@ fn run() -> impl Strategy<Value = Run> {
 }
 
 fn some_header() -> Header {
-    let span = Duration::from_millis(1500);
-    let gossip = Some(gossip::Config {
-        name: name(1),
-        life: InstanceId(7),
-        neighbors: gossip::Neighbors::Listed([name(2).id()].into()),
-        strategy: gossip::Strategy::Rumor { k: 3 },
-        rumor_bytes_max: 1,
-        piece_bytes: 1,
-        retention_age: span,
-        retention_bytes: 2,
-        round: span,
-        anti_entropy: span,
-        origins_max: usize::MAX,
-    });
+    let neighbors = gossip::Neighbors::Listed([name(2).id()].into());
+    let (strategy, origins_max) = (gossip::Strategy::Rumor { k: 3 }, usize::MAX);
+    let gossip = Some(gossip::Config { neighbors, strategy, origins_max, ..gossip::tests::tree() });
     let config = node::Config { gossip, ..node::tests::config(0, 2, u128::MAX - 5, true) };
     Header { version: "1.2.3".to_string(), config, seed: [7; 32], started: u64::MAX }
 }

@@ -15,9 +15,9 @@ use super::*;
 use crate::{
     id::{InstanceId, NodeId},
     mutation::Mutation,
-    protocol::{Effect, EffectOf, Input, InputOf, To},
+    protocol::{Effect, EffectOf, Input, InputOf, Rng, To},
     rules,
-    testing::{id, member, mutated_effects_of, view_of},
+    testing::{Driver, effects_of, id, member, seconds, view_of},
     time::Time,
     view::{Member, Value, View},
 };
@@ -27,6 +27,7 @@ use alloc::{
     vec::Vec,
 };
 use core::time::Duration;
+use rand_core::SeedableRng as _;
 
 type Out = EffectOf<TokenRing>;
 
@@ -42,7 +43,7 @@ fn name(text: &str) -> LockName {
 
 /// Returns view 1, with members of version 0.1.
 fn view(n: usize, mode: Mode) -> View {
-    View { mode, ..view_of((0..n).map(member)) }
+    View { mode, ..view_of(1, (0..n).map(member)) }
 }
 
 /// Returns the same view with instances that know the current rules.
@@ -51,10 +52,10 @@ fn with_current_rules(view: View) -> View {
     View { members: view.members.iter().map(member).collect(), ..view }
 }
 
-/// Installs view 1, with the bootstrap leader at position 0.
-fn install_first(view: &View) -> Command {
-    let placement = Value::first(view.clone(), 0).lock;
-    Command::Install { view: view.clone(), placement, joins: false }
+/// Installs view 1 with a lease that does not end. The bootstrap leader is at position 0.
+fn install_first(n: usize, mode: Mode) -> Command {
+    let view = View { lease: Duration::from_hours(1), ..view(n, mode) };
+    Command::Install { placement: Value::first(view.clone(), 0).lock, view, joins: false }
 }
 
 /// Returns locks whose home is the member at `position` of `n`.
@@ -99,11 +100,7 @@ fn released(ticket: Ticket, fence: u64) -> Out {
     Effect::Emit(Event::Released { lock: name("a"), ticket, fence })
 }
 
-fn seconds(seconds: u64) -> Time {
-    Time::from_nanos(seconds * SECOND)
-}
-
-fn config(i: usize) -> Config {
+pub(crate) fn config(i: usize) -> Config {
     Config {
         me: id(i),
         hold: Duration::from_millis(50),
@@ -117,29 +114,20 @@ fn config(i: usize) -> Config {
 }
 
 /// One member. Its clock begins at 10 s, and the lease is 5 s. Its clients use lock "a".
-struct Single {
-    machine: TokenRing,
-    view: View,
-    now: Time,
-    mutation: Option<Mutation>,
-}
+type Single = Driver<TokenRing>;
 
 impl Single {
-    /// Creates member `me` of this view, which it has not installed yet.
-    fn new(me: usize, view: View) -> Self {
-        let view = View { lease: Duration::from_secs(5), ..view };
-        let mut node =
-            Self { machine: TokenRing::new(config(me)), view, now: seconds(10), mutation: None };
-        for peer in (0..node.view.len()).filter(|peer| *peer != me) {
-            node.handle(Input::LinkUp(id(peer)));
-        }
+    /// Creates member `me` of `n`, which is in no view yet.
+    fn new(me: usize, n: usize) -> Self {
+        let mut node = Self { now: seconds(10), ..Self::of(TokenRing::new(config(me))) };
+        node.link_up((0..n).filter(|peer| *peer != me));
         node
     }
 
     /// Creates member `me` of `n` in view 1, without a lease.
     fn installed(me: usize, n: usize) -> Self {
-        let mut node = Self::new(me, view(n, Mode::Rest));
-        node.install(1, Placement::default());
+        let mut node = Self::new(me, n);
+        node.install_view(view(n, Mode::Rest), Placement::default());
         node
     }
 
@@ -150,22 +138,17 @@ impl Single {
         node
     }
 
-    fn handle(&mut self, input: InputOf<TokenRing>) -> Vec<Out> {
-        mutated_effects_of(&mut self.machine, self.now, input, self.mutation)
+    fn view(&self) -> &View {
+        &self.machine.ring().view
     }
 
-    fn command(&mut self, command: Command) -> Vec<Out> {
-        self.handle(Input::Command(command))
-    }
-
-    /// Installs the view with this number, as a member of the previous one.
-    fn install(&mut self, number: u64, placement: Placement) -> Vec<Out> {
-        self.view.number = number;
-        self.command(Command::Install { view: self.view.clone(), placement, joins: false })
+    /// Installs a view as a member of the previous one.
+    fn install_view(&mut self, view: View, placement: Placement) -> Vec<Out> {
+        self.command(Command::Install { view, placement, joins: false })
     }
 
     fn receive(&mut self, from: usize, body: Body) -> Vec<Out> {
-        self.handle(message(from, self.view.number, body))
+        self.handle(message(from, self.view().number, body))
     }
 
     /// Lets another member return the clock reading of second `at`.
@@ -176,10 +159,6 @@ impl Single {
     /// Lets the successor return the reading of the current second, which renews the lease.
     fn renew(&mut self) -> Vec<Out> {
         self.echo(self.machine.ring().order[0], self.now.as_nanos() / SECOND)
-    }
-
-    fn fire(&mut self, timer: Timer) -> Vec<Out> {
-        self.handle(Input::Timer(timer))
     }
 
     fn lock(&mut self, ticket: Ticket, wait: Wait) -> Vec<Out> {
@@ -201,6 +180,7 @@ struct Stepper {
     sent: usize,
     timers: BTreeSet<(usize, Timer)>,
     now: Time,
+    rng: Rng,
     mutation: Option<Mutation>,
 }
 
@@ -215,18 +195,21 @@ impl Stepper {
             sent: 0,
             timers: BTreeSet::new(),
             now: Time::from_nanos(1_000),
+            rng: Rng::seed_from_u64(1),
             mutation: None,
         };
         for i in 0..n {
             (0..n).filter(|j| *j != i).for_each(|j| net.input(i, Input::LinkUp(id(j))));
-            net.input(i, Input::Command(install_first(&view(n, mode))));
+            net.input(i, Input::Command(install_first(n, mode)));
         }
         net.deliver_except(|body| !matches!(body, Body::Stamp { .. }));
         net
     }
 
     fn input(&mut self, i: usize, input: InputOf<TokenRing>) {
-        for effect in mutated_effects_of(&mut self.members[i], self.now, input, self.mutation) {
+        for effect in
+            effects_of(&mut self.members[i], input, self.now, &mut self.rng, self.mutation)
+        {
             match effect {
                 Effect::Send { to: To::One(to), message } => {
                     self.sent += 1;

@@ -47,16 +47,16 @@ fn falsely_suspected_member_rejoins() {
     let mut group = group(3);
     let links = [(0, 2), (1, 2), (2, 0), (2, 1)];
     for (a, b) in links {
-        group.input(id(a), Input::LinkDown(id(b)));
+        group.input(a, Input::LinkDown(id(b)));
     }
-    group.run(Duration::from_millis(150));
+    group.run(150 * MS);
     for (a, b) in links {
-        group.input(id(a), Input::LinkUp(id(b)));
+        group.input(a, Input::LinkUp(id(b)));
     }
     group.run_secs(3);
     assert!(group.has_event(2, Event::Out { left: false, slow: false }));
-    let quorum = group.events.iter().filter_map(|(at, event)| match event {
-        Event::Quorum { regained } if *at == id(2) => Some(*regained),
+    let quorum = group.events_at(2).filter_map(|event| match event {
+        Event::Quorum { regained } => Some(*regained),
         _ => None,
     });
     assert_eq!(quorum.collect::<Vec<_>>(), [false, true]);
@@ -68,7 +68,7 @@ fn falsely_suspected_member_rejoins() {
 #[test]
 fn one_way_link_removes_one_member() {
     let mut group = group(4);
-    group.input(id(1), Input::LinkDown(id(3)));
+    group.input(1, Input::LinkDown(id(3)));
     group.run_secs(2);
     assert_eq!(names(group.chain()[&2]), ["p1", "p2", "p3"]);
 }
@@ -125,22 +125,20 @@ fn random_faults_keep_one_chain() {
         let mut group = new_group(n, seed);
         group.faults = Faults { loss: 20, duplication: 20 };
         for instance in 100..112 {
-            let (a, b) = (group.dice(n as u64) as usize, group.dice(n as u64) as usize);
+            let (a, b) = (group.dice(n), group.dice(n));
             match group.dice(4) {
-                0 | 1 if a != b => group.input(id(a), Input::LinkDown(id(b))),
-                2 if a != b && group.is_audible(id(b)) => group.input(id(a), Input::LinkUp(id(b))),
+                0 | 1 if a != b => group.input(a, Input::LinkDown(id(b))),
+                2 if a != b && group.is_audible(b) => group.input(a, Input::LinkUp(id(b))),
                 3 => {
                     // Without a pause, too many members could lose their memory in one view.
                     group.heal(20);
                     group.kill(a);
-                    let span = group.dice(5_000);
-                    group.run(Duration::from_millis(span));
+                    group.run_up_to(5_000 * MS);
                     group.join(a, machine(a, instance));
                 }
                 _ => {}
             }
-            let span = group.dice(1_500);
-            group.run(Duration::from_millis(span));
+            group.run_up_to(1_500 * MS);
         }
         group.faults = Faults::NONE;
         group.heal(60);
@@ -152,7 +150,7 @@ fn random_faults_keep_one_chain() {
 
 impl Group<Idle> {
     /// Whether others can hear this node. A node that was never admitted is not active.
-    fn is_audible(&self, node: NodeId) -> bool {
+    fn is_audible(&self, node: usize) -> bool {
         !self.machines[&node].change.is_outside() || self.machines[&node].members > 0
     }
 
@@ -168,10 +166,10 @@ impl Group<Idle> {
         let faults = core::mem::replace(&mut self.faults, Faults::NONE);
         for _ in 0..seconds_max {
             let was_healthy = self.is_healthy();
-            let audible: Vec<_> =
-                self.ids().into_iter().filter(|id| self.is_audible(*id)).collect();
-            for a in self.ids() {
-                audible.iter().filter(|b| **b != a).for_each(|b| self.input(a, Input::LinkUp(*b)));
+            for node in self.running() {
+                if self.is_audible(node) {
+                    self.tell_others(node, Input::LinkUp);
+                }
             }
             self.run_secs(1);
             // A newcomer looks healthy for a while even before the others have links to it.

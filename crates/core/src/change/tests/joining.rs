@@ -6,7 +6,7 @@ use super::*;
 #[test]
 fn immediate_restart_is_admitted() {
     let mut group = group(3);
-    group.machines.remove(&id(2));
+    group.machines.remove(&2);
     group.join(2, machine(2, 100));
     group.run_secs(5);
     assert_eq!(group.common_view().unwrap().members[2].life, InstanceId(100));
@@ -62,7 +62,7 @@ fn joiner_waits_for_earlier_newcomer() {
 #[test]
 fn refusal_names_the_missing_link() {
     let mut group = group(2);
-    group.cut.insert((id(2), id(1)));
+    group.cut.insert((2, 1));
     group.join(2, machine(2, 100));
     group.run_secs(20);
     assert_eq!(group.chain().len(), 1, "p3 is not admitted");

@@ -33,7 +33,7 @@ fn last_member_waits_for_removed_ones() {
     (0..2).for_each(|i| group.command(i, Command::Leave));
     run_and_exit(&mut group, 4);
     for (a, b) in core::mem::take(&mut group.cut) {
-        group.input(a, Input::LinkUp(b));
+        group.input(a, Input::LinkUp(id(b)));
     }
     run_and_exit(&mut group, 10);
     group.run_secs(2);
@@ -45,10 +45,8 @@ fn last_member_waits_for_removed_ones() {
 fn leaver_waits_for_the_next_view() {
     let mut group = group(2);
     group.command(0, Command::Leave);
-    while !group.machines[&id(1)].change.status().wedged {
-        group.run(Duration::from_micros(100));
-    }
-    group.cut.insert((id(0), id(1)));
+    group.run_until(|group| group.machines[&1].change.status().wedged);
+    group.cut.insert((0, 1));
     run_and_exit(&mut group, 30);
     group.cut.clear();
     run_and_exit(&mut group, 2);

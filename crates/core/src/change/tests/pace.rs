@@ -11,9 +11,9 @@ type Accusations = [(u64, u64)];
 /// p1 and p2 accuse p3.
 const P3_IS_SLOW: &Accusations = &[(0b011, 0b100)];
 
-/// `n` members with a limit for slow ones.
+/// `n` members with a limit for slow ones. No earlier beat is in flight to revoke an accusation.
 fn accusing(n: usize, accusations: &Accusations) -> Group<Idle> {
-    let mut group = new_group(n, 1);
+    let mut group = group(n);
     group.machines.values_mut().for_each(|it| it.change.node.config.evict_slow = Some(ALLOWED));
     accuse(&mut group, accusations);
     group
@@ -85,12 +85,12 @@ fn absence(group: &mut Group<Idle>) -> Duration {
 }
 
 fn wait(group: &mut Group<Idle>, until: impl Fn(&Group<Idle>) -> bool) -> Duration {
-    let began = group.now;
+    let began = group.scheduler.now;
     while !until(group) {
-        assert!(group.now.since(began) < 100 * ALLOWED, "the condition is never met");
+        assert!(group.scheduler.now.since(began) < 100 * ALLOWED, "the condition is never met");
         group.beat();
     }
-    group.now.since(began)
+    group.scheduler.now.since(began)
 }
 
 #[test]

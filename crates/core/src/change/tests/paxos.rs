@@ -16,10 +16,9 @@ fn smaller_ballot_is_refused() {
 /// The proposer and the other of two members are a quorum, so no further message is needed.
 #[test]
 fn acceptor_in_quorum_installs_at_once() {
-    let mut p2 = machine(1, 1);
-    let inputs = [Input::Command(bootstrap(2)), prepare(1, 0), accept(1, 0, second(2))];
-    p2.feed(Time::ZERO, None, &inputs);
-    assert_eq!(p2.change.view().map(|view| view.number), Some(2));
+    let mut p2 = Driver::of(machine(1, 1));
+    p2.feed(&[Input::Command(bootstrap(2)), prepare(1, 0), accept(1, 0, second(2))]);
+    assert_eq!(p2.machine.change.view().map(|view| view.number), Some(2));
 }
 
 /// A quorum may have accepted the value, and a member may have installed it.

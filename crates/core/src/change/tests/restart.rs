@@ -1,6 +1,7 @@
 //! Restarted members with the record of an earlier instance (V6), and their reports (V5).
 
 use super::*;
+use crate::testing::view_with;
 use crate::view::{Record, Saved};
 
 /// The record of instance 0 of p1, in a view of five.
@@ -9,9 +10,9 @@ fn record() -> Record {
 }
 
 /// Instance 100 of p1, started with this record.
-fn restarted(mutation: Option<Mutation>, record: Record) -> Idle {
-    let mut p1 = machine(0, 100);
-    p1.feed(Time::ZERO, mutation, &[Input::Start(Some(Saved::from(record).into()))]);
+fn restarted(mutation: Option<Mutation>, record: Record) -> Driver<Idle> {
+    let mut p1 = Driver { mutation, ..Driver::of(machine(0, 100)) };
+    p1.handle(Input::Start(Some(Saved::from(record).into())));
     p1
 }
 
@@ -26,7 +27,7 @@ fn stored_votes_bind_the_next_instance() {
     let record = Record { promised: Some(promised), accepted: Some(accepted.clone()), ..record() };
     let answer = |mutation, round| {
         let mut p1 = restarted(mutation, record.clone());
-        sent(p1.feed(Time::ZERO, None, &[prepare(round, 2)])).next().unwrap().1
+        sent(p1.handle(prepare(round, 2))).next().unwrap().1
     };
     assert_eq!(answer(None, 2), Body::Refuse { promised });
     assert!(matches!(answer(None, 4), Body::Promise { accepted: Some(it), .. } if *it == accepted));
@@ -39,11 +40,11 @@ fn stored_votes_bind_the_next_instance() {
 #[test]
 fn view_may_list_any_earlier_instance() {
     let record = Record::of(CLUSTER, [0, 7, 8].map(InstanceId).into(), first(3));
-    let mut value = Value::first(view_of(2, &[(0, 2), (1, 1), (2, 1)]), 0);
+    let mut value = Value::first(view_with(2, &[(0, 2), (1, 1), (2, 1)]), 0);
     alloc::sync::Arc::make_mut(&mut value.view.members)[0].life = InstanceId(7);
     (value.order.ends, value.order.stable) = (vec![0; 3], vec![0; 3]);
     let decided = message(1, Body::Decided { value: value.clone().into() });
-    let effects = restarted(None, record).feed(Time::ZERO, None, &[decided]);
+    let effects = restarted(None, record).handle(decided);
     let event = effects.into_iter().find(|effect| matches!(effect, Effect::Emit(_)));
     assert_eq!(event, Some(Effect::Emit(Event::Restored { value: value.into() })));
 }
@@ -72,12 +73,12 @@ fn cut_needs_three_memories_of_five() {
 fn new_value_needs_all_its_messages() {
     for (accepted, expected) in [(None, true), (Some((ballot(1, 1), second(5))), false)] {
         let mut p1 = restarted(None, Record { accepted, ..record() });
-        p1.feed(Time::ZERO, None, &[1, 2, 3, 4].map(|peer| Input::LinkUp(id(peer))));
-        p1.feed(Time::ZERO, None, &[1, 2, 3, 4].map(|peer| beat(peer, 0b11111)));
+        p1.link_up(1..5);
+        p1.feed(&[1, 2, 3, 4].map(|peer| beat(peer, 0b11111)));
         // The others had time to report that the group has moved on.
+        p1.pass(3000 * MS);
         let inputs = [Input::Timer(Timer::Grace), promise(1), promise(2), promise(3), promise(4)];
-        let effects = p1.feed(Time::ZERO + Duration::from_secs(3), None, &inputs);
-        let insists = effects.into_iter().find_map(|effect| match effect {
+        let insists = p1.feed(&inputs).into_iter().find_map(|effect| match effect {
             Effect::Emit(Event::Gather { insists, .. }) => Some(insists),
             _ => None,
         });

@@ -3,7 +3,8 @@
 mod network;
 
 use super::*;
-use network::{Edge, Faults, Network};
+use crate::testing::Faults;
+use network::{Edge, Network};
 
 fn config(seed: u64) -> Config {
     let strategies = [Strategy::Tree, Strategy::Rumor { k: 1 }, Strategy::Rumor { k: 3 }];
@@ -35,26 +36,27 @@ fn random_network(seed: u64, config: Config) -> Network {
 /// Publishes rumors while messages are lost, links break and nodes restart. Then ends all faults,
 /// and leaves time for repair.
 fn run_with_faults(network: &mut Network, restarts: bool) {
-    let (loss, duplication) = (network.scheduler.below(31), network.scheduler.below(31));
-    network.faults = Faults { loss, duplication, reordering: network.scheduler.below(2) == 0 };
+    let (loss, duplication) = (network.scheduler.dice(31), network.scheduler.dice(31));
+    network.faults = Faults { loss, duplication };
+    network.reordering = network.scheduler.dice(2) == 0;
     let edges: Vec<Edge> = network.epochs.keys().copied().collect();
     for _ in 0..40 {
-        let node = network.scheduler.index(network.nodes());
-        match network.scheduler.below(10) {
-            0..6 => (0..=network.scheduler.below(4)).for_each(|_| network.publish(node)),
-            6 => (0..=network.scheduler.below(40)).for_each(|_| network.publish(node)),
+        let node = network.scheduler.dice(network.nodes());
+        match network.scheduler.dice(10) {
+            0..6 => (0..=network.scheduler.dice(4)).for_each(|_| network.publish(node)),
+            6 => (0..=network.scheduler.dice(40)).for_each(|_| network.publish(node)),
             7 | 8 => {
-                let edge = edges[network.scheduler.index(edges.len())];
-                let up = network.scheduler.below(2) == 0;
+                let edge = edges[network.scheduler.dice(edges.len())];
+                let up = network.scheduler.dice(2) == 0;
                 network.set_links(&[edge], up);
             }
             _ if restarts => network.restart(node),
             _ => {}
         }
-        let pause = network.scheduler.below(200);
+        let pause = network.scheduler.dice(200) as u32;
         network.run(pause);
     }
-    network.faults = Faults::default();
+    (network.faults, network.reordering) = (Faults::NONE, false);
     network.set_links(&edges, true);
     network.run(40_000);
 }
@@ -80,7 +82,7 @@ fn network_settles_after_rumors_expire() {
     for seed in 0..30 {
         let mut network = random_network(seed, Config { retention_bytes: 4096, ..config(seed) });
         run_with_faults(&mut network, seed % 2 == 0);
-        has_forgotten |= network.scheduler.sent.contains_key("forgotten");
+        has_forgotten |= network.sent.contains_key("forgotten");
         network.assert_quiet();
     }
     assert!(has_forgotten, "no run has requested a dropped rumor");
@@ -92,9 +94,9 @@ fn streams_beyond_limit_are_not_requested() {
         let mut network = random_network(seed, Config { origins_max: 6, ..config(seed) });
         run_with_faults(&mut network, true);
         network.run(360_000);
-        network.scheduler.sent.clear();
+        network.sent.clear();
         network.run(100_000);
-        network.scheduler.assert_sent_only(&["hash", "digest"]);
+        assert_sent_only(&network.sent, &["hash", "digest"]);
     }
 }
 
@@ -105,13 +107,13 @@ fn hops_match_the_only_path() {
         let mut network = Network::new(seed, config(seed / 2), 7, &edges);
         network.checks_hops = true;
         network.run(5_000);
-        network.scheduler.sent.clear();
+        network.sent.clear();
         network.publish_many(150, 7, 20);
         network.run(20_000);
         network.assert_complete();
         assert_eq!(network.deliveries, 150 * 6);
         if config(seed / 2).strategy == Strategy::Tree {
-            let sent = &network.scheduler.sent;
+            let sent = &network.sent;
             assert_eq!((sent["rumor"], sent.get("prune"), sent.get("want")), (150 * 6, None, None));
         }
         network.assert_quiet();
@@ -130,13 +132,13 @@ fn settled_tree_sends_one_copy() {
         let (first_rumors, first_pause) = if seed % 4 < 2 { (30, 200) } else { (600, pause) };
         network.publish_many(first_rumors, senders, first_pause);
         network.run(1_000);
-        network.scheduler.sent.clear();
+        network.sent.clear();
         network.deliveries = 0;
         network.publish_many(300, senders, pause);
         network.run(5_000);
         network.assert_complete();
         assert_eq!(network.deliveries, 300 * 11);
-        let sent = &network.scheduler.sent;
+        let sent = &network.sent;
         assert!(sent["rumor"] * 100 <= network.deliveries * 101, "seed {seed}: {sent:?}");
         network.assert_quiet();
     }
@@ -152,11 +154,11 @@ fn direct_rumors_take_one_link() {
             // The first rumors distribute the records.
             (0..8).for_each(|node| network.publish(node));
             network.run(1_000);
-            network.scheduler.sent.clear();
+            network.sent.clear();
             network.publish_many(100, 8, 40);
-            assert_eq!(network.scheduler.sent.get("want"), None);
+            assert_eq!(network.sent.get("want"), None);
             network.run(1_000);
-            assert_eq!(network.scheduler.sent["rumor"], 100 * 7);
+            assert_eq!(network.sent["rumor"], 100 * 7);
             network.run(40_000);
         } else {
             run_with_faults(&mut network, true);

@@ -8,11 +8,11 @@ use network::{LATENCY, Network};
 
 /// Publishes a hundred rumors and checks their delivery. Returns how many copies were sent.
 fn copies_of_100_rumors(network: &mut Network) -> usize {
-    network.scheduler.sent.clear();
+    network.sent.clear();
     network.publish_many(100, 10);
     network.run(100);
     network.assert_complete();
-    network.scheduler.sent.get("delegated").map_or(0, |copies| *copies as usize)
+    network.sent.get("delegated").copied().unwrap_or(0)
 }
 
 #[test]
@@ -23,7 +23,7 @@ fn each_member_gets_one_copy() {
         // A member has no stream until it publishes.
         assert!((0..nodes).all(|node| network.gossip(node).status().origins == 0));
         assert_eq!(copies_of_100_rumors(&mut network), 100 * (nodes - 1));
-        let sent = &network.scheduler.sent;
+        let sent = &network.sent;
         assert_eq!((sent.get("rumor"), sent.get("members")), (None, None));
     }
 }
@@ -36,7 +36,7 @@ fn large_network_sends_few_records_and_one_copy() {
     assert!(network.records_sent < 4 * 200 * 200, "{} records", network.records_sent);
     // The members choose different fan-outs.
     for node in 0..200 {
-        let latency = Duration::from_micros([50, 700, 30_000][network.scheduler.index(3)]);
+        let latency = Duration::from_micros([50, 700, 30_000][network.scheduler.dice(3)]);
         (0..4).for_each(|_| network.command(node, Command::Latency(latency)));
     }
     network.run(4_000);
@@ -63,7 +63,7 @@ fn wrong_tables_lose_no_rumors() {
         let mut network = Network::settled(seed, 40);
         // Some nodes are told that a live member is dead.
         for _ in 0..20 {
-            let (node, other) = (network.scheduler.index(40), network.scheduler.index(40));
+            let (node, other) = (network.scheduler.dice(40), network.scheduler.dice(40));
             let alive = network.gossip(node).member(peer(other)).unwrap().clone();
             let message = records(&[Member { state: MemberState::Dead, ..alive }]);
             network.input(node, Input::Message { from: peer(0), message });
@@ -138,9 +138,9 @@ fn restarts_may_exceed_the_stream_limit() {
     }
     network.run(5_000);
     assert!((0..5).all(|node| network.gossip(node).status().origins <= 16));
-    network.scheduler.sent.clear();
+    network.sent.clear();
     network.run(20_000);
-    network.scheduler.assert_sent_only(&["table", "digest"]);
+    assert_sent_only(&network.sent, &["table", "digest"]);
 }
 
 #[test]

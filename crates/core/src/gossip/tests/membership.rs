@@ -4,7 +4,8 @@ use super::*;
 
 /// Node 0, which is in the group and has started later than all others.
 fn latecomer() -> TestNode {
-    let neighbors = Neighbors::Joined { address: "p0".to_string(), in_group: true, known: vec![] };
+    let neighbors =
+        Neighbors::Joined { address: name(0).to_string(), in_group: true, known: vec![] };
     TestNode::new(Config { life: InstanceId(5), neighbors, ..tree() }, &[])
 }
 

@@ -1,7 +1,8 @@
 //! The cut, computed from reports.
 
 use super::*;
-use crate::mutation::Mutation;
+use crate::{Context, Rng, mutation::Mutation};
+use rand_core::SeedableRng as _;
 
 /// The cut at the end of a view of three that began at `began`, computed without this `rule`.
 fn cut_of(began: &Cut, reports: &[(usize, &Report)], next: &View, rule: Option<Mutation>) -> Cut {
@@ -15,7 +16,7 @@ fn cut_contains_all_received_messages() {
     let began = Cut { begins: vec![2, 0, 5], clock: 10, position: 7, ..Cut::default() };
     let (a, c) = (report(&[4, 3, 5], 30), report(&[3, 4, 5], 20));
     // p2 has restarted with a new incarnation, and p3 is now the first member.
-    let next = view_of(2, &[(2, 1), (0, 1), (1, 2)]);
+    let next = view_with(2, &[(2, 1), (0, 1), (1, 2)]);
     let expected = Cut {
         ends: vec![4, 4, 5],
         stable: vec![3, 3, 5],
@@ -41,6 +42,6 @@ fn nothing_is_stable_without_all_reports() {
 #[test]
 fn cut_without_reports_is_empty() {
     let began = Cut { begins: vec![2, 0, 5], clock: 10, position: 7, ..Cut::default() };
-    let cut = cut_of(&began, &[], &view_of(2, &[(0, 1)]), None);
+    let cut = cut_of(&began, &[], &view_with(2, &[(0, 1)]), None);
     assert_eq!((cut.ends, cut.position, cut.clock), (vec![2, 0, 5], 7, 10));
 }

@@ -124,7 +124,7 @@ fn unwritten_message_moves_to_next_view() {
 #[test]
 fn newcomer_joins_once_durable() {
     let mut d = Driver::outside(durable_config(3));
-    d.install(view_of(2, &[(0, 1), (1, 1), (2, 1), (3, 2)]), &cut(&[1, 0, 0, 0], 1));
+    d.install(view_with(2, &[(0, 1), (1, 1), (2, 1), (3, 2)]), &cut(&[1, 0, 0, 0], 1));
     assert!(!d.receive_in(0, 0, chunk(1, 1..=1, 1)).contains(&FLUSH));
     assert!(d.handle(Input::Appended(2)).contains(&FLUSH));
 }
@@ -175,7 +175,7 @@ fn restarted_member_reports_and_closes() {
     let (mut b, _) = restarted(&lines);
     assert_eq!(b.machine.report(), Some(report(&[2, 0, 1], 3)));
     assert_eq!(b.send(1, "mute"), [refused(1, Refusal::NotStarted)]);
-    let mut events = b.install(view_of(2, &[(0, 1), (1, 2), (2, 1)]), &cut(&[2, 0, 1], 3));
+    let mut events = b.install(view_with(2, &[(0, 1), (1, 2), (2, 1)]), &cut(&[2, 0, 1], 3));
     events.retain(|effect| matches!(effect, Effect::Emit(_)));
     assert_eq!(events[..2], [delivered(1, 1, 0, 1, "x"), delivered(2, 2, 2, 1, "z")]);
     assert_eq!(events[2..], [delivered(3, 3, 0, 2, "y")]);
@@ -275,7 +275,7 @@ impl Disk {
         let end = self.driver.machine.report().expect("the log is complete").received[0];
         let (position, number) = (self.cut.position + end, self.view.number + 1);
         self.cut = Cut { stable: vec![end], begins: vec![0], position, ..cut(&[end], 1 << 20) };
-        self.view = view_of(number, &[(0, number)]);
+        self.view = view_with(number, &[(0, number)]);
         self.install();
         self.sync(0);
     }

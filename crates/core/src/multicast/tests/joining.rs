@@ -40,7 +40,7 @@ fn new_group_begins_a_new_order() {
     for number in [1, 5] {
         let mut d = newcomer(&[0]);
         d.receive_in(0, 0, chunk(1, 1..=2, 2));
-        d.install(view_of(number, &[(3, 1)]), &Cut::bootstrap(1));
+        d.install(view_with(number, &[(3, 1)]), &Cut::bootstrap(1));
         let effects = d.send(7, "y");
         assert!(effects.contains(&sent(7, 1)), "{effects:?}");
     }
@@ -94,7 +94,7 @@ fn catch_up_chunk_is_limited() {
 
 /// View 2 begins after position 2. p4 is new.
 fn join(d: &mut Driver) -> Vec<Out> {
-    d.install(view_of(2, &[(0, 1), (1, 1), (3, 2)]), &cut(&[2, 0, 0], 2))
+    d.install(view_with(2, &[(0, 1), (1, 1), (3, 2)]), &cut(&[2, 0, 0], 2))
 }
 
 #[test]
@@ -139,7 +139,7 @@ fn newcomer_joins_after_missed_messages() {
 fn sole_member_skips_missing_messages() {
     let mut d = Driver::outside(config(3));
     let cut = Cut { position: 7, ..Cut::bootstrap(1) };
-    assert_eq!(d.install(view_of(2, &[(3, 2)]), &cut), [missed(1, 7)]);
+    assert_eq!(d.install(view_with(2, &[(3, 2)]), &cut), [missed(1, 7)]);
     assert_eq!(d.send(1, "x").len(), 2, "delivered, at position 8");
     assert_eq!(d.status().position, 8);
 }
@@ -159,7 +159,7 @@ fn wedged_newcomer_stays_mute() {
     assert_eq!(rest[2..], [CAUGHT_UP, cancelled, done, CANCEL_LEARN]);
     assert_eq!(d.machine.report(), None);
     assert_eq!(d.close(&cut)[0], delivered(3, 3, 0, 3, "a3"));
-    d.install(view_of(3, &[(0, 1), (1, 1), (3, 2)]), &cut);
+    d.install(view_with(3, &[(0, 1), (1, 1), (3, 2)]), &cut);
     assert_eq!(d.receive_in(3, 0, data(4, 4, "a4")), [FLUSH, BEAT_TIMER], "an active member");
 }
 
@@ -196,7 +196,7 @@ fn removed() -> Driver {
 /// View 3 begins after this position. p1 joins again.
 fn rejoin(a: &mut Driver, position: u64) -> Vec<Out> {
     let cut = Cut { clock: 20, position, ..Cut::bootstrap(3) };
-    a.install(view_of(3, &[(1, 1), (2, 1), (0, 3)]), &cut)
+    a.install(view_with(3, &[(1, 1), (2, 1), (0, 3)]), &cut)
 }
 
 #[test]

@@ -188,7 +188,7 @@ fn refused_snapshot_is_not_requested_again() {
 #[test]
 fn newcomer_is_mute_until_restored() {
     let mut d = Driver::outside(with_snapshots(3));
-    d.install(view_of(2, &[(0, 1), (1, 1), (3, 2)]), &cut(&[30, 0, 0], 30));
+    d.install(view_with(2, &[(0, 1), (1, 1), (3, 2)]), &cut(&[30, 0, 0], 30));
     d.receive_in(2, 0, data(31, 31, "a31"));
     assert_eq!(d.receive_in(0, 0, empty_chunk(1, 30)), [request(1, 1)]);
     assert_eq!(d.receive_in(0, 1, empty_chunk(1, 30)), [load(0, 0, 0)]);

@@ -4,11 +4,7 @@ use super::*;
 
 /// Returns a number for an instance of this version that starts now.
 fn instance(group: &Group<Node>, i: usize) -> u128 {
-    current(u128::from(group.now.as_nanos() / 1_000_000) << 80 | i as u128)
-}
-
-fn current_group(n: usize) -> Group<Node> {
-    group_of(n, 1, |i| config(i, n, current(i as u128), false))
+    current(u128::from(group.scheduler.now.as_nanos() / 1_000_000) << 80 | i as u128)
 }
 
 fn reboot(group: &mut Group<Node>, i: usize, n: usize) {
@@ -18,7 +14,7 @@ fn reboot(group: &mut Group<Node>, i: usize, n: usize) {
 }
 
 fn isolate(group: &mut Group<Node>, i: usize, n: usize) {
-    group.cut.extend((0..n).flat_map(|peer| [(id(i), id(peer)), (id(peer), id(i))]));
+    group.cut.extend((0..n).flat_map(|peer| [(i, peer), (peer, i)]));
     group.run(6000 * MS);
 }
 
@@ -36,7 +32,7 @@ fn hold(group: &mut Group<Node>, i: usize) -> u64 {
 }
 
 /// Heals the network, and returns the nodes that give way.
-fn meet(group: &mut Group<Node>) -> Vec<NodeId> {
+fn meet(group: &mut Group<Node>) -> Vec<usize> {
     group.cut.clear();
     group.run(8000 * MS);
     let gave_way = |event: &Event| matches!(event, Event::Change(change::Event::GaveWay { .. }));
@@ -53,9 +49,9 @@ fn mistaken_force_gives_way_to_the_majority() {
     isolate(&mut group, 2, 3);
     force(&mut group, 2, &[0, 1]);
     let forced = hold(&mut group, 2);
-    assert_eq!(meet(&mut group), [id(2)]);
+    assert_eq!(meet(&mut group), [2]);
     let is_lost = |event: &Event| matches!(event, Event::Lock(tokenring::Event::Lost { .. }));
-    assert!(group.events_at(id(2)).any(is_lost));
+    assert!(group.events_at(2).any(is_lost));
     assert!(hold(&mut group, 0) > forced);
     reboot(&mut group, 2, 3);
     assert_eq!(view(&group, 2).len(), 3);
@@ -68,7 +64,7 @@ fn side_without_a_lease_gives_way() {
     group.run(3000 * MS);
     force(&mut group, 1, &[0]);
     reboot(&mut group, 0, 2);
-    assert_eq!(meet(&mut group), [id(0)]);
+    assert_eq!(meet(&mut group), [0]);
     assert_eq!(view(&group, 1).number, EPOCH_VIEWS);
 }
 
@@ -81,21 +77,21 @@ fn force_from_the_earlier_view_gives_way() {
     group.run(3000 * MS);
     force(&mut group, 1, &[0]);
     assert_eq!(view(&group, 1).number, view(&group, 2).number);
-    assert_eq!(meet(&mut group), [id(2)]);
+    assert_eq!(meet(&mut group), [2]);
 }
 
 #[test]
 fn old_copy_with_a_larger_view_gives_way() {
     let mut group = current_group(2);
-    let backup = group.records[&id(0)].clone();
+    let backup = group.records[&0].clone();
     group.command(0, Command::Leave);
     group.run(3000 * MS);
     isolate(&mut group, 0, 2);
-    group.records.insert(id(0), backup);
+    group.records.insert(0, backup);
     (0..3).for_each(|_| reboot(&mut group, 0, 2));
     assert!(view(&group, 0).number > view(&group, 1).number);
     let copied = hold(&mut group, 0);
-    assert_eq!(meet(&mut group), [id(0)]);
+    assert_eq!(meet(&mut group), [0]);
     assert!(group.events.iter().all(|(_, event)| !matches!(event, Event::Out { .. })));
     assert!(hold(&mut group, 1) > copied && view(&group, 1).number < EPOCH_VIEWS);
 }
@@ -107,17 +103,17 @@ fn group_beside_old_copy() -> Group<Node> {
         group.kill(i);
         group.run(3000 * MS);
     }
-    let backup = group.records[&id(0)].clone();
+    let backup = group.records[&0].clone();
     (1..3).for_each(|i| reboot(&mut group, i, 3));
     isolate(&mut group, 0, 3);
-    group.records.insert(id(0), backup);
+    group.records.insert(0, backup);
     reboot(&mut group, 0, 3);
     assert_eq!((view(&group, 0).len(), view(&group, 1).len()), (1, 2));
     group
 }
 
 fn reports_split(group: &Group<Node>, i: usize) -> bool {
-    group.events.contains(&(id(i), Event::Change(change::Event::Split { from: id(0) })))
+    group.events.contains(&(i, Event::Change(change::Event::Split { from: id(0) })))
 }
 
 #[test]
@@ -129,7 +125,7 @@ fn old_copy_does_not_win_after_a_power_cut() {
     assert_eq!(meet(&mut group), []);
     assert!(reports_split(&group, 2));
     reboot(&mut group, 1, 3);
-    assert_eq!(meet(&mut group), [id(0)]);
+    assert_eq!(meet(&mut group), [0]);
 }
 
 #[test]
@@ -148,12 +144,13 @@ fn node_that_gave_way_creates_no_group() {
     let mut group = current_group(2);
     isolate(&mut group, 1, 2);
     force(&mut group, 1, &[0]);
-    assert_eq!(meet(&mut group), [id(1)]);
+    assert_eq!(meet(&mut group), [1]);
     let mut config = config(1, 2, instance(&group, 1), false);
     let bootstrap = &mut config.group.as_mut().unwrap().founding;
     (bootstrap.list, bootstrap.trigger) = (vec![name(1)], bootstrap::Trigger::FirstOfList);
-    let mut alone = Group::new([(id(1), Node::new(config))], 1);
-    alone.input(id(1), Input::Start(Some(Box::new(group.records[&id(1)].clone().into()))));
-    alone.run(3000 * MS);
-    assert_eq!(alone.machines[&id(1)].view(), None);
+    group.remove(0);
+    group.remove(1);
+    group.restart(config);
+    group.run(3000 * MS);
+    assert_eq!(group.node(1).view(), None);
 }

@@ -43,12 +43,12 @@ fn random_run(seed: u64) {
     group.faults = Faults { loss: 5, duplication: 5 };
     let (mut ticket, mut instance) = (0, 100);
     for _ in 0..60 {
-        let a = group.dice(n as u64) as usize;
+        let a = group.dice(n);
         match group.dice(8) {
             0 if group.is_running(a) => {
                 group.kill(a);
                 if group.dice(3) == 0 {
-                    (0..n).for_each(|i| group.remove(id(i)));
+                    (0..n).for_each(|i| group.remove(i));
                 }
             }
             1 | 2 => {
@@ -75,11 +75,7 @@ fn random_run(seed: u64) {
             group.restart(config(i, n, instance, true));
         }
     }
-    for a in 0..n {
-        for b in (0..n).filter(|b| *b != a) {
-            group.input(id(a), Input::LinkUp(id(b)));
-        }
-    }
+    (0..n).for_each(|i| group.tell_others(i, Input::LinkUp));
     group.run(30_000 * MS);
     group.check_settled(n, seed);
 }
@@ -111,7 +107,7 @@ fn lose_third_member(sends: &[(usize, usize)], instance: fn(u128) -> u128) -> (G
         group.command(*sender, Command::Order(send));
         group.run(100 * MS);
     }
-    (0..3).for_each(|i| group.remove(id(i)));
+    (0..3).for_each(|i| group.remove(i));
     (0..2).for_each(|i| group.restart(config(i, 3, instance(100 + i as u128), false)));
     group.run(10_000 * MS);
     group.lock(1, 1);

@@ -17,11 +17,11 @@ fn works(group: &mut Group<Node>, i: usize) -> bool {
 #[test]
 fn group_survives_loss_within_accepted_cut() {
     let mut group = group(3, 1);
-    group.cut.extend([1, 2].map(|i| (id(0), id(i))));
+    group.cut.extend([1, 2].map(|i| (0, i)));
     group.send(0, 1);
     group.cut.clear();
     group.kill(2);
-    group.run_until(|group| group.records[&id(0)].accepted.is_some());
+    group.run_until(|group| group.records[&0].accepted.is_some());
     group.power_cut(3, 3, false);
     group.run(20_000 * MS);
     assert!(works(&mut group, 2));
@@ -35,7 +35,7 @@ fn survives_crash_of_newcomer(n: usize) -> bool {
     group.run(2000 * MS);
     group.replace(config(last, n, 100, false));
     group.run_until(|group| group.change(0).wedged);
-    group.cut.extend((0..last).map(|i| (id(i), id(last))));
+    group.cut.extend((0..last).map(|i| (i, last)));
     group.run_until(|group| (0..last).all(|i| group.members(i).len() == n));
     group.kill(0);
     group.kill(last);
@@ -64,7 +64,7 @@ fn restarted_newcomer_has_forgotten_nothing() {
 fn suspended_group_keeps_its_view() {
     let mut group = group(2, 1);
     group.run(100 * MS); // No heartbeat is on its way.
-    group.sleep(Duration::from_hours(1));
+    group.scheduler.sleep(Duration::from_hours(1));
     group.run(10_000 * MS);
     assert_eq!(group.view_number(0), Some(1));
 }
@@ -75,11 +75,11 @@ fn suspended_group_keeps_its_view() {
 fn view_ends_once_loss_is_certain() {
     for seed in 0..10 {
         let mut group = group(3, seed);
-        group.cut.insert((id(2), id(1)));
+        group.cut.insert((2, 1));
         group.send(2, 1);
         group.run(3 * MS);
         group.kill(2);
-        group.run_until(|group| group.records[&id(0)].accepted.is_some());
+        group.run_until(|group| group.records[&0].accepted.is_some());
         group.kill(0);
         group.restart(config(0, 3, 100, false));
         group.run(10_000 * MS);
@@ -110,7 +110,7 @@ fn exhausted_fences_start_next_view() {
     let lock = tokenring::LockName::default_lock();
     let body = tokenring::Body::Pass { number: 1, lock, token };
     let message = Message::Lock(tokenring::Message { view: 1, body });
-    group.input(id(2), Input::Message { from: id(0), message });
+    group.input(2, Input::Message { from: id(0), message });
     group.lock(2, 1);
     group.lock(2, 2);
     group.run(500 * MS);
@@ -134,16 +134,11 @@ fn clean_stop_of_last_member_loses_nothing() {
             group.command(0, Command::Leave);
         }
         group.run(5000 * MS);
-        assert_eq!(group.events.contains(&(id(0), Event::LeaveDone)), stops);
+        assert_eq!(group.events.contains(&(0, Event::LeaveDone)), stops);
         // Restarted twice, because the first instance ends before it knows of a new view.
-        let start = Input::Start(Some(Box::new(group.records[&id(0)].clone().into())));
-        let effects = effects_of(&mut Node::new(config(0, 2, 50, false)), group.now, start);
-        let saved = effects.into_iter().find_map(|effect| match effect {
-            Effect::Save(record) => Some(*record),
-            _ => None,
-        });
-        group.records.insert(id(0), saved.unwrap());
-        group.remove(id(0));
+        group.remove(0);
+        group.restart(config(0, 2, 50, false));
+        group.remove(0);
         group.restart(config(0, 2, 100, false));
         group.run(5000 * MS);
         group.send(0, 2);
@@ -163,7 +158,7 @@ fn outdated_member_asks_before_deciding() {
         group.kill(i);
         group.run(3000 * MS);
     }
-    let copy = group.records[&id(0)].clone();
+    let copy = group.records[&0].clone();
     assert_eq!(copy.installed.view.len(), 1);
     for i in [1, 2] {
         group.replace(config(i, 3, 10 + i as u128, false));
@@ -172,10 +167,10 @@ fn outdated_member_asks_before_deciding() {
     group.kill(0);
     group.run(3000 * MS);
     group.events.clear();
-    group.records.insert(id(0), copy);
+    group.records.insert(0, copy);
     group.restart(config(0, 3, 20, false));
     group.run(10_000 * MS);
     assert_eq!(group.members(0).len(), 3);
     let size = |it: &Event| if let Event::View { view, .. } = it { Some(view.len()) } else { None };
-    assert_eq!(group.events_at(id(0)).filter_map(size).collect::<Vec<_>>(), [3]);
+    assert_eq!(group.events_at(0).filter_map(size).collect::<Vec<_>>(), [3]);
 }

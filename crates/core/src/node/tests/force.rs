@@ -9,7 +9,7 @@ fn refusal(group: &Group<Node>, i: usize) -> Option<ForceError> {
         Event::Change(change::Event::ForceRefused(error)) => Some(error.clone()),
         _ => None,
     };
-    group.events_at(id(i)).filter_map(error).last()
+    group.events_at(i).filter_map(error).last()
 }
 
 /// The view number and the members of a node's view.
@@ -63,7 +63,7 @@ fn outsiders(group: &Group<Node>, i: usize, kind: Kin) -> Vec<usize> {
         }
         _ => false,
     };
-    (0..5).filter(|peer| group.events_at(id(i)).any(|event| reports(id(*peer), event))).collect()
+    (0..5).filter(|peer| group.events_at(i).any(|event| reports(id(*peer), event))).collect()
 }
 
 #[test]
@@ -86,7 +86,7 @@ fn unjustified_recovery_is_refused() {
     let missing = ForceError::Missing(vec![name(2), name(4)]);
     assert_eq!(refused(&mut group, 1, &[3]), Some(missing));
     // p2 is connected but sends nothing.
-    group.cut.insert((id(1), id(0)));
+    group.cut.insert((1, 0));
     assert_eq!(refused(&mut group, 0, &[2, 3, 4]), None);
     assert_eq!(refused(&mut group, 0, &[2, 3, 4]), Some(ForceError::UnderWay));
     group.events.clear();
@@ -139,7 +139,7 @@ fn dead_member_rejoins_only_without_disk() {
 /// group that the other member has recovered tells it that it must not continue.
 #[test]
 fn dead_member_grants_no_lock() {
-    let mut group = group_of(2, 1, |i| config(i, 2, current(i as u128), false));
+    let mut group = current_group(2);
     group.kill(0);
     group.run(3000 * MS);
     group.force(1, &[0]);
@@ -166,12 +166,12 @@ fn two_recoveries_stay_apart() {
     let mut group = group(5, 3);
     group.kill(2);
     let pairs = || [0, 1].into_iter().flat_map(|a| [(a, 3), (a, 4)]);
-    pairs().for_each(|(a, b)| group.set_link(id(a), id(b), false));
+    pairs().for_each(|(a, b)| group.set_link(a, b, false));
     group.run(5000 * MS);
     group.force(0, &[2, 3, 4]);
     group.force(4, &[0, 1, 2]);
     group.run(5000 * MS);
-    pairs().for_each(|(a, b)| group.set_link(id(a), id(b), true));
+    pairs().for_each(|(a, b)| group.set_link(a, b, true));
     group.send(0, 1);
     group.send(3, 2);
     group.run(10_000 * MS);
@@ -221,7 +221,7 @@ fn member_that_agreed_joins_recovery_late() {
         let mut group = two_of_five(5, false);
         group.force(0, &[2, 3, 4]);
         group.run_until(|group| group.change(1).wedged);
-        group.cut.insert((id(0), id(1)));
+        group.cut.insert((0, 1));
         group.run(4000 * MS);
         assert!(view(&group, 0).is_some_and(|(number, _)| number >= EPOCH_VIEWS));
         assert_eq!(view(&group, 1).map(|(number, _)| number), Some(1));
@@ -266,8 +266,8 @@ fn random_run(seed: u64) -> bool {
     let (n, durable) = (2 + (seed % 4) as usize, seed / 4 % 2 == 1);
     let mut group = group_with(n, seed, durable);
     group.faults = Faults { loss: 5, duplication: 5 };
-    let gone = n.div_ceil(2) + group.dice((n / 2) as u64) as usize;
-    let first = group.dice(n as u64) as usize;
+    let gone = n.div_ceil(2) + group.dice(n / 2);
+    let first = group.dice(n);
     let dead: Vec<usize> = (first..first + gone).map(|i| i % n).collect();
     let mut survivors: Vec<usize> = (0..n).filter(|i| !dead.contains(i)).collect();
     // Numbers for instances and tickets.
@@ -279,7 +279,7 @@ fn random_run(seed: u64) -> bool {
         let states: Vec<_> =
             survivors.iter().map(|i| (i, group.change(*i), refusal(&group, *i))).collect();
         assert!(rounds < 20, "seed {seed}: {dead:?} are dead, {states:?}");
-        let at = group.dice(survivors.len() as u64) as usize;
+        let at = group.dice(survivors.len());
         survivors.rotate_left(at);
         if rounds > 2 && survivors.iter().all(|i| group.change(*i).view.is_none()) {
             return false; // The last view had none of them: that group is gone.
@@ -295,8 +295,8 @@ fn random_run(seed: u64) -> bool {
             assert_eq!(outsiders(&group, i, Kin::Apart), [], "seed {seed}");
             if !outsiders(&group, i, Kin::Newer).is_empty() {
                 count += 1;
-                group.remove(id(i));
-                group.events.retain(|(at, it)| *at != id(i) || !matches!(it, Event::Founding(_)));
+                group.remove(i);
+                group.events.retain(|(at, it)| *at != i || !matches!(it, Event::Founding(_)));
                 group.replace(config(i, n, u128::from(count), false));
             }
         }
@@ -323,7 +323,7 @@ fn kill_gradually(
 ) {
     let mut dying = dead.to_vec();
     while !dying.is_empty() {
-        let a = group.dice(n as u64) as usize;
+        let a = group.dice(n);
         let (stays, runs) = (!dead.contains(&a), group.is_running(a));
         *count += 1;
         match group.dice(8) {

@@ -5,9 +5,8 @@ use super::*;
 /// Changes one number of a value, as a defective peer might.
 fn corrupt(group: &mut Group<Node>, value: &mut Value) {
     let kind = group.dice(9);
-    let members = value.view.len();
-    let at = group.dice(members as u64) as usize;
-    let by = [u64::MAX, 1, 1, 2, 7][group.dice(5) as usize];
+    let at = group.dice(value.view.len());
+    let by = [u64::MAX, 1, 1, 2, 7][group.dice(5)];
     let number = match kind {
         0..3 => &mut value.view.number,
         3 => &mut value.order.position,
@@ -37,8 +36,8 @@ fn admits_anybody(view: &View) -> bool {
 
 /// Tells a member that another one's installed value, with a few wrong numbers, was decided.
 fn announce_corrupted(group: &mut Group<Node>, to: usize, n: usize) {
-    let from = (to + 1 + group.dice(n as u64 - 1) as usize) % n;
-    let Some(record) = group.records.get(&id(from)).cloned() else { return };
+    let from = (to + 1 + group.dice(n - 1)) % n;
+    let Some(record) = group.records.get(&from).cloned() else { return };
     let mut value = record.installed.clone();
     for _ in 0..=group.dice(3) {
         corrupt(group, &mut value);
@@ -53,7 +52,7 @@ fn announce_corrupted(group: &mut Group<Node>, to: usize, n: usize) {
 /// A group with durable logs that has ordered some messages.
 fn working_group(n: usize, seed: u64) -> Group<Node> {
     let mut group = group_with(n, seed, true);
-    for ticket in 0..10 + group.dice(20) {
+    for ticket in 0..10 + group.dice(20) as u64 {
         group.send(ticket as usize % n, ticket);
         group.run(3 * MS);
     }
@@ -68,7 +67,7 @@ fn decision_with_wrong_view_is_ignored() {
     group.run(1000 * MS);
     group.kill(2);
     group.restart(config(2, 3, 100, true));
-    let mut value = group.records[&id(0)].installed.clone();
+    let mut value = group.records[&0].installed.clone();
     let mut members = value.view.members.to_vec();
     (members[2].life, members[2].incarnation) = (InstanceId(100), 2);
     (value.view.members, value.view.number) = (members.into(), 3);
@@ -85,15 +84,15 @@ fn false_decisions_never_panic_a_member() {
     for seed in 0..150 {
         let n = 2 + (seed % 3) as usize;
         let mut group = working_group(n, seed);
-        let victim = group.dice(n as u64) as usize;
+        let victim = group.dice(n);
         if seed % 4 > 0 {
             group.kill(victim);
-            let span = [1, 500, 5000][group.dice(3) as usize];
+            let span = [1, 500, 5000][group.dice(3)];
             group.run(span * MS);
             group.restart(config(victim, n, 100, true));
         }
         for _ in 0..20 {
-            let span = [0, 1, 10, 300][group.dice(4) as usize];
+            let span = [0, 1, 10, 300][group.dice(4)];
             group.run(span * MS);
             announce_corrupted(&mut group, victim, n);
         }

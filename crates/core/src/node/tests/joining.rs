@@ -15,7 +15,7 @@ fn unlisted(i: usize, instance: u128, starts: bool) -> Config {
 
 /// Returns `n` such nodes, of which the first `starters` create a group.
 fn nodes(n: usize, starters: usize) -> Group<Node> {
-    Group::new((0..n).map(|i| (id(i), Node::new(unlisted(i, 10 + i as u128, i < starters)))), 1)
+    Group::new(n, 1, |i| Node::new(unlisted(i, 10 + i as u128, i < starters)))
 }
 
 #[test]
@@ -47,8 +47,8 @@ fn unlisted_nodes_join_open_group() {
 fn former_joiner_starts_no_group() {
     // The node was first started to join, and then to create a group.
     let record = Record::of_lives(7, &name(0), [InstanceId(1)].into());
-    let mut group = Group::new([], 1);
-    group.records.insert(id(0), record);
+    let mut group = nodes(0, 0);
+    group.records.insert(0, record);
     group.restart(unlisted(0, 2, true));
     group.run(5000 * MS);
     assert_eq!(group.members(0), []);
@@ -61,13 +61,13 @@ fn former_joiner_starts_no_group() {
 #[test]
 fn node_joins_the_group_of_its_contact() {
     let mut group = nodes(3, 2);
-    (0..3).for_each(|i| group.input(id(i), Input::Start(None)));
+    (0..3).for_each(|i| group.input(i, Input::Start(None)));
     let join = gossip::Command::Join { name: name(1), address: "p2:1".into() };
     group.command(2, Command::Gossip(join));
-    group.cut.extend([(id(1), id(2)), (id(2), id(1))]);
+    group.cut.extend([(1, 2), (2, 1)]);
     for i in 0..2 {
-        group.input(id(i), Input::LinkUp(id(2)));
-        group.input(id(2), Input::LinkUp(id(i)));
+        group.input(i, Input::LinkUp(id(2)));
+        group.input(2, Input::LinkUp(id(i)));
     }
     group.run(1000 * MS);
     group.cut.clear();

@@ -27,7 +27,7 @@ fn random_run(seed: u64) -> u64 {
     // The sender of each ticket, while it runs.
     let mut senders = BTreeMap::new();
     for step in 100..300 {
-        let (a, b) = (group.dice(n as u64) as usize, group.dice(n as u64) as usize);
+        let (a, b) = (group.dice(n), group.dice(n));
         match group.dice(20) {
             // A majority of the members must keep their memory (V5).
             0 if is_complete(&group, n) => {
@@ -35,7 +35,7 @@ fn random_run(seed: u64) -> u64 {
                 group.replace(settings(a, n, step));
                 senders.retain(|_, sender| *sender != a);
             }
-            1 if a != b => group.set_link(id(a), id(b), false),
+            1 if a != b => group.set_link(a, b, false),
             2 => reconnect(&mut group),
             3..6 => group.read(a),
             6..9 => group.pause(),

@@ -22,9 +22,9 @@ fn group(n: usize, evict_slow: Option<Duration>) -> Group<Node> {
 fn slow_reader_is_removed_until_it_reads() {
     let mut group = group(3, Some(ALLOWED));
     // The first member sends more than its share of the window.
-    let end = group.now + 10 * ALLOWED;
+    let end = group.scheduler.now + 10 * ALLOWED;
     for ticket in 1..=100 {
-        while !group.node(0).accepts_sends() && group.now < end {
+        while !group.node(0).accepts_sends() && group.scheduler.now < end {
             group.run(10 * MS);
         }
         group.send(0, ticket);
@@ -34,7 +34,7 @@ fn slow_reader_is_removed_until_it_reads() {
     assert_eq!(group.delivered(1).len(), 100);
     assert_eq!(group.members(0).len(), 2);
     let out = Event::Out { left: false, slow: true };
-    assert!(group.events.contains(&(id(2), out)));
+    assert!(group.events.contains(&(2, out)));
 
     group.run(10_000 * MS);
     assert_eq!(group.members(0).len(), 2, "the slow member does not read yet");

@@ -68,7 +68,7 @@ fn every_256th_pass_is_acknowledged_at_once() {
 #[test]
 fn returning_token_acknowledges_one_pass() {
     let mut node = Single::leased(1);
-    // The member p2 wants both tokens.
+    // Member 2 wants both tokens.
     let (acknowledge, repeat) = (timer(Timer::Acknowledge, DELAY), timer(Timer::Repeat, REPEAT));
     let wanted = |number, lock| pass(number, lock, [0, 0, 1], [0; 3]);
     let effects = node.receive(0, wanted(1, "a"));

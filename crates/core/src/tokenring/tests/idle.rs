@@ -40,10 +40,8 @@ fn idle_token_is_forgotten_at_its_home() {
     net.check_idle(1);
     assert_eq!(net.token_at(&lock), [1], "it was used since the last check");
     net.input(1, Input::Timer(Timer::Idle));
-    assert!(matches!(
-        net.queue.make_contiguous(),
-        [(1, 0, Message { body: Body::Pass { .. }, .. })]
-    ));
+    let in_flight = net.queue.make_contiguous();
+    assert!(matches!(in_flight, [(1, 0, Message { body: Body::Pass { .. }, .. })]));
     net.deliver();
     assert_eq!(net.token_at(&lock), [0]);
     net.check_idle(2);
@@ -70,10 +68,8 @@ fn used_lock_is_not_forgotten() {
 #[test]
 fn token_with_permits_is_not_forgotten() {
     let (mut net, lock) = setup();
-    for reader in [1, 2] {
-        net.input(reader, acquire(&lock, reader as u64, Access::Shared, Wait::Queue));
-        net.deliver();
-    }
+    net.want(1, 1, Access::Shared);
+    net.want(2, 2, Access::Shared);
     net.unlock(2, &lock, 2);
     net.check_idle(5);
     net.lock(0, &lock, 3);
@@ -84,8 +80,7 @@ fn token_with_permits_is_not_forgotten() {
 fn token_is_forgotten_after_permits_end() {
     let (mut net, lock) = setup();
     for reader in [1, 2] {
-        net.input(reader, acquire(&lock, reader as u64, Access::Shared, Wait::Queue));
-        net.deliver();
+        net.want(reader, reader as u64, Access::Shared);
         net.unlock(reader, &lock, reader as u64);
     }
     net.check_idle(6);

@@ -1,12 +1,13 @@
 //! Lease, guards, embargo and view changes at one member, effect by effect.
 
 use super::*;
+use crate::testing;
 
 impl Single {
     /// Like [`Self::leased`], in a group whose instances all know the current rules.
     fn with_current_rules(me: usize) -> Self {
-        let mut node = Self::new(me, with_current_rules(view(3, Mode::Rest)));
-        node.install(1, Placement::default());
+        let mut node = Self::new(me, 3);
+        node.install_view(with_current_rules(view(3, Mode::Rest)), Placement::default());
         node.renew();
         node
     }
@@ -19,18 +20,22 @@ impl Single {
         node
     }
 
+    /// Installs a view of the same members with this number.
+    fn install(&mut self, number: u64, placement: Placement) -> Vec<Out> {
+        self.install_view(View { number, ..self.view().clone() }, placement)
+    }
+
     /// Wedges, installs the next view and renews the lease. Returns the effects of installing.
     fn next_view(&mut self, placement: Placement) -> Vec<Out> {
         self.command(Command::Wedge);
-        let effects = self.install(self.view.number + 1, placement);
+        let effects = self.install(self.view().number + 1, placement);
         self.renew();
         effects
     }
 
     /// Installs view 2 as a new member.
     fn join(&mut self, placement: Placement) -> Vec<Out> {
-        self.view.number = 2;
-        self.command(Command::Install { view: self.view.clone(), placement, joins: true })
+        self.command(Command::Install { view: testing::view(2, 3), placement, joins: true })
     }
 
     /// Returns the fence if the lock is granted at once.
@@ -96,9 +101,9 @@ fn placed(at: u16, fresh: bool) -> Placement {
 
 #[test]
 fn lease_starts_at_reading_returned_by_quorum() {
-    let mut node = Single::new(1, view(3, Mode::Rest));
+    let mut node = Single::new(1, 3);
     let stamps = [sent_stamp(2, 10, 0, true), sent_stamp(0, 10, 0, true)];
-    assert_eq!(node.install(1, Placement::default()), stamps);
+    assert_eq!(node.install_view(view(3, Mode::Rest), Placement::default()), stamps);
     assert_eq!(node.lease(), Time::ZERO);
     node.now = seconds(12);
     node.echo(2, 10);
@@ -234,7 +239,7 @@ fn member_without_lease_passes_token_later() {
 #[test]
 fn wedged_member_only_reports() {
     let mut node = Single::holder();
-    node.receive(1, Body::Pass { number: 3, lock: name("b"), token: Token::new(3, 4, true) });
+    node.receive(1, Body::Pass { number: 3, lock: name("c"), token: Token::new(3, 4, true) });
     node.request_from(2);
     node.command(Command::Wedge);
     let held = |lock, sequence, hops, fresh, kind| {
@@ -243,9 +248,9 @@ fn wedged_member_only_reports() {
     };
     let mut received = vec![Received::default(); 3];
     received[1] = Received { up_to: 1, also: vec![3] };
-    let homes = ["a", "b"].into_iter().filter(|lock| home(&node.view, &name(lock)) == 0);
+    let homes = ["a", "c"].into_iter().filter(|lock| home(node.view(), &name(lock)) == 0);
     let report = Report {
-        held: vec![held("a", 8, 0, false, Kind::Plain), held("b", 0, 4, true, Kind::Unused)],
+        held: vec![held("a", 8, 0, false, Kind::Plain), held("c", 0, 4, true, Kind::Unused)],
         sent: vec![],
         received,
         home: homes.map(name).collect(),
@@ -302,7 +307,7 @@ fn guard_survives_with_its_token() {
     // The guard keeps its fence, and the next one has a larger fence.
     let effects = node.unlock(1);
     assert_eq!(effects[0], released(1, 8));
-    assert_eq!(fence(&effects), Some(first_fence(&node.view)));
+    assert_eq!(fence(&effects), Some(first_fence(node.view())));
 }
 
 #[test]
@@ -328,7 +333,7 @@ fn fence_contains_view() {
     for (mutation, has_view) in [(None, true), (Some(Mutation::ViewNotInFence), false)] {
         let mut node = Single { mutation, ..Single::leased(0) };
         node.next_view(placed(0, false));
-        let first = if has_view { first_fence(&node.view) } else { 1 };
+        let first = if has_view { first_fence(node.view()) } else { 1 };
         assert_eq!(node.granted(1), Some(first));
     }
 }
@@ -338,10 +343,8 @@ fn fence_contains_view() {
 fn views_of_same_number_have_different_fences() {
     let fence = |instance| {
         let mut node = Single::leased(0);
-        let mut members = node.view.members.to_vec();
-        members[2].life = InstanceId(instance);
-        node.view.members = members.into();
-        node.next_view(placed(0, false));
+        let third = Member { life: InstanceId(instance), ..member(2) };
+        node.install_view(view_of(2, [member(0), member(1), third]), placed(0, false));
         node.granted(1).expect("it has a lease")
     };
     let [first, other] = [fence(1000), fence(1001)];
@@ -353,7 +356,7 @@ fn views_of_same_number_have_different_fences() {
 fn no_grants_after_last_view() {
     let (mut node, last) = (Single::leased(0), 1 << 23);
     node.install(last, placed(0, false));
-    assert_eq!(node.granted(1), Some(first_fence(&node.view)));
+    assert_eq!(node.granted(1), Some(first_fence(node.view())));
     node.unlock(1);
     node.next_view(placed(0, false));
     assert_eq!(node.lock(2, Wait::Queue), [refused(2, Refusal::FencesUsedUp)]);
@@ -377,7 +380,7 @@ fn replaced_token_waits_for_embargo() {
         node.now = seconds(14);
         assert_eq!(fence(&node.echo(1, 14)), None);
         node.now = seconds(10) + wait;
-        assert_eq!(fence(&node.fire(Timer::Embargo)), Some(first_fence(&node.view)));
+        assert_eq!(fence(&node.fire(Timer::Embargo)), Some(first_fence(node.view())));
         // The token is not fresh after its first grant.
         node.unlock(1);
         node.command(Command::Wedge);
@@ -387,7 +390,7 @@ fn replaced_token_waits_for_embargo() {
 
 #[test]
 fn new_member_waits_for_embargo() {
-    let mut node = Single::new(0, view(3, Mode::Rest));
+    let mut node = Single::new(0, 3);
     node.join(Placement { lost: false, ..placed(0, true) });
     node.renew();
     assert_eq!(node.granted(1), None);
@@ -451,7 +454,7 @@ fn later_loss_does_not_prolong_wait() {
     let after = EMBARGO.checked_sub(Duration::from_secs(2)).unwrap();
     assert!(node.lock(1, Wait::Queue).contains(&timer(Timer::Embargo, after)));
     node.now = seconds(10) + EMBARGO;
-    assert_eq!(fence(&node.fire(Timer::Embargo)), Some(first_fence(&node.view)));
+    assert_eq!(fence(&node.fire(Timer::Embargo)), Some(first_fence(node.view())));
 }
 
 /// The lost member may still have a permit of the lock.
@@ -462,9 +465,7 @@ fn loss_of_permit_holder_restarts_wait() {
     placement.tokens[0].taken = vec![Taken { at: 2, fence: 1, slots: vec![0] }];
     node.next_view(placement);
     node.now = seconds(12);
-    node.view.members = node.view.members[..2].into();
-    node.view.ring = [0, 1].into();
-    node.install(3, placed(0, true));
+    node.install_view(view_of(3, node.view().members[..2].to_vec()), placed(0, true));
     assert!(node.lock(1, Wait::Queue).contains(&timer(Timer::Embargo, EMBARGO)));
 }
 

@@ -9,7 +9,7 @@ fn contested() -> LockName {
 }
 
 impl Stepper {
-    fn want(&mut self, i: usize, ticket: Ticket, access: Access) {
+    pub(super) fn want(&mut self, i: usize, ticket: Ticket, access: Access) {
         self.input(i, acquire(&contested(), ticket, access, Wait::Queue));
         self.deliver();
     }
@@ -190,7 +190,7 @@ fn try_is_refused_when_token_leaves() {
 fn sharing_waits_for_stamp_of_new_member() {
     let mut net = Stepper::new(3, Mode::Rest);
     let restarted = Member { life: InstanceId(9), incarnation: 2, ..member(2) };
-    let next = View { number: 2, ..view_of([member(0), member(1), restarted]) };
+    let next = view_of(2, [member(0), member(1), restarted]);
     let install = Command::Install { view: next, placement: Placement::default(), joins: false };
     net.input(0, Input::Command(install));
     net.want(0, 1, Shared);

@@ -49,7 +49,7 @@ impl Change {
 
     fn next(&self) -> View {
         let members = self.survivors.iter().map(|p| self.old.members[*p].clone());
-        View { number: 2, mode: self.old.mode, ..view_of(members) }
+        View { mode: self.old.mode, ..view_of(2, members) }
     }
 
     fn place(&self) -> Placement {
@@ -88,26 +88,26 @@ fn token_stays_with_surviving_member() {
 
 #[test]
 fn pass_is_in_flight_if_receiver_reports_so() {
-    let mut change = change();
-    change.has_sent(0, 1, 3, "a", 5);
-    assert_eq!(change.place().tokens, [placed("a", 1)]);
+    let (mut change, lock) = (change(), lock_with_home(3, 2));
+    change.has_sent(0, 1, 3, lock.as_str(), 5);
+    assert_eq!(change.place().tokens, [placed(lock.as_str(), 1)]);
     // H1: the token has arrived, and has gone on to a member that is lost.
     change.lose(2);
     for received in [Received { up_to: 3, also: vec![] }, Received { up_to: 1, also: vec![3] }] {
         change.report(1).received[0] = received;
-        assert_eq!(change.place().tokens, [change.regenerated("a")]);
+        assert_eq!(change.place().tokens, [change.regenerated(lock.as_str())]);
     }
     // A malformed report proves nothing.
     change.report(1).received.clear();
-    assert_eq!(change.place().tokens, [change.regenerated("a")]);
+    assert_eq!(change.place().tokens, [change.regenerated(lock.as_str())]);
 }
 
 #[test]
 fn token_passed_to_lost_member_is_lost() {
-    let mut change = change();
-    change.has_sent(0, 2, 3, "a", 5);
+    let (mut change, lock) = (change(), lock_with_home(3, 2));
+    change.has_sent(0, 2, 3, lock.as_str(), 5);
     change.lose(2);
-    assert_eq!(change.place().tokens, [change.regenerated("a")]);
+    assert_eq!(change.place().tokens, [change.regenerated(lock.as_str())]);
 }
 
 #[test]
@@ -253,10 +253,10 @@ fn older_half_of_members_are_homes() {
         (0..200).map(|k| home(view, &name(&format!("l{k}")))).collect()
     };
     let members = (0..5).map(|i| Member { incarnation: [4, 1, 3, 1, 2][i], ..member(i) });
-    let view = with_current_rules(view_of(members));
+    let view = with_current_rules(view_of(1, members));
     assert_eq!(homes(&view), [1, 3, 4].into());
     // With one member of version 0.1, all members are homes.
-    let mixed = view_of(view.members[..4].iter().cloned().chain([member(4)]));
+    let mixed = view_of(1, view.members[..4].iter().cloned().chain([member(4)]));
     assert_eq!(homes(&mixed), (0..5).collect());
 }
 

@@ -27,10 +27,9 @@ fn member_passes_token_after_its_turn() {
 
 #[test]
 fn circulating_token_visits_all_members() {
-    let mut group = Group::new((0..4).map(|i| (id(i), TokenRing::new(config(i)))), 1);
+    let mut group = Group::new(4, 1, |i| TokenRing::new(config(i)));
     group.start();
-    (0..4)
-        .for_each(|i| group.input(id(i), Input::Command(install_first(&view(4, Mode::Circulate)))));
+    (0..4).for_each(|i| group.command(i, install_first(4, Mode::Circulate)));
     group.faults = Faults { loss: 20, duplication: 20 };
     group.run(Duration::from_secs(20));
     assert!(group.events.len() > 40, "{:?}", group.events);
@@ -95,7 +94,7 @@ fn holder_waits_for_no_member() {
     let mut net = Stepper::new(3, Mode::Rest);
     net.lock(0, &name("default"), 1);
     net.lock(0, &name("default"), 2);
-    net.input(0, Input::LinkDown(id(2)));
+    net.input(0, Input::LinkDown(id(1)));
     net.tick(30);
     assert_eq!(net.members[0].status().waiting_for, None, "{:?}", net.events);
 }

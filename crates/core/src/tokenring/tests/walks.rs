@@ -7,11 +7,10 @@
 use super::*;
 use crate::{
     id::mix64,
-    protocol::{Context, Protocol, Rng},
     tokenring::lock::Grant,
+    view::positions::{all, select},
 };
 use alloc::string::String;
-use rand_core::SeedableRng as _;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Views {
@@ -99,7 +98,7 @@ impl Walk {
         let mode = if seed % 5 == 4 { Mode::Circulate } else { Mode::Rest };
         let lease = Duration::from_secs(if kind == Views::One { 3_600 } else { 1 });
         let member = |i: usize| Member { life: instance(seed, i as u128), ..member(i) };
-        let first = View { mode, lease, ..view_of((0..n).map(member)) };
+        let first = View { mode, lease, ..view_of(1, (0..n).map(member)) };
         let forgets = kind == Views::Many && seed.is_multiple_of(3);
         let idle = forgets.then_some(Duration::from_millis(200));
         let peer = |i: usize| Peer {
@@ -159,10 +158,8 @@ impl Walk {
     }
 
     fn input(&mut self, i: usize, input: InputOf<TokenRing>) {
-        let (now, mut effects) = (self.clock(i), Vec::new());
-        let cx = Context::new(now, &mut self.rng, &mut effects);
-        self.peers[i].machine.handle(input, &mut cx.with_mutation(self.mutation));
-        for effect in effects {
+        let (now, machine) = (self.clock(i), &mut self.peers[i].machine);
+        for effect in effects_of(machine, input, now, &mut self.rng, self.mutation) {
             match effect {
                 Effect::Send { to: To::One(to), message } => {
                     let j = self.index(to);
@@ -389,13 +386,13 @@ impl Walk {
     /// Returns whether the other members can still decide the next view.
     fn has_quorum_without(&self, i: usize) -> bool {
         let (last, _) = self.views.last().unwrap();
-        let remembers = |p: &usize| {
-            let (member, node) = (&last.members[*p], self.index(last.members[*p].id));
+        let remembers = |p: usize| {
+            let (member, node) = (&last.members[p], self.index(last.members[p].id));
             // A new member may not have installed the view yet.
             let follows = self.peers[node].view.is_some() || member.incarnation == last.number;
             node != i && follows && self.peers[node].instance == member.life
         };
-        last.is_quorum((0..last.len()).filter(remembers).fold(0, |all, p| all | 1 << p))
+        last.is_quorum(select(all(last.len()), remembers))
     }
 
     /// Decides the next view if a quorum is wedged.
@@ -409,8 +406,7 @@ impl Walk {
         };
         // By position: the node of each member that reports.
         let reporters: Vec<Option<usize>> = last.members.iter().map(wedged).collect();
-        let positions = (0..last.len()).filter(|p| reporters[*p].is_some());
-        if !last.is_quorum(positions.fold(0, |all, p| all | 1 << p)) {
+        if !last.is_quorum(select(all(last.len()), |p| reporters[p].is_some())) {
             return;
         }
         let next = self.next_view(&last, reporters.iter().flatten().copied().collect());
@@ -440,7 +436,7 @@ impl Walk {
         let joiners =
             joiners.map(|(i, it)| Member { life: it.instance, incarnation: number, ..member(i) });
         let members = survivors.iter().map(survivor).chain(joiners.take(survivors.len()));
-        View { number, mode: last.mode, lease: last.lease, ..view_of(members) }
+        View { mode: last.mode, lease: last.lease, ..view_of(number, members) }
     }
 
     /// Installs the next view at a node, or the one that admits it.

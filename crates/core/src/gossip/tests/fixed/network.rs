@@ -1,21 +1,11 @@
 //! A small network of fixed neighbours with seeded faults, which checks every delivery.
 
-use crate::gossip::tests::{
-    scheduler::{Due, MS, Scheduler},
-    *,
-};
+use crate::{gossip::tests::*, testing::Faults};
+
+const NANOSECOND: Duration = Duration::from_nanos(1);
 
 /// Two nodes, the lower one first.
 pub(super) type Edge = (usize, usize);
-
-/// The probabilities are in percent.
-#[derive(Clone, Copy, Default)]
-pub(super) struct Faults {
-    pub(super) loss: u64,
-    pub(super) duplication: u64,
-    /// Whether messages overtake each other, and survive their connection.
-    pub(super) reordering: bool,
-}
 
 pub(super) struct Arrival {
     from: usize,
@@ -45,8 +35,11 @@ struct Instance {
 }
 
 pub(super) struct Network {
-    pub(super) scheduler: Scheduler<Arrival>,
+    pub(super) scheduler: Scheduler<Timer, Arrival>,
+    pub(super) sent: Counts,
     pub(super) faults: Faults,
+    /// Whether messages overtake each other, and survive their connection.
+    pub(super) reordering: bool,
     /// Whether an instance may have received messages that were sent to its predecessor.
     has_stale_messages: bool,
     config: Config,
@@ -55,9 +48,9 @@ pub(super) struct Network {
     instances: BTreeMap<usize, Instance>,
     /// How often each link has gone up or down. The number is odd while the link is up.
     pub(super) epochs: BTreeMap<Edge, u64>,
-    last_arrival: BTreeMap<(usize, usize), u64>,
+    last_arrival: BTreeMap<(usize, usize), Time>,
     published: BTreeMap<(Origin, u64), Bytes>,
-    pub(super) deliveries: u64,
+    pub(super) deliveries: usize,
     /// The number of rumors that were delivered after a later one of their origin.
     pub(super) overtaken: u64,
     /// Whether hops are checked. That requires unique paths and no faults.
@@ -68,7 +61,9 @@ impl Network {
     pub(super) fn new(seed: u64, config: Config, nodes: usize, edges: &[Edge]) -> Self {
         let mut network = Self {
             scheduler: Scheduler::new(seed),
-            faults: Faults::default(),
+            sent: Counts::new(),
+            faults: Faults::NONE,
+            reordering: false,
             has_stale_messages: false,
             config,
             numbers: (0..nodes).map(|node| (peer(node), node)).collect(),
@@ -83,7 +78,7 @@ impl Network {
         };
         for &(a, b) in edges {
             // One end lists the other one, or both do.
-            let ends = network.scheduler.below(3);
+            let ends = network.scheduler.dice(3);
             network.listed[a].extend((ends != 1).then(|| peer(b)));
             network.listed[b].extend((ends != 0).then(|| peer(a)));
         }
@@ -93,7 +88,7 @@ impl Network {
     }
 
     fn start(&mut self, node: usize) {
-        let life = InstanceId(self.scheduler.below(u64::MAX).into());
+        let life = InstanceId(self.scheduler.rng.next_u64().into());
         let neighbors = Neighbors::Listed(self.listed[node].clone());
         let gossip = Gossip::new(Config { name: name(node), life, neighbors, ..self.config });
         let origin = Origin { node: peer(node), life };
@@ -122,15 +117,15 @@ impl Network {
         let edges = self.epochs.keys().copied();
         let edges: Vec<Edge> = edges.filter(|(a, b)| *a == node || *b == node).collect();
         self.set_links(&edges, false);
-        self.has_stale_messages |= self.faults.reordering;
-        self.scheduler.cancel_timers(node);
+        self.has_stale_messages |= self.reordering;
+        self.scheduler.stop(node, |_| false);
         self.start(node);
         self.set_links(&edges, true);
     }
 
     /// Publishes a unique payload. If chunks are small, every fourth rumor has several.
     pub(super) fn publish(&mut self, node: usize) {
-        let is_large = self.config.piece_bytes == PIECE_BYTES_MIN && self.scheduler.below(4) == 0;
+        let is_large = self.config.piece_bytes == PIECE_BYTES_MIN && self.scheduler.dice(4) == 0;
         let Instance { origin, log, .. } = self.instances.get_mut(&node).unwrap();
         log.publish_calls += 1;
         let text = format!("{node} {:?} says {}", origin.life, log.publish_calls);
@@ -141,23 +136,23 @@ impl Network {
     }
 
     /// Publishes rumors at random ones of the first `senders` nodes, with random pauses.
-    pub(super) fn publish_many(&mut self, rumors: u32, senders: usize, pause_millis_max: u64) {
+    pub(super) fn publish_many(&mut self, rumors: u32, senders: usize, pause_millis_max: usize) {
         for _ in 0..rumors {
-            let node = self.scheduler.index(senders);
-            let pause = self.scheduler.below(pause_millis_max);
+            let node = self.scheduler.dice(senders);
+            let pause = self.scheduler.dice(pause_millis_max);
             self.publish(node);
-            self.run(pause);
+            self.run(pause as u32);
         }
     }
 
-    pub(super) fn run(&mut self, millis: u64) {
+    pub(super) fn run(&mut self, millis: u32) {
         let end = self.scheduler.now + millis * MS;
         while let Some(due) = self.scheduler.next_until(end) {
             match due {
                 Due::Timer(node, timer) => self.input(node, Input::Timer(timer)),
-                Due::Network(Arrival { from, to, message, epoch }) => {
+                Due::Event(Arrival { from, to, message, epoch }) => {
                     let current = self.epochs[&(from.min(to), from.max(to))];
-                    if current % 2 == 1 && (current == epoch || self.faults.reordering) {
+                    if current % 2 == 1 && (current == epoch || self.reordering) {
                         let from = self.instances[&from].origin.node;
                         self.input(to, Input::Message { from, message });
                     }
@@ -168,15 +163,15 @@ impl Network {
 
     fn input(&mut self, node: usize, input: InputOf<Gossip>) {
         let gossip = &mut self.instances.get_mut(&node).unwrap().gossip;
-        for effect in self.scheduler.handle(gossip, input) {
+        for effect in effects_of(gossip, input, self.scheduler.now, &mut self.scheduler.rng, None) {
             match effect {
                 Effect::Send { to, message } => {
                     to.peers().iter().for_each(|to| self.send(node, self.numbers[to], &message));
                 }
                 Effect::SetTimer { timer, after } => {
                     // A timer fires at the end of the current batch of inputs at the earliest.
-                    let batch_end = self.scheduler.below(200_000) + 1;
-                    self.scheduler.set_timer(node, timer, batch_end.max(after.as_nanos() as u64));
+                    let batch_end = self.scheduler.span(MS / 5) + NANOSECOND;
+                    self.scheduler.set_timer(node, timer, batch_end.max(after));
                 }
                 Effect::Emit(event) => self.check(node, event),
                 effect => panic!("unexpected effect: {effect:?}"),
@@ -187,21 +182,18 @@ impl Network {
     fn send(&mut self, from: usize, to: usize, message: &Message) {
         let (edge, scheduler) = ((from.min(to), from.max(to)), &mut self.scheduler);
         let epoch = *self.epochs.get(&edge).expect("only neighbours exchange messages");
-        scheduler.count(message);
-        if scheduler.below(100) < self.faults.loss {
-            return;
-        }
-        for _ in 0..=u64::from(scheduler.below(100) < self.faults.duplication) {
+        *self.sent.entry(kind(message)).or_default() += 1;
+        for _ in 0..self.faults.copies(scheduler.dice(100)) {
             let last = self.last_arrival.entry((from, to)).or_default();
-            *last = if self.faults.reordering {
-                scheduler.now + MS / 2 + scheduler.below(20 * MS)
+            *last = if self.reordering {
+                scheduler.now + MS / 2 + scheduler.span(20 * MS)
             } else {
                 // Each link has its own latency, and keeps the order of messages.
-                let latency = MS + 2 * MS * ((edge.0 * 7 + edge.1 * 3) % 5) as u64;
-                (scheduler.now + latency + scheduler.below(MS / 10)).max(*last + 1)
+                let latency = MS + 2 * MS * ((edge.0 * 7 + edge.1 * 3) % 5) as u32;
+                (scheduler.now + latency + scheduler.span(MS / 10)).max(*last + NANOSECOND)
             };
             let message = message.clone();
-            scheduler.push(*last - scheduler.now, Arrival { from, to, message, epoch });
+            scheduler.push(last.since(scheduler.now), Arrival { from, to, message, epoch });
         }
     }
 
@@ -218,7 +210,7 @@ impl Network {
                 let is_placeholder = name.as_str() == origin.node.to_string();
                 assert!(name.id() == origin.node || is_placeholder, "{origin:?} is not {name}");
                 assert_eq!(hops == 0, origin == *own);
-                self.deliveries += u64::from(origin != *own);
+                self.deliveries += usize::from(origin != *own);
                 if self.checks_hops {
                     assert_eq!(hops, self.distance(self.numbers[&origin.node], node));
                 }
@@ -261,7 +253,7 @@ impl Network {
             let mut own = self.published.range((*origin, 0)..=(*origin, u64::MAX));
             assert!(own.all(|(rumor, _)| log.heard.contains(rumor)));
             let missing: Vec<_> = all.difference(&log.heard).collect();
-            assert!(missing.is_empty(), "p{node} has not delivered {missing:?}");
+            assert!(missing.is_empty(), "node {node} has not delivered {missing:?}");
         }
     }
 
@@ -274,10 +266,10 @@ impl Network {
 
     /// Checks that all nodes have the same rumors, wait for nothing, and only compare hashes.
     pub(super) fn assert_quiet(&mut self) {
-        self.scheduler.sent.clear();
+        self.sent.clear();
         self.run(10_000);
-        self.scheduler.assert_sent_only(&["hash"]);
-        assert!(self.scheduler.sent["hash"] <= 6 * self.nodes() as u64);
+        assert_sent_only(&self.sent, &["hash"]);
+        assert!(self.sent["hash"] <= 6 * self.nodes());
         let mut hashes = BTreeSet::new();
         for Instance { gossip, .. } in self.instances.values_mut() {
             hashes.insert(gossip.store.hash());

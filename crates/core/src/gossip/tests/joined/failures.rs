@@ -10,7 +10,7 @@ fn refutations(network: &Network) -> u64 {
 /// A settled network at a point in time that depends on the seed, so that timers differ in phase.
 fn settled_at_any_phase(seed: u64, nodes: usize) -> Network {
     let mut network = Network::settled(seed, nodes);
-    network.run(77 * seed);
+    network.run(77 * seed as u32);
     network
 }
 
@@ -19,7 +19,7 @@ fn refused_connection_means_death() {
     let mut network = Network::settled(1, 40);
     (0..40).step_by(3).for_each(|node| network.stop(node));
     network.run(REDIAL + 10 * LATENCY);
-    network.running().for_each(|node| assert_eq!(network.members(node), 26, "p{node}"));
+    network.running().for_each(|node| assert_eq!(network.members(node), 26, "node {node}"));
 }
 
 #[test]
@@ -155,14 +155,14 @@ fn short_pause_is_not_a_death() {
 #[test]
 fn healthy_network_reports_no_deaths() {
     let mut network = Network::settled(1, 50);
-    network.scheduler.sent.clear();
+    network.sent.clear();
     for _ in 0..600 {
         network.run(100);
         assert_eq!(network.members(0), 50);
     }
     assert_eq!(refutations(&network), 0);
     // Each node compares with its watcher every second, and rarely with other neighbours.
-    let sent: Vec<_> = network.scheduler.sent.iter().collect();
+    let sent: Vec<_> = network.sent.iter().collect();
     assert!(matches!(sent[..], [(&"table", 3000..3500)]), "{sent:?}");
 }
 
@@ -201,10 +201,10 @@ fn cut_pair_stops_reporting_each_other() {
         network.close(3, other);
         network.close(other, 3);
         network.run(15_000);
-        network.scheduler.sent.clear();
+        network.sent.clear();
         network.publish_many(50, 500);
         network.assert_complete();
-        assert_eq!((network.scheduler.sent.get("members"), network.members(7)), (None, 30));
+        assert_eq!((network.sent.get("members"), network.members(7)), (None, 30));
     }
 }
 

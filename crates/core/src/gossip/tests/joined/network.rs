@@ -1,15 +1,12 @@
 //! A joined network with the links of the runtime: a dialled node dials back, and a link ends when
 //! neither end wants it.
 
-use crate::gossip::tests::{
-    scheduler::{Due, MS, Scheduler},
-    *,
-};
+use crate::gossip::tests::*;
 
 /// How long a message or a dial takes, in milliseconds.
-pub(super) const LATENCY: u64 = 5;
+pub(super) const LATENCY: u32 = 5;
 /// The pause between two dials, in milliseconds.
-pub(super) const REDIAL: u64 = 300;
+pub(super) const REDIAL: u32 = 300;
 
 pub(super) enum Traffic {
     Arrival { from: usize, to: usize, message: Message },
@@ -57,7 +54,8 @@ impl Faults {
 }
 
 pub(super) struct Network {
-    pub(super) scheduler: Scheduler<Traffic>,
+    pub(super) scheduler: Scheduler<Timer, Traffic>,
+    pub(super) sent: Counts,
     config: Config,
     numbers: BTreeMap<NodeId, usize>,
     pub(super) hosts: Vec<Host>,
@@ -74,6 +72,7 @@ impl Network {
     pub(super) fn joining(seed: u64, nodes: usize, config: Config) -> Self {
         let mut network = Self {
             scheduler: Scheduler::new(seed),
+            sent: Counts::new(),
             config,
             numbers: (0..nodes).map(|node| (peer(node), node)).collect(),
             hosts: (0..nodes).map(|_| Host::default()).collect(),
@@ -84,7 +83,7 @@ impl Network {
         };
         for node in 0..nodes {
             network.restart(node, 0);
-            let pause = network.scheduler.below(20);
+            let pause = network.scheduler.dice(20) as u32;
             network.run(pause);
         }
         network
@@ -100,7 +99,7 @@ impl Network {
     /// Starts a new instance of a node, which joins through `contact` unless that is itself.
     pub(super) fn restart(&mut self, node: usize, contact: usize) {
         self.stop(node);
-        let life = InstanceId(self.scheduler.below(u64::MAX).into());
+        let life = InstanceId(self.scheduler.rng.next_u64().into());
         let Config { strategy, origins_max, .. } = self.config;
         let gossip = Gossip::new(Config { life, strategy, origins_max, ..joined(name(node)) });
         self.hosts[node] = Host { gossip: Some(gossip), ..Host::default() };
@@ -112,7 +111,7 @@ impl Network {
 
     pub(super) fn stop(&mut self, node: usize) {
         self.hosts[node].gossip = None;
-        self.scheduler.cancel_timers(node);
+        self.scheduler.stop(node, |_| false);
         for peer in core::mem::take(&mut self.hosts[node].links) {
             self.close_if_unwanted(peer, node);
         }
@@ -141,22 +140,22 @@ impl Network {
     }
 
     /// Publishes rumors at random running nodes, with a pause after each.
-    pub(super) fn publish_many(&mut self, rumors: u32, pause_millis: u64) {
+    pub(super) fn publish_many(&mut self, rumors: u32, pause_millis: u32) {
         let running: Vec<usize> = self.running().collect();
         for _ in 0..rumors {
-            let node = running[self.scheduler.index(running.len())];
+            let node = running[self.scheduler.dice(running.len())];
             self.command(node, publish(HELLO));
             self.run(pause_millis);
         }
     }
 
-    pub(super) fn run(&mut self, millis: u64) {
+    pub(super) fn run(&mut self, millis: u32) {
         let end = self.scheduler.now + millis * MS;
         while let Some(due) = self.scheduler.next_until(end) {
             match due {
                 Due::Timer(node, timer) => self.input(node, Input::Timer(timer)),
-                Due::Network(Traffic::Dial { from, to }) => self.dial(from, to),
-                Due::Network(Traffic::Arrival { from, to, message }) => {
+                Due::Event(Traffic::Dial { from, to }) => self.dial(from, to),
+                Due::Event(Traffic::Arrival { from, to, message }) => {
                     if !self.faults.is_lost(from, to) {
                         self.input(to, Input::Message { from: peer(from), message });
                     }
@@ -212,13 +211,13 @@ impl Network {
 
     pub(super) fn input(&mut self, node: usize, input: InputOf<Gossip>) {
         let Some(gossip) = &mut self.hosts[node].gossip else { return };
-        for effect in self.scheduler.handle(gossip, input) {
+        for effect in effects_of(gossip, input, self.scheduler.now, &mut self.scheduler.rng, None) {
             match effect {
                 Effect::Send { to, message } => {
                     to.peers().iter().for_each(|to| self.send(node, self.numbers[to], &message));
                 }
                 Effect::SetTimer { timer, after } => {
-                    self.scheduler.set_timer(node, timer, (after.as_nanos() as u64).max(1000));
+                    self.scheduler.set_timer(node, timer, after.max(MS / 1000));
                 }
                 Effect::Emit(event) => self.on_event(node, event),
                 effect => panic!("unexpected effect: {effect:?}"),
@@ -228,7 +227,7 @@ impl Network {
 
     fn send(&mut self, from: usize, to: usize, message: &Message) {
         if self.hosts[from].links.contains(&to) {
-            self.scheduler.count(message);
+            *self.sent.entry(kind(message)).or_default() += 1;
             self.records_sent += record_count(message);
             let message = message.clone();
             self.scheduler.push(LATENCY * MS, Traffic::Arrival { from, to, message });
@@ -264,10 +263,10 @@ impl Network {
         let running: BTreeSet<NodeId> = self.running().map(peer).collect();
         for node in self.running() {
             let members: BTreeSet<NodeId> = self.gossip(node).members().map(Member::id).collect();
-            assert_eq!(members, running, "p{node}");
+            assert_eq!(members, running, "node {node}");
             let links = prefix::links(&running, peer(node), |_| true, prefix::WIDTH_MIN);
             let links: BTreeSet<usize> = links.iter().map(|id| self.numbers[id]).collect();
-            assert_eq!(self.hosts[node].links, links, "p{node}");
+            assert_eq!(self.hosts[node].links, links, "node {node}");
         }
     }
 
@@ -276,7 +275,7 @@ impl Network {
     pub(super) fn assert_complete(&self) {
         for node in self.running() {
             let missing: Vec<_> = self.published.difference(&self.hosts[node].heard).collect();
-            assert!(missing.is_empty(), "p{node} has not delivered {missing:?}");
+            assert!(missing.is_empty(), "node {node} has not delivered {missing:?}");
         }
     }
 }
