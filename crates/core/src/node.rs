@@ -503,7 +503,10 @@ impl Node {
             (Command::Force(_), None) => {
                 cx.emit(change::Event::ForceRefused(change::ForceError::NotAMember).into());
             }
-            (_, None) => {}
+            (
+                Command::Lock(_) | Command::Order(_) | Command::Jobs(_) | Command::AllowAbsent,
+                None,
+            ) => {}
         }
     }
 

@@ -61,8 +61,9 @@ fn thousand_seeds_pass_and_cover_all_faults() {
 
 #[test]
 fn same_seed_gives_same_report() {
-    let run = || attempt(&Scenario::new(1), &mut |_| ()).unwrap();
-    assert_eq!(run(), run());
+    let run = |seed| attempt(&Scenario::new(seed), &mut |_| ()).unwrap();
+    assert_eq!(run(1), run(1));
+    assert_ne!(run(1), run(2));
 }
 
 /// A group begins with one member, and the others join it one after the other, despite faults.

@@ -403,7 +403,9 @@ impl Group {
                 cx.emit(Event::Out { left: false, slow: false });
                 self.catch_up(cx);
             }
-            _ => {} // The other events go to the application.
+            bootstrap::Event::WaitingFor(_)
+            | bootstrap::Event::Refused(_)
+            | bootstrap::Event::OtherGroup { .. } => {}
         }
     }
 
@@ -446,7 +448,11 @@ impl Group {
                     self.change.command(change::Command::Leave, cx);
                 }
             }
-            _ => {} // The other events go to the application.
+            change::Event::Quorum { .. }
+            | change::Event::JoinRefused(_)
+            | change::Event::Split { .. }
+            | change::Event::GaveWay { .. }
+            | change::Event::ForceRefused(_) => {}
         }
     }
 

@@ -3,6 +3,7 @@
 
 use super::*;
 use crate::multicast::Refusal;
+use alloc::collections::BTreeSet;
 
 /// Every second node collects the clocks for its messages (T11).
 fn settings(i: usize, n: usize, instance: u64) -> Config {
@@ -54,17 +55,19 @@ fn random_run(seed: u64) -> u64 {
         group.run(500 * MS);
     }
     group.check_settled(n, seed);
+    let mut answered = BTreeSet::new();
     for (_, event) in &group.events {
         let Event::Order(event) = event else { continue };
         match event {
             multicast::Event::Delivered(_) => {}
             multicast::Event::Sent { ticket, .. }
             | multicast::Event::Refused { ticket, reason: Refusal::NotStarted } => {
-                senders.remove(ticket);
+                assert!(answered.insert(*ticket), "seed {seed}: two answers for {ticket}");
             }
             _ => panic!("seed {seed}: {event:?}"),
         }
     }
+    senders.retain(|ticket, _| !answered.contains(ticket));
     assert!(senders.is_empty(), "seed {seed}: no answer for {senders:?}");
     group.view_number(0).unwrap()
 }
