@@ -35,28 +35,35 @@ TEST_MODULES = grpc, google.protobuf, hatchling, pytest_timeout
 LINT_MODULES = mypy, ruff
 
 .PHONY: help test suite model ci fix fmt clippy doc deny proto demo sim chaos fuzz upgrade released before instructions
-.PHONY: compiled test-programs test-protocols test-simulator test-python lint-python test-packages program wheel deb image crates
+.PHONY: compiled test-programs test-dashboard test-protocols test-simulator test-python lint-python test-packages
+.PHONY: program wheel deb image crates
 
 help:                                ## this list
 	@sed -n 's/^\([a-z-]*\):.*##/  \1\t/p' $(MAKEFILE_LIST) | expand -t 16
 
-# Most tests wait for processes, so several run at once. Whatever only computes runs beside them at the lowest priority.
+# Most tests wait for processes, so several run at once. Those with Python or a browser take turns beside them.
+# Whatever only computes runs at the lowest priority.
 THREADS ?= 4
-BESIDE = test-protocols test-simulator sim
+COMPUTING = test-protocols test-simulator
 PROGRAMS = --workspace --exclude roundelay-core --exclude roundelay-sim --locked
 
-# An incremental build takes longer the first time, and fills the disk.
+# Incremental builds and line tables pay off for single tests. Here they only cost time and disk.
 test: export CARGO_INCREMENTAL = 0
-test: compiled                       ## all tests, and 10,000 simulated runs
-	nice -n 19 $(MAKE) $(BESIDE) $(TESTED) & beside=$$!; trap 'kill $$beside 2>/dev/null' INT TERM; \
-	  $(MAKE) test-programs && $(MAKE) test-python PROGRAM='$(DEBUG_PROGRAM)' && \
-	  wait $$beside || { kill $$beside 2>/dev/null; exit 1; }
+test: export CARGO_PROFILE_TEST_DEBUG = false
+test: compiled                       ## all tests
+	nice -n 19 $(MAKE) $(COMPUTING) $(TESTED) & computing=$$!; \
+	  $(MAKE) test-python test-dashboard PROGRAM='$(DEBUG_PROGRAM)' & clients=$$!; \
+	  stop() { kill $$computing $$clients 2>/dev/null; exit 1; }; trap stop INT TERM; \
+	  $(MAKE) test-programs && wait $$clients && wait $$computing || stop
 
 compiled:
 	$(CARGO) test $(PROGRAMS) --no-run
 
 test-programs:                       ## the tests of the library, the agent and the commands
-	RUST_TEST_THREADS=$(THREADS) $(CARGO) test $(PROGRAMS)
+	RUST_TEST_THREADS=$(THREADS) $(CARGO) test $(PROGRAMS) -- --skip dashboard::
+
+test-dashboard:                      ## the tests of the dashboard, with a browser
+	RUST_TEST_THREADS=1 $(CARGO) test $(PROGRAMS) --tests -- dashboard::
 
 test-protocols:                      ## the unit tests of the protocols and of the simulator
 	$(CARGO) test -p roundelay-core -p roundelay-sim --locked --lib --profile unit
@@ -70,7 +77,7 @@ test-python: $(if $(PROGRAM),,compiled) ## the Python client, the wheel and the 
 test-packages: program               ## installs and uses every package, and runs the samples in all languages
 	PROGRAM='$(DIST)/roundelay' $(PYTEST)
 
-suite: test-programs test-protocols test-simulator ## the Rust tests alone
+suite: test-programs test-dashboard test-protocols test-simulator ## the Rust tests alone
 
 model:                               ## all states of small groups, with their counts
 	$(CARGO) test --workspace --locked --test simulator -- model --include-ignored --nocapture \
@@ -78,7 +85,7 @@ model:                               ## all states of small groups, with their c
 
 ci: fmt clippy doc deny lint-python before ## what CI runs
 	if [ -e $(FORMER) ]; then export ROUNDELAY_BEFORE=$(FORMER); fi; \
-	  $(MAKE) test BESIDE='test-protocols test-simulator model instructions sim' SKIP='$(LONGEST)'
+	  $(MAKE) test COMPUTING='$(COMPUTING) model instructions sim' SKIP='$(LONGEST)'
 	$(MAKE) demo $(TESTED)
 
 fix:                                 ## format, and apply what clippy can repair itself
@@ -127,7 +134,7 @@ chaos:                               ## five real processes through five minutes
 fuzz:                                ## log, messages and recordings with malformed input, with new seeds
 	@seed=$${FUZZ_SEED:-$$(date +%s)}; echo "FUZZ_SEED=$$seed"; \
 	FUZZ_SEED=$$seed FUZZ_ROUNDS=$${FUZZ_ROUNDS:-50} PROPTEST_RNG_SEED=$$seed PROPTEST_CASES=20000 \
-	  $(CARGO) test --workspace --locked --lib -- fuzz recording::tests
+	  $(CARGO) test --workspace --locked --lib -- fuzz recording::tests wire::tests storage::tests
 
 upgrade: before                      ## three agents from the release BEFORE to this version and back, while they work
 	@[ -e $(FORMER) ] || { echo 'there is nothing to upgrade from: give a commit that is here (BEFORE=COMMIT)'; exit 1; }
@@ -146,7 +153,7 @@ before:
 	  git archive $(BEFORE) | tar -xm -C target/before/source && \
 	  $(CARGO) test --workspace --locked --no-run --test input \
 	    --target-dir "$${CARGO_TARGET_DIR:-target}" \
-	    --manifest-path target/before/source/Cargo.toml --config profile.dev.debug=0 \
+	    --manifest-path target/before/source/Cargo.toml --config profile.dev.debug=0 --config 'profile.dev.lto="off"' \
 	    --config profile.dev.package.roundelay-core.opt-level=0 \
 	    --config profile.dev.package.roundelay-sim.opt-level=0 && \
 	  cp "$${CARGO_TARGET_DIR:-target}/debug/roundelay" $(FORMER); \

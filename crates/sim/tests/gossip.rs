@@ -113,7 +113,9 @@ fn survivors_get_all_rumors_when_most_die() {
 
 #[test]
 fn halves_exchange_rumors_after_partition() {
-    let last = slowest(&complete(&Options { partition: Duration::from_secs(3), ..few() }));
+    // Each node declares the other half dead, so the effort grows with the square of the size.
+    let options = Options { nodes: 400, partition: Duration::from_secs(3), ..few() };
+    let last = slowest(&complete(&options));
     assert!(last > Duration::from_secs(2), "the halves were never apart: {last:?}");
 }
 
