@@ -243,7 +243,7 @@ impl Gossiper {
         let rumor = match rumor {
             Ok(rumor) => rumor,
             Err(Lagged(count)) => {
-                let message = format!("{count} rumors are not own_printed: they came too fast");
+                let message = format!("{count} rumors are not shown: they came too fast");
                 return self.console.output.error(message).await;
             }
         };
