@@ -2,13 +2,9 @@
 //! exited, the chat connects again.
 
 use crate::{
-    api::{OUTCOME, Reply, v1},
+    api::{OUTCOME, v1},
     args::agent::AgentTarget,
-    client::{
-        Agent,
-        calls::{ANSWER_TIMEOUT, response, stopped},
-    },
-    failure::NoAgent,
+    client::{Agent, calls},
     output::MemberLine,
 };
 use std::{convert::Infallible, time::Duration};
@@ -122,11 +118,10 @@ struct Session {
 
 impl Session {
     async fn run(self, from: u64, texts: &mut Receiver<String>) -> anyhow::Result<Infallible> {
-        let mut calls = self.agent.calls.clone();
-        let status = self.call(calls.status(v1::StatusRequest {})).await?;
+        let status = calls::status(&self.agent).await?;
         self.update(Update::Connected { node: status.node, position: status.position }).await;
         // Subscribes before sending anything, so that none of our messages is missed.
-        let order = self.call(calls.deliveries(v1::DeliveriesRequest { from })).await?;
+        let order = self.subscribe(from).await?;
         let mut is_sending = false;
         let ended = tokio::select! {
             ended = self.receive(order) => ended,
@@ -140,6 +135,11 @@ impl Session {
         ended
     }
 
+    async fn subscribe(&self, from: u64) -> anyhow::Result<Streaming<v1::Delivery>> {
+        let request = v1::DeliveriesRequest { from };
+        calls::ask(&self.agent, self.agent.calls.clone().deliveries(request)).await
+    }
+
     async fn receive(&self, mut order: Streaming<v1::Delivery>) -> anyhow::Result<Infallible> {
         loop {
             match order.message().await {
@@ -148,12 +148,11 @@ impl Session {
                 }
                 // An event of a newer agent, which this version cannot interpret.
                 Ok(Some(_)) => {}
-                Ok(None) => return Err(stopped(&self.agent).into()),
+                Ok(None) => return Err(calls::stopped(&self.agent).into()),
                 Err(status) if status.code() == Code::Aborted => {
                     self.last_sent.send_replace(0);
                     self.update(Update::NewGroup).await;
-                    let all = v1::DeliveriesRequest { from: 1 };
-                    order = self.call(self.agent.calls.clone().deliveries(all)).await?;
+                    order = self.subscribe(1).await?;
                 }
                 Err(status) => return Err(self.agent.explain(&status)),
             }
@@ -162,11 +161,11 @@ impl Session {
 
     /// Polls the status, and more often until all members have the last text that was sent.
     async fn poll_status(&self) -> anyhow::Result<Infallible> {
-        let (mut calls, mut last_sent) = (self.agent.calls.clone(), self.last_sent.subscribe());
+        let mut last_sent = self.last_sent.subscribe();
         loop {
             let last = *last_sent.borrow_and_update();
-            let status = self.call(calls.status(v1::StatusRequest {})).await?;
-            let members = self.call(calls.members(v1::MembersRequest {})).await?.members;
+            let status = calls::status(&self.agent).await?;
+            let members = calls::members(&self.agent).await?.members;
             let members = members.into_iter().map(MemberLine::from).collect();
             let (view, quorum, stable) = (status.view, status.quorum, status.stable);
             let state = State { view, quorum, stable, waiting_for: status.waiting_for, members };
@@ -203,12 +202,6 @@ impl Session {
         }
         // No more texts will come, but receiving continues.
         std::future::pending().await
-    }
-
-    /// Waits for a call that a working agent answers at once.
-    async fn call<T>(&self, call: impl Future<Output = Reply<T>>) -> anyhow::Result<T> {
-        let silent = || NoAgent(format!("the agent at {} does not answer", self.agent.address));
-        response(&self.agent, timeout(ANSWER_TIMEOUT, call).await.map_err(|_| silent())?)
     }
 
     async fn update(&self, update: Update) {

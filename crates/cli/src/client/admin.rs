@@ -1,15 +1,15 @@
 //! The commands that show or change the state of the group.
 
-use super::calls::{self, POLL, response, short_call, with_agent};
+use super::calls::{self, POLL, ask, response, with_agent};
 use crate::{
     api::v1,
     args::client::{Force, Forget, Jobs, Leave, Locks, WatchArgs},
+    client::Agent,
     output::{JobLine, LockLine, MemberLine, Report},
     program::RECOVERED,
 };
 use anyhow::Context as _;
 use roundelay::LockName;
-use roundelay_agent::connection::Agent;
 use std::{collections::BTreeSet, process::ExitCode};
 use tokio::time::sleep;
 
@@ -33,7 +33,7 @@ pub(super) async fn locks(Locks { name, display }: Locks) -> anyhow::Result<Exit
         let draining = loop {
             let after = Some(locks.last().map(|last| last.lock.clone()).unwrap_or_default());
             let request = v1::LocksRequest { own: false, after, lock: lock.clone() };
-            let page = response(agent, short_call(agent, calls.locks(request)).await?)?;
+            let page = ask(agent, calls.locks(request)).await?;
             locks.extend(page.locks.into_iter().map(LockLine::from));
             silent.extend(page.silent);
             if !page.more {
@@ -65,8 +65,7 @@ pub(super) async fn jobs(Jobs { name, forget, display }: Jobs) -> anyhow::Result
         .await;
     }
     show(&display, async |agent| {
-        let reply = short_call(agent, agent.calls.clone().jobs(v1::JobsRequest {})).await?;
-        let mut jobs = response(agent, reply)?.jobs;
+        let mut jobs = ask(agent, agent.calls.clone().jobs(v1::JobsRequest {})).await?.jobs;
         if let Some(name) = name {
             jobs.retain(|job| job.lock == name);
             let is_found = display.watch || !jobs.is_empty();

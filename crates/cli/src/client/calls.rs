@@ -16,7 +16,7 @@ use std::{
 use tokio::time::{sleep, timeout};
 
 /// The time limit for a call that a working agent answers at once.
-pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// A waiting command survives an absence of the agent of up to this length.
 pub(super) const AGENT_RESTART_MAX: Duration = Duration::from_secs(30);
 /// The interval between calls that watch for changes.
@@ -58,8 +58,16 @@ pub(super) async fn short_call<F: Future>(agent: &Agent, call: F) -> Result<F::O
     timeout(ANSWER_TIMEOUT, call).await.map_err(|_| agent.silent())
 }
 
+/// Returns the response of a [`short_call`], or an error for the user.
+pub(crate) async fn ask<T>(
+    agent: &Agent,
+    call: impl Future<Output = Reply<T>>,
+) -> anyhow::Result<T> {
+    response(agent, short_call(agent, call).await?)
+}
+
 /// Returns the response of a call, or an error for the user.
-pub(crate) fn response<T>(agent: &Agent, reply: Reply<T>) -> anyhow::Result<T> {
+pub(super) fn response<T>(agent: &Agent, reply: Reply<T>) -> anyhow::Result<T> {
     reply.map(tonic::Response::into_inner).map_err(|status| agent.explain(&status))
 }
 
@@ -68,12 +76,12 @@ pub(crate) fn stopped(agent: &Agent) -> NoAgent {
     NoAgent(format!("the agent at {} has stopped", agent.address))
 }
 
-pub(super) async fn status(agent: &Agent) -> anyhow::Result<v1::StatusResponse> {
-    response(agent, short_call(agent, agent.calls.clone().status(v1::StatusRequest {})).await?)
+pub(crate) async fn status(agent: &Agent) -> anyhow::Result<v1::StatusResponse> {
+    ask(agent, agent.calls.clone().status(v1::StatusRequest {})).await
 }
 
-pub(super) async fn members(agent: &Agent) -> anyhow::Result<v1::MembersResponse> {
-    response(agent, short_call(agent, agent.calls.clone().members(v1::MembersRequest {})).await?)
+pub(crate) async fn members(agent: &Agent) -> anyhow::Result<v1::MembersResponse> {
+    ask(agent, agent.calls.clone().members(v1::MembersRequest {})).await
 }
 
 /// Waits for a call that may take long, and fails if the agent stops responding. After a while, it

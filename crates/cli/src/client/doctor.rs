@@ -3,12 +3,12 @@
 use super::calls::{self, response};
 use crate::{
     api::v1,
+    client::Agent,
     failure::without_codes,
     output::{Check, DrainLine, Finding, Output, Report, grouped},
     web,
 };
 use futures_util::future::join_all;
-use roundelay_agent::connection::Agent;
 use std::{
     process::ExitCode,
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},

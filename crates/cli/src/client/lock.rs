@@ -4,6 +4,7 @@
 //! ends the command before that, even if the agent has died, is stopped or is cut off (H11).
 
 use super::{
+    Agent,
     front::{Front, FrontEvent, Streams, USER_SIGNALS},
     guarded::{self, SCAN_INTERVAL, signal_all},
     lock_request::{GRACE_DIVISOR, Grant, LOCK, LOCKS, Refused, Request, Skipped},
@@ -18,7 +19,6 @@ use crate::{
     output::Report,
 };
 use futures_util::FutureExt as _;
-use roundelay_agent::connection::Agent;
 use rustix::{
     io::{Errno, FdFlags, fcntl_setfd},
     process::{Signal, setsid},

@@ -1,7 +1,8 @@
 //! Requests the lock of `roundelay lock`, and explains waits and refusals.
 
 use super::{
-    calls::{self, AGENT_RESTART_MAX, CHECK_DELAY, long_call, short_call, status},
+    Agent,
+    calls::{self, AGENT_RESTART_MAX, CHECK_DELAY, ask, long_call, status},
     reporter::Reporter,
 };
 use crate::{
@@ -14,7 +15,6 @@ use crate::{
     failure::{NoAgent, Usage},
 };
 use roundelay::jobs::{JobError, longest_wait};
-use roundelay_agent::connection::Agent;
 use std::{
     env,
     time::{Duration, Instant, UNIX_EPOCH},
@@ -235,11 +235,7 @@ impl<'a> Request<'a> {
 
     async fn holders(&self, agent: &Agent) -> Option<String> {
         let (mut calls, lock) = (agent.calls.clone(), self.args.name.to_string());
-        let mut holders = short_call(agent, calls.holders(v1::HoldersRequest { lock }))
-            .await
-            .ok()?
-            .ok()?
-            .into_inner();
+        let mut holders = ask(agent, calls.holders(v1::HoldersRequest { lock })).await.ok()?;
         // One of them is this request.
         holders.waiting = holders.waiting.saturating_sub(1);
         holders.describe()

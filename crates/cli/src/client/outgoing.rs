@@ -1,6 +1,7 @@
 //! `roundelay publish` and `roundelay send`.
 
 use super::{
+    Agent,
     calls::{ANSWER_TIMEOUT, long_call, with_agent},
     texts::{Lines, read_file},
 };
@@ -17,7 +18,6 @@ use futures_util::{
     stream::{self, BoxStream},
 };
 use roundelay::{Limits, Topic};
-use roundelay_agent::connection::Agent;
 use std::{pin::pin, process::ExitCode, time::Duration};
 use tokio::sync::{mpsc, watch};
 use tonic::{Code, Status};

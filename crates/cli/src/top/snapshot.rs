@@ -2,12 +2,10 @@
 
 use crate::{
     api::v1,
-    client::{Agent, calls::ANSWER_TIMEOUT},
-    failure::NoAgent,
+    client::{Agent, calls},
     output::{AgentStatus, LockLine, MemberLine},
 };
 use std::{collections::BTreeMap, time::Instant};
-use tokio::time::timeout;
 
 /// The number of bits below the view number in a fence.
 const FENCE_SEQUENCE_BITS: u32 = 40;
@@ -23,21 +21,13 @@ pub(super) struct Snapshot {
 impl Snapshot {
     /// Requests the state from an agent.
     pub(super) async fn take(agent: &Agent) -> anyhow::Result<Self> {
-        let snapshot = async {
-            let mut calls = agent.calls.clone();
-            let status = calls.status(v1::StatusRequest {}).await?.into_inner();
-            let members = calls.members(v1::MembersRequest {}).await?.into_inner().members;
-            let locks = calls.locks(v1::LocksRequest::default()).await?.into_inner().locks;
-            Ok::<_, tonic::Status>(Self {
-                at: Instant::now(),
-                status: status.into(),
-                members: members.into_iter().map(MemberLine::from).collect(),
-                locks: locks.into_iter().map(LockLine::from).collect(),
-            })
-        };
-        let silent = || NoAgent(format!("the agent at {} does not respond", agent.address));
-        let answer = timeout(ANSWER_TIMEOUT, snapshot).await.map_err(|_| silent())?;
-        answer.map_err(|status| agent.explain(&status))
+        let status = calls::status(agent).await?.into();
+        let members = calls::members(agent).await?.members;
+        let request = v1::LocksRequest::default();
+        let locks = calls::ask(agent, agent.calls.clone().locks(request)).await?.locks;
+        let members = members.into_iter().map(MemberLine::from).collect();
+        let locks = locks.into_iter().map(LockLine::from).collect();
+        Ok(Self { at: Instant::now(), status, members, locks })
     }
 }
 
