@@ -1,14 +1,17 @@
 //! The API between agents and their clients: `proto/client.proto`.
 
 pub mod cursor;
-pub mod outcome;
 pub(crate) mod payloads;
 mod reports;
 mod topics;
 
 use prost::Message;
-use std::marker::PhantomData;
-use tonic::codec::{self, BufferSettings};
+use std::{fmt::Display, marker::PhantomData};
+use tonic::{
+    Code, Status,
+    codec::{self, BufferSettings},
+    metadata::MetadataValue,
+};
 use tonic_prost::ProstCodec;
 
 /// The generated messages and services.
@@ -25,25 +28,62 @@ pub mod v1 {
 }
 
 /// The descriptors of the API, for gRPC server reflection.
-pub const DESCRIPTORS: &[u8] = include_bytes!("generated/roundelay.client.v1.bin");
+pub(crate) const DESCRIPTORS: &[u8] = include_bytes!("generated/roundelay.client.v1.bin");
 
 /// The metadata key under which an error reports the outcome of the request.
 pub const OUTCOME: &str = "roundelay-outcome";
 /// The request was not carried out, and will not be.
 pub const REFUSED: &str = "refused";
 /// It is unknown whether the request was carried out.
-pub const UNKNOWN: &str = "unknown";
+pub(crate) const UNKNOWN: &str = "unknown";
 
 /// The metadata key under which `Deliveries` reports its first position.
 pub const FROM: &str = "roundelay-from";
 
 /// The size limit of a request, in bytes: a rumor with its metadata.
-pub const MESSAGE_BYTES_MAX: usize = roundelay::RUMOR_BYTES_MAX + (4 << 10);
+pub(crate) const MESSAGE_BYTES_MAX: usize = roundelay::RUMOR_BYTES_MAX + (4 << 10);
 /// The size limit of an answer, in bytes: the same with a cursor.
-pub const ANSWER_BYTES_MAX: usize = MESSAGE_BYTES_MAX + (8 << 20);
+pub(crate) const ANSWER_BYTES_MAX: usize = MESSAGE_BYTES_MAX + (8 << 20);
 
 /// The result of a call.
-pub type Reply<T> = Result<tonic::Response<T>, tonic::Status>;
+pub type Reply<T> = Result<tonic::Response<T>, Status>;
+
+/// The error for a request that was not carried out, and will not be.
+pub(crate) fn refused(code: Code, reason: impl Display) -> Status {
+    with_outcome(code, reason, REFUSED)
+}
+
+/// Refuses a request that is not valid.
+pub(crate) fn invalid(reason: impl Display) -> Status {
+    refused(Code::InvalidArgument, reason)
+}
+
+/// Refuses a request that may succeed later.
+pub(crate) fn unavailable(reason: impl Display) -> Status {
+    refused(Code::Unavailable, reason)
+}
+
+/// The error for a request that may have been carried out or not.
+pub(crate) fn unknown(reason: impl Display) -> Status {
+    with_outcome(Code::Unknown, reason, UNKNOWN)
+}
+
+fn with_outcome(code: Code, reason: impl Display, outcome: &'static str) -> Status {
+    let mut status = Status::new(code, reason.to_string());
+    status.metadata_mut().insert(OUTCOME, MetadataValue::from_static(outcome));
+    status
+}
+
+impl v1::delivery::Kind {
+    /// The first and the last position that this event covers.
+    pub fn positions(&self) -> (u64, u64) {
+        match *self {
+            Self::Message(v1::Message { position, .. }) => (position, position),
+            Self::Missed(v1::Missed { from, to }) => (from, to),
+            Self::Loss(v1::Loss { after, to }) => (after + 1, to),
+        }
+    }
+}
 
 /// A protobuf codec with small buffers, because thousands of clients may wait for a short answer.
 #[derive(Debug, Default)]

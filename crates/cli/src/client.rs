@@ -13,7 +13,6 @@ mod reporter;
 mod texts;
 
 pub(crate) use front::is_keeper;
-pub(crate) use incoming::{delivered, reached};
 pub(crate) use lock::run_keeper;
 pub(crate) use roundelay_agent::connection::Agent;
 

@@ -1,14 +1,31 @@
 //! Converts the answers of an agent to reports.
 
-use super::v1;
+use super::v1::{self, delivery::Kind};
 use crate::output::{
-    AgentStatus, DrainLine, HolderLine, JobLine, LockLine, MemberLine, MissingLine, PeerState,
-    Reach, Role, RunLine, WaitLine,
+    AgentStatus, DrainLine, HolderLine, JobLine, LockLine, MemberLine, Message, MissingLine,
+    PeerState, Reach, Report, Role, RunLine, WaitLine, text_and_base64,
 };
 use crate::text::lasting;
 
 /// The most holders that a message names.
 const HOLDERS_MAX: usize = 3;
+
+impl From<Kind> for Report {
+    fn from(kind: Kind) -> Self {
+        match kind {
+            Kind::Message(v1::Message { position, time, sender, sequence, payload }) => {
+                let (text, base64) = text_and_base64(&payload);
+                let message = Message { position, time, sender, sequence, text };
+                match base64 {
+                    Some(base64) => Self::DeliveredBytes { message, base64 },
+                    None => Self::Delivered(message),
+                }
+            }
+            Kind::Missed(v1::Missed { from, to }) => Self::Missed { from, to },
+            Kind::Loss(v1::Loss { after, .. }) => Self::Loss { after },
+        }
+    }
+}
 
 impl From<v1::Reach> for Reach {
     fn from(v1::Reach { heard, lacking, missing, .. }: v1::Reach) -> Self {

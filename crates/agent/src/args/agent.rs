@@ -7,7 +7,7 @@ use super::{
 };
 use crate::files::address::{Address, DEFAULT_PORT};
 use clap::Args;
-use roundelay::{Group, Topic, core::view::MEMBERS_MAX};
+use roundelay::{Group, LockName, Topic, core::view::MEMBERS_MAX};
 use std::{
     ffi::OsStr,
     path::{Path, PathBuf},
@@ -150,6 +150,12 @@ fn fence_above(text: &str) -> Result<u64, String> {
     let max = Group::FENCES_ABOVE_MAX;
     let fence = text.parse().ok().filter(|fence| *fence <= max);
     fence.ok_or_else(|| format!("{text:?} is not a fencing token from 0 to {max}"))
+}
+
+/// Parses the name of a lock.
+pub fn lock_name(text: &str) -> Result<LockName, String> {
+    LockName::new(text)
+        .ok_or_else(|| "a lock name must have 1 to 255 bytes and no control characters".into())
 }
 
 /// Parses a topic.

@@ -9,10 +9,7 @@ use super::{
     observer::Upstream,
     relayed_lock::RelayedLock,
 };
-use crate::api::{
-    outcome::{refused, unavailable, unknown},
-    v1,
-};
+use crate::api::{refused, unavailable, unknown, v1};
 use roundelay::{
     Guard, LockError, LockName, Node,
     jobs::{Running, Turn},

@@ -1,10 +1,7 @@
 //! Jobs for clients and for Prometheus: their calls, their records and their errors.
 
 use crate::{
-    api::{
-        outcome::{invalid, refused},
-        v1,
-    },
+    api::{invalid, refused, v1},
     args::PERIODS,
 };
 use futures_util::future::join_all;

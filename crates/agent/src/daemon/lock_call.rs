@@ -1,9 +1,12 @@
 //! One `Lock` call of a client: its validated request, and the channel for its events.
 
 use super::jobs;
-use crate::api::{
-    outcome::invalid,
-    v1::{self, lock_event::Kind},
+use crate::{
+    api::{
+        invalid,
+        v1::{self, lock_event::Kind},
+    },
+    args::agent::lock_name,
 };
 use futures_util::Stream;
 use roundelay::{Access, LockName, Node};
@@ -53,7 +56,7 @@ impl LockCall {
         node: &Node,
         closed_by_agent: ClosedByAgent,
     ) -> Result<(Self, LockEvents), Status> {
-        let lock = lock_name(&request.lock)?;
+        let lock = lock_name(&request.lock).map_err(invalid)?;
         jobs::complete(&mut request, node)?;
         let access = match (request.shared, u16::try_from(request.permits)) {
             (false, Ok(0)) => Access::Exclusive,
@@ -113,9 +116,4 @@ impl From<Status> for NotGranted {
     fn from(error: Status) -> Self {
         Self::Failed(error)
     }
-}
-
-pub(super) fn lock_name(text: &str) -> Result<LockName, Status> {
-    LockName::new(text)
-        .ok_or_else(|| invalid("a lock name must have 1 to 255 bytes and no control characters"))
 }

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     api::{
-        outcome::unavailable,
+        unavailable,
         v1::{self, lock_event::Kind},
     },
     boot::{self, nanos},

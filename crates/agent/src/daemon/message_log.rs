@@ -1,8 +1,8 @@
 //! The last ordered messages, which clients read at their own pace.
 
 use crate::api::{
-    outcome::refused,
     payloads::Payloads,
+    refused,
     v1::{self, delivery::Kind},
 };
 use futures_util::{Stream, stream};
@@ -73,11 +73,9 @@ enum Entry {
 impl Entry {
     /// The first and the last position of the entry.
     fn positions(&self) -> (u64, u64) {
-        match *self {
-            Self::Message(Delivery { position, .. })
-            | Self::Api(Kind::Message(v1::Message { position, .. })) => (position, position),
-            Self::Api(Kind::Missed(v1::Missed { from, to })) => (from, to),
-            Self::Api(Kind::Loss(v1::Loss { after, to })) => (after + 1, to),
+        match self {
+            Self::Message(delivery) => (delivery.position, delivery.position),
+            Self::Api(kind) => kind.positions(),
         }
     }
 

@@ -2,11 +2,7 @@
 
 use super::{group::GroupState, observer::Upstream};
 use crate::{
-    api::{
-        outcome::{invalid, refused, unavailable, unknown},
-        payloads::Payloads,
-        v1,
-    },
+    api::{invalid, payloads::Payloads, refused, unavailable, unknown, v1},
     args::agent::topic,
     shutdown::Shutdown,
 };

@@ -4,11 +4,7 @@
 
 use super::message_log::MessageLog;
 use crate::{
-    api::{
-        OUTCOME, Reply,
-        outcome::{unavailable, unknown},
-        v1,
-    },
+    api::{OUTCOME, Reply, unavailable, unknown, v1},
     args::{agent::AgentTarget, security::Keys},
     connection::{Agent, Client},
     log::TARGET,

@@ -10,8 +10,7 @@ use super::{
 };
 use crate::{
     api::{
-        OUTCOME, Reply,
-        outcome::{unavailable, unknown},
+        OUTCOME, Reply, unavailable, unknown,
         v1::{self, lock_event::Kind},
     },
     args::agent::AgentTarget,

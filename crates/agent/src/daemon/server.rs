@@ -6,10 +6,7 @@ use super::{
     service::{Calls, Service},
 };
 use crate::{
-    api::{
-        ANSWER_BYTES_MAX, MESSAGE_BYTES_MAX, OUTCOME, outcome::refused,
-        v1::agent_server::AgentServer,
-    },
+    api::{ANSWER_BYTES_MAX, MESSAGE_BYTES_MAX, OUTCOME, refused, v1::agent_server::AgentServer},
     files::address::is_loopback,
     log::TARGET,
 };

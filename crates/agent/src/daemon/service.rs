@@ -5,7 +5,7 @@ use super::{
     examine::Examiner,
     grants::Grants,
     jobs,
-    lock_call::{ClosedByAgent, LockCall, LockEvents, lock_name},
+    lock_call::{ClosedByAgent, LockCall, LockEvents},
     lock_sessions::LockSessions,
     lock_table::LockTable,
     message_log::MessageLog,
@@ -16,11 +16,8 @@ use super::{
     streaming, subscription,
 };
 use crate::{
-    api::{
-        FROM, Reply,
-        outcome::{invalid, refused, unavailable, unknown},
-        v1,
-    },
+    api::{FROM, Reply, invalid, refused, unavailable, unknown, v1},
+    args::agent::lock_name,
     program::refusing_link,
     shutdown::Shutdown,
 };
@@ -97,8 +94,8 @@ impl v1::agent_server::Agent for Service {
         if let Some(upstream) = &self.calls.upstream {
             return relayed_in_time(upstream.member()?.holders(request)).await;
         }
-        let holders = self.calls.table.holders(&lock_name(&request.get_ref().lock)?).await;
-        holders.map(Response::new).map_err(unavailable)
+        let lock = lock_name(&request.get_ref().lock).map_err(invalid)?;
+        self.calls.table.holders(&lock).await.map(Response::new).map_err(unavailable)
     }
 
     async fn jobs(&self, request: Request<v1::JobsRequest>) -> Reply<v1::JobsResponse> {

@@ -5,10 +5,7 @@ use super::{
     messages::{Messages, publish_error, send_error, to_topic},
     observer::{Upstream, relay_error},
 };
-use crate::api::{
-    outcome::{refused, unknown},
-    v1,
-};
+use crate::api::{refused, unknown, v1};
 use bytes::Bytes;
 use futures_util::{
     FutureExt as _, Stream, StreamExt as _, TryFutureExt as _,

@@ -4,7 +4,7 @@ use super::rumor_log::{Entry, RumorLog, Stored, now_ms};
 use crate::{
     api::{
         cursor::{Cursor, instance_bytes},
-        outcome::invalid,
+        invalid,
         v1::{
             self,
             listen_request::{Start, Topics},

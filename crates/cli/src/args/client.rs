@@ -5,7 +5,7 @@ use clap::{Args, Command, FromArgMatches as _, Subcommand};
 use roundelay::{LockName, Topic, core::tokenring::PERMITS_MAX};
 use roundelay_agent::args::{
     Format, OutputArgs,
-    agent::{AgentTarget, topic},
+    agent::{AgentTarget, lock_name, topic},
     duration, period, time,
 };
 use std::{ffi::OsString, path::PathBuf, time::Duration};
@@ -420,11 +420,6 @@ pub(crate) struct Forget {
 
     #[command(flatten)]
     pub(crate) call: Call,
-}
-
-fn lock_name(text: &str) -> Result<LockName, String> {
-    LockName::new(text)
-        .ok_or_else(|| "a lock name must have 1 to 255 bytes and no control characters".into())
 }
 
 /// Parses the argument of `publish --wait`. 0 stands for all nodes.

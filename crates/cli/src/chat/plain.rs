@@ -2,7 +2,6 @@
 
 use super::link::{Link, NEW_GROUP, QUEUE_FULL, Update, not_delivered};
 use crate::{
-    client,
     failure::NoAgent,
     input::{Command, Input},
     output::Output,
@@ -46,8 +45,8 @@ pub(super) async fn run(
             },
             update = link.updates.recv() => match update {
                 Some(Update::Delivered(kind)) => {
-                    last = client::reached(&kind).max(last);
-                    output.report(client::delivered(kind)).await;
+                    last = kind.positions().1.max(last);
+                    output.report(kind.into()).await;
                 }
                 Some(Update::NewGroup) => {
                     // The expected positions belonged to the former group.

@@ -13,8 +13,6 @@ mod order;
 mod place;
 mod rumors;
 
-pub(crate) use batch::{delivered, reached};
-
 use super::calls::within;
 use crate::{
     args::{

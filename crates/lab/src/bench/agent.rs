@@ -9,9 +9,9 @@ use anyhow::{Context as _, bail, ensure};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use roundelay_agent::{
-    api::v1::{self, agent_client::AgentClient},
+    api::v1,
     args::{agent::AgentTarget, security::Keys},
-    connection::{Agent, Connection},
+    connection::{Agent, Client},
 };
 use std::{
     env,
@@ -32,8 +32,6 @@ const BATCH: u32 = 512;
 const BATCH_BYTES: u32 = 256 << 10;
 /// Maximum number of batches that the reader may lag behind the writer.
 const WINDOW: u64 = 16;
-
-type Client = AgentClient<Connection>;
 
 pub(super) async fn run(args: BenchAgent) -> anyhow::Result<ExitCode> {
     let BenchAgent { nodes, size, count, calls, report } = args;

@@ -6,7 +6,7 @@ use crate::{
         v1::{self, delivery::Kind},
     },
     args::receive::Receive,
-    output::{MemberLine, Message, Report, Rumor, text_and_base64},
+    output::{MemberLine, Report, Rumor, text_and_base64},
 };
 use anyhow::Context as _;
 use base64::{Engine as _, prelude::BASE64_STANDARD};
@@ -94,7 +94,7 @@ impl Item {
                 let topic = shows_topic.then_some(topic);
                 Report::Rumor(Rumor { origin, sequence, hops, topic, text, base64 })
             }
-            Self::Message(message) => delivered(Kind::Message(message)),
+            Self::Message(message) => Kind::Message(message).into(),
             Self::Member(MemberLine { name, state, .. }) => Report::Peer { name, state },
             Self::Notice(report) => *report,
         }
@@ -127,31 +127,6 @@ impl Position {
                 Ok(Self::Order { group, next: positions.min().unwrap_or(next) })
             }
         }
-    }
-}
-
-/// The last position that is known after this event.
-pub(crate) fn reached(kind: &Kind) -> u64 {
-    match kind {
-        Kind::Message(message) => message.position,
-        Kind::Missed(missed) => missed.to,
-        Kind::Loss(loss) => loss.to,
-    }
-}
-
-/// Describes an event of the total order.
-pub(crate) fn delivered(kind: Kind) -> Report {
-    match kind {
-        Kind::Message(v1::Message { position, time, sender, sequence, payload }) => {
-            let (text, base64) = text_and_base64(&payload);
-            let message = Message { position, time, sender, sequence, text };
-            match base64 {
-                Some(base64) => Report::DeliveredBytes { message, base64 },
-                None => Report::Delivered(message),
-            }
-        }
-        Kind::Missed(v1::Missed { from, to }) => Report::Missed { from, to },
-        Kind::Loss(v1::Loss { after, .. }) => Report::Loss { after },
     }
 }
 

@@ -1,7 +1,7 @@
 //! Reads totally ordered messages from the agent.
 
 use super::{
-    batch::{Batch, Group, Item, Position, batch_max, delivered, reached},
+    batch::{Batch, Group, Item, Position, batch_max},
     link::{Link, RETRY_DELAY},
 };
 use crate::{
@@ -117,9 +117,9 @@ impl Reader<'_> {
             }
             // An event of a newer agent, which this version cannot interpret.
             let Some(kind) = link.stream_item(next)?.kind else { continue };
-            self.next = Some(reached(&kind) + 1);
+            self.next = Some(kind.positions().1 + 1);
             let Kind::Message(message) = kind else {
-                items.push(Item::Notice(delivered(kind).into()));
+                items.push(Item::Notice(Box::new(kind.into())));
                 break;
             };
             bytes += message.payload.len();
