@@ -9,7 +9,7 @@ mod file;
 use crate::{
     args::agent::{DNS_PREFIX, is_file},
     failure::Usage,
-    files::address::{Address, DEFAULT_PORT},
+    files::Address,
     log,
     output::{Report, Setting},
 };
@@ -300,7 +300,7 @@ fn check(name: &str, value: &str) -> Result<(), String> {
         "log" => log::check(value).map_err(|Usage(reason)| reason),
         "join" => value.split(',').filter(|target| !is_file(target)).try_for_each(|target| {
             let place = target.strip_prefix(DNS_PREFIX).unwrap_or(target);
-            Address::parse(place, DEFAULT_PORT).map(drop)
+            Address::parse(place).map(drop)
         }),
         _ => Ok(()),
     }

@@ -4,7 +4,7 @@ use crate::{
     api::{ANSWER_BYTES_MAX, MESSAGE_BYTES_MAX, OUTCOME, v1::agent_client::AgentClient},
     args::agent::AgentTarget,
     failure::{NoAgent, Usage},
-    files::address::{Address, is_loopback},
+    files::{Address, is_loopback},
     log::TARGET,
 };
 use http::Uri;

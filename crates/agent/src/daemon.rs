@@ -41,7 +41,7 @@ pub use state::AgentState;
 use crate::{
     args::agent::Agent,
     failure::Usage,
-    files::address::{Address, DEFAULT_PORT},
+    files::Address,
     log::Level,
     output::Report,
     program::{Context, Monitor, Program, Timer, member_names},
@@ -298,7 +298,7 @@ impl Daemon<'_> {
         let first = first_view_above(self.fence_above);
         let is_new =
             self.monitor.view.as_ref().is_none_or(|view| view.number == first && view.len() == 1);
-        let Ok(address) = Address::parse(address, DEFAULT_PORT) else { return };
+        let Ok(address) = Address::parse(address) else { return };
         if self.state.group.alone_until.is_some() && is_new && self.state.give_up() {
             let text = "is still in the previous group of this agent, which now rejoins it";
             self.context.output.line(format!("{name} {text}")).await;

@@ -1,13 +1,15 @@
 //! Files that list nodes, such as `machines.txt` or `peers.json`. The format is detected.
 
-pub mod address;
+mod address;
 mod columns;
 mod json;
 mod lines;
 mod repair;
 
+pub use address::{Address, Host, is_loopback};
+
 use crate::failure::Usage;
-use address::{Address, DEFAULT_PORT};
+use address::DEFAULT_PORT;
 use roundelay::{Name, core::view::MEMBERS_MAX};
 use std::{borrow::Cow, net::Ipv6Addr, path::Path};
 
@@ -26,8 +28,8 @@ pub struct Peer {
 #[derive(Clone, Debug)]
 pub struct Peers {
     /// The name of the file.
-    file: String,
-    list: Vec<Peer>,
+    pub file: String,
+    pub list: Vec<Peer>,
 }
 
 /// An error at a position in a file.
@@ -56,17 +58,17 @@ impl Peers {
                 "{file} does not exist; create it, {example}, or name another file"
             )));
         }
-        Ok(Self { list: read(path, |text| parse_for(text, own))?, file })
+        Ok(Self { list: read(path, |text| parse(text, own))?, file })
+    }
+
+    /// Parses a list that has the format of a file.
+    pub fn parse(text: &str) -> Result<Self, ParseError> {
+        parse(text, None).map(Self::of)
     }
 
     /// A list that was not read from a file.
     pub fn of(list: Vec<Peer>) -> Self {
         Self { file: "the command line".into(), list }
-    }
-
-    /// The list, in the order of the file.
-    pub fn list(&self) -> &[Peer] {
-        &self.list
     }
 
     /// The peer called `name`.
@@ -83,11 +85,6 @@ impl Peers {
         names.chain((self.list.len() > SHOWN).then_some("…")).collect::<Vec<_>>().join(", ")
     }
 
-    /// The name of the file.
-    pub fn file(&self) -> &str {
-        &self.file
-    }
-
     /// Refuses a list that is too long for a group.
     pub fn check_group(&self) -> Result<(), Usage> {
         let (file, count) = (&self.file, self.list.len());
@@ -100,14 +97,8 @@ impl Peers {
     }
 }
 
-/// Parses a list without knowing the name of this node.
-#[cfg(test)]
-pub(crate) fn parse(text: &str) -> Result<Vec<Peer>, ParseError> {
-    parse_for(text, None)
-}
-
 /// The nodes that a text lists: as JSON, or one per line.
-fn parse_for(text: &str, own: Option<&str>) -> Result<Vec<Peer>, ParseError> {
+fn parse(text: &str, own: Option<&str>) -> Result<Vec<Peer>, ParseError> {
     let mut lines = text.lines().filter(|line| !is_comment(line)).map(str::trim_start);
     let start = lines.find(|line| !line.is_empty()).unwrap_or_default();
     let is_ipv6 = start.strip_prefix('[').and_then(|rest| rest.split(']').next());
@@ -249,10 +240,10 @@ mod tests {
             "\n {'p1': '[::1]:7001'}",
             "[[\"p1\", \"::1\", 7001]]",
         ] {
-            assert_eq!(shown(parse(file)), "p1 [::1]:7001");
+            assert_eq!(shown(parse(file, None)), "p1 [::1]:7001");
         }
-        assert_eq!(parse("[::1]:7001").unwrap()[0].name.as_str(), "[::1]:7001");
-        assert_eq!(parse("[a] h 1\n{b} h 2").unwrap()[1].name.as_str(), "{b}");
+        assert_eq!(parse("[::1]:7001", None).unwrap()[0].name.as_str(), "[::1]:7001");
+        assert_eq!(parse("[a] h 1\n{b} h 2", None).unwrap()[1].name.as_str(), "{b}");
     }
 
     #[test]
@@ -263,7 +254,7 @@ mod tests {
 
     #[test]
     fn unknown_name_lists_known_ones() {
-        let list = parse("p1 a\np2 b\n").unwrap();
+        let list = parse("p1 a\np2 b\n", None).unwrap();
         let peers = Peers { file: "machines.txt".into(), list };
         let Usage(error) = peers.named("p9").unwrap_err();
         assert_eq!(error, "\"p9\" is not in machines.txt, which lists p1, p2");
@@ -273,6 +264,6 @@ mod tests {
     #[test]
     fn oversized_group_is_refused() {
         let many: Vec<String> = (0..=MEMBERS_MAX).map(|i| format!("p{i} h {}", i + 1)).collect();
-        assert!(Peers::of(parse(&many.join("\n")).unwrap()).check_group().is_err());
+        assert!(Peers::parse(&many.join("\n")).unwrap().check_group().is_err());
     }
 }

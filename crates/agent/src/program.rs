@@ -8,10 +8,7 @@ mod timer;
 use crate::{
     args::{Shared, security::Security},
     failure::Usage,
-    files::{
-        Peer, Peers,
-        address::{Address, is_loopback},
-    },
+    files::{Address, Peer, Peers, is_loopback},
     log::TARGET,
     output::{Output, Report},
     shutdown::Shutdown,
@@ -67,7 +64,7 @@ impl Context {
         let listen = listen_address(own, shared.listen.as_deref())?;
         let builder = Node::builder(own.name.as_str()).listen(listen.to_string());
         let mut builder = shared.security.apply(builder);
-        for peer in peers.list() {
+        for peer in &peers.list {
             builder = builder.peer(peer.name.as_str(), peer.address.to_string());
         }
         if let Some(path) = &shared.record {
@@ -90,7 +87,7 @@ impl Context {
         let ready = Report::Ready { node: name.into(), listen: address.to_string() };
         self.output.report(ready).await;
         if is_loopback(address.ip()) {
-            let others = peers.list().iter().filter(|peer| peer.name != *node.name()).cloned();
+            let others = peers.list.iter().filter(|peer| peer.name != *node.name()).cloned();
             let (name, others) = (name.to_owned(), others.collect::<Vec<_>>());
             let output = self.output.clone();
             tokio::spawn(async move {
@@ -132,7 +129,8 @@ pub fn with_data_dir(builder: Builder, dir: Option<PathBuf>) -> Builder {
 /// The address to listen on: that of the file, or of `--listen`.
 fn listen_address(own: &Peer, flag: Option<&str>) -> Result<Address, Usage> {
     let Some(text) = flag else { return Ok(own.address.clone()) };
-    Address::parse(text, own.address.port).map_err(|reason| Usage(format!("--listen: {reason}")))
+    Address::parse_with_default(text, own.address.port)
+        .map_err(|reason| Usage(format!("--listen: {reason}")))
 }
 
 /// The cause of a failed start, and what to do.
@@ -207,11 +205,10 @@ async fn unreachable_warning(name: &str, others: &[Peer]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::files;
 
     #[test]
     fn start_errors_have_a_remedy() {
-        let listen = Address::parse("h:7001", 1).unwrap();
+        let listen = Address::parse("h:7001").unwrap();
         let address = "10.0.0.4:7001".parse().unwrap();
         let failed = |kind: io::ErrorKind| StartError::Listen { address, source: kind.into() };
         let elsewhere = "p1 on the machine that has it, or add --listen";
@@ -230,17 +227,17 @@ mod tests {
 
     #[tokio::test]
     async fn loopback_with_remote_peers_warns() {
-        let others = files::parse("p2 127.0.0.1\np3 [::1]\n").unwrap();
+        let others = Peers::parse("p2 127.0.0.1\np3 [::1]\n").unwrap().list;
         assert_eq!(unreachable_warning("p1", &others).await, None);
         // An address for documentation (RFC 5737): nothing is sent to it.
-        let others = files::parse("p2 127.0.0.1\np3 192.0.2.1\n").unwrap();
+        let others = Peers::parse("p2 127.0.0.1\np3 192.0.2.1\n").unwrap().list;
         let warning = unreachable_warning("p1", &others).await.unwrap();
         assert!(warning.contains("where p3 (192.0.2.1:7464) cannot reach it"), "{warning}");
     }
 
     #[test]
     fn listen_flag_overrides_the_file() {
-        let own = files::parse("p1 [::1] 7001").unwrap().remove(0);
+        let own = Peers::parse("p1 [::1] 7001").unwrap().list.remove(0);
         let listen = |text| listen_address(&own, text).map(|a| a.to_string());
         assert_eq!(listen(None), Ok("[::1]:7001".into()));
         assert_eq!(listen(Some("0.0.0.0")), Ok("0.0.0.0:7001".into()));

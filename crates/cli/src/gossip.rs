@@ -5,10 +5,7 @@ mod setup;
 
 use crate::{
     args::Gossip,
-    files::{
-        Peers,
-        address::{Address, DEFAULT_PORT},
-    },
+    files::{Address, Peers},
     generator::Generator,
     input::Command,
     outbox::{HINT, Outbox, Sent},
@@ -340,8 +337,8 @@ fn parse_neighbor(text: &str, own: &str, peers: &Peers) -> Result<(Name, Address
             let remedy = |reason| format!("{reason}; add its address: /register {name} HOST:PORT");
             find(peers, name.as_str()).map_err(remedy)?.address.clone()
         }
-        [address] => Address::parse(address, DEFAULT_PORT)?,
-        [host, port] => Address::parse(&format!("{host}:{port}"), DEFAULT_PORT)?,
+        [address] => Address::parse(address)?,
+        [host, port] => Address::parse(&format!("{host}:{port}"))?,
         _ => return Err(format!("write /register {name} HOST:PORT")),
     };
     Ok((name, address))
@@ -353,7 +350,7 @@ mod tests {
 
     #[test]
     fn new_neighbors_need_an_address() {
-        let peers = crate::program::listing::peers("a h 1\nb h 2");
+        let peers = Peers::parse("a h 1\nb h 2").unwrap();
         let read = |text| {
             parse_neighbor(text, "a", &peers).map(|(name, address)| format!("{name} {address}"))
         };

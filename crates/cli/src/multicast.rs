@@ -56,7 +56,7 @@ pub(crate) async fn run(args: Multicast, mut console: Console) -> anyhow::Result
     };
     let texts = console.ask_texts(args.words.as_deref()).await?;
     let own = peers.named(&name)?;
-    let members = peers.list().iter().map(|peer| peer.name.as_str());
+    let members = peers.list.iter().map(|peer| peer.name.as_str());
     let group = Group::of(members).trigger(Trigger::FirstOfList).lease(args.lease).lock(false);
     let (guests, incoming) = mpsc::channel(GUESTS);
     let configure = |builder: Builder| {
@@ -70,7 +70,7 @@ pub(crate) async fn run(args: Multicast, mut console: Console) -> anyhow::Result
     console.hint(HINT).await;
     let deliveries = node.deliveries();
     open_port(&node, guests, &console).await;
-    let addresses = peers.list().iter().map(|peer| (peer.name.clone(), peer.address.to_string()));
+    let addresses = peers.list.iter().map(|peer| (peer.name.clone(), peer.address.to_string()));
     let (listed, security) = (addresses.collect(), args.shared.security.clone());
     let options = Options { listed, security, ..Options::default() };
     let state = Arc::new(AgentState::new(&node, options, &console.shutdown));
@@ -81,7 +81,7 @@ pub(crate) async fn run(args: Multicast, mut console: Console) -> anyhow::Result
         rumors,
         deliveries,
         monitor: Monitor::new(&node, &peers, &console.output).with_group("/force"),
-        file: peers.file().to_owned(),
+        file: peers.file.clone(),
         outbox: outbox(&node, args.shared.stay, Generator::new(rate).with_texts(texts)),
         node,
         state: Arc::clone(&state),

@@ -1,11 +1,11 @@
 //! Shared parts of the three classic programs: their questions, and the commands that people type.
 
-pub(crate) mod listing;
+mod listing;
 
 use crate::{
     args::{Shared, security::Security},
     failure::Usage,
-    files::{self, Peer, Peers, address::Host},
+    files::{self, Peer, Peers, is_loopback},
     input::{Cancelled, Input},
     output::Output,
     shutdown::Shutdown,
@@ -84,7 +84,7 @@ impl Console {
     /// At a terminal, shows the names in `peers` before the first question.
     pub(crate) async fn introduce(&self, peers: &Peers) {
         if !self.input.is_script() {
-            self.output.line(format!("{} lists {}", peers.file(), peers.names())).await;
+            self.output.line(format!("{} lists {}", peers.file, peers.names())).await;
             self.flush().await;
         }
     }
@@ -140,19 +140,16 @@ pub(crate) fn check_name(peers: &Peers, name: Option<&str>, shared: &Shared) -> 
 
 /// Refuses network addresses without a key. The node itself checks host names and `--listen`.
 fn check_security(peers: &Peers, shared: &Shared) -> Result<(), Usage> {
-    let is_on_network = |peer: &Peer| match &peer.address.host {
-        Host::Ip(ip) => !ip.to_canonical().is_loopback(),
-        Host::Dns(_) => false,
-    };
+    let is_on_network = |peer: &Peer| peer.address.ip().is_some_and(|ip| !is_loopback(ip));
     let Security { insecure, keys, .. } = &shared.security;
     let has_security_flag = *insecure || keys.credentials().is_some();
-    if has_security_flag || shared.listen.is_some() || !peers.list().iter().all(is_on_network) {
+    if has_security_flag || shared.listen.is_some() || !peers.list.iter().all(is_on_network) {
         return Ok(());
     }
     Err(Usage(format!(
         "{} lists addresses on a network, where any other machine could connect and join; add --group-key \
          FILE with a key from `roundelay key generate`, or --insecure if you trust everybody on this network",
-        peers.file()
+        peers.file
     )))
 }
 
@@ -219,7 +216,7 @@ mod tests {
     #[test]
     fn missing_key_is_reported_first() {
         let check = |first, insecure| {
-            let peers = listing::peers(&format!("p1 {first}\np2 10.0.0.5"));
+            let peers = Peers::parse(&format!("p1 {first}\np2 10.0.0.5")).unwrap();
             let security = Security { insecure, ..Security::default() };
             let output = OutputArgs { format: Format::Human };
             let shared = Shared { listen: None, security, output, stay: false, record: None };

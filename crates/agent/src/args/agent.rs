@@ -5,7 +5,7 @@ use super::{
     security::{Keys, Security},
     time,
 };
-use crate::files::address::{Address, DEFAULT_PORT};
+use crate::files::Address;
 use clap::Args;
 use roundelay::{Group, LockName, Topic, core::view::MEMBERS_MAX};
 use std::{
@@ -71,8 +71,8 @@ pub struct Agent {
     pub listen: Option<String>,
 
     /// Address that the other agents dial, if it is not the one to listen on (0.0.0.0, port forwarding)
-    #[arg(long, value_name = "HOST[:PORT]", value_parser = valid_address)]
-    pub advertise: Option<String>,
+    #[arg(long, value_name = "HOST[:PORT]", value_parser = Address::parse)]
+    pub advertise: Option<Address>,
 
     /// How long an unreachable member keeps its locks; the agent that creates the group decides
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = lease)]
@@ -129,7 +129,7 @@ pub struct AgentTarget {
 
 /// Accepts an address, and keeps it as written.
 fn valid_address(text: &str) -> Result<String, String> {
-    Address::parse(text, DEFAULT_PORT).map(|_| text.to_owned())
+    Address::parse(text).map(|_| text.to_owned())
 }
 
 /// Whether `--join` names a file that lists all members.

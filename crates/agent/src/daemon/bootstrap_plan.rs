@@ -11,10 +11,7 @@ use crate::{
         agent::{Agent, DNS_PREFIX, is_file},
     },
     failure::Usage,
-    files::{
-        Peer, Peers,
-        address::{Address, is_loopback},
-    },
+    files::{Address, Peer, Peers, is_loopback},
     program::{Context, with_data_dir},
 };
 use roundelay::{
@@ -48,8 +45,6 @@ impl Plan {
                         with --fence-above and without --join, then let the others join it";
             return Err(Usage(text.into()).into());
         }
-        let advertise = args.advertise.as_deref();
-        let advertise = advertise.map(|text| Address::of_flag("--advertise", text)).transpose()?;
         let mut plan = if let Some(file) = file {
             Self::from_file(args, file)?
         } else {
@@ -60,10 +55,10 @@ impl Plan {
                 let Some(found) = dns.find(&own, context).await? else { return Ok(None) };
                 Self::from_dns(own, found, dns.names)
             } else {
-                Self::from_addresses(args, own, advertise.as_ref())?
+                Self::from_addresses(args, own)?
             }
         };
-        plan.advertise = advertise.or(plan.advertise);
+        plan.advertise = args.advertise.clone().or(plan.advertise);
         if let Some(addresses) = rejoin::addresses() {
             plan.contacts.retain(|contact| !addresses.contains(contact));
             plan.contacts.splice(0..0, addresses);
@@ -80,7 +75,7 @@ impl Plan {
     ) -> anyhow::Result<(Node, Events, Rumors)> {
         // An agent that is to join a group never creates one.
         let joins = !self.contacts.is_empty() || rejoin::addresses().is_some();
-        let group = Group::of(self.peers.list().iter().map(|peer| peer.name.as_str()))
+        let group = Group::of(self.peers.list.iter().map(|peer| peer.name.as_str()))
             .trigger(if joins { Trigger::Command } else { Trigger::FirstOfList })
             .open(true)
             .lease(args.lease)
@@ -105,7 +100,7 @@ impl Plan {
     }
 
     pub(super) fn options(&self, args: &Agent) -> Options {
-        let listed = self.peers.list().iter();
+        let listed = self.peers.list.iter();
         Options {
             listed: listed.map(|peer| (peer.name.clone(), peer.address.to_string())).collect(),
             security: args.security.clone(),
@@ -149,9 +144,9 @@ impl Plan {
     }
 
     /// This agent joins members at known addresses. Without any, it creates a group alone.
-    fn from_addresses(args: &Agent, own: Peer, advertise: Option<&Address>) -> Result<Self, Usage> {
+    fn from_addresses(args: &Agent, own: Peer) -> Result<Self, Usage> {
         let targets = join_targets(args)?;
-        let reached = advertise.unwrap_or(&own.address);
+        let reached = args.advertise.as_ref().unwrap_or(&own.address);
         let is_local = reached.ip().is_some_and(is_loopback);
         if args.observer && args.security.keys.credentials().is_none() && !is_local {
             let text =

@@ -7,10 +7,7 @@
 use super::{metrics, systemd};
 use crate::{
     failure::Usage,
-    files::{
-        Peer,
-        address::{Address, Host},
-    },
+    files::{Address, Host, Peer},
     program::Context,
     web,
 };

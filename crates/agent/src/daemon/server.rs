@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     api::{ANSWER_BYTES_MAX, MESSAGE_BYTES_MAX, OUTCOME, refused, v1::agent_server::AgentServer},
-    files::address::is_loopback,
+    files::is_loopback,
     log::TARGET,
 };
 use axum::Router;

@@ -7,7 +7,7 @@ use std::{
 };
 
 /// The default port: "RING" on a telephone keypad.
-pub const DEFAULT_PORT: u16 = 7464;
+pub(super) const DEFAULT_PORT: u16 = 7464;
 
 /// The address of a node. Two host names may still belong to one machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,7 +27,12 @@ pub enum Host {
 
 impl Address {
     /// Parses `host:port` or `host`. An IPv6 address needs brackets.
-    pub fn parse(text: &str, default_port: u16) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, String> {
+        Self::parse_with_default(text, DEFAULT_PORT)
+    }
+
+    /// Like [`Address::parse`], with another default port.
+    pub(crate) fn parse_with_default(text: &str, default_port: u16) -> Result<Self, String> {
         let (host, port) = split(text)?;
         if port.is_none() && parse_port(host).is_ok() {
             return Err(format!("{text:?} is a port without an address; write 127.0.0.1:{text}"));
@@ -38,17 +43,17 @@ impl Address {
 
     /// Parses the value of a command-line flag.
     pub(crate) fn of_flag(flag: &str, text: &str) -> Result<Self, Usage> {
-        Self::parse(text, DEFAULT_PORT).map_err(|reason| Usage(format!("{flag}: {reason}")))
+        Self::parse(text).map_err(|reason| Usage(format!("{flag}: {reason}")))
     }
 
     /// The IP address, unless the host is a DNS name.
-    pub(crate) fn ip(&self) -> Option<IpAddr> {
+    pub fn ip(&self) -> Option<IpAddr> {
         if let Host::Ip(ip) = self.host { Some(ip) } else { None }
     }
 
     /// Whether `text` is a valid address with a port.
     pub(super) fn is_complete(text: &str) -> bool {
-        Self::has_port(text) && Self::parse(text, DEFAULT_PORT).is_ok()
+        Self::has_port(text) && Self::parse(text).is_ok()
     }
 
     /// Whether `text` contains a port.
@@ -58,7 +63,7 @@ impl Address {
 }
 
 /// Like [`IpAddr::is_loopback`], but also true for an IPv4-mapped loopback address.
-pub(crate) fn is_loopback(ip: IpAddr) -> bool {
+pub fn is_loopback(ip: IpAddr) -> bool {
     ip.to_canonical().is_loopback()
 }
 
@@ -184,7 +189,7 @@ mod tests {
             ("node_1:80", "node_1:80"),
             ("1a", "1a:7464"),
         ] {
-            let address = Address::parse(text, DEFAULT_PORT).unwrap();
+            let address = Address::parse(text).unwrap();
             assert_eq!(address.to_string(), shown, "{text}");
         }
     }
@@ -213,10 +218,10 @@ mod tests {
             ("a/b", "neither"),
             ("http://a", "not a port"),
         ] {
-            let error = Address::parse(text, DEFAULT_PORT).unwrap_err();
+            let error = Address::parse(text).unwrap_err();
             assert!(error.contains(reason), "{text}: {error}");
         }
-        assert!(Address::parse(&"a".repeat(64), 1).is_err());
-        assert!(Address::parse(&["abcdefg"; 40].join("."), 1).is_err());
+        assert!(Address::parse(&"a".repeat(64)).is_err());
+        assert!(Address::parse(&["abcdefg"; 40].join(".")).is_err());
     }
 }

@@ -3,7 +3,7 @@
 
 use super::{
     Entry, Mistake, ParseError, Parsed, Peer,
-    address::{Address, DEFAULT_PORT, Host, parse_port, without_scheme},
+    address::{Address, Host, parse_port, without_scheme},
     columns::Columns,
     repair::{QUOTES, repaired},
     without_duplicates,
@@ -213,14 +213,14 @@ fn parse_address<'a>(
     let text = string(host, "the host")?;
     let place = without_scheme(&text);
     let Some(port) = port else {
-        if !Address::has_port(place) && Address::parse(place, DEFAULT_PORT).is_ok() {
+        if !Address::has_port(place) && Address::parse(place).is_ok() {
             return Err(if node.get().starts_with('"') {
                 wrong(host, format!("{text:?} has no port; write \"{place}:7001\""))
             } else {
                 missing(node, "port")
             });
         }
-        return Address::parse(place, DEFAULT_PORT).map_err(|error| wrong(host, error));
+        return Address::parse(place).map_err(|error| wrong(host, error));
     };
     if !place.starts_with('[') && Address::has_port(place) {
         return Err(wrong(host, format!("{text:?} contains a port; move it to \"port\"")));

@@ -3,7 +3,7 @@
 
 use super::{
     Entry, Mistake, ParseError, Parsed, Peer,
-    address::{Address, DEFAULT_PORT, Host, parse_port, without_scheme},
+    address::{Address, Host, parse_port, without_scheme},
     columns::Columns,
     is_comment, without_duplicates,
 };
@@ -176,7 +176,7 @@ fn read_legacy(line: &str) -> Option<Entry<'_>> {
         return None;
     }
     let address = match port {
-        None => Address::parse(host, DEFAULT_PORT).ok()?,
+        None => Address::parse(host).ok()?,
         Some(_) if words.next().is_some() || Address::has_port(host) => return None,
         Some(port) => Address { host: Host::parse(host).ok()?, port: parse_port(port).ok()? },
     };
@@ -213,7 +213,7 @@ fn entry<'a>(
         None if place != host && !Address::has_port(place) => {
             return Err(wrong_host(format!("{host:?} has no port; write {example} {place}:7001")));
         }
-        None => Address::parse(place, DEFAULT_PORT).map_err(wrong_host)?,
+        None => Address::parse(place).map_err(wrong_host)?,
         Some(word) if Address::has_port(place) => {
             return Err(Mistake::new(word, format!("{host:?} already has a port")));
         }

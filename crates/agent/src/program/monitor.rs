@@ -256,13 +256,12 @@ fn other_group_text(peer: &str, its: u64, own: u64, kin: Kin) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::files;
 
     #[tokio::test]
     async fn restarted_node_delays_advice_to_force() {
         let node = Node::builder("p1").listen("127.0.0.1:0").start().await.unwrap();
-        let (peers, (output, printed)) = (files::parse("p1 a\np2 b").unwrap(), Output::captured());
-        let mut monitor = Monitor::new(&node, &Peers::of(peers), &output).with_group("force");
+        let (peers, (output, printed)) = (Peers::parse("p1 a\np2 b").unwrap(), Output::captured());
+        let mut monitor = Monitor::new(&node, &peers, &output).with_group("force");
         for mute in [false, true] {
             let unheard = vec![NodeId::from_name("p2")];
             monitor.on_quorum(false, &change::Status { mute, unheard, ..<_>::default() }).await;

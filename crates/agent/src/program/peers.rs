@@ -42,7 +42,7 @@ impl PeerBook {
     /// The peers of the node called `own`.
     pub(super) fn new(peers: &Peers, own: &str) -> Self {
         let mut book = Self::default();
-        for Peer { name, address } in peers.list() {
+        for Peer { name, address } in &peers.list {
             if name.as_str() == own {
                 book.own_address = Some(address.to_string());
             } else {
@@ -176,13 +176,12 @@ pub fn member_names(view: &View) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::files;
     use roundelay::{InstanceId, Mode, Name, core::view::Member};
     use std::{sync::mpsc::Receiver, time::Duration};
 
     fn setup(file: &str) -> (PeerBook, Output, Receiver<String>) {
         let (output, printed) = Output::captured();
-        (PeerBook::new(&Peers::of(files::parse(file).unwrap()), "p1"), output, printed)
+        (PeerBook::new(&Peers::parse(file).unwrap(), "p1"), output, printed)
     }
 
     fn view(number: u64, members: &[(&str, u64)]) -> View {

@@ -3,10 +3,7 @@
 use crate::{
     args::{Gossip, StrategyArg},
     failure::Usage,
-    files::{
-        Peer, Peers,
-        address::{Address, DEFAULT_PORT},
-    },
+    files::{Address, Peer, Peers},
     program::{Console, check_name, find},
 };
 use roundelay::{Name, NodeId, Strategy};
@@ -74,7 +71,7 @@ async fn joining(
         Peers::of(Vec::new())
     };
     let target = if Address::has_port(target) {
-        Address::parse(target, DEFAULT_PORT)
+        Address::parse(target)
     } else {
         find(&peers, target).map(|peer| peer.address.clone())
     };
@@ -103,7 +100,7 @@ fn own_entry(name: &str, peers: &Peers, listen: Option<&str>) -> Result<Peer, St
         }
     };
     let name = Name::new(name).map_err(|error| format!("{name:?} is not a name: {error}"))?;
-    let address = Address::parse(listen, DEFAULT_PORT);
+    let address = Address::parse(listen);
     Ok(Peer { name, address: address.map_err(|reason| format!("--listen: {reason}"))? })
 }
 
@@ -132,7 +129,7 @@ async fn ask_names(
         }
         return Ok((name, neighbors));
     }
-    let most = peers.list().len() - 1;
+    let most = peers.list.len() - 1;
     let count = |text: &str| match text.parse::<usize>() {
         Ok(count) if count <= most => Ok(count),
         _ => Err(format!("{text:?} is not a number from 0 to {most}")),
@@ -168,7 +165,7 @@ mod tests {
 
     #[test]
     fn neighbors_are_distinct() {
-        let peers = crate::program::listing::peers("a h 1\nb h 2\nc h 3");
+        let peers = Peers::parse("a h 1\nb h 2\nc h 3").unwrap();
         let answer = |text| check_neighbor(text, "a", &["b".into()], &peers);
         assert_eq!(answer("c"), Ok("c".into()));
         assert!(answer("a").unwrap_err().contains("itself"));

@@ -1,9 +1,6 @@
 //! Nodes publish the contents of their peer files, so that users learn where two files differ.
 
-use crate::files::{
-    Peers,
-    address::{Address, DEFAULT_PORT, Host},
-};
+use crate::files::{Address, Peers};
 use roundelay::{Node, Rumor, Topic};
 use serde::{Deserialize, Serialize};
 
@@ -19,7 +16,7 @@ pub(crate) struct Listing(Vec<(String, String)>);
 
 impl Listing {
     pub(crate) fn of(peers: &Peers) -> Self {
-        let peers = peers.list().iter();
+        let peers = peers.list.iter();
         Self(peers.map(|peer| (peer.name.to_string(), peer.address.to_string())).collect())
     }
 
@@ -83,9 +80,9 @@ pub(crate) fn names_difference(own: &[String], theirs: &[String]) -> Option<Stri
 
 /// Whether two addresses certainly differ. A host name may resolve to any IP address.
 fn differ(here: &str, there: &str) -> bool {
-    let parse = |text| Address::parse(text, DEFAULT_PORT).ok();
+    let parse = |text| Address::parse(text).ok();
     let (Some(here), Some(there)) = (parse(here), parse(there)) else { return here != there };
-    let is_ip = |address: &Address| matches!(address.host, Host::Ip(_));
+    let is_ip = |address: &Address| address.ip().is_some();
     here.port != there.port || (is_ip(&here) == is_ip(&there) && here.host != there.host)
 }
 
@@ -135,23 +132,12 @@ pub(crate) fn publish_hint(node: &Node, topic: &str, text: String) {
     tokio::spawn(async move { node.publish(topic, text).await });
 }
 
-/// Parses one `name host port` per line.
-#[cfg(test)]
-pub(crate) fn peers(text: &str) -> Peers {
-    let peer = |line: &str| {
-        let (name, address) = line.split_once(' ').unwrap();
-        let address = Address::parse(&address.replace(' ', ":"), DEFAULT_PORT).unwrap();
-        crate::files::Peer { name: roundelay::Name::new(name).unwrap(), address }
-    };
-    Peers::of(text.lines().map(peer).collect())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn listing(text: &str) -> Listing {
-        Listing::of(&peers(text))
+        Listing::of(&Peers::parse(text).unwrap())
     }
 
     #[test]

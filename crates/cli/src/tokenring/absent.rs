@@ -30,7 +30,7 @@ impl Absent {
     pub(super) fn question(&mut self, peers: &Peers, may_start: bool) -> String {
         let absent = join_with_and(&self.names);
         let are = if self.names.len() == 1 { "is" } else { "are" };
-        let file = peers.file();
+        let file = &peers.file;
         let remove =
             format!("remove {absent} from {file} on every machine, and restart the programs");
         if !may_start {
@@ -79,7 +79,7 @@ pub(super) fn parse(text: &str, own: &str, peers: &Peers) -> Result<Vec<Name>, S
 
 /// Requires a majority of the nodes, so that two rings cannot both start.
 fn check_majority(absent: &[Name], peers: &Peers) -> Result<(), String> {
-    let all = peers.list().len();
+    let all = peers.list.len();
     if 2 * (all - absent.len()) > all {
         return Ok(());
     }
@@ -96,7 +96,7 @@ mod tests {
     }
 
     fn peers() -> Peers {
-        crate::program::listing::peers("a h 1\nb h 2\nc h 3\nd h 4\ne h 5")
+        Peers::parse("a h 1\nb h 2\nc h 3\nd h 4\ne h 5").unwrap()
     }
 
     #[test]

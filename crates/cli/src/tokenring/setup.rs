@@ -38,7 +38,7 @@ impl Setup {
 
     /// The names of the members, in the order of the file.
     pub(super) fn members(&self) -> Vec<String> {
-        self.peers.list().iter().map(|peer| peer.name.to_string()).collect()
+        self.peers.list.iter().map(|peer| peer.name.to_string()).collect()
     }
 
     pub(super) async fn start(
@@ -62,7 +62,7 @@ impl Setup {
 /// Checks the name of the successor, which must be another node if there are others.
 fn check_next(text: &str, own: &str, peers: &Peers) -> Result<String, String> {
     let next = find(peers, text)?;
-    if text == own && peers.list().len() > 1 {
+    if text == own && peers.list.len() > 1 {
         let remedy = "name the node that gets the token after it";
         return Err(format!("{text} is this node itself; {remedy}"));
     }
