@@ -4,7 +4,7 @@ pub mod agent;
 pub mod security;
 
 use clap::{Args, ValueEnum};
-use std::{ops::RangeInclusive, path::PathBuf, time::Duration};
+use std::{ops::RangeInclusive, time::Duration};
 
 /// The longest duration that a flag accepts; anything longer is a mistake.
 const DURATION_MAX: Duration = Duration::from_hours(30 * 24);
@@ -14,28 +14,6 @@ pub(crate) const PERIODS: RangeInclusive<Duration> =
     Duration::from_secs(1)..=Duration::from_hours(366 * 24);
 
 const LEASE_MIN: Duration = Duration::from_secs(1);
-
-/// Flags that all programs have.
-#[derive(Debug, Args)]
-pub struct Shared {
-    /// Listen on this address instead of the one in the file
-    #[arg(long, value_name = "HOST:PORT")]
-    pub listen: Option<String>,
-
-    #[command(flatten)]
-    pub security: security::Security,
-
-    #[command(flatten)]
-    pub output: OutputArgs,
-
-    /// Keep running after stdin ends
-    #[arg(long)]
-    pub stay: bool,
-
-    /// Record everything the protocols receive, message texts included, for `roundelay sim replay`
-    #[arg(long, value_name = "FILE")]
-    pub record: Option<PathBuf>,
-}
 
 /// How to print.
 #[derive(Clone, Copy, Debug, Args)]

@@ -86,7 +86,7 @@ pub async fn run(
     server::raise_file_limit();
     let Some(plan) = Plan::make(&args, &context).await? else { return Ok(()) };
     let (guests, callers) = mpsc::channel(GUESTS);
-    let (node, events, rumors) = plan.start(&args, &context, guests.clone()).await?;
+    let (node, events, rumors) = plan.start(&args, guests.clone()).await?;
     let deliveries = node.deliveries();
 
     let port = node.listen_addr().port();
@@ -95,10 +95,7 @@ pub async fn run(
     })?;
     let state = AgentState::with_rumors(&node, plan.options(&args), &context.shutdown, rumors);
     let state = Arc::new(state);
-    let serving = tokio::spawn({
-        let state = Arc::clone(&state);
-        async move { state.serve(callers).await }
-    });
+    let serving = tokio::spawn(Arc::clone(&state).serve(callers));
     tokio::spawn(Arc::clone(&state.calls.drain).supervise(args.drain, context.output.clone()));
     context.ready(&node, &plan.peers, &args.security).await;
     context.output.note(format!("local commands connect to {clients}")).await;

@@ -6,7 +6,7 @@ mod peers;
 mod timer;
 
 use crate::{
-    args::{Shared, security::Security},
+    args::security::Security,
     failure::Usage,
     files::{Address, Peer, Peers, is_loopback},
     log::TARGET,
@@ -16,7 +16,7 @@ use crate::{
 pub use event_loop::Program;
 pub use monitor::{Monitor, refusing_link};
 pub use peers::{PeerBook, member_names};
-use roundelay::{Builder, Events, Node, StartError, StorageError};
+use roundelay::{Builder, Events, Node, Rumors, StartError, StorageError};
 use std::{
     io,
     net::IpAddr,
@@ -53,30 +53,6 @@ pub struct Context {
 }
 
 impl Context {
-    /// Starts the node of `own`.
-    pub async fn launch(
-        &self,
-        peers: &Peers,
-        own: &Peer,
-        shared: &Shared,
-        configure: impl FnOnce(Builder) -> Builder,
-    ) -> anyhow::Result<(Node, Events)> {
-        let listen = listen_address(own, shared.listen.as_deref())?;
-        let builder = Node::builder(own.name.as_str()).listen(listen.to_string());
-        let mut builder = shared.security.apply(builder);
-        for peer in &peers.list {
-            builder = builder.peer(peer.name.as_str(), peer.address.to_string());
-        }
-        if let Some(path) = &shared.record {
-            check_recording(path)?;
-            builder = builder.record(path);
-        }
-        let mut builder = configure(builder);
-        let events = builder.events();
-        let started = builder.start().await;
-        Ok((started.map_err(|error| start_error(error, own.name.as_str(), &listen))?, events))
-    }
-
     /// Reports that a node is ready, with warnings about its address.
     pub async fn ready(&self, node: &Node, peers: &Peers, security: &Security) {
         let (name, address) = (node.name().as_str(), node.listen_addr());
@@ -118,12 +94,33 @@ impl Context {
     }
 }
 
+/// Starts the node called `name` in `peers`. Returns it with all of its events and rumors.
+pub async fn launch(
+    peers: &Peers,
+    name: &str,
+    listen: Option<&str>,
+    security: &Security,
+    configure: impl FnOnce(Builder) -> Builder,
+) -> anyhow::Result<(Node, Events, Rumors)> {
+    let listen = listen_address(peers.named(name)?, listen)?;
+    let mut builder = security.apply(Node::builder(name).listen(listen.to_string()));
+    for peer in &peers.list {
+        builder = builder.peer(peer.name.as_str(), peer.address.to_string());
+    }
+    let mut builder = configure(builder);
+    let (events, rumors) = (builder.events(), builder.subscribe_all());
+    let node = builder.start().await.map_err(|error| start_error(error, name, &listen))?;
+    Ok((node, events, rumors))
+}
+
 /// Adds the data directory, if one was given.
 pub fn with_data_dir(builder: Builder, dir: Option<PathBuf>) -> Builder {
-    match dir {
-        Some(dir) => builder.data_dir(dir),
-        None => builder,
-    }
+    if let Some(dir) = dir { builder.data_dir(dir) } else { builder }
+}
+
+/// Adds the file to record to, if one was given.
+pub fn with_record(builder: Builder, file: Option<&Path>) -> Builder {
+    if let Some(file) = file { builder.record(file) } else { builder }
 }
 
 /// The address to listen on: that of the file, or of `--listen`.

@@ -4,7 +4,7 @@ pub(crate) mod client;
 pub(crate) mod receive;
 pub(crate) mod tools;
 
-pub(crate) use roundelay_agent::args::{Format, Shared, agent, duration, lease, security};
+pub(crate) use roundelay_agent::args::{Format, OutputArgs, agent, duration, lease, security};
 pub(crate) use roundelay_lab::args::{
     bench,
     demo::{Demo, DemoNode},
@@ -114,6 +114,28 @@ pub(crate) enum StrategyArg {
     /// Rumor mongering: a node stops forwarding a message with probability 1/k each time it reaches a node
     /// that already has it
     Rumor,
+}
+
+/// Flags that the three teaching programs share.
+#[derive(Args)]
+pub(crate) struct Shared {
+    /// Listen on this address instead of the one in the file
+    #[arg(long, value_name = "HOST:PORT")]
+    pub(crate) listen: Option<String>,
+
+    #[command(flatten)]
+    pub(crate) security: security::Security,
+
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
+
+    /// Keep running after stdin ends
+    #[arg(long)]
+    pub(crate) stay: bool,
+
+    /// Record everything the protocols receive, message texts included, for `roundelay sim replay`
+    #[arg(long, value_name = "FILE")]
+    pub(crate) record: Option<PathBuf>,
 }
 
 /// The file that lists the nodes, and the name of this node in it.

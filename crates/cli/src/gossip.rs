@@ -42,9 +42,8 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_millis(500);
 pub(crate) async fn run(args: Gossip, mut console: Console) -> anyhow::Result<()> {
     let Setup { peers, name, gossip, topology } = setup::ask(&args, &mut console).await?;
     let texts = console.ask_texts(args.words.as_deref()).await?;
-    let own = peers.named(&name)?;
     let configure = |builder: Builder| builder.gossip(gossip);
-    let (node, events, rumors) = console.start(&peers, own, &args.shared, configure).await?;
+    let (node, events, rumors) = console.start(&peers, &name, &args.shared, configure).await?;
     console.hint(HINT).await;
     let (publisher, shutdown) = (node.clone(), console.shutdown.clone());
     let generator = Generator::new(args.generate).with_texts(texts);

@@ -55,7 +55,6 @@ pub(crate) async fn run(args: Multicast, mut console: Console) -> anyhow::Result
         console.ask("generate messages? (y, n, or how many per second)", generate_answer).await?
     };
     let texts = console.ask_texts(args.words.as_deref()).await?;
-    let own = peers.named(&name)?;
     let members = peers.list.iter().map(|peer| peer.name.as_str());
     let group = Group::of(members).trigger(Trigger::FirstOfList).lease(args.lease).lock(false);
     let (guests, incoming) = mpsc::channel(GUESTS);
@@ -66,16 +65,14 @@ pub(crate) async fn run(args: Multicast, mut console: Console) -> anyhow::Result
         }
         with_data_dir(builder.gossip(Gossip::all_links()).guests(guests.clone()), args.data_dir)
     };
-    let (node, events, rumors) = console.start(&peers, own, &args.shared, configure).await?;
+    let (node, events, rumors) = console.start(&peers, &name, &args.shared, configure).await?;
     console.hint(HINT).await;
     let deliveries = node.deliveries();
     open_port(&node, guests, &console).await;
-    let addresses = peers.list.iter().map(|peer| (peer.name.clone(), peer.address.to_string()));
-    let (listed, security) = (addresses.collect(), args.shared.security.clone());
+    let (listed, security) = (peers.list.clone(), args.shared.security.clone());
     let options = Options { listed, security, ..Options::default() };
     let state = Arc::new(AgentState::new(&node, options, &console.shutdown));
-    let server = Arc::clone(&state);
-    let serving = tokio::spawn(async move { server.serve(incoming).await });
+    let serving = tokio::spawn(Arc::clone(&state).serve(incoming));
     let mut order = Order {
         listings: Listings::new(&node, &peers),
         rumors,

@@ -17,6 +17,7 @@ pub(crate) use roundelay_agent::program::{
     Context, Monitor, Program, Timer, maybe, member_names, own_program, refusing_link,
     with_data_dir,
 };
+use roundelay_agent::program::{check_recording, launch, with_record};
 use roundelay_lab::words::{self, Texts};
 use std::{path::Path, time::Duration};
 use tokio::time::timeout;
@@ -105,23 +106,20 @@ impl Console {
         }
     }
 
-    /// Starts the node of `own` and reports that it is ready.
+    /// Starts the node called `name` and reports that it is ready.
     pub(crate) async fn start(
         &self,
         peers: &Peers,
-        own: &Peer,
+        name: &str,
         shared: &Shared,
         configure: impl FnOnce(Builder) -> Builder,
     ) -> anyhow::Result<(Node, Events, Rumors)> {
-        let context = self.context();
-        let mut rumors = None;
-        let configure = |mut builder: Builder| {
-            rumors = Some(builder.subscribe_all());
-            configure(builder)
-        };
-        let (node, events) = context.launch(peers, own, shared, configure).await?;
-        context.ready(&node, peers, &shared.security).await;
-        Ok((node, events, rumors.expect("a node that has started was configured")))
+        let Shared { listen, security, record, .. } = shared;
+        record.as_deref().map(check_recording).transpose()?;
+        let configure = |builder| with_record(configure(builder), record.as_deref());
+        let started = launch(peers, name, listen.as_deref(), security, configure).await?;
+        self.context().ready(&started.0, peers, security).await;
+        Ok(started)
     }
 }
 
@@ -211,7 +209,7 @@ pub(crate) fn unknown_command(line: &str, help: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use roundelay_agent::args::{Format, OutputArgs};
+    use crate::args::{Format, OutputArgs};
 
     #[test]
     fn missing_key_is_reported_first() {

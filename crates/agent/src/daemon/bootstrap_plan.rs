@@ -6,13 +6,10 @@ use super::{
     rejoin,
 };
 use crate::{
-    args::{
-        Shared,
-        agent::{Agent, DNS_PREFIX, is_file},
-    },
+    args::agent::{Agent, DNS_PREFIX, is_file},
     failure::Usage,
     files::{Address, Peer, Peers, is_loopback},
-    program::{Context, with_data_dir},
+    program::{Context, launch, with_data_dir},
 };
 use roundelay::{
     Builder, Events, Gossip, Group, Guest, Name, Node, Rumors, Trigger, remembers_group,
@@ -70,7 +67,6 @@ impl Plan {
     pub(super) async fn start(
         &self,
         args: &Agent,
-        context: &Context,
         guests: mpsc::Sender<Guest>,
     ) -> anyhow::Result<(Node, Events, Rumors)> {
         // An agent that is to join a group never creates one.
@@ -80,9 +76,7 @@ impl Plan {
             .open(true)
             .lease(args.lease)
             .fences_above(args.fence_above.unwrap_or(0));
-        let mut rumors = None;
         let configure = |mut builder: Builder| {
-            rumors = Some(builder.subscribe_all());
             if !args.observer {
                 builder = builder.group(group);
             }
@@ -92,17 +86,13 @@ impl Plan {
             let builder = builder.gossip(Gossip::join(self.contacts.clone())).guests(guests);
             with_data_dir(builder.durable(args.durable), args.data_dir.clone())
         };
-        let (listen, security) = (args.listen.clone(), args.security.clone());
-        let shared = Shared { listen, security, output: args.output, stay: true, record: None };
-        let own = self.peers.named(self.name.as_str())?;
-        let (node, events) = context.launch(&self.peers, own, &shared, configure).await?;
-        Ok((node, events, rumors.expect("a node is configured before it starts")))
+        launch(&self.peers, self.name.as_str(), args.listen.as_deref(), &args.security, configure)
+            .await
     }
 
     pub(super) fn options(&self, args: &Agent) -> Options {
-        let listed = self.peers.list.iter();
         Options {
-            listed: listed.map(|peer| (peer.name.clone(), peer.address.to_string())).collect(),
+            listed: self.peers.list.clone(),
             security: args.security.clone(),
             data_dir: args.data_dir.clone(),
             creates_alone: self.creates_alone,

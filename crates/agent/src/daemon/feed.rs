@@ -12,9 +12,10 @@ use crate::{
     api::v1::delivery::Kind,
     args::security::Keys,
     dashboard::update::{Delivered, Happened, Rumor, State, Story, Update, text},
+    files::Peer,
 };
 use futures_util::{FutureExt, Stream, stream};
-use roundelay::{Event, Events, Name, Node, Rumors};
+use roundelay::{Event, Events, Node, Rumors};
 use std::{sync::Arc, time::Duration};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore, watch},
@@ -37,8 +38,8 @@ pub(super) struct Source {
     pub(super) node: Node,
     log: Arc<MessageLog>,
     group: Arc<GroupState>,
-    /// The members that a file lists, with their addresses.
-    pub(super) listed: Vec<(Name, String)>,
+    /// The members that a file lists.
+    pub(super) listed: Vec<Peer>,
     /// The credentials for the other members.
     pub(super) keys: Keys,
     /// A story that the page shows beside the group. The demo has one.

@@ -48,8 +48,8 @@ async fn follow_others(source: Arc<Source>, updates: mpsc::Sender<String>) {
         let group = source.node.status().await.gossip.into_iter().flat_map(|gossip| gossip.group);
         let group = group.filter(|member| member.state != MemberState::Left);
         let group = group.map(|member| (member.name, member.address));
-        let addresses: BTreeMap<Name, String> =
-            source.listed.iter().cloned().chain(group).collect();
+        let listed = source.listed.iter().map(|peer| (peer.name.clone(), peer.address.to_string()));
+        let addresses: BTreeMap<Name, String> = listed.chain(group).collect();
         for (_, (_, task)) in followed.extract_if(.., |name, _| !addresses.contains_key(name)) {
             task.abort();
         }

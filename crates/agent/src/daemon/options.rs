@@ -1,14 +1,13 @@
 //! The settings that the parts of an agent share.
 
-use crate::args::security::Security;
-use roundelay::Name;
+use crate::{args::security::Security, files::Peer};
 use std::path::PathBuf;
 
 /// The settings of an [`AgentState`](super::AgentState).
 #[derive(Debug, Default)]
 pub struct Options {
-    /// The members that a file lists, with their addresses.
-    pub listed: Vec<(Name, String)>,
+    /// The members that a file lists.
+    pub listed: Vec<Peer>,
     pub security: Security,
     pub data_dir: Option<PathBuf>,
     /// Whether the agent creates a group alone, because it knows of none.

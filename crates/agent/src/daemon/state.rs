@@ -76,7 +76,7 @@ impl AgentState {
         };
         let status = Arc::new(StatusSource {
             node: node.clone(),
-            listed: options.listed.iter().map(|(name, _)| name.id()).collect(),
+            listed: options.listed.iter().map(|peer| peer.name.id()).collect(),
             group: group.clone(),
             upstream: upstream.clone(),
             drain: drain.clone(),
@@ -105,7 +105,7 @@ impl AgentState {
     }
 
     /// Serves clients until [`AgentState::close`].
-    pub async fn serve(&self, guests: mpsc::Receiver<Guest>) {
+    pub async fn serve(self: Arc<Self>, guests: mpsc::Receiver<Guest>) {
         let admission = Arc::new(Admission::new(self.options.security.insecure, REMOTE_MAX));
         let pages = http::routes(self.front_end(admission.clone()));
         let (calls, tools) = (self.calls.clone(), discovery::routes(self.calls.status.clone()));

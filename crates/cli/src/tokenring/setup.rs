@@ -55,7 +55,7 @@ impl Setup {
         let configure = |builder: Builder| {
             with_data_dir(builder.group(group).gossip(Gossip::all_links()), args.data_dir.clone())
         };
-        console.start(&self.peers, self.peers.named(&self.name)?, &args.shared, configure).await
+        console.start(&self.peers, &self.name, &args.shared, configure).await
     }
 }
 

@@ -1,6 +1,7 @@
 //! The command line of `demo`.
 
 use super::{OutputArgs, duration, lease};
+use crate::files::{ParseError, Peers};
 use clap::Args;
 use std::{path::PathBuf, time::Duration};
 
@@ -50,12 +51,12 @@ pub struct DemoNode {
     pub name: String,
 
     /// All nodes as NAME=HOST:PORT, separated by commas
-    #[arg(long)]
-    pub group: String,
+    #[arg(long, value_parser = peers)]
+    pub group: Peers,
 
     /// Addresses to dial instead, in the same format
-    #[arg(long)]
-    pub reach: Option<String>,
+    #[arg(long, value_parser = peers)]
+    pub reach: Option<Peers>,
 
     /// Lease of the group
     #[arg(long, default_value = "5s", value_parser = lease)]
@@ -72,4 +73,8 @@ pub struct DemoNode {
     /// Work slowly enough for people to follow
     #[arg(long)]
     pub gently: bool,
+}
+
+fn peers(list: &str) -> Result<Peers, ParseError> {
+    Peers::parse(&list.replace(',', "\n"))
 }

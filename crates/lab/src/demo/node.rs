@@ -4,17 +4,17 @@
 
 use crate::{
     STOPPED,
-    args::demo::DemoNode,
+    args::{demo::DemoNode, security::Security},
     daemon::{AgentState, GUESTS, Options},
     failure::Usage,
     generator::Generator,
     output::{Message, QuorumState, Report},
-    program::{Context, member_names},
+    program::{Context, launch, member_names, with_record},
     shutdown::Shutdown,
 };
 use anyhow::Context as _;
 use roundelay::{
-    Delivered, Deliveries, Delivery, Event, Events, Gossip, Group, Guard, Guest, LockName, Name,
+    Builder, Delivered, Deliveries, Delivery, Event, Events, Gossip, Group, Guard, Guest, LockName,
     Node, Rumors, Topic, core::bootstrap,
 };
 use std::{
@@ -76,39 +76,27 @@ pub async fn run(
     context: Context,
     commands: impl AsyncFnMut() -> Option<String>,
 ) -> anyhow::Result<()> {
-    let group = parse_group(&args.group)?;
-    let routes = args.reach.as_deref().map_or(Ok(group.clone()), parse_group)?;
-    let names: Vec<&str> = group.iter().map(|(name, _)| *name).collect();
-    let mut listed = Vec::new();
-    for &(name, address) in &group {
-        let name = Name::new(name).map_err(|error| Usage(format!("--group: {error}")))?;
-        listed.push((name, address.to_owned()));
-    }
-    let own = names.iter().position(|name| *name == args.name);
-    let own = own.ok_or_else(|| Usage(format!("{} is not in its group", args.name)))?;
-    let mut builder = Node::builder(args.name.as_str()).listen(group[own].1);
-    for (name, address) in routes {
-        builder = builder.peer(name, address);
-    }
+    let DemoNode { name, group, reach, lease, dir, record, gently } = args;
+    let names: Vec<&str> = group.list.iter().map(|peer| peer.name.as_str()).collect();
+    let own = names.iter().position(|other| *other == name);
+    let own = own.ok_or_else(|| Usage(format!("{name} is not in its group")))?;
     // The next two nodes on a ring: rumors take several hops, and survive one lost link.
     let neighbors = [1, 2].map(|distance| names[(own + distance) % names.len()]);
-    let neighbors = neighbors.into_iter().filter(|name| *name != args.name);
-    let gossip = Gossip::with_neighbors(neighbors);
+    let gossip = Gossip::with_neighbors(neighbors.into_iter().filter(|other| *other != name));
     let (guests, incoming) = mpsc::channel(GUESTS);
-    let mut builder =
-        builder.group(Group::of(names).lease(args.lease)).gossip(gossip).guests(guests);
-    if let Some(path) = args.record {
-        builder = builder.record(path);
-    }
-    let (events, rumors) = (builder.events(), builder.subscribe_all());
-    let node = builder.start().await?;
+    let configure = |builder: Builder| {
+        let builder = builder.group(Group::of(names).lease(lease)).gossip(gossip).guests(guests);
+        with_record(builder, record.as_deref())
+    };
+    let (routes, security) = (reach.as_ref().unwrap_or(&group), Security::default());
+    let (node, events, rumors) = launch(routes, &name, None, &security, configure).await?;
     let streams = (events, rumors, node.deliveries());
-    let ready = Report::Ready { node: args.name, listen: node.listen_addr().to_string() };
-    context.output.report(ready).await;
-    let state = AgentState::new(&node, Options { listed, ..Options::default() }, &context.shutdown);
-    let pace = if args.gently { GENTLE } else { BUSY };
+    context.ready(&node, routes, &security).await;
+    let options = Options { listed: group.list, ..Options::default() };
+    let state = Arc::new(AgentState::new(&node, options, &context.shutdown));
+    let pace = if gently { GENTLE } else { BUSY };
     let (resting, keep) = (Shutdown::new(), watch::Sender::new(false));
-    let (dir, socket) = (args.dir, UnixDatagram::unbound().context("cannot create a socket")?);
+    let socket = UnixDatagram::unbound().context("cannot create a socket")?;
     socket.connect(ledger(&dir)).context("cannot reach the demo")?;
     let worker =
         Arc::new(Worker { node, context, dir, ledger: socket, pace, state, resting, keep });
@@ -124,12 +112,6 @@ pub async fn run(
     worker.context.leave(&worker.node).await
 }
 
-/// Parses `NAME=HOST:PORT,…`.
-fn parse_group(text: &str) -> Result<Vec<(&str, &str)>, Usage> {
-    let entries: Option<Vec<_>> = text.split(',').map(|part| part.split_once('=')).collect();
-    entries.ok_or_else(|| Usage(format!("{text:?} is not NAME=HOST:PORT,…")))
-}
-
 /// The tasks of a node. Each returns its work when the node rests.
 type Tasks = JoinSet<anyhow::Result<Totals>>;
 
@@ -140,7 +122,7 @@ struct Worker {
     dir: PathBuf,
     ledger: UnixDatagram,
     pace: Pace,
-    state: AgentState,
+    state: Arc<AgentState>,
     /// Requested when all tasks should stop working.
     resting: Shutdown,
     /// Whether the next holder at this node keeps the lock instead of releasing it.
@@ -343,7 +325,7 @@ impl Worker {
             self.state.end_locks().await;
             self.state.close();
         };
-        tokio::join!(self.state.serve(incoming), end);
+        tokio::join!(Arc::clone(&self.state).serve(incoming), end);
         let (rumors, messages) = self.state.message_counts();
         Ok(Totals { grants: 0, rumors, messages })
     }
@@ -359,10 +341,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn groups_and_counters_are_parsed() {
-        let group = parse_group("n1=127.0.0.1:1,n2=[::1]:2").unwrap();
-        assert_eq!(group, [("n1", "127.0.0.1:1"), ("n2", "[::1]:2")]);
-        assert!(parse_group("n1").is_err());
+    fn counters_are_parsed() {
         assert_eq!(parse_counter("3 17"), Some((3, 17)));
         for text in ["", "3", "3 x", "x 3"] {
             assert_eq!(parse_counter(text), None);
