@@ -24,7 +24,7 @@ use super::{
 };
 use crate::{dashboard::update::Story, shutdown::Shutdown};
 use bytes::Bytes;
-use roundelay::{Delivered, Guest, Node, Rumors, SendError, View};
+use roundelay::{Delivered, Guest, Node, PublishError, Rumors, SendError, Topic, View};
 use std::{fmt, sync::Arc};
 use tokio::sync::mpsc;
 
@@ -155,6 +155,11 @@ impl AgentState {
     /// Sends an ordered message as a client would, without waiting for its position.
     pub async fn submit(&self, payload: Bytes) -> Result<(), SendError> {
         self.calls.messages.submit(payload).await
+    }
+
+    /// Publishes a rumor on the default topic as a client would.
+    pub async fn publish(&self, payload: Bytes) -> Result<(), PublishError> {
+        self.calls.messages.publish(Topic::default(), payload).await.map(drop)
     }
 
     /// How many rumors and ordered messages clients have sent.

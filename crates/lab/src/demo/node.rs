@@ -15,11 +15,14 @@ use crate::{
 use anyhow::Context as _;
 use roundelay::{
     Builder, Delivered, Deliveries, Delivery, Event, Events, Gossip, Group, Guard, Guest, LockName,
-    Node, Rumors, Topic, core::bootstrap,
+    Node, Rumors, core::bootstrap,
 };
 use std::{
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
     time::Duration,
 };
 use tokio::{
@@ -62,14 +65,6 @@ pub(super) fn parse_counter(text: &str) -> Option<(u64, u64)> {
     Some((value.parse().ok()?, fence.parse().ok()?))
 }
 
-/// The work that a node has done.
-#[derive(Clone, Copy, Default)]
-struct Totals {
-    grants: u64,
-    rumors: u64,
-    messages: u64,
-}
-
 /// Runs the node. `commands` yields the lines of its input, whose end stops the node.
 pub async fn run(
     args: DemoNode,
@@ -95,11 +90,11 @@ pub async fn run(
     let options = Options { listed: group.list, ..Options::default() };
     let state = Arc::new(AgentState::new(&node, options, &context.shutdown));
     let pace = if gently { GENTLE } else { BUSY };
-    let (resting, keep) = (Shutdown::new(), watch::Sender::new(false));
+    let (resting, keep, grants) = Default::default();
     let socket = UnixDatagram::unbound().context("cannot create a socket")?;
     socket.connect(ledger(&dir)).context("cannot reach the demo")?;
     let worker =
-        Arc::new(Worker { node, context, dir, ledger: socket, pace, state, resting, keep });
+        Arc::new(Worker { node, context, dir, ledger: socket, pace, state, resting, keep, grants });
     let mut tasks = JoinSet::new();
     tasks.spawn(Arc::clone(&worker).serve(incoming));
     worker.run(&mut tasks, streams, commands).await?;
@@ -112,8 +107,8 @@ pub async fn run(
     worker.context.leave(&worker.node).await
 }
 
-/// The tasks of a node. Each returns its work when the node rests.
-type Tasks = JoinSet<anyhow::Result<Totals>>;
+/// The tasks of a node. They end when the node rests.
+type Tasks = JoinSet<anyhow::Result<()>>;
 
 /// The state that these tasks share.
 struct Worker {
@@ -127,6 +122,7 @@ struct Worker {
     resting: Shutdown,
     /// Whether the next holder at this node keeps the lock instead of releasing it.
     keep: watch::Sender<bool>,
+    grants: AtomicU64,
 }
 
 impl Worker {
@@ -136,7 +132,6 @@ impl Worker {
         (mut events, mut rumors, mut deliveries): (Events, Rumors, Deliveries),
         mut commands: impl AsyncFnMut() -> Option<String>,
     ) -> anyhow::Result<()> {
-        let mut totals = Totals::default();
         loop {
             tokio::select! {
                 () = self.context.shutdown.requested() => return Ok(()),
@@ -151,12 +146,10 @@ impl Worker {
                 }
                 delivered = deliveries.next() => self.on_delivered(delivered.context(STOPPED)?).await?,
                 Some(task) = tasks.join_next() => {
-                    let part = task.context("a task of the node failed")??;
-                    totals.grants += part.grants;
-                    totals.rumors += part.rumors;
-                    totals.messages += part.messages;
+                    task.context("a task of the node failed")??;
                     if tasks.is_empty() {
-                        let Totals { grants, rumors, messages } = totals;
+                        let grants = self.grants.load(Ordering::Relaxed);
+                        let (rumors, messages) = self.state.message_counts();
                         self.context.output.report(Report::Rested { grants, rumors, messages }).await;
                     }
                 }
@@ -224,10 +217,9 @@ impl Worker {
     }
 
     /// Increments the counter under the lock, again and again.
-    async fn use_lock(self: Arc<Self>) -> anyhow::Result<Totals> {
+    async fn use_lock(self: Arc<Self>) -> anyhow::Result<()> {
         // Only the times of the generator are used.
         let mut pace = Generator::new(Some(1.0 / self.pace.think.as_secs_f64()));
-        let mut grants = 0;
         while !self.resting.is_requested() {
             let guard = tokio::select! {
                 guard = self.node.lock(LockName::default_lock()) => guard?,
@@ -242,13 +234,13 @@ impl Worker {
                 }
                 None => self.log(format!("lost {fence}")).await?,
             }
-            grants += 1;
+            self.grants.fetch_add(1, Ordering::Relaxed);
             tokio::select! {
                 _ = pace.next() => {}
                 () = self.resting.requested() => break,
             }
         }
-        Ok(Totals { grants, ..Totals::default() })
+        Ok(())
     }
 
     /// Reads the counter, waits and writes it, which is correct only under a lock. Does not write
@@ -298,36 +290,29 @@ impl Worker {
     }
 
     /// Publishes rumors or sends ordered messages at random times.
-    async fn generate(self: Arc<Self>, kind: Kind) -> anyhow::Result<Totals> {
-        let (mut generator, mut totals) = (Generator::new(Some(self.pace.rate)), Totals::default());
+    async fn generate(self: Arc<Self>, kind: Kind) -> anyhow::Result<()> {
+        let mut generator = Generator::new(Some(self.pace.rate));
         loop {
             let text = tokio::select! {
                 text = generator.next() => text,
-                () = self.resting.requested() => return Ok(totals),
+                () = self.resting.requested() => return Ok(()),
             };
             match kind {
-                Kind::Rumor => {
-                    self.node.publish(Topic::default(), text).await?;
-                    totals.rumors += 1;
-                }
-                Kind::Message => {
-                    self.node.multicast().submit(text).await?;
-                    totals.messages += 1;
-                }
+                Kind::Rumor => self.state.publish(text.into()).await?,
+                Kind::Message => self.state.submit(text.into()).await?,
             }
         }
     }
 
     /// Serves the dashboard and commands. Their messages count as the work of this node.
-    async fn serve(self: Arc<Self>, incoming: mpsc::Receiver<Guest>) -> anyhow::Result<Totals> {
+    async fn serve(self: Arc<Self>, incoming: mpsc::Receiver<Guest>) -> anyhow::Result<()> {
         let end = async {
             self.resting.requested().await;
             self.state.end_locks().await;
             self.state.close();
         };
         tokio::join!(Arc::clone(&self.state).serve(incoming), end);
-        let (rumors, messages) = self.state.message_counts();
-        Ok(Totals { grants: 0, rumors, messages })
+        Ok(())
     }
 }
 
