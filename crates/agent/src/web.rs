@@ -1,21 +1,33 @@
-//! HTTP requests to the port of an agent.
+//! HTTP requests to the port of an agent, and a small server for pages without an agent.
 
-use axum::body::{Body, to_bytes};
+use axum::{
+    Router,
+    body::{Body, to_bytes},
+};
 use http::{Request, Response, header};
-use hyper::{body::Incoming, client::conn::http1};
-use hyper_util::rt::TokioIo;
+use hyper::{body::Incoming, client::conn::http1, server::conn::http1::Builder};
+use hyper_util::{
+    rt::{TokioIo, TokioTimer},
+    service::TowerToHyperService,
+};
 use roundelay::Credentials;
 use std::{
     io,
+    sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite},
-    net::TcpStream,
+    net::{TcpListener, TcpStream},
+    sync::Semaphore,
+    time::{sleep, timeout},
 };
 
 /// The size limit of the metrics of an agent, in bytes.
 const TEXT_BYTES_MAX: usize = 8 << 20;
+const CONNECTIONS_MAX: usize = 64;
+const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
+const ACCEPT_PAUSE: Duration = Duration::from_millis(300);
 
 /// The part of an agent's metrics that identifies it. Reading it needs no credentials.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,6 +42,28 @@ pub struct Introduction {
     pub time: SystemTime,
     /// Whether it waits for commands to end before it leaves.
     pub drains: bool,
+}
+
+/// Serves `pages` over HTTP/1.1 forever. A connection lasts for at most `lifetime`. While there are
+/// too many connections, new ones are closed.
+pub async fn serve(listener: TcpListener, pages: Router, lifetime: Duration) {
+    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let mut builder = Builder::new();
+    builder.timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT);
+    loop {
+        let Ok((stream, _)) = listener.accept().await else {
+            sleep(ACCEPT_PAUSE).await;
+            continue;
+        };
+        let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else { continue };
+        let pages = TowerToHyperService::new(pages.clone());
+        let connection = builder.serve_connection(TokioIo::new(stream), pages);
+        tokio::spawn(async move {
+            // An error only concerns this client.
+            let _ = timeout(lifetime, connection).await;
+            drop(permit);
+        });
+    }
 }
 
 /// Identifies the agent at `address`.

@@ -11,7 +11,9 @@ mod page;
 pub mod sim;
 pub mod words;
 
-use roundelay_agent::{daemon, dashboard, failure, files, key, log, output, program, shutdown};
+use roundelay_agent::{
+    daemon, dashboard, failure, files, key, log, output, program, shutdown, web,
+};
 
 /// The exit code after Ctrl-C.
 const INTERRUPTED: u8 = 130;

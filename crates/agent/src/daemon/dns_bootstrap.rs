@@ -13,25 +13,18 @@ use crate::{
 };
 use axum::{Router, http::StatusCode, routing::get};
 use futures_util::future::join_all;
-use hyper::server::conn::http1;
-use hyper_util::{
-    rt::{TokioIo, TokioTimer},
-    service::TowerToHyperService,
-};
 use roundelay::Name;
 use rustix::net::sockopt::set_ipv6_v6only;
 use sd_notify::NotifyState;
-use std::{collections::BTreeMap, io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, io, net::SocketAddr, time::Duration};
 use tokio::{
     net::{TcpListener, TcpSocket, lookup_host},
-    sync::Semaphore,
     time::{sleep, timeout},
 };
 
 const POLL: Duration = Duration::from_millis(300);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(5);
-const CONNECTIONS_MAX: usize = 64;
 const BACKLOG: u32 = 64;
 
 /// The agents that were found.
@@ -153,21 +146,5 @@ async fn serve_probes(listener: TcpListener, name: Name) {
         .route("/livez", get(async || "alive\n"))
         .route("/readyz", get(async || (StatusCode::SERVICE_UNAVAILABLE, "not in a group yet\n")))
         .route("/metrics", get(async move || introduction));
-    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-    loop {
-        let Ok((stream, _)) = listener.accept().await else {
-            sleep(POLL).await;
-            continue;
-        };
-        let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else { continue };
-        let pages = TowerToHyperService::new(pages.clone());
-        tokio::spawn(async move {
-            let mut builder = http1::Builder::new();
-            builder.timer(TokioTimer::new()).header_read_timeout(CONNECTION_TIMEOUT);
-            let _ =
-                timeout(CONNECTION_TIMEOUT, builder.serve_connection(TokioIo::new(stream), pages))
-                    .await;
-            drop(permit);
-        });
-    }
+    web::serve(listener, pages, CONNECTION_TIMEOUT).await;
 }

@@ -14,6 +14,7 @@ use crate::{
     failure::Usage,
     output::{escape, print_line},
     shutdown::Shutdown,
+    web,
 };
 use axum::{
     Json, Router,
@@ -22,28 +23,17 @@ use axum::{
     response::{IntoResponse, Response},
     routing::{get, post},
 };
-use hyper_util::{
-    rt::{TokioExecutor, TokioIo, TokioTimer},
-    server::conn::auto::Builder,
-    service::TowerToHyperService,
-};
 use roundelay_core::mutation::Mutation;
 use roundelay_sim::story::{self, KNOWN};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::{net::Ipv4Addr, process::ExitCode, sync::Arc, time::Duration};
-use tokio::{
-    net::{TcpListener, TcpStream},
-    sync::{OwnedSemaphorePermit, Semaphore},
-};
+use tokio::{net::TcpListener, sync::Semaphore};
 
 /// The longest script in bytes.
 const SCRIPT_BYTES_MAX: usize = 64 << 10;
 /// The number of concurrent simulations. Other requests wait.
 const RUNS_MAX: usize = 2;
-const CONNECTIONS_MAX: usize = 64;
-/// The time limit for the request header.
-const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of members in a random story.
 const NODES_MAX: usize = 9;
 
@@ -71,26 +61,9 @@ pub(super) async fn run(args: &Play, shutdown: Shutdown) -> anyhow::Result<ExitC
         print_line(&escape(&why))?;
     }
     let routes = routes(Arc::new(Playground { first, runs: Semaphore::new(RUNS_MAX) }));
-    let connections = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-    loop {
-        let permit = Arc::clone(&connections).acquire_owned().await?;
-        let stream = tokio::select! {
-            accepted = listener.accept() => accepted,
-            () = shutdown.requested() => return Ok(ExitCode::SUCCESS),
-        };
-        // An error means that the client has disconnected.
-        let Ok((stream, _)) = stream else { continue };
-        tokio::spawn(serve(stream, routes.clone(), permit));
-    }
-}
-
-async fn serve(stream: TcpStream, routes: Router, _permit: OwnedSemaphorePermit) {
-    let mut builder = Builder::new(TokioExecutor::new());
-    builder.http1().timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT);
-    let service = TowerToHyperService::new(routes);
-    if let Err(error) = builder.serve_connection(TokioIo::new(stream), service).await {
-        tracing::debug!(target: "roundelay::sim", %error, "a browser closed its connection");
-    }
+    tokio::spawn(web::serve(listener, routes, Duration::MAX));
+    shutdown.requested().await;
+    Ok(ExitCode::SUCCESS)
 }
 
 fn routes(playground: Arc<Playground>) -> Router {
