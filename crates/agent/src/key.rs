@@ -1,9 +1,6 @@
 //! `roundelay key` creates the key of a group.
 
-use crate::{
-    args::security::{Generate, Key, KeyCommand},
-    failure::Usage,
-};
+use crate::{args::security::KeyCommand, failure::Usage};
 use anyhow::Context as _;
 use roundelay::Credentials;
 use std::{
@@ -15,8 +12,7 @@ use std::{
 };
 
 /// Runs `roundelay key`.
-pub fn run(key: &Key) -> anyhow::Result<ExitCode> {
-    let KeyCommand::Generate(Generate { file }) = &key.what;
+pub fn run(KeyCommand::Generate { file }: &KeyCommand) -> anyhow::Result<ExitCode> {
     generate(file).map_err(|error| match error.kind() {
         io::ErrorKind::AlreadyExists => Usage(format!(
             "{} already exists; choose another name, or delete the file if no node uses it any longer",

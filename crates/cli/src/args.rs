@@ -60,14 +60,17 @@ pub(crate) enum Command {
     /// Run five processes on this machine and check the guarantees
     Demo(Demo),
     /// Test the protocols in a simulator that injects faults
-    Sim(sim::Sim),
+    #[command(subcommand)]
+    Sim(sim::SimCommand),
     /// Export recordings of the protocols as space-time diagrams
     #[command(subcommand)]
     Trace(sim::TraceCommand),
     /// Measure throughput and latency on this machine
-    Bench(bench::Bench),
+    #[command(subcommand)]
+    Bench(bench::Workload),
     /// Create the key that the members of a group share
-    Key(security::Key),
+    #[command(subcommand)]
+    Key(security::KeyCommand),
     /// Show the agent's settings and where each one comes from
     #[command(subcommand)]
     Config(tools::Config),

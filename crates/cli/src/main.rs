@@ -3,7 +3,6 @@
 mod args;
 mod chat;
 mod client;
-mod config;
 mod exit;
 mod gossip;
 mod input;
@@ -20,13 +19,14 @@ use args::{
     Cli, Command, Format, Program,
     client::{Client, Lock},
     sim::{SimCommand, TraceCommand},
+    tools::Config,
 };
 use clap::{CommandFactory as _, Parser};
 use input::{Cancelled, Input};
 use output::Output;
 use program::Console;
 use roundelay_agent::{
-    api, boot, daemon as agent, failure, files, key, log, output, shutdown, web,
+    api, boot, config, daemon as agent, failure, files, key, log, output, shutdown, web,
 };
 use roundelay_lab::{bench, demo, generator, maelstrom, sim};
 use shutdown::Shutdown;
@@ -99,11 +99,11 @@ async fn run(command: Command, terminal: &Terminal) -> anyhow::Result<ExitCode> 
         Command::Chat(args) => chat::run(args).await,
         Command::Top(args) => top::run(args).await,
         Command::Key(args) => key::run(&args),
-        Command::Config(command) => config::run(command).await,
+        Command::Config(command) => show_config(command).await,
         Command::Completions(args) => Ok(manual::complete(&args)),
         Command::Man(args) => manual::run(&args),
         Command::Maelstrom(_) => unreachable!("it runs without a runtime"),
-        Command::Sim(args) => sim::run(args.command, prepare()?).await,
+        Command::Sim(args) => sim::run(args, prepare()?).await,
         Command::Trace(TraceCommand::Export(args)) => {
             sim::run(SimCommand::Export(args), prepare()?).await
         }
@@ -116,6 +116,19 @@ async fn run(command: Command, terminal: &Terminal) -> anyhow::Result<ExitCode> 
                 .await
         }
     }
+}
+
+/// Shows the settings of the agent, and where each one comes from.
+async fn show_config(Config::Show { config, output }: Config) -> anyhow::Result<ExitCode> {
+    let output = Output::start(output.format, None, Shutdown::new());
+    let ended = match config::show(&Cli::command(), config) {
+        Ok((report, invalid)) => {
+            output.report(report).await;
+            invalid.map_or(Ok(ExitCode::SUCCESS), |invalid| Err(invalid.into()))
+        }
+        Err(error) => Err(error.into()),
+    };
+    exit::finish(ended, &output).await
 }
 
 /// Runs a program that has a node of its own.

@@ -24,7 +24,7 @@ use crate::{
     INTERRUPTED,
     args::{
         Format,
-        bench::{Bench, ReportArgs, Workload},
+        bench::{ReportArgs, Workload},
     },
     json::Object,
     output::print_line,
@@ -36,9 +36,9 @@ use std::process::ExitCode;
 use table::Table;
 
 /// Runs a benchmark. The exit code tells whether the guarantees and the assertions held.
-pub async fn run(args: Bench, shutdown: Shutdown) -> anyhow::Result<ExitCode> {
+pub async fn run(workload: Workload, shutdown: Shutdown) -> anyhow::Result<ExitCode> {
     let run = async {
-        match args.workload {
+        match workload {
             Workload::Lock(args) => lock::run(args).await,
             Workload::Multicast(args) => multicast::run(args).await,
             Workload::Gossip(args) => gossip::run(args).await,

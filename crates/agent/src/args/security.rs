@@ -65,23 +65,11 @@ impl Security {
     }
 }
 
-/// `roundelay key`
-#[derive(Debug, Args)]
-pub struct Key {
-    #[command(subcommand)]
-    pub what: KeyCommand,
-}
-
 /// The commands below `roundelay key`.
 #[derive(Debug, Subcommand)]
 pub enum KeyCommand {
     /// Create a new group key
-    Generate(Generate),
-}
-
-/// `roundelay key generate`
-#[derive(Debug, Args)]
-#[command(after_help = "\
+    #[command(after_help = "\
 Examples:
   roundelay key generate
       write group.key, readable only by you
@@ -94,8 +82,9 @@ key and trusts both, and reads the file again every ten seconds:
   1. cat group.key new.key > both.key    use both.key on every machine
   2. cat new.key group.key > both.key    when every machine has step 1
   3. new.key alone                       when every machine has step 2")]
-pub struct Generate {
-    /// File to write; an existing file is never overwritten
-    #[arg(value_name = "FILE", default_value = "group.key")]
-    pub file: PathBuf,
+    Generate {
+        /// File to write; an existing file is never overwritten
+        #[arg(value_name = "FILE", default_value = "group.key")]
+        file: PathBuf,
+    },
 }

@@ -55,11 +55,7 @@ pub(crate) struct Top {
 #[derive(Subcommand)]
 pub(crate) enum Config {
     /// Print every setting of the agent, its value, and where the value comes from
-    Show(Show),
-}
-
-#[derive(Args)]
-#[command(after_help = "\
+    #[command(after_help = "\
 Every flag of `roundelay agent` is a setting. A flag on the command line overrides the environment, \
 which overrides the file:
 
@@ -81,13 +77,14 @@ Exit code 2 means that a setting is invalid. For a file, the error names the lin
 Examples:
   roundelay config show
   roundelay config show --config new.toml      check new.toml before you use it")]
-pub(crate) struct Show {
-    /// File to read instead of the default one
-    #[arg(long, value_name = "FILE")]
-    pub(crate) config: Option<PathBuf>,
+    Show {
+        /// File to read instead of the default one
+        #[arg(long, value_name = "FILE")]
+        config: Option<PathBuf>,
 
-    #[command(flatten)]
-    pub(crate) output: OutputArgs,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
 }
 
 #[derive(Args)]

@@ -5,7 +5,7 @@ use crate::bench::assertion::Assertion;
 use clap::{Args, Subcommand, ValueEnum};
 use std::{path::PathBuf, time::Duration};
 
-#[derive(Clone, Debug, Args)]
+#[derive(Debug, Subcommand)]
 #[command(after_help = "\
 Examples:
   roundelay bench lock --nodes 5
@@ -25,12 +25,6 @@ The guarantees are checked in the same run. docs/performance.md explains the fig
 
 Exit codes: 0 success; 1 a guarantee was violated or an assertion failed; 2 invalid usage; 130 \
 interrupted.")]
-pub struct Bench {
-    #[command(subcommand)]
-    pub workload: Workload,
-}
-
-#[derive(Clone, Debug, Subcommand)]
 pub enum Workload {
     /// Measure how fast and how fairly a lock is passed on
     Lock(BenchLock),
@@ -79,7 +73,7 @@ pub struct Members {
 }
 
 /// Flags that check and report the result.
-#[derive(Clone, Debug, Args)]
+#[derive(Debug, Args)]
 pub struct ReportArgs {
     /// Fail unless the result satisfies this condition, like 'p50<40us' or 'rate>100000'; can be repeated
     #[arg(long = "assert", value_name = "FIELD<VALUE")]
@@ -108,7 +102,7 @@ pub enum Pin {
     Own,
 }
 
-#[derive(Clone, Debug, Args)]
+#[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   roundelay bench lock --nodes 5
@@ -153,7 +147,7 @@ pub struct BenchLock {
     pub report: ReportArgs,
 }
 
-#[derive(Clone, Debug, Args)]
+#[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   roundelay bench multicast --nodes 5 --size 64 --window 256 --count 100000
@@ -209,7 +203,7 @@ pub enum Graph {
     Join,
 }
 
-#[derive(Clone, Debug, Args)]
+#[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   roundelay bench gossip
@@ -290,7 +284,7 @@ pub struct BenchGossip {
     pub report: ReportArgs,
 }
 
-#[derive(Clone, Debug, Args)]
+#[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   roundelay bench agent

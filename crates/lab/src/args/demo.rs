@@ -5,7 +5,7 @@ use crate::files::{ParseError, Peers};
 use clap::Args;
 use std::{path::PathBuf, time::Duration};
 
-#[derive(Clone, Debug, Args)]
+#[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   roundelay demo --tour --open

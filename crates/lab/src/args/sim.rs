@@ -8,7 +8,7 @@ pub use gossip::Gossip;
 use roundelay_sim::{Selection, scenario::Protocols};
 use std::{ops::Range, path::PathBuf, time::Duration};
 
-#[derive(Debug, Args)]
+#[derive(Debug, Subcommand)]
 #[command(after_help = "\
 Examples:
   roundelay sim play --open
@@ -28,12 +28,6 @@ The simulator runs the same protocol code as real nodes, in virtual time. The se
 work, the clocks and the faults: lost, duplicated and delayed messages, broken links, paused and \
 crashed nodes. Every guarantee is checked after every step, and when the faults are over, all work \
 must complete.")]
-pub struct Sim {
-    #[command(subcommand)]
-    pub command: SimCommand,
-}
-
-#[derive(Clone, Debug, Subcommand)]
 pub enum SimCommand {
     /// Simulate one random run with faults, and print every event
     Run(Run),
@@ -52,13 +46,13 @@ pub enum SimCommand {
     Export(Export),
 }
 
-#[derive(Clone, Debug, Subcommand)]
+#[derive(Debug, Subcommand)]
 pub enum TraceCommand {
     /// Convert recorded runs to a log with vector clocks, for space-time diagrams
     Export(Export),
 }
 
-#[derive(Clone, Debug, Args)]
+#[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   roundelay demo --record runs --for 5s
@@ -74,7 +68,7 @@ pub struct Export {
     pub files: Vec<PathBuf>,
 }
 
-#[derive(Clone, Debug, Args)]
+#[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   roundelay sim story
@@ -118,7 +112,7 @@ pub struct Story {
     pub output: OutputArgs,
 }
 
-#[derive(Clone, Debug, Args)]
+#[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   roundelay sim play --open
@@ -151,7 +145,7 @@ pub struct Play {
     pub open: bool,
 }
 
-#[derive(Clone, Debug, Args)]
+#[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   roundelay sim run --seed 7
@@ -196,7 +190,7 @@ pub struct Run {
     pub output: OutputArgs,
 }
 
-#[derive(Clone, Debug, Args)]
+#[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   roundelay sim sweep --seeds 0..10000
@@ -228,7 +222,7 @@ pub struct Sweep {
     pub output: OutputArgs,
 }
 
-#[derive(Clone, Debug, Args)]
+#[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   roundelay demo --record runs --for 10s && roundelay sim replay runs/*.rec
@@ -257,7 +251,7 @@ pub struct Replay {
 }
 
 /// Flags that restrict the random scenarios.
-#[derive(Clone, Debug, Args)]
+#[derive(Debug, Args)]
 pub struct SelectionArgs {
     /// Protocols to simulate; each seed uses some of them
     #[arg(long, value_enum, value_name = "NAMES", value_delimiter = ',', default_value = "all")]
