@@ -51,7 +51,7 @@ pub fn print_error(text: &str) {
 }
 
 /// The target of the agent's log lines, which filters such as `roundelay::agent=debug` name.
-pub const TARGET: &str = "roundelay::agent";
+pub(crate) const TARGET: &str = "roundelay::agent";
 
 /// Makes a writer for each log line.
 pub type Writers = Box<dyn Fn() -> Box<dyn io::Write> + Send + Sync>;

@@ -15,9 +15,9 @@ pub use report::{
     Report, RingStatus, Role, Rumor, RumorStatus, Setting, WaitLine, text_and_base64,
 };
 
-pub use crate::text::{escape, escape_lines, to_json};
+pub use crate::text::{circle, escape, join_with_and, to_json};
 
-use crate::{args::Format, log, shutdown::Shutdown};
+use crate::{args::Format, log, shutdown::Shutdown, text::escape_lines};
 use bytes::Bytes;
 use std::{
     io::{self, Write},
@@ -153,16 +153,6 @@ impl Output {
     /// Writes bytes to stdout unchanged.
     pub async fn bytes(&self, bytes: Bytes) {
         self.send(Line::Bytes(bytes)).await;
-    }
-
-    /// Prints a report. The text for people has `shown` in place of the fencing token.
-    pub async fn report_fence(&self, report: Report, fence: u64, shown: &str) {
-        if self.is_human() {
-            let text = human::describe(&report);
-            self.note(text.replacen(&format!("fence {fence}"), shown, 1)).await;
-        } else {
-            self.report(report).await;
-        }
     }
 
     /// Prints an error with its cause and remedy.

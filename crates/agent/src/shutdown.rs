@@ -47,13 +47,14 @@ impl Shutdown {
         self.sigterm.subscribe()
     }
 
-    /// Requests the exit on SIGINT and SIGTERM, and with a `terminal` also on SIGHUP. Without one,
-    /// SIGHUP may be ignored on purpose, as by `nohup`.
-    pub fn on_signals(&self, terminal: bool) -> std::io::Result<()> {
+    /// Creates a handle whose exit SIGINT and SIGTERM request, and with a `terminal` also SIGHUP.
+    /// Without one, SIGHUP may be ignored on purpose, as by `nohup`.
+    pub fn on_signals(terminal: bool) -> std::io::Result<Self> {
+        let this = Self::new();
         let hangup = terminal.then(SignalKind::hangup);
         for kind in [SignalKind::interrupt(), SignalKind::terminate()].into_iter().chain(hangup) {
             let mut signals = signal(kind)?;
-            let shutdown = self.clone();
+            let shutdown = this.clone();
             tokio::spawn(async move {
                 while signals.recv().await.is_some() {
                     if kind != SignalKind::terminate() || shutdown.sigterm.send(()).is_err() {
@@ -62,7 +63,7 @@ impl Shutdown {
                 }
             });
         }
-        Ok(())
+        Ok(this)
     }
 }
 

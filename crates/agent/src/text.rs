@@ -17,7 +17,7 @@ pub fn escape(text: &str) -> String {
 }
 
 /// Like [`escape`], but keeps line breaks.
-pub fn escape_lines(text: &str) -> String {
+pub(crate) fn escape_lines(text: &str) -> String {
     text.lines().map(escape).collect::<Vec<_>>().join("\n")
 }
 
@@ -50,8 +50,23 @@ pub(crate) fn align<const N: usize>(rows: &[[String; N]]) -> String {
     rows.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
+/// Lists names as in a sentence: "p4", "p4 and p5", "p4, p5 and p6".
+pub fn join_with_and(names: impl IntoIterator<Item = impl ToString>) -> String {
+    let names: Vec<String> = names.into_iter().map(|name| name.to_string()).collect();
+    match names.split_last() {
+        Some((last, rest)) if !rest.is_empty() => format!("{} and {last}", rest.join(", ")),
+        _ => names.concat(),
+    }
+}
+
+/// Lists names as a ring: "p1 → p2 → p1".
+pub fn circle(names: &[String]) -> String {
+    let first = names.first().map_or("", String::as_str);
+    format!("{} → {first}", names.join(" → "))
+}
+
 /// Formats a duration in milliseconds, rounded down to one unit.
-pub fn lasting(ms: u64) -> String {
+pub(crate) fn lasting(ms: u64) -> String {
     match ms / 1000 {
         seconds @ ..120 => format!("{seconds} s"),
         seconds @ ..7200 => format!("{} min", seconds / 60),
@@ -70,6 +85,11 @@ fn is_unsafe(c: char) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn circle_ends_with_first_name() {
+        assert_eq!(circle(&["a".into(), "b".into()]), "a → b → a");
+    }
 
     #[test]
     fn control_characters_are_escaped() {

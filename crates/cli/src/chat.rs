@@ -27,8 +27,7 @@ const UPDATES_MAX: usize = 1024;
 /// Runs the chat until the user leaves.
 pub(crate) async fn run(args: Chat) -> anyhow::Result<ExitCode> {
     let Chat { plain, client } = args;
-    let shutdown = Shutdown::new();
-    shutdown.on_signals(true)?;
+    let shutdown = Shutdown::on_signals(true)?;
     if !plain && Screen::is_wanted(client.output.format) {
         // Log messages would destroy the screen, so there are none.
         let agent = Agent::reach(&client.target).await?;

@@ -46,7 +46,7 @@ pub(crate) async fn run(args: Gossip, mut console: Console) -> anyhow::Result<()
     let (node, events, rumors) = console.start(&peers, &name, &args.shared, configure).await?;
     console.hint(HINT).await;
     let (publisher, shutdown) = (node.clone(), console.shutdown.clone());
-    let generator = Generator::new(args.generate).with_texts(texts);
+    let generator = Generator::new(args.generate, texts);
     let outbox = Outbox::new("rumor", args.shared.stay, generator, move |text| {
         let publisher = publisher.clone();
         async move { Ok(publisher.publish(Topic::default(), text).await.map(drop)?) }

@@ -58,7 +58,7 @@ fn start() -> anyhow::Result<ExitCode> {
         None => Cli::parse_from(line).command,
     };
     if let Command::Maelstrom(args) = command {
-        return Ok(maelstrom::run(args));
+        return maelstrom::run(args);
     }
     let terminal = Terminal::find();
     // A command under a lock may change the terminal settings as it likes.
@@ -85,8 +85,7 @@ async fn run(command: Command, terminal: &Terminal) -> anyhow::Result<ExitCode> 
         _ => None,
     })?;
     let prepare = || {
-        let shutdown = Shutdown::new();
-        shutdown.on_signals(terminal.exists())?;
+        let shutdown = Shutdown::on_signals(terminal.exists())?;
         log::start(None, None)?;
         anyhow::Ok(shutdown)
     };
@@ -133,8 +132,7 @@ async fn show_config(Config::Show { config, output }: Config) -> anyhow::Result<
 
 /// Runs a program that has a node of its own.
 async fn run_program(program: Program, terminal: &Terminal) -> anyhow::Result<ExitCode> {
-    let shutdown = Shutdown::new();
-    shutdown.on_signals(terminal.exists())?;
+    let shutdown = Shutdown::on_signals(terminal.exists())?;
     let (format, log_filter) = match &program {
         Program::Agent(args) => (args.output.format, args.log.as_deref()),
         Program::Tokenring(args) => (args.shared.output.format, None),

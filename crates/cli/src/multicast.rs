@@ -79,7 +79,7 @@ pub(crate) async fn run(args: Multicast, mut console: Console) -> anyhow::Result
         deliveries,
         monitor: Monitor::new(&node, &peers, &console.output).with_group("/force"),
         file: peers.file.clone(),
-        outbox: outbox(&node, args.shared.stay, Generator::new(rate).with_texts(texts)),
+        outbox: outbox(&node, args.shared.stay, Generator::new(rate, texts)),
         node,
         state: Arc::clone(&state),
         console,

@@ -183,14 +183,16 @@ impl Outbox {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use roundelay_lab::words::Texts;
 
     #[tokio::test(start_paused = true)]
     async fn texts_are_sent_in_order() {
         // The error returns the text.
-        let mut outbox = Outbox::new("rumor", false, Generator::new(None), async |text| {
-            tokio::time::sleep(Duration::from_secs(1)).await;
-            anyhow::bail!(text)
-        });
+        let mut outbox =
+            Outbox::new("rumor", false, Generator::new(None, Texts::Plain), async |text| {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+                anyhow::bail!(text)
+            });
         outbox.queue.extend(["a", "b", "c"].map(String::from));
         for (text, waiting) in [("a", 3), ("b", 2), ("c", 1)] {
             // Cancelling loses nothing.
@@ -203,7 +205,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn generator_leaves_room_for_typing() {
-        let generator = Generator::new(Some(1000.0));
+        let generator = Generator::new(Some(1000.0), Texts::Plain);
         let mut outbox = Outbox::new("rumor", false, generator, |_| std::future::pending());
         assert!(timeout(Duration::from_secs(10), outbox.sent()).await.is_err());
         assert_eq!(outbox.waiting(), GENERATED_MAX + 1);

@@ -7,7 +7,7 @@ mod setup;
 use crate::{
     args::Tokenring,
     input::Command,
-    output::{PeerState, Report, RingStatus},
+    output::{PeerState, Report, RingStatus, circle, describe, join_with_and},
     program::{
         Console, Listing, Monitor, Program, Recovery, force, maybe, report_recovery, split_command,
         unknown_command,
@@ -23,7 +23,6 @@ use roundelay::{
         tokenring,
     },
 };
-use roundelay_lab::words::join_with_and;
 use setup::Setup;
 use std::{
     collections::BTreeSet,
@@ -345,8 +344,14 @@ impl Ring {
         if self.fence.0 == fence { self.fence.1.clone() } else { format!("fence {fence}") }
     }
 
+    /// Prints a report. The text for people describes the fence.
     async fn report_fence(&self, report: Report, fence: u64) {
-        self.console.output.report_fence(report, fence, &self.shown_fence(fence)).await;
+        let output = &self.console.output;
+        if !output.is_human() {
+            return output.report(report).await;
+        }
+        let (plain, shown) = (format!("fence {fence}"), self.shown_fence(fence));
+        output.note(describe(&report).replacen(&plain, &shown, 1)).await;
     }
 
     /// Prints the release before performing it, so that no node prints the next grant earlier.
@@ -469,11 +474,6 @@ fn describe_fence(view: Option<&View>, fence: u64) -> String {
     }
 }
 
-fn circle(names: &[String]) -> String {
-    let first = names.first().map_or("", String::as_str);
-    format!("{} → {first}", names.join(" → "))
-}
-
 /// Explains why `start` was refused, with a remedy.
 fn refusal(error: &StartError) -> String {
     match error {
@@ -518,10 +518,5 @@ mod tests {
         let left_out = refusal(&StartError::LeftOut(vec![a, b.clone()]));
         assert!(left_out.contains("leave out p1, p2"));
         assert!(refusal(&StartError::AlreadyStarted(b)).contains("already started, by p2"));
-    }
-
-    #[test]
-    fn circle_ends_with_first_name() {
-        assert_eq!(circle(&["a".into(), "b".into()]), "a → b → a");
     }
 }

@@ -40,8 +40,7 @@ async fn print_once(agent: &Agent, output: &Output) -> anyhow::Result<()> {
 }
 
 async fn on_screen(target: AgentTarget) -> anyhow::Result<ExitCode> {
-    let shutdown = Shutdown::new();
-    shutdown.on_signals(true)?;
+    let shutdown = Shutdown::on_signals(true)?;
     let agent = Agent::reach(&target).await?;
     let mut page = Page::new(Snapshot::take(&agent).await?);
     let (sender, mut snapshots) = mpsc::channel(1);

@@ -23,20 +23,14 @@ pub struct Generator {
 
 impl Generator {
     /// Creates a generator that starts with this rate, or is stopped.
-    pub fn new(rate: Option<f64>) -> Self {
+    pub fn new(rate: Option<f64>, texts: Texts) -> Self {
         // The standard library seeds this hasher with random bits of the system.
-        Self::seeded(RandomState::new().hash_one("generator"), rate)
+        Self::seeded(RandomState::new().hash_one("generator"), rate, texts)
     }
 
-    /// Uses these texts instead of combinations of plain words.
-    #[must_use]
-    pub fn with_texts(self, texts: Texts) -> Self {
-        Self { texts, ..self }
-    }
-
-    fn seeded(seed: u64, rate: Option<f64>) -> Self {
+    fn seeded(seed: u64, rate: Option<f64>, texts: Texts) -> Self {
         let rng = ChaCha8Rng::seed_from_u64(seed);
-        let mut generator = Self { rng, texts: Texts::default(), running: None };
+        let mut generator = Self { rng, texts, running: None };
         if let Some(rate) = rate {
             generator.start(rate);
         }
@@ -80,7 +74,7 @@ mod tests {
 
     #[test]
     fn intervals_are_exponential() {
-        let mut generator = Generator::seeded(7, None);
+        let mut generator = Generator::seeded(7, None, Texts::Plain);
         let count = 20_000;
         let gaps: Vec<f64> = (0..count).map(|_| generator.gap(50.0).as_secs_f64()).collect();
         let count = f64::from(count);
@@ -94,7 +88,7 @@ mod tests {
     #[tokio::test]
     async fn late_timers_keep_the_rate() {
         tokio::time::pause();
-        let mut generator = Generator::seeded(1, Some(5000.0));
+        let mut generator = Generator::seeded(1, Some(5000.0), Texts::Plain);
         let until = Instant::now() + Duration::from_secs(2);
         let mut count = 0;
         while Instant::now() < until {

@@ -26,22 +26,15 @@ const BATCH: usize = 256;
 const IDLE_TIMEOUT: Duration = Duration::from_hours(1);
 
 /// Runs a node until its input ends.
-pub fn run(args: Maelstrom) -> ExitCode {
+pub fn run(args: Maelstrom) -> anyhow::Result<ExitCode> {
     let (sender, lines) = sync_channel(BATCH);
     // The thread ends with the process at the latest.
     thread::spawn(move || read(&sender));
-    let server = Server::new(args);
-    let ended = crate::log::start(None, None)
-        .map_err(anyhow::Error::from)
-        .and_then(|_| serve(server, &lines, BufWriter::new(io::stdout().lock())));
-    match ended {
-        Ok(()) => ExitCode::SUCCESS,
-        // The test bench has exited.
-        Err(error) if is_broken_pipe(&error) => ExitCode::SUCCESS,
-        Err(error) => {
-            let _ = writeln!(io::stderr(), "error: {error:#}");
-            crate::failure::exit_code(&error)
-        }
+    crate::log::start(None, None)?;
+    match serve(Server::new(args), &lines, BufWriter::new(io::stdout().lock())) {
+        // A broken pipe means that the test bench has exited.
+        Err(error) if !is_broken_pipe(&error) => Err(error),
+        _ => Ok(ExitCode::SUCCESS),
     }
 }
 

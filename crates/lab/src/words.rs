@@ -33,10 +33,9 @@ window winter wolf wool wren yarn zebra";
 const LENGTH: usize = 3;
 
 /// The source of random texts.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Texts {
     /// Combinations of plain words.
-    #[default]
     Plain,
     /// One of these texts.
     Listed(Vec<String>),
@@ -72,15 +71,6 @@ pub fn parse(text: &str) -> Result<Texts, ParseError> {
         return Err(ParseError::at(text, 0, "the file has no texts; write one per line"));
     }
     Ok(Texts::Listed(texts))
-}
-
-/// Lists names as in a sentence: "p4", "p4 and p5", "p4, p5 and p6".
-pub fn join_with_and(names: impl IntoIterator<Item = impl ToString>) -> String {
-    let names: Vec<String> = names.into_iter().map(|name| name.to_string()).collect();
-    match names.split_last() {
-        Some((last, rest)) if !rest.is_empty() => format!("{} and {last}", rest.join(", ")),
-        _ => names.concat(),
-    }
 }
 
 #[cfg(test)]

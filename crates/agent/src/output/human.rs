@@ -7,7 +7,7 @@ use super::report::{
 };
 use crate::{
     log,
-    text::{align, escape, lasting},
+    text::{align, circle, escape, lasting},
 };
 use std::iter;
 
@@ -220,8 +220,7 @@ fn describe_peer(peer: &PeerLine) -> String {
 
 fn describe_ring(members: &[String], started: bool, next: &str) -> String {
     if started {
-        let first = members.first().map_or("", String::as_str);
-        return escape(&format!("{} → {first}", members.join(" → ")));
+        return escape(&circle(members));
     }
     format!("not started; nodes: {}; next after this one: {}", names(members), escape(next))
 }

@@ -2,10 +2,10 @@
 
 use crate::{
     files::Peers,
+    output::join_with_and,
     program::{Timer, find, split_names},
 };
 use roundelay::Name;
-use roundelay_lab::words::join_with_and;
 use std::time::Duration;
 
 /// How long nodes may take to connect before the user is asked.

@@ -11,6 +11,7 @@ use crate::{
     output::{Message, QuorumState, Report},
     program::{Context, launch, member_names, with_record},
     shutdown::Shutdown,
+    words::Texts,
 };
 use anyhow::Context as _;
 use roundelay::{
@@ -219,7 +220,7 @@ impl Worker {
     /// Increments the counter under the lock, again and again.
     async fn use_lock(self: Arc<Self>) -> anyhow::Result<()> {
         // Only the times of the generator are used.
-        let mut pace = Generator::new(Some(1.0 / self.pace.think.as_secs_f64()));
+        let mut pace = Generator::new(Some(1.0 / self.pace.think.as_secs_f64()), Texts::Plain);
         while !self.resting.is_requested() {
             let guard = tokio::select! {
                 guard = self.node.lock(LockName::default_lock()) => guard?,
@@ -291,7 +292,7 @@ impl Worker {
 
     /// Publishes rumors or sends ordered messages at random times.
     async fn generate(self: Arc<Self>, kind: Kind) -> anyhow::Result<()> {
-        let mut generator = Generator::new(Some(self.pace.rate));
+        let mut generator = Generator::new(Some(self.pace.rate), Texts::Plain);
         loop {
             let text = tokio::select! {
                 text = generator.next() => text,

@@ -3,7 +3,10 @@
 
 use super::{Ended, Supervisor};
 use crate::{
-    dashboard::update::Story, node_name, output::Report, shutdown::Shutdown, words::join_with_and,
+    dashboard::update::Story,
+    node_name,
+    output::{Report, join_with_and},
+    shutdown::Shutdown,
 };
 use std::{collections::BTreeSet, io, thread, time::Duration};
 use tokio::{sync::mpsc, time::Instant};
