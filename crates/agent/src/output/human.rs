@@ -100,11 +100,12 @@ fn quorum(state: QuorumState, unheard: &[String], force: &str) -> String {
     let missing = names(unheard);
     let what = match (state, unheard) {
         (QuorumState::Regained, []) => return "a majority is reachable again".into(),
-        // The majority may consist of restarted members that cannot decide the next view (V5).
+        // The others may connect in a moment. Without them, a majority of restarted members cannot
+        // decide the next view (V5).
         (QuorumState::Regained, _) => {
             return format!(
-                "locks and messages still wait until the group has removed {missing}. If this lasts, too many \
-                 other members have restarted: start {missing}"
+                "a majority is reachable again, but not {missing}. If locks and messages keep waiting, \
+                 start {missing}"
             );
         }
         (QuorumState::Lost, []) => return NO_MAJORITY.into(),
@@ -464,13 +465,10 @@ mod tests {
     }
 
     #[test]
-    fn stalled_group_is_not_called_reachable() {
+    fn regained_quorum_names_missing_members() {
         let regained = |unheard: &[String]| quorum(QuorumState::Regained, unheard, "force");
         assert_eq!(regained(&[]), "a majority is reachable again");
-        let stalled = regained(&["p3".into()]);
-        assert!(
-            stalled.starts_with("locks and messages still wait until the group has removed p3")
-        );
+        assert!(regained(&["p3".into()]).ends_with("keep waiting, start p3"));
     }
 
     #[test]
