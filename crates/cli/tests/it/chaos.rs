@@ -71,7 +71,7 @@ impl Chaos {
     /// Starts a group that runs `command`, and prints how to repeat the test.
     fn begin(command: &str, seed: u64, seconds: u64) -> Self {
         let machines = if seed / 2 % 2 == 1 { Machines::new(ALL.len()) } else { None };
-        let place = if machines.is_some() { "on five machines" } else { "behind relays" };
+        let place = if machines.is_some() { "on five machines" } else { "behind proxies" };
         println!("CHAOS_SEED={seed} CHAOS_SECONDS={seconds}, {place}: {command}");
         let cluster = match machines {
             Some(machines) => Cluster::on(Box::new(machines), ALL.len(), command),

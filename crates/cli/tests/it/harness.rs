@@ -12,8 +12,8 @@ pub(crate) mod machines;
 #[path = "../../../runtime/tests/it/ports.rs"]
 mod ports;
 mod process;
+#[path = "../../../runtime/tests/it/proxy.rs"]
 pub(crate) mod proxy;
-mod relays;
 pub(crate) mod terminal;
 pub(crate) mod web;
 
@@ -26,7 +26,6 @@ use serde_json::Value;
 use std::{
     env,
     fmt::Debug,
-    net::{Ipv4Addr, TcpListener, TcpStream},
     process::Command,
     str::FromStr,
     thread,
@@ -94,17 +93,4 @@ pub(crate) fn json_lines(text: &str) -> Vec<Value> {
 /// The fencing token in an event.
 pub(crate) fn fence(event: &Value) -> u64 {
     event["fence"].as_u64().unwrap()
-}
-
-/// Listens on a new loopback port until the tests end, and serves each connection in a thread.
-pub(crate) fn serve(handler: impl Fn(TcpStream) + Clone + Send + 'static) -> u16 {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    let port = listener.local_addr().unwrap().port();
-    thread::spawn(move || {
-        for connection in listener.incoming().map_while(Result::ok) {
-            let handler = handler.clone();
-            thread::spawn(move || handler(connection));
-        }
-    });
-    port
 }

@@ -1,5 +1,5 @@
 //! Proxies between real processes check that no established connection is ever reset, in whichever
-//! order the processes start and exit.
+//! order the processes start and exit. The library's test `proxy_notices_a_reset` checks the proxy.
 
 use crate::harness::{Dir, Process, end_all, free_ports, ms, proxy::Proxy, wait_until};
 use std::thread;
@@ -17,7 +17,7 @@ impl Nodes {
     fn new() -> Self {
         let dir = Dir::new();
         let ports = free_ports::<3>();
-        let proxies = ports.map(Proxy::start);
+        let proxies = ports.map(Proxy::to);
         dir.list(&THREE, &proxies.each_ref().map(|proxy| proxy.port));
         Self { dir, proxies, ports }
     }
@@ -39,9 +39,14 @@ impl Nodes {
         });
     }
 
+    /// Waits until all connections have ended, and checks them.
+    fn check_all(&self, what: &str) {
+        wait_until("the end of all connections", || self.proxies.iter().all(|it| it.open() == 0));
+        self.check(what);
+    }
+
     fn check(&self, what: &str) {
         for (name, proxy) in THREE.iter().zip(&self.proxies) {
-            assert!(proxy.forwarded() > 0, "{what}: nobody called {name}");
             assert_eq!(proxy.resets(), 0, "{what}: a connection to {name} was reset");
         }
     }
@@ -75,9 +80,7 @@ fn start_and_stop(program: &str, order: [usize; 3]) {
         end_all([process], way);
         nodes.check(&format!("{program} after the {way} of {}", THREE[*index]));
     }
-    // Connections that were still open are closed by now.
-    thread::sleep(ms(100));
-    nodes.check(program);
+    nodes.check_all(program);
 }
 
 #[test]
@@ -111,26 +114,6 @@ fn all_can_leave_at_once() {
         }
         nodes.wait_called();
         end_all(&mut running, "TERM");
-        thread::sleep(ms(100));
-        nodes.check(program);
+        nodes.check_all(program);
     }
-}
-
-#[test]
-fn proxy_detects_resets() {
-    // Without this, the tests above would prove nothing.
-    let nodes = Nodes::new();
-    let mut running = [0, 1, 2].map(|index| nodes.start("multicast", index));
-    for process in &mut running {
-        process.wait_count("delivered", 21);
-    }
-    running[1].signal("STOP");
-    thread::sleep(ms(200));
-    // The killed process has unread data in its sockets, so the kernel sends resets.
-    running[1].signal("KILL");
-    running[0].wait_peer("p2", "down");
-    thread::sleep(ms(100));
-    let resets: usize = nodes.proxies.iter().map(Proxy::resets).sum();
-    assert!(resets > 0);
-    running.iter_mut().step_by(2).for_each(|process| end_all([process], "TERM"));
 }

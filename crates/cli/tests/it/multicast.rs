@@ -73,7 +73,7 @@ fn settle(peers: &mut [Process]) {
 fn generated_messages_are_ordered() {
     let (dir, mut ports) = Dir::listing(FOUR);
     // p1 dials p2 through a proxy.
-    let (proxy, other) = (Proxy::start(ports[1]), Dir::new());
+    let (proxy, other) = (Proxy::to(ports[1]), Dir::new());
     ports[1] = proxy.port;
     other.list(&FOUR, &ports);
     let mut peers = Vec::from(start(&other, ["p1"], 60));
@@ -82,7 +82,8 @@ fn generated_messages_are_ordered() {
     let began = Instant::now();
     for _ in 0..2 {
         listen_all(&mut peers, secs(2));
-        assert_eq!(proxy.cut(), 1, "the link from p1 to p2");
+        assert_eq!(proxy.open(), 1, "the link from p1 to p2");
+        proxy.reset();
     }
     listen_all(&mut peers, secs(2));
     peers[0].wait_count("delivered", 1001);

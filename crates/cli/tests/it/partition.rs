@@ -1,4 +1,4 @@
-//! Real processes with relays between them that block messages in one or both directions, as if the
+//! Real processes with proxies between them that block messages in one or both directions, as if the
 //! network lost them.
 
 use crate::harness::{

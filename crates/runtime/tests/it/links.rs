@@ -1,12 +1,10 @@
 //! Links, seen through a proxy that detects resets, and connections with other protocols.
 
-mod proxy;
-
 use crate::{
+    proxy::Proxy,
     testing::{local, logs, rumor_arrives, sees, soon, until, with_neighbors},
     trio::NAMES,
 };
-use proxy::Proxy;
 use roundelay::{Gossip, Group, Limits, LinkStatus, Node, PeerState, Topic};
 use std::{
     net::SocketAddr,
@@ -25,11 +23,11 @@ async fn node(name: &str, peers: &[(&str, SocketAddr)]) -> Node {
 
 /// Starts two nodes with a proxy in each direction.
 async fn pair() -> ([Node; 2], [Proxy; 2]) {
-    let proxies = [Proxy::start().await, Proxy::start().await];
+    let proxies = [Proxy::start(), Proxy::start()];
     let p1 = node("p1", &[("p2", proxies[1].address())]).await;
     let p2 = node("p2", &[("p1", proxies[0].address())]).await;
-    proxies[0].forward_to(p1.listen_addr());
-    proxies[1].forward_to(p2.listen_addr());
+    proxies[0].forward_to(p1.listen_addr().port());
+    proxies[1].forward_to(p2.listen_addr().port());
     sees(&p1, "p2", PeerState::Up).await;
     sees(&p2, "p1", PeerState::Up).await;
     ([p1, p2], proxies)
@@ -43,25 +41,23 @@ async fn leave(nodes: impl IntoIterator<Item = Node>) {
 
 async fn no_resets(proxies: impl IntoIterator<Item = Proxy>) {
     for proxy in proxies {
-        proxy.all_ended().await;
+        until("all connections end", || proxy.open() == 0).await;
         assert_eq!(proxy.resets(), 0);
-        assert!(proxy.accepted() > 0);
+        assert!(proxy.forwarded() > 0);
     }
 }
 
 #[tokio::test]
 async fn proxy_notices_a_reset() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let proxy = Proxy::start().await;
-    proxy.forward_to(listener.local_addr().unwrap());
+    let proxy = Proxy::to(listener.local_addr().unwrap().port());
     let mut caller = TcpStream::connect(proxy.address()).await.unwrap();
     caller.write_all(b"nobody reads this").await.unwrap();
     let (reached, _) = listener.accept().await.unwrap();
     reached.peek(&mut [0]).await.unwrap();
     drop(reached);
     drop(caller);
-    proxy.all_ended().await;
-    assert_ne!(proxy.resets(), 0);
+    until("a reset", || proxy.resets() > 0).await;
 }
 
 #[tokio::test]
@@ -75,7 +71,7 @@ async fn leaving_resets_no_connection() {
 
 #[tokio::test]
 async fn leaving_under_load_resets_no_connection() {
-    let proxies = [Proxy::start().await, Proxy::start().await, Proxy::start().await];
+    let proxies = [Proxy::start(), Proxy::start(), Proxy::start()];
     let mut nodes = Vec::new();
     for (name, own) in NAMES.iter().zip(&proxies) {
         let mut builder = local(name).group(Group::of(NAMES)).gossip(Gossip::all_links());
@@ -83,7 +79,7 @@ async fn leaving_under_load_resets_no_connection() {
             builder = builder.peer(*peer, proxy.address().to_string());
         }
         let node = builder.start().await.unwrap();
-        own.forward_to(node.listen_addr());
+        own.forward_to(node.listen_addr().port());
         nodes.push(node);
     }
     let mut load = Vec::new();
@@ -108,7 +104,7 @@ async fn leaving_under_load_resets_no_connection() {
 async fn reset_connection_is_logged_and_replaced() {
     let ([p1, p2], proxies) = pair().await;
     let mut events = p1.events();
-    proxies[1].reset_all();
+    proxies[1].reset();
     logs(&mut events, "p2 reset the connection").await;
     sees(&p1, "p2", PeerState::Up).await;
     rumor_arrives(&p1, &p2).await;
@@ -129,7 +125,9 @@ async fn links_report_round_trip_and_queue() {
     };
     wait("a round trip", |link| link.round_trip.is_some()).await;
     wait("an empty queue", |link| link.waiting_bytes == 0).await;
-    proxies.iter().for_each(Proxy::freeze);
+    for proxy in &proxies {
+        proxy.block_both(true);
+    }
     // The kernel buffers some of this, and gossip retains a limited amount.
     let publisher = p1.clone();
     tokio::spawn(async move {
@@ -143,7 +141,9 @@ async fn links_report_round_trip_and_queue() {
 #[tokio::test]
 async fn vanished_peer_is_suspected_then_down() {
     let ([p1, p2], proxies) = pair().await;
-    proxies.iter().for_each(Proxy::freeze);
+    for proxy in &proxies {
+        proxy.block_both(true);
+    }
     sees(&p1, "p2", PeerState::Suspect).await;
     sees(&p1, "p2", PeerState::Down).await;
     sees(&p2, "p1", PeerState::Down).await;
@@ -152,12 +152,12 @@ async fn vanished_peer_is_suspected_then_down() {
 
 #[tokio::test]
 async fn returning_peer_is_dialed_again() {
-    let proxies = [Proxy::start().await, Proxy::start().await];
+    let proxies = [Proxy::start(), Proxy::start()];
     let p1 = node("p1", &[("p2", proxies[1].address())]).await;
-    proxies[0].forward_to(p1.listen_addr());
+    proxies[0].forward_to(p1.listen_addr().port());
     for _ in 0..4 {
         let p2 = node("p2", &[("p1", proxies[0].address())]).await;
-        proxies[1].forward_to(p2.listen_addr());
+        proxies[1].forward_to(p2.listen_addr().port());
         sees(&p1, "p2", PeerState::Up).await;
         let mut rumors = p2.subscribe_all();
         sees(&p2, "p1", PeerState::Up).await;
@@ -208,7 +208,7 @@ async fn other_protocols_are_refused() {
         logs(&mut events, expected).await;
     }
     rumor_arrives(&p1, &p2).await;
-    assert_eq!([proxies[0].accepted(), proxies[1].accepted()], [1, 1], "no link was lost");
+    assert_eq!([proxies[0].forwarded(), proxies[1].forwarded()], [1, 1], "no link was lost");
     leave([p1, p2]).await;
     no_resets(proxies).await;
 }
@@ -234,14 +234,14 @@ async fn silent_connections_make_room_for_peers() {
 
 #[tokio::test]
 async fn own_address_is_not_dialed_again() {
-    let proxy = Proxy::start().await;
+    let proxy = Proxy::start();
     let p1 = node("p1", &[("p2", proxy.address())]).await;
     let mut events = p1.events();
-    proxy.forward_to(p1.listen_addr());
+    proxy.forward_to(p1.listen_addr().port());
     logs(&mut events, "that is the address of this node itself").await;
-    let accepted = proxy.accepted();
+    let forwarded = proxy.forwarded();
     sleep(Duration::from_secs(3)).await;
-    assert_eq!(proxy.accepted(), accepted);
+    assert_eq!(proxy.forwarded(), forwarded);
     p1.leave().await;
     no_resets([proxy]).await;
 }
@@ -249,14 +249,14 @@ async fn own_address_is_not_dialed_again() {
 #[tokio::test]
 async fn wrong_address_is_logged_once() {
     let p3 = node("p3", &[]).await;
-    let proxy = Proxy::start().await;
+    let proxy = Proxy::start();
     let p1 = node("p1", &[("p2", proxy.address())]).await;
     let mut events = p1.events();
-    proxy.forward_to(p3.listen_addr());
+    proxy.forward_to(p3.listen_addr().port());
     let line = logs(&mut events, "no link to p2").await;
     assert!(line.contains("the node there is called p3"), "{line}");
-    let before = proxy.accepted();
-    until("two more attempts", || proxy.accepted() >= before + 2).await;
+    let before = proxy.forwarded();
+    until("two more attempts", || proxy.forwarded() >= before + 2).await;
     let more = timeout(Duration::from_millis(100), logs(&mut events, "no link to p2"));
     assert!(more.await.is_err(), "the line is logged once");
     leave([p1, p3]).await;

@@ -15,6 +15,7 @@ mod network;
 mod order;
 mod own_reader;
 mod ports;
+mod proxy;
 mod slow;
 mod snapshots;
 #[path = "../../src/testing.rs"]

@@ -3,7 +3,8 @@
 
 use super::{
     Dir, Process, SOON, all_receive, common_view, end_all, fence, free_ports, listen_all, ms,
-    relays::Relays, secs,
+    proxy::{Direction, Proxy},
+    secs,
 };
 use serde_json::Value;
 use std::{
@@ -32,6 +33,33 @@ pub(crate) trait Network {
     fn close(&self, _from: usize, _to: usize) {}
 }
 
+/// Local nodes with a proxy for the calls of each node to each other one.
+struct Proxies {
+    ports: [u16; 5],
+    /// By caller and target.
+    proxies: Vec<Vec<Proxy>>,
+}
+
+impl Network for Proxies {
+    fn address(&self, from: usize, to: usize) -> String {
+        let port = if from == to { self.ports[to] } else { self.proxies[from][to].port };
+        format!("127.0.0.1:{port}")
+    }
+
+    fn start(&self, dir: &Dir, _: usize, line: &str) -> Process {
+        dir.start(line)
+    }
+
+    fn cut(&self, from: usize, to: usize, cut: bool) {
+        self.proxies[from][to].block(Direction::ToTarget, cut);
+        self.proxies[to][from].block(Direction::ToCaller, cut);
+    }
+
+    fn close(&self, from: usize, to: usize) {
+        self.proxies[from][to].close();
+    }
+}
+
 /// The members of a group. Indexing returns the current process of a member.
 pub(crate) struct Cluster {
     /// The processes of each member, the current one last.
@@ -45,9 +73,12 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Starts `size` members behind relays, and waits for their first view.
+    /// Starts `size` members behind proxies, and waits for their first view.
     pub(crate) fn new(size: usize, command: &str) -> Self {
-        Self::on(Box::new(Relays::start(&free_ports::<5>()[..size])), size, command)
+        let ports = free_ports();
+        let to_all = |_| ports[..size].iter().copied().map(Proxy::to).collect();
+        let proxies = (0..size).map(to_all).collect();
+        Self::on(Box::new(Proxies { ports, proxies }), size, command)
     }
 
     /// Starts `size` members on this network, and waits for their first view.

@@ -3,12 +3,16 @@
 //! A proxy simulates the future version: it raises the version number in the handshake, and adds
 //! unknown fields and messages at every level. (`release.rs` tests the previous version.)
 
-use crate::harness::{Group, serve, wait_until};
+use crate::harness::{
+    Group,
+    proxy::{dial, serve},
+    wait_until,
+};
 use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint};
 use protox::prost_reflect::{DescriptorPool, DynamicMessage, Kind, MessageDescriptor};
 use std::{
     io::{self, Read, Write},
-    net::{Ipv4Addr, Shutdown, TcpStream},
+    net::{Shutdown, TcpStream},
     path::Path,
     sync::{
         Arc,
@@ -126,10 +130,7 @@ fn put_bytes(bytes: &mut Vec<u8>, field: u32, value: &[u8]) {
 /// Starts a proxy in front of an agent, and returns its address.
 fn start_proxy(translator: Arc<Translator>, agent: usize, port: u16) -> String {
     let proxy = serve(move |caller| {
-        let Ok(target) = TcpStream::connect((Ipv4Addr::LOCALHOST, port)) else { return };
-        for end in [&caller, &target] {
-            end.set_nodelay(true).unwrap();
-        }
+        let Some(target) = dial(&caller, port) else { return };
         thread::scope(|scope| {
             scope.spawn(|| forward_call(&translator, &caller, &target));
             forward(&target, &caller, |bytes| translator.translate(agent, "Answer", bytes));
