@@ -94,7 +94,7 @@ fn cross_site_requests_are_refused() {
 
 #[test]
 fn one_feed_covers_the_group() {
-    let mut group = Group::listed(3, "--lease 2s");
+    let mut group = Group::listed(3, "");
     let mut feed = get(group.ports[0], "/api/group");
     assert_eq!(feed.next_event()["self"], "web1");
     let mut holder = request_lock(&group, 1);
@@ -140,7 +140,7 @@ fn one_feed_covers_the_group() {
 #[test]
 fn browser_shows_events() {
     let Some(browser) = Browser::start() else { return };
-    let mut group = Group::listed(3, "--lease 2s");
+    let mut group = Group::listed(3, "");
     browser.open(&format!("http://{}/", group.address(0)));
     browser.wait_health("All 3 members are online");
     let see = |view: &str, text: &str| {

@@ -1,11 +1,8 @@
 //! The demo: it checks real processes, and stops them at the end.
 
-use crate::harness::{Dir, Process, children, is_alive, ms, secs, signal, wait_until, web};
+use crate::harness::{Dir, Process, STALL, children, is_alive, secs, signal, wait_until, web};
 use serde_json::Value;
-use std::{
-    env, thread,
-    time::{Duration, Instant},
-};
+use std::{env, time::Instant};
 
 /// Starts a long demo, and returns it with the ids of its processes.
 fn start(dir: &Dir, nodes: usize) -> (Process, Vec<String>) {
@@ -16,9 +13,8 @@ fn start(dir: &Dir, nodes: usize) -> (Process, Vec<String>) {
     (demo, ids)
 }
 
-/// Expects the demo to exit in time, and returns its summary. Exit code 0 means no violations.
-fn summary(demo: &mut Process, code: i32, limit: Duration) -> Value {
-    demo.exit_code_within(limit);
+/// Waits for the exit of the demo, and returns its summary. Exit code 0 means no violations.
+fn summary(demo: &mut Process, code: i32) -> Value {
     demo.finish().prints(code, "");
     let summary = demo.events().next_back().unwrap();
     assert_eq!(summary["event"], "summary");
@@ -26,18 +22,22 @@ fn summary(demo: &mut Process, code: i32, limit: Duration) -> Value {
     summary.clone()
 }
 
+/// Presses Ctrl-C. The demo then waits up to 2 s for the last messages instead of 20 s, and up to
+/// 5 s for its processes.
+fn interrupt(demo: &mut Process) {
+    demo.signal("INT");
+    demo.exit_code_within(secs(2 + 5) + STALL);
+    summary(demo, 0);
+}
+
 fn expect_gone(ids: &[String]) {
-    let deadline = Instant::now() + secs(6);
-    while ids.iter().any(|id| is_alive(id)) {
-        assert!(Instant::now() < deadline, "{ids:?} still run");
-        thread::sleep(ms(20));
-    }
+    wait_until("the end of all processes", || !ids.iter().any(|id| is_alive(id)));
 }
 
 #[test]
 fn demo_finds_no_violations() {
     let (dir, since) = (Dir::new(), Instant::now());
-    let summary = summary(&mut dir.start("demo --for 3s --output json"), 0, secs(60));
+    let summary = summary(&mut dir.start("demo --for 3s --output json"), 0);
     assert!(since.elapsed() > secs(3));
     assert_eq!(summary["nodes"], 5);
     for what in ["grants", "rumors", "messages"] {
@@ -55,8 +55,7 @@ fn dashboard_opens_on_request() {
     let mut demo =
         dir.start_with("demo --open --nodes 3 --for 1h --output json", &[("PATH", &path)]);
     wait_until("the browser", || dir.read("page").starts_with("http://127.0.0.1:"));
-    demo.signal("INT");
-    demo.expect_exit_within(0, secs(10));
+    interrupt(&mut demo);
 }
 
 #[test]
@@ -66,8 +65,7 @@ fn tour_shows_each_step() {
     demo.wait_count("chapter", 4);
     // The group keeps running after the tour.
     demo.wait_for("progress");
-    demo.signal("INT");
-    summary(&mut demo, 0, secs(10));
+    interrupt(&mut demo);
     let titles: Vec<_> = demo.all("chapter").iter().map(|chapter| &chapter["title"]).collect();
     let all = ["The group", "The holder dies", "The network is cut", "The network is whole again"];
     assert_eq!(titles, all);
@@ -87,10 +85,8 @@ fn unfinished_tour_fails() {
 fn interrupt_ends_all_processes() {
     let dir = Dir::new();
     let (mut demo, ids) = start(&dir, 3);
-    demo.signal("INT");
-    demo.exit_code_within(secs(5));
+    interrupt(&mut demo);
     assert!(ids.iter().all(|id| !is_alive(id)));
-    summary(&mut demo, 0, secs(0));
 }
 
 #[test]
@@ -99,7 +95,7 @@ fn dead_process_is_a_violation() {
     let (mut demo, ids) = start(&dir, 3);
     signal(&ids[1], "KILL");
     assert_eq!(demo.wait_for("violation")["what"], "the process of n2 ended by itself");
-    summary(&mut demo, 1, secs(60));
+    summary(&mut demo, 1);
     expect_gone(&ids);
 }
 

@@ -2,7 +2,7 @@
 
 use crate::harness::{
     cluster::{ALL, Cluster},
-    is_error, retry, secs,
+    is_error, retry,
 };
 use serde_json::Value;
 
@@ -38,7 +38,7 @@ fn send(cluster: &mut Cluster, text: &str) -> u64 {
 #[test]
 fn order_continues_after_force() {
     let mut cluster = Cluster::new(5, "multicast");
-    cluster.talk(&ALL, secs(1), 40);
+    cluster.talk(&ALL, 40);
     let before = send(&mut cluster, "before");
     lose_majority(&mut cluster);
     let refused = force(&mut cluster, 0, "/force p3,p4");

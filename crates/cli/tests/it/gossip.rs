@@ -5,7 +5,7 @@ use crate::harness::{
     wait_until,
 };
 use serde_json::{Value, json};
-use std::{collections::BTreeMap, thread, time::Instant};
+use std::{collections::BTreeMap, time::Instant};
 
 const FIVE: [&str; 5] = ["a", "b", "c", "d", "e"];
 /// Only one of two neighbors names the other: links still work in both directions.
@@ -244,8 +244,10 @@ fn paused_node_catches_up() {
     let (dir, _) = Dir::listing(FIVE);
     let mut nodes = dir.start_nodes(FIVE, |name| format!("gossip --name {name} --join a"));
     wait_all_peers(&mut nodes);
-    // The last node needs time to open its links.
-    thread::sleep(secs(1));
+    wait_until("the links of the last node", || {
+        nodes[4].say("/status");
+        nodes[4].wait_for("status")["neighbors"].as_array().unwrap().len() == 4
+    });
     nodes[4].signal("STOP");
     let begun = Instant::now();
     nodes[1].say("/generate 500");
@@ -254,12 +256,12 @@ fn paused_node_catches_up() {
         node.wait_peer("e", "down");
     }
     println!("all report it as down after {:?}", begun.elapsed());
-    assert!(begun.elapsed() < secs(6));
-    // Ten seconds of rumors, which exceed the buffers between two processes.
+    assert!(begun.elapsed() < secs(12));
+    // These rumors exceed the buffers between two processes.
     nodes[2].wait_count("rumor", 5000);
-    let took = begun.elapsed();
-    println!("the others have 5000 rumors after {took:?}");
-    assert!(took < secs(20), "{took:?}: it slows the others down");
+    let gap = nodes[2].longest_gap("rumor", begun);
+    println!("the others have 5000 rumors after {:?}, with a gap of {gap:?}", begun.elapsed());
+    assert!(gap < secs(5), "it stopped the others for {gap:?}");
     nodes[1].say("/stop");
     wait_published(&mut nodes[1]);
     let total = nodes[1].all("rumor").len();

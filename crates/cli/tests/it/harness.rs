@@ -2,6 +2,10 @@
 //!
 //! A [`Dir`] starts a [`Process`] from a command line. A [`Group`] runs agents and their clients.
 //! A [`cluster::Cluster`] runs the classic programs on a network with faults.
+//!
+//! A busy machine can stall any process for a second or more. So tests wait for conditions instead
+//! of times, and repeat measurements that load distorts. If a lock or a view has to last, the lease
+//! is at least 3 s, because members suspect each other after three quarters of a short lease.
 
 pub(crate) mod calls;
 pub(crate) mod cluster;
@@ -34,6 +38,8 @@ use std::{
 
 /// The time limit for things that should happen soon.
 pub(crate) const SOON: Duration = Duration::from_mins(1);
+/// The time that tests add to the program's own time limits, because the machine may be busy.
+pub(crate) const STALL: Duration = secs(3);
 
 pub(crate) const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)

@@ -1,7 +1,7 @@
 //! Agents that join a group through the address of any member. Each has a loopback address that
 //! stands for a machine.
 
-use crate::harness::{Group, PROGRAM, Process, all_exit, assert_contains, end_all, free_ports, ms};
+use crate::harness::{Group, PROGRAM, Process, all_exit, end_all, free_ports, ms};
 use std::path::Path;
 
 const README: &str = include_str!("../../../../README.md");
@@ -149,9 +149,9 @@ fn failed_join_is_explained() {
     // Stops the third agent, which has tried to join, and returns its last view.
     let expect_refusal = |group: &mut Group, reason: &str| {
         let mut agent = group.remove(2);
-        agent.listen(ms(1500));
+        agent.wait_stderr(reason);
         end_all([&mut agent], "TERM");
-        assert_contains(&agent.finish().stderr, reason);
+        agent.finish();
         group.wait_view();
         agent.view().cloned()
     };

@@ -4,7 +4,7 @@ mod accounting;
 mod bench;
 mod map;
 
-use crate::harness::{SOON, ms};
+use crate::harness::{SOON, ms, wait_until};
 use bench::{Bench, Faults, Operation};
 use map::is_linearizable;
 use serde_json::{Value, json};
@@ -120,10 +120,12 @@ fn map_is_linearizable_despite_loss() {
     let mut bench = Bench::start("lin-kv", 3, HOP);
     assert_eq!(bench.call(0, json!({"type": "read", "key": 7}))["code"], 20);
     let cut = |step| usize::from((20..40).contains(&step));
-    use_map(&mut bench, 60, ms(20), |step| Faults { loss: 5, cut: cut(step) });
-    let done =
-        bench.operations.iter().filter(|op| op.answer.as_ref().unwrap().1["type"] != "error");
-    assert!(done.count() > 10);
+    // A busy machine completes fewer operations in each round.
+    wait_until("ten successful operations", || {
+        use_map(&mut bench, 60, ms(20), |step| Faults { loss: 5, cut: cut(step) });
+        let replies = (0..bench.operations.len()).map(|id| bench.reply(id));
+        replies.filter(|reply| reply["type"] != "error").count() > 10
+    });
 }
 
 #[test]

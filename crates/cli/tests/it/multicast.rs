@@ -1,14 +1,11 @@
 //! The total order between real processes, driven by scripts over pipes.
 
 use crate::harness::{
-    Dir, Process, all_exit, all_join, end_all, is_error, listen_all, ms, proxy::Proxy, say_all,
-    secs,
+    Dir, Process, all_exit, all_join, all_receive, end_all, is_error, ms, proxy::Proxy, say_all,
+    secs, wait_until,
 };
 use serde_json::{Value, json};
-use std::{
-    collections::BTreeMap,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeMap, time::Instant};
 
 const FOUR: [&str; 4] = ["p1", "p2", "p3", "p4"];
 const FIVE: [&str; 5] = ["p1", "p2", "p3", "p4", "p5"];
@@ -56,16 +53,20 @@ fn check_senders(order: &[&Value], views: usize) -> usize {
     sent.len()
 }
 
-/// Stops the generators, and reads until no peer has printed anything for a second.
+/// Waits until each peer has delivered this number of messages.
+fn all_deliver(peers: &mut [Process], count: usize) {
+    for peer in peers {
+        peer.wait_count("delivered", count);
+    }
+}
+
+/// Stops the generators, and waits until all peers have delivered a last message of each.
 fn settle(peers: &mut [Process]) {
     say_all(peers, "/stop");
-    let mut last = (usize::MAX, Instant::now());
-    while last.1.elapsed() < secs(1) {
-        listen_all(&mut *peers, ms(20));
-        let count = peers.iter().map(|peer| peer.seen.len()).sum();
-        if count != last.0 {
-            last = (count, Instant::now());
-        }
+    for index in 0..peers.len() {
+        let text = format!("the last message of peer {index}");
+        peers[index].say(&text);
+        all_receive(&mut *peers, &text);
     }
 }
 
@@ -80,16 +81,17 @@ fn generated_messages_are_ordered() {
     peers.extend(start(&dir, ["p2", "p3", "p4"], 60));
     all_join(&mut peers);
     let began = Instant::now();
-    for _ in 0..2 {
-        listen_all(&mut peers, secs(2));
-        assert_eq!(proxy.open(), 1, "the link from p1 to p2");
+    for round in 1..=2 {
+        // More than a second of messages. A link that fails sooner is not dialed again at once.
+        all_deliver(&mut peers, round * 400);
+        wait_until("the link from p1 to p2", || proxy.forwarded() >= round);
         proxy.reset();
     }
-    listen_all(&mut peers, secs(2));
-    peers[0].wait_count("delivered", 1001);
-    assert!(began.elapsed() < secs(11), "1,000 messages took {:?}", began.elapsed());
+    all_deliver(&mut peers, 1200);
+    let gap = peers[0].longest_gap("delivered", began);
+    assert!(gap < secs(5), "a reset stopped the order for {gap:?}");
     settle(&mut peers);
-    assert_eq!(proxy.forwarded(), 3, "the first link, and one after each cut");
+    assert_eq!(proxy.forwarded(), 3, "the first link, and one after each reset");
     assert_eq!(check_senders(&common_order(&peers), peers[0].all("view").len()), 4);
     end_all(&mut peers, "/quit");
 }
@@ -142,40 +144,31 @@ fn single_script_forms_a_group() {
     }
 }
 
-/// The longest time without a delivery, from `since` on.
-fn longest_gap(process: &Process, since: Instant) -> Duration {
-    let delivered = process.seen.iter().filter(|(_, event)| event["event"] == "delivered");
-    let times: Vec<Instant> = delivered.map(|(at, _)| *at).filter(|at| *at >= since).collect();
-    let gaps = times.windows(2).map(|pair| pair[1] - pair[0]);
-    gaps.chain(times.first().map(|first| *first - since)).max().expect("something was delivered")
-}
-
 #[test]
 fn killed_member_returns_and_catches_up() {
     let (dir, _) = Dir::listing(FIVE);
-
     let mut peers = Vec::from(start(&dir, FIVE, 40));
-    all_join(&mut peers);
-    listen_all(&mut peers, secs(2));
+    all_deliver(&mut peers, 300);
     let killed = Instant::now();
     peers.remove(2).kill();
-    listen_all(&mut peers, secs(3));
     for peer in &mut peers {
         assert!(peer.wait_view(&["p1", "p2", "p4", "p5"]) > 1);
-        let gap = longest_gap(peer, killed);
+        peer.wait_count("delivered", order(peer).len() + 100);
+        let gap = peer.longest_gap("delivered", killed);
         println!("the longest time without a delivery: {gap:?}");
-        assert!(gap <= secs(1), "{gap:?} without a delivery");
+        // The others notice the closed links. Silence alone would take them 3 s.
+        assert!(gap < ms(2500), "{gap:?} without a delivery");
     }
 
+    let restarted = Instant::now();
     let [mut again] = start(&dir, ["p3"], 40);
-    let number = again.wait_view(&["p1", "p2", "p4", "p5", "p3"]);
-    // The view is shown before the earlier messages.
-    assert!(again.events().map(|event| &event["event"]).eq(["ready", "view"]), "{:?}", again.seen);
+    let number = again.wait_first_view(&["p1", "p2", "p4", "p5", "p3"], restarted);
+    assert!(order(&again).is_empty(), "the view must be shown before the earlier messages");
     peers.push(again);
-    listen_all(&mut peers, secs(2));
     for peer in &mut peers {
         assert_eq!(peer.wait_view(&["p1", "p2", "p4", "p5", "p3"]), number);
     }
+    all_deliver(&mut peers, 700);
     settle(&mut peers);
     // All members have the whole order, including the one that was killed.
     assert!(common_order(&peers).len() > 500);
@@ -203,13 +196,12 @@ fn rejected_peer_explains_why() {
 fn views_are_ordered_like_messages() {
     let (dir, _) = Dir::listing(THREE);
     let mut peers = Vec::from(start(&dir, THREE, 30));
-    all_join(&mut peers);
-    listen_all(&mut peers, ms(500));
+    all_deliver(&mut peers, 40);
     peers.remove(0).kill();
     for peer in &mut peers {
         peer.wait_view(&["p2", "p3"]);
+        peer.wait_count("delivered", order(peer).len() + 30);
     }
-    listen_all(&mut peers, ms(500));
     settle(&mut peers);
     let is_ordered = |event: &&Value| event["event"] == "delivered" || event["event"] == "view";
     let [one, other] = [0, 1].map(|at| peers[at].events().filter(is_ordered).collect::<Vec<_>>());

@@ -1,5 +1,5 @@
-//! Real processes with proxies between them that block messages in one or both directions, as if the
-//! network lost them.
+//! Real processes with proxies between them that block messages in one or both directions, as if
+//! the network lost them.
 
 use crate::harness::{
     Dir,
@@ -31,7 +31,7 @@ fn agree(cluster: &mut Cluster, label: &str) {
 #[test]
 fn minority_delivers_nothing() {
     let mut cluster = Cluster::new(5, "multicast");
-    cluster.talk(&ALL, secs(1), 40);
+    cluster.talk(&ALL, 40);
     let cut = Instant::now();
     cluster.cut_off(&[3, 4], false);
     (3..5).for_each(|index| cluster[index].find_quorum("lost"));
@@ -39,15 +39,11 @@ fn minority_delivers_nothing() {
     cluster.wait_view(&[0, 1, 2]);
     println!("the majority has a new view after {:?}", cut.elapsed());
     let counts = ALL.map(|index| delivered(&mut cluster, index));
-    cluster.talk(&ALL, secs(2), 20);
-    for index in ALL {
-        let now = delivered(&mut cluster, index);
-        if index < 3 {
-            assert!(now > counts[index] + 60, "{} of three: {now} messages", NAMES[index]);
-        } else {
-            assert_eq!(now, counts[index], "{} has no majority", NAMES[index]);
-            assert_eq!(cluster[index].all("view").len(), 1);
-        }
+    cluster.talk(&ALL, 80);
+    (0..3).for_each(|index| cluster[index].wait_count("delivered", counts[index] + 3 * 80));
+    for index in [3, 4] {
+        assert_eq!(delivered(&mut cluster, index), counts[index], "{index} has no majority");
+        assert_eq!(cluster[index].all("view").len(), 1);
     }
     // `status` names the missing majority, and the member that delays the messages.
     let listen = cluster[3].first("ready")["listen"].as_str().unwrap().to_owned();
@@ -67,7 +63,6 @@ fn minority_delivers_nothing() {
     (3..5).for_each(|index| cluster[index].find_quorum("regained"));
     agree(&mut cluster, "end");
     // Messages that were sent without a majority were delivered later or reported as lost.
-
     for index in [3, 4] {
         let process = &cluster[index];
         let own = process.all("delivered").into_iter().filter(|m| m["sender"] == NAMES[index]);
@@ -89,7 +84,7 @@ fn minority_grants_nothing_after_close() {
 }
 
 fn cut_off_holder(closes: bool) {
-    let mut cluster = Cluster::new(5, "tokenring --mode rest --lease 1s");
+    let mut cluster = Cluster::new(5, "tokenring --mode rest --lease 3s");
     let first = cluster.lock(3);
     cluster[0].say("lock");
     cluster.listen(ms(300));
@@ -101,7 +96,7 @@ fn cut_off_holder(closes: bool) {
     let took = cluster[0].seen.last().unwrap().0 - cut;
     println!("the lock is granted on the other side after {took:?}");
     assert!(second > first, "{second} after {first}");
-    assert!(took > secs(1), "{took:?}: the lease was running");
+    assert!(took > secs(3), "{took:?}: the lease was running");
     // No lease remains on this side.
     for index in [4, 3] {
         cluster[index].say("lock");
@@ -134,13 +129,13 @@ fn cut_off_holder(closes: bool) {
 #[test]
 fn mute_member_is_left_out() {
     let mut cluster = Cluster::new(5, "multicast");
-    cluster.talk(&ALL, ms(500), 40);
+    cluster.talk(&ALL, 20);
     // Nothing that p5 sends arrives.
     (0..4).for_each(|other| cluster.net.cut(4, other, true));
     cluster.wait_view(&[0, 1, 2, 3]);
     cluster.listen(secs(1));
     let before = delivered(&mut cluster, 4);
-    cluster.talk(&ALL, secs(1), 20);
+    cluster.talk(&ALL, 40);
     assert_eq!(delivered(&mut cluster, 4), before, "p5 is not in the group");
     cluster.heal();
     cluster.wait_view(&ALL);
@@ -151,7 +146,7 @@ fn mute_member_is_left_out() {
     let cut = Instant::now();
     cluster.wait_view(&[0, 2, 3, 4]);
     assert!(cut.elapsed() < secs(30), "{:?}", cut.elapsed());
-    cluster.talk(&[0, 2, 3, 4], secs(1), 20);
+    cluster.talk(&[0, 2, 3, 4], 40);
     cluster.heal();
     cluster.wait_view(&ALL);
     agree(&mut cluster, "two");

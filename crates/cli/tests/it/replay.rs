@@ -1,6 +1,6 @@
 //! Records real nodes and replays them: the behavior of a node depends only on its inputs.
 
-use crate::harness::{Dir, Ended, end_all, json_lines, ms, secs, wait_until};
+use crate::harness::{Dir, Ended, end_all, json_lines, ms, wait_until};
 use roundelay_core::{
     protocol::Input,
     recording::{self, Entry},
@@ -151,14 +151,10 @@ fn recording_of_killed_process_replays() {
         peer.wait_count("delivered", 300);
     }
     peers[1].kill();
-    for peer in [0, 2] {
-        peers[peer].wait_peer("p2", "down");
-        peers[peer].signal("TERM");
-    }
-    for peer in [0, 2] {
-        // The others may wait for the missing member, but not forever.
-        peers[peer].expect_exit_within(0, secs(6));
-    }
+    peers[0].wait_peer("p2", "down");
+    peers[2].wait_peer("p2", "down");
+    // The others may wait for the missing member, but not forever.
+    end_all(peers.iter_mut().step_by(2), "TERM");
     let (nodes, history) = replays(&dir, "p1.rec p2.rec p3.rec");
     assert!(nodes[1]["inputs"].as_u64() > Some(100), "{nodes:?}");
     // The recording of the killed process contains everything that others received from it.

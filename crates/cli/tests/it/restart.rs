@@ -4,7 +4,7 @@ use crate::harness::{
     cluster::{ALL, Cluster},
     fence,
     history::{Order, check_order},
-    ms, secs,
+    ms,
 };
 
 /// Lets every member send a text, and checks the whole order.
@@ -16,7 +16,7 @@ fn agree(cluster: &mut Cluster, label: &str) -> Order {
 #[test]
 fn positions_continue_after_power_loss() {
     let mut cluster = Cluster::new(5, "multicast");
-    cluster.talk(&ALL, secs(2), 40);
+    cluster.talk(&ALL, 80);
     let mut last = 0;
     for round in 1..=2 {
         // They are killed under load.
@@ -31,7 +31,7 @@ fn positions_continue_after_power_loss() {
         let first_new = after.messages.range(last + 1..).next().unwrap();
         println!("round {round}: {last} before, {} after, in view {view}", first_new.0);
         assert!(!after.losses.is_empty(), "the loss of messages was not reported");
-        cluster.talk(&ALL, secs(1), 40);
+        cluster.talk(&ALL, 40);
     }
     agree(&mut cluster, "end");
     cluster.stop_and_check();
@@ -40,10 +40,10 @@ fn positions_continue_after_power_loss() {
 #[test]
 fn loss_of_majority_is_reported() {
     let mut cluster = Cluster::new(5, "multicast");
-    cluster.talk(&ALL, secs(1), 40);
+    cluster.talk(&ALL, 40);
     cluster.kill(&[3, 4]);
     cluster.start(&[3, 4]);
-    cluster.talk(&ALL, secs(1), 40);
+    cluster.talk(&ALL, 40);
     cluster.wait_view(&ALL);
     let order = agree(&mut cluster, "two");
     assert!(order.losses.is_empty(), "{:?}", order.losses);
@@ -52,7 +52,8 @@ fn loss_of_majority_is_reported() {
     assert_eq!(*order.messages.last_key_value().unwrap().0, all as u64);
     cluster.current().for_each(|process| assert_eq!(process.all("delivered").len(), all));
 
-    cluster.talk(&ALL, secs(1), 40);
+    cluster.talk(&ALL, 40);
+    cluster[3].wait_count("delivered", all + 1);
     cluster.kill(&[0, 1, 2]);
     cluster.start(&[0, 1, 2]);
     cluster.wait_view(&ALL);
@@ -101,7 +102,7 @@ fn fences_continue_after_power_loss() {
 fn one_of_two_returns_with_disk() {
     for killed in [0, 1] {
         let mut cluster = Cluster::new(2, "multicast");
-        cluster.talk(&[0, 1], ms(500), 40);
+        cluster.talk(&[0, 1], 20);
         cluster.kill(&[killed]);
         cluster[1 - killed].listen(ms(500));
         cluster.start(&[killed]);

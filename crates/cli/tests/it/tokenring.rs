@@ -13,6 +13,8 @@ use std::{
 
 const FIVE: [&str; 5] = ["p1", "p2", "p3", "p4", "p5"];
 const THREE: [&str; 3] = ["p1", "p2", "p3"];
+/// The lease in tests that wait for its end.
+const LEASE: Duration = secs(3);
 
 /// The command line of the peer `name` on a ring of these names.
 fn line(names: &[&str], name: &str, flags: &str) -> String {
@@ -197,6 +199,7 @@ fn leaving_holder_passes_the_token() {
         for peer in &mut peers[1..] {
             peer.wait_peer("p1", "left");
         }
+        peers[2].wait_view(&["p2", "p3", "p4", "p5"]);
         peers[2].say("unlock\nring");
         let ring = peers[2].wait_for("ring");
         assert_eq!(ring["members"], json!(["p2", "p3", "p4", "p5"]));
@@ -292,7 +295,7 @@ fn every_exit_is_clean() {
 #[test]
 fn ring_survives_killed_holder() {
     for mode in ["circulate", "rest"] {
-        let flags = format!("--mode {mode} --hold 5ms --lease 2s");
+        let flags = format!("--mode {mode} --hold 5ms --lease {LEASE:?}");
         let (dir, mut peers) = ring(FIVE, &flags);
         let first = lock(&mut peers[2]);
         peers[3].say("lock");
@@ -308,8 +311,8 @@ fn ring_survives_killed_holder() {
         let (second, took) = wait_grant(&mut peers[2], killed);
         println!("{mode}: the next grant came {took:?} after the holder was killed");
         assert!(second > first, "{mode}: {second} after {first}");
-        assert!(took > secs(2), "{mode}: {took:?}: the lease was running");
-        assert!(took < secs(6), "{mode}: {took:?}");
+        assert!(took > LEASE, "{mode}: {took:?}: the lease was running");
+        assert!(took < 3 * LEASE, "{mode}: {took:?}");
         peers[2].say("unlock");
 
         contend(&mut peers, 2);
@@ -319,13 +322,9 @@ fn ring_survives_killed_holder() {
         assert_eq!(replaced.len(), 1, "{mode}: {replaced:?}");
         assert!(replaced[0]["view"].as_u64().unwrap() > 1, "{mode}: {replaced:?}");
 
+        let restarted = Instant::now();
         let mut again = dir.start_node(&line(&FIVE, "p3", &flags));
-        let number = again.wait_view(&["p1", "p2", "p4", "p5", "p3"]);
-        assert!(
-            again.events().map(|event| &event["event"]).eq(["ready", "view"]),
-            "{:?}",
-            again.seen
-        );
+        let number = again.wait_first_view(&["p1", "p2", "p4", "p5", "p3"], restarted);
         for peer in &mut peers {
             assert_eq!(peer.wait_view(&["p1", "p2", "p4", "p5", "p3"]), number);
         }
@@ -346,20 +345,21 @@ fn paused_holder_loses_the_lock() {
 }
 
 fn pause_holder(mode: &str) {
-    const LEASE: Duration = secs(1);
-    let (_dir, mut peers) = ring(FIVE, &format!("--mode {mode} --hold 5ms --lease 1s"));
+    let (_dir, mut peers) = ring(FIVE, &format!("--mode {mode} --hold 5ms --lease {LEASE:?}"));
     let first = lock(&mut peers[1]);
     peers[2].say("lock");
     thread::sleep(ms(300));
-    peers[1].drain();
-    let before = peers[1].seen.len();
+    // The answer shows that all earlier output was written.
+    peers[1].say("status");
+    peers[1].wait_for("status");
     let stopped = Instant::now();
     peers[1].signal("STOP");
     let (second, took) = wait_grant(&mut peers[2], stopped);
     println!("the next grant came {took:?} after the holder was stopped");
     assert!(second > first);
     assert!(took > LEASE, "{took:?}: the lease was running");
-    thread::sleep((3 * LEASE).saturating_sub(stopped.elapsed()));
+    peers[1].drain();
+    let before = peers[1].seen.len();
     peers[1].signal("CONT");
     let lost = peers[1].wait_for("lost");
     assert!(

@@ -21,7 +21,8 @@ async fn waits(request: impl Future) -> bool {
 /// The application may still rely on the lock, so it is reported as lost before another node can get it.
 #[tokio::test]
 async fn leaving_node_hands_over_dropped_lock() {
-    let [p1, p2, p3] = group_of_three().await;
+    let lease = Duration::from_mins(1);
+    let [p1, p2, p3] = group_with_lease(lease).await;
     let guard = soon("lock", p1.lock(LOCK)).await.unwrap();
     let next = tokio::spawn(p2.lock(LOCK));
     let leaver = p1.clone();
@@ -29,7 +30,7 @@ async fn leaving_node_hands_over_dropped_lock() {
     assert_eq!(soon("lost", guard.lost()).await, Loss::Stopped);
     assert!(!guard.is_valid() && !next.is_finished());
     drop(guard);
-    let moved = timeout(Duration::from_secs(2), next).await;
+    let moved = timeout(lease / 2, next).await;
     drop(moved.expect("the lock moves before the lease ends").unwrap());
     soon("p1 has left", leaving).await.unwrap();
     all_leave([p2, p3]).await;
@@ -41,11 +42,11 @@ async fn leaving_node_keeps_held_lock_for_a_lease() {
     let lease = Duration::from_secs(2);
     let [p1, p2, p3] = group_with_lease(lease).await;
     let guard = soon("lock", p1.lock(LOCK)).await.unwrap();
+    let since = Instant::now();
     soon("left", p1.leave()).await;
-    let left = Instant::now();
     sees(&p2, "p1", PeerState::Left).await;
     drop(soon("next", p2.lock(LOCK)).await.unwrap());
-    assert!(left.elapsed() > lease / 2, "{:?}", left.elapsed());
+    assert!(since.elapsed() > lease, "{:?}", since.elapsed());
     drop(guard);
     all_leave([p2, p3]).await;
 }
@@ -153,11 +154,13 @@ async fn readers_share_and_permits_are_counted() {
 
 #[tokio::test]
 async fn guard_is_lost_with_the_majority() {
-    let [p1, p2, p3] = group_with_lease(Duration::from_secs(1)).await;
+    // A stall of the machine must not end it.
+    let lease = Duration::from_secs(4);
+    let [p1, p2, p3] = group_with_lease(lease).await;
     let guard = soon("the lock", p1.lock(LOCK)).await.unwrap();
     assert!(guard.is_valid());
     // Longer than the lease, which is renewed meanwhile.
-    assert!(timeout(Duration::from_millis(1500), guard.lost()).await.is_err());
+    assert!(timeout(lease * 5 / 4, guard.lost()).await.is_err());
     assert!(guard.is_valid());
     let mut events = p1.events();
     // Stops both without leaving the group.

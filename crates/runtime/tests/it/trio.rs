@@ -46,7 +46,8 @@ pub(crate) async fn all_leave(nodes: impl IntoIterator<Item = Node>) {
     for node in nodes {
         let since = Instant::now();
         node.leave().await;
-        assert!(since.elapsed() < Duration::from_secs(5), "{} took too long", node.name());
+        // A node allows itself 5 s, and the machine may be busy.
+        assert!(since.elapsed() < Duration::from_secs(8), "{} took too long", node.name());
         assert_eq!(node.lock("lock").await.unwrap_err(), LockError::Stopped);
     }
 }

@@ -20,7 +20,7 @@ const SHARE_MAX: f64 = 0.1;
 #[test]
 fn first_page_loads_quickly() {
     let Some(browser) = Browser::start() else { return };
-    let mut group = Group::listed(3, "--lease 2s");
+    let mut group = Group::listed(3, "");
     // Measures until the page shows the state of the group, which it has to receive first.
     browser.prepare(
         "new MutationObserver(() => {
@@ -48,7 +48,7 @@ fn first_page_loads_quickly() {
 #[test]
 fn dashboard_costs_agent_little() {
     let Some(browser) = Browser::start() else { return };
-    let mut group = Group::listed(3, "--lease 2s");
+    let mut group = Group::listed(3, "");
     let share = |agent: &Process| {
         let (since, before) = (Instant::now(), cpu_time(agent));
         thread::sleep(secs(3));

@@ -6,7 +6,7 @@ use serde_json::json;
 #[test]
 fn dead_member_is_shown() {
     let browser = Browser::start();
-    let mut group = Group::listed(3, "--lease 2s");
+    let mut group = Group::listed(3, "");
     if let Some(browser) = &browser {
         browser.open(&format!("http://{}/", group.address(0)));
     }
@@ -16,7 +16,7 @@ fn dead_member_is_shown() {
     let mut next = group.spawn(0, "lock nightly -- true");
     wait_until("the remaining lease in the list of locks", || {
         assert!(next.is_running(), "the list did not show that the lock waits for a lease");
-        group.json(0, "locks")["locks"][0]["lease_ms"].as_u64().is_some_and(|left| left <= 2200)
+        group.json(0, "locks")["locks"][0]["lease_ms"].as_u64().is_some_and(|left| left <= 5500)
     });
     next.expect_exit(0);
 

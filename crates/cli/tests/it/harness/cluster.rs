@@ -2,9 +2,9 @@
 //! of their inputs are recorded, and checked in the end like a simulated run.
 
 use super::{
-    Dir, Process, SOON, all_receive, common_view, end_all, fence, free_ports, listen_all, ms,
+    Dir, Process, all_receive, common_view, end_all, fence, free_ports, listen_all, ms,
     proxy::{Direction, Proxy},
-    secs,
+    retry,
 };
 use serde_json::Value;
 use std::{
@@ -12,7 +12,7 @@ use std::{
     fs,
     ops::{Index, IndexMut},
     thread,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 pub(crate) const NAMES: [&str; 5] = ["p1", "p2", "p3", "p4", "p5"];
@@ -166,14 +166,7 @@ impl Cluster {
 
     /// Waits until these members share a view that contains exactly them, and returns its number.
     pub(crate) fn wait_view(&mut self, which: &[usize]) -> u64 {
-        let deadline = Instant::now() + SOON;
-        loop {
-            if let Some(number) = self.view_of(which) {
-                return number;
-            }
-            assert!(Instant::now() < deadline, "timed out waiting for a view of {which:?}");
-            thread::sleep(ms(10));
-        }
+        retry(&format!("a view of {which:?}"), || self.view_of(which))
     }
 
     /// Reads the output of all members for this time.
@@ -181,17 +174,16 @@ impl Cluster {
         listen_all(self.current(), span);
     }
 
-    /// Lets these members send texts of the form `NAME.INSTANCE.COUNTER`, `rate` times per second.
-    pub(crate) fn talk(&mut self, which: &[usize], span: Duration, rate: u32) {
-        let until = Instant::now() + span;
-        while Instant::now() < until {
+    /// Lets these members send `count` texts of the form `NAME.INSTANCE.COUNTER`, 40 per second.
+    pub(crate) fn talk(&mut self, which: &[usize], count: usize) {
+        for _ in 0..count {
             self.sent += 1;
             for &index in which {
                 let text =
                     format!("{}.{}.{}", NAMES[index], self.instances[index].len(), self.sent);
                 self[index].say(&text);
             }
-            self.listen(secs(1) / rate);
+            self.listen(ms(25));
         }
     }
 

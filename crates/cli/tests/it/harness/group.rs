@@ -160,6 +160,32 @@ impl Group {
         wait_until(text, || self.run(index, line).stdout.contains(text));
     }
 
+    /// Repeats a client command, which must exit with `code`, until its errors contain this text.
+    /// On a busy machine, the holder of a lock can answer too late to be named.
+    #[track_caller]
+    pub(crate) fn wait_report(&self, index: usize, line: &str, code: i32, text: &str) -> String {
+        let errors = || self.run(index, line).reports(code, "").stderr;
+        retry(text, || Some(errors()).filter(|errors| errors.contains(text)))
+    }
+
+    /// Repeats a client command until it succeeds, and returns its output.
+    #[track_caller]
+    pub(crate) fn wait_ok(&self, index: usize, line: &str) -> String {
+        retry(line, || Some(self.run(index, line)).filter(|ended| ended.code == Some(0))).stdout
+    }
+
+    /// Starts `subscribe` with these flags. It receives only later rumors, so the agent `publisher`
+    /// publishes on the topic `news` until one arrives.
+    #[track_caller]
+    pub(crate) fn subscribe(&self, index: usize, flags: &str, publisher: usize) -> Process {
+        let mut subscriber = self.spawn(index, &format!("subscribe {flags} --output json"));
+        wait_until("a rumor", || {
+            self.ok(publisher, "publish news hello");
+            subscriber.poll().is_some()
+        });
+        subscriber
+    }
+
     /// Starts `lock` with a command, and waits until this agent has `count` waiting clients.
     #[track_caller]
     pub(crate) fn enqueue(&self, index: usize, count: usize, lock: &str) -> Process {

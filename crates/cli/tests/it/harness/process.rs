@@ -1,13 +1,13 @@
 //! Running processes, their output and their exit.
 
-use super::{SOON, json_lines, ms, secs, wait_until};
+use super::{SOON, STALL, json_lines, ms, secs, wait_until};
 use serde_json::Value;
 use std::{
     fs,
-    io::{BufRead, BufReader, Read, Write},
+    io::{BufRead, BufReader, Write},
     process::{Child, ChildStdin, Command, Stdio},
     sync::{
-        Arc,
+        Arc, Mutex,
         atomic::{AtomicBool, Ordering},
         mpsc::{Receiver, RecvTimeoutError, channel},
     },
@@ -22,7 +22,9 @@ pub(crate) struct Process {
     child: Child,
     stdin: Option<ChildStdin>,
     lines: Receiver<(Instant, String)>,
-    stderr: Option<JoinHandle<String>>,
+    /// Standard error so far, and the thread that reads it.
+    stderr: Arc<Mutex<String>>,
+    stderr_reader: Option<JoinHandle<()>>,
     is_paused: Arc<AtomicBool>,
     /// All events read so far, each with the time of its arrival.
     pub(crate) seen: Vec<(Instant, Value)>,
@@ -45,15 +47,18 @@ impl Process {
                 send.send((Instant::now(), line))
             })
         });
-        let mut stderr = child.stderr.take().unwrap();
-        let stderr = thread::spawn(move || {
-            let mut bytes = Vec::new();
-            let _ = stderr.read_to_end(&mut bytes);
-            String::from_utf8_lossy(&bytes).into_owned()
-        });
+        let stderr = Arc::new(Mutex::new(String::new()));
+        let (mut pipe, text) = (BufReader::new(child.stderr.take().unwrap()), Arc::clone(&stderr));
+        let stderr_reader = Some(thread::spawn(move || {
+            let mut line = Vec::new();
+            while let Ok(1..) = pipe.read_until(b'\n', &mut line) {
+                text.lock().unwrap().push_str(&String::from_utf8_lossy(&line));
+                line.clear();
+            }
+        }));
         let (name, stdin) =
             (format!("{:?}", command.get_args().collect::<Vec<_>>()), child.stdin.take());
-        Self { name, child, stdin, lines, stderr: Some(stderr), is_paused, seen: Vec::new() }
+        Self { name, child, stdin, lines, stderr, stderr_reader, is_paused, seen: Vec::new() }
     }
 
     /// Writes a text and a newline to standard input.
@@ -61,10 +66,14 @@ impl Process {
         writeln!(self.stdin.as_mut().expect("the input is open"), "{text}").unwrap();
     }
 
-    /// Repeats a line until the process has exited.
+    /// Repeats a line until the process has exited. It pauses before each line, because lines that
+    /// arrive within 100 ms count as one paste.
     pub(crate) fn say_until_exit(&mut self, text: &str) {
         let stdin = self.stdin.as_mut().expect("the input is open");
-        wait_until("the exit", || writeln!(stdin, "{text}").is_err());
+        wait_until("the exit", || {
+            thread::sleep(ms(200));
+            writeln!(stdin, "{text}").is_err()
+        });
     }
 
     pub(crate) fn close_input(&mut self) {
@@ -100,6 +109,12 @@ impl Process {
                 return line;
             }
         }
+    }
+
+    /// Waits until standard error contains this text.
+    #[track_caller]
+    pub(crate) fn wait_stderr(&self, text: &str) {
+        wait_until(text, || self.stderr.lock().unwrap().contains(text));
     }
 
     /// Waits for the next event that `wanted` accepts. Every output line must be an event.
@@ -177,6 +192,15 @@ impl Process {
         self.view().unwrap()["number"].as_u64().unwrap()
     }
 
+    /// Waits for this view in a member that was started at `since`, and returns its number. It must
+    /// be the first event after `ready`, unless it takes a second: then peers are shown before it.
+    pub(crate) fn wait_first_view(&mut self, names: &[&str], since: Instant) -> u64 {
+        let number = self.wait_view(names);
+        let is_first = self.events().map(|event| &event["event"]).eq(["ready", "view"]);
+        assert!(is_first || since.elapsed() >= secs(1), "{:?}", self.seen);
+        number
+    }
+
     /// Waits until at least `count` events of this kind were read. It takes linear time.
     pub(crate) fn wait_count(&mut self, kind: &str, count: usize) {
         for _ in self.all(kind).len()..count {
@@ -210,6 +234,13 @@ impl Process {
     /// All events of this kind that were read.
     pub(crate) fn all(&self, kind: &str) -> Vec<&Value> {
         self.events().filter(|event| event["event"] == kind).collect()
+    }
+
+    /// The longest time without an event of this kind, between `since` and the last one read.
+    pub(crate) fn longest_gap(&self, kind: &str, since: Instant) -> Duration {
+        let events = self.seen.iter().filter(|(at, event)| *at >= since && event["event"] == kind);
+        let times: Vec<Instant> = [since].into_iter().chain(events.map(|(at, _)| *at)).collect();
+        times.windows(2).map(|pair| pair[1] - pair[0]).max().expect("there was such an event")
     }
 
     /// The last view that was read.
@@ -340,7 +371,10 @@ impl Process {
     }
 
     fn read_stderr(&mut self) -> String {
-        self.stderr.take().map(|reader| reader.join().unwrap()).unwrap_or_default()
+        if let Some(reader) = self.stderr_reader.take() {
+            reader.join().unwrap();
+        }
+        self.stderr.lock().unwrap().clone()
     }
 
     /// A field of `/proc/PID/status`, without its unit.
@@ -448,10 +482,10 @@ pub(crate) fn is_alive(pid: &str) -> bool {
     stat.rsplit_once(") ").is_some_and(|(_, rest)| !rest.starts_with('Z'))
 }
 
-/// Expects all processes to exit promptly with code 0.
+/// Expects all processes to exit with code 0. The program allows itself 5 s to leave.
 pub(crate) fn all_exit<'a>(processes: impl IntoIterator<Item = &'a mut Process>) {
     for process in processes {
-        process.expect_exit_within(0, secs(5));
+        process.expect_exit_within(0, secs(5) + STALL);
     }
 }
 

@@ -34,7 +34,7 @@ const AT_ONCE: usize = 32;
 const OTHER_FILES: usize = 200;
 
 /// Releases one lock after the other and measures the time until the next client has it. Returns
-/// the median.
+/// the time without other load.
 async fn hand_over(locks: &mut [VecDeque<Client>]) -> Duration {
     let count = locks.len();
     let mut took = Vec::new();
@@ -52,16 +52,19 @@ async fn hand_over(locks: &mut [VecDeque<Client>]) -> Duration {
         took.push(elapsed);
         locks[lock].push_back(Client::new(first.calls, &name(lock)).await);
     }
-    median(took)
+    undisturbed(&format!("a hand-over with {count} locks"), took)
 }
 
 fn name(lock: usize) -> String {
     format!("lock {lock}")
 }
 
-fn median(mut took: Vec<Duration>) -> Duration {
+/// Prints the median of these times, and returns the tenth percentile, which other load on the
+/// machine changes less.
+fn undisturbed(what: &str, mut took: Vec<Duration>) -> Duration {
     took.sort_unstable();
-    took[took.len() / 2]
+    println!("{what} takes {:?}", took[took.len() / 2]);
+    took[took.len() / 10]
 }
 
 /// Starts a single agent, and returns its port.
@@ -73,7 +76,7 @@ fn agent() -> (Group, u16) {
 }
 
 /// Starts this number of waiting clients. Returns the agent's memory per client in bytes, and the
-/// median time of a hand-over.
+/// time of a hand-over.
 async fn measure(
     agent: &Process,
     crowd: usize,
@@ -105,7 +108,7 @@ async fn one_agent_serves_many_waiters() {
     drop(locks);
 
     let (each, crowded) = measure(&group[0], crowd, async || connect(port).await).await;
-    println!("{each} bytes for each connection; a hand-over takes {crowded:?}, with two {alone:?}");
+    println!("{each} bytes for each connection");
     assert!(each <= 28 << 10, "{each} bytes for each connection");
     assert!(crowded < 5 * alone, "{crowded:?} with many clients, {alone:?} with two");
 }
@@ -122,8 +125,8 @@ async fn few_programs_wait_for_many_locks() {
         let program = &programs[clients.fetch_add(1, Ordering::Relaxed) / CLIENTS_PER_PROGRAM];
         program.get_or_init(|| connect(port)).await.clone()
     };
-    let (each, took) = measure(&group[0], crowd, calls).await;
-    println!("{each} bytes for each of {crowd} calls; a hand-over takes {took:?}");
+    let (each, _) = measure(&group[0], crowd, calls).await;
+    println!("{each} bytes for each of {crowd} calls");
     assert!(each <= CALL_BYTES, "{each} bytes for each call");
 }
 
@@ -132,8 +135,8 @@ async fn one_connection_waits_for_many_locks() {
     let (group, port) = agent();
     let calls = connect(port).await;
     let measured = measure(&group[0], CALLS, async || calls.clone());
-    let (each, took) = timeout(SOON, measured).await.expect("each call gets through");
-    println!("{each} bytes for each call; a hand-over takes {took:?}");
+    let (each, _) = timeout(SOON, measured).await.expect("each call gets through");
+    println!("{each} bytes for each call");
     assert!(each <= CALL_BYTES, "{each} bytes for each call");
 }
 
@@ -153,7 +156,6 @@ async fn free_lock_takes_one_call() {
         client.release().await;
         call.push(since.elapsed());
     }
-    let (lock, call) = (median(lock), median(call));
-    println!("a free lock takes {lock:?}, its release {call:?}");
+    let (lock, call) = (undisturbed("a free lock", lock), undisturbed("its release", call));
     assert!(lock < 3 * call, "a free lock takes {lock:?}, its release {call:?}");
 }

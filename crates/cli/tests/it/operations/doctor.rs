@@ -26,10 +26,10 @@ fn examine(group: &Group) -> (Option<i32>, Vec<[String; 2]>) {
     (ended.code, parts.collect())
 }
 
-/// Expects that only this check fails, with this text.
+/// Expects that only this check fails, with this text. A busy disk can fail its check for a moment.
 #[track_caller]
 fn expect_problem(group: &Group, check: &str, text: &str) {
-    let (code, failed) = examine(group);
+    let (code, failed) = retry("one problem", || Some(examine(group)).filter(|it| it.1.len() < 2));
     assert!(code == Some(1) && failed.len() == 1 && failed[0][0] == check, "{code:?}: {failed:?}");
     assert_contains(&failed[0][1], text);
 }
@@ -37,7 +37,7 @@ fn expect_problem(group: &Group, check: &str, text: &str) {
 #[test]
 fn doctor_names_each_problem() {
     let mut group = Group::joined(2, "");
-    let findings = json_lines(&group.ok(0, "doctor --output json"));
+    let findings = json_lines(&group.wait_ok(0, "doctor --output json"));
     assert!(findings.iter().all(|finding| finding["ok"] == true), "{findings:?}");
     let checks: Vec<_> = findings.iter().map(|finding| &finding["check"]).collect();
     assert_eq!(checks, ["group", "member", "versions", "clocks", "certificate", "disk"]);

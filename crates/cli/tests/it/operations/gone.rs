@@ -12,7 +12,7 @@ fn dead_member_is_listed_until_forgotten() {
     group.run(0, "status").prints(0, "\ndown: web3 (for ");
     group.ok(1, "forget web3");
     for index in [0, 1] {
-        group.ok(index, "doctor");
+        group.wait_ok(index, "doctor");
         let status = group.ok(index, "status");
         assert!(!status.contains("web3"), "{status}");
     }
@@ -28,7 +28,7 @@ fn rejected_agent_reports_the_reason() {
     group[1].stop();
     let other = group.address(0);
     group.start(1, &format!("--data-dir $NAME --join {other}")).wait_view_size(1);
-    group.ok(0, "doctor");
+    group.wait_ok(0, "doctor");
 
     let ready = web::get(group.ports[1], "/readyz");
     assert_eq!(ready.status, 503);
@@ -46,7 +46,7 @@ fn durable_agent_keeps_its_history() {
     group.kill(&[0]);
     group.join(0, "--data-dir $NAME --durable");
     assert_eq!(group.ok(0, "send three"), "3\n");
-    let order = group.run(0, "deliveries --from 1 --timeout 500ms").stdout;
+    let order = group.ok(0, "deliveries --from 1 --once");
     let lines: Vec<&str> = order.lines().collect();
     assert!(lines.len() == 3 && lines[0].contains("one") && lines[2].contains("three"), "{order}");
     group.stop();

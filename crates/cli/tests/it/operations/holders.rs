@@ -17,12 +17,9 @@ fn waits_and_refusals_name_the_holder() {
     let mut waiter = group.spawn(2, "lock x -- true");
     group.wait_output(0, "locks", "1 waiting");
     for flag in ["--try", "--timeout=0", "--timeout=100ms"] {
-        // On a busy machine, a member can answer too late to be named.
-        wait_until("a refusal with the holder", || {
-            let ended = group.run(0, &format!("lock x {flag} -- true"));
-            ended.code == Some(75)
-                && ended.stderr.contains("held by web2 for ")
-                && ended.stderr.contains("; 1 other client waits")
+        let line = format!("lock x {flag} -- true");
+        wait_until("the holder and the waiter", || {
+            group.wait_report(0, &line, 75, "held by web2 for ").contains("; 1 other client waits")
         });
     }
     let _terminal = has_terminal().then(|| {

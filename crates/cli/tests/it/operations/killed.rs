@@ -11,15 +11,16 @@ use tokio::time::timeout;
 
 /// The time limit from the death of a client to the next grant.
 const PROMPT: Duration = ms(20);
-/// The best round counts, because other load only adds to the time.
+/// The least number of rounds. The best one counts, because other load only adds to the time.
 const ROUNDS: usize = 20;
 
 #[tokio::test]
 async fn killed_client_frees_its_lock() {
     let mut group = Group::joined(2, "");
     let calls = connect(group.ports[1]).await;
-    let mut best = Duration::MAX;
-    for _ in 0..ROUNDS {
+    let (mut best, mut rounds, deadline) = (Duration::MAX, 0, Instant::now() + SOON);
+    while rounds < ROUNDS || best > PROMPT && Instant::now() < deadline {
+        rounds += 1;
         let mut holder = group.spawn(0, "lock nightly -- sh -c echo $$; exec sleep 1000");
         let command = holder.line();
         let mut next = Client::new(calls.clone(), "nightly").await;

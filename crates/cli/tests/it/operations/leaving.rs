@@ -1,14 +1,12 @@
 //! Messages at the end of a program reach the others, or their loss is reported.
 
-use crate::harness::{Dir, Group, Process, all_join, assert_contains, ms, wait_until};
+use crate::harness::{Dir, Group, Process, all_join, assert_contains, ms};
 use std::thread;
 
 /// Types a text and then `/quit`, and expects this complaint in the errors of the program.
 fn quit_after_text(mut program: Process, complaint: &str) {
     program.say("important text");
-    // Lines typed within a shorter time count as one paste, and `/quit` then waits.
-    thread::sleep(ms(500));
-    program.say("/quit");
+    program.say_until_exit("/quit");
     let stderr = program.finish().stderr;
     assert_contains(&format!("{stderr}{:?}", program.all("error")), complaint);
 }
@@ -17,11 +15,7 @@ fn quit_after_text(mut program: Process, complaint: &str) {
 fn publish_before_leave_is_delivered() {
     let mut group = Group::new(2);
     group.join(0, "");
-    let mut subscriber = group.spawn(0, "subscribe news --output json");
-    wait_until("the subscription", || {
-        group.ok(0, "publish news probe");
-        subscriber.poll().is_some()
-    });
+    let mut subscriber = group.subscribe(0, "news", 0);
     // The new agent must publish and leave before anyone answers.
     group[0].signal("STOP");
     group.start(1, &format!("--join {}", group.address(0))).wait_for("ready");

@@ -49,16 +49,12 @@ fn remote_observer_uses_group_key() {
 
     // The machine loses its network while a client holds a lock. The command must end before the
     // next one begins.
-    let lock = "lock nightly -- sh -c echo begun; exec sleep 60";
-    let mut holder = machines.spawn(3, lock);
-    holder.line();
-    let mut next = machines.spawn(2, lock);
+    let mut holder = machines.spawn(3, "lock nightly -- sh -c echo $$; exec sleep 1000");
+    let has_ended = format!("! kill -0 {}", holder.line());
+    let mut next = machines.spawn(2, &format!("lock nightly -- sh -c {has_ended}"));
     machines.set_link(3, "down");
     holder.expect_exit(76);
-    let ended = Instant::now();
-    assert!(ended < next.timed_line().0, "both had the lock");
-    next.signal("TERM");
-    next.exit_code();
+    assert_eq!(next.exit_code(), Some(0), "both had the lock");
 
     machines.set_link(3, "up");
     machines.run(3, "lock nightly --timeout 1m -- true").ok();
@@ -130,7 +126,8 @@ fn isolated_machine_explains_its_wait() {
     let since = Instant::now();
     let reason = "cannot acquire the lock nightly: the agent cannot reach a majority";
     machines.run(3, "lock nightly --try -- true").reports(3, reason);
-    assert!(since.elapsed() < secs(5), "{:?}", since.elapsed());
+    // It waits 2 s for a quorum, and not 12 s as for a lock in an unknown state.
+    assert!(since.elapsed() < secs(10), "{:?}", since.elapsed());
 
     agents[2].kill();
     machines.set_link(3, "up");

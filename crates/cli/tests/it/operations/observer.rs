@@ -1,6 +1,6 @@
 //! An observer can do everything that a member can, but is not part of the group.
 
-use crate::harness::{Group, retry, wait_until, web};
+use crate::harness::{Group, retry, web};
 use serde_json::{Value, json};
 
 /// Waits until the observer uses another member than `former`, and returns the member's index.
@@ -26,11 +26,7 @@ fn observer_switches_members() {
     let mut order = group.spawn(OBSERVER, "deliveries --from 1 --output json");
     assert_eq!(group.json(OBSERVER, "send 'from outside'")["position"], 2);
     for (from, to) in [(OBSERVER, 1), (1, OBSERVER)] {
-        let mut subscriber = group.spawn(to, "subscribe --output json");
-        wait_until("a rumor", || {
-            group.ok(from, "publish news hello");
-            subscriber.poll().is_some()
-        });
+        group.subscribe(to, "", from);
     }
 
     // A lock that is held through the observer excludes clients of members, and vice versa.

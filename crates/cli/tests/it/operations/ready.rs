@@ -1,27 +1,24 @@
 //! A restarted agent is ready quickly.
 
-use crate::harness::{Group, ms};
+use crate::harness::{Group, ms, wait_until};
 use std::time::{Duration, Instant};
 
 /// The time limit for an unoptimized build on a slow disk. A release build takes less than 100 ms.
 const PROMPT: Duration = ms(300);
-/// The best round counts, because other load only adds to the time.
-const ROUNDS: usize = 5;
 
 #[test]
 fn agent_is_ready_quickly() {
     let mut group = Group::new(1);
     group.dir.run("key generate").ok();
     for flags in ["", "--data-dir web1", "--group-key group.key"] {
-        let rounds = (0..ROUNDS).map(|_| {
+        // The best round counts, because other load only adds to the time.
+        wait_until("a quick start", || {
             let since = Instant::now();
             group.start(0, flags).wait_for("ready");
             let took = since.elapsed();
             group.kill(&[0]);
-            took
+            println!("{flags:?}: ready after {took:?}");
+            took <= PROMPT
         });
-        let best = rounds.min().unwrap();
-        println!("{flags:?}: ready after {best:?}");
-        assert!(best <= PROMPT, "{flags:?}: ready after {best:?}");
     }
 }

@@ -5,7 +5,7 @@ use std::thread;
 
 #[test]
 fn stopped_command_ends_with_its_lock() {
-    let mut group = Group::joined(2, "--lease 1s");
+    let mut group = Group::joined(2, "--lease 3s");
     let script = "trap 'echo terminated; exit' TERM; echo $$; while :; do sleep 0.05; done";
     let mut holder = group.spawn(0, &format!("lock nightly -- sh -c {script}"));
     let command = holder.line();
@@ -14,7 +14,7 @@ fn stopped_command_ends_with_its_lock() {
     // The keeper continues even if it is stopped as well.
     signal(&holder.child(), "STOP");
     holder.signal("CONT");
-    thread::sleep(ms(1500));
+    thread::sleep(ms(3500));
     assert!(is_alive(&command), "the lease was not renewed");
     holder.signal("STOP");
     group.kill(&[0]);
@@ -51,7 +51,7 @@ fn waiting_survives_agent_restart() {
     let mut group = Group::joined(2, "");
     let mut holder = group.hold(1, "nightly");
     let mut patient = group.enqueue(0, 1, "nightly -- echo mine");
-    let mut hurried = group.enqueue(0, 2, "nightly --timeout 2s -- echo mine");
+    let mut hurried = group.enqueue(0, 2, "nightly --timeout 5s -- echo mine");
     group[0].stop();
     hurried.finish().reports(3, "the command was not run");
     group.start(0, "--data-dir $NAME").wait_for("view");

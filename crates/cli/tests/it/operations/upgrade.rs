@@ -6,7 +6,6 @@
 use crate::harness::{
     Group,
     proxy::{dial, serve},
-    wait_until,
 };
 use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint};
 use protox::prost_reflect::{DescriptorPool, DynamicMessage, Kind, MessageDescriptor};
@@ -197,11 +196,7 @@ fn agents_restart_one_by_one() {
         join(&mut group, agent);
         results.extend(work(&group));
         // Rumors reach agents of both versions.
-        let mut subscriber = group.spawn(agent, "subscribe --output json");
-        wait_until("a rumor", || {
-            group.ok((agent + 1) % 3, "publish news hello");
-            subscriber.poll().is_some()
-        });
+        group.subscribe(agent, "", (agent + 1) % 3);
     }
     let (fences, positions): (Vec<u64>, Vec<u64>) = results.into_iter().unzip();
     assert!(fences.is_sorted_by(|a, b| a < b), "fencing tokens: {fences:?}");

@@ -191,7 +191,8 @@ fn demo(program: &Path) -> Output {
 fn benchmarks(program: &Path) -> Output {
     let lines = [
         "bench multicast --nodes 2 --count 300 --quiet",
-        "bench lock --nodes 2 --for 300ms --warmup 100ms --quiet",
+        // This fails if one node starts later than the other one ends.
+        "bench lock --nodes 2 --for 3s --warmup 100ms --hold 5ms --quiet",
         "bench gossip --nodes 4 --degree 2 --settle 100ms --idle 100ms --count 5 --for 200ms \
          --burst 5 --quiet",
     ];

@@ -39,7 +39,7 @@ pub(crate) fn missing(was: &List, now: &List) -> Vec<String> {
 
 /// Two agents that have delivered a message.
 fn pair(program: &Path) -> Group {
-    let group = Trio::pair(program, "--lease 1s").group;
+    let group = Trio::pair(program, "--lease 3s").group;
     group.ok(1, "send hello");
     group
 }
