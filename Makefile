@@ -42,7 +42,7 @@ help:                                ## this list
 	@sed -n 's/^\([a-z-]*\):.*##/  \1\t/p' $(MAKEFILE_LIST) | expand -t 16
 
 # Most tests wait for processes, so several run at once. Those with Python or a browser take turns beside them.
-# Whatever only computes runs at the lowest priority.
+# Whatever only computes runs at the lowest priority. Background jobs ignore Ctrl-C, so the recipe passes it on.
 THREADS ?= 4
 COMPUTING = test-protocols test-simulator
 PROGRAMS = --workspace --exclude roundelay-core --exclude roundelay-sim --locked
@@ -53,8 +53,8 @@ test: export CARGO_PROFILE_TEST_DEBUG = false
 test: compiled                       ## all tests
 	nice -n 19 $(MAKE) $(COMPUTING) $(TESTED) & computing=$$!; \
 	  $(MAKE) test-python test-dashboard PROGRAM='$(DEBUG_PROGRAM)' & clients=$$!; \
-	  stop() { kill $$computing $$clients 2>/dev/null; exit 1; }; trap stop INT TERM; \
-	  $(MAKE) test-programs && wait $$clients && wait $$computing || stop
+	  trap 'kill 0' INT; $(MAKE) test-programs; status=$$?; \
+	  wait $$clients && [ $$status = 0 ] && wait $$computing || { kill $$computing 2>/dev/null; exit 1; }
 
 compiled:
 	$(CARGO) test $(PROGRAMS) --no-run

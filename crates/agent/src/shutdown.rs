@@ -47,8 +47,8 @@ impl Shutdown {
         self.sigterm.subscribe()
     }
 
-    /// Creates a handle whose exit SIGINT and SIGTERM request, and with a `terminal` also SIGHUP.
-    /// Without one, SIGHUP may be ignored on purpose, as by `nohup`.
+    /// Creates a handle that requests the exit on SIGINT and SIGTERM, and with a `terminal` also on
+    /// SIGHUP. Without one, SIGHUP may be ignored on purpose, as by `nohup`.
     pub fn on_signals(terminal: bool) -> std::io::Result<Self> {
         let this = Self::new();
         let hangup = terminal.then(SignalKind::hangup);
