@@ -153,7 +153,7 @@ before:
 	  git archive $(BEFORE) | tar -xm -C target/before/source && \
 	  $(CARGO) test --workspace --locked --no-run --test input \
 	    --target-dir "$${CARGO_TARGET_DIR:-target}" \
-	    --manifest-path target/before/source/Cargo.toml --config profile.dev.debug=0 --config 'profile.dev.lto="off"' \
+	    --manifest-path target/before/source/Cargo.toml --config profile.dev.debug=0 \
 	    --config profile.dev.package.roundelay-core.opt-level=0 \
 	    --config profile.dev.package.roundelay-sim.opt-level=0 && \
 	  cp "$${CARGO_TARGET_DIR:-target}/debug/roundelay" $(FORMER); \

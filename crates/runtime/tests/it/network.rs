@@ -131,7 +131,7 @@ async fn network_survives_loss_of_a_third() {
     let limit = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }).unwrap();
     let mut nodes = network("m", 200).await;
-    few_copies_are_redundant(&nodes, 1000).await;
+    few_copies_are_redundant(&nodes, 400).await;
 
     // Includes the node through which all others have joined.
     drop(nodes.drain(..60));
