@@ -154,7 +154,7 @@ impl Conversation {
                 }
             }
             (Err(reason), None) => {
-                self.note(format!("not sent: {} ({})", own.text, sanitize(&reason)));
+                self.note(format!("not confirmed: {} ({})", own.text, sanitize(&reason)));
                 self.own.remove(index);
             }
         }
@@ -393,7 +393,7 @@ pub(super) mod tests {
         // The text gets no position.
         conversation.submit("three");
         conversation.on_sent(Err("why\u{7}".into()));
-        assert_eq!(shown(&conversation, 9)[3..], ["    -   not sent: three (why\\u{7})"]);
+        assert_eq!(shown(&conversation, 9)[3..], ["    -   not confirmed: three (why\\u{7})"]);
         assert_eq!(conversation.pending(), 0);
     }
 

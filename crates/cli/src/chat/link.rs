@@ -129,7 +129,7 @@ impl Session {
             ended = self.submit(texts, &mut is_sending) => ended,
         };
         if is_sending {
-            let unknown = "the agent stopped; the message may or may not have been sent";
+            let unknown = "the agent did not answer; the message may still be delivered";
             self.update(Update::Sent(Err(unknown.into()))).await;
         }
         ended

@@ -57,7 +57,7 @@ pub(super) async fn run(
                     pending -= 1;
                     match sent {
                         Ok(position) => awaited = position,
-                        Err(reason) => fail(&format!("not sent: {reason}")).await,
+                        Err(reason) => fail(&format!("not confirmed: {reason}")).await,
                     }
                 }
                 Some(Update::Disconnected(reason)) => {
