@@ -4,8 +4,13 @@ use super::{
     homes::Homes,
     types::{Kind, Known, LockName, Mode, Permits, Placed, Placement, Received, Report, Taken},
 };
-use crate::view::positions::{each, set_of};
-use crate::{Context, Protocol, view::View};
+use crate::{
+    protocol::{Context, Protocol},
+    view::{
+        View,
+        positions::{each, set_of},
+    },
+};
 use alloc::{
     collections::{BTreeMap, BTreeSet},
     vec::Vec,
