@@ -77,9 +77,14 @@ impl Lock {
         used.iter().position(|used| !used).map(|slot| slot as u16)
     }
 
-    /// Returns the permits of local clients up to a fence. The recall stays open while any is left.
+    /// Returns the permits of local clients up to a fence.
+    fn permits_up_to(&self, fence: u64) -> Vec<u16> {
+        slots(self.permits.iter().filter(|grant| grant.fence <= fence))
+    }
+
+    /// Returns the permits that a recall concerns. The recall stays open while any is left.
     fn answer_recall(&mut self, by: usize, fence: u64) -> Vec<u16> {
-        let slots = slots(self.permits.iter().filter(|grant| grant.fence <= fence));
+        let slots = self.permits_up_to(fence);
         self.recalled = (!slots.is_empty()).then_some(Recalled { by, fence, left: slots.len() });
         slots
     }
@@ -215,8 +220,8 @@ impl TokenRing {
         }
         let Some(ring) = self.ring.as_ref().filter(|ring| !ring.is_wedged()) else { return };
         let Some(Recalled { by, fence, left }) = lock.recalled else { return };
-        let slots = lock.answer_recall(by, fence);
-        if slots.len() < left {
+        if lock.permits_up_to(fence).len() < left {
+            let slots = lock.answer_recall(by, fence);
             ring.send(by, Body::Returned { lock: name.clone(), fence, slots }, cx);
         }
     }
