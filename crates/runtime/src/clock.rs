@@ -10,13 +10,11 @@ pub(crate) struct Clock {
     zero: Duration,
 }
 
-impl Default for Clock {
-    fn default() -> Self {
+impl Clock {
+    pub(crate) fn new() -> Self {
         Self { zero: system_clock() }
     }
-}
 
-impl Clock {
     pub(crate) fn now(self) -> Time {
         let nanos = system_clock().saturating_sub(self.zero).as_nanos();
         Time::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
@@ -50,7 +48,7 @@ mod tests {
 
     #[test]
     fn instant_is_never_too_early() {
-        let clock = Clock::default();
+        let clock = Clock::new();
         let (copy, before) = (clock, Instant::now());
         let time = clock.now() + Duration::from_millis(2);
         let instant = clock.instant(time);

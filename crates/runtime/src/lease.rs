@@ -23,7 +23,6 @@ pub(crate) struct Grant {
 }
 
 /// The lease of a node, and the guards that are lost. Guards are identified by the ticket of their request.
-#[derive(Default)]
 pub(crate) struct Lease {
     pub(crate) clock: Clock,
     /// The end of the lease, in nanoseconds on the clock of the node.
@@ -38,7 +37,14 @@ pub(crate) struct Lease {
 
 impl Lease {
     pub(crate) fn new(clock: Clock) -> Self {
-        Self { clock, ..Self::default() }
+        Self {
+            clock,
+            until: AtomicU64::new(0),
+            lost: Mutex::default(),
+            lost_count: AtomicUsize::new(0),
+            changed: watch::Sender::new(()),
+            stopped: AtomicBool::new(false),
+        }
     }
 
     /// Renews the lease. Report lost guards before this call, and hand out new guards after it.
@@ -121,7 +127,7 @@ mod tests {
 
     #[test]
     fn guard_is_valid_until_it_is_lost() {
-        let clock = Clock::default();
+        let clock = Clock::new();
         let (lease, not_lost) = (Lease::new(clock), AtomicBool::new(false));
         assert!(!lease.holds(1), "no lease yet");
         lease.set(clock.now() + Duration::from_mins(1));

@@ -92,7 +92,7 @@ mod tests {
     fn last_input_before_panic_is_recorded() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("p1.rec");
-        let mut recording = Recording::begin(&path, config(), [7; 32], Clock::default()).unwrap();
+        let mut recording = Recording::begin(&path, config(), [7; 32], Clock::new()).unwrap();
         let now = Time::from_nanos(5);
         recording.input(now, &Input::LinkUp(NodeId::from_raw(1))).unwrap();
         recording.effects(&[]).unwrap();

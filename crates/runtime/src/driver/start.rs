@@ -103,7 +103,7 @@ pub(super) async fn prepare(plan: Plan) -> Result<(Node, Task), StartError> {
     let tls = tls.transpose()?.map(Arc::new);
     let (listener, address) = listen(&plan).await?;
     let advertised = options.advertise.clone().unwrap_or_else(|| address.to_string());
-    let clock = Clock::default();
+    let clock = Clock::new();
     let known = data_dir.members.as_ref().map_or(&[][..], |members| &members.known().contacts);
     let config = plan.core(instance, advertised.clone(), known);
     let record = |path| Recording::begin(path, config.clone(), seed, clock);
