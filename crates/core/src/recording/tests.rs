@@ -77,7 +77,7 @@ fn inputs(n: u64, life: InstanceId, payload: Bytes, message: Message) -> [InputO
 /// The inputs of one instance, with their times and effects.
 type Run = Vec<(Time, InputOf<Node>, Vec<EffectOf<Node>>)>;
 
-fn run() -> impl Strategy<Value = Run> {
+fn run(entries_min: usize) -> impl Strategy<Value = Run> {
     let step = any::<(u64, u128, Vec<u8>, [Index; 3])>().prop_map(|(n, life, payload, choices)| {
         let (life, payload) = (InstanceId(life), Bytes::from(payload));
         let messages = messages(n, life, payload.clone());
@@ -86,7 +86,7 @@ fn run() -> impl Strategy<Value = Run> {
         let effects = messages.into_iter().skip(choices[1].index(6)).map(send).collect();
         (Time::from_nanos(n), choices[2].get(&inputs).clone(), effects)
     });
-    prop::collection::vec(step, 0..8)
+    prop::collection::vec(step, entries_min..8)
 }
 
 fn some_header() -> Header {
@@ -144,7 +144,7 @@ proptest! {
     #![proptest_config(seeded())]
 
     #[test]
-    fn recording_can_be_read(run in run()) {
+    fn recording_can_be_read(run in run(0)) {
         let (bytes, _, hash) = record(&run);
         let (entries, length) = read(&bytes).unwrap();
         prop_assert_eq!(length, bytes.len());
@@ -156,7 +156,7 @@ proptest! {
     }
 
     #[test]
-    fn torn_recording_is_read_to_last_entry(run in run(), cut in any::<Index>()) {
+    fn torn_recording_is_read_to_last_entry(run in run(0), cut in any::<Index>()) {
         let (bytes, ends, _) = record(&run);
         let cut = cut.index(bytes.len() + 1);
         let (entries, length) = read(&bytes[..cut]).unwrap();
@@ -169,10 +169,9 @@ proptest! {
         prop_assert!(has_recorded_hashes(&entries, &run));
     }
 
+    /// Without entries, a length that became too long cannot be detected.
     #[test]
-    fn changed_byte_is_detected(run in run(), at in any::<Index>(), change in 1..=u8::MAX) {
-        // Without entries, a length that became too long cannot be detected.
-        prop_assume!(!run.is_empty());
+    fn changed_byte_is_detected(run in run(1), at in any::<Index>(), change in 1..=u8::MAX) {
         let (mut bytes, ..) = record(&run);
         let whole = read(&bytes).unwrap().0.len();
         let at = at.index(bytes.len());
