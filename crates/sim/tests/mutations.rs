@@ -87,7 +87,7 @@ mutations! {
     }
 }
 
-/// The way in which a run fails.
+/// How a run fails.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Symptom {
     /// The invariant with this name is violated.

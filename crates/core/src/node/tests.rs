@@ -462,7 +462,7 @@ fn earlier_view_is_stable_once_confirmed() {
     group.kill(3);
     group.run_until(|group| group.view_number(0) == Some(2));
     let is_installed = |group: &Group<Node>| (1..3).all(|i| group.view_number(i) == Some(2));
-    assert!(!is_installed(&group), "choose a seed with which p1 is not the last to install");
+    assert!(!is_installed(&group), "p1 must not install the view last; choose another seed");
     group.run_until(|group| {
         assert_eq!(stable(group), 0, "another member may still fetch the message");
         is_installed(group)
