@@ -316,9 +316,7 @@ impl Process {
     pub(crate) fn exit_code_within(&mut self, limit: Duration) -> Option<i32> {
         let deadline = Instant::now() + limit;
         while self.is_running() {
-            if Instant::now() > deadline {
-                self.fail(&format!("did not exit within {limit:?}"));
-            }
+            assert!(Instant::now() <= deadline, "{}: did not exit within {limit:?}", self.name);
             thread::sleep(ms(5));
         }
         self.child.wait().unwrap().code()
@@ -330,9 +328,7 @@ impl Process {
 
     pub(crate) fn expect_exit_within(&mut self, expected: i32, limit: Duration) {
         let code = self.exit_code_within(limit);
-        if code != Some(expected) {
-            self.fail(&format!("exited with {code:?} instead of {expected}"));
-        }
+        assert_eq!(code, Some(expected), "the exit code of {}", self.name);
     }
 
     /// Waits for the exit and returns the unread output. Its events are added to [`Self::seen`].
@@ -354,14 +350,14 @@ impl Process {
 
     fn next_line(&mut self, what: &str, deadline: Instant) -> Option<(Instant, String)> {
         match self.lines.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
-            Err(RecvTimeoutError::Timeout) => self.fail(&format!("timed out waiting for {what}")),
+            Err(RecvTimeoutError::Timeout) => panic!("{}: timed out waiting for {what}", self.name),
             line => line.ok(),
         }
     }
 
     fn expect_line(&mut self, what: &str, deadline: Instant) -> (Instant, String) {
         let line = self.next_line(what, deadline);
-        line.unwrap_or_else(|| self.fail(&format!("ended without {what}")))
+        line.unwrap_or_else(|| panic!("{}: ended without {what}", self.name))
     }
 
     fn record(&mut self, (at, line): (Instant, String)) -> &Value {
@@ -383,20 +379,18 @@ impl Process {
         let line = status.lines().find_map(|line| line.strip_prefix(field)).unwrap();
         line.trim_start_matches(':').trim().split(' ').next().unwrap().to_owned()
     }
-
-    /// Fails the test with the last events and the errors of this process.
-    fn fail(&mut self, what: &str) -> ! {
-        self.kill();
-        let stderr = self.read_stderr();
-        let last = self.events().skip(self.seen.len().saturating_sub(30));
-        let last = last.map(Value::to_string).collect::<Vec<_>>().join("\n");
-        panic!("{}: {what}\nlast events:\n{last}\nstderr:\n{stderr}", self.name);
-    }
 }
 
 impl Drop for Process {
+    /// A failed test shows the last output of all its processes, because the cause is often elsewhere.
     fn drop(&mut self) {
         self.kill();
+        if thread::panicking() {
+            let unread = self.lines.try_iter().map(|(_, line)| line);
+            let lines: Vec<_> = self.events().map(Value::to_string).chain(unread).collect();
+            let last = lines[lines.len().saturating_sub(30)..].join("\n");
+            println!("--- {}\n{last}\n{}", self.name, self.stderr.lock().unwrap());
+        }
     }
 }
 
