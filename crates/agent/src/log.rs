@@ -15,7 +15,8 @@ use std::{
 };
 use tracing::{Level as Severity, level_filters::LevelFilter};
 use tracing_subscriber::{
-    EnvFilter, Registry,
+    Registry,
+    filter::Targets,
     fmt::{self, writer::BoxMakeWriter},
     prelude::*,
     reload,
@@ -58,7 +59,7 @@ pub type Writers = Box<dyn Fn() -> Box<dyn io::Write> + Send + Sync>;
 
 /// The log level, which can change while the program runs.
 #[derive(Debug)]
-pub struct Level(reload::Handle<EnvFilter, Registry>);
+pub struct Level(reload::Handle<Targets, Registry>);
 
 impl Level {
     /// Sets the level like `--log`. None restores the default.
@@ -89,11 +90,13 @@ pub(crate) fn check(wanted: &str) -> Result<(), Usage> {
     filter(Some(wanted)).map(drop)
 }
 
-fn filter(wanted: Option<&str>) -> Result<EnvFilter, Usage> {
+fn filter(wanted: Option<&str>) -> Result<Targets, Usage> {
     let set = |name: &'static str| Some((name, variable(name)?));
     let wanted = wanted.map(|value| ("--log", value.to_owned()));
     let wanted = wanted.or_else(|| set("ROUNDELAY_LOG")).or_else(|| set("RUST_LOG"));
-    let Some((name, value)) = wanted else { return Ok(EnvFilter::new("warn")) };
+    let Some((name, value)) = wanted else {
+        return Ok(Targets::new().with_default(Severity::WARN));
+    };
     // An unknown word would count as a module name, and nothing would be logged.
     let is_word = value.chars().all(char::is_alphanumeric) && name != "RUST_LOG";
     if is_word && value.parse::<LevelFilter>().is_err() {
@@ -101,7 +104,17 @@ fn filter(wanted: Option<&str>) -> Result<EnvFilter, Usage> {
             "{name}={value} is not a log level; use error, warn, info, debug or trace"
         )));
     }
-    EnvFilter::try_new(&value).map_err(|error| {
+    // Other programs may share `RUST_LOG` and select spans in brackets. This one has no spans.
+    let directives =
+        value.split(',').map(str::trim).filter(|it| !it.is_empty() && !it.contains('['));
+    directives.collect::<Vec<_>>().join(",").parse::<Targets>().map_err(|error| {
         Usage(format!("{name}={value} is not a log filter: {error}; try {name}=info"))
     })
+}
+
+#[test]
+fn filter_ignores_spans_and_empty_directives() {
+    let filter = filter(Some("info, roundelay=debug,app[request{id=1}]=trace,")).unwrap();
+    assert_eq!(filter.to_string(), "roundelay=debug,info");
+    assert!(check("roundelay=loud").is_err() && check("loud").is_err());
 }
