@@ -46,7 +46,7 @@ async fn on_screen(mut link: Link, shutdown: &Shutdown) -> anyhow::Result<ExitCo
     let mut page = Page::new(link.texts);
     let mut screen = Screen::open()?;
     loop {
-        screen.draw(|frame| draw::draw(&mut page, frame))?;
+        screen.draw(|width, height| draw::draw(&mut page, width, height))?;
         tokio::select! {
             events = screen.events() => {
                 // The chat ends when the terminal is closed.

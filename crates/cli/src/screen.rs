@@ -1,14 +1,22 @@
 //! Full-screen programs: draws on the terminal and restores it at the end.
 
+pub(crate) mod frame;
+
 use crate::{args::Format, output};
 use crossterm::{
+    cursor::{Hide, MoveTo, Show},
     event::{self, DisableBracketedPaste, EnableBracketedPaste, Event},
-    execute,
+    execute, queue,
+    style::PrintStyledContent,
+    terminal::{
+        self, Clear, ClearType, DisableLineWrap, EnableLineWrap, EnterAlternateScreen,
+        LeaveAlternateScreen,
+    },
 };
-use ratatui::{DefaultTerminal, Frame};
+use frame::{Frame, Row, clip};
 use std::{
-    io::{self, IsTerminal},
-    thread,
+    io::{self, IsTerminal, Write as _},
+    panic, thread,
 };
 use tokio::sync::mpsc::{Receiver, channel};
 
@@ -19,7 +27,9 @@ const CHARS_MAX: usize = 4096;
 
 /// Full-screen mode. Dropping this value restores the terminal, also after a panic.
 pub(crate) struct Screen {
-    terminal: DefaultTerminal,
+    /// The columns and rows of the terminal when it was last drawn.
+    size: (u16, u16),
+    shown: Vec<Row>,
     events: Receiver<Event>,
 }
 
@@ -32,18 +42,40 @@ impl Screen {
 
     /// Switches to full-screen mode.
     pub(crate) fn open() -> io::Result<Self> {
-        let opened = ratatui::try_init().and_then(|terminal| {
-            execute!(io::stdout(), EnableBracketedPaste)?;
-            Ok(Self { terminal, events: read()? })
-        });
-        if opened.is_err() {
+        // The message of a panic would disappear with the screen.
+        let report = panic::take_hook();
+        panic::set_hook(Box::new(move |panic| {
             restore();
-        }
-        opened
+            report(panic);
+        }));
+        terminal::enable_raw_mode()?;
+        let entered =
+            execute!(io::stdout(), EnterAlternateScreen, DisableLineWrap, EnableBracketedPaste);
+        let events = entered.and_then(|()| read()).inspect_err(|_| restore())?;
+        Ok(Self { size: (0, 0), shown: Vec::new(), events })
     }
 
-    pub(crate) fn draw(&mut self, render: impl FnOnce(&mut Frame)) -> io::Result<()> {
-        self.terminal.draw(render).map(drop)
+    /// Shows the frame that `render` makes for a width and a height. Only changed rows are written.
+    pub(crate) fn draw(&mut self, render: impl FnOnce(usize, usize) -> Frame) -> io::Result<()> {
+        let (width, height) = terminal::size()?;
+        if std::mem::replace(&mut self.size, (width, height)) != self.size {
+            self.shown.clear();
+        }
+        let Frame { rows, cursor } = render(width.into(), height.into());
+        let mut bytes = Vec::new();
+        queue!(bytes, Hide)?;
+        for (y, row) in (0..height).zip(&rows) {
+            if self.shown.get(usize::from(y)) != Some(row) {
+                queue!(bytes, MoveTo(0, y), Clear(ClearType::CurrentLine))?;
+                clip(row, width.into()).try_for_each(|it| queue!(bytes, PrintStyledContent(it)))?;
+            }
+        }
+        if let Some(column) = cursor {
+            queue!(bytes, MoveTo(column as u16, height.saturating_sub(1)), Show)?;
+        }
+        self.shown = rows;
+        io::stdout().write_all(&bytes)?;
+        io::stdout().flush()
     }
 
     /// Waits for keys or a new size. Returns nothing if the terminal was closed.
@@ -76,8 +108,9 @@ impl Drop for Screen {
 
 fn restore() {
     // An error means that the terminal was closed.
-    let _ = execute!(io::stdout(), DisableBracketedPaste);
-    let _ = ratatui::try_restore();
+    let _ =
+        execute!(io::stdout(), DisableBracketedPaste, EnableLineWrap, LeaveAlternateScreen, Show);
+    let _ = terminal::disable_raw_mode();
 }
 
 /// Makes a text of another node safe to draw, and limits its length.
@@ -95,18 +128,9 @@ pub(crate) fn list<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
     names.into_iter().map(|name| sanitize(name)).collect::<Vec<_>>().join(", ")
 }
 
-/// Draws on a terminal of this size. Returns its rows and the position of the cursor.
+/// The text of each row on a terminal of this width.
 #[cfg(test)]
-pub(crate) fn render(
-    width: u16,
-    height: u16,
-    draw: impl FnOnce(&mut Frame),
-) -> (Vec<String>, (u16, u16)) {
-    let backend = ratatui::backend::TestBackend::new(width, height);
-    let mut terminal = ratatui::Terminal::new(backend).unwrap();
-    terminal.draw(draw).unwrap();
-    let cursor = terminal.get_cursor_position().unwrap().into();
-    let buffer = terminal.backend().buffer();
-    let row = |y| (0..width).map(|x| buffer[(x, y)].symbol()).collect::<String>();
-    ((0..height).map(|y| row(y).trim_end().to_owned()).collect(), cursor)
+pub(crate) fn texts(rows: &[Row], width: usize) -> Vec<String> {
+    let text = |row| clip(row, width).map(|span| span.content().clone()).collect::<String>();
+    rows.iter().map(|row| text(row).trim_end().to_owned()).collect()
 }

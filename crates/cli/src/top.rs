@@ -54,7 +54,7 @@ async fn on_screen(target: AgentTarget) -> anyhow::Result<ExitCode> {
     });
     let mut screen = Screen::open()?;
     loop {
-        screen.draw(|frame| draw::draw(&page, frame))?;
+        screen.draw(|width, height| draw::draw(&page, width, height))?;
         tokio::select! {
             events = screen.events() => {
                 if events.is_empty() || events.iter().any(is_quit) {

@@ -4,11 +4,11 @@ use super::{
     item::{Item, Message, Tick, pending_rows},
     link::NEW_GROUP,
 };
+use crate::screen::frame;
 use crate::{
     api::v1::{self, delivery::Kind},
     screen::sanitize,
 };
-use ratatui::text::Line;
 use std::{
     collections::{BTreeMap, VecDeque},
     mem,
@@ -314,7 +314,7 @@ impl Conversation {
     }
 
     /// The visible rows, at most `height`.
-    pub(super) fn visible(&self, width: usize, height: usize) -> Vec<Line<'static>> {
+    pub(super) fn visible(&self, width: usize, height: usize) -> Vec<frame::Row> {
         // From the last row to the first.
         let mut rows = Vec::new();
         let mut bottom = self.bottom;
@@ -344,9 +344,9 @@ impl Conversation {
     }
 
     /// The rows of an item, at least one.
-    fn rows(&self, number: u64, width: usize) -> Vec<Line<'static>> {
+    fn rows(&self, number: u64, width: usize) -> Vec<frame::Row> {
         let found = self.found == Some(number);
-        self.item(number).map_or_else(|| vec![Line::default()], |item| item.rows(width, found))
+        self.item(number).map_or_else(|| vec![Vec::new()], |item| item.rows(width, found))
     }
 }
 
@@ -364,7 +364,7 @@ pub(super) mod tests {
     /// The visible text for this height.
     fn shown(conversation: &Conversation, height: usize) -> Vec<String> {
         let rows = conversation.visible(WIDTH, height);
-        rows.iter().map(|row| row.to_string().trim_end().to_owned()).collect()
+        crate::screen::texts(&rows, usize::MAX)
     }
 
     fn with_messages(count: u64) -> Conversation {

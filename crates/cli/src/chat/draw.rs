@@ -1,39 +1,34 @@
 //! Draws a chat.
 
 use super::page::Page;
-use ratatui::{
-    Frame,
-    layout::{Constraint, Layout},
-    style::{Style, Stylize},
-    text::Line,
-    widgets::Paragraph,
-};
+use crate::screen::frame::{Frame, Row, title};
+use crossterm::style::Stylize as _;
+use unicode_width::UnicodeWidthChar as _;
 
-const PROMPT_WIDTH: u16 = 2;
+const PROMPT: &str = "> ";
+/// The title, the hint and the input.
+const FIXED_ROWS: usize = 3;
 
-pub(super) fn draw(page: &mut Page, frame: &mut Frame) {
-    let heights =
-        [Constraint::Length(1), Constraint::Min(0), Constraint::Length(1), Constraint::Length(1)];
-    let [top, middle, hint, line] = Layout::vertical(heights).areas(frame.area());
-    frame.render_widget(Line::from(page.presence()).style(Style::new().reversed()), top);
+pub(super) fn draw(page: &mut Page, width: usize, height: usize) -> Frame {
+    page.size = (width, height.saturating_sub(FIXED_ROWS));
+    let mut rows = vec![title(&page.presence(), width)];
+    rows.extend(page.conversation.visible(width, page.size.1));
+    rows.resize(1 + page.size.1, Row::new());
 
-    page.size = (usize::from(middle.width), usize::from(middle.height));
-    let rows = page.conversation.visible(page.size.0, page.size.1);
-    frame.render_widget(Paragraph::new(rows), middle);
+    let (important, hint) = page.hint();
+    rows.push(vec![if important { hint.bold() } else { hint.dim() }]);
 
-    let (important, text) = page.hint();
-    let text = Line::from(text);
-    frame.render_widget(if important { text.bold() } else { text.dim() }, hint);
-
-    let [prompt, typed] =
-        Layout::horizontal([Constraint::Length(PROMPT_WIDTH), Constraint::Min(0)]).areas(line);
-    frame.render_widget(Line::from("> "), prompt);
-    let scroll = page.input.visual_scroll(usize::from(typed.width.saturating_sub(1)));
-    let text = Paragraph::new(page.input.value()).scroll((0, scroll as u16));
-    frame.render_widget(text, typed);
-    let column = page.input.visual_cursor().saturating_sub(scroll) as u16;
-    let last = typed.right().saturating_sub(1);
-    frame.set_cursor_position(((typed.x + column).min(last), typed.y));
+    // A long input scrolls sideways, so that the cursor stays visible.
+    let scroll = page.input.visual_scroll(width.saturating_sub(PROMPT.len() + 1));
+    let mut column = 0;
+    let visible = page.input.value().chars().skip_while(|c| {
+        column += c.width().unwrap_or(0);
+        scroll > 0 && column <= scroll
+    });
+    rows.push(vec![PROMPT.chars().chain(visible).collect::<String>().stylize()]);
+    let cursor = PROMPT.len() + page.input.visual_cursor().saturating_sub(scroll);
+    rows.drain(..rows.len() - height);
+    Frame { rows, cursor: Some(cursor) }
 }
 
 #[cfg(test)]
@@ -76,8 +71,8 @@ mod tests {
         assert!(page.on_event(Event::Paste(text.into())).is_continue());
     }
 
-    fn drawn(page: &mut Page, width: u16, height: u16) -> (Vec<String>, (u16, u16)) {
-        crate::screen::render(width, height, |frame| draw(page, frame))
+    fn drawn(page: &mut Page, width: usize, height: usize) -> Vec<String> {
+        crate::screen::texts(&draw(page, width, height).rows, width)
     }
 
     fn member((name, state): (&str, PeerState)) -> MemberLine {
@@ -101,22 +96,22 @@ mod tests {
             press(&mut page, key);
         }
         type_in(&mut page, "o");
-        let (rows, cursor) = drawn(&mut page, 80, 24);
+        let (rows, cursor) = (drawn(&mut page, 80, 24), draw(&mut page, 80, 24).cursor);
         assert_eq!(rows[0], "web1 · online: web1, web2, web3");
         assert!(rows[1].starts_with("── you joined here ──"));
         assert_eq!(rows[2..4], ["    1   web2: hello", "    …   hi"]);
-        assert_eq!((rows[23].as_str(), cursor), ("> more", (4, 23)));
+        assert_eq!((rows[23].as_str(), cursor), ("> more", Some(4)));
     }
 
     #[test]
     fn delays_are_explained() {
         let (mut page, _sent) = page();
-        let hint = |page: &mut Page| drawn(page, 80, 24).0[22].clone();
+        let hint = |page: &mut Page| drawn(page, 80, 24)[22].clone();
         page.on_update(state(true, [PeerState::Up, PeerState::Suspect, PeerState::Up]));
         assert_eq!(hint(&mut page), "delivery is waiting for web2");
         page.on_update(state(false, [PeerState::Up, PeerState::Down, PeerState::Down]));
         assert_eq!(hint(&mut page), "no majority: messages are not delivered without web2, web3");
-        assert_eq!(drawn(&mut page, 80, 24).0[0], "web1 · offline: web2, web3 · online: web1");
+        assert_eq!(drawn(&mut page, 80, 24)[0], "web1 · offline: web2, web3 · online: web1");
         page.on_update(Update::Disconnected("it has ended".into()));
         assert_eq!(hint(&mut page), "reconnecting: it has ended");
         page.on_update(Update::Connected { node: "web1".into(), position: 0 });
@@ -136,7 +131,7 @@ mod tests {
         ctrl(&mut page, 'u');
         for (answer, first) in [("xn", None), ("\ny", Some("a"))] {
             paste(&mut page, "a\r\n\r\n  b\r");
-            let hint = drawn(&mut page, 80, 24).0[22].clone();
+            let hint = drawn(&mut page, 80, 24)[22].clone();
             assert_eq!(hint, "send 2 lines as 2 messages (a…)? y or n");
             assert!(sent.try_recv().is_err());
             type_in(&mut page, answer);
@@ -207,7 +202,7 @@ mod tests {
         let members = vec![member((hostile, PeerState::Up))];
         page.on_update(Update::State(State { view: 1, quorum: true, members, ..State::default() }));
         paste(&mut page, hostile);
-        let shown = drawn(&mut page, 200, 24).0.concat();
+        let shown = drawn(&mut page, 200, 24).concat();
         assert!(shown.contains("\\u{1b}[2J\\u{1b}]0;x\\u{7}\\u{9b}31m\\u{202e}"), "{shown}");
         let harmful = |c: char| c.is_control() || matches!(c, '\u{202e}' | '\u{61c}');
         assert!(!shown.contains(harmful), "{shown:?}");
@@ -219,11 +214,11 @@ mod tests {
         page.on_update(Update::Delivered(message(1, "web2", &"long 世界 ".repeat(2000))));
         type_in(&mut page, &"wide 世界 ".repeat(20));
         for (width, height) in [(1, 1), (2, 2), (5, 3), (7, 4), (8, 5), (80, 24), (300, 100)] {
-            drawn(&mut page, width, height);
+            assert_eq!(drawn(&mut page, width, height).len(), height);
             press(&mut page, KeyCode::PageUp);
             drawn(&mut page, width, height);
             press(&mut page, KeyCode::PageDown);
         }
-        assert!(drawn(&mut page, 80, 24).0[23].ends_with('界'));
+        assert!(drawn(&mut page, 80, 24)[23].ends_with('界'));
     }
 }

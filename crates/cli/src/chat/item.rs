@@ -1,13 +1,17 @@
 //! The items of a conversation, and their rows on the screen.
 
-use ratatui::{
-    style::{Color, Style, Stylize},
-    text::{Line, Span},
-};
+use crate::screen::frame::{Row, with_attribute};
+use crossterm::style::{Attribute, Color, Stylize as _};
 
 /// The colors of names. No information is conveyed by color alone.
-const COLORS: [Color; 6] =
-    [Color::Cyan, Color::Yellow, Color::Magenta, Color::Blue, Color::LightRed, Color::LightCyan];
+const COLORS: [Color; 6] = [
+    Color::DarkCyan,
+    Color::DarkYellow,
+    Color::DarkMagenta,
+    Color::DarkBlue,
+    Color::Red,
+    Color::Cyan,
+];
 
 pub(super) enum Item {
     Message(Message),
@@ -36,7 +40,7 @@ pub(super) enum Tick {
 
 impl Item {
     /// The rows of the item, at least one. A message that a search has `found` is highlighted.
-    pub(super) fn rows(&self, width: usize, found: bool) -> Vec<Line<'static>> {
+    pub(super) fn rows(&self, width: usize, found: bool) -> Vec<Row> {
         match self {
             Self::Message(message) => {
                 let tick = match message.tick {
@@ -46,42 +50,37 @@ impl Item {
                 };
                 let margin = format!("{:>5}{tick:<2} ", message.position);
                 let rows = rows(&margin, &message.sender, &message.text, width);
-                if found { styled(rows, Style::new().reversed()) } else { rows }
+                if found { styled(rows, Attribute::Reverse) } else { rows }
             }
             Self::Joined => {
                 let text = "── you joined here ";
-                vec![Line::from(format!("{text:─<width$}")).dim()]
+                vec![vec![format!("{text:─<width$}").dim()]]
             }
-            Self::Note(text) => styled(rows("    -   ", "", text, width), Style::new().italic()),
+            Self::Note(text) => styled(rows("    -   ", "", text, width), Attribute::Italic),
         }
     }
 }
 
 /// The rows of a text that has no position yet.
-pub(super) fn pending_rows(text: &str, width: usize) -> Vec<Line<'static>> {
-    styled(rows("    …   ", "", text, width), Style::new().dim())
+pub(super) fn pending_rows(text: &str, width: usize) -> Vec<Row> {
+    styled(rows("    …   ", "", text, width), Attribute::Dim)
 }
 
-fn styled(rows: Vec<Line<'static>>, style: Style) -> Vec<Line<'static>> {
-    rows.into_iter().map(|row| row.style(style)).collect()
+fn styled(rows: Vec<Row>, attribute: Attribute) -> Vec<Row> {
+    rows.into_iter().map(|row| with_attribute(row, attribute)).collect()
 }
 
 /// Wraps a text behind a margin into at least one row.
-fn rows(margin: &str, name: &str, text: &str, width: usize) -> Vec<Line<'static>> {
+fn rows(margin: &str, name: &str, text: &str, width: usize) -> Vec<Row> {
     let line = if name.is_empty() { text.to_owned() } else { format!("{name}: {text}") };
     let indent = margin.chars().count();
     let wrapped = textwrap::wrap(&line, width.saturating_sub(indent).max(1));
-    let mut rows: Vec<Line> = wrapped
-        .into_iter()
-        .map(|row| Line::from(vec![Span::raw(" ".repeat(indent)), Span::raw(row.into_owned())]))
-        .collect();
-    let Some(first) = rows.first_mut() else { return vec![Line::from(margin.to_owned())] };
-    first.spans[0] = Span::raw(margin.to_owned()).dim();
-    let rest = first.spans[1].content.strip_prefix(name).map(ToOwned::to_owned);
-    if let Some(rest) = rest.filter(|_| !name.is_empty()) {
-        first.spans.truncate(1);
-        first.spans.extend([Span::raw(name.to_owned()).fg(color(name)).bold(), Span::raw(rest)]);
-    }
+    let mut texts = wrapped.iter();
+    let first = texts.next().map_or("", |text| text.as_ref());
+    let (name, rest) = first.strip_prefix(name).map_or(("", first), |rest| (name, rest));
+    let name = name.to_owned().with(color(name)).bold();
+    let mut rows = vec![vec![margin.to_owned().dim(), name, rest.to_owned().stylize()]];
+    rows.extend(texts.map(|text| vec![format!("{:indent$}{text}", "").stylize()]));
     rows
 }
 

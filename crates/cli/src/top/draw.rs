@@ -3,18 +3,32 @@
 use super::snapshot::{Rates, Snapshot};
 use crate::{
     output::{LockLine, PeerState, Role, grouped},
-    screen::{list, sanitize},
-};
-use ratatui::{
-    Frame,
-    layout::{
-        Constraint::{Fill, Length, Min},
-        Layout, Rect,
+    screen::{
+        frame::{self, Frame, Row, Span, fit},
+        list, sanitize,
     },
-    style::{Style, Stylize},
-    text::Line,
-    widgets::{Cell, Row, Table},
 };
+use crossterm::style::Stylize as _;
+use std::ops::RangeInclusive;
+use unicode_width::UnicodeWidthStr as _;
+
+/// The header of a column, and the limits of its width.
+type Column = (&'static str, RangeInclusive<usize>);
+
+const MEMBERS: [Column; 5] = [
+    ("MEMBER", 8..=40),
+    ("STATE", 8..=8),
+    ("ROLE", 8..=8),
+    ("ADDRESS", 15..=47),
+    ("LOCKS", 5..=500),
+];
+const LOCKS: [Column; 5] = [
+    ("LOCK", 8..=40),
+    ("MEMBER", 8..=24),
+    ("FENCE", 16..=20),
+    ("GRANTS/S", 8..=10),
+    ("WAITING", 7..=500),
+];
 
 pub(super) struct Page {
     snapshot: Snapshot,
@@ -40,32 +54,50 @@ impl Page {
     }
 }
 
-pub(super) fn draw(page: &Page, frame: &mut Frame) {
+pub(super) fn draw(page: &Page, width: usize, height: usize) -> Frame {
     let snapshot = &page.snapshot;
-    let [members, locks] = heights(snapshot, frame.area().height.saturating_sub(4));
-    let heights = [1, 2, members, locks].map(Length);
-    let [top, order, members, locks, _, last] =
-        Layout::vertical(heights.into_iter().chain([Fill(1), Length(1)])).areas(frame.area());
-    frame.render_widget(Line::from(title(snapshot)).style(Style::new().reversed()), top);
-    let position = grouped(snapshot.status.position);
-    let rate = rate(page.rates.deliveries.per_second);
-    frame.render_widget(Line::from(format!("ordered messages: {position}, {rate}/s")), order);
-    draw_members(snapshot, frame, members);
-    draw_locks(&snapshot.locks, &page.rates, frame, locks);
-    let last_line = match &page.error {
-        Some(reason) => Line::from(format!("reconnecting: {}", sanitize(reason))).bold(),
-        None => Line::from("press q to exit").dim(),
-    };
-    frame.render_widget(last_line, last);
+    let (position, rate) =
+        (grouped(snapshot.status.position), rate(page.rates.deliveries.per_second));
+    let order = format!("ordered messages: {position}, {rate}/s");
+    let mut rows = vec![frame::title(&title(snapshot), width), vec![order.stylize()], Row::new()];
+    let [members, locks] = heights(snapshot, height.saturating_sub(4));
+    rows.extend(table(MEMBERS, member_cells(snapshot), members));
+    rows.extend(table(LOCKS, lock_cells(&snapshot.locks, &page.rates), locks));
+    rows.resize(height, Row::new());
+    if let Some(last) = rows.last_mut() {
+        *last = vec![match &page.error {
+            Some(reason) => format!("reconnecting: {}", sanitize(reason)).bold(),
+            None => "press q to exit".to_owned().dim(),
+        }];
+    }
+    Frame { rows, cursor: None }
 }
 
 /// Divides the height between members and locks. If both lists are long, each gets half.
-fn heights(snapshot: &Snapshot, all: u16) -> [u16; 2] {
+fn heights(snapshot: &Snapshot, all: usize) -> [usize; 2] {
     // Includes the header and an empty line below the table.
-    let members = (snapshot.members.len() as u16).saturating_add(2);
-    let locks = (snapshot.locks.len() as u16).saturating_add(1);
-    let locks = locks.min((all / 2).max(all.saturating_sub(members)));
+    let members = snapshot.members.len() + 2;
+    let locks = (snapshot.locks.len() + 1).min((all / 2).max(all.saturating_sub(members)));
     [members.min(all - locks), locks]
+}
+
+/// Returns exactly `height` rows: the header, the first entries, and empty ones.
+fn table(
+    columns: [Column; 5],
+    entries: impl Iterator<Item = [Span; 5]>,
+    height: usize,
+) -> Vec<Row> {
+    let header = columns.each_ref().map(|(name, _)| (*name).to_owned().bold());
+    let cells: Vec<_> = [header].into_iter().chain(entries).take(height).collect();
+    let mut rows = vec![Row::new(); height];
+    for (at, (_, limits)) in columns.iter().enumerate() {
+        let widest = cells.iter().map(|entry| entry[at].content().width()).max().unwrap_or(0);
+        let width = widest.clamp(*limits.start(), *limits.end());
+        for (row, entry) in rows.iter_mut().zip(&cells) {
+            row.push(Span::new(*entry[at].style(), fit(entry[at].content(), width) + " "));
+        }
+    }
+    rows
 }
 
 fn title(snapshot: &Snapshot) -> String {
@@ -90,15 +122,15 @@ fn title(snapshot: &Snapshot) -> String {
 }
 
 /// The members in ring order, each with the locks that it holds or held last.
-fn draw_members(snapshot: &Snapshot, frame: &mut Frame, area: Rect) {
-    let rows = snapshot.members.iter().map(|line| {
+fn member_cells(snapshot: &Snapshot) -> impl Iterator<Item = [Span; 5]> {
+    snapshot.members.iter().map(|line| {
         let held = snapshot.locks.iter().filter(|lock| lock.at.as_ref() == Some(&line.name));
         let locks = list(held.map(|lock| &lock.lock));
         let state = match line.state {
-            PeerState::Up => Cell::from("up").green(),
-            PeerState::Suspect => Cell::from("no reply").yellow(),
-            PeerState::Down => Cell::from("down").red(),
-            PeerState::Left => Cell::from("left").dim(),
+            PeerState::Up => "up".to_owned().dark_green(),
+            PeerState::Suspect => "no reply".to_owned().dark_yellow(),
+            PeerState::Down => "down".to_owned().dark_red(),
+            PeerState::Left => "left".to_owned().dim(),
         };
         let role = match line.role {
             Role::Member => "member",
@@ -106,26 +138,18 @@ fn draw_members(snapshot: &Snapshot, frame: &mut Frame, area: Rect) {
             Role::Outside => "outside",
         };
         let address = line.address.as_deref().map(sanitize).unwrap_or_default();
-        Row::new([sanitize(&line.name).into(), state, role.into(), address.into(), locks.into()])
-    });
-    let widths = [Fill(2), Length(8), Length(10), Fill(3), Fill(2)];
-    let header = Row::new(["MEMBER", "STATE", "ROLE", "ADDRESS", "LOCKS"]).bold();
-    frame.render_widget(Table::new(rows, widths).header(header), area);
+        let name = sanitize(&line.name).stylize();
+        [name, state, role.to_owned().stylize(), address.stylize(), locks.stylize()]
+    })
 }
 
-fn draw_locks(locks: &[LockLine], rates: &Rates, frame: &mut Frame, area: Rect) {
-    let rows = locks.iter().map(|line| {
+fn lock_cells(locks: &[LockLine], rates: &Rates) -> impl Iterator<Item = [Span; 5]> {
+    locks.iter().map(|line| {
         let at = line.at.as_deref().map(sanitize).unwrap_or_default();
         let fence = line.fence.map_or("-".into(), |fence| fence.to_string());
         let grants = rate(rates.grants.get(&line.lock).and_then(|rate| rate.per_second));
-        Row::new([sanitize(&line.lock), at, fence, grants, waiters(line)])
-    });
-    let longest = locks.iter().map(|line| sanitize(&line.lock).chars().count()).max();
-    // The name of a lock takes precedence if there is little space.
-    let name_width = longest.unwrap_or_default().clamp(8, 40) as u16;
-    let widths = [Min(name_width), Fill(2), Length(16), Length(9), Fill(3)];
-    let header = Row::new(["LOCK", "MEMBER", "FENCE", "GRANTS/S", "WAITING"]).bold();
-    frame.render_widget(Table::new(rows, widths).header(header), area);
+        [sanitize(&line.lock), at, fence, grants, waiters(line)].map(String::stylize)
+    })
 }
 
 /// The waiting members, the next one first.
@@ -168,8 +192,8 @@ mod tests {
     }
 
     /// The words of each row.
-    fn drawn(page: &Page, width: u16, height: u16) -> Vec<String> {
-        let (rows, _) = crate::screen::render(width, height, |frame| draw(page, frame));
+    fn drawn(page: &Page, width: usize, height: usize) -> Vec<String> {
+        let rows = crate::screen::texts(&draw(page, width, height).rows, width);
         rows.iter().map(|row| row.split_whitespace().collect::<Vec<_>>().join(" ")).collect()
     }
 
@@ -192,7 +216,7 @@ mod tests {
         assert_eq!(rows[8], format!("nightly web1 {} - 2 here, web2", 3_u64 << 40));
         assert_eq!(rows[23], "reconnecting: it has ended");
         for (width, height) in [(1, 1), (3, 2), (10, 5), (200, 60)] {
-            drawn(&page, width, height);
+            assert_eq!(drawn(&page, width, height).len(), height);
         }
     }
 }

@@ -1,0 +1,53 @@
+//! The contents of a screen: rows of styled text.
+
+use crossterm::style::{Attribute, StyledContent, Stylize as _};
+use unicode_width::UnicodeWidthChar as _;
+
+/// A text in one style.
+pub(crate) type Span = StyledContent<String>;
+/// One row of the screen. It is cut off at the right edge.
+pub(crate) type Row = Vec<Span>;
+
+/// Everything that a screen shows at one time.
+pub(crate) struct Frame {
+    pub(crate) rows: Vec<Row>,
+    /// The column of the cursor in the last row, if it is visible.
+    pub(crate) cursor: Option<usize>,
+}
+
+/// The first row of a screen, in reverse video across the whole width.
+pub(crate) fn title(text: &str, width: usize) -> Row {
+    vec![fit(text, width).reverse()]
+}
+
+pub(crate) fn with_attribute(row: Row, attribute: Attribute) -> Row {
+    row.into_iter().map(|span| span.attribute(attribute)).collect()
+}
+
+/// Cuts or pads a text to exactly this number of columns.
+pub(crate) fn fit(text: &str, mut width: usize) -> String {
+    take_columns(text, &mut width) + &" ".repeat(width)
+}
+
+/// Cuts a row off after this number of columns.
+pub(super) fn clip(row: &Row, mut width: usize) -> impl Iterator<Item = Span> {
+    row.iter().map(move |span| Span::new(*span.style(), take_columns(span.content(), &mut width)))
+}
+
+/// Returns the start of a text that fits into the `free` columns, and subtracts its width. Control
+/// characters are dropped, so no text can send commands to the terminal.
+fn take_columns(text: &str, free: &mut usize) -> String {
+    let mut taken = String::new();
+    for (c, width) in text.chars().filter_map(|c| Some((c, c.width()?))) {
+        let Some(rest) = free.checked_sub(width) else { break };
+        *free = rest;
+        taken.push(c);
+    }
+    taken
+}
+
+#[test]
+fn text_is_fitted_by_columns() {
+    let fitted = [("a世界", 4), ("a\u{1b}\u{9b}\nb", 3), ("abc", 0)].map(|(text, n)| fit(text, n));
+    assert_eq!(fitted, ["a世 ", "ab ", ""]);
+}
