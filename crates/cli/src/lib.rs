@@ -1,0 +1,168 @@
+//! The `roundelay` command. Cargo starts to compile a library earlier than a binary.
+
+mod args;
+mod chat;
+mod client;
+mod exit;
+mod gossip;
+mod input;
+mod manual;
+mod multicast;
+mod outbox;
+mod program;
+mod screen;
+mod terminal;
+mod tokenring;
+mod top;
+
+use args::{
+    Cli, Command, Format, Program,
+    client::{Client, Lock},
+    sim::{SimCommand, TraceCommand},
+    tools::Config,
+};
+use clap::{CommandFactory as _, Parser};
+use input::{Cancelled, Input};
+use output::Output;
+use program::Console;
+use roundelay_agent::{
+    api, boot, config, daemon as agent, failure, files, key, log, output, shutdown, web,
+};
+use roundelay_lab::{bench, demo, generator, maelstrom, sim};
+use shutdown::Shutdown;
+use std::{
+    io::{self, IsTerminal},
+    process::ExitCode,
+};
+use terminal::Terminal;
+
+/// Runs the command line of this process.
+pub fn main() -> ExitCode {
+    match start() {
+        Ok(_) if output::has_failed() => ExitCode::FAILURE,
+        Ok(code) => code,
+        Err(error) => {
+            log::print_error(&failure::error_text(&error));
+            failure::exit_code(&error)
+        }
+    }
+}
+
+/// Parses the command line and runs the command.
+fn start() -> anyhow::Result<ExitCode> {
+    if client::is_keeper() {
+        return block_on(client::run_keeper());
+    }
+    let line = args::command_line()?;
+    let command = match Lock::parse(&line) {
+        Some(lock) => Command::Client(Client::Lock(lock)),
+        None => Cli::parse_from(line).command,
+    };
+    if let Command::Maelstrom(args) = command {
+        return maelstrom::run(args);
+    }
+    let terminal = Terminal::find();
+    // A command under a lock may change the terminal settings as it likes.
+    let restore = !matches!(command, Command::Client(_));
+    let ended = block_on(run(command, &terminal));
+    if restore {
+        terminal.restore();
+    }
+    ended
+}
+
+/// Runs a future on a single-threaded runtime.
+fn block_on(work: impl Future<Output = anyhow::Result<ExitCode>>) -> anyhow::Result<ExitCode> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let ended = runtime.block_on(work);
+    // A pending name lookup may take long, and its result is no longer needed.
+    runtime.shutdown_background();
+    ended
+}
+
+async fn run(command: Command, terminal: &Terminal) -> anyhow::Result<ExitCode> {
+    log::set_format(match &command {
+        Command::Program(Program::Agent(args)) => args.log_format,
+        _ => None,
+    })?;
+    let prepare = || {
+        let shutdown = Shutdown::on_signals(terminal.exists())?;
+        log::start(None, None)?;
+        anyhow::Ok(shutdown)
+    };
+    match command {
+        Command::Program(program) => run_program(program, terminal).await,
+        Command::Client(command) => {
+            log::start(None, None)?;
+            Box::pin(client::run(command)).await
+        }
+        Command::Chat(args) => chat::run(args).await,
+        Command::Top(args) => top::run(args).await,
+        Command::Key(args) => key::run(&args),
+        Command::Config(command) => show_config(command).await,
+        Command::Completions(args) => Ok(manual::complete(&args)),
+        Command::Man(args) => manual::run(&args),
+        Command::Maelstrom(_) => unreachable!("it runs without a runtime"),
+        Command::Sim(args) => sim::run(args, prepare()?).await,
+        Command::Trace(TraceCommand::Export(args)) => {
+            sim::run(SimCommand::Export(args), prepare()?).await
+        }
+        Command::Bench(args) => bench::run(args, prepare()?).await,
+        Command::Demo(args) => {
+            let shutdown = prepare()?;
+            let output = Output::start(args.output.format, None, shutdown.clone());
+            let at_terminal = terminal.exists() && io::stdout().is_terminal();
+            exit::finish(demo::run(args, output.clone(), shutdown, at_terminal).await, &output)
+                .await
+        }
+    }
+}
+
+/// Shows the settings of the agent, and where each one comes from.
+async fn show_config(Config::Show { config, output }: Config) -> anyhow::Result<ExitCode> {
+    let output = Output::start(output.format, None, Shutdown::new());
+    let ended = match config::show(&Cli::command(), config) {
+        Ok((report, invalid)) => {
+            output.report(report).await;
+            invalid.map_or(Ok(ExitCode::SUCCESS), |invalid| Err(invalid.into()))
+        }
+        Err(error) => Err(error.into()),
+    };
+    exit::finish(ended, &output).await
+}
+
+/// Runs a program that has a node of its own.
+async fn run_program(program: Program, terminal: &Terminal) -> anyhow::Result<ExitCode> {
+    let shutdown = Shutdown::on_signals(terminal.exists())?;
+    let (format, log_filter) = match &program {
+        Program::Agent(args) => (args.output.format, args.log.as_deref()),
+        Program::Tokenring(args) => (args.shared.output.format, None),
+        Program::Gossip(args) => (args.shared.output.format, None),
+        Program::Multicast(args) => (args.shared.output.format, None),
+        Program::DemoNode(_) => (Format::Json, None),
+    };
+    let (input, printer) = match &program {
+        Program::Agent(_) => (Input::none(), None),
+        _ => Input::start(format, terminal),
+    };
+    let has_editor = printer.is_some();
+    let output = Output::start(format, printer, shutdown.clone());
+    let level = log::start(log_filter, has_editor.then(|| output.log_writers()))?;
+    let console = Console { input, output: output.clone(), shutdown };
+    let ended = match program {
+        Program::Agent(args) => agent::run(args, console.context(), level, Cli::command()).await,
+        Program::Tokenring(args) => tokenring::run(args, console).await,
+        Program::Gossip(args) => gossip::run(args, console).await,
+        Program::Multicast(args) => multicast::run(args, console).await,
+        Program::DemoNode(args) => {
+            let (context, mut input) = (console.context(), console.input);
+            let next = async || match input.command("quit", false).await {
+                input::Command::Line(line) => Some(line),
+                _ => None,
+            };
+            demo::node::run(args, context, next).await
+        }
+    };
+    let ended = ended.or_else(|error| error.downcast().map(|Cancelled| ()));
+    exit::finish(ended.map(|()| ExitCode::SUCCESS), &output).await
+}
