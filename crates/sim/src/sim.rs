@@ -78,7 +78,7 @@ pub struct Step<'a, P: Protocol> {
 
 impl<P: Protocol> Step<'_, P> {
     /// Returns the events that the node has emitted.
-    pub(crate) fn events(&self) -> impl Iterator<Item = &P::Event> {
+    pub fn events(&self) -> impl Iterator<Item = &P::Event> {
         self.effects.iter().filter_map(|effect| match effect {
             Effect::Emit(event) => Some(event),
             _ => None,

@@ -18,4 +18,5 @@ mod mutations;
 mod operator;
 mod random_runs;
 mod replay;
+mod restart;
 mod shrink;
