@@ -441,7 +441,7 @@ impl Ring {
         if let Lock::Held(guard) = std::mem::replace(&mut self.lock, Lock::Free)
             && timeout(RELEASE_TIMEOUT, self.release(guard)).await.is_err()
         {
-            tracing::warn!("left before the lock was released");
+            tracing::warn!(target: "roundelay::tokenring", "left before the lock was released");
         }
         self.console.context().leave(&self.node).await
     }
