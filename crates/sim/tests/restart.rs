@@ -5,7 +5,7 @@ use core::time::Duration;
 use roundelay_core::{gossip::Neighbors, node::Event, time::Time};
 use roundelay_sim::{
     Scenario, attempt,
-    scenario::{FaultPlan, Outage, Protocols, Selection},
+    scenario::{FaultPlan, Outage, Protocols, Selection, Versions},
     work::Task,
 };
 
@@ -17,6 +17,7 @@ fn scenario(seed: u64) -> Option<Scenario> {
     if !scenario.group_can_start() || !scenario.protocols.gossip || scenario.all_leave {
         return None;
     }
+    scenario = scenario.with_versions(Versions::Current);
     (scenario.joined, scenario.fault_time) = (true, LEAVE * 2);
     scenario.fault_plan = FaultPlan::default();
     for node in &mut scenario.nodes {

@@ -19,6 +19,7 @@ use super::{
 };
 use crate::{
     id::{InstanceId, Name, NodeId},
+    rules,
     time::Time,
 };
 use alloc::{collections::BTreeSet, string::String, sync::Arc, vec::Vec};
@@ -52,7 +53,7 @@ const UNKNOWN_INSTANCE: InstanceId = InstanceId(0);
 /// How long a former member is dialled, to find out whether it is back.
 const PROBE: Duration = Duration::from_secs(2);
 /// The number of former members of the group that are always dialled.
-const AWAITED_MAX: usize = 8;
+const GROUP_PROBES: usize = 8;
 /// Maximum number of former members of the group in the status.
 const STATUS_MAX: usize = 64;
 
@@ -320,8 +321,12 @@ impl Members {
             is_dead && is_linked(*id)
         };
         links.extend(self.links.wanted.iter().copied().filter(is_kept));
-        links.extend(self.links.probe.filter(|id| self.get(*id).is_some()));
-        links.extend(self.awaited());
+        links.extend(self.links.probes.iter().filter(|id| self.get(**id).is_some()));
+        // A member that restarts may be back in the view before it has refuted its departure, so its
+        // links must not close until the next probe. Recordings of version 0.1 lack this rule.
+        if rules::known_to(self.own().life) > 0 {
+            links.extend(self.departed_of_group.latest_first().take(GROUP_PROBES));
+        }
         links.extend(self.contact.id());
         links
     }
@@ -339,16 +344,12 @@ impl Members {
         self.contact.current.clone().filter(|(name, _)| name.id() == id).or(known)
     }
 
-    /// The last former members of the group, which are always dialled. One that returns without its
-    /// data directory may have created another group, and has to learn of this one immediately. It
-    /// may also be back in the view before it has refuted its departure, and needs its links there.
-    fn awaited(&self) -> impl Iterator<Item = NodeId> {
-        self.departed_of_group.latest_first().take(AWAITED_MAX)
-    }
-
-    /// Chooses the dead member to dial next, because somebody has to dial after a partition.
-    /// Returns whether the links have to change.
-    pub(super) fn choose_probe(
+    /// Chooses the former members to dial. Returns whether the links have to change.
+    ///
+    /// After a partition, somebody has to dial a dead member, so the dead are dialled in turn. The
+    /// last former members of the group are always dialled: one that returns without its data
+    /// directory may have created another group, and has to learn of this one immediately.
+    pub(super) fn choose_probes(
         &mut self,
         now: Time,
         random_below: impl FnOnce(u64) -> u64,
@@ -356,13 +357,18 @@ impl Members {
         if now < self.probed_until {
             return false;
         }
-        let of_group = self.departed_of_group.latest_first().skip(AWAITED_MAX);
-        let departed = self.departed.latest_first().chain(of_group).filter_map(|id| self.get(id));
-        let dead = departed.filter(|member| member.state == MemberState::Dead).map(Member::id);
-        let dead: Vec<NodeId> = dead.collect();
-        let probe = (!dead.is_empty()).then(|| dead[random_below(dead.len() as u64) as usize]);
+        let group = self.departed_of_group().take(GROUP_PROBES);
+        let mut probes: Vec<NodeId> = group.map(Member::id).collect();
+        let departed = self.departed.latest_first().chain(self.departed_of_group.latest_first());
+        let dead = departed.filter_map(|id| self.get(id));
+        let dead = dead.filter(|member| member.state == MemberState::Dead).map(Member::id);
+        let dead: Vec<NodeId> = dead.filter(|id| !probes.contains(id)).collect();
+        if !dead.is_empty() {
+            probes.push(dead[random_below(dead.len() as u64) as usize]);
+        }
         self.probed_until = now + PROBE;
-        core::mem::replace(&mut self.links.probe, probe) != probe
+        let before = core::mem::replace(&mut self.links.probes, probes);
+        before != self.links.probes
     }
 
     /// Whether the contact cannot be reached, or has left.
@@ -422,7 +428,7 @@ mod tests {
     }
 
     fn own() -> Member {
-        Member::alive(Name::new("me").unwrap(), InstanceId(2), "h:2".into())
+        Member::alive(Name::new("me").unwrap(), rules::instance(InstanceId(2)), "h:2".into())
     }
 
     #[test]
@@ -450,9 +456,8 @@ mod tests {
         let links = members.needed_links(|_| true);
         assert!((0..30).all(|n| links.contains(&id(n))));
         assert!(links.len() < 50, "{} links", links.len());
-        // A restarted member counts as departed until it has refuted that.
         members.replace(&Member { in_group: true, ..member(7, 0, Left) });
-        assert!(members.needed_links(|_| false).contains(&id(7)));
+        assert!(members.needed_links(|_| false).contains(&id(7)), "it may restart at once");
     }
 
     #[test]
@@ -480,7 +485,7 @@ mod tests {
         numbers().for_each(|number| _ = members.replace(&member(number, 1, Left)));
         assert_eq!(size(&members), (DEPARTED_MAX + 1, 1));
         // A member that is probed may be forgotten in the meantime.
-        members.links.probe = Some(id(0));
+        members.links.probes = alloc::vec![id(0)];
         assert!(members.needed_links(|_| false).is_empty());
     }
 }

@@ -265,7 +265,7 @@ impl Gossip {
         if is_alone && members.is_cut_off(cx.now()) && members.contact.search() {
             cx.emit(Event::ContactWanted);
         }
-        if members.choose_probe(cx.now(), |bound| cx.random_below(bound)) {
+        if members.choose_probes(cx.now(), |bound| cx.random_below(bound)) {
             self.relink_soon(cx);
         }
     }

@@ -29,8 +29,8 @@ pub(crate) struct Links {
     down: BTreeMap<NodeId, DownLink>,
     /// The members that this node has reported dead, until it reaches them.
     pub(super) accused: BTreeSet<NodeId>,
-    /// The dead member that is dialled, to find out whether it is back.
-    pub(super) probe: Option<NodeId>,
+    /// The former members that are dialled, to find out whether they are back.
+    pub(super) probes: Vec<NodeId>,
     /// Whether the timer for the next change is set.
     is_scheduled: bool,
     /// The neighbour that is sending its member table. The links wait for the rest of it.
