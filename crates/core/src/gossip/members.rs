@@ -323,8 +323,8 @@ impl Members {
         links.extend(self.links.wanted.iter().copied().filter(is_kept));
         links.extend(self.links.probes.iter().filter(|id| self.get(**id).is_some()));
         // A member that restarts may be back in the view before it has refuted its departure, so its
-        // links must not close until the next probe. Recordings of version 0.1 lack this rule.
-        if rules::known_to(self.own().life) > 0 {
+        // links stay open. Version 0.1 closed them, and its recordings must still replay.
+        if self.own().in_group && rules::known_to(self.own().life) > 0 {
             links.extend(self.departed_of_group.latest_first().take(GROUP_PROBES));
         }
         links.extend(self.contact.id());
