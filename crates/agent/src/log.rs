@@ -104,17 +104,28 @@ fn filter(wanted: Option<&str>) -> Result<Targets, Usage> {
             "{name}={value} is not a log level; use error, warn, info, debug or trace"
         )));
     }
-    // Other programs may share `RUST_LOG` and select spans in brackets. This one has no spans.
-    let directives =
-        value.split(',').map(str::trim).filter(|it| !it.is_empty() && !it.contains('['));
-    directives.collect::<Vec<_>>().join(",").parse::<Targets>().map_err(|error| {
+    parse_targets(&value).map_err(|error| {
         Usage(format!("{name}={value} is not a log filter: {error}; try {name}=info"))
     })
 }
 
+/// Parses a list such as `info,roundelay::agent=debug`.
+fn parse_targets(list: &str) -> Result<Targets, String> {
+    // Other programs may share `RUST_LOG` and select spans in brackets. Roundelay has no spans.
+    let is_relevant = |it: &&str| !it.is_empty() && !it.contains(['[', ']']);
+    // A module without a level means all levels.
+    let directives = list.split(',').map(|it| it.trim().trim_end_matches('=')).filter(is_relevant);
+    let directives: Vec<_> = directives.collect();
+    let is_start = |c: char| c.is_alphanumeric() || "-:_".contains(c);
+    if let Some(invalid) = directives.iter().find(|it| !it.starts_with(is_start)) {
+        return Err(format!("{invalid} is neither a level nor a module"));
+    }
+    directives.join(",").parse::<Targets>().map_err(|error| error.to_string())
+}
+
 #[test]
-fn filter_ignores_spans_and_empty_directives() {
-    let filter = filter(Some("info, roundelay=debug,app[request{id=1}]=trace,")).unwrap();
-    assert_eq!(filter.to_string(), "roundelay=debug,info");
-    assert!(check("roundelay=loud").is_err() && check("loud").is_err());
+fn filter_accepts_levels_and_modules() {
+    let filter = filter(Some("info, roundelay=,app[request{a=1,b=2}]=trace,")).unwrap();
+    assert_eq!(filter.to_string(), "roundelay=trace,info");
+    assert!(["roundelay=loud", "loud", "\"debug\"", "*"].iter().all(|it| check(it).is_err()));
 }

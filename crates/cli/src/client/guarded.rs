@@ -24,7 +24,7 @@ pub(super) const SCAN_INTERVAL: Duration = Duration::from_millis(5);
 pub(super) fn adopt_orphans() {
     #[cfg(target_os = "linux")]
     if let Err(error) = rustix::process::set_child_subreaper(Some(getpid())) {
-        tracing::debug!(target: "roundelay::client", %error, "cannot adopt processes that outlive their parents");
+        tracing::debug!(target: "roundelay::client::guarded", %error, "cannot adopt processes that outlive their parents");
     }
 }
 
