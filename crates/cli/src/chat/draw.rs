@@ -3,7 +3,8 @@
 use super::page::Page;
 use crate::screen::frame::{Frame, Row, title};
 use crossterm::style::Stylize as _;
-use unicode_width::UnicodeWidthChar as _;
+use unicode_segmentation::UnicodeSegmentation as _;
+use unicode_width::UnicodeWidthStr as _;
 
 const PROMPT: &str = "> ";
 /// The title, the hint and the input.
@@ -21,11 +22,11 @@ pub(super) fn draw(page: &mut Page, width: usize, height: usize) -> Frame {
     // A long input scrolls sideways, so that the cursor stays visible.
     let scroll = page.input.visual_scroll(width.saturating_sub(PROMPT.len() + 1));
     let mut column = 0;
-    let visible = page.input.value().chars().skip_while(|c| {
-        column += c.width().unwrap_or(0);
-        scroll > 0 && column <= scroll
+    let visible = page.input.value().graphemes(true).skip_while(|symbol| {
+        column += symbol.width();
+        column <= scroll
     });
-    rows.push(vec![PROMPT.chars().chain(visible).collect::<String>().stylize()]);
+    rows.push(vec![[PROMPT].into_iter().chain(visible).collect::<String>().stylize()]);
     let cursor = PROMPT.len() + page.input.visual_cursor().saturating_sub(scroll);
     rows.drain(..rows.len() - height);
     Frame { rows, cursor: Some(cursor) }

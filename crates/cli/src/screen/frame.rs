@@ -1,7 +1,8 @@
 //! The contents of a screen: rows of styled text.
 
 use crossterm::style::{Attribute, StyledContent, Stylize as _};
-use unicode_width::UnicodeWidthChar as _;
+use unicode_segmentation::UnicodeSegmentation as _;
+use unicode_width::UnicodeWidthStr as _;
 
 /// A text in one style.
 pub(crate) type Span = StyledContent<String>;
@@ -38,16 +39,18 @@ pub(super) fn clip(row: &Row, mut width: usize) -> impl Iterator<Item = Span> {
 /// characters are dropped, so no text can send commands to the terminal.
 fn take_columns(text: &str, free: &mut usize) -> String {
     let mut taken = String::new();
-    for (c, width) in text.chars().filter_map(|c| Some((c, c.width()?))) {
-        let Some(rest) = free.checked_sub(width) else { break };
+    for symbol in text.graphemes(true).filter(|it| !it.contains(char::is_control)) {
+        let Some(rest) = free.checked_sub(symbol.width()) else {
+            return taken + &" ".repeat(std::mem::take(free));
+        };
         *free = rest;
-        taken.push(c);
+        taken.push_str(symbol);
     }
     taken
 }
 
 #[test]
 fn text_is_fitted_by_columns() {
-    let fitted = [("a世界", 4), ("a\u{1b}\u{9b}\nb", 3), ("abc", 0)].map(|(text, n)| fit(text, n));
-    assert_eq!(fitted, ["a世 ", "ab ", ""]);
+    let fitted = [("a世界", 4), ("a\u{1b}\u{9b}\nb", 3), ("👍🏽bc", 3)].map(|(text, n)| fit(text, n));
+    assert_eq!(fitted, ["a世 ", "ab ", "👍🏽b"]);
 }

@@ -9,26 +9,11 @@ use crate::{
     },
 };
 use crossterm::style::Stylize as _;
-use std::ops::RangeInclusive;
 use unicode_width::UnicodeWidthStr as _;
 
-/// The header of a column, and the limits of its width.
-type Column = (&'static str, RangeInclusive<usize>);
-
-const MEMBERS: [Column; 5] = [
-    ("MEMBER", 8..=40),
-    ("STATE", 8..=8),
-    ("ROLE", 8..=8),
-    ("ADDRESS", 15..=47),
-    ("LOCKS", 5..=500),
-];
-const LOCKS: [Column; 5] = [
-    ("LOCK", 8..=40),
-    ("MEMBER", 8..=24),
-    ("FENCE", 16..=20),
-    ("GRANTS/S", 8..=10),
-    ("WAITING", 7..=500),
-];
+/// The headers of the tables. They are wide enough that usual changes move no column.
+const MEMBERS: [&str; 5] = ["MEMBER  ", "STATE   ", "ROLE    ", "ADDRESS ", "LOCKS"];
+const LOCKS: [&str; 5] = ["LOCK    ", "MEMBER  ", "FENCE           ", "GRANTS/S", "WAITING"];
 
 pub(super) struct Page {
     snapshot: Snapshot,
@@ -61,8 +46,8 @@ pub(super) fn draw(page: &Page, width: usize, height: usize) -> Frame {
     let order = format!("ordered messages: {position}, {rate}/s");
     let mut rows = vec![frame::title(&title(snapshot), width), vec![order.stylize()], Row::new()];
     let [members, locks] = heights(snapshot, height.saturating_sub(4));
-    rows.extend(table(MEMBERS, member_cells(snapshot), members));
-    rows.extend(table(LOCKS, lock_cells(&snapshot.locks, &page.rates), locks));
+    rows.extend(table(MEMBERS, member_cells(snapshot), width, members));
+    rows.extend(table(LOCKS, lock_cells(&snapshot.locks, &page.rates), width, locks));
     rows.resize(height, Row::new());
     if let Some(last) = rows.last_mut() {
         *last = vec![match &page.error {
@@ -83,20 +68,24 @@ fn heights(snapshot: &Snapshot, all: usize) -> [usize; 2] {
 
 /// Returns exactly `height` rows: the header, the first entries, and empty ones.
 fn table(
-    columns: [Column; 5],
+    header: [&str; 5],
     entries: impl Iterator<Item = [Span; 5]>,
+    width: usize,
     height: usize,
 ) -> Vec<Row> {
-    let header = columns.each_ref().map(|(name, _)| (*name).to_owned().bold());
+    let header = header.map(|name| name.to_owned().bold());
     let cells: Vec<_> = [header].into_iter().chain(entries).take(height).collect();
-    let mut rows = vec![Row::new(); height];
-    for (at, (_, limits)) in columns.iter().enumerate() {
-        let widest = cells.iter().map(|entry| entry[at].content().width()).max().unwrap_or(0);
-        let width = widest.clamp(*limits.start(), *limits.end());
-        for (row, entry) in rows.iter_mut().zip(&cells) {
-            row.push(Span::new(*entry[at].style(), fit(entry[at].content(), width) + " "));
-        }
+    let widest = |at: usize| cells.iter().map(|entry| entry[at].content().width()).max();
+    let mut widths = [0, 1, 2, 3, 4].map(|at| widest(at).unwrap_or(0));
+    // The widest columns shrink until all fit, with a space between them.
+    while widths.iter().sum::<usize>() > width.saturating_sub(widths.len() - 1) {
+        *widths.iter_mut().max().expect("there are columns") -= 1;
     }
+    let cell =
+        |(cell, width): (&Span, usize)| Span::new(*cell.style(), fit(cell.content(), width) + " ");
+    let mut rows: Vec<Row> =
+        cells.iter().map(|it| it.iter().zip(widths).map(cell).collect()).collect();
+    rows.resize(height, Row::new());
     rows
 }
 
@@ -215,6 +204,8 @@ mod tests {
         let rows = drawn(&page, 80, 24);
         assert_eq!(rows[8], format!("nightly web1 {} - 2 here, web2", 3_u64 << 40));
         assert_eq!(rows[23], "reconnecting: it has ended");
+        page.snapshot.locks[0].lock = "long".repeat(30);
+        assert!(drawn(&page, 80, 24)[8].ends_with(" - 2 here, web2"));
         for (width, height) in [(1, 1), (3, 2), (10, 5), (200, 60)] {
             assert_eq!(drawn(&page, width, height).len(), height);
         }
