@@ -7,7 +7,7 @@ use crate::harness::{
     Group,
     proxy::{dial, serve},
 };
-use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint};
+use prost::encoding::{self, WireType, decode_key, decode_varint, encode_key};
 use protox::prost_reflect::{DescriptorPool, DynamicMessage, Kind, MessageDescriptor};
 use std::{
     io::{self, Read, Write},
@@ -64,7 +64,7 @@ impl Translator {
         let mut bytes = self.extend(&self.message(kind), &bytes);
         if kind == "Frame" {
             // An unknown kind of message.
-            put_bytes(&mut bytes, 1, &unknown_fields());
+            encoding::bytes::encode(1, &unknown_fields(), &mut bytes);
         }
         bytes
     }
@@ -87,20 +87,17 @@ impl Translator {
                 extended.extend_from_slice(value);
                 continue;
             }
-            let inner = match message.get_field(field).unwrap().kind() {
-                Kind::Message(inner) => Some(inner),
+            let value = match message.get_field(field).unwrap().kind() {
+                Kind::Message(inner) => self.extend(&inner, value),
                 // A frame contains encoded messages.
-                _ if message.name() == "Frame" => Some(self.message("Message")),
-                _ => None,
+                _ if message.name() == "Frame" => self.extend(&self.message("Message"), value),
+                _ => value.to_vec(),
             };
-            match inner {
-                Some(inner) => put_bytes(&mut extended, field, &self.extend(&inner, value)),
-                None => put_bytes(&mut extended, field, value),
-            }
+            encoding::bytes::encode(field, &value, &mut extended);
         }
         // The last value of a field counts. The oldest supported version stays the same.
         if let Some(newest) = message.fields().find(|field| field.name() == "newest") {
-            put_number(&mut extended, newest.number(), NEXT_VERSION);
+            encoding::uint64::encode(newest.number(), &NEXT_VERSION, &mut extended);
         }
         extended.extend(unknown_fields());
         extended
@@ -110,20 +107,9 @@ impl Translator {
 /// Two fields that only the future version knows.
 fn unknown_fields() -> Vec<u8> {
     let mut fields = Vec::new();
-    put_number(&mut fields, NEXT_FIELD, 7);
-    put_bytes(&mut fields, NEXT_FIELD + 1, b"something new");
+    encoding::uint64::encode(NEXT_FIELD, &7, &mut fields);
+    encoding::bytes::encode(NEXT_FIELD + 1, &b"something new".to_vec(), &mut fields);
     fields
-}
-
-fn put_number(bytes: &mut Vec<u8>, field: u32, number: u64) {
-    encode_key(field, WireType::Varint, bytes);
-    encode_varint(number, bytes);
-}
-
-fn put_bytes(bytes: &mut Vec<u8>, field: u32, value: &[u8]) {
-    encode_key(field, WireType::LengthDelimited, bytes);
-    encode_varint(value.len() as u64, bytes);
-    bytes.extend_from_slice(value);
 }
 
 /// Starts a proxy in front of an agent, and returns its address.
