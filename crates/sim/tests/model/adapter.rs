@@ -140,7 +140,7 @@ pub(crate) struct State {
 }
 
 /// A message on the network, with the positions of its nodes.
-#[derive(Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Packet {
     pub(crate) from: usize,
     pub(crate) to: usize,

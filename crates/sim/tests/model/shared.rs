@@ -9,31 +9,22 @@ use std::{
 };
 
 /// A shared value with a precomputed hash, because the checker mostly compares and hashes states.
+#[derive(Clone, PartialEq)]
 pub(crate) struct Shared<T>(Arc<(u64, T)>);
 
-impl<T: Hash> Shared<T> {
+impl<T: Clone + Hash + PartialEq> Shared<T> {
     pub(crate) fn new(value: T) -> Self {
         Self(Arc::new((digest(&value), value)))
     }
-}
 
-impl<T: Hash + PartialEq> Shared<T> {
     /// Returns `value`, or this shared value if both are equal.
     pub(crate) fn with(&self, value: T) -> Self {
         if value == **self { self.clone() } else { Self::new(value) }
     }
-}
 
-impl<T> Shared<T> {
     /// Returns the hash of the value.
     pub(crate) fn digest(&self) -> u64 {
         self.0.0
-    }
-}
-
-impl<T> Clone for Shared<T> {
-    fn clone(&self) -> Self {
-        Self(self.0.clone())
     }
 }
 
@@ -47,13 +38,7 @@ impl<T> Deref for Shared<T> {
 
 impl<T> Hash for Shared<T> {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        state.write_u64(self.digest());
-    }
-}
-
-impl<T: PartialEq> PartialEq for Shared<T> {
-    fn eq(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.0, &other.0) || *self.0 == *other.0
+        state.write_u64(self.0.0);
     }
 }
 
