@@ -5,7 +5,7 @@ use roundelay_core::Name;
 use roundelay_sim::trace::{self, StepText};
 use stateright::{Checker, HasDiscoveries, Model};
 use std::{
-    fmt,
+    fmt::Write as _,
     sync::atomic::{AtomicUsize, Ordering},
     time::Instant,
 };
@@ -38,8 +38,8 @@ pub(crate) fn explore(name: &str, setup: &Setup, steps: usize) -> bool {
         "{name:<44} {states:>8} states, {transitions:>9} transitions, depth {depth:>2}, {end:<9}, \
          {seconds:>5.1} s, {total:>9} so far"
     );
-    if let Some(counterexample) = counterexample(&checker) {
-        panic!("{name}: these steps violate an invariant:\n{counterexample}");
+    if let Some(Counterexample { text, .. }) = counterexample(&checker) {
+        panic!("{name}: these steps violate an invariant:\n{text}");
     }
     let reached = checker.discoveries();
     for (goal, _) in &setup.goals {
@@ -54,11 +54,11 @@ pub(crate) fn find_violation(name: &str, setup: &Setup) -> &'static str {
     let within = |steps| counterexample(&search(setup, steps));
     let mut shortest = within(STEPS_MAX).unwrap_or_else(|| panic!("{name}: not found"));
     // The first violation may not have the shortest path, since the checker does not stop at once.
-    while let Some(shorter) = within(shortest.steps.len() - 1) {
+    while let Some(shorter) = within(shortest.steps - 1) {
         shortest = shorter;
     }
-    let (invariant, steps) = (shortest.invariant, shortest.steps.len());
-    println!("{name}: {invariant} is violated in {steps} steps:\n{shortest}");
+    let Counterexample { invariant, steps, text } = shortest;
+    println!("{name}: {invariant} is violated in {steps} steps:\n{text}");
     invariant
 }
 
@@ -78,35 +78,26 @@ fn search(setup: &Setup, steps: usize) -> impl Checker<SmallGroup> {
 /// A violated invariant.
 struct Counterexample {
     invariant: &'static str,
-    /// A description of each step.
-    steps: Vec<String>,
-    violation: String,
-}
-
-impl fmt::Display for Counterexample {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (number, step) in (1..).zip(&self.steps) {
-            writeln!(f, "{number:>4}  {step}")?;
-        }
-        write!(f, "      {}", self.violation)
-    }
+    steps: usize,
+    /// A line for each step, and one for the violation.
+    text: String,
 }
 
 /// Describes the steps to a violation, if the checker has found one.
 fn counterexample(checker: &impl Checker<SmallGroup>) -> Option<Counterexample> {
     let (group, actions) = (checker.model(), checker.discovery(INVARIANTS)?.into_actions());
     let mut state = group.init_states().remove(0);
-    let mut steps = Vec::new();
-    for action in actions {
-        steps.push(describe(group, &state, &action));
+    let (steps, mut text) = (actions.len(), String::new());
+    for (number, action) in (1..).zip(actions) {
+        let _ = writeln!(text, "{number:>4}  {}", describe(group, &state, &action));
         state = group.apply(state, [action]);
     }
     let violation = state.violation.expect("these steps violate an invariant");
     // Ids are hashes, so names replace them.
     let with_name = |text: String, name: &Name| text.replace(&name.id().to_string(), name.as_str());
-    let text = format!("{}: {}", violation.node, violation.what);
-    let text = group.names.iter().fold(text, with_name);
-    Some(Counterexample { invariant: violation.invariant, steps, violation: text })
+    let last = format!("      {}: {}", violation.node, violation.what);
+    text += &group.names.iter().fold(last, with_name);
+    Some(Counterexample { invariant: violation.invariant, steps, text })
 }
 
 /// Describes a step in the words of a trace.
