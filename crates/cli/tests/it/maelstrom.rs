@@ -111,7 +111,7 @@ fn use_map(bench: &mut Bench, steps: u64, pause: Duration, faults: impl Fn(u64) 
         bench.run(pause);
     }
     bench.faults = Faults::default();
-    bench.wait(|bench| bench.operations.iter().all(|op| op.answer.is_some()));
+    bench.wait_answers(0);
     assert!(is_linearizable(&bench.operations[3..]), "{:#?}", bench.operations);
 }
 

@@ -49,7 +49,7 @@ fn broadcast_cost() {
     let cost = bench.carried as f64 / operations as f64;
     let last: Vec<usize> =
         (0..NODES).map(|node| bench.request(node, json!({"type": "read"}))).collect();
-    bench.wait(|bench| last.iter().all(|id| bench.operations[*id].answer.is_some()));
+    bench.wait_answers(last[0]);
 
     let times = times_until_stable(&bench);
     let at = |share: f64| times[((times.len() - 1) as f64 * share) as usize].as_millis();

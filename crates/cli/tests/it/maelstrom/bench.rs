@@ -86,9 +86,8 @@ impl Bench {
         for (node, name) in names.iter().enumerate() {
             self.request(node, json!({"type": "init", "node_id": name, "node_ids": names}));
         }
-        let all = 0..names.len();
-        self.wait(|bench| all.clone().all(|id| bench.operations[id].answer.is_some()));
-        assert!(all.clone().all(|id| self.reply(id)["type"] == "init_ok"));
+        self.wait_answers(0);
+        assert!((0..names.len()).all(|id| self.reply(id)["type"] == "init_ok"));
     }
 
     /// Sends a request to a node and returns its id.
@@ -104,7 +103,7 @@ impl Bench {
     /// Sends a request and waits for the answer.
     pub(crate) fn call(&mut self, node: usize, body: Value) -> Value {
         let id = self.request(node, body);
-        self.wait(|bench| bench.operations[id].answer.is_some());
+        self.wait_answers(id);
         self.reply(id).clone()
     }
 
@@ -113,10 +112,10 @@ impl Bench {
         &self.operations[id].answer.as_ref().expect("the answer has arrived").1
     }
 
-    /// Carries messages until a condition holds.
-    pub(crate) fn wait(&mut self, mut holds: impl FnMut(&Self) -> bool) {
+    /// Carries messages until the request `first` and all later ones are answered.
+    pub(crate) fn wait_answers(&mut self, first: usize) {
         let start = Instant::now();
-        while !holds(self) {
+        while self.operations[first..].iter().any(|operation| operation.answer.is_none()) {
             assert!(start.elapsed() < SOON, "timed out: {:?}", self.operations.last());
             self.run(ms(2));
         }
