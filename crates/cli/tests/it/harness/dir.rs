@@ -99,8 +99,7 @@ impl Dir {
 
     /// Starts one node with JSON output, and waits until it is ready.
     pub(crate) fn start_node(&self, line: &str) -> Process {
-        let mut node = self.start(&format!("{line} --output json"));
-        node.wait_for("ready");
+        let [node] = self.start_nodes([line], str::to_owned);
         node
     }
 

@@ -1,7 +1,7 @@
 //! Subscribers continue where they stopped.
 
 use super::{agents, numbers};
-use crate::harness::{Group, Process, ms, secs, setting, wait_until};
+use crate::harness::{Group, Process, all_receive, ms, secs, setting, wait_until};
 use rand_core::{Rng as _, SeedableRng as _};
 use roundelay_core::Rng;
 use std::{thread, time::Instant};
@@ -20,9 +20,7 @@ fn readers_survive_agent_restart() {
     let lines = ["subscribe news --fifo --since 1h", "deliveries --from 1"];
     let mut readers = lines.map(|line| group.spawn(1, &format!("{line} --output json")));
     write(&group, "one");
-    for reader in &mut readers {
-        reader.find_message("one");
-    }
+    all_receive(&mut readers, "one");
     group.kill(&[1]);
     write(&group, "two");
     group.observe(1);
