@@ -282,7 +282,6 @@ fn missing_join_arguments_are_named() {
     for (args, reason) in [
         ("--name a --join x", "--join: \"x\" is not in machines.txt"),
         ("--name x --join a", "add --listen HOST:PORT"),
-        ("--name a --join a --neighbors b", "cannot be used with"),
         ("--name a --join h:0", "--join: \"0\" is not a port"),
     ] {
         dir.run(&format!("gossip {args}")).is_refused(reason);

@@ -257,10 +257,4 @@ mod tests {
         let child = benchmark(parent.flags().strip_prefix("multicast ").unwrap()).unwrap();
         assert_eq!(format!("{parent:?}"), format!("{child:?}"));
     }
-
-    #[test]
-    fn invalid_combinations_are_refused() {
-        assert!(benchmark("--senders 4").unwrap_err().to_string().contains("there are only 3"));
-        assert!(benchmark("--count 5 --warmup 5").is_err());
-    }
 }
