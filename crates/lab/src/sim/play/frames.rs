@@ -6,7 +6,7 @@ use roundelay_core::{
     id::{Name, NodeId},
     multicast,
     node::{self, Node},
-    protocol::{Effect, Input},
+    protocol::Input,
     time::Time,
 };
 use roundelay_sim::{
@@ -115,10 +115,8 @@ impl Recorder<'_> {
             return;
         }
         let mut update = Update { node: self.name(step.node), ..Update::default() };
-        for effect in step.effects {
-            if let Effect::Emit(event) = effect {
-                self.add_event(event, step.machine, &mut update);
-            }
+        for event in step.events() {
+            self.add_event(event, step.machine, &mut update);
         }
         let state = State::new(step.machine.status(), step.machine.view(), |id| self.name(*id));
         if self.last.get(&step.node) != Some(&state) {

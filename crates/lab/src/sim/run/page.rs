@@ -60,20 +60,18 @@ impl<'a> Recorder<'a> {
             }
         }
         let mut is_shown = matches!(step.input, Input::Command(_) | Input::Start(_));
-        let mut has_event = false;
+        let has_event = step.events().next().is_some();
         for effect in step.effects {
-            match effect {
-                Effect::Send { to, message } if !is_background(message, self.scenario, false) => {
-                    for peer in to.peers() {
-                        let (from, to) = (step.node, *peer);
-                        let in_flight = self.in_flight.entry(message_key(from, to, message));
-                        in_flight.or_default().push_back(self.arrows.len());
-                        self.arrows.push(Arrow { line, from, to, arrived: None });
-                    }
-                    is_shown = true;
+            if let Effect::Send { to, message } = effect
+                && !is_background(message, self.scenario, false)
+            {
+                for peer in to.peers() {
+                    let (from, to) = (step.node, *peer);
+                    let in_flight = self.in_flight.entry(message_key(from, to, message));
+                    in_flight.or_default().push_back(self.arrows.len());
+                    self.arrows.push(Arrow { line, from, to, arrived: None });
                 }
-                Effect::Emit(_) => has_event = true,
-                _ => {}
+                is_shown = true;
             }
         }
         if is_shown || has_event || step.ended.is_some() {
