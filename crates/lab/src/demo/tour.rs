@@ -65,11 +65,7 @@ fn read_enter() -> mpsc::Receiver<()> {
     let (sender, presses) = mpsc::channel(1);
     // The thread ends with the process.
     thread::spawn(move || {
-        for _ in io::stdin().lines().map_while(Result::ok) {
-            if sender.blocking_send(()).is_err() {
-                return;
-            }
-        }
+        io::stdin().lines().map_while(Result::ok).try_for_each(|_| sender.blocking_send(()))
     });
     presses
 }
