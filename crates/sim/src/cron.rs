@@ -1,5 +1,6 @@
 //! A simulated application that runs a job once per period.
 
+use crate::work::{acquire, unlock};
 use core::time::Duration;
 use roundelay_core::{
     Name,
@@ -21,8 +22,7 @@ impl Cron {
     /// Plans a call, and returns its first command.
     pub(crate) fn call(&mut self, ticket: Ticket, time: Time, work: Duration) -> Command {
         self.0.insert(ticket, (time, work));
-        let (lock, access, wait) = (lock(), Access::Exclusive, Wait::Queue);
-        Command::Lock(tokenring::Command::Lock { lock, ticket, access, wait })
+        acquire(lock(), ticket, Access::Exclusive, Wait::Queue)
     }
 
     /// Returns the next command with its delay, if the event concerns a call.
@@ -51,8 +51,7 @@ impl Cron {
             }
             Event::Jobs(Answered { ticket, .. }) => {
                 self.0.remove(&ticket)?;
-                let unlock = tokenring::Command::Unlock { lock: lock(), ticket };
-                Some((Duration::ZERO, Command::Lock(unlock)))
+                Some((Duration::ZERO, unlock(lock(), ticket)))
             }
             _ => None,
         }

@@ -176,12 +176,10 @@ impl Application {
             Task::Nothing => return,
             Task::Lock(lock, access, wait, keep) => {
                 self.keeps.insert(ticket, keep);
-                Command::Lock(tokenring::Command::Lock { lock, ticket, access, wait })
+                acquire(lock, ticket, access, wait)
             }
             Task::LockUntil(lock, access, until) => {
-                let wait = Wait::Queue;
-                let ask = tokenring::Command::Lock { lock: lock.clone(), ticket, access, wait };
-                agenda.push((after, Command::Lock(ask)));
+                agenda.push((after, acquire(lock.clone(), ticket, access, Wait::Queue)));
                 return agenda.push((after + until, unlock(lock, ticket)));
             }
             Task::Job(work) => self.cron.call(ticket, self.now + after, work),
@@ -219,6 +217,10 @@ impl Application {
         });
         text.into()
     }
+}
+
+pub(crate) fn acquire(lock: LockName, ticket: u64, access: Access, wait: Wait) -> Command {
+    Command::Lock(tokenring::Command::Lock { lock, ticket, access, wait })
 }
 
 pub(crate) fn unlock(lock: LockName, ticket: u64) -> Command {

@@ -86,11 +86,10 @@ fn answer(event: &node::Event) -> Option<(Request, Stage, Stage)> {
 #[cfg(test)]
 mod tests {
     use super::{super::testing::*, *};
-    use roundelay_core::tokenring::{Access, Command, Event, Refusal, Wait};
+    use roundelay_core::tokenring::{Access, Event, Refusal, Wait};
 
     fn asks(ticket: u64) -> Line {
-        let (lock, access, wait) = (lock("a"), Access::Exclusive, Wait::Queue);
-        command(node::Command::Lock(Command::Lock { lock, ticket, access, wait }))
+        command(crate::work::acquire(lock("a"), ticket, Access::Exclusive, Wait::Queue))
     }
 
     fn cancelled(ticket: u64) -> Line {

@@ -15,7 +15,7 @@ use crate::{
     scenario::Scenario,
     sim::{Disk, Simulator, Step},
     system::SystemUnderTest,
-    work::{Application, Plan, unlock},
+    work::{Application, Plan, acquire, unlock},
 };
 use core::time::Duration;
 use ledger::Ledger;
@@ -302,10 +302,8 @@ impl<'a, P: SystemUnderTest> Operator<'a, P> {
 
     fn lock(&mut self, node: NodeId) {
         self.ticket += 1;
-        let (lock, ticket) = (LockName::default_lock(), self.ticket);
-        let (access, wait) = (Access::Exclusive, Wait::Queue);
-        let command = tokenring::Command::Lock { lock, ticket, access, wait };
-        self.sim.command(node, Command::Lock(command));
+        let lock = LockName::default_lock();
+        self.sim.command(node, acquire(lock, self.ticket, Access::Exclusive, Wait::Queue));
     }
 
     /// Returns whether the condition came true within the patience of the scenario.

@@ -15,7 +15,7 @@ use crate::{
     scenario::closed_ring,
     sim::{Clock, Settings, Simulator},
     words::NodeNames as _,
-    work::unlock,
+    work::{acquire, unlock},
 };
 use core::{cell::RefCell, fmt::Write as _, time::Duration};
 use roundelay_core::{
@@ -243,8 +243,7 @@ impl<'a> Play<'a> {
             Command::Lock(lock, access, wait, keep) => {
                 self.tickets.insert((node, lock.clone()), ticket);
                 self.keeps.extend(keep.map(|span| (ticket, span)));
-                let (lock, access, wait) = (lock.clone(), *access, *wait);
-                node::Command::Lock(tokenring::Command::Lock { lock, ticket, access, wait })
+                acquire(lock.clone(), ticket, *access, *wait)
             }
             Command::Unlock(lock) => {
                 let why = Stop::Impossible("a node cannot unlock a lock that it has not requested");
