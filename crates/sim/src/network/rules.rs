@@ -91,10 +91,8 @@ impl<M> Rule<M> {
     }
 
     pub(crate) fn cut(Cut { from, to, since, until }: Cut) -> Self {
-        Self::new(Some(Fault::Cut), move |packet, _| {
-            drop_if((packet.from, packet.to) == (from, to))
-        })
-        .during(since..until)
+        let path = Path { from: Some(from), to: Some(to) };
+        Self::on_path(Fault::Cut, path, |_| Verdict::Drop).during(since..until)
     }
 
     pub(crate) fn partition(Partition { shape, since, until }: Partition) -> Self {
