@@ -7,7 +7,7 @@ use crate::{
     sim::{Reading, Step},
     system::SystemUnderTest,
 };
-use core::hash::{Hash, Hasher};
+use core::hash::{BuildHasher as _, BuildHasherDefault, Hash};
 use roundelay_core::{
     id::{Name, NodeId},
     multicast::{Line, LogEntry},
@@ -327,9 +327,7 @@ impl<P: SystemUnderTest, R: Read> RecordedInstance<P, R> {
 }
 
 fn hash(what: &impl Hash) -> u64 {
-    let mut hasher = TraceHasher::default();
-    what.hash(&mut hasher);
-    hasher.finish()
+    BuildHasherDefault::<TraceHasher>::new().hash_one(what)
 }
 
 /// Creates the invariants for nodes with these settings.
