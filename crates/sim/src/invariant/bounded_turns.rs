@@ -129,7 +129,7 @@ mod tests {
 
     /// Node 1 is in a view of three, reaches both others, and gets a token that node 3 requests.
     fn start(turn: usize, mode: Mode) -> History<BoundedTurns> {
-        let pass = sends_token(1, "default", 1, [1, 1, 1], [0, 1, 0]);
+        let pass = sends_token(1, "default", [1, 1, 1], [0, 1, 0]);
         History::of(BoundedTurns::new(turn)).connected(mode).allows(&[(2, pass)])
     }
 
@@ -141,8 +141,8 @@ mod tests {
     fn each_visit_has_one_turn() {
         let after_turn = start(3, Mode::Rest).allows(&grants(3));
         after_turn.rejects(&grants(1), "4 times");
-        let away = sends_token(3, "default", 1, [2, 1, 1], [1, 1, 0]);
-        let back = sends_token(1, "default", 1, [2, 2, 1], [1, 1, 1]);
+        let away = sends_token(3, "default", [2, 1, 1], [1, 1, 0]);
+        let back = sends_token(1, "default", [2, 2, 1], [1, 1, 1]);
         after_turn.allows(&[(1, away), (3, back)]).allows(&grants(3));
     }
 

@@ -137,7 +137,7 @@ mod tests {
     }
 
     fn sends_pass(to: u64, name: &str) -> Line {
-        sends_token(to, name, 1, [0; 3], [0; 3])
+        sends_token(to, name, [0; 3], [0; 3])
     }
 
     fn receives_pass(from: u64) -> Line {

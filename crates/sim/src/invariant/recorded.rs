@@ -146,7 +146,7 @@ mod tests {
 
     /// Node 1 or 2 passes the token to the other.
     fn passes(n: u64, wanted: [u64; 3], served: [u64; 3]) -> (u64, Line) {
-        (n, sends_token(3 - n, "a", 1, wanted, served))
+        (n, sends_token(3 - n, "a", wanted, served))
     }
 
     #[test]

@@ -99,7 +99,7 @@ mod tests {
     }
 
     fn passes(to: u64, wanted: [u64; 3], served: [u64; 3]) -> [(u64, Line); 1] {
-        [(1, sends_token(to, "default", 1, wanted, served))]
+        [(1, sends_token(to, "default", wanted, served))]
     }
 
     #[test]
@@ -109,7 +109,7 @@ mod tests {
         let to_node_2 = |at: usize, wanted| {
             let mut names = (0..99).map(|k| format!("l{k}"));
             let name = names.find(|name| home(&first_view(3), &lock(name)) == at).unwrap();
-            [(1, sends_token(2, &name, 1, wanted, [0; 3]))]
+            [(1, sends_token(2, &name, wanted, [0; 3]))]
         };
         idle.allows(&to_node_2(1, [0; 3]));
         idle.rejects(&to_node_2(1, [0, 0, 1]), "not to");

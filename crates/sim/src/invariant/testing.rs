@@ -256,16 +256,10 @@ pub(super) fn requests_lock(to: u64) -> Line {
 }
 
 /// Sends the token of lock `name` to node `to`, with these vectors for nodes 1 to 3.
-pub(super) fn sends_token(
-    to: u64,
-    name: &str,
-    number: u64,
-    wanted: [u64; 3],
-    served: [u64; 3],
-) -> Line {
+pub(super) fn sends_token(to: u64, name: &str, wanted: [u64; 3], served: [u64; 3]) -> Line {
     let (wanted, served, kind, taken) = (wanted.into(), served.into(), Kind::Plain, Vec::new());
     let token = Token { sequence: 1, hops: 0, wanted, served, fresh: false, kind, taken };
-    sends_lock(to, tokenring::Body::Pass { number, lock: lock(name), token })
+    sends_lock(to, tokenring::Body::Pass { number: 1, lock: lock(name), token })
 }
 
 // The total order.
