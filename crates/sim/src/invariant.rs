@@ -39,7 +39,7 @@ mod recorded;
 mod ring_order;
 mod rumors_in_order;
 #[cfg(test)]
-mod testing;
+pub(crate) mod testing;
 mod true_digests;
 mod true_reach;
 mod true_receipts;

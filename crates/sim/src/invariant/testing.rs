@@ -192,7 +192,7 @@ pub(super) fn value_of(view: View) -> Value {
 }
 
 /// Returns the record of a member of group 1, in a first view of three.
-pub(super) fn record() -> Record {
+pub(crate) fn record() -> Record {
     Record::of(1, [InstanceId(1)].into(), value_of(first_view(3)))
 }
 

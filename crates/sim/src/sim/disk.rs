@@ -89,7 +89,7 @@ impl Disk {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sim::tests::{entry, record};
+    use crate::{invariant::testing::record, sim::tests::entry};
 
     fn numbers(disk: &Disk) -> Vec<u64> {
         disk.log.iter().map(|entry| entry.number).collect()

@@ -5,11 +5,12 @@ mod durability;
 use super::*;
 use crate::{
     dice::ms,
+    invariant::testing::record,
     network::{Jam, Path, Rule},
 };
 use roundelay_core::{
     multicast::{Line, LogEntry},
-    view::{Record, Value},
+    view::Record,
 };
 use std::ops::RangeBounds;
 
@@ -71,14 +72,6 @@ impl Protocol for Counter {
 
 pub(super) fn entry(number: u64) -> LogEntry {
     LogEntry { number, line: Line::Unlogged }
-}
-
-pub(super) fn record() -> Record {
-    let mode = roundelay_core::tokenring::Mode::Rest;
-    let lease = Duration::from_secs(1);
-    let view = roundelay_core::View { number: 1, members: [].into(), ring: [].into(), mode, lease };
-    let installed = Value::first(view, 0);
-    Record::of(7, [roundelay_core::id::InstanceId(1)].into(), installed)
 }
 
 pub(crate) fn id(n: u64) -> NodeId {
