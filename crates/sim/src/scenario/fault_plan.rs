@@ -113,7 +113,12 @@ impl FaultPlan {
             fault_plan.draw_outages(dice, nodes, fault_time, crashes_max);
         }
         if dice.chance(200) {
-            fault_plan.bursts = Some(draw_bursts(dice));
+            // Anything from rare, long bursts to frequent, short ones.
+            fault_plan.bursts = Some(Bursts {
+                begin: dice.pick(&[2, 10, 50]),
+                end: dice.pick(&[20, 100, 300]),
+                loss: dice.pick(&[500, 900, 1000]),
+            });
         }
         if dice.chance(200) && nodes.len() > 1 {
             fault_plan.draw_splits(dice, nodes, fault_time);
@@ -309,15 +314,6 @@ impl FaultPlan {
             let (span, keeps_disk) = (dice.span(ms(1), fault_time), dice.chance(700));
             self.outages.push(Outage { node, at, crash_point, span, keeps_disk });
         }
-    }
-}
-
-/// Draws anything from rare, long bursts to frequent, short ones.
-fn draw_bursts(dice: &mut Dice) -> Bursts {
-    Bursts {
-        begin: dice.pick(&[2, 10, 50]),
-        end: dice.pick(&[20, 100, 300]),
-        loss: dice.pick(&[500, 900, 1000]),
     }
 }
 
