@@ -78,11 +78,10 @@ impl Promise {
             return Ok(());
         }
         let clock = self.clock;
-        if time <= clock {
-            return Err(format!(
-                "sends number {sequence} with time {time}, but has promised a time after {clock}"
-            ));
-        }
+        ensure!(
+            time > clock,
+            "sends number {sequence} with time {time}, but has promised a time after {clock}"
+        );
         self.clock = time;
         self.times.push(time);
         Ok(())

@@ -41,12 +41,11 @@ impl Invariant for TrueReceipts {
         }
         for (sender, received) in received.iter().enumerate() {
             let arrived = arrivals.of(message.view, member, sender);
-            if *received > arrived {
-                return Err(format!(
-                    "claims that member {member} has {received} messages of member {sender}, \
-                     but only {arrived} arrived"
-                ));
-            }
+            ensure!(
+                *received <= arrived,
+                "claims that member {member} has {received} messages of member {sender}, \
+                 but only {arrived} arrived"
+            );
         }
         Ok(())
     }
