@@ -141,10 +141,8 @@ fn delegates_cover_all_members_once() {
     }
 
     let mut uncovered: BTreeSet<NodeId> = (1..300).map(peer).collect();
-    for effect in node.publish(HELLO) {
-        let Effect::Send { to, message: Message::Delegated { level, .. } } = effect else {
-            continue;
-        };
+    for (to, message) in messages(node.publish(HELLO)) {
+        let Message::Delegated { level, .. } = message else { continue };
         for to in to.peers() {
             let before = uncovered.len();
             uncovered.retain(|id| (id.raw() ^ to.raw()).leading_zeros() < 2 * u32::from(level));

@@ -3,7 +3,6 @@
 
 use super::*;
 use crate::multicast::Refusal;
-use alloc::collections::BTreeSet;
 
 /// Every second node collects the clocks for its messages (T11).
 fn settings(i: usize, n: usize, instance: u64) -> Config {
