@@ -1,7 +1,7 @@
 //! Draws a chat.
 
 use super::page::Page;
-use crate::screen::frame::{Frame, Row, title};
+use crate::screen::frame::{Frame, Row, fit};
 use crossterm::style::Stylize as _;
 use unicode_segmentation::UnicodeSegmentation as _;
 use unicode_width::UnicodeWidthStr as _;
@@ -12,7 +12,7 @@ const FIXED_ROWS: usize = 3;
 
 pub(super) fn draw(page: &mut Page, width: usize, height: usize) -> Frame {
     page.size = (width, height.saturating_sub(FIXED_ROWS));
-    let mut rows = vec![title(&page.presence(), width)];
+    let mut rows = vec![vec![fit(&page.presence(), width).reverse()]];
     rows.extend(page.conversation.visible(width, page.size.1));
     rows.resize(1 + page.size.1, Row::new());
 

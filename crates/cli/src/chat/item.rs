@@ -1,6 +1,6 @@
 //! The items of a conversation, and their rows on the screen.
 
-use crate::screen::frame::{Row, with_attribute};
+use crate::screen::frame::Row;
 use crossterm::style::{Attribute, Color, Stylize as _};
 
 /// The colors of names. No information is conveyed by color alone.
@@ -67,7 +67,8 @@ pub(super) fn pending_rows(text: &str, width: usize) -> Vec<Row> {
 }
 
 fn styled(rows: Vec<Row>, attribute: Attribute) -> Vec<Row> {
-    rows.into_iter().map(|row| with_attribute(row, attribute)).collect()
+    let style = |row: Row| row.into_iter().map(|span| span.attribute(attribute)).collect();
+    rows.into_iter().map(style).collect()
 }
 
 /// Wraps a text behind a margin into at least one row.

@@ -1,6 +1,6 @@
 //! The contents of a screen: rows of styled text.
 
-use crossterm::style::{Attribute, StyledContent, Stylize as _};
+use crossterm::style::StyledContent;
 use unicode_segmentation::UnicodeSegmentation as _;
 use unicode_width::UnicodeWidthStr as _;
 
@@ -14,15 +14,6 @@ pub(crate) struct Frame {
     pub(crate) rows: Vec<Row>,
     /// The column of the cursor in the last row, if it is visible.
     pub(crate) cursor: Option<usize>,
-}
-
-/// The first row of a screen, in reverse video across the whole width.
-pub(crate) fn title(text: &str, width: usize) -> Row {
-    vec![fit(text, width).reverse()]
-}
-
-pub(crate) fn with_attribute(row: Row, attribute: Attribute) -> Row {
-    row.into_iter().map(|span| span.attribute(attribute)).collect()
 }
 
 /// Cuts or pads a text to exactly this number of columns.

@@ -4,7 +4,7 @@ use super::snapshot::{Rates, Snapshot};
 use crate::{
     output::{LockLine, PeerState, Role, grouped},
     screen::{
-        frame::{self, Frame, Row, Span, fit},
+        frame::{Frame, Row, Span, fit},
         list, sanitize,
     },
 };
@@ -44,7 +44,8 @@ pub(super) fn draw(page: &Page, width: usize, height: usize) -> Frame {
     let (position, rate) =
         (grouped(snapshot.status.position), rate(page.rates.deliveries.per_second));
     let order = format!("ordered messages: {position}, {rate}/s");
-    let mut rows = vec![frame::title(&title(snapshot), width), vec![order.stylize()], Row::new()];
+    let mut rows =
+        vec![vec![fit(&title(snapshot), width).reverse()], vec![order.stylize()], Row::new()];
     let [members, locks] = heights(snapshot, height.saturating_sub(4));
     rows.extend(table(MEMBERS, member_cells(snapshot), width, members));
     rows.extend(table(LOCKS, lock_cells(&snapshot.locks, &page.rates), width, locks));

@@ -338,7 +338,10 @@ impl Process {
             self.seen.extend(serde_json::from_str(&line).ok().map(|event| (at, event)));
             stdout.extend([&line, "\n"]);
         }
-        Ended { name: self.name.clone(), code, stdout, stderr: self.read_stderr() }
+        if let Some(reader) = self.stderr_reader.take() {
+            reader.join().unwrap();
+        }
+        Ended { name: self.name.clone(), code, stdout, stderr: self.stderr.lock().unwrap().clone() }
     }
 
     /// Writes this input, closes it, and waits for the exit.
@@ -364,13 +367,6 @@ impl Process {
         let event: Value = serde_json::from_str(&line).unwrap_or_default();
         assert!(event["event"].is_string(), "{}: {line:?} is not an event", self.name);
         &self.seen.push_mut((at, event)).1
-    }
-
-    fn read_stderr(&mut self) -> String {
-        if let Some(reader) = self.stderr_reader.take() {
-            reader.join().unwrap();
-        }
-        self.stderr.lock().unwrap().clone()
     }
 
     /// A field of `/proc/PID/status`, without its unit.
