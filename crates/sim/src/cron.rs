@@ -1,6 +1,5 @@
 //! A simulated application that runs a job once per period.
 
-use crate::work::{acquire, unlock};
 use core::time::Duration;
 use roundelay_core::{
     Name,
@@ -22,7 +21,8 @@ impl Cron {
     /// Plans a call, and returns its first command.
     pub(crate) fn call(&mut self, ticket: Ticket, time: Time, work: Duration) -> Command {
         self.0.insert(ticket, (time, work));
-        acquire(lock(), ticket, Access::Exclusive, Wait::Queue)
+        let (lock, access, wait) = (lock(), Access::Exclusive, Wait::Queue);
+        Command::Lock(tokenring::Command::Lock { lock, ticket, access, wait })
     }
 
     /// Returns the next command with its delay, if the event concerns a call.
@@ -51,7 +51,8 @@ impl Cron {
             }
             Event::Jobs(Answered { ticket, .. }) => {
                 self.0.remove(&ticket)?;
-                Some((Duration::ZERO, unlock(lock(), ticket)))
+                let unlock = tokenring::Command::Unlock { lock: lock(), ticket };
+                Some((Duration::ZERO, Command::Lock(unlock)))
             }
             _ => None,
         }
