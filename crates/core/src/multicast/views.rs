@@ -171,7 +171,8 @@ impl Membership {
         cx: &mut Cx<'_>,
     ) {
         self.wedge(cx);
-        if !self.can_end(&cut) {
+        // A member that has caught up beyond the cut knows that the view has ended before (V12).
+        if !self.can_end(&cut) || !cut.lost && self.order.position > cut.position {
             self.order.ignored.add();
             return;
         }

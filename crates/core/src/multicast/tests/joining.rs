@@ -173,6 +173,16 @@ fn early_messages_are_delivered_once() {
     assert_eq!(d.receive_in(2, 0, data(4, 4, "y")), [delivered(4, 4, 0, 4, "y")]);
 }
 
+/// Only members with old copies of their disks can propose such a cut (V12).
+#[test]
+fn cut_before_early_messages_is_ignored() {
+    let mut d = newcomer(&[0]);
+    d.receive_in(0, 0, chunk(1, 1..=3, 3));
+    join(&mut d);
+    d.command(Command::Wedge);
+    assert_eq!(d.gather(&cut(&[2, 0, 0], 2), &[]), []);
+}
+
 // ---- Sends of a removed member ----
 
 /// p1 was removed. One of its three messages is delivered, and a fourth one waits for room.
