@@ -4,7 +4,7 @@ pub(crate) mod frame;
 
 use crate::{args::Format, output};
 use crossterm::{
-    cursor::{Hide, MoveTo, Show},
+    cursor::{Hide, MoveTo, MoveToColumn, Show},
     event::{self, DisableBracketedPaste, EnableBracketedPaste, Event},
     execute, queue,
     style::PrintStyledContent,
@@ -13,12 +13,14 @@ use crossterm::{
         LeaveAlternateScreen,
     },
 };
-use frame::{Frame, Row, clip};
+use frame::{Frame, Row, Span, clip};
 use std::{
     io::{self, IsTerminal, Write as _},
     panic, thread,
 };
 use tokio::sync::mpsc::{Receiver, channel};
+use unicode_segmentation::UnicodeSegmentation as _;
+use unicode_width::UnicodeWidthStr as _;
 
 /// The number of keys that may wait while the screen is drawn.
 const EVENTS_MAX: usize = 1024;
@@ -67,7 +69,7 @@ impl Screen {
         for (y, row) in (0..height).zip(&rows) {
             if self.shown.get(usize::from(y)) != Some(row) {
                 queue!(bytes, MoveTo(0, y), Clear(ClearType::CurrentLine))?;
-                clip(row, width.into()).try_for_each(|it| queue!(bytes, PrintStyledContent(it)))?;
+                print(clip(row, width.into()), &mut bytes)?;
             }
         }
         if let Some(column) = cursor {
@@ -84,6 +86,18 @@ impl Screen {
         self.events.recv_many(&mut events, EVENTS_MAX).await;
         events
     }
+}
+
+/// Places each word by itself, because terminals disagree about the width of emoji.
+fn print(row: impl Iterator<Item = Span>, bytes: &mut Vec<u8>) -> io::Result<()> {
+    let mut column = 0;
+    for span in row {
+        for word in span.content().split_word_bounds() {
+            queue!(bytes, MoveToColumn(column), PrintStyledContent(span.style().apply(word)))?;
+            column += word.width() as u16;
+        }
+    }
+    Ok(())
 }
 
 /// Reads keys on a separate thread, because reading may never return after a terminal has

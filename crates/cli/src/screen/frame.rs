@@ -16,8 +16,11 @@ pub(crate) struct Frame {
     pub(crate) cursor: Option<usize>,
 }
 
-/// Cuts or pads a text to exactly this number of columns.
+/// Pads a text to exactly this number of columns, or shortens it with an ellipsis.
 pub(crate) fn fit(text: &str, mut width: usize) -> String {
+    if (1..text.width()).contains(&width) {
+        return take_columns(text, &mut (width - 1)) + "…";
+    }
     take_columns(text, &mut width) + &" ".repeat(width)
 }
 
@@ -42,6 +45,6 @@ fn take_columns(text: &str, free: &mut usize) -> String {
 
 #[test]
 fn text_is_fitted_by_columns() {
-    let fitted = [("a世界", 4), ("a\u{1b}\u{9b}\nb", 3), ("👍🏽bc", 3)].map(|(text, n)| fit(text, n));
-    assert_eq!(fitted, ["a世 ", "ab ", "👍🏽b"]);
+    let fitted = [("世界a", 4), ("a\u{1b}\u{9b}\nb", 5), ("👍🏽b", 3)].map(|(text, n)| fit(text, n));
+    assert_eq!(fitted, ["世 …", "ab   ", "👍🏽b"]);
 }
