@@ -187,7 +187,9 @@ fn describe_waiting(names: &[String], addresses: &[String]) -> String {
 }
 
 fn describe_queue(queue: &Queue) -> String {
-    let mut lines = vec![list(&queue.messages, "the queue is empty", describe_queued)];
+    let queued =
+        |it: &Queued| format!("time {}  {}: {}", it.time, escape(&it.sender), escape(&it.text));
+    let mut lines = vec![list(&queue.messages, "the queue is empty", queued)];
     if let (Some(name), Some(ms)) = (&queue.waiting_for, queue.waited_ms) {
         let (name, waited) = (escape(name), waited(ms));
         lines.push(format!("the first message has been waiting for {name} for {waited}"));
@@ -202,11 +204,6 @@ fn describe_queue(queue: &Queue) -> String {
         }
     }
     lines.join("\n")
-}
-
-fn describe_queued(message: &Queued) -> String {
-    let Queued { time, sender, text, .. } = message;
-    format!("time {time}  {}: {}", escape(sender), escape(text))
 }
 
 fn describe_peer(peer: &PeerLine) -> String {
