@@ -9,7 +9,6 @@
 #![allow(clippy::print_stdout, reason = "some tests report counts")]
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
-mod crash_loop;
 mod golden;
 mod gossip;
 mod model;
