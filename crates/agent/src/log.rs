@@ -85,12 +85,8 @@ fn variable(name: &str) -> Option<String> {
     env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-/// Refuses an invalid log level or filter.
-pub(crate) fn check(wanted: &str) -> Result<(), Usage> {
-    filter(Some(wanted)).map(drop)
-}
-
-fn filter(wanted: Option<&str>) -> Result<Targets, Usage> {
+/// Parses the wanted level or filter, or else that of the environment.
+pub(crate) fn filter(wanted: Option<&str>) -> Result<Targets, Usage> {
     let set = |name: &'static str| Some((name, variable(name)?));
     let wanted = wanted.map(|value| ("--log", value.to_owned()));
     let wanted = wanted.or_else(|| set("ROUNDELAY_LOG")).or_else(|| set("RUST_LOG"));
@@ -125,7 +121,9 @@ fn parse_targets(list: &str) -> Result<Targets, String> {
 
 #[test]
 fn filter_accepts_levels_and_modules() {
-    let filter = filter(Some("info, roundelay=,app[request{a=1,b=2}]=trace,")).unwrap();
-    assert_eq!(filter.to_string(), "roundelay=trace,info");
-    assert!(["roundelay=loud", "loud", "\"debug\"", "*"].iter().all(|it| check(it).is_err()));
+    let parsed = filter(Some("info, roundelay=,app[request{a=1,b=2}]=trace,")).unwrap();
+    assert_eq!(parsed.to_string(), "roundelay=trace,info");
+    for invalid in ["roundelay=loud", "loud", "\"debug\"", "*"] {
+        assert!(filter(Some(invalid)).is_err(), "{invalid}");
+    }
 }

@@ -11,7 +11,7 @@ use crate::{
     shutdown::Shutdown,
 };
 use anyhow::Context as _;
-use crossterm::event::{Event, KeyCode, KeyEventKind, KeyModifiers};
+use crossterm::event::{Event, KeyCode, KeyModifiers};
 use draw::Page;
 use snapshot::Snapshot;
 use std::{process::ExitCode, time::Duration};
@@ -78,12 +78,9 @@ async fn poll(target: &AgentTarget, connection: &mut Option<Agent>) -> anyhow::R
 }
 
 fn is_quit(event: &Event) -> bool {
-    let Event::Key(key) = event else { return false };
-    let control = key.modifiers.contains(KeyModifiers::CONTROL);
-    key.kind != KeyEventKind::Release
-        && match key.code {
-            KeyCode::Char('c' | 'd') => control,
-            KeyCode::Char('q') | KeyCode::Esc => true,
-            _ => false,
-        }
+    event.as_key_press_event().is_some_and(|key| match key.code {
+        KeyCode::Char('c' | 'd') => key.modifiers.contains(KeyModifiers::CONTROL),
+        KeyCode::Char('q') | KeyCode::Esc => true,
+        _ => false,
+    })
 }
