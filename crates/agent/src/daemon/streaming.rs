@@ -6,8 +6,11 @@ use super::{
     observer::{Upstream, relay_error},
 };
 use crate::api::{refused, unknown, v1};
+use bytes::Bytes;
 use futures_util::{
-    FutureExt as _, Stream, StreamExt as _, TryFutureExt as _, future::ready, stream,
+    FutureExt as _, Stream, StreamExt as _, TryFutureExt as _,
+    future::{Ready, ready},
+    stream,
 };
 use std::sync::Arc;
 use tokio::sync::mpsc;
@@ -60,25 +63,36 @@ pub(super) fn relay(
 ) -> impl Stream<Item = Result<Vec<u64>, Status>> {
     answer(|receipts| async move {
         while let Some(batch) = batches.message().await.map_err(unreadable)? {
-            let mut member = upstream.member()?;
-            let answers = member.send_stream(stream::iter([batch.clone()])).boxed().await;
-            if answers.as_ref().is_err_and(|error| error.code() == Code::Unimplemented) {
-                for payload in batch.payloads {
-                    let sent = member.send(v1::SendRequest { payload }).await;
-                    let position = sent.map_err(relay_error)?.into_inner().position;
-                    push(&receipts, ready(Ok(position))).await?;
-                }
-                continue;
-            }
-            let mut answers = answers.map_err(relay_error)?.into_inner();
-            while let Some(sent) = answers.message().await.map_err(relay_error)? {
-                for position in sent.positions {
-                    push(&receipts, ready(Ok(position))).await?;
-                }
-            }
+            relay_batch(&upstream, batch.payloads, &receipts).await?;
         }
         Ok(())
     })
+}
+
+async fn relay_batch(
+    upstream: &Upstream,
+    payloads: Vec<Bytes>,
+    receipts: &Receipts<Ready<Result<u64, Status>>>,
+) -> Result<(), Status> {
+    let mut member = upstream.member()?;
+    let batch = v1::SendBatch { payloads: payloads.clone() };
+    match member.send_stream(stream::iter([batch])).boxed().await {
+        Err(error) if error.code() == Code::Unimplemented => {
+            for payload in payloads {
+                let sent = member.send(v1::SendRequest { payload }).await.map_err(relay_error)?;
+                push(receipts, ready(Ok(sent.into_inner().position))).await?;
+            }
+        }
+        answers => {
+            let mut answers = answers.map_err(relay_error)?.into_inner();
+            while let Some(sent) = answers.message().await.map_err(relay_error)? {
+                for position in sent.positions {
+                    push(receipts, ready(Ok(position))).await?;
+                }
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Runs `intake` as long as the call lasts, and returns the results of its receipts in batches. An
