@@ -12,7 +12,7 @@ use core::time::Duration;
 /// How often a restarted member without memory asks every holder before it gives up.
 const ROUNDS_MAX: usize = 2;
 
-/// How many rounds without any answer mean that the messages may be lost.
+/// How many rounds without a useful answer mean that the messages may be lost.
 const SILENT_ROUNDS_MAX: usize = 16;
 
 /// The state of fetching a cut. Fetched messages are kept apart from those received in the view,
@@ -30,7 +30,7 @@ pub(super) struct Gathering {
     has_progress: bool,
     /// The number of consecutive requests without progress.
     failures: usize,
-    /// The time of the last answer.
+    /// When a fragment of the next missing message last arrived, or else when the wait began.
     answered: Time,
     /// Whether no message may be left out.
     insists: bool,
@@ -82,6 +82,13 @@ impl Gathering {
         }
     }
 
+    /// Begins a new wait if the last one is over, so that the time since then is no silence.
+    pub(super) fn renew_if_done(&mut self, now: Time) {
+        if self.is_done {
+            self.answered = now;
+        }
+    }
+
     /// The holder that was asked last, and when.
     pub(super) fn waits_for(&self) -> Option<(NodeId, Time)> {
         self.request.as_ref().map(|request| (request.holder, request.since))
@@ -99,13 +106,17 @@ impl Gathering {
         if self.is_done || fragment.sequence > self.cut.ends[sender] {
             return Some(false); // The answer belongs to an earlier cut.
         }
-        let bytes = fragment.payload.len();
+        let (bytes, sequence) = (fragment.payload.len(), fragment.sequence);
         let stream = &mut self.streams[sender];
         let before = stream.received();
         match stream.receive(fragment, limits) {
             Outcome::Invalid => return None,
             Outcome::Duplicate => return Some(false),
-            Outcome::Buffered | Outcome::Received => self.answered = now,
+            Outcome::Buffered | Outcome::Received => {}
+        }
+        // A holder that has dropped the next message still answers with later ones.
+        if sequence == before + 1 {
+            self.answered = now;
         }
         let received = stream.received();
         self.has_progress |= received > before;
@@ -130,7 +141,7 @@ impl Gathering {
         }
     }
 
-    /// Whether the missing messages may be lost, because no holder has answered for a long time.
+    /// Whether the missing messages may be lost, because no holder has sent them for a long time.
     pub(super) fn is_silent(&self, repeat: Duration, now: Time) -> bool {
         now.since(self.answered) > repeat * (SILENT_ROUNDS_MAX * self.holders.len()) as u32
     }

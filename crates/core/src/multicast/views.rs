@@ -171,7 +171,7 @@ impl Membership {
         cx: &mut Cx<'_>,
     ) {
         self.wedge(cx);
-        // A member that has caught up beyond the cut knows that the view has ended before (V12).
+        // A member that has delivered beyond the cut knows that the view has another successor (V12).
         if !self.can_end(&cut) || !cut.lost && self.order.position > cut.position {
             self.order.ignored.add();
             return;
@@ -187,7 +187,11 @@ impl Membership {
             };
             self.queue.streams.iter().zip(&cut.stable).map(begin).collect()
         };
-        let before = self.gathering.take();
+        let mut before = self.gathering.take();
+        // A member without memory may have finished by skipping messages, which are still missing.
+        if let Some(before) = before.as_mut().filter(|_| has_memory) {
+            before.renew_if_done(cx.now());
+        }
         self.gathering = Some(Gathering::new(cut, holders, insists, before, streams, cx.now()));
         self.fetch(cx);
         if self.gathering.as_ref().is_some_and(|gathering| !gathering.is_done) {

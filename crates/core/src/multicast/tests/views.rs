@@ -289,3 +289,41 @@ fn unavailable_messages_are_reported() {
     b.receive(2, fetched(0, 2, 6, "a2"));
     assert!(!b.fire(Timer::Fetch).contains(&unavailable), "a message has arrived");
 }
+
+/// After a broken link, the holder sends a large message again from its first fragment.
+#[test]
+fn repeated_fragments_count_as_answers() {
+    let mut b = wedged();
+    b.gather(&ending(), &[holder(2, &[2, 1, 1])]);
+    for _ in 0..3 * 16 {
+        let payload = "a".into();
+        b.receive(
+            2,
+            Body::Fetched { sender: 0, sequence: 2, time: 6, index: 0, count: 2, payload },
+        );
+        b.pass(REPEAT);
+        assert!(!b.fire(Timer::Fetch).contains(&Effect::Emit(Event::Lacking)));
+    }
+}
+
+/// The member has all messages of one ballot. Much later, a larger cut is decided.
+#[test]
+fn time_between_two_cuts_is_no_silence() {
+    let (mut b, holders) = (wedged(), [holder(2, &[2, 1, 1])]);
+    assert!(b.gather(&cut(&[1, 1, 0], 5), &holders).contains(&Effect::Emit(Event::Gathered)));
+    b.pass(100 * REPEAT);
+    assert_eq!(b.gather(&ending(), &holders), [one(2, fetch(0, 2, 2)), FETCH_TIMER]);
+}
+
+/// The holder has dropped the first missing message, and answers each request with the second one.
+#[test]
+fn repeated_answers_do_not_hide_unavailable_messages() {
+    let mut b = wedged();
+    b.gather(&Cut { ends: vec![3, 1, 0], ..ending() }, &[holder(2, &[3, 1, 0])]);
+    let is_reported = |_: &u32| {
+        b.receive(2, fetched(0, 3, 9, "a3"));
+        b.pass(REPEAT);
+        b.fire(Timer::Fetch).contains(&Effect::Emit(Event::Lacking))
+    };
+    assert_eq!((1..100).find(is_reported), Some(17));
+}
