@@ -36,17 +36,31 @@ pub(super) struct Connectivity {
     pub(super) beats_due: Option<Time>,
     /// The members that count as unreachable, although a later instance may be running (V7).
     absent: u64,
+    /// The members that have sent a beat in this heartbeat interval, and in the previous one.
+    recent: [u64; 2],
 }
 
 impl Connectivity {
     pub(super) fn new(view: &View, me: usize, beats_due: Time) -> Self {
-        Self { me, reported: vec![None; view.len()], beats_due: Some(beats_due), absent: 0 }
+        let reported = vec![None; view.len()];
+        Self { me, reported, beats_due: Some(beats_due), absent: 0, recent: [0; 2] }
     }
 
     /// Notes a beat, and returns whether it is the first one of this member.
     pub(super) fn on_beat(&mut self, from: usize, hears: u64) -> bool {
         self.absent &= !(1 << from);
+        self.recent[0] |= 1 << from;
         self.reported[from].replace(hears).is_none()
+    }
+
+    /// Begins the next heartbeat interval.
+    pub(super) fn begin_interval(&mut self) {
+        self.recent = [0, self.recent[0]];
+    }
+
+    /// The members whose last beat is less than two heartbeat intervals old.
+    pub(super) fn recent(&self) -> u64 {
+        self.recent[0] | self.recent[1]
     }
 
     /// Notes that the listed instance of a member has ended.

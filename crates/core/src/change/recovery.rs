@@ -35,8 +35,9 @@ impl MemberState {
         if missing.is_empty() { Ok(dead) } else { Err(ForceError::Missing(missing)) }
     }
 
-    /// Fails if this member or one that has promised hears a dead one, or if a dead one has promised.
-    /// The last beat of any other member may be from before it was restored.
+    /// Fails if a remaining member hears a dead one, or if a dead one has promised. An old beat
+    /// counts only if its sender has promised: a member whose disk was restored from a backup is
+    /// reachable, but sends no more beats in this view.
     pub(super) fn check_dead(
         &self,
         dead: u64,
@@ -44,7 +45,8 @@ impl MemberState {
         node: &Local,
     ) -> Result<(), ForceError> {
         let (present, me) = (self.present(node), self.me);
-        let others = each(present & promised & !dead & !(1 << me));
+        let witnesses = (present & self.connectivity.recent()) | promised;
+        let others = each(witnesses & !dead & !(1 << me));
         let others = others.map(|by| (by, self.connectivity.reported[by].unwrap_or(0)));
         let name = |p: usize| self.view().members[p].name.clone();
         for (by, heard) in [(me, present)].into_iter().chain(others).chain([(me, promised)]) {

@@ -196,3 +196,25 @@ fn recovery_needs_all_remaining_members() {
     inputs.push(beat(3, 0b11100));
     assert!(!answers(&inputs).iter().any(is_decided));
 }
+
+/// The last beat of p2 names p3, which is declared dead.
+#[test]
+fn recovery_ignores_old_beat_until_its_sender_promises() {
+    let refusals = |parts: &[&[InputOf<Idle>]]| {
+        let refusal = |effect| match effect {
+            Effect::Emit(Event::ForceRefused(error)) => Some(error),
+            _ => None,
+        };
+        effects(None, &parts.concat()).into_iter().filter_map(refusal).collect::<Vec<_>>()
+    };
+    let alive = [ForceError::Alive { name: name(2), by: name(1) }];
+    let start = [Input::LinkUp(id(1)), suspect(2), suspect(3), suspect(4), beat(1, 0b111)];
+    let force = [Input::Command(Command::Force([2, 3, 4].map(name).into()))];
+    let interval = [Input::Command(Command::Beat)];
+    assert_eq!(refusals(&[&start, &interval, &force]), alive, "no ballot wedges p2");
+    let late = [&start[..], &interval, &interval, &force].concat();
+    assert_eq!(refusals(&[&late]), []);
+    let promise = [promise_with(1, 2, idle_report(5, 1))];
+    assert_eq!(refusals(&[&late, &promise]), alive);
+    assert_eq!(refusals(&[&late, &[suspect(1)], &promise]), alive, "even without a link to p2");
+}
