@@ -199,7 +199,7 @@ pub enum Command {
         /// The view that lists this instance.
         view: View,
     },
-    /// The first view is in use, so a majority is active, or was.
+    /// Another member takes part in a view of the group, so this node no longer waits for a majority.
     Use,
     /// This node found the network through the given peer, and belongs to that peer's group.
     Follow(NodeId),

@@ -23,6 +23,9 @@ pub const COMMON_GAPS: u8 = 3;
 /// The first rules with a history of [branches](crate::branch).
 pub const BRANCHES: u8 = 3;
 
+/// The first rules under which an active node uses the first view once it receives a beat (V8).
+pub const FIRST_BEAT: u8 = 3;
+
 /// The offset of the version in the id of an instance. The 32 bits above the version are a fixed
 /// mark. In version 0.1, all of these bits are random.
 const SHIFT: u32 = 40;

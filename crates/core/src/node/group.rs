@@ -14,6 +14,7 @@ use crate::{
     jobs::{self, Jobs},
     multicast::{self, Multicast},
     protocol::{Input, InputOf},
+    rules,
     tokenring::{self, TokenRing},
     view::{Record, Saved, Value, View},
 };
@@ -270,10 +271,7 @@ impl Group {
         {
             return;
         }
-        // The successor of view 1 was decided by members that used view 1.
-        let follows_view_1 =
-            matches!(message.body, change::Body::Decided { .. }) || message.view > 1;
-        if follows_view_1 && self.bootstrap.machine.run() == Some(message.cluster) {
+        if self.shows_view_in_use(&message) {
             self.bootstrap.command(bootstrap::Command::Use, cx);
         }
         // Ignore a joiner that is no longer up, because the group would wait for it.
@@ -284,6 +282,18 @@ impl Group {
         if let Some(branch) = decided.filter(|_| self.change.machine.is_outside()) {
             self.rivals.follow(branch);
         }
+    }
+
+    /// Returns whether a message shows that another member takes part in a view of this group, if
+    /// only as a voter. That member may need this node for a quorum (V8, rule 4).
+    fn shows_view_in_use(&self, message: &change::Message) -> bool {
+        let rules = rules::known_to(self.change.machine.config().life);
+        let is_proof = match message.body {
+            change::Body::Decided { .. } => true,
+            change::Body::Beat { .. } if rules >= rules::FIRST_BEAT => true,
+            _ => message.view > 1,
+        };
+        is_proof && self.bootstrap.machine.run() == Some(message.cluster)
     }
 
     fn update_peers(&mut self, cx: &mut Cx<'_>) {

@@ -166,6 +166,11 @@ impl Group<Node> {
         self.node(i).status().change.unwrap()
     }
 
+    /// Returns whether a node is active, but does not use the first view yet.
+    fn waits_for_majority(&self, i: usize) -> bool {
+        self.node(i).status().founding.is_some_and(|it| it.phase == bootstrap::Phase::Active)
+    }
+
     fn view_number(&self, i: usize) -> Option<u64> {
         self.node(i).view().map(|view| view.number)
     }
@@ -400,11 +405,7 @@ fn member_that_missed_view_1_rejoins() {
     let (n, late, last) = (7, 6, 5);
     let mut group = starting(n, 1, |i| config(i, n, i as u128, false));
     group.cut.extend((1..last).map(|i| (i, late)));
-    let is_active = |group: &Group<Node>| {
-        let bootstrap = group.node(late).status().founding;
-        bootstrap.is_some_and(|bootstrap| bootstrap.phase == bootstrap::Phase::Active)
-    };
-    group.run_until(is_active);
+    group.run_until(|group| group.waits_for_majority(late));
     group.cut.extend([0, last].map(|i| (i, late)));
     for i in 0..last {
         group.run(2000 * MS);
@@ -413,10 +414,49 @@ fn member_that_missed_view_1_rejoins() {
         assert!(group.events.contains(&(i, Event::LeaveDone)), "p{}", i + 1);
         group.kill(i);
     }
-    assert!(is_active(&group), "it waits for a majority");
+    assert!(group.waits_for_majority(late));
     group.cut.clear();
     group.run(10_000 * MS);
     assert_eq!([late, last].map(|i| group.members(i).len()), [2, 2]);
+}
+
+/// Two of four members lose their disks after p2 has begun view 1, and before p1 knows of an active
+/// majority. p1 and p2 are a quorum only if p1 begins the view too (V8, rule 4).
+#[test]
+fn beat_lets_active_member_begin_view_1() {
+    for restarts in [false, true] {
+        let settings = |i: usize, instance: u128| config(i, 4, current(instance), false);
+        let mut group = starting(4, 1, |i| settings(i, i as u128));
+        group.run_until(|group| group.waits_for_majority(0));
+        group.cut.extend((1..4).map(|i| (i, 0)));
+        group.run_until(|group| group.view_number(1) == Some(1));
+        (2..4).for_each(|i| group.kill(i));
+        if restarts {
+            group.kill(1);
+            group.restart(settings(1, 101));
+        }
+        assert!(group.waits_for_majority(0));
+        group.cut.clear();
+        (2..4).for_each(|i| group.replace(settings(i, 100 + i as u128)));
+        group.run(20_000 * MS);
+        assert_eq!([0, 1, 2, 3].map(|i| group.members(i).len()), [4; 4], "restarts: {restarts}");
+    }
+}
+
+/// No member has begun view 1 when the second of two loses its disk. The first one continues only
+/// after a restart, as `docs/guarantees.md` advises.
+#[test]
+fn restart_ends_wait_for_active_majority() {
+    let mut group = starting(2, 1, |i| config(i, 2, current(i as u128), false));
+    group.run_until(|group| group.waits_for_majority(0));
+    group.kill(1);
+    group.replace(config(1, 2, current(101), false));
+    group.run(20_000 * MS);
+    assert!(group.waits_for_majority(0));
+    group.kill(0);
+    group.restart(config(0, 2, current(100), false));
+    group.run(20_000 * MS);
+    assert_eq!([0, 1].map(|i| group.members(i).len()), [2, 2]);
 }
 
 /// The successor of view 1 was decided, and the members with all messages of its cut restarted

@@ -13,16 +13,16 @@ use roundelay_core::{
 use std::collections::{BTreeMap, BTreeSet};
 
 /// An instance installs the first view only after it is active, and has heard the same from enough
-/// others for a strict majority, or after it has heard of a later view. Before its first view, and
-/// after leaving, it grants no locks, and sends lock or order messages only for catch-up.
+/// others for a strict majority, or has received a beat or heard of a later view. Before its first
+/// view, and after leaving, it grants no locks, and sends lock or order messages only for catch-up.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct ActiveMajority {
     /// The bootstrap in whose view each instance is active.
     active: BTreeMap<Instance, u64>,
     /// For each instance, the nodes that have told it that they are active, with their bootstrap.
     heard: BTreeMap<Instance, BTreeSet<(u64, NodeId)>>,
-    /// Instances that have heard of a later view, each with its group.
-    succeeded: BTreeSet<(Instance, u64)>,
+    /// Instances that know of another member in a view, each with its group.
+    in_use: BTreeSet<(Instance, u64)>,
     /// Instances that have left or were removed.
     out: BTreeSet<Instance>,
     /// Instances that started with saved data, or continue without their memory of the order (V5).
@@ -44,9 +44,13 @@ impl Invariant for ActiveMajority {
                     node::Message::Founding(Message::Active { run, .. } | Message::Announce { run, .. }),
             }) => _ = self.heard.entry(who).or_default().insert((*run, *from)),
             Seen::Input(Input::Message { message: node::Message::Change(message), .. })
-                if message.view > 1 || matches!(message.body, change::Body::Decided { .. }) =>
+                if message.view > 1
+                    || matches!(
+                        message.body,
+                        change::Body::Decided { .. } | change::Body::Beat { .. }
+                    ) =>
             {
-                self.succeeded.insert((who, message.cluster));
+                self.in_use.insert((who, message.cluster));
             }
             Seen::Input(Input::Start(Some(_))) => _ = self.restarted.insert(who),
             Seen::Saved(record) => {
@@ -76,7 +80,7 @@ impl ActiveMajority {
         let active = self.active.get(&who).ok_or("uses a view in which it is not active")?;
         let heard = self.heard.get(&who).into_iter().flatten();
         let others = heard.filter(|(run, node)| run == active && *node != who.node).count();
-        let may_install = 1 + others >= majority || self.succeeded.contains(&(who, *active));
+        let may_install = 1 + others >= majority || self.in_use.contains(&(who, *active));
         ensure!(may_install, "uses a view although it knows of only {others} other active members");
         Ok(())
     }
