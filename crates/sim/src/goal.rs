@@ -23,6 +23,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) struct Goals {
     /// The view of each instance.
     views: BTreeMap<Instance, u64>,
+    /// The last view that each instance has installed, even if it has left since.
+    last_views: BTreeMap<Instance, u64>,
     newest: Option<View>,
     /// All views that are known to be decided.
     decided: BTreeMap<u64, View>,
@@ -273,7 +275,14 @@ impl Goals {
         let is_remembered = self.count_caught_up(view, stays) > 0
             && members().filter(|who| stays(*who)).count() >= view.len().div_ceil(2);
         // The first view is used only once a strict majority is active, without the tie rule (V8).
-        let can_begin = self.newest.is_some()
+        // Once a member has used it, the others follow, unless they run version 0.1.
+        let waits = |who: &Instance| {
+            let is_member = members().any(|member| member.node == who.node && decides(member));
+            let is_old = rules::known_to(who.id) < rules::FIRST_BEAT;
+            is_member && is_old && !self.last_views.contains_key(who)
+        };
+        let is_in_use = |newest: &View| newest.number > 1 || !running.iter().any(waits);
+        let can_begin = self.newest.as_ref().is_some_and(is_in_use)
             || members().filter(|who| decides(*who)).count() >= view.majority();
         let remembers = members().all(decides) || had_no_messages || is_remembered;
         !(can_begin && is_quorum(view, decides) && remembers)
@@ -315,6 +324,15 @@ impl Goals {
     pub(crate) fn is_abandoned(&self) -> bool {
         let has_left = |member| self.left.contains(&Instance::of(member));
         self.newest.as_ref().is_some_and(|view| view.members.iter().all(has_left))
+    }
+
+    /// Whether the newest view admits a joiner that left before it could learn that. To the other
+    /// members, it has crashed for good.
+    pub(crate) fn lists_departed_joiner(&self) -> bool {
+        let Some(view) = &self.newest else { return false };
+        let has_begun = |who: Instance| self.last_views.get(&who) == Some(&view.number);
+        let mut members = view.members.iter().filter(|it| it.is_new(view.number)).map(Instance::of);
+        members.any(|who| self.left.contains(&who) && !has_begun(who))
     }
 
     fn check_group(&self, running: &[Instance], unmet: &mut UnmetList<'_>) {
@@ -439,6 +457,7 @@ impl Goals {
     fn on_view(&mut self, who: Instance, view: &View, joins: bool) {
         self.starting.remove(&who);
         self.views.insert(who, view.number);
+        self.last_views.insert(who, view.number);
         self.on_decided(view);
         self.counts.views += u64::from(view.number > 1);
         self.counts.joins += u64::from(joins && view.number > 1);
@@ -587,5 +606,26 @@ pub fn is_background(message: &node::Message, scenario: &Scenario, stuck: bool) 
         // Where rumors may be dropped, a publisher may wait forever until all nodes have one.
         node::Message::Gossip(G::WhoHeard { .. } | G::Hearers { .. }) => !scenario.gossip_retains(),
         node::Message::Gossip(_) | node::Message::Holders(_) => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::invariant::testing::{view_of, who};
+
+    #[test]
+    fn only_unaware_joiner_counts_as_departed() {
+        let view = view_of(2, &[1, 2], &[3]);
+        let after_leave = |installers: &[u64], leaver: u64| {
+            let mut goals = Goals::default();
+            installers.iter().for_each(|node| goals.on_view(who(*node), &view, false));
+            goals.see(who(leaver), Seen::Emitted(&node::Event::LeaveDone));
+            goals.on_end(who(leaver));
+            goals.lists_departed_joiner()
+        };
+        assert!(after_leave(&[1, 2], 3));
+        assert!(!after_leave(&[1, 2, 3], 3), "a member must wait for a view without it");
+        assert!(!after_leave(&[1, 3], 2), "so must one that has missed the view");
     }
 }

@@ -265,9 +265,14 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
     }
 
     /// Whether the group may have stopped for good. That requires a lost disk, or that the last
-    /// member left while the others were cut off.
+    /// member left while the others were cut off. After a power cut without durable logs, the group
+    /// needs all its members, so a joiner that left during its admission stops it too.
     fn may_be_stuck(&self) -> bool {
-        self.sim.tally().of(Fault::RestartWithoutDisk) > 0 || self.goals.is_abandoned()
+        let tally = self.sim.tally();
+        let needs_all = tally.of(Fault::PowerCut) > 0 && !self.scenario.is_durable();
+        tally.of(Fault::RestartWithoutDisk) > 0
+            || self.goals.is_abandoned()
+            || (needs_all && self.goals.lists_departed_joiner())
     }
 
     fn running(&self) -> Vec<Instance> {

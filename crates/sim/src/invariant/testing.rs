@@ -93,7 +93,7 @@ pub(super) fn id(n: u64) -> NodeId {
 }
 
 /// Returns the first instance of node `n`.
-pub(super) fn who(n: u64) -> Instance {
+pub(crate) fn who(n: u64) -> Instance {
     Instance { node: id(n), id: InstanceId(1) }
 }
 
@@ -149,7 +149,7 @@ pub(super) fn end(time: u64, lease_until: u64) -> Line {
 // Groups and views.
 
 /// Returns view `number`: the `old` members of the first view, followed by the `new` members.
-pub(super) fn view_of(number: u64, old: &[u64], new: &[u64]) -> View {
+pub(crate) fn view_of(number: u64, old: &[u64], new: &[u64]) -> View {
     let member =
         |&n: &u64, incarnation| Member { id: id(n), name: name(n), life: who(n).id, incarnation };
     let old = old.iter().map(|n| member(n, 1));
