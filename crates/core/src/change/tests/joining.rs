@@ -80,3 +80,21 @@ fn suspected_joiner_is_forgotten() {
     assert!(answers(&[join.clone(), heartbeat.clone()]).iter().any(has_joiner));
     assert!(!answers(&[join, suspect(6), heartbeat]).iter().any(has_joiner));
 }
+
+/// The joiner leaves while the only member fetches the messages of the cut.
+#[test]
+fn departed_joiner_is_not_proposed() {
+    let members_after = |inputs: &[InputOf<Idle>]| {
+        let mut p1 = Driver::of(ViewChange::new(config(0, 0)));
+        p1.command(bootstrap(1));
+        let (life, hears) = (InstanceId(7), vec![id(0)]);
+        p1.handle(message(1, Body::Join { name: name(1), life, next: None, hears, shares: true }));
+        let Report { order, lock, .. } = idle_report(1, 0);
+        p1.command(Command::Report { order, lock: lock.map(Into::into) });
+        p1.feed(inputs);
+        p1.machine.view().map(|view| (view.number, view.len()))
+    };
+    let gathered = || Input::Command(Command::Gathered);
+    assert_eq!(members_after(&[gathered()]), Some((2, 2)));
+    assert_eq!(members_after(&[suspect(1), gathered(), gathered()]), Some((2, 1)));
+}

@@ -74,3 +74,20 @@ fn node_joins_the_group_of_its_contact() {
     group.run(5000 * MS);
     assert_eq!(group.members(2), [1, 2]);
 }
+
+/// A request may arrive after its sender has gone.
+#[test]
+fn join_needs_a_link() {
+    let mut group = nodes(1, 1);
+    group.start();
+    let (life, hears) = (InstanceId(7), vec![id(0)]);
+    let body = change::Body::Join { name: name(1), life, next: None, hears, shares: true };
+    let cluster = group.records[&0].cluster;
+    let message = Message::Change(change::Message { cluster, view: 0, body });
+    let join = Input::Message { from: id(1), message };
+    group.input(0, join.clone());
+    assert_eq!(group.members(0), [0]);
+    group.input(0, Input::LinkUp(id(1)));
+    group.input(0, join);
+    assert_eq!(group.members(0), [0, 1]);
+}
