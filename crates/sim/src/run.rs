@@ -153,6 +153,9 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
             (node.id(), Application::new(scenario.name(node.id()), node.plan.clone()))
         };
         let pairs = (scenario.nodes.len() as u64).pow(2);
+        // All goals would count as reached while no node runs yet.
+        let starts = scenario.nodes.iter().map(|node| node.start);
+        let planned_until = starts.fold(Time::ZERO + scenario.fault_time, Time::max);
         let mut run = Self {
             scenario,
             watch,
@@ -164,7 +167,7 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
             instances: scenario.nodes.iter().map(|node| (node.id(), node.who())).collect(),
             restarted: BTreeSet::new(),
             controls: Queue::new(),
-            planned_until: Time::ZERO + scenario.fault_time,
+            planned_until,
             quiet: false,
             stuck: false,
             crashing: BTreeSet::new(),
