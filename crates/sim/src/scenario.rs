@@ -314,6 +314,7 @@ mod tests {
         assert!(some(|s| s.mode == Mode::Circulate && s.protocols.lock));
         assert!(some(|s| !s.group));
         assert!(drawn.iter().any(|s| s.joined && s.nodes.len() > 9));
+        assert!(drawn.iter().any(|s| s.joined && s.group));
         assert!(some(|s| s.nodes.len() == 7) && some(|s| s.nodes.len() == 2));
         assert!(some(|s| s.fault_plan.loss > 0) && some(|s| s.fault_plan.loss == 0));
         assert!(some(|s| !s.fault_plan.blackouts.is_empty() && !s.fault_plan.pauses.is_empty()));

@@ -3,7 +3,6 @@
 use core::time::Duration;
 use roundelay_core::{
     NodeId,
-    gossip::Neighbors,
     node::{Command, Event},
     protocol::Input,
     time::Time,
@@ -109,13 +108,9 @@ fn rolling_restart(seed: u64) -> Option<Scenario> {
     if !scenario.group_can_start() || !scenario.protocols.gossip || scenario.all_leave {
         return None;
     }
-    scenario = scenario.with_versions(Versions::Current);
-    (scenario.joined, scenario.fault_time) = (true, LEAVE * 2);
-    scenario.fault_plan = FaultPlan::default();
+    scenario = scenario.with_versions(Versions::Current).with_joined_links();
+    (scenario.fault_plan, scenario.fault_time) = (FaultPlan::default(), LEAVE * 2);
     for node in &mut scenario.nodes {
-        let (address, known) = (node.config.name.to_string(), Vec::new());
-        node.config.gossip.as_mut()?.neighbors =
-            Neighbors::Joined { address, in_group: true, known };
         node.plan.from_start.retain(|(_, task)| *task == Task::Start);
         node.plan.from_install.clear();
         (node.start, node.plan.leaves_when_cut) = (Time::ZERO, None);

@@ -8,7 +8,9 @@ use crate::{
     system::SystemUnderTest,
     work::{Application, Plan},
 };
-use roundelay_core::{id::NodeId, node, protocol::Input, time::Time, view::View};
+use roundelay_core::{
+    gossip::Neighbors, id::NodeId, node, protocol::Input, time::Time, view::View,
+};
 
 impl<P: SystemUnderTest> Run<'_, P> {
     pub(super) fn apply(&mut self, control: Control) {
@@ -90,7 +92,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
     /// Whether another member keeps the group, because the group ends with its last member. This
     /// does not matter if all processes go on after leaving.
     fn may_leave(&self, who: Instance) -> bool {
-        if self.scenario.joined {
+        if self.scenario.joined && !self.scenario.group {
             return self.running().into_iter().any(|other| other != who && self.stays(other));
         }
         let Some(newest) = self.newest_view() else { return false };
@@ -156,14 +158,23 @@ impl<P: SystemUnderTest> Run<'_, P> {
 
     fn restart(&mut self, node: NodeId, keeps_disk: bool) {
         let scenario = self.scenario;
-        let config = scenario.draw_next_instance(node, self.dice_of(node));
+        let mut config = scenario.draw_next_instance(node, self.dice_of(node));
+        let keeps_disk = keeps_disk || !self.others_know_newest(node);
+        // A data directory also lists the members of the last view.
+        if let Some(record) = self.sim.disk(node).record().filter(|_| keeps_disk)
+            && let Some(gossip) = &mut config.gossip
+            && let Neighbors::Joined { known, .. } = &mut gossip.neighbors
+        {
+            let members = record.installed.view.members.iter();
+            *known = members.map(|member| (member.name.clone(), member.name.to_string())).collect();
+        }
         self.instances.insert(node, Instance::with(&config));
         self.restarted.insert(node);
         // A node that started the group alone joins it after a restart.
         let starts = scenario.node(node).starts() && !scenario.is_open();
         let plan = Plan::draw_after_restart(self.dice_of(node), scenario.protocols, starts);
         self.applications.insert(node, Application::new(config.name.as_str(), plan));
-        self.sim.restart(node, P::new(config), keeps_disk || !self.others_know_newest(node));
+        self.sim.restart(node, P::new(config), keeps_disk);
     }
 
     /// Whether the disk of another node has the newest view on any disk. Otherwise, a restarted

@@ -215,7 +215,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         let running = self.running();
         let gossip = self.scenario.nodes[0].config.gossip.as_ref();
         let is_tree = gossip.is_some_and(|gossip| gossip.strategy == Strategy::Tree);
-        if !self.scenario.joined || !is_tree || running.is_empty() {
+        if !self.scenario.joined || !is_tree || running.is_empty() || self.stuck {
             return Ok(());
         }
         self.quiet = false;

@@ -15,6 +15,7 @@ use crate::{
 use core::time::Duration;
 use roundelay_core::{
     bootstrap::Trigger,
+    gossip::Neighbors,
     id::{Name, NodeId, hash64},
     time::Time,
     tokenring::{Access, LockName, Mode, Wait},
@@ -84,7 +85,27 @@ impl Scenario {
             fault_time,
             patience: Duration::from_mins(1),
         };
-        scenario.draw_operator()
+        scenario.draw_operator().draw_joined_links()
+    }
+
+    /// Lets gossip choose the links in some groups, as it does among agents. An operator sets links
+    /// itself, and gossip needs a member that stays.
+    fn draw_joined_links(self) -> Self {
+        let is_possible =
+            self.group && self.protocols.gossip && !self.has_operator() && !self.all_leave;
+        let is_drawn = is_possible && Dice::new(self.seed ^ JOINED).chance(400);
+        if is_drawn { self.with_joined_links() } else { self }
+    }
+
+    /// Changes the gossip of a group to a joined network, which opens and closes all links.
+    #[must_use]
+    pub fn with_joined_links(mut self) -> Self {
+        self.joined = true;
+        for gossip in self.nodes.iter_mut().filter_map(|node| node.config.gossip.as_mut()) {
+            let (address, known) = (gossip.name.to_string(), Vec::new());
+            gossip.neighbors = Neighbors::Joined { address, in_group: true, known };
+        }
+        self
     }
 
     /// Adds an operator to some runs with locks. Only the current version survives one (V12).
