@@ -67,15 +67,16 @@ fn heights(snapshot: &Snapshot, all: usize) -> [usize; 2] {
     [members.min(all - locks), locks]
 }
 
-/// Returns exactly `height` rows: the header, the first entries, and empty ones.
+/// Returns exactly `height` rows: the header, the first entries, and the number of the others.
 fn table(
     header: [&str; 5],
-    entries: impl Iterator<Item = [Span; 5]>,
+    entries: impl ExactSizeIterator<Item = [Span; 5]>,
     width: usize,
     height: usize,
 ) -> Vec<Row> {
-    let header = header.map(|name| name.to_owned().bold());
-    let cells: Vec<_> = [header].into_iter().chain(entries).take(height).collect();
+    let (header, count) = (header.map(|name| name.to_owned().bold()), entries.len());
+    let shown = if count < height { count } else { height.saturating_sub(2) };
+    let cells: Vec<_> = [header].into_iter().chain(entries.take(shown)).collect();
     let widest = |at: usize| cells.iter().map(|entry| entry[at].content().width()).max();
     let mut widths = [0, 1, 2, 3, 4].map(|at| widest(at).unwrap_or(0));
     // The widest columns shrink until all fit, with a space between them.
@@ -86,6 +87,10 @@ fn table(
         |(cell, width): (&Span, usize)| Span::new(*cell.style(), fit(cell.content(), width) + " ");
     let mut rows: Vec<Row> =
         cells.iter().map(|it| it.iter().zip(widths).map(cell).collect()).collect();
+    if shown < count {
+        let hidden = grouped((count - shown) as u64);
+        rows.push(vec![format!("… and {hidden} more; `roundelay top --once` lists all").dim()]);
+    }
     rows.resize(height, Row::new());
     rows
 }
@@ -112,7 +117,7 @@ fn title(snapshot: &Snapshot) -> String {
 }
 
 /// The members in ring order, each with the locks that it holds or held last.
-fn member_cells(snapshot: &Snapshot) -> impl Iterator<Item = [Span; 5]> {
+fn member_cells(snapshot: &Snapshot) -> impl ExactSizeIterator<Item = [Span; 5]> {
     snapshot.members.iter().map(|line| {
         let held = snapshot.locks.iter().filter(|lock| lock.at.as_ref() == Some(&line.name));
         let locks = list(held.map(|lock| &lock.lock));
@@ -133,7 +138,7 @@ fn member_cells(snapshot: &Snapshot) -> impl Iterator<Item = [Span; 5]> {
     })
 }
 
-fn lock_cells(locks: &[LockLine], rates: &Rates) -> impl Iterator<Item = [Span; 5]> {
+fn lock_cells(locks: &[LockLine], rates: &Rates) -> impl ExactSizeIterator<Item = [Span; 5]> {
     locks.iter().map(|line| {
         let at = line.at.as_deref().map(sanitize).unwrap_or_default();
         let fence = line.fence.map_or("-".into(), |fence| fence.to_string());
@@ -210,5 +215,17 @@ mod tests {
         for (width, height) in [(1, 1), (3, 2), (10, 5), (200, 60)] {
             assert_eq!(drawn(&page, width, height).len(), height);
         }
+    }
+
+    #[test]
+    fn hidden_locks_are_counted() {
+        let last_row = |count: usize| {
+            let mut snapshot = snapshot(Instant::now(), 0, 5);
+            let lock = |n| v1::LockInfo { lock: format!("l{n}"), ..<_>::default() }.into();
+            snapshot.locks = (1..=count).map(lock).collect();
+            drawn(&Page::new(snapshot), 80, 24).swap_remove(22)
+        };
+        assert!(last_row(15).starts_with("l15 "));
+        assert_eq!(last_row(16), "… and 2 more; `roundelay top --once` lists all");
     }
 }
