@@ -115,6 +115,7 @@ mod tests {
         assert_eq!(drawn(&mut page, 80, 24)[0], "web1 · offline: web2, web3 · online: web1");
         page.on_update(Update::Disconnected("it has ended".into()));
         assert_eq!(hint(&mut page), "reconnecting: it has ended");
+        assert_eq!(drawn(&mut page, 80, 24)[0], "web1 · disconnected");
         page.on_update(Update::Connected { node: "web1".into(), position: 0 });
         page.on_update(state(true, [PeerState::Up; 3]));
         assert!(hint(&mut page).starts_with("/help"));

@@ -341,6 +341,9 @@ impl Page {
     /// Lists the members that are online and offline.
     pub(super) fn presence(&self) -> String {
         let node = sanitize(&self.node);
+        if self.disconnected.is_some() {
+            return format!("{node} · disconnected");
+        }
         let Some(state) = &self.state else { return node };
         let here = state.names(|it| it.state == PeerState::Up);
         let absent = state.names(|it| it.state != PeerState::Up);
