@@ -297,7 +297,7 @@ fn parse(arg: &Arg, value: &str) -> Result<(), String> {
 fn check(name: &str, value: &str) -> Result<(), String> {
     match name {
         "name" => Name::new(value).map(drop).map_err(|error| error.to_string()),
-        "log" => log::filter(Some(value)).map(drop).map_err(|Usage(reason)| reason),
+        "log" => log::parse_filter(value).map(drop),
         "join" => value.split(',').filter(|target| !is_file(target)).try_for_each(|target| {
             let place = target.strip_prefix(DNS_PREFIX).unwrap_or(target);
             Address::parse(place).map(drop)

@@ -86,23 +86,25 @@ fn variable(name: &str) -> Option<String> {
 }
 
 /// Parses the wanted level or filter, or else that of the environment.
-pub(crate) fn filter(wanted: Option<&str>) -> Result<Targets, Usage> {
+fn filter(wanted: Option<&str>) -> Result<Targets, Usage> {
     let set = |name: &'static str| Some((name, variable(name)?));
     let wanted = wanted.map(|value| ("--log", value.to_owned()));
     let wanted = wanted.or_else(|| set("ROUNDELAY_LOG")).or_else(|| set("RUST_LOG"));
     let Some((name, value)) = wanted else {
         return Ok(Targets::new().with_default(Severity::WARN));
     };
+    // Other programs may share `RUST_LOG`, and a single word may name one of their modules.
+    let parsed = if name == "RUST_LOG" { parse_targets(&value) } else { parse_filter(&value) };
+    parsed.map_err(|reason| Usage(format!("{name}: {reason}")))
+}
+
+/// Parses a level or a filter that is meant for Roundelay.
+pub(crate) fn parse_filter(value: &str) -> Result<Targets, String> {
     // An unknown word would count as a module name, and nothing would be logged.
-    let is_word = value.chars().all(char::is_alphanumeric) && name != "RUST_LOG";
-    if is_word && value.parse::<LevelFilter>().is_err() {
-        return Err(Usage(format!(
-            "{name}={value} is not a log level; use error, warn, info, debug or trace"
-        )));
+    if value.chars().all(char::is_alphanumeric) && value.parse::<LevelFilter>().is_err() {
+        return Err(format!("{value:?} is not a log level; use error, warn, info, debug or trace"));
     }
-    parse_targets(&value).map_err(|error| {
-        Usage(format!("{name}={value} is not a log filter: {error}; try {name}=info"))
-    })
+    parse_targets(value)
 }
 
 /// Parses a list such as `info,roundelay::agent=debug`.
@@ -113,10 +115,11 @@ fn parse_targets(list: &str) -> Result<Targets, String> {
     let directives = list.split(',').map(|it| it.trim().trim_end_matches('=')).filter(is_relevant);
     let directives: Vec<_> = directives.collect();
     let is_start = |c: char| c.is_alphanumeric() || "-:_".contains(c);
-    if let Some(invalid) = directives.iter().find(|it| !it.starts_with(is_start)) {
-        return Err(format!("{invalid} is neither a level nor a module"));
-    }
-    directives.join(",").parse::<Targets>().map_err(|error| error.to_string())
+    let parsed = match directives.iter().find(|it| !it.starts_with(is_start)) {
+        Some(invalid) => Err(format!("{invalid} is neither a level nor a module")),
+        None => directives.join(",").parse::<Targets>().map_err(|error| error.to_string()),
+    };
+    parsed.map_err(|reason| format!("{list:?} is not a log filter: {reason}; try info"))
 }
 
 #[test]

@@ -57,7 +57,7 @@ fn invalid_setting_is_reported() {
     let dir = Dir::new();
     for (text, reason) in [
         ("name = \"web 1\"\n", "f.toml:1:8: name: a name cannot contain ' '"),
-        ("name = \"a\"\nlog = \"loud\"\n", "f.toml:2:7: log: --log=loud is not a log level"),
+        ("name = \"a\"\nlog = \"loud\"\n", "f.toml:2:7: log: \"loud\" is not a log level"),
         ("join = [\"a\", \"web 2\"]\n", "f.toml:1:8: join: \"web 2\" is neither an address"),
     ] {
         dir.write("f.toml", text);
