@@ -619,7 +619,9 @@ mod tests {
         let view = view_of(2, &[1, 2], &[3]);
         let after_leave = |installers: &[u64], leaver: u64| {
             let mut goals = Goals::default();
-            installers.iter().for_each(|node| goals.on_view(who(*node), &view, false));
+            for node in installers {
+                goals.on_view(who(*node), &view, false);
+            }
             goals.see(who(leaver), Seen::Emitted(&node::Event::LeaveDone));
             goals.on_end(who(leaver));
             goals.lists_departed_joiner()

@@ -82,7 +82,7 @@ impl Gathering {
         }
     }
 
-    /// Begins a new wait if the last one is over, so that the time since then is no silence.
+    /// Restarts the timeout if the last cut was complete. Nothing was requested since then.
     pub(super) fn renew_if_done(&mut self, now: Time) {
         if self.is_done {
             self.answered = now;
