@@ -183,11 +183,8 @@ impl Multicast {
         let has_closed = self.close_restored(view.number, cut, cx);
         if let Some(mut order) = self.order.take() {
             // An earlier instance that never saved a view has received nothing in view 1.
-            let is_first = order.is_record_blank && view.number == 1;
-            if is_first && order.position > 0 {
-                order = order.begin_new_group(cx); // That instance had caught up with another group.
-            }
-            let segment = if has_closed || is_first {
+            let is_new = has_closed || (order.is_record_blank && view.number == 1);
+            let segment = if is_new {
                 order.begin_segment(view, cut, cx)
             } else {
                 order.resume_view(view, cut, cx)

@@ -141,19 +141,15 @@ fn catch_up_pauses_for_slow_disk() {
     assert!(d.handle(Input::Appended(1280)).contains(&request(0, 1281)));
 }
 
-/// The node had caught up with another group, and crashed before it saved view 1 of this one.
+/// The node has caught up with its group before it learns that view 1 lists an earlier instance.
 #[test]
-fn order_of_another_group_is_dropped_in_view_1() {
+fn voter_in_view_1_keeps_delivered_messages() {
     let mut b = Driver::outside(durable_config(1));
     let record = Record::of_lives(1, &crate::testing::name(1), vec![InstanceId(9)]);
     let log = (1..=2).map(|number| LogEntry { number, line: Line::Learned(delivery(number)) });
     b.handle(Input::Start(Some(Box::new(Saved { record, log: log.collect() }))));
-    assert_eq!(b.status().position, 2);
-    let restore = Command::Restore { view: view(1, 3), cut: Cut::bootstrap(3) };
-    assert!(b.command(restore).contains(&appends(3, began())));
-    assert_eq!(b.status().position, 0);
-    b.gather(&cut(&[0, 0, 0], 0), &[]);
-    assert!(b.handle(Input::Appended(3)).contains(&Effect::Emit(Event::Gathered)));
+    b.command(Command::Restore { view: view(1, 3), cut: Cut::bootstrap(3) });
+    assert_eq!(b.status().position, 2, "it would deliver them a second time");
 }
 
 /// The node had caught up with another group, and crashed before it logged view 1 of this one.
