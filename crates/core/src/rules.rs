@@ -26,6 +26,9 @@ pub const BRANCHES: u8 = 3;
 /// The first rules under which an active node uses the first view once it receives a beat (V8).
 pub const FIRST_BEAT: u8 = 3;
 
+/// The first rules under which a member waits for reachable holders before it gives up a cut (V6).
+pub const LAST_FETCH: u8 = 3;
+
 /// The offset of the version in the id of an instance. The 32 bits above the version are a fixed
 /// mark. In version 0.1, all of these bits are random.
 const SHIFT: u32 = 40;

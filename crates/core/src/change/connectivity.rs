@@ -58,7 +58,7 @@ impl Connectivity {
         self.recent = [0, self.recent[0]];
     }
 
-    /// The members whose last beat is less than two heartbeat intervals old.
+    /// The members that have sent a beat in this heartbeat interval or the previous one.
     pub(super) fn recent(&self) -> u64 {
         self.recent[0] | self.recent[1]
     }

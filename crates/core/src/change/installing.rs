@@ -9,6 +9,7 @@ use super::{
 use crate::{
     id::NodeId,
     mutation::Mutation,
+    rules,
     time::Time,
     view::positions::{contains, each},
     view::{Record, Value, is_successor},
@@ -204,16 +205,23 @@ impl ViewChange {
     /// Gives up the memory of this member, because messages of the decided cut were lost with the
     /// restarted members that had them (V5, V6).
     pub(super) fn on_cut_missing(&mut self, cx: &mut Cx<'_>) {
-        let Some(member) = self.member() else { return };
+        let Self { node, role: Role::Member(member) } = self else { return };
         let (Some(value), mute) = (member.paxos.decided().cloned(), member.mute) else { return };
         // An unreachable member may still have the messages.
-        if value.view.peers(self.node.id).iter().all(|id| self.node.links.trusted.contains(id)) {
-            self.cancel_force(cx);
-            if !mute {
-                cx.emit(Event::Out { left: false, slow: false });
-            }
-            self.restore(Record::of(self.node.cluster, self.node.instances(), value), cx);
+        if !value.view.peers(node.id).iter().all(|id| node.links.trusted.contains(id)) {
+            member.ending.missing_since = None;
+            return;
         }
+        // The requests so far may have been lost in a partition, or have been for another cut.
+        let waited = cx.now().since(*member.ending.missing_since.get_or_insert(cx.now()));
+        if waited < node.config.patience && rules::known_to(node.config.life) >= rules::LAST_FETCH {
+            return;
+        }
+        self.cancel_force(cx);
+        if !mute {
+            cx.emit(Event::Out { left: false, slow: false });
+        }
+        self.restore(Record::of(self.node.cluster, self.node.instances(), value), cx);
     }
 
     fn leave_group(&mut self, value: &Value, cx: &mut Cx<'_>) {

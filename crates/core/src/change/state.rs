@@ -134,6 +134,8 @@ pub(super) struct Ending {
     pub(super) turn: Option<Time>,
     /// The number of failed ballots of this member.
     pub(super) failures: u32,
+    /// Since when messages of the decided cut are missing although all holders are reachable (V6).
+    pub(super) missing_since: Option<Time>,
     /// The report for every ballot (V2).
     pub(super) report: Option<Report>,
     /// The decided value, once its messages are present. It is installed before the next input.

@@ -82,13 +82,6 @@ impl Gathering {
         }
     }
 
-    /// Restarts the timeout if the last cut was complete. Nothing was requested since then.
-    pub(super) fn renew_if_done(&mut self, now: Time) {
-        if self.is_done {
-            self.answered = now;
-        }
-    }
-
     /// The holder that was asked last, and when.
     pub(super) fn waits_for(&self) -> Option<(NodeId, Time)> {
         self.request.as_ref().map(|request| (request.holder, request.since))

@@ -187,11 +187,7 @@ impl Membership {
             };
             self.queue.streams.iter().zip(&cut.stable).map(begin).collect()
         };
-        let mut before = self.gathering.take();
-        // A member without memory may have finished by skipping messages, which are still missing.
-        if let Some(before) = before.as_mut().filter(|_| has_memory) {
-            before.renew_if_done(cx.now());
-        }
+        let before = self.gathering.take();
         self.gathering = Some(Gathering::new(cut, holders, insists, before, streams, cx.now()));
         self.fetch(cx);
         if self.gathering.as_ref().is_some_and(|gathering| !gathering.is_done) {

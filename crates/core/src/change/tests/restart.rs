@@ -85,3 +85,29 @@ fn new_value_needs_all_its_messages() {
         assert_eq!(insists, Some(expected));
     }
 }
+
+/// p1 cannot get the messages of a decided cut. They may be at p3, which is unreachable at first.
+#[test]
+fn member_keeps_memory_until_holders_had_time() {
+    let instance = crate::rules::instance(InstanceId(0));
+    let mut installed = first(3);
+    alloc::sync::Arc::make_mut(&mut installed.view.members)[0].life = instance;
+    let mut next = installed.clone();
+    (next.view.number, next.order.ends, next.order.stable) = (2, vec![0; 3], vec![0; 3]);
+    let mut p1 = Driver::of(ViewChange::new(config(0, instance.0)));
+    p1.command(Command::Found { cluster: CLUSTER, value: installed.into() });
+    p1.handle(message(1, Body::Decided { value: next.into() }));
+    let mut keeps_memory = |command: Command, millis: u32| {
+        p1.command(command);
+        p1.pass(millis * MS);
+        p1.command(Command::Lacking);
+        p1.machine.view().is_some()
+    };
+    let trust = |i: usize| Command::Trust(id(i));
+    assert!(keeps_memory(trust(1), 10_000));
+    assert!(keeps_memory(trust(2), 10_000), "the wait begins only now");
+    assert!(keeps_memory(Command::Suspect { peer: id(2), link: false }, 10_000));
+    assert!(keeps_memory(trust(2), 0), "it begins again");
+    assert!(keeps_memory(Command::Beat, 2999));
+    assert!(!keeps_memory(Command::Beat, 1));
+}

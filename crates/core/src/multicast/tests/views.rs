@@ -306,15 +306,6 @@ fn repeated_fragments_count_as_answers() {
     }
 }
 
-/// The member has all messages of one ballot. Much later, a larger cut is decided.
-#[test]
-fn time_between_two_cuts_is_no_silence() {
-    let (mut b, holders) = (wedged(), [holder(2, &[2, 1, 1])]);
-    assert!(b.gather(&cut(&[1, 1, 0], 5), &holders).contains(&Effect::Emit(Event::Gathered)));
-    b.pass(100 * REPEAT);
-    assert_eq!(b.gather(&ending(), &holders), [one(2, fetch(0, 2, 2)), FETCH_TIMER]);
-}
-
 /// The holder has dropped the first missing message, and answers each request with the second one.
 #[test]
 fn repeated_answers_do_not_hide_unavailable_messages() {
