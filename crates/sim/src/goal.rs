@@ -23,8 +23,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) struct Goals {
     /// The view of each instance.
     views: BTreeMap<Instance, u64>,
-    /// The last view that each instance has installed, even if it has left since.
-    last_views: BTreeMap<Instance, u64>,
+    /// The view of the last beat of each instance, even if it only votes or has left since.
+    beats: BTreeMap<Instance, u64>,
     newest: Option<View>,
     /// All views that are known to be decided.
     decided: BTreeMap<u64, View>,
@@ -190,11 +190,11 @@ struct Progress {
 impl Goals {
     pub(crate) fn see(&mut self, who: Instance, seen: Seen<'_>) {
         match seen {
-            Seen::Sent(_, node::Message::Change(message)) => {
-                if let change::Body::Decided { value } = &message.body {
-                    self.on_decided(&value.view);
-                }
-            }
+            Seen::Sent(_, node::Message::Change(message)) => match &message.body {
+                change::Body::Decided { value } => self.on_decided(&value.view),
+                change::Body::Beat { .. } => _ = self.beats.insert(who, message.view),
+                _ => {}
+            },
             Seen::Saved(record) => {
                 let view = &record.installed.view;
                 self.decided.entry(view.number).or_insert_with(|| view.clone());
@@ -275,14 +275,13 @@ impl Goals {
         let is_remembered = self.count_caught_up(view, stays) > 0
             && members().filter(|who| stays(*who)).count() >= view.len().div_ceil(2);
         // The first view is used only once a strict majority is active, without the tie rule (V8).
-        // Once a member has used it, the others follow, unless they run version 0.1.
-        let waits = |who: &Instance| {
-            let is_member = members().any(|member| member.node == who.node && decides(member));
-            let is_old = rules::known_to(who.id) < rules::FIRST_BEAT;
-            is_member && is_old && !self.last_views.contains_key(who)
-        };
-        let is_in_use = |newest: &View| newest.number > 1 || !running.iter().any(waits);
-        let can_begin = self.newest.as_ref().is_some_and(is_in_use)
+        // But once a member sends beats, the others follow, unless they run version 0.1.
+        let is_member = |now: &&Instance| members().any(|it| it.node == now.node && decides(it));
+        let (beating, waiting): (Vec<&Instance>, Vec<_>) =
+            running.iter().filter(is_member).partition(|now| self.beats.contains_key(now));
+        let follows = |now: &&Instance| rules::known_to(now.id) >= rules::FIRST_BEAT;
+        let can_begin = self.newest.as_ref().is_some_and(|newest| newest.number > 1)
+            || (!beating.is_empty() && waiting.iter().all(follows))
             || members().filter(|who| decides(*who)).count() >= view.majority();
         let remembers = members().all(decides) || had_no_messages || is_remembered;
         !(can_begin && is_quorum(view, decides) && remembers)
@@ -330,7 +329,7 @@ impl Goals {
     /// members, it has crashed for good.
     pub(crate) fn lists_departed_joiner(&self) -> bool {
         let Some(view) = &self.newest else { return false };
-        let has_begun = |who: Instance| self.last_views.get(&who) == Some(&view.number);
+        let has_begun = |who: Instance| self.beats.get(&who) == Some(&view.number);
         let mut members = view.members.iter().filter(|it| it.is_new(view.number)).map(Instance::of);
         members.any(|who| self.left.contains(&who) && !has_begun(who))
     }
@@ -457,7 +456,6 @@ impl Goals {
     fn on_view(&mut self, who: Instance, view: &View, joins: bool) {
         self.starting.remove(&who);
         self.views.insert(who, view.number);
-        self.last_views.insert(who, view.number);
         self.on_decided(view);
         self.counts.views += u64::from(view.number > 1);
         self.counts.joins += u64::from(joins && view.number > 1);
@@ -621,6 +619,7 @@ mod tests {
             let mut goals = Goals::default();
             for node in installers {
                 goals.on_view(who(*node), &view, false);
+                goals.beats.insert(who(*node), view.number);
             }
             goals.see(who(leaver), Seen::Emitted(&node::Event::LeaveDone));
             goals.on_end(who(leaver));

@@ -267,12 +267,13 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
         }
     }
 
-    /// Whether the group may have stopped for good. That requires a lost disk, or that the last
-    /// member left while the others were cut off. After a power cut without durable logs, the group
-    /// needs all its members, so a joiner that left during its admission stops it too.
+    /// Whether the group may have stopped for good. There are three causes: a disk was lost, the
+    /// last member left while the others were cut off, or the group needs a joiner that has left.
     fn may_be_stuck(&self) -> bool {
         let tally = self.sim.tally();
-        let needs_all = tally.of(Fault::PowerCut) > 0 && !self.scenario.is_durable();
+        // After a power cut, a total order without durable logs needs all members (V5).
+        let forgets = self.scenario.protocols.order && !self.scenario.is_durable();
+        let needs_all = forgets && tally.of(Fault::PowerCut) > 0;
         tally.of(Fault::RestartWithoutDisk) > 0
             || self.goals.is_abandoned()
             || (needs_all && self.goals.lists_departed_joiner())

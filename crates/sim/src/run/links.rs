@@ -215,7 +215,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         let running = self.running();
         let gossip = self.scenario.nodes[0].config.gossip.as_ref();
         let is_tree = gossip.is_some_and(|gossip| gossip.strategy == Strategy::Tree);
-        if !self.scenario.joined || !is_tree || running.is_empty() || self.stuck {
+        if !self.scenario.joined || !is_tree || running.is_empty() {
             return Ok(());
         }
         self.quiet = false;
@@ -226,7 +226,9 @@ impl<P: SystemUnderTest> Run<'_, P> {
         self.links.copies = 0;
         self.advance(self.sim.now() + LAST_RUMOR)?;
         let copies = self.links.copies;
-        let mut unmet = self.goals.unmet(self.scenario, &running);
+        // Gossip needs no quorum, so the count applies even if the group has stopped for good.
+        let mut unmet =
+            if self.stuck { Vec::new() } else { self.goals.unmet(self.scenario, &running) };
         if copies + 1 != running.len() {
             let what = format!("the last rumor took {copies} copies for {} members", running.len());
             unmet.push(ONE_COPY.unmet(what));

@@ -88,11 +88,11 @@ impl Scenario {
         scenario.draw_operator().draw_joined_links()
     }
 
-    /// Lets gossip choose the links in some groups, as it does among agents. An operator sets links
-    /// itself, and gossip needs a member that stays.
+    /// Lets gossip choose the links in some groups, as it does among agents. This excludes runs
+    /// with an operator, who sets the links, and runs in which all nodes leave.
     fn draw_joined_links(self) -> Self {
-        let is_possible =
-            self.group && self.protocols.gossip && !self.has_operator() && !self.all_leave;
+        let is_excluded = self.fault_plan.forces || self.fault_plan.restores || self.all_leave;
+        let is_possible = self.group && self.protocols.gossip && !is_excluded;
         let is_drawn = is_possible && Dice::new(self.seed ^ JOINED).chance(400);
         if is_drawn { self.with_joined_links() } else { self }
     }
