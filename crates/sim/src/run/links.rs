@@ -24,6 +24,9 @@ const DIAL: Duration = Duration::from_millis(50);
 const REDIAL: Duration = Duration::from_millis(400);
 /// The longest time that the last rumor may take. It exceeds every message delay.
 const LAST_RUMOR: Duration = Duration::from_secs(4);
+/// The longest time until an idle contact has compared its member table with each neighbour in turn.
+/// A joiner keeps one more link until then.
+const LAST_COMPARISON: Duration = Duration::from_mins(20);
 
 /// The links of all nodes, and the links that they need.
 #[derive(Debug, Default)]
@@ -195,11 +198,8 @@ impl<P: SystemUnderTest> Run<'_, P> {
 
     /// Waits for the nodes that still have a contact. Each of them changes its links once more, when
     /// the contact next compares its member table with it.
-    ///
-    /// An idle contact may take minutes to come to this node. That only costs a link, so it is no
-    /// failure.
     pub(super) fn finish_joining(&mut self) -> Result<(), Failure> {
-        let until = self.sim.now() + self.scenario.patience;
+        let until = self.sim.now() + LAST_COMPARISON;
         let is_joining =
             |(_, it): (_, &P)| it.node().gossip().is_some_and(gossip::Gossip::is_joining);
         let must_wait =
