@@ -256,7 +256,18 @@ impl Goals {
         let saved = running.iter().filter_map(number);
         let installed = running.iter().filter_map(|who| self.views.get(who).copied());
         let newest = saved.chain(installed).max().unwrap_or(0);
-        let Some(view) = self.decided.get(&newest) else { return false };
+        // A later view may be decided although none of its members has saved it.
+        let later = self.newest.as_ref().filter(|view| view.number > newest);
+        let mut views = self.decided.get(&newest).into_iter().chain(later);
+        views.any(|view| self.is_stuck_in(view, running, &record))
+    }
+
+    fn is_stuck_in<'a>(
+        &self,
+        view: &View,
+        running: &[Instance],
+        record: impl Fn(NodeId) -> Option<&'a Record>,
+    ) -> bool {
         let stays = |who: Instance| running.contains(&who) && !self.left.contains(&who);
         // A member with its disk can take part in decisions, even if it does not remember the
         // order.
