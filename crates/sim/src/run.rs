@@ -137,6 +137,8 @@ enum Control {
     Notice { peer: NodeId, gone: NodeId },
     /// A node dials another one in a gossip network.
     Dial { from: NodeId, to: NodeId },
+    /// A newcomer has waited long enough for the group of its contact.
+    Search { node: NodeId, contact: NodeId },
     /// A link breaks in a gossip network.
     Break { from: NodeId, to: NodeId },
 }

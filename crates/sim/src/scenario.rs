@@ -20,7 +20,7 @@ pub use versions::{Versions, set_instance};
 
 use crate::{
     invariant::Instance,
-    sim::{Clock, CrashPoint, Settings},
+    sim::{Clock, Settings},
     words::NodeNames,
     work::{Plan, Task},
 };
@@ -187,9 +187,10 @@ impl Scenario {
         let first = self.nodes.iter_mut().min_by_key(|node| node.start);
         let first = first.expect("there is a node");
         first.plan.from_start.insert(0, (Duration::ZERO, Task::Start));
-        // Only the first node can start the group.
-        let (starter, failed_save) = (first.id(), Some(CrashPoint::FailedSave));
-        self.fault_plan.outages.retain(|it| (it.node, it.crash_point) != (starter, failed_save));
+        // Only the first node can start the group, so it may crash only after that.
+        let (starter, start) = (first.id(), first.start);
+        let is_later = |outage: &Outage| outage.crash_point.is_none() && outage.at > start;
+        self.fault_plan.outages.retain(|outage| outage.node != starter || is_later(outage));
         self.ring = Some(vec![0]);
         self
     }
@@ -285,6 +286,7 @@ impl Scenario {
 mod tests {
     use super::*;
     use crate::network::Shape;
+    use crate::sim::CrashPoint;
 
     #[test]
     fn edges_connect_all_nodes() {

@@ -44,6 +44,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
             }
             Control::PowerCut(number) => self.cut_power(number),
             Control::Dial { from, to } => self.dial(from, to),
+            Control::Search { node, contact } => self.search(node, contact),
             Control::Break { from, to } => self.close(from, to),
             Control::Notice { peer, gone } if self.scenario.joined => self.notice(peer, gone),
             Control::Notice { peer, gone } => {

@@ -22,6 +22,8 @@ use std::collections::{BTreeMap, BTreeSet};
 const DIAL: Duration = Duration::from_millis(50);
 /// The time between a failed dial and the next one.
 const REDIAL: Duration = Duration::from_millis(400);
+/// How long a node waits for the group of its contact before it tries the next node.
+const CONTACT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The longest time that the last rumor may take. It exceeds every message delay.
 const LAST_RUMOR: Duration = Duration::from_secs(4);
 /// The longest time until an idle contact has compared its member table with each neighbour in turn.
@@ -40,6 +42,8 @@ pub(super) struct Links {
     joined: BTreeSet<NodeId>,
     /// Nodes that found no other node when they started. Others must join through them.
     alone: BTreeSet<NodeId>,
+    /// Nodes that will try another contact unless they find a group.
+    searching: BTreeSet<NodeId>,
     /// The number of copies of rumors that were sent by prefix delegation.
     copies: usize,
 }
@@ -72,9 +76,31 @@ impl<P: SystemUnderTest> Run<'_, P> {
             return;
         };
         self.links.alone.remove(&node);
+        self.join_through(node, contact);
+    }
+
+    fn join_through(&mut self, node: NodeId, contact: NodeId) {
         let name = self.scenario.node(contact).config.name.clone();
         let command = Command::Join { address: name.to_string(), name };
         self.sim.command(node, node::Command::Gossip(command));
+        if self.scenario.is_open() && self.links.searching.insert(node) {
+            // The run does not wait for the search, because it may repeat forever.
+            self.controls.push(self.sim.now() + CONTACT_TIMEOUT, Control::Search { node, contact });
+        }
+    }
+
+    /// Tries the next node if the contact has led to no group: it may be a newcomer itself.
+    pub(super) fn search(&mut self, node: NodeId, contact: NodeId) {
+        self.links.searching.remove(&node);
+        let bootstrap = self.sim.machine(node).and_then(|it| it.node().status().founding);
+        let others = || self.scenario.others(node);
+        let mut next = others().skip_while(|other| *other != contact).skip(1).chain(others());
+        if bootstrap.is_some_and(|bootstrap| bootstrap.run.is_none())
+            && !self.stuck
+            && let Some(next) = next.find(|other| self.sim.runs(*other))
+        {
+            self.join_through(node, next);
+        }
     }
 
     fn members_of(&self, node: NodeId) -> BTreeSet<NodeId> {

@@ -93,8 +93,13 @@ impl Scenario {
     fn draw_joined_links(self) -> Self {
         let is_excluded = self.fault_plan.forces || self.fault_plan.restores || self.all_leave;
         let is_possible = self.group && self.protocols.gossip && !is_excluded;
-        let is_drawn = is_possible && Dice::new(self.seed ^ JOINED).chance(400);
-        if is_drawn { self.with_joined_links() } else { self }
+        let mut dice = Dice::new(self.seed ^ JOINED);
+        if !is_possible || !dice.chance(400) {
+            return self;
+        }
+        // Agents usually have no list of members either.
+        let scenario = if dice.chance(500) { self.with_joiners() } else { self };
+        scenario.with_joined_links()
     }
 
     /// Changes the gossip of a group to a joined network, which opens and closes all links.
