@@ -302,7 +302,7 @@ mod tests {
     #[test]
     fn line_splits_without_its_middle() {
         let mut scenario = (0..99).map(Scenario::new).find(|s| s.nodes.len() == 3).unwrap();
-        scenario.edges = vec![(0, 1), (1, 2)];
+        (scenario.edges, scenario.joined) = (vec![(0, 1), (1, 2)], false);
         let all: Vec<Instance> = scenario.nodes.iter().map(NodePlan::who).collect();
         assert_eq!(scenario.connected(&[all[0], all[2]]).len(), 2);
         assert_eq!(scenario.connected(&[all[0], all[1]]).len(), 1);

@@ -209,6 +209,6 @@ fn sweep_page_is_written() {
 #[test]
 fn run_page_is_written() {
     let fault = "~ for 3.4 s p6 → p2 is cut";
-    let parts = ["<td>all guarantees held", "deliveries</text>", "p1 ! starts", fault];
+    let parts = ["<td>all guarantees held", "deliveries</text>", "p1 ! asked", fault];
     check_page(&Dir::new(), "run --seed 7 --quiet", &parts);
 }

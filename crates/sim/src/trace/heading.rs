@@ -98,6 +98,7 @@ fn settings(scenario: &Scenario) -> Vec<String> {
             Mode::Rest => "the token moves on demand",
             Mode::Circulate => "the token circulates",
         };
+        let ring = if scenario.is_open() { "one node starts, the others join" } else { &ring };
         lines.push(format!("{ring}, {mode}"));
     }
     for node in &scenario.nodes {
