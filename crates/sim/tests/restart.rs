@@ -132,8 +132,11 @@ fn rolling_restart_removes_no_member() {
     for scenario in scenarios {
         let mut removals = 0;
         let report = attempt(&scenario, &mut |step| {
-            removals +=
-                step.events().filter(|it| matches!(it, Event::Out { left: false, .. })).count();
+            // Nodes that join a group are outside at first, too.
+            if step.time >= Time::ZERO + LEAVE {
+                removals +=
+                    step.events().filter(|it| matches!(it, Event::Out { left: false, .. })).count();
+            }
         });
         // Each new instance starts outside the view.
         assert!(report.is_ok() && removals <= 3, "seed {}: {removals}, {report:?}", scenario.seed);
