@@ -171,9 +171,11 @@ impl Membership {
         cx: &mut Cx<'_>,
     ) {
         self.wedge(cx);
-        // A member that has delivered beyond the cut knows that the view has another successor (V12).
-        if !self.can_end(&cut) || !cut.lost && self.order.position > cut.position {
-            self.order.ignored.add();
+        if !self.can_end(&cut) {
+            return self.order.ignored.add();
+        }
+        // This member has caught up with a later view, so the proposal is late or from a rival (T7).
+        if !cut.lost && self.order.position > cut.position {
             return;
         }
         let n = self.members.len();
