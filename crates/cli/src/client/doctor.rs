@@ -96,7 +96,17 @@ fn group(status: &v1::StatusResponse, failed: &[v1::FailedLink], answers: &[&Pro
              for good: roundelay force --dead {dead}"
         ))
     } else if !status.quorum {
-        Err("cannot reach a majority of the group; locks and messages wait until it can".into())
+        let problem = "cannot reach a majority of the group; locks and messages wait until it can";
+        // `force` works only at a member, and only if none of the missing members runs.
+        let is_observer = !status.through.is_empty();
+        let is_cut_off = status.missing.iter().any(|it| it.member && is_running(&it.name));
+        if missing.is_empty() || is_observer || is_cut_off {
+            return Err(problem.into());
+        }
+        let (names, dead) = (missing.join(", "), missing.join(","));
+        Err(format!(
+            "{problem}. Start {names}. Only if they are switched off for good: roundelay force --dead {dead}"
+        ))
     } else if status.changing && !missing.is_empty() {
         let (names, dead) = (missing.join(", "), missing.join(","));
         Err(format!(

@@ -81,6 +81,7 @@ fn stalled_group_is_reported() {
     group.ok(0, "send hello");
     group.kill(&[1, 2]);
     group[0].find_quorum("lost");
+    group.run(0, "doctor").prints(1, "switched off for good: roundelay force --dead web2,web3");
     group.start(1, "--lease 1s --data-dir $NAME");
     assert_eq!(group[1].wait_for("waiting")["for"][0], "web3");
     group.wait_output(0, "status", "wait until the group has removed them");
