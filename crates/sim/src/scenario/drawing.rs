@@ -88,8 +88,8 @@ impl Scenario {
         scenario.draw_operator().draw_joined_links()
     }
 
-    /// Lets gossip choose the links in some groups, as it does among agents. This excludes runs
-    /// with an operator, who sets the links, and runs in which all nodes leave.
+    /// Lets gossip choose the links in some groups, as it does among agents. A run keeps its
+    /// fixed links if an operator sets them, or if all its nodes leave.
     fn draw_joined_links(self) -> Self {
         let is_excluded = self.fault_plan.forces || self.fault_plan.restores || self.all_leave;
         let is_possible = self.group && self.protocols.gossip && !is_excluded;
