@@ -40,7 +40,6 @@ Installed-Size: $(du -sk "$root" | cut -f 1)
 Depends: libc6 (>= $glibc), passwd, procps
 Section: net
 Priority: optional
-Homepage: https://github.com/roundelay/roundelay
 Description: locks, publish/subscribe and ordered messages without a server
  Every machine of a group runs the same agent. Commands and programs use it to
  take distributed locks, to publish messages, and to send messages that all
