@@ -1,21 +1,21 @@
-# Everything that CI does, by one name each. `make ci` never writes; `make fix` does.
+# Each check of CI has a target. `make ci` changes no files; `make fix` does.
 
 CARGO ?= cargo
-# The program as people run it.
+# The optimized program, as users run it.
 ROUNDELAY ?= $(CARGO) run --release --locked --quiet --
-# The last release, a tag or a commit: agents are upgraded from it to this version, and back.
-BEFORE ?= 5321107
-# Its program, once `make before` has built it.
-FORMER = $(CURDIR)/target/before/roundelay
+# The commits that agents are upgraded from and downgraded to: by default, all releases.
+BEFORE ?= $(notdir $(wildcard crates/cli/tests/released/*))
 
-# What `make model` leaves out, as names of tests: CI has no time for the longest, which have shorter sisters.
+# The tests that `make model` leaves out. CI skips the slowest models; smaller ones check the same rules.
 SKIP ?=
 LONGEST = one_of_three_wants_it_again all_three_want_it one_sends_and_another_leaves \
   a_reader_is_left_out a_sender_is_restarted two_suspect one_suspects_and_two_send two_of_four_start
-# The program of the tests: its protocols are optimized, too, and a release takes minutes.
+# CI uses the test build for the simulator and the demo: its protocols are optimized, and a release build takes minutes.
 TARGET_DIR = $(or $(CARGO_TARGET_DIR),target)
 DEBUG_PROGRAM = $(TARGET_DIR)/debug/roundelay
 TESTED = ROUNDELAY='$(DEBUG_PROGRAM)'
+# `make before` puts the sources and the program of each commit into a directory below this one.
+BEFORE_DIR = $(abspath $(TARGET_DIR))/before
 
 # Packages (docs/install.md). With PROGRAM=FILE, they contain that program instead of a new build.
 PROGRAM ?=
@@ -84,8 +84,7 @@ model:                               ## all states of small groups, with their c
 	  $(SKIP:%=--skip %)
 
 ci: fmt clippy doc deny lint-python before ## what CI runs
-	if [ -e $(FORMER) ]; then export ROUNDELAY_BEFORE=$(FORMER); fi; \
-	  $(MAKE) test COMPUTING='$(COMPUTING) model instructions sim' SKIP='$(LONGEST)'
+	$(MAKE) test COMPUTING='$(COMPUTING) model instructions sim' SKIP='$(LONGEST)'
 	$(MAKE) demo $(TESTED)
 
 fix:                                 ## format, and apply what clippy can repair itself
@@ -102,7 +101,7 @@ clippy:
 lint-python:
 	@$(call with_modules,$(LINT_MODULES)) $(PYTHON) -m ruff format --check $(PYTHON_FILES) && \
 	  $(PYTHON) -m ruff check $(PYTHON_FILES) && \
-	  $(PYTHON) -m mypy --config-file python/pyproject.toml python/src docs/clients
+	  $(PYTHON) -m mypy --config-file python/pyproject.toml python/src docs/clients packaging/library_api.py
 
 doc:
 	RUSTDOCFLAGS='-D warnings' $(CARGO) doc --workspace --no-deps --locked
@@ -136,28 +135,25 @@ fuzz:                                ## log, messages and recordings with malfor
 	FUZZ_SEED=$$seed FUZZ_ROUNDS=$${FUZZ_ROUNDS:-50} PROPTEST_RNG_SEED=$$seed PROPTEST_CASES=20000 \
 	  $(CARGO) test --workspace --locked --lib -- fuzz recording::tests wire::tests storage::tests
 
-upgrade: before                      ## three agents from the release BEFORE to this version and back, while they work
-	@[ -e $(FORMER) ] || { echo 'there is nothing to upgrade from: give a commit that is here (BEFORE=COMMIT)'; exit 1; }
-	ROUNDELAY_BEFORE=$(FORMER) $(CARGO) test --workspace --locked --test it -- --nocapture operations::release
+upgrade: before                      ## agents from each release to this version and back, under load
+	@for commit in $(BEFORE); do [ -e '$(BEFORE_DIR)'/$$commit/roundelay ] || exit 1; done
+	BEFORE='$(BEFORE)' $(CARGO) test --workspace --locked --test it -- --nocapture operations::release
 
-released: before                     ## samples and interfaces of BEFORE, a new release: see docs/releasing.md
-	@[ -e $(FORMER) ] || { echo 'give a commit that is here (BEFORE=COMMIT)'; exit 1; }
-	RELEASED=$(FORMER) SOURCE=$(CURDIR)/target/before/source RELEASE=$(CURDIR)/crates/cli/tests/released/$(BEFORE) \
-	  $(CARGO) test --workspace --locked --test it -- --ignored released::make::
+released:                            ## samples and interfaces of the new release COMMIT: see docs/releasing.md
+	@[ -n '$(COMMIT)' ] || { echo 'the release is not named; run `make released COMMIT=...`'; exit 1; }
+	@[ ! -e crates/cli/tests/released/$(COMMIT) ] || \
+	  { echo 'crates/cli/tests/released/$(COMMIT) exists; remove it only if it was never committed'; exit 1; }
+	CARGO='$(CARGO)' packaging/build-commit.sh $(COMMIT) '$(TARGET_DIR)'
+	$(PYTHON) packaging/library_api.py $(COMMIT) '$(BEFORE_DIR)/$(COMMIT)' >'$(BEFORE_DIR)/$(COMMIT)/api.rs'
+	cp '$(BEFORE_DIR)/$(COMMIT)/api.rs' crates/runtime/tests/released/api.rs
+	COMMIT=$(COMMIT) $(CARGO) test --workspace --locked --test it -- --ignored released::make::
 
-# It is built as the tests are, and so shares nearly all libraries with this version: a minute and a half instead of
-# several. What it does need not be fast.
-before:
-	@rm -rf target/before && mkdir -p target/before/source
-	@if git cat-file -e '$(BEFORE)^{commit}' 2>/dev/null; then \
-	  git archive $(BEFORE) | tar -xm -C target/before/source && \
-	  $(CARGO) test --workspace --locked --no-run --test input \
-	    --target-dir "$${CARGO_TARGET_DIR:-target}" \
-	    --manifest-path target/before/source/Cargo.toml --config profile.dev.debug=0 \
-	    --config profile.dev.package.roundelay-core.opt-level=0 \
-	    --config profile.dev.package.roundelay-sim.opt-level=0 && \
-	  cp "$${CARGO_TARGET_DIR:-target}/debug/roundelay" $(FORMER); \
-	else echo 'skipped: the upgrade from $(BEFORE), a commit that this clone does not have'; fi
+before:                              ## builds the released programs for the upgrade tests
+	@for commit in $(BEFORE); do \
+	  CARGO='$(CARGO)' packaging/build-commit.sh $$commit '$(TARGET_DIR)'; status=$$?; \
+	  if [ $$status = 3 ] && [ -z "$$CI" ]; then echo "skipped: the upgrade from $$commit"; \
+	  elif [ $$status != 0 ]; then exit $$status; fi; \
+	done
 
 instructions:                        ## counts the instructions of the core's paths (needs valgrind)
 	@if command -v valgrind >/dev/null; then \

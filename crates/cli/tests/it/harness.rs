@@ -30,6 +30,7 @@ use serde_json::Value;
 use std::{
     env,
     fmt::Debug,
+    io::{self, Write as _},
     process::Command,
     str::FromStr,
     thread,
@@ -54,16 +55,24 @@ pub(crate) fn setting<T: FromStr<Err: Debug>>(variable: &str, default: T) -> T {
     env::var(variable).map_or(default, |text| text.parse().expect(variable))
 }
 
-/// Whether an optional tool works. If not, prints `skipped`, or fails in CI, which has all tools.
+/// Whether an optional tool works. If not, the test has to [`skip`] its checks.
 pub(crate) fn is_available(what: &str, line: &str) -> bool {
     let words = dir::words(line);
     let output = Command::new(words[0]).args(&words[1..]).output();
     let works = output.is_ok_and(|output| output.status.success());
     if !works {
-        assert!(env::var_os("CI").is_none(), "{what} is missing in CI");
-        println!("skipped: {what} is missing");
+        skip(&format!("{what} is missing"));
     }
     works
+}
+
+/// Reports that the test leaves out checks, or fails in CI, which has to run all of them.
+pub(crate) fn skip(reason: &str) {
+    assert!(env::var_os("CI").is_none(), "CI must not skip this test: {reason}");
+
+    // The test runner hides what a passing test prints with `eprintln!`.
+    let line = format!("skipped in {}: {reason}\n", thread::current().name().unwrap_or("a test"));
+    io::stderr().write_all(line.as_bytes()).unwrap();
 }
 
 /// Repeats an attempt until it returns a value.

@@ -1,18 +1,18 @@
 //! A program written against the released library: the compiler names what it no longer finds.
 //!
-//! It uses every public item of commit 5321107, also with the types of `roundelay::core` that these lead to. New
-//! functions, fields and types may be added. A new variant of an enum breaks programs that match all of them.
+//! `api.rs` is generated, and uses every public item of the last release, also in `roundelay::core`. That release
+//! passed this test, so it covers the earlier ones. `calls.rs` has calls whose types have to be inferred.
+//!
+//! New functions and types may be added. A new field or variant breaks programs that list all of them, unless the
+//! type is `#[non_exhaustive]`.
 
 #![allow(deprecated, reason = "old names keep working")]
 #![allow(dead_code, reason = "most of this only has to compile")]
-#![allow(clippy::trivially_copy_pass_by_ref, reason = "all types are looked at alike")]
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+#[rustfmt::skip]
+mod api;
 mod calls;
-mod functions;
-mod protocols;
-mod types;
-mod variants;
 
 use bytes::Bytes;
 use roundelay::{Delivered, Group, Node, Topic, Trigger};

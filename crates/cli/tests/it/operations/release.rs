@@ -1,15 +1,18 @@
-//! Upgrades agents from the released program to this version and back, under load.
+//! Upgrades agents from each released program to this version and back, under load.
 //!
-//! `make upgrade` builds the released program and passes its path in `ROUNDELAY_BEFORE`.
+//! `make before` builds the released programs. `BEFORE='COMMIT ...'` selects others.
 
-use crate::harness::{
-    Dir, Ended, Group, PROGRAM, Process, SOON,
-    calls::{connect, v1},
-    end_all, wait_until,
+use crate::{
+    harness::{
+        Dir, Ended, Group, PROGRAM, Process, SOON,
+        calls::{connect, v1},
+        end_all, wait_until,
+    },
+    released::programs,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
-    env,
+    path::Path,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -21,13 +24,9 @@ use tokio::time::timeout;
 /// The size of a message that is sent in chunks, in bytes.
 const LARGE: usize = 5 << 20;
 
-/// The path of the released program.
-fn released() -> Option<String> {
-    let path = env::var("ROUNDELAY_BEFORE").ok();
-    if path.is_none() {
-        println!("skipped: ROUNDELAY_BEFORE names no released program (make upgrade)");
-    }
-    path
+/// Whether a program is of version 0.1.0, which has no jobs, named subscriptions, patterns or streams.
+fn is_first_release(program: &str) -> bool {
+    Dir::new().start_other(program, "--version").pipe("").ok().trim() == "roundelay 0.1.0"
 }
 
 /// Client commands of both versions, as people use them during an upgrade. Unlike a [`Group`], it
@@ -107,11 +106,17 @@ async fn publish_large(port: u16) {
 /// all.
 #[test]
 fn old_and_new_nodes_share_gossip() {
-    let Some(released) = released() else { return };
+    for released in programs() {
+        share_gossip(&released);
+    }
+}
+
+fn share_gossip(released: &str) {
+    println!("{released}");
     let names = ["a", "b", "c", "d", "e", "f"];
     let ((dir, _), mut nodes) = (Dir::listing(names), Vec::new());
     for (index, name) in names.into_iter().enumerate() {
-        let program = if index % 2 == 0 { &released } else { PROGRAM };
+        let program = if index % 2 == 0 { released } else { PROGRAM };
         let contact = names[index.saturating_sub(1)];
         let line = format!("gossip --output json --name {name} --join {contact}");
         let mut node = dir.start_other(program, &line);
@@ -133,7 +138,14 @@ fn old_and_new_nodes_share_gossip() {
 
 #[test]
 fn rolling_upgrade_and_downgrade() {
-    let Some(released) = released() else { return };
+    for released in programs() {
+        upgrade_and_downgrade(released);
+    }
+}
+
+fn upgrade_and_downgrade(released: String) {
+    println!("{released}");
+    let has_jobs = !is_first_release(&released);
     let flags = "--group-key group.key --data-dir $NAME --durable";
     let mut group = Group { program: released.clone().into(), ..Group::new(3) };
     group.ok(0, "key generate");
@@ -151,11 +163,17 @@ fn rolling_upgrade_and_downgrade() {
         group.join(agent, flags);
         clients.check_gossip();
     };
-    clients.check_gossip();
-    restart(&mut group, 2, PROGRAM, "TERM");
     let job = |agent| clients.run(PROGRAM, agent, "lock nightly --every 1h -- echo done");
-    for agent in [0, 2] {
-        assert_eq!(job(agent).reports(2, "web1 runs a version").stdout, "");
+    clients.check_gossip();
+
+    restart(&mut group, 2, PROGRAM, "TERM");
+    if has_jobs {
+        assert_eq!([2, 0].map(|agent| job(agent).ok()), ["done\n", ""]);
+    } else {
+        assert_eq!(
+            [2, 0].map(|agent| job(agent).reports(2, "web1 runs a version").stdout),
+            [""; 2]
+        );
     }
     // Agents of both versions can publish in chunks.
     publish_large(group.ports[0]);
@@ -164,19 +182,66 @@ fn rolling_upgrade_and_downgrade() {
     restart(&mut group, 0, &clients.released, "KILL");
     restart(&mut group, 0, PROGRAM, "TERM");
     restart(&mut group, 1, PROGRAM, "TERM");
-    assert_eq!([1, 2].map(|agent| job(agent).stdout), ["done\n", ""]);
+    assert_eq!([1, 2].map(|agent| job(agent).ok()), [if has_jobs { "" } else { "done\n" }, ""]);
+
     // Back to the release, with data written by this version.
     for agent in [2, 0, 1] {
         restart(&mut group, agent, &clients.released, "TERM");
+    }
+    if has_jobs {
+        job(0).reports(0, "web3 ran it");
     }
     clients.check_work(workers);
     group.stop();
 }
 
-/// The released agent has neither streaming calls nor patterns.
+/// Subscribers and their agent change their versions in all combinations, and back. They share the
+/// places of the subscriptions, and so the cursors.
 #[test]
-fn commands_fall_back_to_released_calls() {
-    let Some(released) = released() else { return };
+fn subscriptions_continue_across_versions() {
+    for released in programs().iter().filter(|program| !is_first_release(program)) {
+        println!("{released}");
+        let old = released.as_str();
+        let mut group = Group { program: old.into(), ..Group::new(2) };
+        (0..2).for_each(|agent| group.join(agent, "--data-dir $NAME"));
+        for line in ["publish news", "send"] {
+            group.spawn(0, line).pipe("1\n2\n3\n4\n5\n").ok();
+        }
+
+        let versions = [(old, old), (PROGRAM, old), (PROGRAM, PROGRAM), (old, PROGRAM), (old, old)];
+        for (number, (agent, command)) in (1..).zip(versions) {
+            if group.program != Path::new(agent) {
+                group.remove(1).stop();
+                group.program = agent.into();
+                group.join(1, "--data-dir $NAME");
+            }
+            for reader in ["subscribe news --as a --fifo --since 1h", "deliveries --as b --from 1"]
+            {
+                let line = format!(
+                    "{reader} --count 1 --raw --state-dir state --agent {}",
+                    group.address(1)
+                );
+                assert_eq!(
+                    group.dir.start_other(command, &line).pipe("").ok(),
+                    format!("{number}\n"),
+                    "{line}"
+                );
+            }
+        }
+        group.stop();
+    }
+}
+
+/// The agent of the first release has neither streaming calls nor patterns.
+#[test]
+fn commands_work_with_released_agents() {
+    for released in programs() {
+        use_released_agent(&released);
+    }
+}
+
+fn use_released_agent(released: &str) {
+    println!("{released}");
     let mut group = Group { program: released.into(), ..Group::new(1) };
     group.join(0, "");
     group.program = PROGRAM.into();
@@ -191,5 +256,11 @@ fn commands_fall_back_to_released_calls() {
         subscriber.all("rumor").len() >= 2
     });
     assert!(subscriber.all("rumor").iter().all(|rumor| rumor["topic"] == "log/web1"));
-    group.run(0, "subscribe --last=1").reports(3, "too old");
+
+    let earlier = group.run(0, "subscribe --last=1 --count=1");
+    if is_first_release(released) {
+        earlier.reports(3, "too old");
+    } else {
+        earlier.prints(0, "line");
+    }
 }

@@ -13,7 +13,8 @@ type Output = Vec<(String, Value)>;
 
 /// The shapes of everything that the commands of this program print.
 pub(crate) fn of(program: &Path) -> Shapes {
-    let runs: [fn(&Path) -> Output; 6] = [ring, gossip, order, agents, demo, benchmarks];
+    let runs: [fn(&Path) -> Output; 8] =
+        [ring, gossip, order, agents, jobs, readers, demo, benchmarks];
     let outputs = thread::scope(|scope| {
         runs.map(|run| scope.spawn(move || run(program))).map(|run| run.join().unwrap())
     });
@@ -169,6 +170,54 @@ fn agents(program: &Path) -> Output {
     output
 }
 
+/// Jobs in each state, and an agent that drains.
+fn jobs(program: &Path) -> Output {
+    let mut group = Trio::pair(program, "--drain 1h").group;
+    // The command kills the process that would report its result.
+    let mut killed = group.spawn(0, "lock reports --every 1h -- sh -c kill -9 $PPID");
+    killed.exit_code();
+    let mut output = Output::new();
+    for line in ["lock reports --every 1h -- true", "lock reports --every 1h -- true"] {
+        output.extend(run(&group, 0, line));
+    }
+
+    let mut holder = group.hold(0, "nightly --every 1h");
+    output.extend(run(&group, 0, "jobs"));
+
+    let mut leave = group.spawn(0, "leave --drain 1h --output json");
+    leave.wait_for("draining");
+    output.extend(events("leave", &leave));
+    output.push(("agent".into(), group[0].wait_for("draining")));
+    for line in ["status", "locks"] {
+        // These have a name of their own, so that their additional fields are required.
+        let objects = run(&group, 0, line).into_iter();
+        output.extend(objects.map(|(source, object)| (format!("{source} (draining)"), object)));
+    }
+    holder.release();
+    output
+}
+
+/// The ways to receive messages, with a message that is not text.
+fn readers(program: &Path) -> Output {
+    let group = Trio::pair(program, "").group;
+    group.dir.write("bytes", [0xff, 0]);
+    group.ok(0, "publish news --file bytes");
+    group.ok(0, "send --file bytes");
+
+    let mut output = Output::new();
+    for reader in ["subscribe --last 1", "deliveries --from 1"] {
+        for (way, flags) in [("bytes", ""), ("files", "--save saved"), ("handler", "--exec true")] {
+            let objects = run(&group, 0, &format!("{reader} --count 1 {flags}")).into_iter();
+            output.extend(objects.map(|(source, object)| (format!("{source} ({way})"), object)));
+        }
+    }
+    for (flags, kind) in [("", "members"), ("--exec true", "handled")] {
+        let mut watcher = group.spawn(0, &format!("members --watch {flags} --output json"));
+        output.push(("members --watch".into(), watcher.wait_for(kind)));
+    }
+    output
+}
+
 /// The demo and the simulator.
 fn demo(program: &Path) -> Output {
     let lines = [
@@ -195,6 +244,7 @@ fn benchmarks(program: &Path) -> Output {
         "bench lock --nodes 2 --for 3s --warmup 100ms --hold 5ms --quiet",
         "bench gossip --nodes 4 --degree 2 --settle 100ms --idle 100ms --count 5 --for 200ms \
          --burst 5 --quiet",
+        "bench agent --nodes 2 --calls 5 --count 50 --quiet",
     ];
     run_all(program, &lines)
 }

@@ -2,14 +2,14 @@
 
 use super::trio::Trio;
 use crate::harness::{
-    Dir, Group, Process,
+    Dir, Group, Process, wait_until,
     web::{JSON, request},
 };
 use regex::Regex;
 use serde_json::Value;
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs,
+    env, fs,
     path::Path,
 };
 
@@ -37,10 +37,12 @@ pub(crate) fn missing(was: &List, now: &List) -> Vec<String> {
     missing.collect()
 }
 
-/// Two agents that have delivered a message.
+/// Two agents that have delivered a message and run a job.
 fn pair(program: &Path) -> Group {
     let group = Trio::pair(program, "--lease 3s").group;
     group.ok(1, "send hello");
+    group.ok(1, "publish news hello");
+    group.ok(1, "lock nightly --every 1h -- true");
     group
 }
 
@@ -106,6 +108,16 @@ pub(crate) fn exit_codes(program: &Path) -> List {
         "lock taken --timeout 100ms -- true",
         "lock taken --try --conflict-exit-code 9 -- true",
         "lock gpu --permits 3 -- true",
+        "lock nightly --every 1h -- false",
+        "lock nightly --every 1h --skipped-exit-code 9 -- true",
+        "lock nightly --every 1h --try -- true",
+        "lock failing --every 1h -- false",
+        "lock taken --every 1s -- true",
+        "jobs nightly",
+        "jobs unknown",
+        "subscribe --last 1 --count 1 --exec true",
+        "subscribe --last 1 --count 1 --exec false",
+        "subscribe --exec ./missing",
     ];
     let mut codes: List = codes.into_iter().map(|args| run(&pair, args)).collect();
     // The second agent has no majority by itself.
@@ -162,7 +174,7 @@ pub(crate) fn write_settings(program: &Path, file: &Path) {
     fs::write(file, text).unwrap();
 }
 
-/// The variables for settings, each with a valid value, and those that a command under a lock gets.
+/// The variables for settings, each with a valid value, and those that commands and handlers get.
 pub(crate) fn variables(program: &Path, known: Option<&List>) -> List {
     let dir = Dir::new();
     let names = settings(program, &dir, &[]).unwrap();
@@ -178,13 +190,33 @@ pub(crate) fn variables(program: &Path, known: Option<&List>) -> List {
         });
         variables.extend(value.map(|value| (name, value.to_owned())));
     }
+
     let pair = pair(program);
-    let mut lock = pair.command(0, "lock gpu --permits 2 -- env");
-    let lock = Process::spawn(lock.env_remove("ROUNDELAY_STATE_DIR")).finish().ok();
-    let passed = lock.lines().filter_map(|line| line.split_once('='));
-    for (name, _) in passed.filter(|(name, _)| name.starts_with("ROUNDELAY_")) {
-        let what = || "(for a command that has a lock)".into();
-        variables.entry(name.to_owned()).or_insert_with(what);
+    for name in passed_variables(&pair, "lock gpu --permits 2 --") {
+        variables.entry(name).or_insert_with(|| "(for a command that has a lock)".into());
+    }
+    for reader in ["subscribe --last 1", "deliveries --from 1", "members --watch"] {
+        for name in passed_variables(&pair, &format!("{reader} --exec")) {
+            variables.insert(format!("{name} of {reader}"), "(for a handler)".into());
+        }
     }
     variables
+}
+
+/// The names of the variables that a command passes to the program that is appended to its line.
+fn passed_variables(pair: &Group, line: &str) -> Vec<String> {
+    // A handler may run several times, and only a complete list may appear under the final name.
+    let script =
+        "printf '#!/bin/sh\\nenv >new; mv new passed\\n' >list; chmod +x list; rm -f passed";
+    pair.dir.shell(script);
+    let mut command = pair.command(1, &format!("{line} ./list"));
+    let mut process = Process::spawn(command.env_remove("ROUNDELAY_STATE_DIR"));
+    wait_until("the variables", || pair.dir.join("passed").exists());
+    process.signal("TERM");
+    process.finish();
+
+    let passed = pair.dir.read("passed");
+    let names = passed.lines().filter_map(|line| Some(line.split_once('=')?.0));
+    let is_passed = |name: &&str| name.starts_with("ROUNDELAY_") && *name != "ROUNDELAY_AGENT";
+    names.filter(is_passed).filter(|name| env::var_os(name).is_none()).map(str::to_owned).collect()
 }

@@ -1,7 +1,7 @@
 //! Lets a released program write samples of its data, and describes its interfaces.
 
 use super::{
-    interfaces,
+    build_dir, home, interfaces, progress,
     trio::{Kind, NAMES, Trio},
 };
 use crate::harness::{Dir, Process, all_receive, end_all, json_lines};
@@ -25,26 +25,37 @@ enum End {
 
 const LOCKS: [&str; 3] = ["nightly", "catalog", "gpu"];
 
-/// The path in an environment variable.
-fn path(variable: &str) -> PathBuf {
-    env::var_os(variable).unwrap_or_else(|| panic!("{variable} is not set")).into()
+/// The release that the environment variable `COMMIT` names.
+struct Release {
+    program: PathBuf,
+    source: PathBuf,
+    /// The directory for its samples and descriptions.
+    dir: PathBuf,
 }
 
-/// Describes the interfaces of the program RELEASED, whose sources are in SOURCE.
+impl Release {
+    fn create() -> Self {
+        let commit = env::var("COMMIT").expect("COMMIT names the release");
+        let (built, dir) = (build_dir(&commit), home().join(&commit));
+        fs::create_dir_all(&dir).unwrap();
+        Self { program: built.join("roundelay"), source: built.join("source"), dir }
+    }
+}
+
+/// Describes the interfaces of the release, and keeps its Python client with the tests.
 #[test]
-#[ignore = "it writes into the directory RELEASE (make released)"]
+#[ignore = "it writes into tests/released (make released)"]
 fn interfaces() {
-    let release = path("RELEASE");
-    fs::create_dir_all(&release).unwrap();
-    interfaces::describe(&path("RELEASED"), &path("SOURCE"), &release);
+    let Release { program, source, dir } = Release::create();
+    interfaces::describe(&program, &source, &dir);
+    pack(&source.join("python"), &["pyproject.toml", "src", "tests"], &dir.join("python"));
 }
 
-/// Lets the program RELEASED write a sample of each kind of stored data.
+/// Lets the released program write a sample of each kind of stored data.
 #[test]
-#[ignore = "it writes into the directory RELEASE (make released)"]
+#[ignore = "it writes into tests/released (make released)"]
 fn samples() {
-    let (program, samples) = (path("RELEASED"), path("RELEASE"));
-    fs::create_dir_all(&samples).unwrap();
+    let Release { program, dir: samples, .. } = Release::create();
     for (name, kind, flags, end) in [
         ("agents-stopped", Kind::Agent, "", End::Stopped),
         ("agents-killed", Kind::Agent, "", End::Killed),
@@ -62,21 +73,23 @@ fn samples() {
             End::Stopped => trio.stop(),
             End::Killed => trio.group.kill(&[0, 1, 2]),
         }
-        pack(&trio.group.dir, &NAMES, &samples.join(name));
+        pack(trio.group.dir.path(), &NAMES, &samples.join(name));
         fs::write(samples.join(format!("{name}.toml")), values.describe(kind, flags, end)).unwrap();
     }
+    progress::write(&program, &samples.join("progress"));
     recordings(&program, &samples.join("recordings"));
     let dir = Dir::new();
     dir.start_other(&program, "key generate").expect_exit(0);
     fs::copy(dir.join("group.key"), samples.join("group.key")).unwrap();
 }
 
-/// Packs these files or directories.
-fn pack(dir: &Dir, what: &[&str], name: &Path) {
+/// Packs these entries of a directory.
+pub(super) fn pack(dir: &Path, what: &[&str], name: &Path) {
     let packed = name.with_extension("tar.gz");
-    dir.shell(&format!(
-        "tar --owner=0 --group=0 --numeric-owner -czf '{}' {}",
+    Dir::new().shell(&format!(
+        "tar --owner=0 --group=0 --numeric-owner --dereference -czf '{}' -C '{}' {}",
         packed.display(),
+        dir.display(),
         what.join(" ")
     ));
 }
@@ -123,7 +136,7 @@ fn recordings(program: &Path, name: &Path) {
                 .unwrap();
         }
     }
-    pack(&all, &histories, name);
+    pack(all.path(), &histories, name);
     fs::write(name.with_extension("toml"), text).unwrap();
 }
 

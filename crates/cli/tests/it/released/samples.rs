@@ -31,7 +31,7 @@ struct Sample {
 
 /// Unpacks the samples of this name from all releases. Returns the path and the content of each
 /// description, and the directory with the files.
-fn open<Values: DeserializeOwned>(name: &str) -> Vec<(PathBuf, Values, Dir)> {
+pub(super) fn open<Values: DeserializeOwned>(name: &str) -> Vec<(PathBuf, Values, Dir)> {
     let paths = releases().into_iter().map(|release| release.join(format!("{name}.toml")));
     let samples = paths.filter(|path| path.exists()).map(|path| {
         let values = toml::from_str(&fs::read_to_string(&path).unwrap()).unwrap();
@@ -101,11 +101,12 @@ fn multicast_continues() {
     check_sample("multicast");
 }
 
-/// Histories whose protocol was changed on purpose, with the reason. They are parsed, not replayed.
-const CHANGED: [(&str, &str); 2] = [
-    ("multicast", "a restarted member asks the others whether the group has gone on (V6)"),
+/// Histories whose protocol was changed on purpose after their release, with the reason. They are
+/// parsed, not replayed.
+const CHANGED: &[(&str, &str)] = &[
+    ("5321107/multicast", "a restarted member asks the others whether the group has gone on (V6)"),
     (
-        "tokenring",
+        "5321107/tokenring",
         "fences and the wait for a lost holder's lease are computed differently (H5, H10)",
     ),
 ];
@@ -124,7 +125,8 @@ fn recordings_replay() {
                 assert_eq!(entries(&bytes).len(), count, "{shown}: inputs in {history}/{file}");
                 line = format!("{line} {history}/{file}");
             }
-            if CHANGED.iter().all(|(changed, _)| *changed != history) {
+            if !CHANGED.iter().any(|(changed, _)| path.with_file_name(&history).ends_with(changed))
+            {
                 dir.run(&line).ok();
             }
         }
