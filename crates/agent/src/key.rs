@@ -2,11 +2,10 @@
 
 use crate::{args::security::KeyCommand, failure::Usage};
 use anyhow::Context as _;
-use roundelay::Credentials;
+use roundelay::{Credentials, file};
 use std::{
-    fs::OpenOptions,
+    fs,
     io::{self, Write as _},
-    os::unix::fs::OpenOptionsExt as _,
     path::Path,
     process::ExitCode,
 };
@@ -26,10 +25,17 @@ pub fn run(KeyCommand::Generate { file }: &KeyCommand) -> anyhow::Result<ExitCod
     Ok(ExitCode::SUCCESS)
 }
 
-/// Writes a new key to a new file that only its owner can read.
-pub fn generate(file: &Path) -> io::Result<()> {
+/// Writes a new key to a new file that only its owner can read. A failure leaves no file.
+pub fn generate(path: &Path) -> io::Result<()> {
     let key = Credentials::new_group_key()?;
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(file)?;
-    file.write_all(key.as_bytes())?;
-    file.sync_all()
+    let mut created = file::options().create_new(true).open(path)?;
+
+    if let Err(error) = created.write_all(key.as_bytes()).and_then(|()| created.sync_all()) {
+        // An incomplete file would look like a key, and block the next attempt.
+        let _ = fs::remove_file(path);
+        return Err(error);
+    }
+    // The key is usable even where the directory cannot be synced, as in some shared folders.
+    let _ = file::sync_name(path);
+    Ok(())
 }

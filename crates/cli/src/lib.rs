@@ -4,6 +4,8 @@ mod args;
 mod chat;
 mod client;
 mod exit;
+#[cfg(test)]
+mod fuzz;
 mod gossip;
 mod input;
 mod manual;

@@ -62,6 +62,8 @@ mod delivered;
 mod driver;
 mod error;
 mod event;
+#[doc(hidden)]
+pub mod file;
 mod gossip;
 mod holders;
 pub mod jobs;

@@ -7,16 +7,18 @@
 
 #[cfg_attr(not(feature = "disk"), path = "disabled/backend.rs")]
 mod backend;
+mod checksum;
 pub(crate) mod dir_check;
 mod envelope;
-mod file;
 pub(crate) mod jobs;
 pub(crate) mod log;
 pub(crate) mod members;
+mod saver;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod writer;
 
+use crate::file;
 use envelope::{Envelope, Unreadable};
 use roundelay_core::{Name, view::Record};
 use std::{
@@ -31,6 +33,8 @@ const FILE: &str = "view.redb";
 const UNFINISHED: &str = "view.redb.new";
 /// This file is locked while a process uses the directory.
 const LOCK: &str = "lock";
+/// The names of the subdirectories with former data begin with this.
+const SET_ASIDE: &str = "set-aside-";
 
 /// The reason why a data directory cannot be used. The message says what to do.
 #[derive(Debug, thiserror::Error)]
@@ -153,7 +157,7 @@ pub(crate) struct Storage {
 impl Storage {
     /// Opens and verifies the data directory of a node. A missing directory is created.
     pub(crate) fn open(dir: &Path, node: &Name) -> Result<Self> {
-        create_dir(dir)?;
+        file::create_dir(dir).map_err(failed("create the data directory", dir))?;
         let lock = lock(dir)?;
         let path = dir.join(FILE);
         if !path.try_exists().map_err(failed("read", &path))? {
@@ -165,6 +169,8 @@ impl Storage {
         if owner != *node {
             return Err(StorageError::OtherNode { dir: dir.to_owned(), owner, node: node.clone() });
         }
+
+        make_private(dir)?;
         Ok(storage)
     }
 
@@ -180,7 +186,7 @@ impl Storage {
 
     /// Copies the record and the log to a new subdirectory, which is a data directory itself.
     pub(crate) fn set_aside(&self) -> Result<PathBuf> {
-        let mut names = (1..=u64::MAX).map(|n| self.path.with_file_name(format!("set-aside-{n}")));
+        let mut names = (1..=u64::MAX).map(|n| self.path.with_file_name(format!("{SET_ASIDE}{n}")));
         let aside = names.find(|name| !name.exists()).expect("not all numbers are taken");
         Self::open(&aside, &self.node)?.write(&self.envelope()?)?;
         log::copy(&self.path.with_file_name("."), &aside)?;
@@ -225,44 +231,53 @@ pub fn remembers_group(dir: &Path, node: &Name) -> Result<bool> {
 pub fn forget_group(dir: &Path, node: &Name) -> Result<()> {
     // Checks that the node is not running, and that the directory belongs to it.
     let storage = Storage::open(dir, node)?;
-    fs::remove_file(dir.join(FILE)).map_err(failed("remove", &storage.path))
+    fs::remove_file(dir.join(FILE)).map_err(failed("remove", &storage.path))?;
+    sync(dir)
 }
 
 /// Creates the record file of a new node. The file is renamed once it is complete.
 fn create_record(dir: &Path, node: &Name) -> Result<()> {
     let (path, unfinished) = (dir.join(FILE), dir.join(UNFINISHED));
     // Truncates what an interrupted attempt has left.
-    File::create(&unfinished).map_err(failed("create", &unfinished))?;
+    file::create(&unfinished).map_err(failed("create", &unfinished))?;
     backend::create(&unfinished, &Envelope::new(node, None).encode())?;
-    fs::rename(&unfinished, &path).map_err(failed("create", &path))?;
-    sync(dir)
+    file::rename(&unfinished, &path).map_err(failed("create", &path))
 }
 
-/// Creates the directory and its parents. Only the owner has access, because messages are stored there.
-fn create_dir(dir: &Path) -> Result<()> {
-    // The parent of a relative path may be empty, which stands for the current directory.
-    let is_missing = |dir: &&Path| !dir.as_os_str().is_empty() && !dir.exists();
-    let new: Vec<&Path> = dir.ancestors().take_while(is_missing).collect();
-    let mut builder = fs::DirBuilder::new();
-    #[cfg(unix)]
-    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
-    let made = dir.parent().map_or(Ok(()), fs::create_dir_all);
-    let made = made.and_then(|()| builder.recursive(true).create(dir));
-    made.map_err(failed("create the data directory", dir))?;
-    new.into_iter().filter_map(Path::parent).try_for_each(sync)
+/// Makes the files of a node private, which an earlier version or a restored backup may have left readable.
+/// The directory and all other files keep their permissions, because other programs may use them.
+fn make_private(dir: &Path) -> Result<()> {
+    for entry in fs::read_dir(dir).map_err(failed("read", dir))? {
+        let entry = entry.map_err(failed("read", dir))?;
+        let is_dir = entry.file_type().is_ok_and(|kind| kind.is_dir());
+        let name = entry.file_name();
+        let name = name.to_str().unwrap_or_default();
+
+        if is_dir && name.strip_prefix(SET_ASIDE).is_some_and(|it| it.parse::<u64>().is_ok()) {
+            file::make_private(&entry.path());
+            // Old data that this user cannot list must not stop the node.
+            let _ = make_private(&entry.path());
+        } else if !is_dir && is_data_file(name) {
+            file::make_private(&entry.path());
+        }
+    }
+    Ok(())
+}
+
+fn is_data_file(name: &str) -> bool {
+    let name = name.strip_suffix(".new").unwrap_or(name);
+    [FILE, LOCK, jobs::FILE, members::ADDRESSES, members::NAMES].contains(&name)
+        || log::first_entry(name).is_some()
 }
 
 fn sync(dir: &Path) -> Result<()> {
-    let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
-    // Other systems cannot open a directory as a file.
-    let synced = if cfg!(unix) { File::open(dir).and_then(|dir| dir.sync_all()) } else { Ok(()) };
-    synced.map_err(failed("write into the directory", dir))
+    file::sync_dir(dir).map_err(failed("write into the directory", dir))
 }
 
 /// Locks the directory. The system releases the lock when the process ends.
 fn lock(dir: &Path) -> Result<File> {
     let path = dir.join(LOCK);
-    let opened = File::options().create(true).truncate(false).write(true).open(&path);
+    let opened = file::options().create(true).truncate(false).open(&path);
     let file = opened.map_err(failed("write", &path))?;
     match file.try_lock() {
         Ok(()) => Ok(file),

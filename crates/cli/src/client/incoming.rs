@@ -103,7 +103,7 @@ impl<'a> Command<'a> {
             Source::Members => (1, false, CHANGES_MAX),
         };
         let handler = Handler::new(&receive.handle, output, stop)?;
-        receive.save.as_deref().map(|dir| files::create_dir(dir, "--save")).transpose()?;
+        receive.save.as_deref().map(files::create_dir).transpose()?;
         let (link, place) = tokio::select! {
             opened = self.open(output) => opened?,
             () = stop.requested() => return Ok(()),

@@ -1,6 +1,6 @@
-//! Common mistakes with `--data-dir`.
+//! Common mistakes with `--data-dir`, and the files that the program writes.
 
-use crate::harness::{Dir, assert_contains, json_lines};
+use crate::harness::{Dir, Group, PROGRAM, assert_contains, json_lines, wait_until};
 use std::{fs, os::unix::fs::PermissionsExt as _};
 
 /// The command line of a node that forms a group of its own.
@@ -68,4 +68,97 @@ fn single_member_restart_loses_nothing() {
         let last = events.iter().rfind(|event| event["event"] == "delivered").unwrap();
         assert!(last["position"] == position && last["text"] == text, "{last}");
     }
+}
+
+/// The files and directories below `path` that other users may use.
+fn shared_files(dir: &Dir, path: &str) -> String {
+    dir.shell(&format!("find {path} -perm /077 | sort"))
+}
+
+#[test]
+fn files_are_private_in_an_existing_directory() {
+    let mut group = Group::new(1);
+    group.dir.shell("mkdir -m 755 data; touch data/notes; chmod 644 data/notes");
+    let flags = "--data-dir data --durable";
+    group.join(0, flags);
+    group.ok(0, "send secret");
+    group.ok(0, "lock nightly --every 1h -- true");
+    group.ok(0, "deliveries --from 1 --count 1 --as reader --state-dir state");
+    group.stop();
+    assert_eq!(shared_files(&group.dir, "data state/subscriptions/*"), "data\ndata/notes\n");
+
+    // Earlier versions have left their files like this.
+    group.dir.shell("mkdir data/set-aside-1; cp data/view.redb data/order-* data/set-aside-1; chmod -R go+rX data state");
+    group.join(0, flags);
+    group.ok(0, "send more");
+    group.ok(0, "deliveries --count 1 --as reader --state-dir state");
+    assert_eq!(shared_files(&group.dir, "data state/subscriptions/*"), "data\ndata/notes\n");
+}
+
+#[test]
+fn recording_is_private() {
+    let (dir, _) = Dir::listing(["p1"]);
+    dir.shell("touch old.rec; chmod 644 old.rec");
+    for file in ["new.rec", "old.rec"] {
+        dir.start(&format!("multicast p1 --no-generate --record {file}")).pipe("secret").ok();
+        assert_eq!(shared_files(&dir, file), "");
+    }
+}
+
+#[test]
+fn failed_saves_are_repeated() {
+    let mut group = Group::new(2);
+    group.dir.shell("mkdir -p web1/jobs.new web1/members.txt.new");
+    (0..2).for_each(|index| group.join(index, "--data-dir $NAME"));
+    group.ok(0, "lock nightly --every 1h -- true");
+    group[0].wait_stderr("cannot save the job records");
+
+    group.dir.shell("rmdir web1/*.new");
+    wait_until("the saved address", || group.dir.read("web1/members.txt").starts_with("web2 "));
+    wait_until("the saved job", || group.dir.join("web1/jobs").exists());
+}
+
+#[test]
+fn job_record_is_saved_at_the_stop() {
+    let mut group = Group::joined(1, "");
+    group.dir.shell("mkdir web1/jobs.new");
+    group.ok(0, "lock nightly --every 1h -- true");
+    group[0].wait_stderr("cannot save the job records");
+    group.dir.shell("rmdir web1/jobs.new");
+    group.stop();
+
+    group.join(0, "--data-dir $NAME");
+    group.run(0, "lock nightly --every 1h -- false").reports(0, "skipped nightly");
+}
+
+#[test]
+fn group_restarts_with_edited_addresses() {
+    let mut group = Group::joined(2, "");
+    for (index, file) in [(1, "web1/members.txt"), (0, "web2/members.txt")] {
+        let line = format!("{} {}", Group::name(index), group.address(index));
+        wait_until("the saved address", || group.dir.read(file).contains(&line));
+    }
+    group.kill(&[0, 1]);
+
+    for file in ["web1/members.txt", "web2/members.txt"] {
+        let saved = group.dir.read(file).replace('\n', "\r\n");
+        group.dir.write(file, [b"\xef\xbb\xbf", saved.as_bytes(), b"b\xfcro h:1\r\n"].concat());
+    }
+    for index in 0..2 {
+        group.start(index, "--data-dir $NAME");
+    }
+    group.wait_view();
+    group[0].wait_stderr("members.txt:2: this line is not `name host:port`");
+}
+
+#[test]
+fn unwritten_key_leaves_no_file() {
+    let dir = Dir::new();
+    let script =
+        format!("-e -c trap '' XFSZ; ulimit -f 0; exec '{PROGRAM}' key generate group.key");
+    dir.start_other("sh", &script).finish().reports(2, "cannot write group.key");
+    assert!(!dir.join("group.key").exists());
+
+    dir.run("key generate group.key").reports(0, "wrote group.key");
+    assert_eq!(shared_files(&dir, "group.key"), "");
 }

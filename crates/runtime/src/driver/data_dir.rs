@@ -31,7 +31,7 @@ use std::{
     thread,
     time::Duration,
 };
-use tokio::time::timeout;
+use tokio::{sync::oneshot, time::timeout};
 
 /// How many seconds a write may take. Other members wait for this node.
 const TIMEOUT_SECONDS: u32 = 30;
@@ -41,14 +41,17 @@ const SECOND: Duration = Duration::from_secs(1);
 /// The data directory of a node, if it has one.
 #[derive(Default)]
 pub(super) struct DataDir {
+    // Declared before the storage, so that its last save ends while the directory is locked.
+    pub(super) members: Option<Members>,
     storage: Option<Storage>,
     /// The state that the previous instance has saved. The driver takes it when it starts.
     pub(super) found: Option<Saved>,
     /// Whether writing has failed. The node has stopped then.
     pub(super) has_failed: bool,
     journal: Option<Journal>,
-    pub(super) members: Option<Members>,
     pub(super) dir_check: Option<DirCheck>,
+    /// Receives the error if the directory is moved or deleted.
+    lost: Option<oneshot::Receiver<StorageError>>,
 }
 
 /// The durable log, and the thread that writes it.
@@ -94,9 +97,16 @@ impl DataDir {
         }
         let found = record.map(|record| Saved { record, log });
         let dir_check = DirCheck::new(dir, plan.options.durable)?;
-        let members = Members::open(dir, dir_check.clone(), DriverWaker::clone(driver));
-        let (members, dir_check) = (Some(members.map_err(StartError::System)?), Some(dir_check));
-        Ok(Self { storage: Some(storage), found, has_failed: false, journal, members, dir_check })
+        let lost = dir_check.clone().watch(DriverWaker::clone(driver));
+        Ok(Self {
+            members: Some(Members::open(dir).map_err(StartError::System)?),
+            storage: Some(storage),
+            found,
+            has_failed: false,
+            journal,
+            dir_check: Some(dir_check),
+            lost: Some(lost.map_err(StartError::System)?),
+        })
     }
 
     pub(super) fn append(&mut self, entry: &LogEntry) {
@@ -129,7 +139,7 @@ impl DataDir {
         &mut self,
         cx: &mut task::Context<'_>,
     ) -> Poll<Result<u64, StorageError>> {
-        if let Some(lost) = self.members.as_mut().and_then(Members::take_lost) {
+        if let Some(lost) = self.lost.as_mut().and_then(|lost| lost.try_recv().ok()) {
             return Poll::Ready(Err(lost));
         }
         let Some(journal) = &mut self.journal else { return Poll::Pending };

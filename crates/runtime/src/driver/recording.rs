@@ -4,7 +4,7 @@
 //! recordings of a group are complete even if processes are killed. They are not synced, and may be incomplete
 //! after a power failure.
 
-use crate::{clock::Clock, error::StartError};
+use crate::{clock::Clock, error::StartError, file};
 use roundelay_core::{
     EffectOf, InputOf, Time, node,
     recording::{Header, Recorder},
@@ -41,7 +41,7 @@ impl Recording {
         let mut buffer = Vec::new();
         let recorder =
             Recorder::new(&header, &mut buffer).map_err(|error| failed(io::Error::other(error)))?;
-        let file = File::create(path).map_err(failed)?;
+        let file = file::create(path).map_err(failed)?;
         let mut recording = Self { path: path.to_owned(), file, recorder, buffer };
         recording.flush().map_err(failed)?;
         Ok(recording)

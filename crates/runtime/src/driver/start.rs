@@ -99,6 +99,8 @@ pub(super) async fn prepare(plan: Plan) -> Result<(Node, Task), StartError> {
     let instance = new_instance()?;
     let waker = DriverWaker::default();
     let data_dir = DataDir::open(&plan, &waker)?;
+    let job_file = options.data_dir.as_deref().map(JobFile::open);
+    let job_file = job_file.transpose().map_err(StartError::System)?;
     let tls = options.credentials.clone().map(|it| Tls::open(it, plan.name.clone()));
     let tls = tls.transpose()?.map(Arc::new);
     let (listener, address) = listen(&plan).await?;
@@ -126,7 +128,7 @@ pub(super) async fn prepare(plan: Plan) -> Result<(Node, Task), StartError> {
         link_events: (ReadyFlag::new(&shared.driver), link_events),
         incoming,
         replies: Replies::default(),
-        job_file: options.data_dir.as_deref().map(JobFile::new),
+        job_file,
         shared: Arc::clone(&shared),
         phase: Phase::Running,
         installed: None,

@@ -3,10 +3,17 @@
 //! Otherwise the node would keep writing to unlinked files, which are lost when it stops.
 
 use super::{FILE, Result, StorageError, failed, log::Log};
+use crate::bounded_queue::DriverWaker;
 use std::{
     fs, io,
     path::{Path, PathBuf},
+    thread,
+    time::Duration,
 };
+use tokio::sync::oneshot;
+
+/// How often a thread checks whether the data directory is still there.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 const LOST: &str = "its files were moved or deleted while the node was running; move them back if you can, and \
                     restart the node. Without them, it joins its group as a new member";
@@ -29,6 +36,28 @@ impl DirCheck {
         let path = dir.join(FILE);
         let record = identify(&path).map_err(failed("read", &path))?;
         Ok(Self { dir: dir.to_owned(), record, durable })
+    }
+
+    /// Checks the files on a thread, because a disk may be slow. If they are lost, the thread sends the error and
+    /// wakes the driver. It ends after the receiver is dropped.
+    pub(crate) fn watch(self, driver: DriverWaker) -> io::Result<oneshot::Receiver<StorageError>> {
+        let (report, lost) = oneshot::channel();
+        thread::Builder::new().name("roundelay-dir".into()).spawn(move || {
+            let mut was_lost = false;
+            while !report.is_closed() {
+                match self.check() {
+                    // The first failure gives the operator a moment to move the directory back.
+                    Err(error) if was_lost => {
+                        // The send fails if the node has stopped.
+                        drop(report.send(error));
+                        return driver.wake();
+                    }
+                    checked => was_lost = checked.is_err(),
+                }
+                thread::sleep(CHECK_INTERVAL);
+            }
+        })?;
+        Ok(lost)
     }
 
     /// Returns an error if the files are gone, or were replaced.

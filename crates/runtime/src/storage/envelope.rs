@@ -1,7 +1,7 @@
 //! The stored form of a record, with its format, its owner and a checksum. The checksum also
 //! detects damage that redb's own checksums do not cover.
 
-use super::file::{seal, unseal};
+use super::checksum::{seal, unseal};
 use crate::wire::{self, WireError, v1};
 use prost::Message as _;
 use roundelay_core::{Name, view::Record};

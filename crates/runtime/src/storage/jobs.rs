@@ -2,9 +2,12 @@
 //!
 //! A thread writes the file after each change. A lost record merely lets its job run once more.
 
-use super::file;
+use super::{
+    checksum::{seal, unseal},
+    saver::Saver,
+};
 use crate::{
-    sync::lock,
+    file,
     wire::{
         jobs::{from_jobs, to_jobs},
         v1,
@@ -15,23 +18,24 @@ use roundelay_core::jobs::{Message, Record};
 use std::{
     fs, io,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex},
-    thread::{self, JoinHandle},
 };
 
-const FILE: &str = "jobs";
+pub(super) const FILE: &str = "jobs";
 
 /// The file of a running node. Dropping it waits until the last change is written.
 pub(crate) struct JobFile {
     path: PathBuf,
-    /// The records that no thread has begun to write.
-    unwritten: Arc<Mutex<Option<Vec<Record>>>>,
-    writer: Option<JoinHandle<()>>,
+    saver: Saver<Message>,
 }
 
 impl JobFile {
-    pub(crate) fn new(dir: &Path) -> Self {
-        Self { path: dir.join(FILE), unwritten: Arc::default(), writer: None }
+    pub(crate) fn open(dir: &Path) -> io::Result<Self> {
+        let path = dir.join(FILE);
+        let what = format!("the job records in {}", path.display());
+
+        let target = path.clone();
+        let saver = Saver::start(what, move |records| file::replace(&target, &encode(records)))?;
+        Ok(Self { path, saver })
     }
 
     /// Reads the records of an earlier instance.
@@ -47,56 +51,89 @@ impl JobFile {
         })
     }
 
-    /// Replaces the file on another thread, because a disk may be slow.
-    pub(crate) fn save(&mut self, records: Vec<Record>) {
-        // A thread that has not taken the previous records yet writes these instead.
-        let mut unwritten = lock(&self.unwritten);
-        if unwritten.replace(records).is_some() && self.writer.is_some() {
-            return;
-        }
-        let (path, unwritten, earlier) =
-            (self.path.clone(), Arc::clone(&self.unwritten), self.writer.take());
-        let writer = thread::Builder::new().name("roundelay-jobs".into()).spawn(move || {
-            earlier.map(JoinHandle::join);
-            let records = lock(&unwritten).take();
-            if let Some(Err(error)) = records.map(|records| write(&path, records)) {
-                tracing::warn!(%error, "cannot save the job records in {}", path.display());
-            }
-        });
-        self.writer =
-            writer.inspect_err(|error| tracing::warn!(%error, "cannot save the job records")).ok();
+    /// Replaces the file in the background.
+    pub(crate) fn save(&self, records: Vec<Record>) {
+        self.saver.save(message(records));
     }
 }
 
-impl Drop for JobFile {
-    fn drop(&mut self) {
-        self.writer.take().map(JoinHandle::join);
-    }
+/// The file has the format of the message with which members exchange records.
+fn message(records: Vec<Record>) -> Message {
+    Message { view: 0, exchange: 0, is_reply: false, records }
+}
+
+fn encode(message: &Message) -> Vec<u8> {
+    seal(&from_jobs(message))
 }
 
 fn decode(bytes: &[u8]) -> Option<Vec<Record>> {
-    Some(to_jobs(v1::Jobs::decode(file::unseal(bytes)?).ok()?).ok()?.records)
-}
-
-fn write(path: &Path, records: Vec<Record>) -> io::Result<()> {
-    let message = Message { view: 0, exchange: 0, is_reply: false, records };
-    file::replace(path, &file::seal(&from_jobs(&message)))
+    Some(to_jobs(v1::Jobs::decode(unseal(bytes)?).ok()?).ok()?.records)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use roundelay_core::tokenring::LockName;
+    use crate::{
+        testing::name,
+        wire::tests::random::{Random, check},
+    };
+    use roundelay_core::{
+        jobs::{Call, Outcome, Run},
+        tokenring::LockName,
+    };
+
+    fn run(random: &mut Random) -> Run {
+        let [number, fence, time_ms, period_ms, duration_ms] = random.numbers();
+        let call = Call { machine: name(&random.text(8, "web1.ü")), time_ms, period_ms };
+        let outcome = random.maybe(|it| Outcome { duration_ms, exit_code: it.number() as u32 });
+        Run { number, fence, call, outcome }
+    }
+
+    fn record(random: &mut Random) -> Record {
+        let lock = LockName::new(&random.text(12, "db/ü.1")).unwrap();
+        Record {
+            lock,
+            last: random.maybe(run),
+            success: random.maybe(run),
+            forgotten: random.number(),
+        }
+    }
+
+    #[test]
+    fn fuzz_damaged_file_yields_no_other_records() {
+        check(1_000, |random| {
+            let records = random.list(1..=4, record);
+            let bytes = encode(&message(records.clone()));
+            assert_eq!(decode(&bytes).as_ref(), Some(&records));
+
+            // An empty list lets the records of the other members take over, as no file does.
+            let found = decode(&random.corrupt(&bytes)).unwrap_or_default();
+            assert!(found.is_empty() || found == records, "{found:?}");
+        });
+    }
+
+    #[test]
+    fn fuzz_accepted_records_can_be_saved_again() {
+        check(1_000, |random| {
+            let bytes = encode(&message(random.list(1..=4, record)));
+            let body = random.corrupt(unseal(&bytes).unwrap());
+            let resealed = [&crc32fast::hash(&body).to_be_bytes()[..], &body].concat();
+
+            if let Some(records) = decode(&resealed) {
+                assert_eq!(decode(&encode(&message(records.clone()))), Some(records));
+            }
+        });
+    }
 
     #[test]
     fn last_change_is_saved_and_damage_is_noticed() {
         let dir = tempfile::tempdir().unwrap();
         let records =
             |forgotten| vec![Record { forgotten, ..Record::new(LockName::default_lock()) }];
-        let mut file = JobFile::new(dir.path());
+        let file = JobFile::open(dir.path()).unwrap();
         (1..=100).for_each(|number| file.save(records(number)));
         drop(file);
-        let file = JobFile::new(dir.path());
+        let file = JobFile::open(dir.path()).unwrap();
         assert_eq!(file.load(), records(100));
         let mut bytes = fs::read(&file.path).unwrap();
         *bytes.last_mut().unwrap() ^= 1;

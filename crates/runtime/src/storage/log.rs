@@ -17,6 +17,7 @@ mod tail;
 pub(crate) use batch::Batch;
 
 use super::{Result, StorageError, failed, sync};
+use crate::file;
 use format::{header, read_batch};
 use roundelay_core::{
     multicast::{Line, LogEntry},
@@ -94,12 +95,11 @@ impl Log {
         batch.push(&entry);
         let path = path(&self.dir, 1);
         let unfinished = path.with_extension(UNFINISHED);
-        let mut file = File::create(&unfinished).map_err(failed("create", &unfinished))?;
+        let mut file = file::create(&unfinished).map_err(failed("create", &unfinished))?;
         let bytes = batch.finish();
         let written = file.write_all(bytes).and_then(|()| file.sync_all());
         written.map_err(failed("write", &unfinished))?;
-        fs::rename(&unfinished, &path).map_err(failed("create", &path))?;
-        sync(&self.dir)?;
+        file::rename(&unfinished, &path).map_err(failed("create", &path))?;
         self.last = Some((file, bytes.len() as u64));
         self.files.push_back(1);
         Ok(entry)
@@ -132,7 +132,7 @@ impl Log {
 
     fn start_file(&mut self, first: u64) -> Result<()> {
         let new = path(&self.dir, first);
-        let file = File::create(&new).map_err(failed("create", &new))?;
+        let file = file::create(&new).map_err(failed("create", &new))?;
         sync(&self.dir)?;
         // A file without a seal is the newest one. With a seal, another file must follow.
         if let (Some((mut old, _)), Some(old_first)) = (self.last.take(), self.files.back()) {
@@ -236,14 +236,17 @@ fn path(dir: &Path, first: u64) -> PathBuf {
     dir.join(format!("{}{first:020}{}", NAME.0, NAME.1))
 }
 
+/// Returns the number in the name of a log file.
+pub(super) fn first_entry(name: &str) -> Option<u64> {
+    name.strip_prefix(NAME.0)?.strip_suffix(NAME.1)?.parse().ok()
+}
+
 /// Returns the number of the first entry in each file, oldest first.
 fn files(dir: &Path) -> Result<Vec<u64>> {
     let mut firsts = Vec::new();
     for file in fs::read_dir(dir).map_err(failed("read", dir))? {
         let file = file.map_err(failed("read", dir))?;
-        let name = file.file_name();
-        let number = name.to_str().and_then(|name| name.strip_prefix(NAME.0)?.strip_suffix(NAME.1));
-        let number = number.and_then(|number| number.parse::<u64>().ok());
+        let number = file.file_name().to_str().and_then(first_entry);
         // Ignores files with similar names.
         firsts.extend(number.filter(|number| path(dir, *number) == file.path()));
     }

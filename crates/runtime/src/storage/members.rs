@@ -5,27 +5,24 @@
 //! of its sender's name. Both files are only hints for the next start, so invalid lines are
 //! skipped.
 
-use super::{StorageError, dir_check::DirCheck, file};
-use crate::bounded_queue::DriverWaker;
+use super::saver::Saver;
+use crate::file;
 use roundelay_core::Name;
 use std::{
     collections::BTreeSet,
-    fs, io,
+    fs::File,
+    io::{self, Read as _},
     path::Path,
-    sync::mpsc::{self, RecvTimeoutError},
-    thread,
-    time::Duration,
 };
-use tokio::sync::oneshot;
 
-const ADDRESSES: &str = "members.txt";
-const NAMES: &str = "names.txt";
+pub(super) const ADDRESSES: &str = "members.txt";
+pub(super) const NAMES: &str = "names.txt";
 /// The maximum number of saved addresses. No group has this many members.
 const ADDRESSES_MAX: usize = 256;
 /// The maximum number of names to read. A node never saves this many.
 const NAMES_READ_MAX: usize = 1 << 16;
-/// How often the thread checks whether the data directory is still there.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The rest of a longer file is ignored. The limit is above the size of the most names.
+const FILE_BYTES_MAX: u64 = 8 << 20;
 
 /// The name of a member and its address, `host:port`.
 pub(crate) type Contact = (Name, String);
@@ -39,41 +36,21 @@ pub(crate) struct Roster {
     pub(crate) names: BTreeSet<Name>,
 }
 
-/// The files of a running node. A thread writes them, because a disk may be slow, and also checks whether the
-/// data directory is still there.
+/// The files of a running node. Dropping it waits until the last change is written.
 pub(crate) struct Members {
     known: Roster,
-    changes: mpsc::Sender<Roster>,
-    lost: oneshot::Receiver<StorageError>,
+    saver: Saver<Roster>,
 }
 
 impl Members {
-    /// Reads the files of an earlier instance, and starts the thread. If the directory is lost, the thread wakes
-    /// the driver.
-    pub(crate) fn open(dir: &Path, dir_check: DirCheck, driver: DriverWaker) -> io::Result<Self> {
-        let (known, dir) = (load(dir), dir.to_owned());
-        let (changes, next) = mpsc::channel();
-        let (report, lost) = oneshot::channel();
-        thread::Builder::new().name("roundelay-members".into()).spawn(move || {
-            while let Ok(()) = save_next(&dir, &next) {
-                if dir_check.check().is_ok() {
-                    continue;
-                }
-                // Gives the operator a moment to move the directory back.
-                thread::sleep(CHECK_INTERVAL);
-                if let Err(error) = dir_check.check() {
-                    // The send fails if the node has stopped.
-                    drop(report.send(error));
-                    return driver.wake();
-                }
-            }
-        })?;
-        Ok(Self { known, changes, lost })
-    }
+    /// Reads the files of an earlier instance.
+    pub(crate) fn open(dir: &Path) -> io::Result<Self> {
+        let known = load(dir);
+        let what = format!("the addresses of the other members in {}", dir.display());
 
-    /// Returns the error once the data directory has been lost.
-    pub(crate) fn take_lost(&mut self) -> Option<StorageError> {
-        self.lost.try_recv().ok()
+        let dir = dir.to_owned();
+        let saver = Saver::start(what, move |known| save(&dir, known))?;
+        Ok(Self { known, saver })
     }
 
     pub(crate) fn known(&self) -> &Roster {
@@ -83,43 +60,86 @@ impl Members {
     /// Replaces the files, if anything has changed.
     pub(crate) fn save(&mut self, known: Roster) {
         if known != self.known {
-            // If the thread has ended, the files stay as they are.
-            let _ = self.changes.send(known.clone());
+            self.saver.save(known.clone());
             self.known = known;
         }
     }
 }
 
-/// Waits up to `CHECK_INTERVAL` for a change, and saves it. Returns an error when the node has stopped.
-fn save_next(dir: &Path, changes: &mpsc::Receiver<Roster>) -> Result<(), RecvTimeoutError> {
-    let known = match changes.recv_timeout(CHECK_INTERVAL) {
-        Ok(known) => changes.try_iter().last().unwrap_or(known),
-        Err(RecvTimeoutError::Timeout) => return Ok(()),
-        Err(stopped) => return Err(stopped),
-    };
-    if let Err(error) = save(dir, &known) {
-        let dir = dir.display();
-        tracing::warn!(%error, "cannot save the addresses of the other members in {dir}");
-    }
-    Ok(())
-}
-
 fn load(dir: &Path) -> Roster {
-    let read = |file| fs::read_to_string(dir.join(file)).unwrap_or_default();
-    let (addresses, names) = (read(ADDRESSES), read(NAMES));
-    let lines = addresses.lines().filter(|line| !line.trim_start().starts_with('#'));
-    let names = names.lines().filter_map(|line| Name::new(line).ok());
+    let contacts = read(&dir.join(ADDRESSES), "`name host:port`", parse_contact);
+    let names = read(&dir.join(NAMES), "a name", parse_name);
     Roster {
-        contacts: lines.filter_map(parse_contact).take(ADDRESSES_MAX).collect(),
-        names: names.take(NAMES_READ_MAX).collect(),
+        contacts: contacts.into_iter().take(ADDRESSES_MAX).collect(),
+        names: names.into_iter().take(NAMES_READ_MAX).collect(),
     }
 }
 
+/// Reads the valid lines of a file, and warns of the others. `expected` describes a valid line.
+fn read<T>(path: &Path, expected: &str, parse: fn(&str) -> Option<T>) -> Vec<T> {
+    let mut bytes = Vec::new();
+    let read = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes));
+    let path = path.display();
+    if let Err(error) = read
+        && error.kind() != io::ErrorKind::NotFound
+    {
+        tracing::warn!(%error, "cannot read {path}; the node starts without it");
+    }
+
+    let (items, skipped) = parse_lines(&bytes, parse);
+    if let Some(first) = skipped.first() {
+        let count = skipped.len();
+        tracing::warn!(
+            count,
+            "{path}:{first}: this line is not {expected}; invalid lines are skipped"
+        );
+    }
+    items
+}
+
+/// Returns the items of the valid lines, and the numbers of the lines that are neither valid nor comments.
+fn parse_lines<T>(bytes: &[u8], parse: fn(&str) -> Option<T>) -> (Vec<T>, Vec<usize>) {
+    let text = decode(bytes).replace("\r\n", "\n");
+    let (mut items, mut skipped) = (Vec::new(), Vec::new());
+    for (number, line) in (1..).zip(text.split(['\n', '\r'])) {
+        let line = line.trim_start_matches('\u{feff}').trim();
+        match parse(line) {
+            Some(item) => items.push(item),
+            None if line.is_empty() || line.starts_with('#') => {}
+            None => skipped.push(number),
+        }
+    }
+    (items, skipped)
+}
+
+/// Decodes UTF-8, or the UTF-16 that Windows saves. Invalid bytes become replacement characters.
+fn decode(bytes: &[u8]) -> String {
+    let unit = match bytes {
+        [0xff, 0xfe, ..] => u16::from_le_bytes,
+        [0xfe, 0xff, ..] => u16::from_be_bytes,
+        _ => return String::from_utf8_lossy(bytes).into_owned(),
+    };
+    let units: Vec<u16> = bytes.as_chunks().0.iter().copied().map(unit).collect();
+    String::from_utf16_lossy(&units)
+}
+
+fn parse_name(text: &str) -> Option<Name> {
+    Name::new(text).ok().filter(|_| is_intact(text))
+}
+
+/// Parses `name host:port`, which a comment may follow.
 fn parse_contact(line: &str) -> Option<Contact> {
-    let (name, address) = line.trim().split_once([' ', '\t'])?;
-    let address = address.trim();
-    let is_address = address.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
-    Some((Name::new(name).ok()?, address.to_owned())).filter(|_| is_address)
+    let words: Vec<&str> =
+        line.split_whitespace().take_while(|word| !word.starts_with('#')).collect();
+    let [name, address] = *words else { return None };
+
+    let (host, port) = address.rsplit_once(':')?;
+    let is_address = is_intact(host) && port.parse::<u16>().is_ok();
+    is_address.then_some((parse_name(name)?, address.to_owned()))
+}
+
+fn is_intact(text: &str) -> bool {
+    !text.contains(|c: char| c == char::REPLACEMENT_CHARACTER || c.is_control())
 }
 
 fn save(dir: &Path, known: &Roster) -> io::Result<()> {
@@ -137,7 +157,54 @@ fn replace(dir: &Path, name: &str, lines: impl Iterator<Item = String>) -> io::R
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::name;
+    use crate::{testing::name, wire::tests::random::check};
+    use std::fs;
+
+    fn contacts(bytes: &[u8]) -> (Vec<String>, Vec<usize>) {
+        let (contacts, skipped) = parse_lines(bytes, parse_contact);
+        (contacts.iter().map(|(name, address)| format!("{name} {address}")).collect(), skipped)
+    }
+
+    #[test]
+    fn files_of_all_editors_are_read() {
+        let windows = || "\u{feff}web1 h:1\r\nbüro h:2\r\n".encode_utf16();
+        for bytes in [
+            "\u{feff}web1 h:1\r\nbüro h:2\r\n".into(),
+            "web1 h:1\rbüro h:2".into(),
+            " web1\u{a0}h:1  # moved\n\n\u{feff}büro\th:2\n".into(),
+            [b"# B\xfcro\nweb1 h:1 # B\xfcro\n", "büro h:2".as_bytes()].concat(),
+            windows().flat_map(u16::to_le_bytes).collect(),
+            windows().flat_map(u16::to_be_bytes).collect::<Vec<u8>>(),
+        ] {
+            assert_eq!(
+                contacts(&bytes),
+                (vec!["web1 h:1".into(), "büro h:2".into()], vec![]),
+                "{bytes:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn bad_byte_costs_its_line() {
+        let read = contacts(b"b\xfcro h:1\r\nweb2 h:2\r\nweb3 h\0:3\r\n");
+        assert_eq!(read, (vec!["web2 h:2".into()], vec![1, 3]));
+        assert_eq!(parse_lines(b"b\xfcro\nweb2 \n", parse_name), (vec![name("web2")], vec![1]));
+    }
+
+    #[test]
+    fn fuzz_damage_stays_in_its_line() {
+        check(1_000, |random| {
+            let lines = random.list(3..=3, |it| {
+                format!("{} {}:{}", it.text(8, "web1.ü"), it.text(8, "db.1[:]"), it.below(1 << 16))
+            });
+            assert_eq!(contacts(lines.join("\n").as_bytes()), (lines.clone(), vec![]));
+
+            let damaged = random.corrupt(lines[1].as_bytes());
+            let (read, _) =
+                contacts(&[lines[0].as_bytes(), &damaged, lines[2].as_bytes()].join(&b'\n'));
+            assert_eq!((read.first(), read.last()), (lines.first(), lines.last()));
+        });
+    }
 
     #[test]
     fn unreadable_lines_are_skipped() {

@@ -4,8 +4,8 @@ pub(crate) mod disk;
 
 use super::{
     backend::{explain, replace, settings},
+    checksum::seal,
     envelope::{Envelope, Unreadable},
-    file::seal,
     *,
 };
 use crate::{

@@ -36,7 +36,7 @@ pub(super) enum Item {
 }
 
 /// The point at which a subscription continues.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Position {
     Cursor(#[serde(serialize_with = "to_base64", deserialize_with = "from_base64")] Bytes),
@@ -44,7 +44,7 @@ pub(super) enum Position {
 }
 
 /// Identifies the group whose order a position belongs to.
-#[derive(Clone, Copy, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Group {
     pub(super) id: u64,
     /// The number of recoveries without a quorum.

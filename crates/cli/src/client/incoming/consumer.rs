@@ -2,7 +2,7 @@
 
 use super::{
     batch::{Batch, Item, Position},
-    files::{self, Staged},
+    files,
     handler::Handler,
     place::Place,
 };
@@ -12,6 +12,7 @@ use crate::{
     shutdown::Shutdown,
 };
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
+use roundelay::file::Staged;
 use std::collections::{BTreeMap, VecDeque};
 use tokio::sync::mpsc;
 
@@ -39,11 +40,11 @@ impl Consumer<'_> {
             if !self.output.is_written().await {
                 break;
             }
-            if let Some(staged) = staged {
+            if staged.is_some() {
                 // This fails for pipes and terminals, which have nothing to make durable.
                 let _ = rustix::fs::fsync(std::io::stdout());
-                staged.commit()?;
             }
+            self.commit(staged)?;
         }
         Ok(())
     }
@@ -70,7 +71,7 @@ impl Consumer<'_> {
                 }
                 None => {
                     let staged = self.stage(position.as_ref(), started.values().chain(&waiting));
-                    if let Err(error) = staged.and_then(|it| it.map_or(Ok(()), Staged::commit)) {
+                    if let Err(error) = staged.and_then(|it| self.commit(it)) {
                         ended = Err(error);
                         self.stop.request();
                     }
@@ -129,6 +130,10 @@ impl Consumer<'_> {
     ) -> anyhow::Result<Option<Staged>> {
         let Some((place, position)) = self.place.as_ref().zip(position) else { return Ok(None) };
         place.stage(position.before(unfinished)?).map(Some)
+    }
+
+    fn commit(&self, staged: Option<Staged>) -> anyhow::Result<()> {
+        self.place.as_ref().zip(staged).map_or(Ok(()), |(place, staged)| place.commit(staged))
     }
 
     async fn write(&self, items: Vec<Item>) -> anyhow::Result<()> {

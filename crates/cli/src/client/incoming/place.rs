@@ -1,10 +1,9 @@
 //! The file in which a named subscription keeps its position.
 
-use super::{
-    batch::Position,
-    files::{Staged, create_dir},
-};
+use super::batch::Position;
 use crate::failure::Usage;
+use anyhow::Context as _;
+use roundelay::file::{self, Staged};
 use serde::{Deserialize, Serialize};
 use std::{
     env,
@@ -22,7 +21,7 @@ pub(super) struct Place {
     _lock: File,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
 struct Record {
     /// The command and its topic. The cursor skips other topics, so it must not be used for them.
     subject: String,
@@ -41,17 +40,24 @@ impl Place {
             Usage("--as needs a directory, and this user has no home; add --state-dir DIR".into())
         })?;
         let dir = dir.join("subscriptions").join(file_name(agent));
-        create_dir(&dir, "--state-dir")?;
+        file::create_dir(&dir).map_err(|error| {
+            Usage(format!("cannot create {}: {error}; choose another --state-dir", dir.display()))
+        })?;
+        // An earlier version has left the directory readable, with the places of all subscriptions.
+        file::make_private(&dir);
+
         let path = dir.join(format!("{}.json", file_name(name)));
         let shown = path.display();
         let unusable = |error| Usage(format!("cannot use {shown}: {error}; check its permissions"));
-        let lock = File::create(path.with_extension("lock")).map_err(unusable)?;
+        let lock = file::create(&path.with_extension("lock")).map_err(unusable)?;
         lock.try_lock().map_err(|error| match error {
             TryLockError::WouldBlock => Usage(format!(
                 "another process uses the subscription {name}; stop it, or choose another name"
             )),
             TryLockError::Error(error) => unusable(error),
         })?;
+
+        file::make_private(&path);
         let record: Option<Record> = match fs::read(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             read => Some(serde_json::from_slice(&read.map_err(unusable)?).map_err(|error| {
@@ -72,7 +78,16 @@ impl Place {
 
     pub(super) fn stage(&self, position: Position) -> anyhow::Result<Staged> {
         let record = serde_json::to_vec(&Record { subject: self.subject.clone(), position })?;
-        Staged::write(self.path.with_extension("new"), &self.path, &record)
+        let staged = Staged::private(self.path.with_extension("new"), &self.path, &record);
+        staged.with_context(|| self.failure())
+    }
+
+    pub(super) fn commit(&self, staged: Staged) -> anyhow::Result<()> {
+        staged.commit().with_context(|| self.failure())
+    }
+
+    fn failure(&self) -> String {
+        format!("cannot write {}", self.path.display())
     }
 }
 
@@ -91,7 +106,46 @@ fn file_name(name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{super::batch::Group, *};
+    use crate::fuzz::check;
+    use std::path::Component;
+
+    #[test]
+    fn fuzz_places_survive_encoding() {
+        check(2_000, |random| {
+            let position = match random.below(2) {
+                0 => Position::Cursor(random.corrupt(b"any bytes").into()),
+                _ => Position::Order {
+                    group: Group { id: random.number(), epoch: random.number() },
+                    next: random.number(),
+                },
+            };
+            let record = Record {
+                subject: random.text(6, &["subscribe", " ", "'", "\"", "\\", "ü", "\n"]),
+                position,
+            };
+            let decode = |bytes: &[u8]| serde_json::from_slice::<Record>(bytes).ok();
+            let encode = |record: &Record| serde_json::to_vec(record).unwrap();
+
+            let bytes = encode(&record);
+            assert_eq!(decode(&bytes).as_ref(), Some(&record));
+            assert_eq!(decode(&bytes[..random.below(bytes.len())]), None, "a part is no place");
+            if let Some(damaged) = decode(&random.corrupt(&bytes)) {
+                assert_eq!(decode(&encode(&damaged)), Some(damaged));
+            }
+        });
+    }
+
+    #[test]
+    fn fuzz_each_name_has_its_own_file() {
+        let pieces = ["a", ".", "/", "%", "2F", "2E", "25"];
+        check(2_000, |random| {
+            let name = random.text(4, &pieces) + random.pick(&pieces);
+            let file = file_name(&name);
+            assert!(Path::new(&file).components().eq([Component::Normal(file.as_ref())]), "{name}");
+            assert_eq!(file.replace("%2E", ".").replace("%2F", "/").replace("%25", "%"), name);
+        });
+    }
 
     #[test]
     fn names_stay_inside_the_directory() {

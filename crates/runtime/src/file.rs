@@ -1,0 +1,173 @@
+//! Writes files that only their owner can read, and that survive a power failure.
+//!
+//! The crates of Roundelay share this module. It is not part of the library's API.
+
+#[cfg(unix)]
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, PermissionsExt as _};
+use std::{
+    fs::{self, DirBuilder, File, OpenOptions},
+    io::{self, Write as _},
+    path::{Path, PathBuf},
+};
+
+/// A complete, synced file under a temporary name. Dropping it removes the file.
+#[derive(Debug)]
+pub struct Staged {
+    /// None after the commit.
+    temporary: Option<PathBuf>,
+    path: PathBuf,
+}
+
+impl Staged {
+    /// Writes the future content of `path` to a private file in the same directory.
+    pub fn private(temporary: PathBuf, path: &Path, content: &[u8]) -> io::Result<Self> {
+        Self::write(create(&temporary)?, temporary, path, content)
+    }
+
+    /// Like [`Staged::private`], but the umask decides who can read the file.
+    pub fn shared(temporary: PathBuf, path: &Path, content: &[u8]) -> io::Result<Self> {
+        Self::write(File::create(&temporary)?, temporary, path, content)
+    }
+
+    /// Gives the file its final name. After a crash, that name has either the old or the new content.
+    pub fn commit(mut self) -> io::Result<()> {
+        self.temporary.iter().try_for_each(|temporary| rename(temporary, &self.path))?;
+        self.temporary = None;
+        Ok(())
+    }
+
+    fn write(mut file: File, temporary: PathBuf, path: &Path, content: &[u8]) -> io::Result<Self> {
+        let staged = Self { temporary: Some(temporary), path: path.to_owned() };
+        file.write_all(content)?;
+        file.sync_data()?;
+        Ok(staged)
+    }
+}
+
+impl Drop for Staged {
+    fn drop(&mut self) {
+        // The caller reports the error that has prevented the commit.
+        let _ = self.temporary.as_ref().map(fs::remove_file);
+    }
+}
+
+/// Returns the options to write a file. A file that they create is private.
+pub fn options() -> OpenOptions {
+    let mut options = File::options();
+    options.write(true);
+    #[cfg(unix)]
+    options.mode(0o600);
+    options
+}
+
+/// Creates a private file, or empties an existing one and makes it private.
+pub fn create(path: &Path) -> io::Result<File> {
+    make_private(path);
+    options().create(true).truncate(true).open(path)
+}
+
+/// Replaces a file with a private one. After a crash, it has either the old or the new content.
+pub fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
+    Staged::private(path.with_added_extension("new"), path, content)?.commit()
+}
+
+/// Renames a file within its directory, and syncs the directory.
+pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
+    fs::rename(from, to)?;
+    sync_name(to)
+}
+
+/// Creates a private directory and its parents. An existing directory keeps its permissions.
+pub fn create_dir(dir: &Path) -> io::Result<()> {
+    // The parent of a relative path may be empty, which stands for the current directory.
+    let is_missing = |dir: &&Path| !dir.as_os_str().is_empty() && !dir.exists();
+    let new: Vec<&Path> = dir.ancestors().take_while(is_missing).collect();
+
+    let mut builder = DirBuilder::new();
+    #[cfg(unix)]
+    builder.mode(0o700);
+    dir.parent().map_or(Ok(()), fs::create_dir_all)?;
+    builder.recursive(true).create(dir)?;
+
+    new.into_iter().try_for_each(sync_name)
+}
+
+/// Syncs the directory that contains this path, so that the name survives a power failure.
+pub fn sync_name(path: &Path) -> io::Result<()> {
+    path.parent().map_or(Ok(()), sync_dir)
+}
+
+pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
+    let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
+    // Other systems cannot open a directory as a file.
+    if cfg!(unix) { File::open(dir)?.sync_all() } else { Ok(()) }
+}
+
+/// Takes all access to a file or directory from other users. Links and devices stay as they are.
+///
+/// A failure is only logged, because some file systems have no permissions.
+#[cfg(unix)]
+pub fn make_private(path: &Path) {
+    let Ok(found) = fs::symlink_metadata(path) else { return };
+    let mode = found.permissions().mode();
+    let is_shared = mode & 0o077 != 0 && (found.is_file() || found.is_dir());
+
+    if is_shared
+        && let Err(error) = fs::set_permissions(path, fs::Permissions::from_mode(mode & !0o077))
+    {
+        let path = path.display();
+        tracing::warn!(%error, "other users may have access to {path}; run `chmod go= {path}` as its owner");
+    }
+}
+
+/// Does nothing, because files inherit the permissions of their directory on this system.
+#[cfg(not(unix))]
+pub fn make_private(_: &Path) {}
+
+#[cfg(test)]
+#[cfg(unix)]
+mod tests {
+    use super::*;
+
+    fn mode(path: &Path) -> u32 {
+        fs::metadata(path).unwrap().permissions().mode() & 0o777
+    }
+
+    fn write_readable(path: &Path) {
+        fs::write(path, "old").unwrap();
+        fs::set_permissions(path, fs::Permissions::from_mode(0o644)).unwrap();
+    }
+
+    #[test]
+    fn replacement_is_private_despite_leftovers() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("jobs");
+        write_readable(&path);
+        write_readable(&dir.path().join("jobs.new"));
+
+        replace(&path, b"new").unwrap();
+        assert_eq!((fs::read(&path).unwrap(), mode(&path)), (b"new".to_vec(), 0o600));
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn failed_replacement_leaves_no_file() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("jobs");
+        fs::create_dir(&path).unwrap();
+
+        assert!(replace(&path, b"new").is_err());
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn target_of_a_link_keeps_its_permissions() {
+        let dir = tempfile::tempdir().unwrap();
+        let (target, link) = (dir.path().join("target"), dir.path().join("link"));
+        write_readable(&target);
+        std::os::unix::fs::symlink(&target, &link).unwrap();
+
+        make_private(&link);
+        assert_eq!(mode(&target), 0o644);
+    }
+}
