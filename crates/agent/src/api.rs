@@ -1,6 +1,7 @@
 //! The API between agents and their clients: `proto/client.proto`.
 
 pub mod cursor;
+pub mod grace;
 pub(crate) mod payloads;
 mod reports;
 mod topics;

@@ -2,6 +2,7 @@
 
 mod admin;
 pub(crate) mod calls;
+mod deadline;
 mod doctor;
 mod front;
 mod guarded;

@@ -9,7 +9,7 @@ use super::{
     observer::Upstream,
     relayed_lock::RelayedLock,
 };
-use crate::api::{refused, unavailable, unknown, v1};
+use crate::api::{grace::STOP_GRACE, refused, unavailable, unknown, v1};
 use roundelay::{
     Guard, LockError, LockName, Node,
     jobs::{Running, Turn},
@@ -18,8 +18,6 @@ use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
 
-/// How long clients have to stop their commands when their lock is lost or the agent leaves.
-pub(super) const STOP_GRACE: Duration = Duration::from_secs(2);
 /// A refusal within this time comes from the holder of the lock, and not from a timeout.
 const HOLDER_TIMEOUT: Duration = Duration::from_millis(800);
 /// How long a call that does not wait for the lock still waits for a quorum.
@@ -106,12 +104,13 @@ impl Acquirer {
     }
 
     /// The event that reports a grant. The caller fills in the ticket and the deadline.
-    pub(super) fn granted(&self, grant: &Grant) -> v1::Granted {
+    pub(super) fn granted(&self, call: &LockCall, grant: &Grant) -> v1::Granted {
         match grant {
             Grant::Own(guard, _) => v1::Granted {
                 fence: guard.fence(),
                 slot: slot(guard.access(), guard.slot()),
                 lease_ms: self.lease().as_millis() as u64,
+                grace_ms: call.request.grace_ms,
                 ..v1::Granted::default()
             },
             Grant::Relayed(lock) => lock.granted,

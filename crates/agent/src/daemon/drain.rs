@@ -20,8 +20,8 @@ const NAMES_MAX: usize = 100;
 const POLL: Duration = Duration::from_millis(200);
 /// Caps the time limit, so that the deadline cannot overflow.
 const LIMIT_MAX: Duration = Duration::from_hours(365 * 24);
-/// The time to leave the group after a drain, with a margin.
-const LEAVE_MS: u64 = 10_000;
+/// The time to leave the group after the commands have ended, with a margin.
+const LEAVE_TIME: Duration = Duration::from_secs(10);
 
 /// Whether the agent drains, and until when.
 pub(super) struct Drain {
@@ -98,9 +98,7 @@ impl Drain {
                     status
                 }
             };
-            // `NotifyState::ExtendTimeoutUsec` has only 32 bits, which are 71 minutes.
-            let extension = format!("EXTEND_TIMEOUT_USEC={}", (status.left_ms + LEAVE_MS) * 1000);
-            systemd::notify(&[NotifyState::Custom(&extension)]);
+            extend_stop_timeout(Duration::from_millis(status.left_ms));
         }
     }
 
@@ -116,4 +114,11 @@ impl Drain {
         }
         self.shutdown.request();
     }
+}
+
+/// Asks the service manager to let the agent wait this long for commands, and then leave its group.
+pub(super) fn extend_stop_timeout(wait: Duration) {
+    // `NotifyState::ExtendTimeoutUsec` has only 32 bits, which are 71 minutes.
+    let extension = format!("EXTEND_TIMEOUT_USEC={}", (wait + LEAVE_TIME).as_micros());
+    systemd::notify(&[NotifyState::Custom(&extension)]);
 }

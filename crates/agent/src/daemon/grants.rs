@@ -5,7 +5,7 @@ use roundelay::{Access, LockName};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::atomic::{AtomicU64, Ordering},
-    time::UNIX_EPOCH,
+    time::{Duration, UNIX_EPOCH},
 };
 use tokio::{
     sync::{mpsc, oneshot, watch},
@@ -27,6 +27,8 @@ struct Held {
     lock: LockName,
     fence: u64,
     since: Instant,
+    /// How long a leaving agent waits for the client.
+    stop_time: Duration,
     release: mpsc::Sender<Release>,
 }
 
@@ -62,10 +64,11 @@ impl Grants {
         lock: LockName,
         fence: u64,
         since: Instant,
+        stop_time: Duration,
     ) -> (u64, mpsc::Receiver<Release>) {
         let ticket = self.next_ticket.fetch_add(1, Ordering::Relaxed);
         let (release, releases) = mpsc::channel(1);
-        let held = Held { lock, fence, since, release };
+        let held = Held { lock, fence, since, stop_time, release };
         self.held.send_modify(|all| drop(all.insert(ticket, held)));
         (ticket, releases)
     }
@@ -89,6 +92,11 @@ impl Grants {
     /// The locks that clients hold.
     pub(super) fn names(&self) -> BTreeSet<LockName> {
         self.held.borrow().values().map(|held| held.lock.clone()).collect()
+    }
+
+    /// How long the slowest client may take to stop its work.
+    pub(super) fn stop_time(&self) -> Duration {
+        self.held.borrow().values().map(|held| held.stop_time).max().unwrap_or_default()
     }
 
     /// Waits until clients hold no locks.

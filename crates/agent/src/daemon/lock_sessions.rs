@@ -5,14 +5,15 @@
 //! releases a lock before the deadline only if the client has asked for it or is gone (H11).
 
 use super::{
-    acquire::{Acquirer, Grant, STOP_GRACE},
-    drain::Drain,
+    acquire::{Acquirer, Grant},
+    drain::{Drain, extend_stop_timeout},
     grants::{Grants, Release},
     lock_call::{LockCall, NotGranted},
 };
 use crate::{
     api::{
-        unavailable,
+        grace::{self, STOP_GRACE},
+        refused, unavailable,
         v1::{self, lock_event::Kind},
     },
     boot::{self, nanos},
@@ -23,9 +24,11 @@ use tokio::{
     sync::mpsc,
     time::{Instant, interval, sleep, timeout},
 };
-use tonic::Status;
+use tonic::{Code, Status};
 
 const RENEWALS_PER_LEASE: u32 = 8;
+/// A client with a grace period stops earlier before its deadline, so it needs a fresher one.
+const RENEWALS_WITH_GRACE: u32 = 32;
 /// How long a client has to confirm that it has stopped its command.
 const CONFIRM_TIMEOUT: Duration = Duration::from_millis(300);
 
@@ -48,12 +51,23 @@ impl LockSessions {
     /// Tells all clients to stop their work. Returns whether all locks were released in time.
     pub(super) async fn end_all(&self) -> bool {
         self.leaving.request();
-        timeout(STOP_GRACE + CONFIRM_TIMEOUT, self.grants.all_released()).await.is_ok()
+        let stop_time = self.grants.stop_time();
+        if stop_time > STOP_GRACE {
+            extend_stop_timeout(stop_time);
+        }
+
+        timeout(stop_time + CONFIRM_TIMEOUT, self.grants.all_released()).await.is_ok()
     }
 
     /// Acquires a lock, and holds it for as long as the client wants and the group permits.
     /// Thousands of calls may wait, so the futures that waiting does not need are boxed.
     pub(super) async fn serve(&self, call: &LockCall) {
+        // An agent that does not know the lease yet checks this after the grant.
+        if let Some(Err(error)) =
+            self.acquirer.node.view().map(|view| check_grace(call, view.lease))
+        {
+            return Box::pin(call.send(Err(error))).await;
+        }
         if call.request.wait_ms != Some(0) && !call.try_send(Kind::Waiting(v1::Waiting::default()))
         {
             return;
@@ -102,14 +116,21 @@ impl LockSessions {
 
     /// Holds a granted lock, and releases it at the end.
     async fn hold(&self, call: &LockCall, mut grant: Grant) {
-        let (grants, granted) = (&self.grants, self.acquirer.granted(&grant));
+        let (grants, granted) = (&self.grants, self.acquirer.granted(call, &grant));
         grants.wait_times.observe(grant.waited().as_secs_f64());
         let since = Instant::now();
         // `end_all` does not wait for a lock that is granted after it has begun.
         if self.leaving.is_requested() {
             return call.send(Err(unavailable(LEAVING))).await;
         }
-        let (ticket, mut releases) = grants.add(call.lock.clone(), granted.fence, since);
+        if let Err(error) = check_grace(call, Duration::from_millis(granted.lease_ms)) {
+            // Only the result of a job can fail to be recorded.
+            let _ = grant.release(None).await;
+            return call.send(Err(error)).await;
+        }
+
+        let (ticket, mut releases) =
+            grants.add(call.lock.clone(), granted.fence, since, stop_time(call));
         let granted = v1::Granted { ticket, ..granted };
         let release = self.renew_until_done(call, &mut grant, granted, &mut releases).await;
         let released = Instant::now();
@@ -137,7 +158,10 @@ impl LockSessions {
         for kind in grant.due().map(Kind::Due).into_iter().chain([Kind::Granted(granted)]) {
             call.try_send(kind);
         }
-        let mut renewals = interval((lease / RENEWALS_PER_LEASE).max(Duration::from_millis(1)));
+
+        let per_lease =
+            if call.request.grace_ms > 0 { RENEWALS_WITH_GRACE } else { RENEWALS_PER_LEASE };
+        let mut renewals = interval((lease / per_lease).max(Duration::from_millis(1)));
         let reason = loop {
             tokio::select! {
                 () = call.closed() => {
@@ -154,7 +178,9 @@ impl LockSessions {
                 }
             }
         };
-        let lost = v1::Lost { reason, deadline_ns: nanos(deadline.min(boot::now() + STOP_GRACE)) };
+
+        let lost =
+            v1::Lost { reason, deadline_ns: nanos(deadline.min(boot::now() + stop_time(call))) };
         let report_loss = async {
             call.send(Ok(Kind::Lost(lost))).await;
             call.closed().await;
@@ -167,6 +193,22 @@ impl LockSessions {
             () = boot::sleep_until(deadline) => None,
         }
     }
+}
+
+/// Refuses a call whose grace period the lease does not allow.
+fn check_grace(call: &LockCall, lease: Duration) -> Result<(), Status> {
+    // A node without a view has no lease to report, and its lock is lost already.
+    if lease.is_zero() {
+        return Ok(());
+    }
+
+    let checked = grace::check(Duration::from_millis(call.request.grace_ms), lease);
+    checked.map_err(|reason| refused(Code::FailedPrecondition, reason))
+}
+
+/// How long the client may take to stop its work, if its deadline allows that.
+fn stop_time(call: &LockCall) -> Duration {
+    grace::stop_time(Duration::from_millis(call.request.grace_ms))
 }
 
 /// The next deadline of a client, on the boot clock.

@@ -26,6 +26,10 @@ pub struct LockRequest {
     /// Set if the caller already holds another lock through this agent. An agent that drains still serves it.
     #[prost(bool, tag = "7")]
     pub nested: bool,
+    /// Time that the caller needs to stop its work, in milliseconds. A leaving agent waits that long for it. More than half
+    /// of the lease minus a second (a quarter of a lease below 4 s) fails with FAILED_PRECONDITION.
+    #[prost(uint64, tag = "8")]
+    pub grace_ms: u64,
 }
 /// A call of a job that one machine runs once per period.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -169,6 +173,9 @@ pub struct Granted {
     /// with those of the same permit, and tokens of readers with those of exclusive holders.
     #[prost(uint32, optional, tag = "5")]
     pub slot: ::core::option::Option<u32>,
+    /// The grace_ms of the request. It is 0 if an agent on the way does not know that field.
+    #[prost(uint64, tag = "6")]
+    pub grace_ms: u64,
 }
 /// The lock has a new deadline.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -90,8 +90,8 @@ Examples:
   roundelay lock catalog --shared -- ./search.sh   run along with other readers
   roundelay lock gpu --permits 4 -- ./train.sh     run at most four at once
 
-With --every, put the same line into the crontab of every machine. One machine runs COMMAND, and the \
-others skip it. If it fails, the next one runs it.
+With --every, put the same line into the crontab of every machine, with the full path of roundelay: cron \
+searches only /usr/bin and /bin. One machine runs COMMAND, and the others skip it. If it fails, the next one runs it.
 
 COMMAND finds the name of the lock in $ROUNDELAY_LOCK and a fencing token in $ROUNDELAY_FENCE. The \
 token grows with every grant, so storage can reject writes from a previous holder.
@@ -130,6 +130,10 @@ pub(crate) struct Lock {
     /// Release the lock when COMMAND exits, even if processes that it started still run
     #[arg(long)]
     pub(crate) close: bool,
+
+    /// Time between SIGTERM and SIGKILL if the lock is lost; at most half of the lease minus 1s
+    #[arg(long, value_name = "TIME", value_parser = duration)]
+    pub(crate) grace: Option<Duration>,
 
     /// Exit code if the lock is not available
     #[arg(long, value_name = "CODE", default_value_t = 75)]

@@ -166,9 +166,14 @@ fn descendants(except: &[Pid]) -> Vec<Process> {
 
 /// The children of a process, including zombies, as listed by each of its threads.
 fn children_of(parent: Pid) -> Vec<Pid> {
-    let threads = fs::read_dir(format!("/proc/{parent}/task")).into_iter().flatten().flatten();
+    children_in(Path::new(&format!("/proc/{parent}/task")))
+}
+
+fn children_in(tasks: &Path) -> Vec<Pid> {
+    let threads = fs::read_dir(tasks).into_iter().flatten().flatten();
     let lists = threads.map(|thread| fs::read_to_string(thread.path().join("children")));
-    let lists: Vec<String> = lists.map_while(Result::ok).collect();
+    // The list of a thread that has just exited is gone, but the other threads may have children.
+    let lists: Vec<String> = lists.flatten().collect();
     let ids = lists.iter().flat_map(|list| list.split_whitespace());
     ids.filter_map(|id| Pid::from_raw(id.parse().ok()?)).collect()
 }
@@ -192,14 +197,18 @@ fn read_process(id: Pid) -> Option<(i32, Process)> {
     Some((parent, Process { id, group }))
 }
 
-/// Parses the parent and the group of a process that is not a zombie from `/proc/PID/stat`. The
-/// format is "pid (name) state parent group …", and the name may contain parentheses and spaces.
+/// Parses the parent and the group of a running process from `/proc/PID/stat`. The format is
+/// "pid (name) state parent group …", and the name may contain parentheses and spaces.
 fn parse_stat(stat: &str) -> Option<(i32, i32)> {
-    let mut fields = stat.rsplit_once(") ")?.1.split(' ');
-    let state = fields.next()?;
-    let mut number = || fields.next()?.parse().ok();
-    let (parent, group) = (number()?, number()?);
-    (state != "Z" && state != "X").then_some((parent, group))
+    /// The position of the number of threads after the name.
+    const THREADS: usize = 17;
+    let fields: Vec<&str> = stat.rsplit_once(") ")?.1.split(' ').collect();
+    let number = |at: usize| fields.get(at)?.parse::<i32>().ok();
+
+    // The state is that of the main thread, which may exit before the others.
+    let has_exited =
+        matches!(fields[0], "Z" | "X") && number(THREADS).is_none_or(|threads| threads <= 1);
+    number(1).zip(number(2)).filter(|_| !has_exited)
 }
 
 #[cfg(test)]
@@ -211,6 +220,29 @@ mod tests {
         assert_eq!(parse_stat("12 (a) b) S 7 11 12 0"), Some((7, 11)));
         assert_eq!(parse_stat("12 (a) Z 7 11 12 0"), None);
         assert_eq!(parse_stat("nonsense"), None);
+    }
+
+    #[test]
+    fn process_outlives_its_main_thread() {
+        let stat = |threads| format!("12 (a) Z 7 11 12 0 -1 0 0 0 0 0 0 0 0 0 20 0 {threads} 0");
+        assert_eq!([parse_stat(&stat(1)), parse_stat(&stat(2))], [None, Some((7, 11))]);
+    }
+
+    #[test]
+    fn exited_thread_hides_no_children() {
+        let tasks = std::env::temp_dir().join(format!("roundelay-tasks-{}", process::id()));
+        // Every other thread has no list, so that one of them comes early in any order.
+        for thread in 1..=40 {
+            let dir = tasks.join(thread.to_string());
+            fs::create_dir_all(&dir).unwrap();
+            if thread % 2 == 0 {
+                fs::write(dir.join("children"), format!("{thread} ")).unwrap();
+            }
+        }
+
+        let children = children_in(&tasks);
+        fs::remove_dir_all(tasks).unwrap();
+        assert_eq!(children.len(), 20);
     }
 
     /// Checks both ways to find them: the kernel's lists of children, and the process table.

@@ -5,9 +5,10 @@
 
 use super::{
     Agent,
+    deadline::Deadline,
     front::{Front, FrontEvent, Streams, USER_SIGNALS},
     guarded::{self, SCAN_INTERVAL, signal_all},
-    lock_request::{GRACE_DIVISOR, Grant, LOCK, LOCKS, Refused, Request, Skipped},
+    lock_request::{Grant, LOCK, LOCKS, Refused, Request, Skipped},
     reporter::Reporter,
 };
 use crate::{
@@ -40,9 +41,6 @@ use tokio::{
 };
 use tonic::{Status, Streaming};
 
-/// SIGKILL is sent this fraction of a lease before the deadline. The margin suffices even if all
-/// locks of an agent are lost at once.
-const MARGIN_DIVISOR: u32 = 25;
 /// A repeated signal counts as a second request only after this time, because `timeout` sends its
 /// signal twice.
 const REPEAT_DELAY: Duration = Duration::from_secs(1);
@@ -158,14 +156,12 @@ async fn acquire(
 ) -> anyhow::Result<Option<HeldLock>> {
     let request = Request::new(args, reporter)?;
     loop {
-        let (agent, Grant { granted, due, events }) = tokio::select! {
+        let (agent, Grant { granted, deadline, due, events }) = tokio::select! {
             granted = request.until_granted() => granted?,
             _ = front.next() => return Ok(None),
         };
         let mut held = HeldLock {
-            deadline: Duration::from_nanos(granted.deadline_ns),
-            grace: Duration::from_millis(granted.lease_ms) / GRACE_DIVISOR,
-            margin: Duration::from_millis(granted.lease_ms) / MARGIN_DIVISOR,
+            deadline,
             agent,
             granted,
             events,
@@ -229,11 +225,7 @@ struct HeldLock {
     events: Streaming<v1::LockEvent>,
     /// Whether the agent may still send events.
     is_open: bool,
-    /// The end of the lease, on the boot clock.
-    deadline: Duration,
-    /// The command gets SIGTERM `grace` before the deadline, and SIGKILL `margin` before it.
-    grace: Duration,
-    margin: Duration,
+    deadline: Deadline,
     /// The reason if the lock was lost. It never changes back (H7).
     lost: Option<String>,
     /// Whether to release the lock when the command exits, even if its descendants still run.
@@ -289,25 +281,12 @@ impl HeldLock {
             {
                 return Ok(status);
             }
-            let is_stopping = || stop_until.is_some_and(|until| Instant::now() < until);
-            let left = self.check_deadline().await;
-            if left <= self.margin {
-                // Listing the descendants takes a moment.
-                guarded::signal_one(child, Signal::KILL);
-                signal_all(child, Signal::KILL);
-            } else if term_sent.is_none()
-                && (self.lost.is_some() || ended.is_some() && is_stopping())
-            {
-                term_sent = Some(Instant::now());
-                signal_all(child, Signal::TERM);
-                // A stopped process must continue to handle SIGTERM.
-                signal_all(child, Signal::CONT);
-            }
-            let pause = match &self.lost {
-                None => left.saturating_sub(self.grace).clamp(Duration::from_millis(1), boot::POLL),
-                Some(_) if guarded::has_foreign_process() => boot::POLL,
-                Some(_) => left.saturating_sub(self.margin).clamp(SCAN_INTERVAL, boot::POLL),
-            };
+
+            let is_stopping = stop_until.is_some_and(|until| Instant::now() < until);
+            self.check_deadline().await;
+            let pause =
+                self.send_due_signals(child, ended.is_some() && is_stopping, &mut term_sent);
+
             tokio::select! {
                 biased;
                 status = child.wait(), if ended.is_none() => {
@@ -330,7 +309,7 @@ impl HeldLock {
                         }
                     }
                     FrontEvent::Ready => {}
-                    FrontEvent::Gone => self.on_front_killed(),
+                    FrontEvent::Gone => self.on_front_killed(is_stopping),
                 },
                 _ = self.child_exits.recv() => guarded::reap_orphans(child),
                 () = sleep(pause) => {}
@@ -338,23 +317,58 @@ impl HeldLock {
         }
     }
 
-    /// The front was killed, so the command must end at once.
-    fn on_front_killed(&mut self) {
-        self.deadline = Duration::ZERO;
+    /// Sends SIGTERM and SIGKILL if their time has come. `has_leftovers` is set if the command has
+    /// exited on request, but its descendants have not. Returns the time until the next check.
+    fn send_due_signals(
+        &mut self,
+        child: &Child,
+        has_leftovers: bool,
+        term_sent: &mut Option<Instant>,
+    ) -> Duration {
+        let now = boot::now();
+        let kill_at = self.lost.is_some().then(|| self.deadline.kill_at(now));
+
+        if kill_at.is_some_and(|kill_at| kill_at <= now) {
+            // Listing the descendants takes a moment.
+            guarded::signal_one(child, Signal::KILL);
+            signal_all(child, Signal::KILL);
+        } else if term_sent.is_none() && (self.lost.is_some() || has_leftovers) {
+            *term_sent = Some(Instant::now());
+            signal_all(child, Signal::TERM);
+            // A stopped process must continue to handle SIGTERM.
+            signal_all(child, Signal::CONT);
+        }
+
+        let (next, shortest) = match kill_at {
+            None => (self.deadline.term_at(), Duration::from_millis(1)),
+            Some(kill_at) if now < kill_at => (kill_at, Duration::ZERO),
+            Some(_) if guarded::has_foreign_process() => return boot::POLL,
+            Some(_) => return SCAN_INTERVAL,
+        };
+        next.saturating_sub(boot::now()).clamp(shortest, boot::POLL)
+    }
+
+    /// The front was killed, so the command must end. If it had been asked to stop before, its
+    /// supervisor has given it all the time that it should get.
+    fn on_front_killed(&mut self, was_stopping: bool) {
+        if was_stopping {
+            self.deadline.end_by(Duration::ZERO);
+        } else {
+            self.deadline.end_soon(boot::now());
+        }
         self.lost.get_or_insert("`roundelay lock` was killed".into());
     }
 
-    /// Checks the clock and returns the remaining time. The lock counts as lost when only the grace
-    /// period remains.
-    async fn check_deadline(&mut self) -> Duration {
-        if boot::now() + self.grace >= self.deadline && self.lost.is_none() {
-            self.catch_up().await;
+    /// Checks the clock. The lock counts as lost when only the time to stop the command remains.
+    async fn check_deadline(&mut self) {
+        if self.lost.is_some() || boot::now() < self.deadline.term_at() {
+            return;
         }
-        let left = self.deadline.saturating_sub(boot::now());
-        if left <= self.grace && self.lost.is_none() {
-            self.lost = Some("the agent did not renew it in time".into());
+
+        self.catch_up().await;
+        if self.deadline.term_at() <= boot::now() {
+            self.lost.get_or_insert("the agent did not renew it in time".into());
         }
-        left
     }
 
     /// Handles the events that arrived while this process was stopped.
@@ -374,11 +388,11 @@ impl HeldLock {
         match event.map(|event| event.and_then(|event| event.kind)) {
             Ok(Some(Kind::Renewed(renewed))) => {
                 if self.lost.is_none() {
-                    self.deadline = self.deadline.max(Duration::from_nanos(renewed.deadline_ns));
+                    self.deadline.renew(Duration::from_nanos(renewed.deadline_ns));
                 }
             }
             Ok(Some(Kind::Lost(lost))) => {
-                self.deadline = self.deadline.min(Duration::from_nanos(lost.deadline_ns));
+                self.deadline.end_by(Duration::from_nanos(lost.deadline_ns));
                 self.lost.get_or_insert(lost.reason);
             }
             Ok(Some(Kind::Waiting(_) | Kind::Granted(_) | Kind::Due(_) | Kind::Skipped(_))) => {}

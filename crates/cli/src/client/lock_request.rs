@@ -3,6 +3,7 @@
 use super::{
     Agent,
     calls::{self, AGENT_RESTART_MAX, CHECK_DELAY, ask, long_call, status},
+    deadline::Deadline,
     reporter::Reporter,
 };
 use crate::{
@@ -22,8 +23,6 @@ use std::{
 use tokio::time::sleep;
 use tonic::{Code, Status, Streaming};
 
-/// The command receives SIGTERM this fraction of a lease before SIGKILL.
-pub(super) const GRACE_DIVISOR: u32 = 5;
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// The environment variable that tells the command which lock it runs under.
@@ -51,6 +50,7 @@ struct Unavailable(String);
 /// A lock that an agent has just granted.
 pub(super) struct Grant {
     pub(super) granted: v1::Granted,
+    pub(super) deadline: Deadline,
     pub(super) due: Option<v1::Due>,
     pub(super) events: Streaming<v1::LockEvent>,
 }
@@ -129,6 +129,9 @@ impl<'a> Request<'a> {
         let (mut granted, mut due) = (None::<v1::Granted>, None);
         while let Some(event) = events.message().await.map_err(failed)? {
             match event.kind {
+                Some(Kind::Granted(now)) if now.grace_ms < self.grace_ms() => {
+                    return Err(self.too_old(agent, "does not know --grace").await);
+                }
                 Some(Kind::Granted(now)) => granted = Some(now),
                 Some(Kind::Renewed(renewed)) => {
                     if let Some(granted) = &mut granted {
@@ -141,15 +144,16 @@ impl<'a> Request<'a> {
                 Some(Kind::Lost(lost)) => return Err(Unavailable(lost.reason).into()),
                 Some(Kind::Waiting(_)) | None => {}
             }
-            let Some(granted) = granted.take_if(|granted| leaves_time_for_work(granted)) else {
-                continue;
-            };
+            // An agent that was just cut off grants locks until its lease expires, but cannot renew them.
+            let leaves_time = |granted: &mut _| boot::now() < self.deadline(granted).term_at();
+            let Some(granted) = granted.take_if(leaves_time) else { continue };
+
             return match self.args.every {
-                Some(_) if due.is_none() => Err(self.too_old(agent).await),
+                Some(_) if due.is_none() => Err(self.too_old(agent, "cannot remember jobs").await),
                 Some(period) if self.waited() > longest_wait(period) => {
                     Err(Refused(JobError::TooLate.to_string()).into())
                 }
-                _ => Ok(Grant { granted, due, events }),
+                _ => Ok(Grant { deadline: self.deadline(&granted), granted, due, events }),
             };
         }
         Err(stopped(agent))
@@ -171,7 +175,17 @@ impl<'a> Request<'a> {
             relayed: false,
             nested: env::var_os(LOCK).is_some(),
             job,
+            grace_ms: self.grace_ms(),
         }
+    }
+
+    fn grace_ms(&self) -> u64 {
+        self.args.grace.map_or(0, |grace| grace.as_millis() as u64)
+    }
+
+    fn deadline(&self, granted: &v1::Granted) -> Deadline {
+        let lease = Duration::from_millis(granted.lease_ms);
+        Deadline::new(Duration::from_nanos(granted.deadline_ns), lease, self.args.grace)
     }
 
     /// The rest of the time limit.
@@ -204,11 +218,11 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// The error for an agent whose version ignores `--every`.
-    async fn too_old(&self, agent: &Agent) -> anyhow::Error {
+    /// The error for an agent whose version ignores a flag.
+    async fn too_old(&self, agent: &Agent, lack: &str) -> anyhow::Error {
         let v1::StatusResponse { node, through, .. } = status(agent).await.unwrap_or_default();
         let name = if through.is_empty() { node } else { format!("{node} or {through}") };
-        let reason = format!("{name} runs a version that cannot remember jobs; upgrade it first");
+        let reason = format!("{name} runs a version that {lack}; upgrade it first");
         Usage(self.failure(&reason)).into()
     }
 
@@ -264,13 +278,6 @@ async fn local_agent(args: &Lock) -> anyhow::Result<Agent> {
         return Err(Usage(text.into()).into());
     }
     Ok(agent)
-}
-
-/// Whether enough of the lease remains to start the command. An agent that was just cut off grants
-/// locks until its lease expires, but cannot renew them.
-fn leaves_time_for_work(granted: &v1::Granted) -> bool {
-    let left = Duration::from_nanos(granted.deadline_ns).saturating_sub(boot::now());
-    left > Duration::from_millis(granted.lease_ms) / GRACE_DIVISOR
 }
 
 /// Whether the deadlines of this agent refer to the boot clock of this machine.

@@ -6,7 +6,13 @@ Signals: SIGINT, SIGTERM and SIGHUP go to the process group of COMMAND. When COM
 running receive SIGTERM. Send the signal again after a second to kill them. Ctrl-C counts only if COMMAND exits within a \
 second or dies of it, because other programs handle it themselves.
 
-If `roundelay lock` is killed, COMMAND and all processes that it started are killed, too.
+Lost lock: COMMAND and all processes that it started receive SIGTERM, and later SIGKILL. The time between the two is 1.8 \
+seconds if the agent leaves, and about a sixth of the lease if it hangs or loses its majority. A short lease shortens the \
+first one. With --grace, it is always that time: SIGTERM comes early enough, and a leaving agent waits. So a longer time \
+lets a shorter outage stop COMMAND. The limit is half of the lease minus a second, or a quarter of a lease below 4s.
+
+If `roundelay lock` is killed, COMMAND is stopped as when the agent leaves. It is killed at once if it was asked to stop \
+before, if the process lock-keeper is killed, or if the deadline has passed while the machine was suspended.
 
 If COMMAND is suspended with Ctrl-Z, it keeps the lock. If it is still waiting for the lock, others go first.
 

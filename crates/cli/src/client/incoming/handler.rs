@@ -10,7 +10,7 @@ use crate::{
 use anyhow::Context as _;
 use rustix::{
     fs::{Access, access},
-    process::{Pid, Signal, kill_process_group},
+    process::{Pid, Signal, kill_process_group, test_kill_process_group},
 };
 use serde::Serialize;
 use std::{
@@ -28,6 +28,8 @@ use tokio::{
 
 /// The time between SIGTERM and SIGKILL.
 const GRACE: Duration = Duration::from_secs(2);
+/// The interval between checks whether the children of a handler have ended.
+const POLL: Duration = Duration::from_millis(20);
 /// The pause before the first retry. It doubles up to the maximum.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 const RETRY_DELAY_MAX: Duration = Duration::from_mins(1);
@@ -132,10 +134,16 @@ struct ProcessGroup(Option<Pid>);
 impl ProcessGroup {
     async fn end(self, child: &mut Child) -> io::Result<ExitStatus> {
         self.signal(Signal::TERM);
-        tokio::select! {
-            status = child.wait() => return status,
-            () = sleep(GRACE) => drop(self),
-        }
+        let all_ended = async {
+            let _ = child.wait().await;
+            // A shell exits at once, while the programs that it has started still clean up.
+            while self.0.is_some_and(|group| test_kill_process_group(group).is_ok()) {
+                sleep(POLL).await;
+            }
+        };
+        let _ = timeout(GRACE, all_ended).await;
+
+        drop(self);
         child.wait().await
     }
 

@@ -43,6 +43,19 @@ fn hanging_handler_is_killed() {
 }
 
 #[test]
+fn child_of_a_hanging_handler_gets_time_to_end() {
+    let group = agents(1, 0);
+    group.ok(0, "publish news x");
+    let script =
+        "(trap 'sleep 0.1; echo yes >cleaned; exit' TERM; while :; do sleep 0.05; done) & wait";
+    // On a busy machine, the time may be over before the child has started.
+    wait_until("the cleanup", || {
+        handle(&group, "subscribe --last 1 --exec-timeout 300ms", script).wait_for("handled");
+        !group.dir.read("cleaned").is_empty()
+    });
+}
+
+#[test]
 fn orphaned_handler_gets_whole_message() {
     let group = agents(1, 0);
     group.spawn(0, "publish large --file -").pipe(&"x".repeat(200_000)).ok();

@@ -102,7 +102,7 @@ fn examples_run_once_across_a_restart() {
     ];
     let outputs = examples.map(|example| {
         group.join(0, "--data-dir $NAME --lease 2s");
-        let line = example.split_once("/usr/bin/roundelay ").unwrap().1;
+        let line = example.rsplit_once("roundelay ").unwrap().1;
         let ended = group.run(0, &line.replace("/usr/local/bin/backup.sh", "echo done"));
         group.stop();
         assert_eq!(ended.code, Some(0), "{ended:?}");

@@ -1,5 +1,7 @@
 //! `roundelay lock` is stopped as by Ctrl-Z, or its agent is stopped or restarted.
 
+mod grace;
+
 use crate::harness::{Group, is_alive, ms, secs, signal, wait_until};
 use std::thread;
 

@@ -1,0 +1,120 @@
+//! When a command under a lock gets SIGTERM and SIGKILL (H11). All times are on the boot clock.
+
+use roundelay_agent::api::grace::{KILL_TIME, STOP_GRACE};
+use std::time::Duration;
+
+/// Without `--grace`, SIGTERM is sent this fraction of a lease before the deadline.
+const NOTICE_DIVISOR: u32 = 5;
+/// SIGKILL is sent this fraction of a lease before the deadline. The margin suffices even if all
+/// locks of an agent are lost at once.
+const MARGIN_DIVISOR: u32 = 25;
+
+/// The time that a command has left under its lock.
+pub(super) struct Deadline {
+    /// After this time, somebody else may hold the lock.
+    expires: Duration,
+    /// An earlier time by which the command is asked to be gone.
+    wanted: Duration,
+    /// When the command was told to stop.
+    stopping_since: Option<Duration>,
+    margin: Duration,
+    /// How long before the lock expires the command is told to stop.
+    notice: Duration,
+    grace: Option<Duration>,
+}
+
+impl Deadline {
+    pub(super) fn new(expires: Duration, lease: Duration, grace: Option<Duration>) -> Self {
+        let margin = lease / MARGIN_DIVISOR;
+        // A quarter of the margin more, so that a late timer does not shorten the grace period.
+        let notice = grace.map_or(lease / NOTICE_DIVISOR, |grace| grace + margin + margin / 4);
+        Self { expires, wanted: Duration::MAX, stopping_since: None, margin, notice, grace }
+    }
+
+    pub(super) fn renew(&mut self, expires: Duration) {
+        self.expires = self.expires.max(expires);
+    }
+
+    /// Asks for the command to be gone by this time, although the lock may last longer.
+    pub(super) fn end_by(&mut self, time: Duration) {
+        self.wanted = self.wanted.min(time);
+    }
+
+    /// Gives the command as long as a leaving agent would.
+    pub(super) fn end_soon(&mut self, now: Duration) {
+        if self.grace.is_none() {
+            self.end_by(now + STOP_GRACE);
+        }
+    }
+
+    /// When the command has to be told to stop, unless the lock is renewed before.
+    pub(super) fn term_at(&self) -> Duration {
+        self.expires.saturating_sub(self.notice)
+    }
+
+    /// Starts the grace period with the first call, and returns when it ends.
+    pub(super) fn kill_at(&mut self, now: Duration) -> Duration {
+        let since = *self.stopping_since.get_or_insert(now);
+        // If the stop begins late, the command and the kill share the time that is left.
+        let before = |end: Duration, margin: Duration| {
+            end.saturating_sub(margin.min(end.saturating_sub(since) / 2))
+        };
+
+        let by_lock = before(self.expires, self.margin);
+        // The lock outlasts this limit, so the margin need not grow with the lease.
+        let by_request = before(self.wanted, self.margin.min(KILL_TIME));
+        let by_grace = self.grace.map_or(Duration::MAX, |grace| since + grace);
+        by_lock.min(by_request).min(by_grace)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use roundelay_agent::api::grace::{longest, stop_time};
+
+    const NOW: Duration = Duration::from_hours(1);
+    const LEASES: [u64; 7] = [1, 3, 5, 50, 60, 3600, 30 * 86_400];
+
+    fn ms(ms: u64) -> Duration {
+        Duration::from_millis(ms)
+    }
+
+    #[test]
+    fn leave_gives_time_with_every_lease() {
+        for lease in LEASES.map(Duration::from_secs) {
+            let mut deadline = Deadline::new(NOW + lease, lease, None);
+            deadline.end_by(NOW + STOP_GRACE);
+
+            let (kill, end) = (deadline.kill_at(NOW), NOW + lease.min(STOP_GRACE));
+            assert!(end.saturating_sub(KILL_TIME) <= kill && kill < end, "{lease:?}");
+        }
+    }
+
+    #[test]
+    fn longest_grace_is_kept_in_full() {
+        for lease in LEASES.map(Duration::from_secs) {
+            let (grace, margin) = (longest(lease), lease / MARGIN_DIVISOR);
+            let new = || Deadline::new(NOW + lease, lease, Some(grace));
+
+            let mut leaving = new();
+            leaving.end_by(NOW + stop_time(grace));
+            assert_eq!(leaving.kill_at(NOW), NOW + grace, "{lease:?}");
+
+            let term = new().term_at();
+            assert_eq!(new().kill_at(term), term + grace, "{lease:?}");
+            assert!(term + grace + margin <= NOW + lease, "{lease:?}");
+        }
+    }
+
+    #[test]
+    fn late_stop_shares_the_rest() {
+        for grace in [None, Some(ms(20_000))] {
+            let new = || Deadline::new(NOW + ms(1000), ms(60_000), grace);
+            let mut deadline = new();
+            assert_eq!(deadline.kill_at(NOW), NOW + ms(500));
+            assert_eq!(deadline.kill_at(NOW + ms(400)), NOW + ms(500), "later calls add no time");
+            assert!(new().kill_at(NOW + ms(1001)) <= NOW + ms(1000));
+        }
+    }
+}

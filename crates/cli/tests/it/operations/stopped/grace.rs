@@ -1,0 +1,105 @@
+//! A command that loses its lock gets SIGTERM, and time to end before SIGKILL.
+
+use crate::harness::{Group, Process, is_alive, secs, wait_until};
+use std::time::Instant;
+
+/// Starts a command that needs this many seconds after SIGTERM, and then creates the file `cleaned`.
+fn slow_to_end(group: &Group, index: usize, flags: &str, seconds: f32) -> Process {
+    let script = format!(
+        "trap 'sleep {seconds}; echo yes > cleaned; exit' TERM; echo; while :; do sleep 0.05; done"
+    );
+    let mut holder = group.spawn(index, &format!("lock nightly {flags} -- sh -c {script}"));
+    holder.line();
+    holder
+}
+
+#[track_caller]
+fn expect_cleanup(group: &Group, mut holder: Process) {
+    holder.finish().reports(76, "lost the lock nightly");
+    assert_eq!(group.dir.read("cleaned"), "yes\n");
+}
+
+#[test]
+fn long_lease_leaves_time_to_end() {
+    let group = Group::joined(1, "--lease 1h");
+    let holder = slow_to_end(&group, 0, "", 0.1);
+    group.ok(0, "leave");
+    expect_cleanup(&group, holder);
+}
+
+#[test]
+fn leaving_agent_waits_for_the_grace_period() {
+    let mut group = Group::joined(1, "--lease 1m");
+    let holder = slow_to_end(&group, 0, "--grace 20s", 3.0);
+    group[0].stop();
+    expect_cleanup(&group, holder);
+}
+
+#[test]
+fn leaving_member_waits_for_the_client_of_an_observer() {
+    let mut group = Group::new(2);
+    group.join(0, "--lease 1m --data-dir $NAME");
+    group.observe(1);
+    group.run(1, "lock nightly --grace 30s -- true").reports(2, "use at most 29s");
+
+    let holder = slow_to_end(&group, 1, "--grace 20s", 3.0);
+    group[0].stop();
+    expect_cleanup(&group, holder);
+}
+
+/// Without `--grace`, this lease leaves the command 1.6 s.
+#[test]
+fn grace_period_ends_before_the_lease_without_a_majority() {
+    let mut group = Group::joined(2, "--lease 10s");
+    let holder = slow_to_end(&group, 1, "--grace 4s", 2.0);
+    group.kill(&[0]);
+    expect_cleanup(&group, holder);
+}
+
+#[test]
+fn command_is_killed_after_the_grace_period() {
+    let group = Group::joined(2, "--lease 1m");
+    let mut holder =
+        group.spawn(0, "lock nightly --grace 3s -- sh -c trap '' TERM; echo $$; exec sleep 1000");
+    let command = holder.line();
+    let mut next = group.enqueue(1, 1, "nightly -- echo mine");
+
+    let since = Instant::now();
+    group[0].signal("TERM");
+    let took = next.timed_line().0 - since;
+    assert!(!is_alive(&command), "the command runs without the lock");
+    assert!(secs(3) <= took && took < secs(40), "{took:?}");
+    holder.expect_exit(76);
+}
+
+#[test]
+fn long_grace_period_is_refused_without_waiting() {
+    let group = Group::joined(1, "");
+    let _holder = group.hold(0, "nightly");
+    let remedy = "use at most 1.5s, or a group that was created with --lease 62s or more";
+    group.run(0, "lock nightly --grace 30s -- true").reports(2, remedy);
+    group.run(0, "lock nightly --grace 0 -- true").reports(2, "longer than 0");
+}
+
+#[test]
+fn command_of_a_killed_client_ends_under_its_lock() {
+    let group = Group::joined(1, "");
+    slow_to_end(&group, 0, "", 0.1).kill();
+    assert_eq!(group.ok(0, "lock nightly -- cat cleaned"), "yes\n");
+}
+
+#[test]
+fn process_without_its_main_thread_is_stopped() {
+    let group = Group::joined(1, "");
+    let program = "import ctypes, os, threading, time\n\
+                   threading.Thread(target=time.sleep, args=[100]).start()\n\
+                   print(os.getpid(), flush=True)\n\
+                   ctypes.CDLL(None).pthread_exit(None)\n";
+    group.dir.write("threads.py", program);
+    let mut holder = group.spawn(0, "lock nightly -- sh -c python3 threads.py & wait");
+    let process = holder.line();
+    wait_until("the exit of the main thread", || !is_alive(&process));
+
+    group.ok(0, "leave");
+    holder.expect_exit_within(76, secs(30));
+}
