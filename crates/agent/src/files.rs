@@ -2,6 +2,8 @@
 
 mod address;
 mod columns;
+#[cfg(test)]
+mod fuzz;
 mod json;
 mod lines;
 mod repair;
@@ -11,7 +13,13 @@ pub use address::{Address, Host, is_loopback};
 use crate::failure::Usage;
 use address::DEFAULT_PORT;
 use roundelay::{Name, core::view::MEMBERS_MAX};
-use std::{borrow::Cow, net::Ipv6Addr, path::Path};
+use std::{
+    borrow::Cow,
+    fs::File,
+    io::{self, Read as _},
+    net::Ipv6Addr,
+    path::Path,
+};
 
 /// The largest file that is read.
 const FILE_BYTES_MAX: usize = 1 << 20;
@@ -118,10 +126,22 @@ fn is_comment(line: &str) -> bool {
 /// Reads a text file and parses it.
 pub fn read<T>(path: &Path, parse: impl FnOnce(&str) -> Result<T, ParseError>) -> Result<T, Usage> {
     let file = path.display();
-    let bytes = std::fs::read(path).map_err(|error| {
+    let bytes = read_bytes(path).map_err(|error| {
         Usage(format!("cannot read {file}: {error}; fix the file, or name another one"))
     })?;
     text(&bytes).and_then(|text| parse(&text)).map_err(|wrong| Usage(format!("{file}:{wrong}")))
+}
+
+/// Reads a text file that has a parser of its own.
+pub fn read_text(path: &Path) -> io::Result<String> {
+    text(&read_bytes(path)?).map(Cow::into_owned).map_err(io::Error::other)
+}
+
+/// Stops one byte after the limit, because a device or a pipe may never end.
+fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
+    Ok(bytes)
 }
 
 /// The text of a file, without a byte order mark. Windows also saves UTF-16.

@@ -9,6 +9,10 @@ pub mod daemon;
 pub mod dashboard;
 pub mod failure;
 pub mod files;
+#[cfg(test)]
+mod fuzz;
+#[cfg(test)]
+mod fuzz_times;
 pub mod key;
 pub mod log;
 pub mod output;

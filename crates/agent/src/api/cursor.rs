@@ -114,6 +114,48 @@ struct EncodedStream {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fuzz::{Random, check};
+
+    fn cursor(random: &mut Random) -> Cursor {
+        let horizon = (random.below(2) == 0).then(|| InstanceId(random.number().into()));
+        let mut cursor = Cursor { passed: BTreeMap::new(), horizon };
+        for _ in 0..random.below(8) {
+            let instance = InstanceId(random.pick(&[0, 7, u128::MAX]));
+            let range = sequences(random.number(), random.below(1 << 20));
+            cursor.passed.entry(instance).or_default().insert(range);
+        }
+        cursor
+    }
+
+    #[test]
+    fn fuzz_cursors_survive_encoding() {
+        check(2_000, |random| {
+            let cursor = cursor(random);
+            let bytes = cursor.encode();
+            assert_eq!(Cursor::decode(&bytes), Some(cursor));
+
+            if let Some(damaged) = Cursor::decode(&random.corrupt(&bytes)) {
+                assert_eq!(Cursor::decode(&damaged.encode()), Some(damaged));
+            }
+        });
+    }
+
+    #[test]
+    fn fuzz_rewinding_removes_only_its_rumor() {
+        check(2_000, |random| {
+            let mut cursor = cursor(random);
+            let (instance, probe) = (InstanceId(7), random.number());
+            let rumor =
+                RumorId { instance, sequences: sequences(random.number(), random.below(1 << 20)) };
+            let has_probe = |cursor: &Cursor| {
+                cursor.passed.get(&instance).is_some_and(|it| it.contains(&probe))
+            };
+
+            let expected = has_probe(&cursor) && !rumor.sequences.contains(&probe);
+            cursor.rewind(&rumor);
+            assert_eq!(has_probe(&Cursor::decode(&cursor.encode()).unwrap()), expected);
+        });
+    }
 
     fn stored(bounds: [u8; 4]) -> Vec<u8> {
         [&[1, 10, 24, 10, 16][..], &7_u128.to_be_bytes(), &[18, 4], &bounds].concat()

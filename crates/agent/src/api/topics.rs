@@ -30,6 +30,27 @@ fn matches(pattern: &str, topic: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fuzz::check;
+
+    /// Tries every length for each star.
+    fn matches_slowly(pattern: &[u8], topic: &[u8]) -> bool {
+        match pattern {
+            [] => topic.is_empty(),
+            [b'*', rest @ ..] => (0..=topic.len()).any(|at| matches_slowly(rest, &topic[at..])),
+            [first, rest @ ..] => topic.first() == Some(first) && matches_slowly(rest, &topic[1..]),
+        }
+    }
+
+    #[test]
+    fn fuzz_patterns_match_as_defined() {
+        check(5_000, |random| {
+            let pattern = random.text(6, &["a", "ab", "ü", "/", "*", "*"]);
+            let topic = random.text(6, &["a", "b", "ü", "/", "*"]);
+            let expected = matches_slowly(pattern.as_bytes(), topic.as_bytes());
+            assert_eq!(matches(&pattern, &topic), expected, "{pattern} {topic}");
+            assert!(matches(&pattern, &pattern.replace('*', &topic)), "{pattern} {topic}");
+        });
+    }
 
     #[test]
     fn star_matches_any_text() {
