@@ -21,6 +21,8 @@ use tokio::sync::mpsc;
 
 /// The longest line, in bytes. Longer lines are refused.
 const LINE_BYTES_MAX: u64 = 1 << 20;
+/// A refused line is skipped up to this size. Then the input counts as ended.
+const SKIP_BYTES_MAX: u64 = 64 << 20;
 /// How many lines are read ahead while a command of a script is pending.
 const AHEAD_MAX: usize = 1024;
 /// Lines that arrive within this time of each other count as one write.
@@ -67,6 +69,8 @@ struct Line {
 pub(crate) enum InvalidLine {
     #[error("the line is longer than 1 MiB")]
     TooLong,
+    #[error("the line has no end within 64 MiB, so the rest of the input is ignored")]
+    Endless,
     #[error("the line is not UTF-8")]
     NotUtf8,
 }
@@ -141,7 +145,7 @@ impl Input {
             let text = match self.lines.recv().await {
                 Some(Received::Line(line)) => {
                     self.last_read = Some(line.at);
-                    line.text.unwrap_or_default()
+                    line.text.map_err(|invalid| invalid.to_string())
                 }
                 None if self.is_script() => {
                     let reason =
@@ -150,7 +154,7 @@ impl Input {
                 }
                 Some(Received::Interrupted) | None => bail!(Cancelled),
             };
-            match check(text.trim()) {
+            match text.and_then(|text| check(text.trim())) {
                 Ok(answer) => return Ok(answer),
                 Err(reason) if self.is_script() => bail!(Usage(format!("{question}: {reason}"))),
                 Err(reason) => output.note(reason).await,
@@ -238,12 +242,29 @@ fn spawn(read: impl FnOnce(&mpsc::Sender<Received>) + Send + 'static) -> mpsc::R
 }
 
 fn read_lines(read: &mpsc::Sender<Received>) {
-    let mut stdin = io::stdin().lock();
-    // Input that cannot be read has ended.
-    while let Ok(Some(text)) = read_line(&mut stdin) {
-        let line = Line { text, at: Instant::now() };
-        if read.blocking_send(Received::Line(line)).is_err() {
+    for_each_line(&mut io::stdin().lock(), |text| {
+        read.blocking_send(Received::Line(Line { text, at: Instant::now() })).is_ok()
+    });
+}
+
+/// Passes on each line, until `accept` returns false. Input that cannot be read has ended.
+fn for_each_line(
+    input: &mut impl BufRead,
+    mut accept: impl FnMut(Result<String, InvalidLine>) -> bool,
+) {
+    while let Ok(Some(text)) = read_line(input) {
+        let is_unfinished = text == Err(InvalidLine::TooLong);
+        if !accept(text) {
             return;
+        }
+
+        // The refusal comes first, because the rest of the line may never arrive.
+        if is_unfinished {
+            let mut rest = input.by_ref().take(SKIP_BYTES_MAX);
+            if rest.skip_until(b'\n').is_err() || rest.limit() == 0 {
+                accept(Err(InvalidLine::Endless));
+                return;
+            }
         }
     }
 }
@@ -260,7 +281,6 @@ fn read_line(input: &mut impl BufRead) -> io::Result<Option<Result<String, Inval
             bytes.pop();
         }
     } else if bytes.len() as u64 == LINE_BYTES_MAX {
-        input.skip_until(b'\n')?;
         return Ok(Some(Err(InvalidLine::TooLong)));
     }
     Ok(Some(String::from_utf8(bytes).map_err(|_| InvalidLine::NotUtf8)))
@@ -278,7 +298,9 @@ fn edit_lines(
                 if prompt == PROMPT && !text.trim().is_empty() {
                     let _ = editor.add_history_entry(&text);
                 }
-                Received::Line(Line { text: Ok(text), at: Instant::now() })
+                let fits = (text.len() as u64) < LINE_BYTES_MAX;
+                let text = if fits { Ok(text) } else { Err(InvalidLine::TooLong) };
+                Received::Line(Line { text, at: Instant::now() })
             }
             Err(ReadlineError::Interrupted) => Received::Interrupted,
             Err(_) => return,
@@ -404,9 +426,35 @@ mod tests {
         write(&read, "x", Instant::now()).await;
         let error = input.answer("how many", &output, check).await.unwrap_err();
         assert_eq!(error.downcast_ref(), Some(&Usage("how many: no number".into())));
+        let line = Line { text: Err(InvalidLine::TooLong), at: Instant::now() };
+        read.send(Received::Line(line)).await.unwrap();
+        let error = input.answer("which", &output, |_| Ok(())).await.unwrap_err();
+        assert_eq!(error.to_string(), "which: the line is longer than 1 MiB");
         drop(read);
         let error = input.answer("how many", &output, check).await.unwrap_err();
         assert!(error.downcast::<Usage>().unwrap().0.starts_with("no answer to \"how many\""));
+    }
+
+    fn all_lines(input: &mut impl BufRead) -> Vec<Result<String, InvalidLine>> {
+        let mut lines = Vec::new();
+        for_each_line(input, |line| {
+            lines.push(line);
+            true
+        });
+        lines
+    }
+
+    #[test]
+    fn endless_line_ends_the_input() {
+        let lines = all_lines(&mut io::BufReader::new(b"a\n".chain(io::repeat(0))));
+        assert_eq!(lines, [Ok("a".into()), Err(InvalidLine::TooLong), Err(InvalidLine::Endless)]);
+    }
+
+    #[test]
+    fn long_line_is_refused_before_its_rest_is_read() {
+        let mut input = io::Cursor::new(vec![b'x'; 2 * LINE_BYTES_MAX as usize]);
+        for_each_line(&mut input, |line| line != Err(InvalidLine::TooLong));
+        assert_eq!(input.position(), LINE_BYTES_MAX);
     }
 
     #[test]
@@ -414,7 +462,8 @@ mod tests {
         let mut long = vec![b'x'; usize::try_from(LINE_BYTES_MAX).unwrap() + 5];
         long.extend_from_slice(b"\nb\n\nlast\xff");
         let mut input = io::Cursor::new([b"a\r\n".as_slice(), &long].concat());
-        let mut next = || read_line(&mut input).unwrap();
+        let mut lines = all_lines(&mut input).into_iter();
+        let mut next = || lines.next();
         assert_eq!(next(), Some(Ok("a".into())));
         assert_eq!(next(), Some(Err(InvalidLine::TooLong)));
         assert_eq!(next(), Some(Ok("b".into())));

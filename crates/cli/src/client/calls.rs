@@ -24,7 +24,7 @@ pub(super) const POLL: Duration = Duration::from_millis(250);
 /// The first pause between checks of the agent during a long call. It doubles up to the maximum, so
 /// that thousands of waiting clients cause little load.
 pub(super) const CHECK_DELAY: Duration = Duration::from_secs(2);
-const CHECK_DELAY_MAX: Duration = Duration::from_mins(1);
+pub(super) const CHECK_DELAY_MAX: Duration = Duration::from_mins(1);
 
 /// Connects to the agent and runs `work`, until the time limit expires or stdout is closed.
 pub(crate) async fn with_agent<T: Termination>(
@@ -110,7 +110,7 @@ pub(super) async fn long_call<T>(
 }
 
 /// The reason why no locks are granted and no messages are ordered, if there is one.
-fn delay_reason(status: &v1::StatusResponse) -> Option<&'static str> {
+pub(super) fn delay_reason(status: &v1::StatusResponse) -> Option<&'static str> {
     if status.view == 0 {
         return Some("the agent is not in a group yet; `roundelay doctor` shows why");
     }

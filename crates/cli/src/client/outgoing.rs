@@ -2,7 +2,10 @@
 
 use super::{
     Agent,
-    calls::{ANSWER_TIMEOUT, long_call, with_agent},
+    calls::{
+        ANSWER_TIMEOUT, CHECK_DELAY, CHECK_DELAY_MAX, delay_reason, long_call, members, status,
+        with_agent,
+    },
     texts::{Lines, read_file},
 };
 use crate::{
@@ -18,14 +21,26 @@ use futures_util::{
     stream::{self, BoxStream},
 };
 use roundelay::{Limits, Topic};
-use std::{pin::pin, process::ExitCode, time::Duration};
-use tokio::sync::{mpsc, watch};
+use std::{cell::Cell, convert::Infallible, pin::pin, process::ExitCode, time::Duration};
+use tokio::{
+    sync::{mpsc, watch},
+    time::sleep,
+};
 use tonic::{Code, Status};
 
 /// The most unanswered lines, not counting the last batch.
 const WINDOW: u64 = 4096;
 const BATCH_LINES: usize = 1024;
 const BATCH_BYTES: usize = 64 << 10;
+
+const ALONE: &str = "no other node is connected, and the agent keeps only 64 MiB of messages that no other node has; \
+                     connect another agent. If no other node needs these messages, restart the agent instead";
+const UNCONFIRMED: &str =
+    "the other nodes have not yet received all data of this agent; a link may be slow";
+const TOO_FEW: &str =
+    "too few nodes have received it; `roundelay members` shows the nodes that are up";
+const UNORDERED: &str =
+    "the members have not yet confirmed it; `roundelay status` shows which one is slow";
 
 /// The sequence numbers or positions of the messages in a stream.
 type Answers = BoxStream<'static, Result<Vec<u64>, Status>>;
@@ -50,7 +65,7 @@ async fn run(
     // With `--wait`, the agent enforces the time limit, and then reports the coverage.
     let margin = if audience.is_some() { ANSWER_TIMEOUT } else { Duration::ZERO };
     with_agent(&call.client, call.timeout.map(|it| it + margin), async |agent, output| {
-        let sender = Sender { agent, output, topic, audience };
+        let sender = Sender { agent, output, topic, audience, explained: Cell::default() };
         let ended = match (text, file) {
             (Some(text), _) => sender.send_one(text.into()).await,
             (None, Some(path)) => sender.send_one(read_file(path, bytes_max).await?).await,
@@ -68,6 +83,8 @@ struct Sender<'a> {
     /// None for ordered messages.
     topic: Option<Topic>,
     audience: Option<v1::Audience>,
+    /// The last reason that was printed for a delay.
+    explained: Cell<&'static str>,
 }
 
 /// Counts the lines of a stream.
@@ -168,17 +185,48 @@ impl Sender<'_> {
         }
     }
 
-    /// Waits for an answer that may take long, and explains the delay of an ordered message.
+    /// Waits for an answer that may take long, and explains the delay.
     async fn answer<T>(&self, call: impl Future<Output = Result<T, Status>>) -> anyhow::Result<T> {
-        let on_delay = async |reason: Option<&str>| {
-            if let Some(reason) = reason.filter(|_| self.topic.is_none()) {
-                self.output.stderr_line(format!("the message is waiting: {reason}")).await;
-            }
+        let answer = tokio::select! {
+            biased;
+            answer = long_call(self.agent, call, async |_| {}) => answer,
+            never = Box::pin(self.explain_delay()) => match never {},
         };
-        let answer = long_call(self.agent, call, on_delay).await.map_err(|silent| {
+
+        let answer = answer.map_err(|silent| {
             NoAgent(format!("{silent}; it may still deliver the message when it continues"))
         });
         answer?.map_err(|status| self.agent.explain(&status))
+    }
+
+    /// Prints why the message waits, and again whenever the reason changes.
+    async fn explain_delay(&self) -> Infallible {
+        let mut pause = CHECK_DELAY;
+        loop {
+            sleep(pause).await;
+            // The call itself reports an agent that does not respond.
+            if let Ok(Some(reason)) = self.delay_reason(pause > CHECK_DELAY).await
+                && self.explained.replace(reason) != reason
+            {
+                self.output.stderr_line(format!("the message is waiting: {reason}")).await;
+            }
+            pause = (2 * pause).min(CHECK_DELAY_MAX);
+        }
+    }
+
+    /// Without a fault, only a long delay has a reason. A large message takes a few seconds anyway.
+    async fn delay_reason(&self, is_long: bool) -> anyhow::Result<Option<&'static str>> {
+        if self.topic.is_none() {
+            return Ok(delay_reason(&status(self.agent).await?).or(is_long.then_some(UNORDERED)));
+        }
+        if self.audience.is_some() {
+            return Ok(is_long.then_some(TOO_FEW));
+        }
+
+        let members = members(self.agent).await?.members;
+        let connected = members.iter().filter(|member| member.state() == v1::member::State::Up);
+        // The agent lists itself.
+        Ok(if connected.count() > 1 { is_long.then_some(UNCONFIRMED) } else { Some(ALONE) })
     }
 }
 

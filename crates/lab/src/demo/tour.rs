@@ -8,7 +8,12 @@ use crate::{
     output::{Report, join_with_and},
     shutdown::Shutdown,
 };
-use std::{collections::BTreeSet, io, thread, time::Duration};
+use std::{
+    collections::BTreeSet,
+    io::{self, BufRead as _},
+    thread,
+    time::Duration,
+};
 use tokio::{sync::mpsc, time::Instant};
 
 /// The lease during a tour. It is short, because the user waits twice for it to expire.
@@ -65,7 +70,8 @@ fn read_enter() -> mpsc::Receiver<()> {
     let (sender, presses) = mpsc::channel(1);
     // The thread ends with the process.
     thread::spawn(move || {
-        io::stdin().lines().map_while(Result::ok).try_for_each(|_| sender.blocking_send(()))
+        let mut stdin = io::stdin().lock();
+        while matches!(stdin.skip_until(b'\n'), Ok(1..)) && sender.blocking_send(()).is_ok() {}
     });
     presses
 }

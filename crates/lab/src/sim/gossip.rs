@@ -7,12 +7,11 @@ mod page;
 
 use super::{progress::Meter, stdout::Stdout};
 use crate::{
-    INTERRUPTED, args::sim::Gossip, failure::Usage, json::Object, machine, output::grouped,
+    INTERRUPTED, args::sim::Gossip, failure::Usage, files, json::Object, machine, output::grouped,
     shutdown::Shutdown,
 };
 use roundelay_sim::gossip::{self, Progress, Report};
 use std::{
-    fs,
     process::ExitCode,
     time::{Duration, Instant},
 };
@@ -88,7 +87,7 @@ fn simulate(args: &Gossip, strategy: &str, stop: &Shutdown) -> Option<Report> {
 fn with_scenario(args: &Gossip) -> Result<Gossip, Usage> {
     let Some(path) = &args.scenario else { return Ok(args.clone()) };
     let own = std::env::args_os().skip(COMMAND_WORDS).collect();
-    let file = fs::read_to_string(path)
+    let file = files::read_text(path)
         .map_err(|error| Usage(format!("cannot read {}: {error}", path.display())))?;
     Gossip::with_file(&file, own).map_err(|error| Usage(format!("{}: {error}", path.display())))
 }

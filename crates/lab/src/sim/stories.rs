@@ -1,17 +1,17 @@
 //! `roundelay sim story`: plays a script. Some scripts are built in.
 
 use super::{diagram::diagram, stdout::Stdout};
-use crate::{args::sim::Story, failure::Usage, json::Object, page::Page};
+use crate::{args::sim::Story, failure::Usage, files, json::Object, page::Page};
 use roundelay_core::id::Name;
 use roundelay_sim::story::{self, KNOWN, Played, Script, play};
-use std::{fs, process::ExitCode};
+use std::process::ExitCode;
 
 /// The built-in script of this name, or the script in this file.
 pub(super) fn find(name: &str) -> Result<String, Usage> {
     if let Some(known) = story::find(name) {
         return Ok(known.script().to_owned());
     }
-    let text = fs::read_to_string(name).map_err(|error| {
+    let text = files::read_text(name.as_ref()).map_err(|error| {
         Usage(format!(
             "{name:?} is neither a story nor a readable file ({error}); `roundelay sim story` lists the stories"
         ))

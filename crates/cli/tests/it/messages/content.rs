@@ -1,7 +1,7 @@
 //! Files, binary content and topic patterns.
 
 use super::agents;
-use crate::harness::{json_lines, setting};
+use crate::harness::{PROGRAM, json_lines, setting};
 use std::fs::{self, File};
 
 /// ```text
@@ -52,4 +52,35 @@ fn pattern_selects_topics() {
     assert_eq!(group.ok(0, "subscribe log/* --since 1h --count 2"), both);
     let exact = group.ok(0, "subscribe log/* --exact --since 1h --count 1");
     assert_eq!(exact, "web1 (this node): log/*\n");
+}
+
+#[test]
+fn endless_input_is_refused() {
+    let group = agents(1, 0);
+    let agent = format!("--agent {}", group.address(0));
+    for (line, code, reason) in [
+        (format!("publish log {agent}"), 2, "line 1: the line is longer than 1 MiB"),
+        (format!("send {agent}"), 2, "line 1: the line is longer than 1 MiB"),
+        (format!("send --file - {agent}"), 2, "larger than 16 MiB"),
+        (format!("chat --plain {agent}"), 1, "the line has no end within 64 MiB"),
+        ("multicast p1 --peers /dev/zero".into(), 2, "the file is larger than"),
+        ("sim story /dev/zero".into(), 2, "the file is larger than"),
+    ] {
+        let script = format!("-e -c exec '{PROGRAM}' {line} < /dev/zero");
+        group.dir.start_other("sh", &script).finish().reports(code, reason);
+    }
+}
+
+#[test]
+fn blocked_publisher_says_why() {
+    let mut group = agents(2, 0);
+    group.kill(&[1]);
+    File::create(group.dir.join("large")).unwrap().set_len(64 << 20).unwrap();
+    group.wait_output(0, "members", "down");
+    group.ok(0, "publish files --file large");
+
+    let mut publisher = group.spawn(0, "publish deploys small");
+    publisher.wait_stderr("the message is waiting: no other node is connected");
+    group.start(1, "--data-dir $NAME");
+    publisher.expect_exit(0);
 }
