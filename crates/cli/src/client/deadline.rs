@@ -13,12 +13,12 @@ const MARGIN_DIVISOR: u32 = 25;
 pub(super) struct Deadline {
     /// After this time, somebody else may hold the lock.
     expires: Duration,
-    /// An earlier time by which the command is asked to be gone.
+    /// An earlier limit, such as that of a leaving agent.
     wanted: Duration,
-    /// When the command was told to stop.
+    /// The start of the grace period.
     stopping_since: Option<Duration>,
     margin: Duration,
-    /// How long before the lock expires the command is told to stop.
+    /// SIGTERM is due this long before the lock expires.
     notice: Duration,
     grace: Option<Duration>,
 }
@@ -47,7 +47,7 @@ impl Deadline {
         }
     }
 
-    /// When the command has to be told to stop, unless the lock is renewed before.
+    /// Returns when SIGTERM is due, unless the lock is renewed before.
     pub(super) fn term_at(&self) -> Duration {
         self.expires.saturating_sub(self.notice)
     }

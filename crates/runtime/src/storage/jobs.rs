@@ -57,7 +57,7 @@ impl JobFile {
     }
 }
 
-/// The file has the format of the message with which members exchange records.
+/// The file contains the same message that members use to exchange records.
 fn message(records: Vec<Record>) -> Message {
     Message { view: 0, exchange: 0, is_reply: false, records }
 }
