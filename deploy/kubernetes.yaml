@@ -81,6 +81,8 @@ spec:
             httpGet: {path: /livez, port: agent}
             periodSeconds: 10
             timeoutSeconds: 5
+            # A hung agent cannot react to SIGTERM. Without this, it would keep running for the pod's grace period.
+            terminationGracePeriodSeconds: 10
           volumeMounts:
             - {name: data, mountPath: /var/lib/roundelay}
             - {name: key, mountPath: /etc/roundelay, readOnly: true}

@@ -2,6 +2,16 @@
 groups:
   - name: roundelay
     rules:
+      # The other rules need the metrics of a running agent. This one does not use `up`, which vanishes with its targets.
+      - alert: RoundelayAllAgentsDown
+        expr: absent(roundelay_view_number)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: No Roundelay agent answers Prometheus
+          description: >-
+            All agents are down, or Prometheus cannot find or reach them. Check its targets, and run `roundelay doctor` on
+            the machines. If this Prometheus monitors several groups, copy the rule for each, with a label that selects it.
       - alert: RoundelayNoMajority
         expr: roundelay_quorum == 0 and roundelay_view_number > 0
         for: 1m

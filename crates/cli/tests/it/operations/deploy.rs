@@ -1,12 +1,13 @@
-//! The files in `deploy/` are valid and use existing flags and metrics.
+//! The files in `deploy/` are valid, use existing flags and metrics, and work as they say.
 
-use crate::harness::{Dir, Group, PROGRAM, Process, assert_contains, is_available};
+use crate::harness::{Dir, Ended, Group, PROGRAM, Process, assert_contains, is_available};
 use regex::Regex;
 use serde_json::{Value, json};
 use std::{
     collections::{BTreeMap, BTreeSet},
     ffi::OsStr,
     fs,
+    os::unix::fs::symlink,
     path::PathBuf,
     process::Command,
 };
@@ -137,6 +138,53 @@ fn prometheus_queries_are_valid() {
 }
 
 #[test]
+fn alert_fires_when_all_agents_are_down() {
+    if !is_available("promtool, a part of Prometheus,", "promtool --version") {
+        return;
+    }
+    let dir = Dir::new();
+    dir.write("prometheus-rules.yaml", read("prometheus-rules.yaml"));
+    dir.write("alerts.yaml", include_str!("alerts.yaml"));
+    dir.start_other("promtool", "test rules alerts.yaml").pipe("").prints(0, "SUCCESS");
+}
+
+/// Runs the job of a crontab as cron does, on a machine whose files are below the group's directory.
+/// The user is `alice`, and the program is installed in the directory `installed`.
+fn run_crontab(group: &Group, crontab: &str, installed: &str) -> Ended {
+    let machine = Dir::new();
+    machine.shell(&format!("mkdir -p usr/local/bin home/alice .{installed}"));
+    symlink(PROGRAM, machine.join(&format!(".{installed}/roundelay"))).unwrap();
+    for script in ["usr/local/bin/backup.sh", "home/alice/backup.sh"] {
+        machine.shell(&format!("printf '#!/bin/sh\\necho saved\\n' >{script}; chmod +x {script}"));
+    }
+
+    let root = machine.path().display();
+    let search = crontab.lines().find_map(|line| line.trim().strip_prefix("PATH="));
+    let search = search.unwrap_or("/usr/bin:/bin").split(':').map(|dir| format!("{root}{dir}"));
+    let job = Regex::new(r"(?m)^ *0 2 \* \* \*(?: root)?( .*)").unwrap();
+    let job = job.captures(crontab).expect("a job")[1].replace(" /", &format!(" {root}/"));
+
+    let home = machine.join("home/alice");
+    let mut shell = Command::new("/bin/sh");
+    shell.args(["-c", &job]).current_dir(&home).env_clear().env("HOME", &home);
+    shell.env("PATH", search.collect::<Vec<_>>().join(":"));
+    Process::spawn(shell.env("ROUNDELAY_AGENT", group.address(0))).pipe("")
+}
+
+#[test]
+fn crontabs_work_with_the_path_of_cron() {
+    let group = Group::joined(1, "");
+    for (file, installed) in [
+        ("nightly.cron", "/usr/bin"),
+        ("nightly.cron", "/usr/local/bin"),
+        ("../docs/jobs.md", "/home/alice/.cargo/bin"),
+    ] {
+        assert_eq!(run_crontab(&group, &read(file), installed).ok(), "saved\n", "{file}");
+        group.ok(0, "jobs nightly --forget");
+    }
+}
+
+#[test]
 fn systemd_unit_is_valid() {
     let unit = read("roundelay.service");
     let start = unit.lines().find_map(|line| line.strip_prefix("ExecStart=/usr/bin/roundelay "));
@@ -194,6 +242,21 @@ fn kubernetes_manifests_are_consistent() {
     assert!(pod["terminationGracePeriodSeconds"].as_u64().unwrap() >= drain + 10);
     let replicas = spec["replicas"].as_i64().unwrap();
     assert!(args.contains(&format!("--expect={replicas}").as_str()), "{args:?}");
+}
+
+/// A hung agent cannot react to SIGTERM, so it must not get the time for draining.
+#[test]
+fn kubernetes_replaces_a_hung_agent_within_a_minute() {
+    let Some(all) = documents("kubernetes.yaml") else { return };
+    let set = all.iter().find(|one| one["kind"] == "StatefulSet").unwrap();
+    let pod = &set["spec"]["template"]["spec"];
+    let probe = &pod["containers"][0]["livenessProbe"];
+
+    // The fallbacks are those of Kubernetes.
+    let failures = probe["failureThreshold"].as_u64().unwrap_or(3);
+    let period = probe["periodSeconds"].as_u64().unwrap_or(10);
+    let grace = [probe, pod].iter().find_map(|it| it["terminationGracePeriodSeconds"].as_u64());
+    assert!(failures * period + grace.unwrap_or(30) <= 60, "{probe}");
 }
 
 #[test]
