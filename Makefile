@@ -41,8 +41,8 @@ LINT_MODULES = mypy, ruff
 help:                                ## this list
 	@sed -n 's/^\([a-z-]*\):.*##/  \1\t/p' $(MAKEFILE_LIST) | expand -t 16
 
-# Most tests wait for processes, so several run at once. Those with Python or a browser take turns beside them.
-# Whatever only computes runs at the lowest priority. Background jobs ignore Ctrl-C, so the recipe passes it on.
+# Most tests wait for processes, so several run at once. The Python and browser tests run beside them, one at a time.
+# CPU-bound tests run at the lowest priority. Background jobs ignore Ctrl-C, so the recipe passes it on.
 THREADS ?= 4
 COMPUTING = test-protocols test-simulator
 PROGRAMS = --workspace --exclude roundelay-core --exclude roundelay-sim --locked
@@ -83,11 +83,11 @@ model:                               ## all states of small groups, with their c
 	$(CARGO) test --workspace --locked --test simulator -- model --include-ignored --nocapture \
 	  $(SKIP:%=--skip %)
 
-ci: fmt clippy doc deny lint-python before ## what CI runs
+ci: fmt clippy doc deny lint-python before ## all checks of CI
 	$(MAKE) test COMPUTING='$(COMPUTING) model instructions sim' SKIP='$(LONGEST)'
 	$(MAKE) demo $(TESTED)
 
-fix:                                 ## format, and apply what clippy can repair itself
+fix:                                 ## formats the code and applies the suggestions of the linters
 	$(CARGO) fmt --all
 	$(CARGO) clippy --workspace --all-targets --fix --allow-dirty --allow-staged
 	@$(call with_modules,ruff) $(PYTHON) -m ruff format $(PYTHON_FILES) && $(PYTHON) -m ruff check --fix $(PYTHON_FILES)
@@ -112,21 +112,21 @@ deny:                                ## licences, duplicates, sources (needs car
 	elif [ -n "$$CI" ]; then echo 'cargo-deny is missing in CI'; exit 1; \
 	else echo 'skipped: cargo-deny is not installed'; fi
 
-proto:                               ## generate the protobuf code anew
+proto:                               ## regenerates the protobuf code
 	UPDATE_PROTO=1 $(CARGO) test --workspace --test it --test generated -- generated
 
-demo:                                ## five real processes, all three protocols, checked as they run
+demo:                                ## runs and checks all three protocols in five real processes
 	$(ROUNDELAY) demo --for 10s --output json
 
-sim:                                 ## ten thousand runs through faults, each the same for its seed
+sim:                                 ## 10,000 simulated runs with faults, and a check that they are deterministic
 	$(ROUNDELAY) sim sweep --seeds 0..10000
 	@hash() { $(ROUNDELAY) sim sweep --seeds 0..500 --jobs $$1 \
 	  --output json | sed -n 's/.*"hash":"\([0-9a-f]*\)".*/\1/p'; }; \
 	one=$$(hash 1); two=$$(hash 2); \
-	if [ -n "$$one" ] && [ "$$one" = "$$two" ]; then echo "500 seeds twice: $$one"; \
-	else echo "500 seeds twice, and not the same: $$one $$two"; exit 1; fi
+	if [ -n "$$one" ] && [ "$$one" = "$$two" ]; then echo "500 seeds gave the same hash twice: $$one"; \
+	else echo "500 seeds gave different hashes: $$one $$two"; exit 1; fi
 
-chaos:                               ## five real processes through five minutes of trouble, another seed each time
+chaos:                               ## five real processes with faults for five minutes, with a new seed
 	CHAOS_SECONDS=300 CHAOS_SEED=$${CHAOS_SEED:-$$(date +%s)} \
 	  $(CARGO) test --workspace --locked --test it chaos:: -- --nocapture
 
@@ -155,7 +155,7 @@ before:                              ## builds the released programs for the upg
 	  elif [ $$status != 0 ]; then exit $$status; fi; \
 	done
 
-instructions:                        ## counts the instructions of the core's paths (needs valgrind)
+instructions:                        ## counts the instructions of common operations (needs valgrind)
 	@if command -v valgrind >/dev/null; then \
 	  $(CARGO) bench -p roundelay-core --bench instructions --locked --quiet; \
 	elif [ -n "$$CI" ]; then echo 'valgrind is missing in CI'; exit 1; \
