@@ -130,7 +130,7 @@ chaos:                               ## five real processes with faults for five
 	CHAOS_SECONDS=300 CHAOS_SEED=$${CHAOS_SEED:-$$(date +%s)} \
 	  $(CARGO) test --workspace --locked --test it chaos:: -- --nocapture
 
-fuzz:                                ## log, messages and recordings with malformed input, with new seeds
+fuzz:                                ## malformed messages, stored files, lists of nodes and flags, with a new seed
 	@seed=$${FUZZ_SEED:-$$(date +%s)}; echo "FUZZ_SEED=$$seed"; \
 	FUZZ_SEED=$$seed FUZZ_ROUNDS=$${FUZZ_ROUNDS:-50} PROPTEST_RNG_SEED=$$seed PROPTEST_CASES=20000 \
 	  $(CARGO) test --workspace --locked --lib -- fuzz recording::tests wire::tests storage::tests
