@@ -72,6 +72,13 @@ impl Builder {
         self
     }
 
+    /// Uses a socket that listens already, instead of the [listen](Self::listen) address. The node also serves the
+    /// connections that wait there.
+    pub fn listener(mut self, listener: std::net::TcpListener) -> Self {
+        self.options.listener = Some(listener.into());
+        self
+    }
+
     /// Sets the address that others dial, `host:port`. Needed behind a forwarded port, and if the node listens on all
     /// addresses. Default: the listen address.
     pub fn advertise(mut self, address: impl Into<String>) -> Self {

@@ -210,6 +210,13 @@ impl Node {
         self.shared().dir_check.as_ref().map_or(Ok(()), DirCheck::check)
     }
 
+    /// Returns the credentials of this node, for example to [call](crate::Credentials::call) another one. They
+    /// follow the files as the node does, so they keep working while a file is damaged.
+    #[cfg(feature = "tls")]
+    pub fn credentials(&self) -> Option<crate::Credentials> {
+        self.shared().tls.as_ref().map(|tls| tls.credentials())
+    }
+
     /// Leaves the group and stops the node, within 5 seconds. Afterwards all other methods report that the node
     /// has stopped.
     ///

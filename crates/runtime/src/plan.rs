@@ -32,6 +32,7 @@ pub(crate) struct Plan {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Options {
     pub(crate) listen: String,
+    pub(crate) listener: Option<Arc<std::net::TcpListener>>,
     pub(crate) advertise: Option<String>,
     pub(crate) insecure: bool,
     pub(crate) credentials: Option<Credentials>,

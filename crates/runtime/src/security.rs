@@ -1,8 +1,9 @@
 //! Credentials: a group key, or certificates.
 
 pub(crate) mod tls;
+mod validity;
 
-use crate::error::CredentialsError;
+use crate::{error::CredentialsError, sync::lock};
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType,
     ExtendedKeyUsagePurpose, IsCa, KeyPair, date_time_ymd,
@@ -18,9 +19,11 @@ use rustls::{
     server::ParsedCertificate,
 };
 use std::{
+    fmt,
     fs::File,
     io::{self, Read as _},
     path::{Path, PathBuf},
+    sync::{Arc, Mutex},
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
@@ -33,10 +36,18 @@ const CLOCK_SKEW: Duration = Duration::from_hours(24);
 /// The credentials of a node: a shared group key, or certificates of a private authority.
 /// [`Builder`](crate::Builder) has an example.
 ///
-/// The files are read again every 10 seconds, so they can be replaced while the node is running.
+/// The files are read again every 10 seconds, so they can be replaced while the node is running. A node
+/// does not start with files that cannot work, such as an expired certificate. A running node logs a warning about
+/// them, and keeps its previous credentials.
 #[derive(Clone, Debug)]
 #[must_use = "credentials are for a builder, or to connect with"]
-pub struct Credentials(Source);
+pub struct Credentials {
+    source: Source,
+    /// The content that a running node has accepted last. It takes the place of the files.
+    in_use: Option<InUse>,
+}
+
+type InUse = Arc<Mutex<Arc<Loaded>>>;
 
 #[derive(Clone, Debug)]
 enum Source {
@@ -50,7 +61,7 @@ impl Credentials {
     ///
     /// To replace a key, the file may contain several: the node uses the first one, and trusts all of them.
     pub fn group_key(path: impl Into<PathBuf>) -> Self {
-        Self(Source::GroupKey(path.into()))
+        Self { source: Source::GroupKey(path.into()), in_use: None }
     }
 
     /// Uses certificates, in PEM files: the trusted authorities, the certificate of the node with all
@@ -62,7 +73,7 @@ impl Credentials {
         key: impl Into<PathBuf>,
     ) -> Self {
         let (authority, certificate) = (authority.into(), certificate.into());
-        Self(Source::Own { authority, certificate, key: key.into() })
+        Self { source: Source::Own { authority, certificate, key: key.into() }, in_use: None }
     }
 
     /// Creates a group key, and returns the content for its file.
@@ -78,8 +89,49 @@ impl Credentials {
         ))
     }
 
-    fn load(&self, name: &str) -> Result<Loaded, CredentialsError> {
-        match &self.0 {
+    /// Returns when the certificate of the node with this name begins and ceases to be valid. Returns `None`
+    /// with a group key, because its certificates are replaced automatically.
+    ///
+    /// # Errors
+    ///
+    /// A node with this name cannot use the credentials now.
+    pub fn validity(
+        &self,
+        name: &Name,
+    ) -> Result<Option<(SystemTime, SystemTime)>, CredentialsError> {
+        let loaded = self.load_for_node(name)?;
+        Ok(loaded.binds_names().then(|| validity::period(&loaded)))
+    }
+
+    /// Loads the credentials, and checks that other nodes will accept them from a node with this name.
+    fn load_for_node(&self, name: &Name) -> Result<Arc<Loaded>, CredentialsError> {
+        let loaded = self.load(name.as_str())?;
+        let Source::Own { certificate, .. } = &self.source else { return Ok(loaded) };
+
+        if ServerName::try_from(name.as_str()).is_err() {
+            let problem = format!(
+                "cannot be valid for {name}, because {name} is not a DNS name; with certificates, node names \
+                 consist of letters, digits, hyphens and dots"
+            );
+            return Err(invalid(certificate, problem));
+        }
+        if !is_for(&loaded.chain[0], name) {
+            let (path, name) = (certificate.clone(), name.to_string());
+            return Err(CredentialsError::OtherName { path, name });
+        }
+        validity::check_node(&loaded).map_err(|error| self.unusable(&error))?;
+        Ok(loaded)
+    }
+
+    fn load(&self, name: &str) -> Result<Arc<Loaded>, CredentialsError> {
+        match &self.in_use {
+            Some(in_use) => Ok(Arc::clone(&lock(in_use))),
+            None => self.read_files(name).map(Arc::new),
+        }
+    }
+
+    fn read_files(&self, name: &str) -> Result<Loaded, CredentialsError> {
+        match &self.source {
             Source::GroupKey(path) => {
                 let keys: Vec<PrivatePkcs8KeyDer<'static>> = read(path)?;
                 let loaded = from_group_keys(&keys, name)
@@ -96,7 +148,7 @@ impl Credentials {
                 }
                 let chain = read_some(certificate, "contains no certificate")?;
                 let key = read_some(key, "contains no private key")?.remove(0);
-                Ok(Loaded { roots, chain, key, binds_names: true })
+                Ok(Loaded { roots, chain, key, group_keys: Vec::new() })
             }
         }
     }
@@ -105,7 +157,7 @@ impl Credentials {
     #[cfg(unix)]
     fn warn_if_readable(&self) {
         use std::os::unix::fs::PermissionsExt as _;
-        let (Source::GroupKey(path) | Source::Own { key: path, .. }) = &self.0;
+        let (Source::GroupKey(path) | Source::Own { key: path, .. }) = &self.source;
         if path.metadata().is_ok_and(|file| file.permissions().mode() & 0o007 != 0) {
             let path = path.display();
             tracing::warn!("every user of this machine can read {path}; run: chmod 600 {path}");
@@ -116,26 +168,8 @@ impl Credentials {
     fn warn_if_readable(&self) {}
 
     fn unusable(&self, error: &rustls::Error) -> CredentialsError {
-        let (Source::GroupKey(path) | Source::Own { certificate: path, .. }) = &self.0;
-        invalid(path, format!("cannot be used: {error}"))
-    }
-
-    /// Checks whether a node with this name can use the credentials.
-    fn check(&self, loaded: &Loaded, name: &Name) -> Result<(), CredentialsError> {
-        match &self.0 {
-            Source::Own { certificate, .. } if ServerName::try_from(name.as_str()).is_err() => {
-                let problem = format!(
-                    "cannot be valid for {name}, because {name} is not a DNS name; with certificates, node names \
-                     consist of letters, digits, hyphens and dots"
-                );
-                Err(invalid(certificate, problem))
-            }
-            Source::Own { certificate, .. } if !is_for(&loaded.chain[0], name) => {
-                let (path, name) = (certificate.clone(), name.to_string());
-                Err(CredentialsError::OtherName { path, name })
-            }
-            _ => Ok(()),
-        }
+        let (Source::GroupKey(path) | Source::Own { certificate: path, .. }) = &self.source;
+        invalid(path, validity::explain(error))
     }
 }
 
@@ -146,8 +180,21 @@ struct Loaded {
     /// The certificate of this node, and the intermediate ones.
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
-    /// Whether certificates are only valid for the names that they contain.
-    binds_names: bool,
+    /// The keys that the certificates are derived from. Empty with a private authority.
+    group_keys: Vec<PrivatePkcs8KeyDer<'static>>,
+}
+
+impl Loaded {
+    /// Returns whether certificates are only valid for the names that they contain.
+    fn binds_names(&self) -> bool {
+        self.group_keys.is_empty()
+    }
+}
+
+impl fmt::Debug for Loaded {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Loaded").finish_non_exhaustive()
+    }
 }
 
 /// Returns whether a certificate contains this name.
@@ -163,13 +210,14 @@ fn from_group_keys(
     keys: &[PrivatePkcs8KeyDer<'static>],
     name: &str,
 ) -> Result<Option<Loaded>, rcgen::Error> {
-    let keys = keys.iter().map(|key| authority(KeyPair::try_from(key)?));
-    let authorities = keys.collect::<Result<Vec<_>, rcgen::Error>>()?;
+    let authorities = keys.iter().map(|key| authority(KeyPair::try_from(key)?));
+    let authorities = authorities.collect::<Result<Vec<_>, rcgen::Error>>()?;
     let Some(first) = authorities.first() else { return Ok(None) };
     let (certificate, key) = issue(first, name)?;
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(authorities.iter().map(|authority| authority.der().clone()));
-    Ok(Some(Loaded { roots, chain: vec![certificate], key, binds_names: false }))
+    let group_keys = keys.iter().map(PrivatePkcs8KeyDer::clone_key).collect();
+    Ok(Some(Loaded { roots, chain: vec![certificate], key, group_keys }))
 }
 
 /// Derives the certificate of an authority from a group key. It is never sent.

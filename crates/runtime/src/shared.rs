@@ -11,6 +11,7 @@ use crate::{
     mailbox::Subscribers,
     plan::Plan,
     rumor::RumorItem,
+    security::tls::Tls,
     storage::dir_check::DirCheck,
     traffic::Counters,
     transport::{failed::FailedLinks, refusals::Refusals},
@@ -54,6 +55,7 @@ pub(crate) struct Shared {
     pub(crate) failure: OnceLock<Failure>,
     /// The files of the data directory, if there is one.
     pub(crate) dir_check: Option<DirCheck>,
+    pub(crate) tls: Option<Arc<Tls>>,
     pub(crate) traffic: Arc<Counters>,
     pub(crate) failed: Arc<FailedLinks>,
     pub(crate) refusals: Arc<Refusals>,
@@ -76,6 +78,7 @@ impl Shared {
         listen: SocketAddr,
         clock: Clock,
         dir_check: Option<DirCheck>,
+        tls: Option<Arc<Tls>>,
         driver: DriverWaker,
     ) -> Self {
         let shared = Self {
@@ -99,6 +102,7 @@ impl Shared {
             stopped: watch::Sender::new(false),
             failure: OnceLock::new(),
             dir_check,
+            tls,
             traffic: Arc::default(),
             failed: Arc::default(),
             refusals: Arc::default(),

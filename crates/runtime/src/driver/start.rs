@@ -110,7 +110,8 @@ pub(super) async fn prepare(plan: Plan) -> Result<(Node, Task), StartError> {
     let config = plan.core(instance, advertised.clone(), known);
     let record = |path| Recording::begin(path, config.clone(), seed, clock);
     let recording = options.record.as_deref().map(record).transpose()?;
-    let shared = Arc::new(Shared::new(&plan, address, clock, data_dir.dir_check.clone(), waker));
+    let dir_check = data_dir.dir_check.clone();
+    let shared = Arc::new(Shared::new(&plan, address, clock, dir_check, tls.clone(), waker));
     let (requests, incoming) = Requests::new(&shared.driver);
     let wants_group = plan.group.as_ref().is_some_and(|group| group.options.open);
     let (name, admission) = (plan.name.clone(), Admission::new(wants_group));
@@ -161,8 +162,12 @@ pub(super) fn random<const N: usize>() -> Result<[u8; N], StartError> {
 async fn listen(plan: &Plan) -> Result<(TcpListener, SocketAddr), StartError> {
     let options = &plan.options;
     let unresolved = |source| StartError::Resolve { listen: options.listen.clone(), source };
-    let mut addresses = lookup_host(&options.listen).await.map_err(unresolved)?;
-    let address = addresses.next().ok_or_else(|| unresolved(io::ErrorKind::NotFound.into()))?;
+    let address = if let Some(listener) = &options.listener {
+        listener.local_addr().map_err(StartError::System)?
+    } else {
+        let mut addresses = lookup_host(&options.listen).await.map_err(unresolved)?;
+        addresses.next().ok_or_else(|| unresolved(io::ErrorKind::NotFound.into()))?
+    };
     let may_use_network = options.insecure || options.credentials.is_some();
     if !may_use_network && !address.ip().to_canonical().is_loopback() {
         return Err(StartError::NotLoopback(address));
@@ -172,9 +177,15 @@ async fn listen(plan: &Plan) -> Result<(TcpListener, SocketAddr), StartError> {
     if joins && options.advertise.is_none() && address.ip().to_canonical().is_unspecified() {
         return Err(StartError::Unspecified(address));
     }
-    let listener = socket::listen(address).map_err(failed)?;
+    let listener = options.listener.as_deref().map_or_else(|| socket::listen(address), adopt);
+    let listener = listener.map_err(failed)?;
     let address = listener.local_addr().map_err(failed)?;
     Ok((listener, address))
+}
+
+fn adopt(listener: &std::net::TcpListener) -> io::Result<TcpListener> {
+    listener.set_nonblocking(true)?;
+    TcpListener::from_std(listener.try_clone()?)
 }
 
 /// Starts to accept connections, and to dial peers.

@@ -1,11 +1,10 @@
 //! The TLS configuration: version 1.3, one provider, and certificates on both sides.
 
-use super::{Credentials, CredentialsError, Loaded, is_for};
+use super::{Credentials, CredentialsError, InUse, Loaded, from_group_keys, is_for, validity};
 use crate::sync::lock;
 use roundelay_core::Name;
 use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, ServerConfig,
-    SignatureScheme,
+    ClientConfig, DigitallySignedStruct, Error, RootCertStore, ServerConfig, SignatureScheme,
     client::{
         Resumption,
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
@@ -15,13 +14,12 @@ use rustls::{
         WebPkiSupportedAlgorithms, aws_lc_rs, verify_tls12_signature, verify_tls13_signature,
     },
     pki_types::{CertificateDer, ServerName, UnixTime},
-    server::{ParsedCertificate, WebPkiClientVerifier},
+    server::{ParsedCertificate, WebPkiClientVerifier, danger::ClientCertVerifier},
     version::TLS13,
 };
 use std::{
-    net::Ipv4Addr,
     sync::{Arc, Mutex},
-    time::{Duration, SystemTime, UNIX_EPOCH},
+    time::Duration,
 };
 use tokio::{
     sync::{Semaphore, watch},
@@ -43,6 +41,7 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) struct Tls {
     credentials: Credentials,
     name: Name,
+    in_use: InUse,
     current: Mutex<Arc<Configs>>,
     /// Limits the computing time for callers.
     pub(crate) handshake_permits: Arc<Semaphore>,
@@ -59,10 +58,19 @@ pub(crate) struct Configs {
 impl Tls {
     /// Reads the credentials for the node with this name.
     pub(crate) fn open(credentials: Credentials, name: Name) -> Result<Self, CredentialsError> {
-        let current = Mutex::new(Arc::new(configs(&credentials, &name)?));
+        let loaded = credentials.load_for_node(&name)?;
+        let configs = Configs::new(&loaded).map_err(|error| credentials.unusable(&error))?;
         credentials.warn_if_readable();
+
+        let in_use = Arc::new(Mutex::new(loaded));
+        let current = Mutex::new(Arc::new(configs));
         let handshake_permits = Arc::new(Semaphore::new(HANDSHAKES_MAX));
-        Ok(Self { credentials, name, current, handshake_permits })
+        Ok(Self { credentials, name, in_use, current, handshake_permits })
+    }
+
+    /// Returns credentials that follow the ones in use, and not the files.
+    pub(crate) fn credentials(&self) -> Credentials {
+        Credentials { in_use: Some(Arc::clone(&self.in_use)), ..self.credentials.clone() }
     }
 
     pub(crate) fn configs(&self) -> Arc<Configs> {
@@ -94,30 +102,41 @@ impl Tls {
 
     /// Reads the files again.
     pub(crate) fn renew(&self) -> Result<(), CredentialsError> {
-        let renewed = Arc::new(configs(&self.credentials, &self.name)?);
-        *lock(&self.current) = renewed;
+        let renewed = self.credentials.load_for_node(&self.name).and_then(|it| self.install(it));
+        if renewed.is_err() {
+            // The certificate from the previous group key would expire within a day.
+            let previous = Arc::clone(&lock(&self.in_use));
+            if let Ok(Some(reissued)) = from_group_keys(&previous.group_keys, self.name.as_str()) {
+                self.install(Arc::new(reissued))?;
+            }
+        }
+        renewed
+    }
+
+    fn install(&self, loaded: Arc<Loaded>) -> Result<(), CredentialsError> {
+        let configs = Configs::new(&loaded).map_err(|error| self.credentials.unusable(&error))?;
+        *lock(&self.current) = Arc::new(configs);
+        *lock(&self.in_use) = loaded;
         Ok(())
     }
 }
 
 impl Configs {
+    fn new(loaded: &Loaded) -> Result<Self, Error> {
+        let dial = Arc::new(client(loaded, PEERS)?);
+        let mut peers = server(loaded)?;
+        let mut guests = peers.clone();
+        peers.alpn_protocols = vec![PEERS.to_vec()];
+        guests.alpn_protocols = GUESTS.map(<[u8]>::to_vec).to_vec();
+
+        let (peers, guests) = (Arc::new(peers), Arc::new(guests));
+        Ok(Self { dial, peers, guests, binds_names: loaded.binds_names() })
+    }
+
     /// Returns whether a node with these certificates may use this name.
     pub(crate) fn admits(&self, chain: Option<&[CertificateDer<'_>]>, name: &Name) -> bool {
         !self.binds_names || chain.is_some_and(|chain| is_for(&chain[0], name))
     }
-}
-
-fn configs(credentials: &Credentials, name: &Name) -> Result<Configs, CredentialsError> {
-    let loaded = credentials.load(name.as_str())?;
-    credentials.check(&loaded, name)?;
-    let unusable = |error: Error| credentials.unusable(&error);
-    let dial = Arc::new(client(&loaded, PEERS).map_err(unusable)?);
-    let mut peers = server(&loaded).map_err(unusable)?;
-    let mut guests = peers.clone();
-    peers.alpn_protocols = vec![PEERS.to_vec()];
-    guests.alpn_protocols = GUESTS.map(<[u8]>::to_vec).to_vec();
-    let (peers, guests) = (Arc::new(peers), Arc::new(guests));
-    Ok(Configs { dial, peers, guests, binds_names: loaded.binds_names })
 }
 
 /// Creates the configuration for a client.
@@ -126,55 +145,21 @@ pub(crate) fn guest(
     protocol: &[u8],
 ) -> Result<ClientConfig, CredentialsError> {
     let loaded = credentials.load("a guest")?;
-    client(&loaded, protocol).map_err(|error| credentials.unusable(&error))
-}
-
-impl Credentials {
-    /// Returns when the certificate of the node with this name begins and ceases to be valid. Returns `None`
-    /// with a group key, because its certificates are replaced automatically.
-    ///
-    /// # Errors
-    ///
-    /// The files cannot be used.
-    pub fn validity(
-        &self,
-        name: &Name,
-    ) -> Result<Option<(SystemTime, SystemTime)>, CredentialsError> {
-        let loaded = self.load(name.as_str())?;
-        self.check(&loaded, name)?;
-        if !loaded.binds_names {
-            return Ok(None);
-        }
-        validity(&loaded).map(Some).map_err(|error| self.unusable(&error))
+    let unusable = |error| credentials.unusable(&error);
+    if loaded.binds_names() {
+        validity::check_client(&loaded).map_err(unusable)?;
     }
+    client(&loaded, protocol).map_err(unusable)
 }
 
-/// Returns when the certificate begins and ceases to be valid for others. Returns an error if it is not valid now.
-fn validity(loaded: &Loaded) -> Result<(SystemTime, SystemTime), Error> {
-    let verifier = AnyNameVerifier {
-        roots: loaded.roots.clone(),
-        algorithms: aws_lc_rs::default_provider().signature_verification_algorithms,
-    };
-    let name = ServerName::from(Ipv4Addr::LOCALHOST);
-    let (own, intermediates) = (&loaded.chain[0], &loaded.chain[1..]);
-    let verify = |at| verifier.verify_server_cert(own, intermediates, &name, &[], at);
-    verify(UnixTime::now())?;
-    // Verifying it at an impossible time returns an error with the limits.
-    let (first, last) = (Duration::ZERO, Duration::from_secs(u64::MAX));
-    let from = match verify(UnixTime::since_unix_epoch(first)) {
-        Err(Error::InvalidCertificate(CertificateError::NotValidYetContext {
-            not_before, ..
-        })) => not_before,
-        _ => UnixTime::since_unix_epoch(first),
-    };
-    let until = match verify(UnixTime::since_unix_epoch(last)) {
-        Err(Error::InvalidCertificate(CertificateError::ExpiredContext { not_after, .. })) => {
-            not_after
-        }
-        refused => return refused.and(Err(Error::General("it never ends".into()))),
-    };
-    let time = |at: UnixTime| UNIX_EPOCH + Duration::from_secs(at.as_secs());
-    Ok((time(from), time(until)))
+/// Creates the check that a node applies to the certificates of its callers.
+pub(super) fn client_verifier(loaded: &Loaded) -> Result<Arc<dyn ClientCertVerifier>, Error> {
+    let provider = Arc::new(aws_lc_rs::default_provider());
+    WebPkiClientVerifier::builder_with_provider(Arc::new(loaded.roots.clone()), provider)
+        // Does not tell unauthenticated callers which authorities are trusted.
+        .clear_root_hint_subjects()
+        .build()
+        .map_err(|error| Error::General(error.to_string()))
 }
 
 fn client(loaded: &Loaded, protocol: &[u8]) -> Result<ClientConfig, Error> {
@@ -196,15 +181,9 @@ fn client(loaded: &Loaded, protocol: &[u8]) -> Result<ClientConfig, Error> {
 
 fn server(loaded: &Loaded) -> Result<ServerConfig, Error> {
     let provider = Arc::new(aws_lc_rs::default_provider());
-    let roots = Arc::new(loaded.roots.clone());
-    let verifier = WebPkiClientVerifier::builder_with_provider(roots, Arc::clone(&provider))
-        // Does not tell unauthenticated callers which authorities are trusted.
-        .clear_root_hint_subjects()
-        .build()
-        .map_err(|error| Error::General(error.to_string()))?;
     let mut config = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&TLS13])?
-        .with_client_cert_verifier(verifier)
+        .with_client_cert_verifier(client_verifier(loaded)?)
         .with_single_cert(loaded.chain.clone(), loaded.key.clone_key())?;
     config.send_tls13_tickets = 0;
     Ok(config)

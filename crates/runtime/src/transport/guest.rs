@@ -28,9 +28,14 @@ impl Guest {
         Self { stream, tls: Some(Box::new(pending)) }
     }
 
-    /// Returns the address of the client.
+    /// Returns the address of the client. Behind a proxy, this may be a loopback address.
     pub fn remote(&self) -> io::Result<SocketAddr> {
         self.stream.peer_addr()
+    }
+
+    /// Returns the address that the client has connected to.
+    pub fn local(&self) -> io::Result<SocketAddr> {
+        self.stream.local_addr()
     }
 
     /// Returns whether the client has to prove with a certificate that it is trusted. Otherwise it may be

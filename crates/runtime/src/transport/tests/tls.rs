@@ -6,7 +6,10 @@ use crate::{
     security::tls::Tls,
     transport::handshake::{self, CallerKind, HandshakeError},
 };
-use rcgen::{CertificateParams, CertifiedIssuer, IsCa, KeyPair};
+use rcgen::{
+    CertificateParams, CertifiedIssuer, ExtendedKeyUsagePurpose as Usage, IsCa, KeyPair,
+    date_time_ymd,
+};
 use std::{fs, path::PathBuf};
 use tempfile::TempDir;
 use tokio::join;
@@ -106,18 +109,132 @@ async fn group_key_can_be_replaced() {
     shake_hands(&ahead, &behind).await.unwrap();
 }
 
-/// Creates a private authority, and certificates for these names.
-fn authority(dir: &Dir, names: &[&str]) {
+type Authority = CertifiedIssuer<'static, KeyPair>;
+
+fn authority_params(name: &str) -> CertificateParams {
     let mut params = CertificateParams::default();
+    params.distinguished_name.push(rcgen::DnType::CommonName, name);
     params.is_ca = IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
-    let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
+    params
+}
+
+fn new_authority() -> Authority {
+    CertifiedIssuer::self_signed(authority_params("root"), KeyPair::generate().unwrap()).unwrap()
+}
+
+/// Creates a private authority, and certificates for these names.
+fn authority(dir: &Dir, names: &[&str]) -> Authority {
+    let authority = new_authority();
     dir.write("ca.pem", &authority.pem());
     for name in names {
-        let key = KeyPair::generate().unwrap();
-        let params = CertificateParams::new([(*name).to_owned()]).unwrap();
-        dir.write(&format!("{name}.pem"), &params.signed_by(&key, &authority).unwrap().pem());
-        dir.write(&format!("{name}.key"), &key.serialize_pem());
+        drop(issue(dir, &authority, name, |_| {}));
     }
+    authority
+}
+
+/// Writes a key and a certificate for this name, after `change` has adjusted it.
+fn issue(
+    dir: &Dir,
+    authority: &Authority,
+    name: &str,
+    change: fn(&mut CertificateParams),
+) -> Credentials {
+    let key = KeyPair::generate().unwrap();
+    let mut params = CertificateParams::new([name.to_owned()]).unwrap();
+    change(&mut params);
+    let certificate = params.signed_by(&key, authority).unwrap();
+    Credentials::certificates(
+        dir.0.path().join("ca.pem"),
+        dir.write(&format!("{name}.pem"), &certificate.pem()),
+        dir.write(&format!("{name}.key"), &key.serialize_pem()),
+    )
+}
+
+#[tokio::test]
+async fn unusable_certificate_is_refused() {
+    let dir = Dir::new();
+    let ours = authority(&dir, &[]);
+    let files = issue(&dir, &ours, "p1", |_| {});
+    let running = Tls::open(files.clone(), name("p1")).unwrap();
+    let other = Tls::open(issue(&dir, &ours, "p2", |_| {}), name("p2")).unwrap();
+    let expect = async |problem: &str| {
+        let at_start = Tls::open(files.clone(), name("p1")).map(drop);
+        for error in [at_start.unwrap_err(), running.renew().unwrap_err()] {
+            assert!(error.to_string().contains(problem), "{problem}: {error}");
+        }
+        shake_hands(&running, &other).await.unwrap();
+        shake_hands(&other, &running).await.unwrap();
+        running.credentials().validity(&name("p1")).unwrap();
+    };
+
+    let replace = |change| drop(issue(&dir, &ours, "p1", change));
+    replace(|it| it.not_after = date_time_ymd(2020, 1, 1));
+    expect("expired on 2020-01-01").await;
+    replace(|it| it.not_before = date_time_ymd(3000, 1, 1));
+    expect("not valid before 3000-01-01").await;
+    replace(|it| it.extended_key_usages = vec![Usage::ServerAuth]);
+    expect("serverAuth and clientAuth").await;
+    replace(|it| it.extended_key_usages = vec![Usage::ClientAuth]);
+    expect("serverAuth and clientAuth").await;
+    replace(|it| it.subject_alt_names.clear());
+    expect("is not valid for p1").await;
+    drop(issue(&dir, &new_authority(), "p1", |_| {}));
+    expect("no trusted authority has signed").await;
+    replace(|_| {});
+    dir.write("p1.key", &KeyPair::generate().unwrap().serialize_pem());
+    expect("does not belong to the private key").await;
+
+    replace(|it| it.not_after = date_time_ymd(3000, 1, 1));
+    running.renew().unwrap();
+    let validity = |credentials: &Credentials| credentials.validity(&name("p1")).unwrap();
+    assert_eq!(validity(&running.credentials()), validity(&files));
+}
+
+#[test]
+fn intermediate_certificate_limits_the_validity() {
+    let dir = Dir::new();
+    let (root, mut params) = (authority(&dir, &[]), authority_params("intermediate"));
+    let end = date_time_ymd(3000, 1, 1);
+    params.not_after = end;
+    let middle = CertifiedIssuer::signed_by(params, KeyPair::generate().unwrap(), &root).unwrap();
+    let files = issue(&dir, &middle, "p1", |_| {});
+    let own = fs::read_to_string(dir.0.path().join("p1.pem")).unwrap();
+    dir.write("p1.pem", &(own + &middle.pem()));
+
+    let (_, until) = files.validity(&name("p1")).unwrap().unwrap();
+    let until = until.duration_since(std::time::UNIX_EPOCH).unwrap();
+    assert_eq!(until.as_secs(), end.unix_timestamp().cast_unsigned());
+}
+
+/// These are the examples of SECURITY.md.
+#[test]
+fn wildcard_stands_for_one_label() {
+    let dir = Dir::new();
+    let ours = authority(&dir, &[]);
+    let matches = |pattern, node| issue(&dir, &ours, pattern, |_| {}).validity(&name(node)).is_ok();
+    assert!(matches("*.prod.example", "web1.prod.example"));
+    assert!(matches("*.prod.example", "WEB1.Prod.example"));
+    assert!(
+        !matches("*.prod.example", "web1") && !matches("*.prod.example", "a.web1.prod.example")
+    );
+    assert!(
+        !matches("*", "web1")
+            && !matches("web*", "web1")
+            && !matches("*.internal", "web1.internal")
+    );
+}
+
+/// The certificate from a group key expires, so a node has to renew it without the file, too.
+#[tokio::test]
+async fn certificate_is_renewed_without_the_key_file() {
+    let dir = Dir::new();
+    let key = dir.key("group.key");
+    let [node, other] = ["p1", "p2"].map(|it| Tls::open(key.clone(), name(it)).unwrap());
+    let before = node.configs();
+    fs::remove_file(dir.0.path().join("group.key")).unwrap();
+    node.renew().unwrap_err();
+    assert!(!std::sync::Arc::ptr_eq(&before, &node.configs()));
+    shake_hands(&node, &other).await.unwrap();
 }
 
 /// With certificates, a node can only use its own name.
