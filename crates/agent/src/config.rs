@@ -7,19 +7,26 @@
 mod file;
 
 use crate::{
-    args::agent::{DNS_PREFIX, is_file},
+    args::agent::{Agent, DNS_PREFIX, is_file},
+    connection::socket_path,
     failure::Usage,
     files::Address,
     log,
     output::{Report, Setting},
 };
 use clap::{
-    Arg, ArgAction, Command, ValueHint,
+    Arg, ArgAction, Args as _, Command, ValueHint,
     error::{ContextKind, ContextValue},
 };
 use file::File;
 use roundelay::Name;
-use std::{collections::BTreeMap, env, error::Error as _, ffi::OsString, path::PathBuf};
+use std::{
+    collections::BTreeMap,
+    env,
+    error::Error as _,
+    ffi::OsString,
+    path::{Path, PathBuf},
+};
 
 /// The settings of commands that use an agent.
 const CLIENT_SETTINGS: [&str; 5] = ["agent", "group-key", "ca", "cert", "cert-key"];
@@ -54,7 +61,10 @@ pub fn show(all: &Command, config: Option<PathBuf>) -> Result<(Report, Option<Us
     let ([agent, _], known) = all_settings(all);
     let file = File::find(config, true)?;
     check_keys(all, &file)?;
-    let chosen = choose(agent, &[], [from_environment(&known)?, from_file(&known, &file)?])?;
+    let mut chosen = choose(agent, &[], [from_environment(&known)?, from_file(&known, &file)?])?;
+    if !chosen.iter().any(|entry| name(entry.arg) == "agent") {
+        chosen.extend(only_socket(&known, &file)?);
+    }
     let settings = known.iter().map(|arg| {
         let entry = chosen.iter().find(|entry| name(entry.arg) == name(arg));
         let default =
@@ -95,8 +105,34 @@ fn find(all: &Command) -> Result<Vec<Entry<'_>>, Usage> {
         aliases.into_iter().chain([name(arg)]).any(|name| is_typed(&words, name))
     });
     let typed: Vec<&Arg> = typed.collect();
-    let chosen = choose(command, &typed, [from_environment(&known)?, from_file(&known, &file)?])?;
+    let mut chosen =
+        choose(command, &typed, [from_environment(&known)?, from_file(&known, &file)?])?;
+    let mut set = chosen.iter().map(|entry| entry.arg).chain(typed);
+    if !set.any(|arg| name(arg) == "agent") {
+        chosen.extend(only_socket(&known, &file)?);
+    }
     first_flaw(&chosen).map_or(Ok(chosen), Err)
+}
+
+/// The setting `agent`, if the agent of this machine serves commands only at its socket.
+fn only_socket<'a>(known: &[&'a Arg], file: &File) -> Result<Option<Entry<'a>>, Usage> {
+    let Some(arg) = known.iter().find(|arg| name(arg) == "agent") else { return Ok(None) };
+    let agent = Agent::augment_args(Command::new("agent"));
+    let mut wanted = agent_settings(&agent);
+    wanted.retain(|arg| matches!(name(arg), "socket" | "socket-only"));
+    let found = choose(&agent, &[], [from_environment(&wanted)?, from_file(&wanted, file)?])?;
+
+    let setting = |wanted| found.iter().find(|entry| name(entry.arg) == wanted);
+    let is_only = setting("socket-only").is_some_and(|entry| !entry.is_off());
+    Ok(setting("socket").filter(|_| is_only).map(|socket| {
+        let values = vec![socket_address(Path::new(&socket.values[0]))];
+        Entry { arg, values, origin: socket.origin.clone(), flaw: None }
+    }))
+}
+
+/// Writes a path so that `--agent` does not take it for a host.
+fn socket_address(path: &Path) -> String {
+    Path::new(".").join(path).display().to_string()
 }
 
 /// The first value that the agent will refuse.
@@ -241,6 +277,11 @@ fn from_file<'a>(known: &[&'a Arg], file: &File) -> Result<Vec<Entry<'a>>, Usage
         {
             *value = file.dir().join(&*value).display().to_string();
         }
+        for value in values.iter_mut().filter(|_| name(arg) == "agent") {
+            if let Some(path) = socket_path(value) {
+                *value = socket_address(&file.dir().join(path));
+            }
+        }
         let place = format!("{}: {}", line.value_at, line.key);
         found.push(Entry::new(arg, values, &line.key_at, &place)?);
     }
@@ -309,8 +350,6 @@ fn check(name: &str, value: &str) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::args::agent::Agent;
-    use clap::Args as _;
     use std::sync::LazyLock;
 
     static AGENT: LazyLock<Command> = LazyLock::new(|| Agent::augment_args(Command::new("agent")));

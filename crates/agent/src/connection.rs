@@ -1,7 +1,15 @@
 //! Connects to an agent.
 
+mod endpoint;
+
+pub use endpoint::Endpoint;
+pub(crate) use endpoint::{is_localhost, socket_path};
+
 use crate::{
-    api::{ANSWER_BYTES_MAX, MESSAGE_BYTES_MAX, OUTCOME, v1::agent_client::AgentClient},
+    api::{
+        ANSWER_BYTES_MAX, MESSAGE_BYTES_MAX, OUTCOME,
+        v1::{self, agent_client::AgentClient},
+    },
     args::agent::AgentTarget,
     failure::{NoAgent, Usage},
     files::{Address, is_loopback},
@@ -10,22 +18,28 @@ use crate::{
 use http::Uri;
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
-use roundelay::CredentialsError;
+use roundelay::{Credentials, CredentialsError, Node};
+use socket2::{SockRef, Socket};
 use std::{
     error::Error,
-    io, net,
+    fmt::Display,
+    io,
+    net::IpAddr,
+    path::Path,
     pin::Pin,
     task::{Context, Poll},
     time::Duration,
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite},
-    net::TcpStream,
-    time::timeout,
+    net::{TcpStream, UnixStream},
+    time::{sleep, timeout},
 };
 use tonic::{Code, Status, body::Body};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The pause before the next attempt while the queue of a socket is full.
+const BUSY_PAUSE: Duration = Duration::from_millis(20);
 /// Only agents on other machines are pinged. Without pings, a call would wait forever after a power
 /// failure there.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
@@ -42,50 +56,117 @@ pub type Client = AgentClient<Connection>;
 /// A connected agent.
 #[derive(Debug)]
 pub struct Agent {
-    pub address: Address,
+    pub address: Endpoint,
     pub calls: Client,
     /// The same connection, to share it with other processes and to close it.
-    pub socket: net::TcpStream,
+    pub socket: Socket,
     /// Whether the agent is on this machine.
     pub is_here: bool,
 }
 
+/// A member that an agent calls.
+#[derive(Clone)]
+pub(crate) struct MemberTarget {
+    pub(crate) address: String,
+    pub(crate) credentials: Option<Credentials>,
+}
+
+impl MemberTarget {
+    /// The member at `address`, which is called with the credentials of `node`.
+    pub(crate) fn new(node: &Node, address: String) -> Self {
+        Self { address, credentials: node.credentials() }
+    }
+}
+
 impl Agent {
-    /// Connects to an agent.
+    /// Connects a command to its agent.
     pub async fn reach(target: &AgentTarget) -> anyhow::Result<Self> {
-        let address = Address::of_flag("--agent", &target.address)?;
-        let absent = |error: io::Error| {
-            NoAgent(format!(
-                "no agent at {address} ({error}); start one with `roundelay agent --name NAME`, or name another \
-                 address with --agent"
-            ))
+        let address = match Endpoint::parse(&target.address)? {
+            Endpoint::Socket(path) => return Self::at_socket(&path).await,
+            Endpoint::Tcp(address) => address,
         };
-        let stream = in_time(TcpStream::connect(address.to_string())).await;
-        let stream = stream.and_then(TcpStream::into_std).map_err(absent)?;
-        let is_here = is_loopback(stream.peer_addr().map_err(absent)?.ip());
-        let socket = stream.try_clone()?;
-        let stream = TcpStream::from_std(stream)?;
-        stream.set_nodelay(true)?;
-        let calls = if is_here {
-            handshake(stream, None).await.map_err(absent)?
-        } else {
-            let credentials = target.keys.credentials().ok_or_else(|| {
-                Usage(format!(
-                    "an agent on another machine ({address}) requires the key of its group; add --group-key FILE"
-                ))
-            })?;
-            let secured = in_time(credentials.call(stream, b"h2")).await;
-            if let Some(error) = secured.as_ref().err().and_then(io::Error::get_ref)
-                && error.is::<CredentialsError>()
-            {
-                return Err(Usage(error.to_string()).into());
+        let credentials = target.keys.credentials();
+        let (stream, ip) = connect(&address).await?;
+        if !is_loopback(ip) {
+            return Self::over_tcp(address, stream, ip, credentials.as_ref()).await;
+        }
+
+        // Local programs usually need no key, and may be unable to read the one in the settings.
+        let plain = Self::over_tcp(address.clone(), stream, ip, None).await?;
+        let Some(credentials) = credentials else { return Ok(plain) };
+        let Some(refusal) = plain.refusal().await? else { return Ok(plain) };
+        let (stream, ip) = connect(&address).await?;
+        match Self::over_tcp(address, stream, ip, Some(&credentials)).await {
+            // The refusal names the socket, which is the better way in.
+            Err(_) if is_localhost(ip) => Err(plain.explain(&refusal)),
+            secured => secured,
+        }
+    }
+
+    /// Connects an agent to a member. With credentials, the member has to prove its own even on
+    /// this machine, where any process could listen at the port of a member that has stopped.
+    pub(crate) async fn reach_member(member: &MemberTarget) -> anyhow::Result<Self> {
+        let address = Address::parse(&member.address).map_err(Usage)?;
+        let (stream, ip) = connect(&address).await?;
+        Self::over_tcp(address, stream, ip, member.credentials.as_ref()).await
+    }
+
+    async fn at_socket(path: &Path) -> anyhow::Result<Self> {
+        let address = Endpoint::Socket(path.to_owned());
+        let stream = in_time(connect_socket(path)).await.map_err(|error| match error.kind() {
+            io::ErrorKind::PermissionDenied => anyhow::Error::from(Usage(format!(
+                "permission denied for the socket {address}; run this command as a user who may write to it and \
+                 enter its directory, or change --socket-mode of the agent"
+            ))),
+            io::ErrorKind::InvalidInput => {
+                Usage(format!("--agent: {address} is too long for a socket; use at most 100 bytes")).into()
             }
-            let refused = |error: io::Error| {
-                NoAgent(format!("cannot connect to the agent at {address}: {error}"))
-            };
-            handshake(secured.map_err(refused)?, Some(PING_INTERVAL)).await.map_err(refused)?
+            _ => absent(&address, &error).into(),
+        })?;
+
+        let socket = SockRef::from(&stream).try_clone()?;
+        let calls = handshake(stream, None).await.map_err(|error| absent(&address, &error))?;
+        Ok(Self { address, calls, socket, is_here: true })
+    }
+
+    /// Starts to use a connection to `ip`, with TLS if there are credentials.
+    async fn over_tcp(
+        address: Address,
+        stream: TcpStream,
+        ip: IpAddr,
+        credentials: Option<&Credentials>,
+    ) -> anyhow::Result<Self> {
+        let (address, is_here) = (Endpoint::Tcp(address), is_loopback(ip));
+        let socket = SockRef::from(&stream).try_clone()?;
+        stream.set_nodelay(true)?;
+        let Some(credentials) = credentials else {
+            let text = "requires the key of its group; add --group-key FILE";
+            anyhow::ensure!(
+                is_here,
+                Usage(format!("an agent on another machine ({address}) {text}"))
+            );
+            let calls = handshake(stream, None).await.map_err(|error| absent(&address, &error))?;
+            return Ok(Self { address, calls, socket, is_here });
         };
+
+        let secured = in_time(credentials.call(stream, b"h2")).await;
+        if let Some(error) = secured.as_ref().err().and_then(io::Error::get_ref)
+            && error.is::<CredentialsError>()
+        {
+            return Err(Usage(error.to_string()).into());
+        }
+        let refused = |error| NoAgent(format!("cannot connect to the agent at {address}: {error}"));
+        let keep_alive = (!is_here).then_some(PING_INTERVAL);
+        let calls = handshake(secured.map_err(refused)?, keep_alive).await.map_err(refused)?;
         Ok(Self { address, calls, socket, is_here })
+    }
+
+    /// The answer of the agent if it does not serve this connection.
+    async fn refusal(&self) -> Result<Option<Status>, NoAgent> {
+        let mut calls = self.calls.clone();
+        let answer = timeout(CONNECT_TIMEOUT, calls.status(v1::StatusRequest {})).await;
+        let answer = answer.map_err(|_| self.silent())?;
+        Ok(answer.err().filter(|status| status.code() == Code::PermissionDenied))
     }
 
     /// Converts the error of a call into a message and an exit code.
@@ -95,6 +176,8 @@ impl Agent {
             format!(
                 "{address} is not an agent, or its version does not support this command; check --agent"
             )
+        } else if status.code() == Code::PermissionDenied {
+            return Usage(format!("cannot use {address}: {}", status.message())).into();
         } else if status.metadata().contains_key(OUTCOME) {
             return anyhow::anyhow!("{}", status.message());
         } else {
@@ -119,6 +202,31 @@ impl Agent {
 pub fn is_unreachable(status: &Status) -> bool {
     let mut causes = std::iter::successors(status.source(), |&cause| cause.source());
     causes.any(|cause| cause.downcast_ref().is_some_and(hyper::Error::is_timeout))
+}
+
+/// Opens a connection, and returns it with the IP address of the agent.
+async fn connect(address: &Address) -> Result<(TcpStream, IpAddr), NoAgent> {
+    let absent = |error| absent(address, &error);
+    let stream = in_time(TcpStream::connect(address.to_string())).await.map_err(absent)?;
+    let ip = stream.peer_addr().map_err(absent)?.ip();
+    Ok((stream, ip))
+}
+
+/// Unlike TCP, a socket does not let callers wait while its queue is full.
+async fn connect_socket(path: &Path) -> io::Result<UnixStream> {
+    loop {
+        match UnixStream::connect(path).await {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => sleep(BUSY_PAUSE).await,
+            connected => return connected,
+        }
+    }
+}
+
+fn absent(address: &impl Display, error: &io::Error) -> NoAgent {
+    NoAgent(format!(
+        "no agent at {address} ({error}); start one with `roundelay agent --name NAME`, or name another address with \
+         --agent"
+    ))
 }
 
 async fn in_time<T>(step: impl Future<Output = io::Result<T>>) -> io::Result<T> {

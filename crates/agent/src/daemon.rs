@@ -6,6 +6,7 @@ mod bootstrap_plan;
 mod discovery;
 mod dns_bootstrap;
 mod drain;
+mod entrance;
 mod examine;
 mod feed;
 mod grants;
@@ -24,18 +25,21 @@ mod options;
 mod rejoin;
 mod relayed_lock;
 mod reload;
+mod router;
 mod rumor_log;
 mod server;
 mod service;
+mod socket;
 mod state;
 mod status;
 mod streaming;
 mod subscription;
 mod systemd;
+mod waiting;
 
+pub use entrance::accept;
 pub use http::guarded;
 pub use options::Options;
-pub use server::accept;
 pub use state::AgentState;
 
 use crate::{
@@ -48,6 +52,7 @@ use crate::{
 };
 use bootstrap_plan::Plan;
 use clap::Command;
+use entrance::Entrance;
 use futures_util::future::OptionFuture;
 use reload::Reload;
 use roundelay::{
@@ -56,10 +61,7 @@ use roundelay::{
 };
 use sd_notify::NotifyState;
 use std::{ops::ControlFlow, sync::Arc, time::Duration};
-use tokio::{
-    sync::mpsc,
-    time::{sleep, timeout},
-};
+use tokio::time::{sleep, timeout};
 
 /// The number of connections that can wait to be served.
 pub const GUESTS: usize = 64;
@@ -84,22 +86,21 @@ pub async fn run(
 ) -> anyhow::Result<()> {
     let reload = Reload::new(command, level)?;
     server::raise_file_limit();
-    let Some(plan) = Plan::make(&args, &context).await? else { return Ok(()) };
-    let (guests, callers) = mpsc::channel(GUESTS);
-    let (node, events, rumors) = plan.start(&args, guests.clone()).await?;
+    let mut entrance = Entrance::open(&args)?;
+    let Some(mut plan) = Plan::make(&args, &context, &mut entrance).await? else {
+        entrance.server.close().await;
+        return Ok(());
+    };
+    let (node, events, rumors) = plan.start(&args, entrance.guests.clone()).await?;
     let deliveries = node.deliveries();
 
-    let port = node.listen_addr().port();
-    let clients = server::accept(node.listen_addr(), guests).await.map_err(|error| {
-        Usage(format!("cannot listen on 127.0.0.1:{port} for local commands: {error}"))
-    })?;
+    entrance.listen_locally(node.listen_addr()).await?;
     let state = AgentState::with_rumors(&node, plan.options(&args), &context.shutdown, rumors);
     let state = Arc::new(state);
-    let serving = tokio::spawn(Arc::clone(&state).serve(callers));
+    let serving = tokio::spawn(Arc::clone(&state).serve_with(entrance.server.clone()));
     tokio::spawn(Arc::clone(&state.calls.drain).supervise(args.drain, context.output.clone()));
     context.ready(&node, &plan.peers, &args.security).await;
-    context.output.note(format!("local commands connect to {clients}")).await;
-    context.output.note(format!("dashboard: http://{clients}/")).await;
+    entrance.announce(&context.output).await;
     systemd::notify(&[NotifyState::Ready, NotifyState::Status("not in a group yet")]);
     let status = Arc::clone(&state.calls.status);
     let watchdog = tokio::spawn(systemd::watchdog(async move || status.is_alive().await));
@@ -126,6 +127,8 @@ pub async fn run(
     let exit = daemon.leave(ran).await;
     watchdog.abort();
     let _ = serving.await;
+    // A restart replaces the process, and would leave the socket behind.
+    drop(entrance);
     let Some(exit) = exit? else { return Ok(()) };
     if let (Exit::Rejoin(_), Some(dir)) = (&exit, &args.data_dir) {
         roundelay::forget_group(dir, &plan.name)?;

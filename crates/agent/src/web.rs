@@ -75,13 +75,9 @@ pub async fn introduction(address: &str) -> io::Result<Introduction> {
         .ok_or(io::Error::other(reason))
 }
 
-/// Parses the metrics. Names and versions contain neither quotes nor backslashes.
+/// Parses the metrics.
 fn parse(text: &str) -> Option<Introduction> {
     let samples = |name: &'static str| text.lines().filter_map(move |line| line.strip_prefix(name));
-    let label = |labels: &str, name: &str| {
-        let (_, value) = labels.split_once(&format!("{name}=\""))?;
-        Some(value.split_once('"')?.0.to_owned())
-    };
     let agent = samples("roundelay_agent_info{").next()?;
     let view = samples("roundelay_view_number ").next()?.trim().parse().ok()?;
     let time = samples("roundelay_time_seconds ").next()?.trim().parse().ok()?;
@@ -95,6 +91,28 @@ fn parse(text: &str) -> Option<Introduction> {
         time,
         drains: samples("roundelay_draining 1").next().is_some(),
     })
+}
+
+/// The value of a label, in the text after the opening brace of a sample. Names can contain
+/// quotes and backslashes, which the metrics escape.
+fn label(mut labels: &str, wanted: &str) -> Option<String> {
+    loop {
+        let (name, quoted) = labels.split_once("=\"")?;
+        let mut rest = quoted.chars();
+        let mut value = String::new();
+        loop {
+            match rest.next()? {
+                '"' => break,
+                '\\' => value.push(rest.next()?),
+                other => value.push(other),
+            }
+        }
+
+        if name == wanted {
+            return Some(value);
+        }
+        labels = rest.as_str().strip_prefix(',')?;
+    }
 }
 
 /// Requests `path` from the agent at `address`. With credentials, the caller counts as a member.

@@ -2,7 +2,7 @@
 
 use super::{
     Format, OutputArgs, lease,
-    security::{Keys, Security},
+    security::{Keys, SECURITY, Security},
     time,
 };
 use crate::files::Address;
@@ -100,6 +100,18 @@ pub struct Agent {
     #[command(flatten)]
     pub security: Security,
 
+    /// Also serve local commands at this Unix socket. They name it with --agent PATH
+    #[arg(long, help_heading = SECURITY, value_name = "PATH")]
+    pub socket: Option<PathBuf>,
+
+    /// Permissions of the socket: 600 admits the user of the agent, and 660 also its group
+    #[arg(long, help_heading = SECURITY, value_name = "MODE", default_value = "600", requires = "socket", value_parser = mode)]
+    pub socket_mode: u32,
+
+    /// Serve local commands only at the socket, and no longer at 127.0.0.1. This needs a key or certificates
+    #[arg(long, help_heading = SECURITY, requires = "socket")]
+    pub socket_only: bool,
+
     /// Log level: error, warn, info, debug, or a filter such as warn,roundelay=debug [default: warn]
     #[arg(long, value_name = "LEVEL")]
     pub log: Option<String>,
@@ -119,8 +131,8 @@ pub struct Agent {
 /// The agent that a command talks to.
 #[derive(Clone, Debug, Args)]
 pub struct AgentTarget {
-    #[arg(long = "agent", value_name = "HOST:PORT", default_value = "127.0.0.1:7464")]
-    #[arg(help = "Agent to use [env: ROUNDELAY_AGENT]")]
+    #[arg(long = "agent", value_name = "HOST:PORT|PATH", default_value = "127.0.0.1:7464")]
+    #[arg(help = "Agent to use: its address, or the path of its socket [env: ROUNDELAY_AGENT]")]
     pub address: String,
 
     #[command(flatten)]
@@ -144,6 +156,14 @@ pub fn is_file(target: &str) -> bool {
 fn expected(text: &str) -> Result<usize, String> {
     let count = text.parse().ok().filter(|count| (1..=MEMBERS_MAX).contains(count));
     count.ok_or_else(|| format!("{text:?} is not a number of agents from 1 to {MEMBERS_MAX}"))
+}
+
+fn mode(text: &str) -> Result<u32, String> {
+    // TOML writes octal numbers with this prefix.
+    let mode = u32::from_str_radix(text.strip_prefix("0o").unwrap_or(text), 8).ok();
+    // Without access for its owner, the agent could not tell that its old socket is unused.
+    let mode = mode.filter(|mode| (0o600..=0o777).contains(mode));
+    mode.ok_or_else(|| format!("{text:?} is not a mode for the socket; use 600, 660 or 666"))
 }
 
 fn fence_above(text: &str) -> Result<u64, String> {

@@ -5,7 +5,7 @@ use roundelay::{Builder, Credentials};
 use std::path::PathBuf;
 
 /// Help lists these flags below the others.
-const SECURITY: &str = "Security";
+pub(super) const SECURITY: &str = "Security";
 
 /// The credentials of a node or a client.
 #[derive(Clone, Debug, Default, Args)]

@@ -1,7 +1,8 @@
 //! Plans how an agent gets into its group: it creates one, alone or with others, or joins one.
 
 use super::{
-    dns_bootstrap::{DnsBootstrap, Found},
+    dns_bootstrap::{self, DnsBootstrap, Found},
+    entrance::Entrance,
     options::Options,
     rejoin,
 };
@@ -14,7 +15,7 @@ use crate::{
 use roundelay::{
     Builder, Events, Gossip, Group, Guest, Name, Node, Rumors, Trigger, remembers_group,
 };
-use std::path::Path;
+use std::{net::TcpListener, path::Path};
 use tokio::sync::mpsc;
 
 /// Everything that is decided before the node starts.
@@ -30,12 +31,18 @@ pub(super) struct Plan {
     contacts: Vec<String>,
     /// The address for other nodes, if it differs from the listen address.
     advertise: Option<Address>,
+    /// The port of the node, if the agent has opened it already.
+    listener: Option<TcpListener>,
 }
 
 impl Plan {
     /// Makes the plan. With `--join dns:NAME`, this waits for the other agents, and returns None if
     /// the exit is requested first.
-    pub(super) async fn make(args: &Agent, context: &Context) -> anyhow::Result<Option<Self>> {
+    pub(super) async fn make(
+        args: &Agent,
+        context: &Context,
+        entrance: &mut Entrance,
+    ) -> anyhow::Result<Option<Self>> {
         let file = args.join.iter().find(|target| is_file(target));
         if (args.expect.is_some() || file.is_some()) && args.fence_above.is_some() {
             let text = "--fence-above does not work for a group that several agents create together; start one agent \
@@ -49,8 +56,10 @@ impl Plan {
             let listen = args.listen.as_deref().unwrap_or("127.0.0.1");
             let own = Peer { name, address: Address::of_flag("--listen", listen)? };
             if let Some(dns) = dns_bootstrap(args, &own)? {
-                let Some(found) = dns.find(&own, context).await? else { return Ok(None) };
-                Self::from_dns(own, found, dns.names)
+                let listener = dns_bootstrap::listen(&own.address).await?;
+                let found = dns.find(&own, args, context, entrance, &listener).await?;
+                let Some(found) = found else { return Ok(None) };
+                Self { listener: Some(listener), ..Self::from_dns(own, found, dns.names) }
             } else {
                 Self::from_addresses(args, own)?
             }
@@ -65,7 +74,7 @@ impl Plan {
 
     /// Starts the node. It hands the connections of clients over to `guests`.
     pub(super) async fn start(
-        &self,
+        &mut self,
         args: &Agent,
         guests: mpsc::Sender<Guest>,
     ) -> anyhow::Result<(Node, Events, Rumors)> {
@@ -76,7 +85,11 @@ impl Plan {
             .open(true)
             .lease(args.lease)
             .fences_above(args.fence_above.unwrap_or(0));
+        let listener = self.listener.take();
         let configure = |mut builder: Builder| {
+            if let Some(listener) = listener {
+                builder = builder.listener(listener);
+            }
             if !args.observer {
                 builder = builder.group(group);
             }
@@ -149,13 +162,29 @@ impl Plan {
     }
 
     fn together(name: Name, peers: Peers, advertise: Option<Address>) -> Self {
-        Self { name, peers, is_listed: true, creates_alone: false, contacts: Vec::new(), advertise }
+        Self {
+            name,
+            peers,
+            is_listed: true,
+            creates_alone: false,
+            contacts: Vec::new(),
+            advertise,
+            listener: None,
+        }
     }
 
     fn single(own: Peer, contacts: &[Address], creates_alone: bool) -> Self {
         let (name, peers) = (own.name.clone(), Peers::of(vec![own]));
         let contacts = contacts.iter().map(ToString::to_string).collect();
-        Self { name, peers, is_listed: false, creates_alone, contacts, advertise: None }
+        Self {
+            name,
+            peers,
+            is_listed: false,
+            creates_alone,
+            contacts,
+            advertise: None,
+            listener: None,
+        }
     }
 }
 

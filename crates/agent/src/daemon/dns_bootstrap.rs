@@ -4,28 +4,39 @@
 //! each agent serves its name on its port and asks all addresses, until enough agents run. An agent
 //! that lies about its name can only make the bootstrap fail.
 
-use super::{metrics, systemd};
+use super::{
+    entrance::{Entrance, forward_connections},
+    router::Stage,
+    systemd,
+    waiting::Waiting,
+};
 use crate::{
+    args::agent::Agent,
     failure::Usage,
     files::{Address, Host, Peer},
     program::Context,
     web,
 };
-use axum::{Router, http::StatusCode, routing::get};
 use futures_util::future::join_all;
 use roundelay::Name;
 use rustix::net::sockopt::set_ipv6_v6only;
 use sd_notify::NotifyState;
-use std::{collections::BTreeMap, io, net::SocketAddr, time::Duration};
+use std::{
+    collections::BTreeMap,
+    io,
+    net::{self, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
 use tokio::{
     net::{TcpListener, TcpSocket, lookup_host},
+    sync::watch,
     time::{sleep, timeout},
 };
 
 const POLL: Duration = Duration::from_millis(300);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-const CONNECTION_TIMEOUT: Duration = Duration::from_secs(5);
-const BACKLOG: u32 = 64;
+const BACKLOG: u32 = 1024;
 
 /// The agents that were found.
 #[derive(Default)]
@@ -49,32 +60,49 @@ pub(super) struct DnsBootstrap {
 }
 
 impl DnsBootstrap {
-    /// Waits until the expected number of agents run, or one of them is in a group. None if the
-    /// program should exit instead.
+    /// Serves clients at `listener` until the expected number of agents run, or one of them is in a
+    /// group. None if the program should exit instead.
     pub(super) async fn find(
         &self,
         own: &Peer,
+        args: &Agent,
         context: &Context,
+        entrance: &mut Entrance,
+        listener: &net::TcpListener,
     ) -> anyhow::Result<Option<Found>> {
-        let address = own.address.to_string();
-        let listener = listen(&address).await;
-        let listener =
-            listener.map_err(|error| Usage(format!("cannot listen on {address}: {error}")))?;
-        let serving = tokio::spawn(serve_probes(listener, own.name.clone()));
+        // The node would refuse them only after the wait, when the others count on this agent.
+        let credentials = args.security.keys.credentials();
+        if let Some(Err(error)) = credentials.as_ref().map(|it| it.validity(&own.name)) {
+            return Err(
+                Usage(format!("cannot use the credentials of {}: {error}", own.name)).into()
+            );
+        }
+
+        let listen = listener.local_addr()?;
+        entrance.listen_locally(listen).await?;
+        let reason = watch::Sender::new("looking for the other agents".to_owned());
+        entrance.server.enter(Stage::Waiting(Arc::new(Waiting {
+            name: own.name.clone(),
+            listen,
+            join: args.join.join(","),
+            data_dir: args.data_dir.clone(),
+            credentials,
+            shutdown: context.shutdown.clone(),
+            reason: reason.subscribe(),
+        })));
+        // Clients are served, so the wait does not count towards the start timeout of a service.
         systemd::notify(&[NotifyState::Ready]);
-        let found = tokio::select! {
-            found = self.wait(own, context) => Some(found),
+
+        let listener = TcpListener::from_std(listener.try_clone()?)?;
+        Ok(tokio::select! {
+            found = self.wait(own, context, &reason) => Some(found),
+            () = forward_connections(listener, entrance.guests.clone()) => None,
             () = context.shutdown.requested() => None,
             () = systemd::watchdog(async || Ok(())) => None,
-        };
-        // The node needs the port.
-        serving.abort();
-        let _ = serving.await;
-        Ok(found)
+        })
     }
 
-    async fn wait(&self, own: &Peer, context: &Context) -> Found {
-        let mut shown = String::new();
+    async fn wait(&self, own: &Peer, context: &Context, reason: &watch::Sender<String>) -> Found {
         loop {
             let mut found = ask_all(own, &self.names).await;
             found.group_exists |= self.knows_group;
@@ -90,18 +118,23 @@ impl DnsBootstrap {
                     "{count} agents are running, but --expect is {expected}; correct --expect, or stop the extra agents"
                 )
             };
-            if shown != text {
+            if reason.send_replace(text.clone()) != text {
                 systemd::set_status(&text);
                 context.output.line(&text).await;
-                shown = text;
             }
             sleep(POLL).await;
         }
     }
 }
 
-/// Listens where the node will listen. `[::]` also accepts IPv4, whatever the system's default is.
-async fn listen(address: &str) -> io::Result<TcpListener> {
+/// Opens the port that the node takes over later, so that no client finds it closed in between.
+pub(super) async fn listen(address: &Address) -> Result<net::TcpListener, Usage> {
+    let listener = bind(&address.to_string()).await.and_then(TcpListener::into_std);
+    listener.map_err(|error| Usage(format!("cannot listen on {address}: {error}")))
+}
+
+/// `[::]` also accepts IPv4, whatever the system's default is.
+async fn bind(address: &str) -> io::Result<TcpListener> {
     let address = lookup_host(address).await?.next().ok_or(io::ErrorKind::NotFound)?;
     let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
     if address.is_ipv6() {
@@ -137,14 +170,4 @@ async fn ask_all(own: &Peer, names: &[Address]) -> Found {
     }
     found.others = others.into_iter().map(|(name, address)| Peer { name, address }).collect();
     found
-}
-
-/// Serves the metrics and probes of an agent that is not in a group yet.
-async fn serve_probes(listener: TcpListener, name: Name) {
-    let introduction = metrics::introduction(&name);
-    let pages = Router::new()
-        .route("/livez", get(async || "alive\n"))
-        .route("/readyz", get(async || (StatusCode::SERVICE_UNAVAILABLE, "not in a group yet\n")))
-        .route("/metrics", get(async move || introduction));
-    web::serve(listener, pages, CONNECTION_TIMEOUT).await;
 }

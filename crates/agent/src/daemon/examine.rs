@@ -6,8 +6,9 @@ use crate::{api::v1, args::security::Keys};
 use roundelay::{Credentials, FailedLink, Name, Node, StorageError};
 use rustix::fs::statvfs;
 use std::{
-    fs::{self, File},
+    fs::{self, DirBuilder, File},
     io::{self, Write as _},
+    os::unix::fs::DirBuilderExt as _,
     path::{Path, PathBuf},
     sync::Arc,
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
@@ -40,8 +41,11 @@ impl Examiner {
         let credentials = self.keys.credentials();
         // A disk may be slow, and this thread serves all clients.
         let examined = spawn_blocking(move || v1::ExamineResponse {
-            disk: dir.map(|dir| disk(&dir, node.check_data_dir())),
-            certificate: credentials.map(|credentials| certificate(&credentials, node.name())),
+            disk: dir.map(|dir| disk(&dir, node.check_data_dir().map_err(cause))),
+            certificate: credentials.map(|files| v1::Certificate {
+                in_use: node.credentials().map(|it| Box::new(certificate(&it, node.name()))),
+                ..certificate(&files, node.name())
+            }),
             failed_links,
         });
         examined.await.unwrap_or_default()
@@ -60,18 +64,27 @@ fn free(dir: &Path) -> io::Result<u64> {
     Ok(space.f_bavail * space.f_frsize)
 }
 
-fn disk(dir: &Path, files: Result<(), StorageError>) -> v1::Disk {
+/// Examines a data directory that no node has opened yet, and creates it if necessary.
+pub(super) fn unused_disk(dir: &Path) -> v1::Disk {
+    let created = DirBuilder::new().recursive(true).mode(0o700).create(dir);
+    disk(dir, created)
+}
+
+fn disk(dir: &Path, files: io::Result<()>) -> v1::Disk {
     let directory = dir.display().to_string();
-    let files = files.map_err(|error| match error {
-        // The finding names the directory itself.
-        StorageError::Io { source, .. } => source,
-        error => io::Error::other(error),
-    });
     match files.and_then(|()| probe(dir)) {
         Ok((took, free_bytes)) => {
             v1::Disk { directory, sync_us: took.as_micros() as u64, free_bytes, ..<_>::default() }
         }
         Err(error) => v1::Disk { directory, problem: error.to_string(), ..v1::Disk::default() },
+    }
+}
+
+/// Removes the name of the directory from an error, because the finding has it already.
+fn cause(error: StorageError) -> io::Error {
+    match error {
+        StorageError::Io { source, .. } => source,
+        error => io::Error::other(error),
     }
 }
 
@@ -87,15 +100,15 @@ fn probe(dir: &Path) -> io::Result<(Duration, u64)> {
     Ok((took, free(dir)?))
 }
 
-fn certificate(credentials: &Credentials, name: &Name) -> v1::Certificate {
+pub(super) fn certificate(credentials: &Credentials, name: &Name) -> v1::Certificate {
     let seconds =
         |time: SystemTime| time.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
     match credentials.validity(name) {
         Ok(None) => v1::Certificate::default(),
         Ok(Some((from, until))) => v1::Certificate {
-            problem: String::new(),
             valid_from: seconds(from),
             valid_until: seconds(until),
+            ..<_>::default()
         },
         Err(error) => v1::Certificate { problem: error.to_string(), ..<_>::default() },
     }

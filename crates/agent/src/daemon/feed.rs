@@ -10,7 +10,6 @@ use super::{
 };
 use crate::{
     api::v1::delivery::Kind,
-    args::security::Keys,
     dashboard::update::{Delivered, Happened, Rumor, State, Story, Update, text},
     files::Peer,
 };
@@ -40,8 +39,6 @@ pub(super) struct Source {
     group: Arc<GroupState>,
     /// The members that a file lists.
     pub(super) listed: Vec<Peer>,
-    /// The credentials for the other members.
-    pub(super) keys: Keys,
     /// A story that the page shows beside the group. The demo has one.
     pub(super) story: watch::Sender<Option<Story>>,
     watchers: Arc<Semaphore>,
@@ -54,9 +51,9 @@ impl Source {
         group: Arc<GroupState>,
         options: &Options,
     ) -> Self {
-        let (listed, keys) = (options.listed.clone(), options.security.keys.clone());
+        let listed = options.listed.clone();
         let watchers = Arc::new(Semaphore::new(WATCHERS_MAX));
-        Self { node, log, group, listed, keys, story: watch::Sender::default(), watchers }
+        Self { node, log, group, listed, story: watch::Sender::default(), watchers }
     }
 
     /// Admits a watcher until it drops the permit. None if there are too many.

@@ -59,7 +59,7 @@ async fn follow_others(source: Arc<Source>, updates: mpsc::Sender<String>) {
                 continue;
             }
             let task =
-                forward(name.clone(), address.clone(), source.keys.credentials(), updates.clone());
+                forward(name.clone(), address.clone(), source.node.credentials(), updates.clone());
             let task = tasks.spawn(task);
             if let Some((_, replaced)) = followed.insert(name, (address, task)) {
                 replaced.abort();

@@ -1,6 +1,7 @@
 //! The HTTP front end of an agent: probes, metrics, and the dashboard with its feeds.
 
 use super::{
+    admission::{Caller, Origin},
     feed::{self, Source},
     group_feed,
     messages::Messages,
@@ -23,10 +24,12 @@ use futures_util::{Stream, StreamExt};
 use roundelay::Topic;
 use serde::Deserialize;
 use serde_json::json;
-use std::{convert::Infallible, fmt::Display, net::IpAddr, sync::Arc};
+use std::{convert::Infallible, fmt::Display, fs, net::IpAddr, sync::Arc};
 
 /// The largest message that a page may send, in bytes.
 const TEXT_BYTES_MAX: usize = 64 << 10;
+
+const USE_LOCALHOST: &str = "use localhost or 127.0.0.1 as the host in the address";
 
 /// The headers of every response. They isolate the pages from other sites.
 const HEADERS: [(HeaderName, &str); 6] = [
@@ -41,19 +44,6 @@ const HEADERS: [(HeaderName, &str); 6] = [
     (HeaderName::from_static("cross-origin-opener-policy"), "same-origin"),
     (HeaderName::from_static("cross-origin-resource-policy"), "same-origin"),
 ];
-
-/// The rights of a caller, in ascending order.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Caller {
-    /// An unauthenticated client on another machine.
-    Unauthenticated,
-    /// A client on another machine, if the agent trusts everybody who reaches its port.
-    Trusted,
-    /// A client on another machine with the group key or a valid certificate.
-    Member,
-    /// A client on this machine.
-    Local,
-}
 
 /// The parts of the agent that the HTTP front end uses.
 pub(super) struct FrontEnd {
@@ -83,12 +73,17 @@ pub(super) fn routes(front: FrontEnd) -> Router {
 
 /// Applies the agent's access rules to pages that are served on loopback only.
 pub fn guarded(pages: Router) -> Router {
-    pages.layer(middleware::from_fn(guard)).layer(Extension(Caller::Local))
+    protected(pages).layer(Extension(Origin::LOCAL))
+}
+
+/// Applies the agent's access rules to pages whose requests carry their [`Origin`].
+pub(super) fn protected(pages: Router) -> Router {
+    pages.layer(middleware::from_fn(guard))
 }
 
 /// Refuses requests that the caller may not make, and adds the headers to the answer.
-async fn guard(Extension(caller): Extension<Caller>, request: Request, next: Next) -> Response {
-    let mut answer = match refusal(caller, &request) {
+async fn guard(Extension(origin): Extension<Origin>, request: Request, next: Next) -> Response {
+    let mut answer = match refusal(origin, &request) {
         None => next.run(request).await,
         Some(why) => (StatusCode::FORBIDDEN, format!("{why}\n")).into_response(),
     };
@@ -99,22 +94,34 @@ async fn guard(Extension(caller): Extension<Caller>, request: Request, next: Nex
 }
 
 /// The reason to refuse this request, if there is one.
-fn refusal(caller: Caller, request: &Request) -> Option<&'static str> {
+fn refusal(origin: Origin, request: &Request) -> Option<&'static str> {
     let path = request.uri().path();
-    if matches!(path, "/livez" | "/readyz" | "/metrics") {
-        return None;
-    }
-    let required = if path == "/api/feed" { Caller::Trusted } else { Caller::Local };
-    if caller < required {
-        return Some(
-            "this page is only served to the machine of the agent; from another one, use an SSH tunnel",
-        );
-    }
-    let headers = request.headers();
     // The host header reveals a site that resolves its name to this machine (DNS rebinding).
     let host = host(request);
+    if matches!(path, "/livez" | "/readyz") {
+        return None;
+    }
+    if path == "/metrics" {
+        // At the network address, the agent cannot know its names, and everybody may read them.
+        let is_foreign = host.is_some_and(|host| !names_this_machine(host.host()));
+        return (origin.is_at_local_address && is_foreign).then_some(USE_LOCALHOST);
+    }
+
+    let required = if path == "/api/feed" { Caller::Trusted } else { Caller::Local };
+    if origin.caller < required && origin.is_at_local_address {
+        return Some(
+            "this agent serves this page only at its socket; forward a port to it: ssh -L 8080:SOCKET HOST",
+        );
+    }
+    if origin.caller < required {
+        return Some(
+            "this page is only served to the machine of the agent, at 127.0.0.1; from another one, use an SSH tunnel",
+        );
+    }
+
+    let headers = request.headers();
     if !host.as_ref().is_some_and(|host| is_local_host(host.host())) {
-        return Some("use localhost or 127.0.0.1 as the host in the address");
+        return Some(USE_LOCALHOST);
     }
     let text = |name| headers.get(name).map(|value| value.to_str().unwrap_or_default());
     let own = host.as_ref().map(|host| format!("http://{host}"));
@@ -133,8 +140,19 @@ fn host(request: &Request) -> Option<Authority> {
 }
 
 fn is_local_host(host: &str) -> bool {
-    let ip = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
-    ip.map_or(host.eq_ignore_ascii_case("localhost"), |ip| ip.is_loopback())
+    ip_of(host).map_or(host.eq_ignore_ascii_case("localhost"), |ip| ip.is_loopback())
+}
+
+/// Whether no other site can have this host. Scrapers on this machine often use its host name.
+fn names_this_machine(host: &str) -> bool {
+    let is_own = |own: String| host.eq_ignore_ascii_case(own.trim_end());
+    ip_of(host).is_some()
+        || is_local_host(host)
+        || fs::read_to_string("/proc/sys/kernel/hostname").is_ok_and(is_own)
+}
+
+fn ip_of(host: &str) -> Option<IpAddr> {
+    host.trim_start_matches('[').trim_end_matches(']').parse().ok()
 }
 
 async fn livez(State(front): State<Arc<FrontEnd>>) -> Response {
@@ -216,7 +234,8 @@ mod tests {
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
-        refusal(caller, &request.body(Body::empty()).unwrap()).is_none()
+        let origin = Origin { caller, is_at_local_address: caller == Caller::Local };
+        refusal(origin, &request.body(Body::empty()).unwrap()).is_none()
     }
 
     #[test]

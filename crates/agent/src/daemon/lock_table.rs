@@ -7,8 +7,7 @@ use super::{
 };
 use crate::{
     api::v1,
-    args::{agent::AgentTarget, security::Keys},
-    connection::Agent,
+    connection::{Agent, MemberTarget},
     dashboard::update::waits_for_lease,
 };
 use futures_util::future::join_all;
@@ -38,8 +37,6 @@ pub(super) struct LockTable {
     pub(super) group: Arc<GroupState>,
     pub(super) grants: Arc<Grants>,
     pub(super) drain: Arc<Drain>,
-    /// The credentials for the other members.
-    pub(super) keys: Keys,
 }
 
 impl LockTable {
@@ -84,7 +81,7 @@ impl LockTable {
 
     /// The requested locks according to all members of the view that answer in time.
     pub(super) async fn of_group(&self, request: &v1::LocksRequest) -> v1::LocksResponse {
-        let (node, keys) = (&self.node, &self.keys);
+        let node = &self.node;
         let me = node.name().to_string();
         let known = node.members().await.into_iter().filter(|member| member.in_group);
         let alive = known.filter(|member| member.state == MemberState::Alive);
@@ -94,9 +91,7 @@ impl LockTable {
         let members = view.iter().flat_map(|view| view.members.iter());
         let others = members.map(|member| member.name.to_string()).filter(|name| *name != me);
         let asked = join_all(others.map(async |name| {
-            let target = addresses
-                .get(&name)
-                .map(|at| AgentTarget { address: at.clone(), keys: keys.clone() });
+            let target = addresses.get(&name).map(|at| MemberTarget::new(node, at.clone()));
             (name, timeout(ANSWER_TIMEOUT, ask(target, request)).await.ok().flatten())
         }));
         let (own, asked) = tokio::join!(self.own(request), asked);
@@ -183,8 +178,11 @@ fn keep_page(answer: &mut v1::LocksResponse, after: &str) {
     answer.locks.truncate(kept);
 }
 
-async fn ask(target: Option<AgentTarget>, request: &v1::LocksRequest) -> Option<v1::LocksResponse> {
-    let Agent { mut calls, .. } = Agent::reach(&target?).await.ok()?;
+async fn ask(
+    target: Option<MemberTarget>,
+    request: &v1::LocksRequest,
+) -> Option<v1::LocksResponse> {
+    let Agent { mut calls, .. } = Agent::reach_member(&target?).await.ok()?;
     let request = v1::LocksRequest { own: true, ..request.clone() };
     Some(calls.locks(request).await.ok()?.into_inner())
 }

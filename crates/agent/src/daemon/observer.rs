@@ -5,8 +5,7 @@
 use super::message_log::MessageLog;
 use crate::{
     api::{OUTCOME, Reply, unavailable, unknown, v1},
-    args::{agent::AgentTarget, security::Keys},
-    connection::{Agent, Client},
+    connection::{Agent, Client, MemberTarget},
     log::TARGET,
     output::{Output, Report},
 };
@@ -33,7 +32,6 @@ pub(super) struct Upstream {
     node: Node,
     /// Receives the ordered messages of the group.
     log: Arc<MessageLog>,
-    keys: Keys,
     current: watch::Sender<Option<UpstreamMember>>,
 }
 
@@ -41,15 +39,15 @@ pub(super) struct Upstream {
 #[derive(Clone)]
 pub(super) struct UpstreamMember {
     /// The address of the member, and the credentials for it.
-    pub(super) target: AgentTarget,
+    pub(super) target: MemberTarget,
     pub(super) calls: Client,
     /// The last status that the member has reported.
     pub(super) status: v1::StatusResponse,
 }
 
 impl Upstream {
-    pub(super) fn new(node: Node, log: Arc<MessageLog>, keys: Keys) -> Self {
-        Self { node, log, keys, current: watch::Sender::new(None) }
+    pub(super) fn new(node: Node, log: Arc<MessageLog>) -> Self {
+        Self { node, log, current: watch::Sender::new(None) }
     }
 
     /// The current member, if there is one.
@@ -58,13 +56,13 @@ impl Upstream {
     }
 
     /// The member to ask for a lock: the current one, or all in turn while that drains.
-    pub(super) async fn member_for_locks(&self, turn: usize) -> Option<AgentTarget> {
+    pub(super) async fn member_for_locks(&self, turn: usize) -> Option<MemberTarget> {
         let UpstreamMember { target, status, .. } = self.current()?;
         if status.draining.is_none() {
             return Some(target);
         }
         let mut members = self.members().await;
-        Some(AgentTarget {
+        Some(MemberTarget {
             address: members.swap_remove(turn.checked_rem(members.len())?),
             ..target
         })
@@ -92,7 +90,7 @@ impl Upstream {
             if !members.is_empty() {
                 turn = turn.wrapping_add(1);
                 let address = members[turn % members.len()].clone();
-                let target = AgentTarget { address, keys: self.keys.clone() };
+                let target = MemberTarget::new(&self.node, address);
                 let ended = Box::pin(self.follow_member(&target, &mut group, output)).await;
                 if self.current.send_replace(None).is_some() {
                     failures = 0;
@@ -111,11 +109,12 @@ impl Upstream {
     /// Copies the ordered messages of one member from the last known position, until it fails.
     async fn follow_member(
         &self,
-        target: &AgentTarget,
+        target: &MemberTarget,
         group: &mut GroupId,
         output: &Output,
     ) -> anyhow::Result<()> {
-        let Agent { mut calls, .. } = timeout(ANSWER_TIMEOUT, Agent::reach(target)).await??;
+        let Agent { mut calls, .. } =
+            timeout(ANSWER_TIMEOUT, Agent::reach_member(target)).await??;
         let status = usable_status(&mut calls).await?;
         // Members of an older version do not report their group.
         let now = GroupId { run: status.group, lineage: status.view / EPOCH_VIEWS };

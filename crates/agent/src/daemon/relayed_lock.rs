@@ -13,9 +13,8 @@ use crate::{
         OUTCOME, Reply, unavailable, unknown,
         v1::{self, lock_event::Kind},
     },
-    args::agent::AgentTarget,
     boot,
-    connection::{Agent, Client},
+    connection::{Agent, Client, MemberTarget},
     log::TARGET,
 };
 use roundelay::core::time::shortest_elsewhere;
@@ -85,12 +84,12 @@ impl RelayedLock {
 
     /// An error without an outcome means that the member is gone, or drains.
     async fn attempt(
-        member: Option<AgentTarget>,
+        member: Option<MemberTarget>,
         request: v1::LockRequest,
     ) -> Result<Self, NotGranted> {
         let member = member.ok_or_else(|| Status::unavailable("no member is reachable"))?;
         // Each lock has its own connection, because a shared one would run out of streams.
-        let reached = Agent::reach(&member).await;
+        let reached = Agent::reach_member(&member).await;
         let Agent { mut calls, .. } = reached.map_err(|it| Status::unavailable(it.to_string()))?;
         // The member accepts the call at once, and reports the grant later.
         let mut events = answer(calls.lock(request)).await?;

@@ -17,8 +17,9 @@ use super::{
     metrics::Metrics,
     observer::Upstream,
     options::Options,
+    router::{Services, Stage},
     rumor_log::RumorLog,
-    server::{REMOTE_MAX, Server},
+    server::Server,
     service::Calls,
     status::StatusSource,
 };
@@ -58,7 +59,7 @@ impl AgentState {
         let (keys, data_dir) = (options.security.keys.clone(), options.data_dir.clone());
         let (grants, log) = (Arc::new(Grants::new()), Arc::<MessageLog>::default());
         let group = Arc::new(GroupState::new(node.clone(), &options));
-        let upstream = || Arc::new(Upstream::new(node.clone(), log.clone(), keys.clone()));
+        let upstream = || Arc::new(Upstream::new(node.clone(), log.clone()));
         let upstream = options.is_observer.then(upstream);
         let drain = Arc::new(Drain::new(grants.clone(), shutdown.clone()));
         let table = Arc::new(LockTable {
@@ -66,7 +67,6 @@ impl AgentState {
             group: group.clone(),
             grants: grants.clone(),
             drain: drain.clone(),
-            keys: keys.clone(),
         });
         let acquirer = Acquirer {
             node: node.clone(),
@@ -106,12 +106,19 @@ impl AgentState {
 
     /// Serves clients until [`AgentState::close`].
     pub async fn serve(self: Arc<Self>, guests: mpsc::Receiver<Guest>) {
-        let admission = Arc::new(Admission::new(self.options.security.insecure, REMOTE_MAX));
-        let pages = http::routes(self.front_end(admission.clone()));
+        let admission = Admission::new(&self.options.security, None);
+        self.serve_with(Server::start(admission, guests, None)).await;
+    }
+
+    /// Takes over a server that may have clients already.
+    pub(super) async fn serve_with(self: Arc<Self>, server: Server) {
+        let pages = http::routes(self.front_end(server.admission.clone()));
         let (calls, tools) = (self.calls.clone(), discovery::routes(self.calls.status.clone()));
-        let server = Server { calls: calls.clone(), pages, tools, admission };
+        server.enter(Stage::Running(Services { calls: calls.clone(), pages, tools }));
         let filling = tokio::spawn(async move { calls.rumors.fill().await });
-        server.serve(guests).await;
+
+        self.calls.left.requested().await;
+        server.close().await;
         filling.abort();
     }
 

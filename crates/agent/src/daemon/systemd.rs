@@ -2,11 +2,22 @@
 
 use crate::log::TARGET;
 use sd_notify::NotifyState;
-use std::{future::pending, time::Duration};
+#[cfg(target_os = "linux")]
+use std::os::linux::net::SocketAddrExt as _;
+use std::{
+    env,
+    ffi::OsStr,
+    future::pending,
+    io,
+    os::unix::net::{SocketAddr, UnixDatagram},
+    time::Duration,
+};
 use tokio::time::interval;
 
 pub(super) fn notify(states: &[NotifyState<'_>]) {
-    if let Err(error) = sd_notify::notify(states) {
+    let Some(manager) = env::var_os("NOTIFY_SOCKET") else { return };
+    let lines: Vec<String> = states.iter().map(|state| format!("{state}\n")).collect();
+    if let Err(error) = send(&manager, &lines.concat()) {
         tracing::debug!(target: TARGET, %error, "cannot notify the service manager");
     }
 }
@@ -31,4 +42,14 @@ pub(super) async fn watchdog(is_alive: impl AsyncFn() -> Result<(), &'static str
             }
         }
     }
+}
+
+/// The `sd_notify` crate cannot send to a socket in the abstract namespace, which `@` stands for.
+fn send(manager: &OsStr, text: &str) -> io::Result<()> {
+    let address = match manager.as_encoded_bytes() {
+        #[cfg(target_os = "linux")]
+        [b'@', name @ ..] => SocketAddr::from_abstract_name(name)?,
+        _ => SocketAddr::from_pathname(manager)?,
+    };
+    UnixDatagram::unbound()?.send_to_addr(text.as_bytes(), &address).map(drop)
 }

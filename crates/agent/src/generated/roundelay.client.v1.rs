@@ -469,8 +469,8 @@ pub struct Disk {
     #[prost(uint64, tag = "4")]
     pub free_bytes: u64,
 }
-/// Certificate that the agent presents to others, read from its current files.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+/// Certificate of the agent, read from its current files.
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Certificate {
     /// Why the certificate cannot be used, or empty.
     #[prost(string, tag = "1")]
@@ -481,6 +481,10 @@ pub struct Certificate {
     pub valid_from: u64,
     #[prost(uint64, tag = "3")]
     pub valid_until: u64,
+    /// Certificate that the agent presents to others. The agent reads its files every ten seconds, and keeps the previous
+    /// certificate if they have a problem. Older agents do not set this.
+    #[prost(message, optional, boxed, tag = "4")]
+    pub in_use: ::core::option::Option<::prost::alloc::boxed::Box<Certificate>>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PublishRequest {

@@ -137,7 +137,8 @@ impl Session {
 
     async fn subscribe(&self, from: u64) -> anyhow::Result<Streaming<v1::Delivery>> {
         let request = v1::DeliveriesRequest { from };
-        calls::ask(&self.agent, self.agent.calls.clone().deliveries(request)).await
+        // An agent that waits for others to create the group answers only when they are there.
+        calls::response(&self.agent, self.agent.calls.clone().deliveries(request).await)
     }
 
     async fn receive(&self, mut order: Streaming<v1::Delivery>) -> anyhow::Result<Infallible> {

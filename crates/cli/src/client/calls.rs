@@ -67,7 +67,7 @@ pub(crate) async fn ask<T>(
 }
 
 /// Returns the response of a call, or an error for the user.
-pub(super) fn response<T>(agent: &Agent, reply: Reply<T>) -> anyhow::Result<T> {
+pub(crate) fn response<T>(agent: &Agent, reply: Reply<T>) -> anyhow::Result<T> {
     reply.map(tonic::Response::into_inner).map_err(|status| agent.explain(&status))
 }
 

@@ -1,5 +1,7 @@
 //! `roundelay doctor`: finds problems and says how to solve them.
 
+mod certificate;
+
 use super::calls::{self, response};
 use crate::{
     api::v1,
@@ -8,10 +10,11 @@ use crate::{
     output::{Check, DrainLine, Finding, Output, Report, grouped},
     web,
 };
+use certificate::certificate;
 use futures_util::future::join_all;
 use std::{
     process::ExitCode,
-    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+    time::{Duration, Instant, SystemTime},
 };
 use tokio::time::timeout;
 
@@ -26,8 +29,6 @@ const CLOCK_SKEW_MAX: Duration = Duration::from_secs(5);
 const SYNC_MAX: Duration = Duration::from_secs(1);
 /// With less free space, the data directory may soon be full.
 const FREE_BYTES_MIN: u64 = 64 << 20;
-/// A certificate should be renewed before this fraction of its lifetime remains.
-const RENEWAL_DIVISOR: u32 = 10;
 
 /// The result of a check: a description of the healthy state, or of the problem and its remedy.
 type Verdict = Result<String, String>;
@@ -90,10 +91,11 @@ fn group(status: &v1::StatusResponse, failed: &[v1::FailedLink], answers: &[&Pro
     } else if status.view == 0 && status.waiting_for.is_empty() {
         Err("not in a group; its log shows why".into())
     } else if status.view == 0 {
-        let (names, dead) = (status.waiting_for.join(", "), status.waiting_for.join(","));
+        let (names, dead) =
+            (status.waiting_for.join(", "), dead_flag(&status.waiting_for.join(",")));
         Err(format!(
             "waiting for {names}; start them. Only if this agent was in a group before, and they are switched off \
-             for good: roundelay force --dead {dead}"
+             for good: roundelay force {dead}"
         ))
     } else if !status.quorum {
         let problem = "cannot reach a majority of the group; locks and messages wait until it can";
@@ -103,15 +105,15 @@ fn group(status: &v1::StatusResponse, failed: &[v1::FailedLink], answers: &[&Pro
         if missing.is_empty() || is_observer || is_cut_off {
             return Err(problem.into());
         }
-        let (names, dead) = (missing.join(", "), missing.join(","));
+        let (names, dead) = (missing.join(", "), dead_flag(&missing.join(",")));
         Err(format!(
-            "{problem}. Start {names}. Only if they are switched off for good: roundelay force --dead {dead}"
+            "{problem}. Start {names}. Only if they are switched off for good: roundelay force {dead}"
         ))
     } else if status.changing && !missing.is_empty() {
-        let (names, dead) = (missing.join(", "), missing.join(","));
+        let (names, dead) = (missing.join(", "), dead_flag(&missing.join(",")));
         Err(format!(
             "locks and messages wait until the group has removed {names}. If this lasts, too many other members have \
-             restarted: start {names}. Only if they are switched off for good: roundelay force --dead {dead}"
+             restarted: start {names}. Only if they are switched off for good: roundelay force {dead}"
         ))
     } else if let Some(drain) = &status.draining {
         Err(format!("{}; start the agent again when it has left", DrainLine::from(drain.clone())))
@@ -180,7 +182,8 @@ fn reachability(
             };
             Err(format!(
                 "gone; the group works without it ({why}). Start it, or check the network. If it is not coming \
-                 back: roundelay forget {name}"
+                 back: {}",
+ forget_command(name)
             ))
         }
         (_, Some(reason)) => Err(format!("{from} cannot connect to it at {address}: {reason}")),
@@ -221,10 +224,30 @@ fn dead_observer(member: &v1::Member) -> Option<Finding> {
     (*observer && member.state() == v1::member::State::Down).then(|| {
         let text = format!(
             "gone; this observer was last at {address}. Start it, or check the network. If it is not coming back: \
-             roundelay forget {name}"
-        );
+             {}",
+ forget_command(name));
         finding(Check::Member, name, Err(text))
     })
+}
+
+/// The command that removes a node from the member list.
+fn forget_command(name: &str) -> String {
+    let separator = if name.starts_with('-') { "-- " } else { "" };
+    format!("roundelay forget {separator}{}", shell_word(name))
+}
+
+/// The flag of `roundelay force` for a list of names.
+fn dead_flag(names: &str) -> String {
+    let separator = if names.starts_with('-') { '=' } else { ' ' };
+    format!("--dead{separator}{}", shell_word(names))
+}
+
+/// Quotes a word if necessary, so that a suggested command can be pasted into a shell.
+fn shell_word(word: &str) -> String {
+    if word.chars().all(|c| c.is_alphanumeric() || "-_.,:@/+".contains(c)) {
+        return word.to_owned();
+    }
+    format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 fn versions(status: &v1::StatusResponse, answers: &[&Probe]) -> Verdict {
@@ -248,35 +271,6 @@ fn clocks(answers: &[&Probe]) -> Verdict {
             "different from the clock of this machine: {}; synchronize all machines with NTP",
             wrong.join(", ")
         )),
-    }
-}
-
-fn certificate(certificate: Option<&v1::Certificate>, now: SystemTime) -> Verdict {
-    match certificate {
-        None => Ok("not used".into()),
-        Some(v1::Certificate { problem, .. }) if !problem.is_empty() => {
-            Err(format!("{problem}; the agent uses the previous certificate until it expires"))
-        }
-        Some(v1::Certificate { valid_until: 0, .. }) => {
-            Ok("derived from the group key and renewed automatically".into())
-        }
-        Some(v1::Certificate { valid_from, valid_until, .. }) => {
-            let at = |seconds: u64| UNIX_EPOCH + Duration::from_secs(seconds);
-            let left = at(*valid_until).duration_since(now).unwrap_or_default();
-            let lifetime = Duration::from_secs(valid_until.saturating_sub(*valid_from));
-            let hours = left.as_secs() / 3600;
-            let left_for = match hours / 24 {
-                0 | 1 => format!("{hours} hours"),
-                days => format!("{days} days"),
-            };
-            if left < lifetime / RENEWAL_DIVISOR {
-                Err(format!(
-                    "expires in {left_for}; replace the file, and the agent reads it without a restart"
-                ))
-            } else {
-                Ok(format!("valid for another {left_for}"))
-            }
-        }
     }
 }
 
@@ -304,7 +298,7 @@ mod tests {
     use super::*;
 
     fn at(seconds: u64) -> SystemTime {
-        UNIX_EPOCH + Duration::from_secs(seconds)
+        SystemTime::UNIX_EPOCH + Duration::from_secs(seconds)
     }
 
     #[test]
@@ -328,18 +322,6 @@ mod tests {
         assert!(versions(&status, &[&new]).is_ok());
         let text = versions(&status, &[&new, &old]).unwrap_err();
         assert_eq!(text, "web1 runs 0.2.0, web3 0.1.0; complete the upgrade");
-    }
-
-    #[test]
-    fn expiring_certificate_is_named() {
-        let is_ok = |valid_from, valid_until| {
-            let shown = v1::Certificate { problem: String::new(), valid_from, valid_until };
-            certificate(Some(&shown), at(1000)).is_ok()
-        };
-        assert!(is_ok(0, 0) && is_ok(0, 1200) && is_ok(900, 1100));
-        assert!(!is_ok(0, 1100) && !is_ok(0, 999));
-        let problem = v1::Certificate { problem: "no".into(), ..v1::Certificate::default() };
-        assert!(certificate(Some(&problem), at(1000)).is_err());
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Operating agents: command line, files, deployment and faults.
 
+mod access;
 mod background;
 mod bootstrap;
 mod certificates;

@@ -34,6 +34,44 @@ fn dns_name_of_all_machines_suffices() {
     assert!(!stderr.contains("error"), "{stderr}");
 }
 
+#[test]
+fn commands_wait_for_a_dns_group() {
+    let mut group = Group::new(2);
+    // The agents also serve 127.0.0.1 while they wait at their network address.
+    let network = [0, 1].map(|index| format!("127.0.0.2:{}", group.ports[index]));
+    let line = |index: usize| {
+        let [first, second] = &network;
+        let join = format!("--join dns:{first},dns:{second} --expect 2");
+        format!(
+            "agent --name $NAME --listen {} --data-dir $NAME --socket $NAME.sock {join}",
+            network[index]
+        )
+    };
+    group.start_line(0, &line(0));
+    let reason = "waiting for more agents: 1 of 2 are running";
+    group.wait_output(0, "doctor", reason);
+    group.run(0, "lock a --try -- true").reports(3, reason);
+    group.run(0, "lock a --timeout 200ms -- true").reports(3, "the command was not run");
+    group.run(0, "top --once").prints(0, "web1");
+    group.ok(0, "leave");
+    group[0].expect_exit(0);
+
+    group.start_line(0, &line(0));
+    group.wait_ok(0, "status");
+    group.dir.write("large", vec![b'x'; 3 << 20]);
+    let mut clients =
+        ["lock a --every 24h -- true", "lock b --agent web1.sock -- true", "send --file large"]
+            .map(|line| group.spawn(0, line));
+    for client in &clients {
+        client.wait_stderr("the agent is not in a group yet");
+    }
+    group.start_line(1, &line(1));
+    for client in &mut clients {
+        client.finish().ok();
+    }
+    group.stop();
+}
+
 /// As in Kubernetes: one DNS name stands for all machines, and no machine knows its own address.
 #[test]
 fn shared_dns_name_suffices() {

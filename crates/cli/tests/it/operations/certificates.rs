@@ -1,19 +1,53 @@
-//! Agents with certificates of a private authority cannot use the name of another agent.
+//! Agents with certificates of a private authority use only certificates that can work.
 
 use crate::harness::{Dir, Group};
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, date_time_ymd};
+
+type Authority = CertifiedIssuer<'static, KeyPair>;
 
 /// Creates an authority, and a certificate with a key for each name.
-fn authority(dir: &Dir, file: &str, names: &[&str]) {
+fn authority(dir: &Dir, file: &str, names: &[&str]) -> Authority {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
     dir.write(file, authority.pem());
     for name in names {
-        let key = KeyPair::generate().unwrap();
-        let params = CertificateParams::new([(*name).to_owned()]).unwrap();
-        dir.write(&format!("{name}.pem"), params.signed_by(&key, &authority).unwrap().pem());
-        dir.write(&format!("{name}.key"), key.serialize_pem());
+        issue(dir, &authority, name, 4000);
+    }
+    authority
+}
+
+/// Writes a key, and a certificate that expires when this year begins.
+fn issue(dir: &Dir, authority: &Authority, name: &str, year: i32) {
+    let key = KeyPair::generate().unwrap();
+    let mut params = CertificateParams::new([name.to_owned()]).unwrap();
+    params.not_after = date_time_ymd(year, 1, 1);
+    dir.write(&format!("{name}.pem"), params.signed_by(&key, authority).unwrap().pem());
+    dir.write(&format!("{name}.key"), key.serialize_pem());
+}
+
+#[test]
+fn expired_certificate_does_not_replace_a_good_one() {
+    let mut group = Group::new(3);
+    let ours = authority(&group.dir, "ca.pem", &["web1", "web2", "web3"]);
+    let flags = "--ca ca.pem --cert $NAME.pem --cert-key $NAME.key --data-dir $NAME";
+    group.join(0, flags);
+    group.start(2, &format!("{flags} --observer --join {}", group.address(0))).wait_for("ready");
+
+    let expired = "web1.pem has a certificate that expired on 2020-01-01 00:00:00 UTC";
+    for name in ["web1", "web3"] {
+        issue(&group.dir, &ours, name, 2020);
+    }
+    group[0].wait_stderr(expired);
+    let kept = "keeps using the previous certificate, which is valid for another";
+    group.run(0, "doctor").prints(1, expired).prints(1, kept);
+
+    // Both directions still work: a new member calls the agent, and the observer calls a member.
+    group.start(1, &format!("{flags} --join {}", group.address(0))).wait_view_size(2);
+    group.wait_ok(2, "lock nightly -- true");
+    group.stop();
+    for join in ["", &format!("--join dns:{} --expect 2", group.address(0))] {
+        group.dir.run(&group.agent_line(0, &format!("{flags} {join}"))).is_refused(expired);
     }
 }
 

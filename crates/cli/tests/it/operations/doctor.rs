@@ -59,6 +59,26 @@ fn doctor_names_each_problem() {
 }
 
 #[test]
+fn doctor_accepts_every_name() {
+    let mut group = Group::new(3);
+    let names = [r#"a"b\c"#, "version=", r#"-é}"$x"#];
+    for (index, name) in names.iter().enumerate() {
+        let join = if index == 0 { String::new() } else { format!("--join {}", group.address(0)) };
+        let line = format!("agent --name={name} --listen {} {join}", group.address(index));
+        group.start_line(index, &line).wait_for("view");
+    }
+    group.wait_view();
+    for index in 0..3 {
+        group.wait_ok(index, "doctor");
+    }
+
+    group.kill(&[2]);
+    group.wait_view();
+    expect_problem(&group, "member", r#"roundelay forget -- '-é}"$x'"#);
+    group.stop();
+}
+
+#[test]
 fn doctor_names_wrong_clock() {
     if !is_available("a C compiler", "cc --version") {
         return;

@@ -37,9 +37,29 @@ fn waiting_agent_feeds_the_watchdog() {
     let group = Group::new(1);
     let flags = format!("--join dns:localhost:{} --expect 2", group.ports[0]);
     let (manager, mut agent) = Manager::start(&group, &flags, &[WATCHDOG]);
+    // The agent has reported that it is ready, so it has to serve requests.
+    group.run(0, "status").prints(0, "not in a group");
     for _ in 0..3 {
         manager.wait_for("WATCHDOG=1");
     }
+    agent.stop();
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn abstract_socket_is_notified() {
+    use std::os::{linux::net::SocketAddrExt as _, unix::net::SocketAddr};
+
+    let group = Group::new(1);
+    let name = format!("roundelay-test-{}", group.ports[0]);
+    let address = SocketAddr::from_abstract_name(&name).unwrap();
+    let manager = Manager(UnixDatagram::bind_addr(&address).unwrap());
+    manager.0.set_read_timeout(Some(SOON)).unwrap();
+
+    let variables = [("NOTIFY_SOCKET", &*format!("@{name}"))];
+    let mut agent = group.dir.start_with(&group.agent_line(0, ""), &variables);
+    manager.wait_for("READY=1");
+    group.ok(0, "status");
     agent.stop();
 }
 
