@@ -10,7 +10,9 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import lru_cache
 from importlib.resources import files
+from pathlib import Path
 from typing import Any, TypeAlias
+from urllib.parse import quote
 
 import grpc
 from google.protobuf.descriptor_pb2 import FileDescriptorSet
@@ -23,10 +25,14 @@ from ._errors import Error, LockBusy, NoAgent, OutcomeUnknown, Refused
 Proto: TypeAlias = Any
 #: A call in progress. Its class depends on the method and the channel.
 Call: TypeAlias = Any
+#: The address of an agent, or the path of its socket.
+Address: TypeAlias = str | os.PathLike[str]
 
 DEFAULT_PORT = 7464
 OPTIONS = [
     ("grpc.max_receive_message_length", 65 << 20),
+    # The default for a socket is its path, which is not a valid host.
+    ("grpc.default_authority", "localhost"),
     ("grpc.enable_http_proxy", 0),
     # A new channel connects immediately, even if another one has just failed to.
     ("grpc.use_local_subchannel_pool", 1),
@@ -38,15 +44,29 @@ for _file in FileDescriptorSet.FromString(files("roundelay").joinpath("client.bi
 _service = _pool.FindServiceByName("roundelay.client.v1.Agent")
 
 
-def address_of(agent: str | None) -> str:
+def address_of(agent: Address | None) -> str:
+    """Returns `host:port`, or the absolute path of a socket."""
     address = agent or os.environ.get("ROUNDELAY_AGENT") or "127.0.0.1"
+    if not isinstance(address, str):
+        return str(Path(address).absolute())
+    # `unix:7464` is a host with a port.
+    if marked := re.fullmatch(r"unix:(?!\d+$)(?://)?(.*)", address):
+        return address_of(Path(marked[1]))
+    if "://" not in address and ("/" in address or address.endswith(".sock")):
+        return address_of(Path(address))
+
     if address.count(":") > 1 and not address.startswith("["):
         address = f"[{address}]"
     return address if re.search(r":[^\]]*$", address) else f"{address}:{DEFAULT_PORT}"
 
 
+def target_of(address: str) -> str:
+    """Writes an address in the syntax of gRPC."""
+    return f"unix:{quote(address)}" if address.startswith("/") else address
+
+
 def connect(address: str) -> grpc.Channel:
-    return grpc.insecure_channel(address, OPTIONS)
+    return grpc.insecure_channel(target_of(address), OPTIONS)
 
 
 #: Short calls share one connection. Each lock and each stream has its own.
@@ -94,6 +114,11 @@ def _explain(failed: Call, address: str) -> Error:
         return OutcomeUnknown(failed.details())
     if is_late:
         return OutcomeUnknown(f"the agent at {address} did not answer in time; run `roundelay doctor`")
+    if address.startswith("/") and "Permission denied" in failed.details():
+        return Refused(
+            f"permission denied for the socket {address}; run this program as a user who may write to it "
+            "and enter its directory, or change --socket-mode of the agent"
+        )
     return NoAgent(
         f"no connection to an agent at {address}; start one with `roundelay agent --name NAME`, "
         f"or set ROUNDELAY_AGENT ({failed.details()})"

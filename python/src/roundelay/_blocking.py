@@ -22,7 +22,7 @@ def lock(
     shared: bool = False,
     permits: int | None = None,
     on_lost: Callable[[LockLost], object] | None = None,
-    agent: str | None = None,
+    agent: _api.Address | None = None,
 ) -> AbstractContextManager[Lock]:
     """Holds a lock during a `with` block. Locks are not reentrant.
 
@@ -39,14 +39,18 @@ def lock(
 
 
 def publish(
-    topic: str, payload: bytes | str, *, timeout: float | None = None, agent: str | None = None
+    topic: str, payload: bytes | str, *, timeout: float | None = None, agent: _api.Address | None = None
 ) -> int:
     """Publishes a message to every connected machine, and returns its sequence number at this agent."""
     return int(_ask("Publish", {"topic": topic, "payload": encode(payload)}, timeout, agent).sequence)
 
 
 def subscribe(
-    topic: str | None = None, *, fifo: bool = False, last: int | None = None, agent: str | None = None
+    topic: str | None = None,
+    *,
+    fifo: bool = False,
+    last: int | None = None,
+    agent: _api.Address | None = None,
 ) -> "Stream[Rumor]":
     """Returns the messages on a topic, or on all topics, that arrive from now on.
 
@@ -56,12 +60,12 @@ def subscribe(
     return Stream(*subscription(topic, fifo, last), agent)
 
 
-def send(payload: bytes | str, *, timeout: float | None = None, agent: str | None = None) -> int:
+def send(payload: bytes | str, *, timeout: float | None = None, agent: _api.Address | None = None) -> int:
     """Sends a totally ordered message, and returns its position once a majority of the members has it."""
     return int(_ask("Send", {"payload": encode(payload)}, timeout, agent).position)
 
 
-def deliveries(start: int | None = None, *, agent: str | None = None) -> "Stream[Message]":
+def deliveries(start: int | None = None, *, agent: _api.Address | None = None) -> "Stream[Message]":
     """Returns the ordered messages from position `start` on, or from now on.
 
     At a gap, the stream raises `MessagesMissed`. Iterate again to continue after the gap.
@@ -77,7 +81,7 @@ class Stream(Iterator[T]):
         method: str,
         fields: dict[str, object],
         convert: Callable[[_api.Proto], T | None],
-        agent: str | None,
+        agent: _api.Address | None,
     ) -> None:
         self._address = _api.address_of(agent)
         self._convert = convert
@@ -149,7 +153,9 @@ class _LockContextManager:
             raise loss from error
 
 
-def _ask(method: str, fields: dict[str, object], timeout: float | None, agent: str | None) -> _api.Proto:
+def _ask(
+    method: str, fields: dict[str, object], timeout: float | None, agent: _api.Address | None
+) -> _api.Proto:
     address = _api.address_of(agent)
     call = _api.start(_api.shared_channel(address), method, fields, timeout)
     try:

@@ -100,7 +100,7 @@ class Session:
     """One request for a lock, until it is released."""
 
     def __init__(
-        self, name: str, timeout: float | None, shared: bool, permits: int | None, agent: str | None
+        self, name: str, timeout: float | None, shared: bool, permits: int | None, agent: _api.Address | None
     ) -> None:
         if timeout is not None and not (isinstance(timeout, int | float) and 0 <= timeout < math.inf):
             raise ValueError(f"timeout is {timeout!r}; use seconds from 0, or None to wait indefinitely")

@@ -28,7 +28,7 @@ def lock(
     shared: bool = False,
     permits: int | None = None,
     on_lost: Callable[[LockLost], object] | None = None,
-    agent: str | None = None,
+    agent: _api.Address | None = None,
 ) -> AbstractAsyncContextManager[Lock]:
     """Holds a lock during an `async with` block.
 
@@ -43,25 +43,31 @@ def lock(
 
 
 async def publish(
-    topic: str, payload: bytes | str, *, timeout: float | None = None, agent: str | None = None
+    topic: str, payload: bytes | str, *, timeout: float | None = None, agent: _api.Address | None = None
 ) -> int:
     """Publishes a message to every connected machine, and returns its sequence number at this agent."""
     return int((await _ask("Publish", {"topic": topic, "payload": encode(payload)}, timeout, agent)).sequence)
 
 
 def subscribe(
-    topic: str | None = None, *, fifo: bool = False, last: int | None = None, agent: str | None = None
+    topic: str | None = None,
+    *,
+    fifo: bool = False,
+    last: int | None = None,
+    agent: _api.Address | None = None,
 ) -> "Stream[Rumor]":
     """Returns the messages on a topic, or on all topics, that arrive once the stream has begun."""
     return Stream(*subscription(topic, fifo, last), agent)
 
 
-async def send(payload: bytes | str, *, timeout: float | None = None, agent: str | None = None) -> int:
+async def send(
+    payload: bytes | str, *, timeout: float | None = None, agent: _api.Address | None = None
+) -> int:
     """Sends a totally ordered message, and returns its position once a majority of the members has it."""
     return int((await _ask("Send", {"payload": encode(payload)}, timeout, agent)).position)
 
 
-def deliveries(start: int | None = None, *, agent: str | None = None) -> "Stream[Message]":
+def deliveries(start: int | None = None, *, agent: _api.Address | None = None) -> "Stream[Message]":
     """Returns the ordered messages from `start` on, or new ones. A gap raises `MessagesMissed`."""
     return Stream("Deliveries", {"from": first_position(start)}, to_message, agent)
 
@@ -77,13 +83,13 @@ class Stream(AsyncIterator[T]):
         method: str,
         fields: dict[str, object],
         convert: Callable[[_api.Proto], T | None],
-        agent: str | None,
+        agent: _api.Address | None,
     ) -> None:
         self._address = _api.address_of(agent)
         self._convert = convert
         self._is_closed = False
         self._reading: asyncio.Task[_api.Proto] | None = None
-        self._channel = grpc.aio.insecure_channel(self._address, _api.OPTIONS)
+        self._channel = grpc.aio.insecure_channel(_api.target_of(self._address), _api.OPTIONS)
         self._call = _api.start(self._channel, method, fields)
         # gRPC keeps a call alive that the application has dropped, as after a `break`.
         weakref.finalize(self, self._call.cancel).atexit = False
@@ -186,7 +192,7 @@ async def _completion(future: Future[T]) -> None:
 
 
 async def _ask(
-    method: str, fields: dict[str, object], timeout: float | None, agent: str | None
+    method: str, fields: dict[str, object], timeout: float | None, agent: _api.Address | None
 ) -> _api.Proto:
     address = _api.address_of(agent)
     call = _api.start(_api.shared_channel(address), method, fields, timeout)
