@@ -60,7 +60,7 @@ use roundelay::{
     core::{bootstrap, tokenring::first_view_above},
 };
 use sd_notify::NotifyState;
-use std::{ops::ControlFlow, sync::Arc, time::Duration};
+use std::{ops::ControlFlow, pin::pin, sync::Arc, time::Duration};
 use tokio::time::{sleep, timeout};
 
 /// The number of connections that can wait to be served.
@@ -148,6 +148,20 @@ async fn flush_rumors(node: &Node) {
             return;
         }
         sleep(RUMOR_FLUSH_POLL).await;
+    }
+}
+
+/// Makes clients release their locks, and returns whether they did so in time. That may take long,
+/// and unread messages would stall the group meanwhile.
+async fn end_locks(state: &AgentState, deliveries: &mut Deliveries) -> bool {
+    let mut ending = pin!(state.end_locks());
+    loop {
+        tokio::select! {
+            are_released = &mut ending => return are_released,
+            Some(delivered) = deliveries.next() => {
+                state.note_delivered(delivered);
+            }
+        }
     }
 }
 
@@ -336,13 +350,14 @@ impl Daemon<'_> {
     /// Makes clients release their locks, and leaves the group. `ran` is the result of the event
     /// loop.
     async fn leave(self, ran: anyhow::Result<()>) -> anyhow::Result<Option<Exit>> {
-        let Self { context, node, state, exit, .. } = self;
+        let Self { context, node, state, exit, mut deliveries, .. } = self;
         let rejoins = winning_branch(&node).is_some() || matches!(exit, Some(Exit::Rejoin(_)));
         let restarts = rejoins && !context.shutdown.is_requested();
         systemd::notify(&[if restarts { NotifyState::Reloading } else { NotifyState::Stopping }]);
         context.output.hurry();
+        let are_released = end_locks(&state, &mut deliveries).await;
         // A node that has given way has no locks left that a late client could rely on.
-        if !state.end_locks().await && winning_branch(&node).is_none() {
+        if !are_released && winning_branch(&node).is_none() {
             // Leaving or dropping the guards would release locks that clients still rely on. The
             // others treat this exit as a crash, and free the locks after the lease.
             let text = "a local client did not release its lock, which becomes available when the lease expires";
