@@ -47,7 +47,7 @@ pub(crate) fn socket_path(address: &str) -> Option<&Path> {
     (is_path && !address.contains("://")).then_some(path)
 }
 
-/// Whether this is one of the two addresses at which agents with a key serve local programs.
+/// Whether this is 127.0.0.1 or `::1`. An agent with a key serves local programs only there.
 pub(crate) fn is_localhost(ip: IpAddr) -> bool {
     let ip = ip.to_canonical();
     ip == Ipv4Addr::LOCALHOST || ip == Ipv6Addr::LOCALHOST

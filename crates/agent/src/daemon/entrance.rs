@@ -1,4 +1,4 @@
-//! The addresses at which an agent listens for clients. They open before its node runs.
+//! The listeners for the clients of an agent. They open before its node runs.
 
 use super::{
     GUESTS,

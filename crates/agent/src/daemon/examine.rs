@@ -6,9 +6,8 @@ use crate::{api::v1, args::security::Keys};
 use roundelay::{Credentials, FailedLink, Name, Node, StorageError};
 use rustix::fs::statvfs;
 use std::{
-    fs::{self, DirBuilder, File},
+    fs::{self, File},
     io::{self, Write as _},
-    os::unix::fs::DirBuilderExt as _,
     path::{Path, PathBuf},
     sync::Arc,
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
@@ -66,8 +65,7 @@ fn free(dir: &Path) -> io::Result<u64> {
 
 /// Examines a data directory that no node has opened yet, and creates it if necessary.
 pub(super) fn unused_disk(dir: &Path) -> v1::Disk {
-    let created = DirBuilder::new().recursive(true).mode(0o700).create(dir);
-    disk(dir, created)
+    disk(dir, roundelay::file::create_dir(dir))
 }
 
 fn disk(dir: &Path, files: io::Result<()>) -> v1::Disk {

@@ -69,7 +69,7 @@ fn create(path: &Path, mode: u32) -> io::Result<(UnixListener, SocketFile)> {
     Ok((UnixListener::from_std(socket.into())?, file))
 }
 
-/// Fails unless the path is free, or has a socket at which no process listens.
+/// Fails unless the path is free, or has only a stale socket.
 fn check_unused(path: &Path) -> io::Result<()> {
     let file = match fs::symlink_metadata(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),

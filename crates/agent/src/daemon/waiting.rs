@@ -47,7 +47,7 @@ pub(super) struct Waiting {
 }
 
 impl Waiting {
-    /// The probes, and the metrics from which other agents learn the name of this one.
+    /// The probes and metrics. Other agents read the name of this one from the metrics.
     pub(super) fn pages(&self) -> Router {
         let introduction = metrics::introduction(&self.name);
         let not_ready = (StatusCode::SERVICE_UNAVAILABLE, format!("{}\n", self.explanation()));

@@ -137,7 +137,7 @@ impl Session {
 
     async fn subscribe(&self, from: u64) -> anyhow::Result<Streaming<v1::Delivery>> {
         let request = v1::DeliveriesRequest { from };
-        // An agent that waits for others to create the group answers only when they are there.
+        // The call has no time limit, because an agent holds it while its group forms by DNS.
         calls::response(&self.agent, self.agent.calls.clone().deliveries(request).await)
     }
 

@@ -51,7 +51,7 @@ fn time_left(certificate: &Certificate, now: SystemTime) -> Duration {
     end.duration_since(now).unwrap_or_default()
 }
 
-/// Rounds down to the largest unit of which there are at least two.
+/// Rounds down to the largest unit that fits at least twice.
 fn rounded(time: Duration) -> String {
     let seconds = time.as_secs();
     let mut units = [(86_400, "days"), (3600, "hours"), (60, "minutes")].into_iter();

@@ -1,4 +1,4 @@
-//! Who may use an agent: at its local address, at its network address, and at its socket.
+//! Access to an agent at its local address, its network address and its socket.
 
 use crate::harness::{
     Ended, Group, PROGRAM, assert_contains, is_available, json_lines, wait_until, web,
