@@ -24,7 +24,7 @@ use futures_util::{Stream, StreamExt};
 use roundelay::Topic;
 use serde::Deserialize;
 use serde_json::json;
-use std::{convert::Infallible, fmt::Display, fs, net::IpAddr, sync::Arc};
+use std::{convert::Infallible, fmt::Display, net::IpAddr, sync::Arc};
 
 /// The largest message that a page may send, in bytes.
 const TEXT_BYTES_MAX: usize = 64 << 10;
@@ -102,9 +102,10 @@ fn refusal(origin: Origin, request: &Request) -> Option<&'static str> {
         return None;
     }
     if path == "/metrics" {
-        // At the network address, the agent cannot know its names, and everybody may read them.
-        let is_foreign = host.is_some_and(|host| !names_this_machine(host.host()));
-        return (origin.is_at_local_address && is_foreign).then_some(USE_LOCALHOST);
+        // Scrapers may use any name for the machine, and so may everybody at its network address.
+        let is_foreign = !host.is_some_and(|host| is_local_host(host.host()));
+        let is_refused = origin.is_at_local_address && is_foreign && is_from_browser(request);
+        return is_refused.then_some(USE_LOCALHOST);
     }
 
     let required = if path == "/api/feed" { Caller::Trusted } else { Caller::Local };
@@ -140,19 +141,15 @@ fn host(request: &Request) -> Option<Authority> {
 }
 
 fn is_local_host(host: &str) -> bool {
-    ip_of(host).map_or(host.eq_ignore_ascii_case("localhost"), |ip| ip.is_loopback())
+    let ip = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
+    ip.map_or(host.eq_ignore_ascii_case("localhost"), |ip| ip.is_loopback())
 }
 
-/// Whether no other site can have this host. Scrapers on this machine often use its host name.
-fn names_this_machine(host: &str) -> bool {
-    let is_own = |own: String| host.eq_ignore_ascii_case(own.trim_end());
-    ip_of(host).is_some()
-        || is_local_host(host)
-        || fs::read_to_string("/proc/sys/kernel/hostname").is_ok_and(is_own)
-}
-
-fn ip_of(host: &str) -> Option<IpAddr> {
-    host.trim_start_matches('[').trim_end_matches(']').parse().ok()
+/// A page can change these headers of its requests, but cannot remove the language.
+fn is_from_browser(request: &Request) -> bool {
+    let headers = request.headers();
+    headers.contains_key(header::ACCEPT_LANGUAGE)
+        || headers.get(header::USER_AGENT).is_some_and(|it| it.as_bytes().starts_with(b"Mozilla/"))
 }
 
 async fn livez(State(front): State<Arc<FrontEnd>>) -> Response {

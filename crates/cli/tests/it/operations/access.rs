@@ -73,14 +73,14 @@ fn network_address_needs_the_key() {
 #[test]
 fn other_sites_cannot_read_metrics() {
     let mut group = Group::joined(1, "");
-    let status = |path, host: &str| {
-        web::request(group.ports[0], &format!("GET {path}"), &[&format!("Host: {host}")], "").status
-    };
-    assert_eq!(status("/metrics", "rebound.example:7464"), 403);
-    assert_eq!(status("/livez", "rebound.example:7464"), 200);
-    for host in ["localhost", "127.0.0.1:7464", "[::1]", group.dir.shell("uname -n").trim()] {
-        assert_eq!(status("/metrics", host), 200, "{host}");
+    let status =
+        |headers: &[&str]| web::request(group.ports[0], "GET /metrics", headers, "").status;
+    let foreign = "Host: rebound.example:7464";
+    for browser in ["Accept-Language: en", "User-Agent: Mozilla/5.0"] {
+        assert_eq!(status(&[foreign, browser]), 403);
+        assert_eq!(status(&["Host: localhost:7464", browser]), 200);
     }
+    assert_eq!(status(&[foreign, "User-Agent: Prometheus/3.0"]), 200);
     group.stop();
 }
 
