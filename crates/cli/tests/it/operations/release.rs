@@ -15,7 +15,7 @@ use std::{
     path::Path,
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     thread::{self, JoinHandle},
 };
@@ -35,6 +35,8 @@ struct Clients {
     released: String,
     addresses: [String; 3],
     dir: Dir,
+    /// The number of messages whose positions were confirmed.
+    confirmed: AtomicUsize,
     is_done: AtomicBool,
 }
 
@@ -71,6 +73,7 @@ impl Clients {
             let ended = self.run(program, agent, &format!("send {text}"));
             if ended.code == Some(0) {
                 sent.insert(ended.stdout.trim().parse().unwrap(), text);
+                self.confirmed.fetch_add(1, Ordering::Relaxed);
             }
         }
         sent
@@ -78,7 +81,12 @@ impl Clients {
 
     /// Stops the workers, and checks their messages and fencing tokens.
     fn check_work(&self, workers: [JoinHandle<BTreeMap<u64, String>>; 3]) {
+        wait_until("20 grants and 20 messages", || {
+            let grants = self.dir.read("fences").lines().count();
+            grants.min(self.confirmed.load(Ordering::Relaxed)) >= 20
+        });
         self.is_done.store(true, Ordering::Relaxed);
+
         let mut sent: Vec<_> = workers.into_iter().flat_map(|it| it.join().unwrap()).collect();
         sent.sort();
         for agent in 0..3 {
@@ -91,7 +99,6 @@ impl Clients {
         let fences: Vec<u64> =
             self.dir.read("fences").lines().map(|it| it.parse().unwrap()).collect();
         assert!(fences.is_sorted_by(|a, b| a < b), "fencing tokens: {fences:?}");
-        assert!(fences.len() > 20 && sent.len() > 20, "{} {}", fences.len(), sent.len());
     }
 }
 
@@ -150,8 +157,13 @@ fn upgrade_and_downgrade(released: String) {
     let mut group = Group { program: released.clone().into(), ..Group::new(3) };
     group.ok(0, "key generate");
     (0..3).for_each(|agent| group.join(agent, flags));
-    let (addresses, is_done) = ([0, 1, 2].map(|agent| group.address(agent)), false.into());
-    let clients = Arc::new(Clients { released, addresses, dir: Dir::new(), is_done });
+    let clients = Arc::new(Clients {
+        released,
+        addresses: [0, 1, 2].map(|agent| group.address(agent)),
+        dir: Dir::new(),
+        confirmed: 0.into(),
+        is_done: false.into(),
+    });
     let workers = [0, 1, 2].map(|agent| {
         let clients = Arc::clone(&clients);
         thread::spawn(move || clients.work(agent))
