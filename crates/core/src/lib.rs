@@ -6,6 +6,7 @@
 //! * [`multicast`]: totally ordered messages by Lamport clocks.
 //! * [`bootstrap`] creates a group, [`change`] lets its members agree on each change, [`detector`]
 //!   monitors the peers, and [`node`] combines all protocols.
+//! * [`link`] tells a driver how to share a busy link between them.
 //!
 //! Each protocol is a [`protocol::Protocol`]: a deterministic state machine that takes one input
 //! and returns a list of effects. This crate is `no_std` and has no clock, socket, thread or global
@@ -25,6 +26,7 @@ pub mod gossip;
 pub mod holders;
 pub mod id;
 pub mod jobs;
+pub mod link;
 pub mod multicast;
 pub mod mutation;
 pub mod node;

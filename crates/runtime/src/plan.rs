@@ -120,7 +120,7 @@ impl Plan {
     }
 
     /// A short lease needs more frequent heartbeats, and a faster suspicion.
-    fn detector(&self) -> detector::Config {
+    pub(crate) fn detector(&self) -> detector::Config {
         let Limits { heartbeat, suspect_min, .. } = self.options.limits;
         let lease = self.group.as_ref().map_or(Duration::MAX, |group| group.options.lease);
         let shortened = heartbeat.min(lease / HEARTBEATS);

@@ -15,9 +15,11 @@ pub(crate) mod inbound;
 mod joining;
 pub(crate) mod listener;
 pub(crate) mod outbox;
+mod pacer;
 pub(crate) mod queue;
 pub(crate) mod refusals;
 pub(crate) mod reverse;
+mod sending;
 pub(crate) mod socket;
 #[cfg(test)]
 mod tests;

@@ -1,6 +1,8 @@
 //! Proxies between real processes check that no established connection is ever reset, in whichever
 //! order the processes start and exit. The library's test `proxy_notices_a_reset` checks the proxy.
 
+mod busy;
+
 use crate::harness::{Dir, Process, end_all, free_ports, ms, proxy::Proxy, wait_until};
 use std::thread;
 

@@ -9,18 +9,27 @@ use crate::{
         dialer::{Connector, DialerHandle, Link, Start},
         inbound::{Closer, FromPeer, Inbounds},
         outbox::Outbox,
-        queue::{CHUNK_BYTES, Class},
+        queue::CHUNK_BYTES,
         reverse::ReverseLink,
     },
     wire::{self, Encoded, Part, Parts},
 };
 use bytes::{Bytes, BytesMut};
-use roundelay_core::{InstanceId, Name, NodeId, node::Message};
+use roundelay_core::{
+    InstanceId, Name, NodeId,
+    link::{Lane, Subject},
+    node::Message,
+};
 use std::{collections::BTreeMap, ops::Range, sync::Arc, task::Poll, time::Duration};
 use tokio::sync::watch;
 
 /// How long a peer may take to close its link after this node has closed its own.
 const REDIAL_AFTER: Duration = Duration::from_secs(1);
+
+/// Larger messages are never urgent, such as a view change with many locks. They would delay heartbeats.
+const URGENT_BYTES_MAX: usize = 16 << 10;
+/// The buffer of a larger batch is not reused, so that its memory is freed.
+const REUSED_BYTES_MAX: usize = 4 << 20;
 
 pub(crate) struct Links {
     connector: Connector,
@@ -69,9 +78,9 @@ struct OutgoingLink {
     reverse: Option<watch::Sender<()>>,
 }
 
-/// One or more adjacent messages of a class.
+/// One or more adjacent messages of a lane.
 struct Chunk {
-    class: Class,
+    lane: Lane,
     range: Range<usize>,
 }
 
@@ -193,46 +202,46 @@ impl Links {
 
     /// Sends a message to all of `to` that have a link. The message is encoded once.
     pub(crate) fn send(&mut self, to: &[NodeId], message: &Message) {
-        let encode = |batch: &mut BytesMut| wire::encode_in_parts(message, batch);
-        let recipients = self.send_encoded(to, Class::of(message), encode);
+        let (mut lane, mut subject) = (Lane::of(message), Subject::of(message));
+        let mut encoded = None;
+        if lane == Lane::Urgent {
+            let urgent = encoded.insert(wire::encode_in_parts(message, &mut self.batch));
+            if urgent.bytes() > URGENT_BYTES_MAX {
+                (lane, subject) = (Lane::State, Some(Subject::exactly(message)));
+            }
+        }
+
+        let mut recipients = 0;
+        for id in to {
+            let Some(outgoing) = outgoing(&mut self.peers, *id) else {
+                self.dropped += 1;
+                continue;
+            };
+            // A repetition may be large, so it is dropped before it is encoded.
+            if subject.is_none_or(|subject| outgoing.outbox.admits(lane, subject)) {
+                let encode = || wire::encode_in_parts(message, &mut self.batch);
+                let encoded = encoded.get_or_insert_with(encode);
+                if outgoing.chunks.is_empty() {
+                    self.unflushed.push(*id);
+                }
+                outgoing.add_message(lane, encoded);
+                self.dropped += u64::from(encoded.ranges().is_empty());
+                recipients += 1;
+            }
+        }
         self.traffic.count(message, recipients);
     }
 
     /// Sends the names of the senders of the deliveries in the next message.
     pub(crate) fn send_names(&mut self, to: &[NodeId], names: &[Name]) {
-        // The same queue as the deliveries keeps the names ahead of them.
-        self.send_encoded(to, Class::Bulk, |batch| wire::encode_names(names, batch));
-    }
-
-    /// Returns the number of recipients.
-    fn send_encoded(
-        &mut self,
-        to: &[NodeId],
-        class: Class,
-        encode: impl Fn(&mut BytesMut) -> Encoded,
-    ) -> u64 {
-        let mut encoded = None;
-        let mut recipients = 0;
+        let encoded = wire::encode_names(names, &mut self.batch);
         for id in to {
-            let Some(outgoing) = self.peers.get_mut(id).and_then(|peer| peer.outgoing.as_mut())
-            else {
-                self.dropped += 1;
-                continue;
-            };
-            let encoded = encoded.get_or_insert_with(|| encode(&mut self.batch));
-            if encoded.ranges().is_empty() {
-                self.dropped += 1;
-                continue;
-            }
-            if outgoing.chunks.is_empty() {
+            if let Some(outgoing) = outgoing(&mut self.peers, *id) {
                 self.unflushed.push(*id);
+                // The same lane as the deliveries keeps the names ahead of them.
+                outgoing.add_message(Lane::State, &encoded);
             }
-            // A single queue keeps the parts of a message in order.
-            let class = if matches!(encoded, Encoded::Parts(_)) { Class::Bulk } else { class };
-            encoded.ranges().iter().for_each(|range| outgoing.add(class, range));
-            recipients += 1;
         }
-        recipients
     }
 
     /// Passes the messages of this batch to the links.
@@ -241,11 +250,14 @@ impl Links {
             return;
         }
         let batch = self.batch.split().freeze();
+        if batch.len() > REUSED_BYTES_MAX {
+            self.batch = BytesMut::new();
+        }
+
         for id in self.unflushed.drain(..) {
-            if let Some(outgoing) = self.peers.get_mut(&id).and_then(|peer| peer.outgoing.as_mut())
-            {
+            if let Some(outgoing) = outgoing(&mut self.peers, id) {
                 let chunks = outgoing.chunks.drain(..);
-                let chunks = chunks.map(|chunk| (chunk.class, batch.slice(chunk.range)));
+                let chunks = chunks.map(|chunk| (chunk.lane, batch.slice(chunk.range)));
                 self.dropped += outgoing.outbox.put(chunks);
             }
         }
@@ -418,6 +430,10 @@ impl Links {
     }
 }
 
+fn outgoing(peers: &mut BTreeMap<NodeId, Peer>, id: NodeId) -> Option<&mut OutgoingLink> {
+    peers.get_mut(&id)?.outgoing.as_mut()
+}
+
 impl Peer {
     fn new(name: Name) -> Self {
         Self {
@@ -492,17 +508,23 @@ impl OutgoingLink {
         self.reverse = None;
     }
 
-    /// Adds a message. Adjacent messages form one chunk.
-    fn add(&mut self, class: Class, range: &Range<usize>) {
+    fn add_message(&mut self, lane: Lane, encoded: &Encoded) {
+        // The peer joins one message at a time, so all parts use the same lane.
+        let lane = if matches!(encoded, Encoded::Parts(_)) { Lane::State } else { lane };
+        encoded.ranges().iter().for_each(|range| self.add(lane, range));
+    }
+
+    /// Adds a message or a part. Adjacent ones form one chunk.
+    fn add(&mut self, lane: Lane, range: &Range<usize>) {
         match self.chunks.last_mut() {
             Some(last)
-                if last.class == class
+                if last.lane == lane
                     && last.range.end == range.start
                     && range.end - last.range.start <= CHUNK_BYTES =>
             {
                 last.range.end = range.end;
             }
-            _ => self.chunks.push(Chunk { class, range: range.clone() }),
+            _ => self.chunks.push(Chunk { lane, range: range.clone() }),
         }
     }
 }

@@ -215,7 +215,8 @@ fn connect(
     let listener = tokio::spawn(Arc::new(accepting).run(listener, listening));
     let (failed, limits) = (Arc::clone(&shared.failed), &shared.limits);
     let queue_limits = (limits.urgent_bytes_max, limits.bulk_bytes_max);
-    let connector = Connector { me, events, open, failed, queue_limits };
+    let heartbeat = plan.detector().heartbeat;
+    let connector = Connector { me, events, open, failed, queue_limits, heartbeat };
     let book = plan.book.iter().map(|(id, (_, address))| (*id, address.clone())).collect();
     let mut links =
         Links::new(connector, book, Arc::clone(&shared.traffic), Arc::clone(&shared.driver));

@@ -2,7 +2,7 @@
 /// An answer of the called node. The first one accepts or refuses the link, and the last one ends it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Answer {
-    #[prost(oneof = "answer::Kind", tags = "1, 2")]
+    #[prost(oneof = "answer::Kind", tags = "1, 2, 3")]
     pub kind: ::core::option::Option<answer::Kind>,
 }
 /// Nested message and enum types in `Answer`.
@@ -15,6 +15,9 @@ pub mod answer {
         /// The link is refused, or ends.
         #[prost(message, tag = "2")]
         Refused(super::Refused),
+        /// The number of pings that the called node has read on this link.
+        #[prost(uint64, tag = "3")]
+        Pings(u64),
     }
 }
 /// The introduction of the caller.

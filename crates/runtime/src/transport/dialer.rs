@@ -38,6 +38,8 @@ pub(super) const BACKOFF: (Duration, Duration) =
 const STABLE_LINK: Duration = Duration::from_secs(1);
 /// How long a connection may take to close.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Bulk data may delay urgent messages by this part of a heartbeat interval: at most 1/16 of the lease.
+const DELAYS_PER_HEARTBEAT: u32 = 4;
 /// The maximum length of a peer's message in a log line, in characters.
 const LINE_CHARS_MAX: usize = 400;
 
@@ -100,6 +102,8 @@ pub(crate) struct Connector {
     pub(crate) failed: Arc<FailedLinks>,
     /// The capacity of the urgent queue and the bulk queue of each link, in bytes.
     pub(crate) queue_limits: (usize, usize),
+    /// The interval of the heartbeats, which renew the lease.
+    pub(crate) heartbeat: Duration,
 }
 
 /// How a dialer gets its first link.
@@ -130,7 +134,8 @@ impl Connector {
     /// Turns a connection into the sending side of a link.
     pub(super) fn outbox(&self, io: Channel, answers: Reader) -> Arc<Outbox> {
         let (urgent_bytes_max, bulk_bytes_max) = self.queue_limits;
-        Arc::new(Outbox::new(io, answers, Queues::new(urgent_bytes_max, bulk_bytes_max)))
+        let queues = Queues::new(urgent_bytes_max, bulk_bytes_max);
+        Arc::new(Outbox::new(io, answers, queues, self.heartbeat / DELAYS_PER_HEARTBEAT))
     }
 
     /// Connects to `address` and introduces this node. Without a `callee`, any node may answer.
@@ -221,7 +226,7 @@ fn to_welcome(answer: Bytes) -> Result<Welcome, DialError> {
     match v1::Answer::decode(answer).map_err(DialError::invalid)?.kind {
         Some(Kind::Welcome(welcome)) => wire::decode_welcome(&welcome).map_err(DialError::invalid),
         Some(Kind::Refused(refused)) => Err(DialError::Refused(shorten(&refused.reason))),
-        None => Err(DialError::invalid("empty answer")),
+        Some(Kind::Pings(_)) | None => Err(DialError::invalid("empty answer")),
     }
 }
 

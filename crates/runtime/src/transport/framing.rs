@@ -1,4 +1,6 @@
 //! Frames on a connection. Each frame starts with its length: four bytes in network order.
+//!
+//! A large frame may be sent in *slices*, so that other frames can overtake it.
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use prost::Message;
@@ -14,6 +16,9 @@ use tokio::io::{AsyncRead, AsyncReadExt as _};
 pub(crate) const PREFACE: [u8; 8] = *b"\x9dRNDL/1\n";
 
 const LENGTH: usize = size_of::<u32>();
+/// The bit of a length that marks a slice, and the one that marks the last slice of a frame.
+const SLICE: u32 = 1 << 31;
+const LAST_SLICE: u32 = 1 << 30;
 /// The minimum size of the read buffer, in bytes.
 const READ_BYTES: usize = 8 << 10;
 /// The buffer for a larger frame grows as its data arrives, because the length may be a lie.
@@ -31,6 +36,12 @@ pub(crate) fn length(len: usize) -> [u8; LENGTH] {
     u32::try_from(len).expect("frames are much smaller than 4 GiB").to_be_bytes()
 }
 
+/// Returns the bytes that precede a slice.
+pub(super) fn slice_length(len: usize, is_last: bool) -> [u8; LENGTH] {
+    let marks = if is_last { SLICE | LAST_SLICE } else { SLICE };
+    (u32::from_be_bytes(length(len)) | marks).to_be_bytes()
+}
+
 pub(crate) fn framed(message: &impl Message) -> Bytes {
     let len = message.encoded_len();
     let mut frame = BytesMut::with_capacity(LENGTH + len);
@@ -43,6 +54,8 @@ pub(crate) fn framed(message: &impl Message) -> Bytes {
 #[derive(Default)]
 pub(crate) struct Reader {
     buffer: BytesMut,
+    /// The slices of an incomplete frame.
+    slices: BytesMut,
 }
 
 impl Reader {
@@ -56,9 +69,10 @@ impl Reader {
         loop {
             let missing = self.missing(bytes_max)?;
             if missing == 0 {
-                let length = self.buffer.get_u32() as usize;
-                return Poll::Ready(Ok(Some(self.buffer.split_to(length).freeze())));
+                let Some(frame) = self.take() else { continue };
+                return Poll::Ready(Ok(Some(frame)));
             }
+
             let trusted = missing.min(TRUSTED_BYTES.max(self.buffer.len()));
             self.buffer.reserve(trusted.max(READ_BYTES));
             match ready!(pin!(io.read_buf(&mut self.buffer)).poll(cx)) {
@@ -78,15 +92,34 @@ impl Reader {
         poll_fn(|cx| self.poll_frame(io, bytes_max, cx)).await
     }
 
-    /// Returns how many bytes of the first frame are missing.
+    /// Returns how many bytes of the first frame or slice are missing.
     fn missing(&self, bytes_max: usize) -> Result<usize, FrameError> {
-        let Some(length) = self.buffer.first_chunk() else { return Ok(LENGTH) };
-        let length = u32::from_be_bytes(*length) as usize;
-        if length > bytes_max {
-            return Err(FrameError::TooLarge(length));
+        let Some(header) = self.buffer.first_chunk() else { return Ok(LENGTH) };
+        let header = u32::from_be_bytes(*header);
+        let length = length_in(header);
+
+        let whole = if header & SLICE == 0 { length } else { self.slices.len() + length };
+        if whole > bytes_max {
+            return Err(FrameError::TooLarge(whole));
         }
         Ok((LENGTH + length).saturating_sub(self.buffer.len()))
     }
+
+    /// Removes the first frame or slice from the buffer. Returns the frame if it is complete.
+    fn take(&mut self) -> Option<Bytes> {
+        let header = self.buffer.get_u32();
+        let content = self.buffer.split_to(length_in(header));
+        if header & SLICE == 0 {
+            return Some(content.freeze());
+        }
+
+        self.slices.extend_from_slice(&content);
+        (header & LAST_SLICE != 0).then(|| std::mem::take(&mut self.slices).freeze())
+    }
+}
+
+fn length_in(header: u32) -> usize {
+    (if header & SLICE == 0 { header } else { header & !(SLICE | LAST_SLICE) }) as usize
 }
 
 #[cfg(test)]
@@ -114,6 +147,14 @@ mod tests {
         let (some, end) = frames(&bytes[..9], 9).await;
         assert_eq!(some, [&b"ab"[..]]);
         assert_eq!(end, Err(FrameError::Broken(io::ErrorKind::UnexpectedEof)));
+    }
+
+    #[tokio::test]
+    async fn frames_overtake_slices() {
+        let (first, last) = (slice_length(2, false), slice_length(3, true));
+        let bytes = [&first[..], b"ab", &length(1), b"!", &last, b"cde"].concat();
+        assert_eq!(frames(&bytes, 5).await, (vec!["!".into(), "abcde".into()], Ok(())));
+        assert_eq!(frames(&bytes, 4).await, (vec!["!".into()], Err(FrameError::TooLarge(5))));
     }
 
     #[tokio::test]

@@ -2,14 +2,14 @@
 
 use super::{
     channel::Channel,
-    framing::{FrameError, Reader, framed, length},
+    framing::{FrameError, Reader, framed},
 };
 use crate::{
     bounded_queue::DriverWaker,
     ready_flag::ReadyFlag,
     wire::{FRAME_BYTES_MAX, v1},
 };
-use bytes::Bytes;
+use bytes::{Buf as _, Bytes};
 use futures_util::task::AtomicWaker;
 use roundelay_core::NodeId;
 use std::{
@@ -21,7 +21,7 @@ use std::{
     },
     task::{Context, Poll, ready},
 };
-use tokio::io::AsyncWrite as _;
+use tokio::io::AsyncWrite;
 
 static LINKS: AtomicU64 = AtomicU64::new(1);
 
@@ -33,6 +33,7 @@ pub(crate) struct Inbound {
     /// `None` once the link has ended.
     io: Option<Channel>,
     frames: Reader,
+    pings: Pings,
     pub(crate) closer: Arc<Closer>,
 }
 
@@ -63,7 +64,7 @@ impl Inbound {
     /// Creates a link on which `peer` sends. `frames` may contain data that arrived after its introduction.
     pub(crate) fn new(peer: NodeId, io: Channel, frames: Reader) -> Self {
         let link = LINKS.fetch_add(1, Ordering::Relaxed);
-        Self { peer, link, io: Some(io), frames, closer: Arc::default() }
+        Self { peer, link, io: Some(io), frames, pings: Pings::default(), closer: Arc::default() }
     }
 
     /// Returns what has arrived, or `None` if the link has ended.
@@ -75,7 +76,7 @@ impl Inbound {
             io.end_with(refused(reason.clone()));
         }
         let Some(io) = &mut self.io else { return Poll::Ready(None) };
-        let frame = ready!(poll_frame(&mut self.frames, io, cx));
+        let frame = ready!(poll_frame(&mut self.frames, &mut self.pings, io, cx));
         match frame {
             Ok(Some(_)) => {}
             Ok(None) | Err(FrameError::Broken(_)) => self.io = None,
@@ -121,26 +122,59 @@ impl Inbounds {
     }
 }
 
-/// Returns the next frame that is not empty. An empty frame is a ping, and is answered at once.
+/// Returns the next frame that is not empty. An empty frame is a ping, and is answered.
 fn poll_frame(
     frames: &mut Reader,
+    pings: &mut Pings,
     io: &mut Channel,
     cx: &mut Context<'_>,
 ) -> Poll<Result<Option<Bytes>, FrameError>> {
     let io = io.stream();
-    loop {
-        match ready!(frames.poll_frame(io, FRAME_BYTES_MAX, cx)) {
-            Ok(Some(frame)) if frame.is_empty() => {}
-            other => return Poll::Ready(other),
+    let frame = loop {
+        match frames.poll_frame(io, FRAME_BYTES_MAX, cx) {
+            Poll::Ready(Ok(Some(frame))) if frame.is_empty() => pings.read += 1,
+            other => break other,
         }
-        let answer = length(0);
-        // While the peer has not read the earlier answers, this one is dropped.
-        let Poll::Ready(written) = Pin::new(&mut *io).poll_write(cx, &answer) else { continue };
-        if written.map_err(|error| FrameError::Broken(error.kind()))? < answer.len() {
-            return Poll::Ready(Err(FrameError::Broken(io::ErrorKind::WriteZero)));
+    };
+
+    // A blocked answer wakes the driver later. After an error, the remaining frames are still read.
+    let _ = pings.poll_answer(Pin::new(io), cx);
+    frame
+}
+
+/// The pings of a peer. One answer covers all that were read before it.
+#[derive(Default)]
+struct Pings {
+    read: u64,
+    answered: u64,
+    /// The unwritten rest of the last answer, until that is flushed.
+    answer: Option<Bytes>,
+}
+
+impl Pings {
+    fn poll_answer(
+        &mut self,
+        mut io: Pin<&mut impl AsyncWrite>,
+        cx: &mut Context<'_>,
+    ) -> Poll<io::Result<()>> {
+        loop {
+            match &mut self.answer {
+                None if self.answered == self.read => return Poll::Ready(Ok(())),
+                None => {
+                    self.answered = self.read;
+                    let kind = Some(v1::answer::Kind::Pings(self.read));
+                    self.answer = Some(framed(&v1::Answer { kind }));
+                }
+                Some(rest) if rest.is_empty() => {
+                    ready!(io.as_mut().poll_flush(cx))?;
+                    self.answer = None;
+                }
+                Some(rest) => match ready!(io.as_mut().poll_write(cx, rest))? {
+                    0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                    written => rest.advance(written),
+                },
+            }
         }
-        // If the flush is incomplete, the rest leaves with the next answer.
-        let _ = Pin::new(&mut *io).poll_flush(cx);
     }
 }
 
@@ -153,7 +187,10 @@ pub(crate) fn refused(reason: String) -> Bytes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{testing::until, transport::tests::socket_pair};
+    use crate::{
+        testing::until,
+        transport::{framing::length, tests::socket_pair},
+    };
     use std::{sync::atomic::AtomicBool, task::Wake, time::Duration};
     use tokio::{io::AsyncWriteExt as _, time::sleep};
 

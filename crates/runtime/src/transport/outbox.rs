@@ -3,33 +3,36 @@
 
 use super::{
     channel::Channel,
-    framing::{FrameError, Reader, length},
-    queue::{Class, Queues},
+    framing::{FrameError, Reader},
+    pacer::Pacer,
+    queue::Queues,
+    sending::Sending,
 };
 use crate::{
     sync::lock,
     wire::v1::{Answer, Refused, answer::Kind},
 };
-use bytes::{Buf as _, Bytes};
+use bytes::Bytes;
 use prost::Message as _;
+use roundelay_core::{
+    Time,
+    link::{Lane, Subject},
+};
 use std::{
-    collections::VecDeque,
     future::poll_fn,
-    io::{self, IoSlice},
+    io,
     pin::Pin,
     sync::Mutex,
     task::{Context, Poll, Waker, ready},
-    time::Duration,
+    time::{Duration, Instant},
 };
-use tokio::{io::AsyncWrite, time::sleep};
+use tokio::{io::AsyncWrite as _, time::sleep};
 
 /// The maximum size of an answer, in bytes.
 pub(crate) const ANSWER_BYTES_MAX: usize = 4 << 10;
-/// How often the peer is pinged, and how long it may take to answer. A router may keep a connection
-/// open although the peer is gone.
+/// How often the peer is pinged, and how long it may then stay silent. A router may keep a connection open although
+/// the peer is gone. Bulk data contains further pings, so a link that makes progress is never silent.
 const PING: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(5));
-/// The maximum number of buffers in one write.
-const SLICES: usize = 8;
 
 /// The queues and the connection of a link.
 pub(crate) struct Outbox {
@@ -39,6 +42,8 @@ pub(crate) struct Outbox {
 struct State {
     queues: Queues,
     sending: Sending,
+    pacer: Pacer,
+    created: Instant,
     /// `None` once the link has ended.
     connection: Option<Connection>,
     /// Whether the link ends once the queues are empty.
@@ -55,7 +60,7 @@ struct Connection {
     write_error: Option<io::ErrorKind>,
     /// Whether anything was sent since the last ping.
     used: bool,
-    /// Whether the peer has answered the last ping.
+    /// Whether the peer has answered any ping since the last one was due.
     answered: bool,
 }
 
@@ -70,25 +75,44 @@ pub(crate) enum Ended {
 }
 
 impl Outbox {
-    /// Creates the sending side of a link. The peer has already sent its welcome.
-    pub(crate) fn new(io: Channel, answers: Reader, queues: Queues) -> Self {
+    /// Creates the sending side of a link. The peer has already sent its welcome. Bulk data may delay urgent
+    /// messages by `delay_max`.
+    pub(crate) fn new(io: Channel, answers: Reader, queues: Queues, delay_max: Duration) -> Self {
         let connection =
             Connection { io, answers, task: None, write_error: None, used: false, answered: true };
-        let (connection, sending) = (Some(connection), Sending::default());
-        Self { state: Mutex::new(State { queues, sending, connection, closed: false }) }
+        let state = State {
+            queues,
+            sending: Sending::default(),
+            pacer: Pacer::new(delay_max),
+            created: Instant::now(),
+            connection: Some(connection),
+            closed: false,
+        };
+        Self { state: Mutex::new(state) }
+    }
+
+    /// Returns whether to send a message: false if it repeats data that is still underway. An admitted message
+    /// has to be part of the next [`Self::put`].
+    pub(crate) fn admits(&self, lane: Lane, subject: Subject) -> bool {
+        let mut state = lock(&self.state);
+        let now = state.now();
+        state.queues.admits(lane, subject, now)
     }
 
     /// Sends or queues chunks. Returns how many were dropped, because the link is closed or full.
-    pub(crate) fn put(&self, chunks: impl Iterator<Item = (Class, Bytes)>) -> u64 {
+    pub(crate) fn put(&self, chunks: impl Iterator<Item = (Lane, Bytes)>) -> u64 {
         let mut state = lock(&self.state);
         if let Some(connection) = &mut state.connection {
             connection.used = true;
         }
         let mut dropped = 0;
-        for (class, chunk) in chunks {
-            let taken = !state.closed && state.queues.push(class, chunk);
+        for (lane, chunk) in chunks {
+            let taken = !state.closed && state.queues.push(lane, chunk);
             dropped += u64::from(!taken);
         }
+        let now = state.now();
+        state.queues.end_batch(now);
+
         state.send_now();
         dropped
     }
@@ -96,7 +120,7 @@ impl Outbox {
     /// Returns the size of all queued data, in bytes, including the overhead of each chunk.
     pub(crate) fn waiting_bytes(&self) -> usize {
         let state = lock(&self.state);
-        state.queues.bytes() + state.sending.chunks.iter().map(Bytes::len).sum::<usize>()
+        state.queues.bytes() + state.sending.bytes()
     }
 
     /// Ends the link once the queues are empty.
@@ -111,7 +135,7 @@ impl Outbox {
         let mut state = lock(&self.state);
         let Some(connection) = state.connection.as_mut().filter(|it| it.used) else { return };
         (connection.used, connection.answered) = (false, false);
-        state.sending.needs_ping = true;
+        state.pacer.probe();
         state.send_now();
     }
 
@@ -147,17 +171,27 @@ impl Outbox {
 
     fn poll_ended(&self, cx: &mut Context<'_>) -> Poll<Ended> {
         let mut state = lock(&self.state);
-        if let Err(kind) = state.send(cx) {
+        let now = state.now();
+        let State { connection, pacer, .. } = &mut *state;
+        let Some(connection) = connection else { return Poll::Ready(Ended::Cleanly) };
+        connection.task = Some(cx.waker().clone());
+
+        // The answers come first, because they open the window.
+        let ended = connection.poll_ended(pacer, now, cx);
+        if ended.is_pending()
+            && let Err(kind) = state.send(cx)
+        {
             return Poll::Ready(Ended::Broken(kind));
         }
-        let Some(connection) = &mut state.connection else { return Poll::Ready(Ended::Cleanly) };
-        let ended = connection.poll_ended(cx);
-        connection.task = Some(cx.waker().clone());
         ended
     }
 }
 
 impl State {
+    fn now(&self) -> Time {
+        Time::ZERO + self.created.elapsed()
+    }
+
     /// Sends as much as the connection accepts now, without waking the task of the link. The task is woken when
     /// the connection accepts more.
     fn send_now(&mut self) {
@@ -173,13 +207,16 @@ impl State {
     }
 
     fn send(&mut self, cx: &mut Context<'_>) -> Result<(), io::ErrorKind> {
+        let now = self.now();
         let Some(connection) = &mut self.connection else { return Ok(()) };
         if let Some(kind) = connection.write_error {
             return Err(kind);
         }
         let mut io = Pin::new(connection.io.stream());
         let sent = loop {
-            if !self.sending.fill(&mut self.queues) {
+            // A link that closes has no time to wait for answers.
+            let may_send_bulk = self.closed || self.pacer.is_open();
+            if !self.sending.fill(&mut self.queues, &mut self.pacer, may_send_bulk, now) {
                 // With TLS, written data may still be in a buffer.
                 break if self.closed { io.poll_shutdown(cx) } else { io.poll_flush(cx) };
             }
@@ -196,85 +233,28 @@ impl State {
 }
 
 impl Connection {
-    fn poll_ended(&mut self, cx: &mut Context<'_>) -> Poll<Ended> {
+    fn poll_ended(&mut self, pacer: &mut Pacer, now: Time, cx: &mut Context<'_>) -> Poll<Ended> {
         loop {
             let answer = ready!(self.answers.poll_frame(self.io.stream(), ANSWER_BYTES_MAX, cx));
             self.answered = true;
+
+            let is_empty = matches!(&answer, Ok(Some(answer)) if answer.is_empty());
             match answer.map(|answer| answer.map(Answer::decode)) {
                 Ok(None) => return Poll::Ready(Ended::Cleanly),
                 Ok(Some(Ok(Answer { kind: Some(Kind::Refused(Refused { reason })) }))) => {
                     return Poll::Ready(Ended::WithReason(reason));
                 }
-                // The reply to a ping, or an answer that only a newer version understands.
+                Ok(Some(Ok(Answer { kind: Some(Kind::Pings(count)) }))) => {
+                    pacer.on_count(count, now);
+                }
+                Ok(Some(Ok(_))) if is_empty => pacer.on_empty_answer(),
+                // Only a newer version understands this answer.
                 Ok(Some(Ok(_))) => {}
                 Ok(Some(Err(_))) | Err(FrameError::TooLarge(_)) => {
                     return Poll::Ready(Ended::Broken(io::ErrorKind::InvalidData));
                 }
                 Err(FrameError::Broken(kind)) => return Poll::Ready(Ended::Broken(kind)),
             }
-        }
-    }
-}
-
-/// The frame that is being sent.
-#[derive(Default)]
-struct Sending {
-    length: [u8; 4],
-    /// How many bytes of the length are still to be sent.
-    length_left: usize,
-    chunks: VecDeque<Bytes>,
-    needs_ping: bool,
-}
-
-impl Sending {
-    fn is_done(&self) -> bool {
-        self.length_left == 0 && self.chunks.is_empty()
-    }
-
-    /// Begins the next frame if this one is complete. Returns whether there is anything to send.
-    fn fill(&mut self, queues: &mut Queues) -> bool {
-        if self.is_done() {
-            let len = queues.fill(&mut self.chunks);
-            if len > 0 || std::mem::take(&mut self.needs_ping) {
-                self.length = length(len);
-                self.length_left = self.length.len();
-            }
-        }
-        !self.is_done()
-    }
-
-    fn poll_write(
-        &mut self,
-        mut io: Pin<&mut impl AsyncWrite>,
-        cx: &mut Context<'_>,
-    ) -> Poll<io::Result<()>> {
-        while !self.is_done() {
-            let mut slices = [IoSlice::new(&[]); SLICES];
-            slices[0] = IoSlice::new(&self.length[self.length.len() - self.length_left..]);
-            for (slice, chunk) in slices[1..].iter_mut().zip(&self.chunks) {
-                *slice = IoSlice::new(chunk);
-            }
-            let slices = &slices[..SLICES.min(1 + self.chunks.len())];
-            match ready!(io.as_mut().poll_write_vectored(cx, slices))? {
-                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
-                written => self.advance(written),
-            }
-        }
-        Poll::Ready(Ok(()))
-    }
-
-    fn advance(&mut self, mut written: usize) {
-        let of_length = written.min(self.length_left);
-        self.length_left -= of_length;
-        written -= of_length;
-        while let Some(chunk) = self.chunks.front_mut()
-            && written >= chunk.len()
-        {
-            written -= chunk.len();
-            self.chunks.pop_front();
-        }
-        if let Some(chunk) = self.chunks.front_mut() {
-            chunk.advance(written);
         }
     }
 }

@@ -29,6 +29,10 @@ pub(crate) enum Encoded {
 }
 
 impl Encoded {
+    pub(crate) fn bytes(&self) -> usize {
+        self.ranges().iter().map(Range::len).sum()
+    }
+
     pub(crate) fn ranges(&self) -> &[Range<usize>] {
         match self {
             Self::Whole(range) => std::slice::from_ref(range),

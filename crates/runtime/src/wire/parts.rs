@@ -8,7 +8,7 @@ use super::{
 use bytes::{Bytes, BytesMut};
 use std::ops::Range;
 
-/// The maximum size of a part, in bytes. Urgent messages may have to wait for one.
+/// The maximum size of a part, in bytes.
 const PART_BYTES: usize = 60 << 10;
 /// The maximum number of parts, for 64 MiB.
 const PARTS_MAX: u32 = ((64 << 20) / PART_BYTES as u32) + 1;

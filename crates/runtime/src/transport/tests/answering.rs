@@ -49,6 +49,8 @@ async fn join_connection_becomes_a_link() {
     let _node = local("node").gossip(gossip).spawn().await.unwrap();
     let (Caller { mut io, mut answers }, hello) = accept(&listener, true).await;
     assert!(hello.callee.is_empty() && hello.stays);
+    let ping = soon("a ping", answers.frame(&mut io, FRAME_BYTES_MAX)).await.unwrap();
+    assert_eq!(ping.unwrap(), "");
     let frame = soon("a message", answers.frame(&mut io, FRAME_BYTES_MAX)).await.unwrap();
     assert!(!v1::Frame::decode(frame.unwrap()).unwrap().messages.is_empty());
 }
