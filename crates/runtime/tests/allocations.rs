@@ -37,7 +37,7 @@ const TIMEOUT: Duration = Duration::from_mins(1);
 const PAYLOAD: Bytes = Bytes::from_static(&[7; 64]);
 
 /// Allocations per ordered message, for all three nodes. Measured: 0.12. The rest is per batch: frames, clocks,
-/// and 4 KiB for every 40 payloads.
+/// and a block for the small payloads.
 const ORDER_MAX: f64 = 0.3;
 /// Allocations per grant of a contended lock. Measured: 6.0. The sender and the receiver of the token copy its
 /// two lists, and the request and the release need a channel each.
@@ -214,6 +214,36 @@ fn rumor_allocates_little() {
             })
         });
         first.await.unwrap()
+    });
+}
+
+/// Messages that arrive one at a time must not keep the buffers that they were read into.
+#[test]
+fn stored_payloads_take_their_own_size() {
+    const COUNT: usize = 300;
+    /// The memory per message for its entry in a store, and a part of the buffers of the links.
+    const ENTRY: usize = 1_000;
+    run_alone(async {
+        for size in [100, 600, 1_100, 3_000, 9_000, 33_000, 70_000] {
+            let nodes = group_of_three().await;
+            let mut rumors = nodes[2].subscribe_all();
+            let payload = Bytes::from(vec![7; size]);
+            let before = live_bytes();
+
+            for _ in 0..COUNT {
+                nodes[0].publish(Topic::default(), payload.clone()).await.unwrap();
+                rumors.next().await.unwrap().unwrap();
+                nodes[0].multicast().send(payload.clone()).await.unwrap();
+            }
+
+            // Two nodes store each rumor and each ordered message. The sender shares its payload.
+            let each = live_bytes().saturating_sub(before) / (4 * COUNT);
+            println!("a payload of {size} bytes takes {each}");
+            assert!(each < size + size / 8 + ENTRY, "a payload of {size} bytes takes {each}");
+            for node in nodes {
+                node.leave().await;
+            }
+        }
     });
 }
 

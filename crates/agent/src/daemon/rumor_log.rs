@@ -215,7 +215,9 @@ impl Stored {
             self.bytes -= entry.bytes();
             if self.topic_bytes[&entry.topic] <= QUIET_BYTES {
                 self.reserve_bytes += entry.bytes();
-                self.reserve.push_back((self.first, entry));
+                // A small payload shares its memory with its neighbors, which may be dropped now.
+                let payload = Bytes::copy_from_slice(&entry.payload);
+                self.reserve.push_back((self.first, Entry { payload, ..entry }));
             } else {
                 self.discard(&entry);
             }

@@ -1,22 +1,17 @@
-//! Avoids allocations while messages are decoded.
+//! Copies payloads out of their frames, with few allocations. A payload that referred to its frame would keep the
+//! whole read buffer in memory for as long as it is stored.
 
 use super::fields::{Checked, WireError, to_lock_name};
 use bytes::{Bytes, BytesMut};
 use roundelay_core::{gossip::Topic, tokenring::LockName};
 
-/// Payloads with fewer bytes are copied out of their frame.
-const COPIED_BELOW: usize = 1024;
-
-/// The size of the buffer for copied payloads, in bytes. A single payload may keep all of it in memory.
-const PACK_BYTES: usize = 4096;
-
-/// A buffer for small payloads, and the last names of a lock and a topic.
-///
-/// A payload refers to its frame, and keeps all of it in memory. This is why small payloads are copied. The
-/// shared buffer avoids an allocation for each of them.
+/// Buffers for small payloads, and the last names of a lock and a topic.
 #[derive(Debug, Default)]
 pub(crate) struct DecodeCache {
-    packed: BytesMut,
+    /// Ordered messages are dropped in the order of their arrival, so many can share a block.
+    ordered: Block<{ 8 << 10 }>,
+    /// A rumor may be kept much longer than its neighbors.
+    rumors: Block<{ 1 << 10 }>,
     /// The next message probably refers to the same lock.
     lock: Option<LockName>,
     topic: Topic,
@@ -42,20 +37,38 @@ impl DecodeCache {
         Ok(self.topic.clone())
     }
 
-    /// Returns a payload of the generated decoder, or a copy if it is small.
-    pub(super) fn payload(&mut self, payload: &Bytes) -> Bytes {
-        self.pack(payload, payload)
+    /// Returns the payload of an ordered message that has `fragments`. It is a slice of `entry`.
+    pub(super) fn fragment(&mut self, entry: &Bytes, payload: &[u8], fragments: u32) -> Bytes {
+        // The core copies fragments when it joins them.
+        if fragments > 1 { entry.slice_ref(payload) } else { self.ordered(payload) }
     }
 
-    /// Returns a payload that is a slice of `whole`, or a copy if it is small.
-    pub(super) fn pack(&mut self, whole: &Bytes, payload: &[u8]) -> Bytes {
-        if payload.len() >= COPIED_BELOW {
-            return whole.slice_ref(payload);
+    pub(super) fn ordered(&mut self, payload: &[u8]) -> Bytes {
+        self.ordered.copy(payload)
+    }
+
+    pub(super) fn rumor(&mut self, payload: &[u8]) -> Bytes {
+        self.rumors.copy(payload)
+    }
+}
+
+/// The unused rest of a buffer that small payloads share. A single payload may keep all of it in memory.
+#[derive(Debug, Default)]
+struct Block<const BYTES: usize>(BytesMut);
+
+impl<const BYTES: usize> Block<BYTES> {
+    /// Larger payloads get their own memory, so at most an eighth of a block stays unused.
+    const SHARED_BELOW: usize = BYTES / 8;
+
+    fn copy(&mut self, payload: &[u8]) -> Bytes {
+        if payload.len() >= Self::SHARED_BELOW {
+            return Bytes::copy_from_slice(payload);
         }
-        if self.packed.capacity() < payload.len() {
-            self.packed = BytesMut::with_capacity(PACK_BYTES);
+
+        if self.0.capacity() < payload.len() {
+            self.0 = BytesMut::with_capacity(BYTES);
         }
-        self.packed.extend_from_slice(payload);
-        self.packed.split().freeze()
+        self.0.extend_from_slice(payload);
+        self.0.split().freeze()
     }
 }

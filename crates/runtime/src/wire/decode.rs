@@ -224,7 +224,8 @@ fn to_order(message: v1::Order, cache: &mut DecodeCache) -> IfKnown<multicast::M
     let body = match body {
         Body::Data(v1::Data { sequence, time, index, count, payload, collects }) => {
             check(index < count, "fragment")?;
-            Core::Data { sequence, time, index, count, payload: cache.payload(&payload), collects }
+            let payload = cache.fragment(&payload, &payload, count);
+            Core::Data { sequence, time, index, count, payload, collects }
         }
         Body::Clock(v1::Clock { time, after, received, heeds }) => {
             Core::Clock { time, after, received: to_vector(received)?, heeds }
@@ -240,7 +241,8 @@ fn to_order(message: v1::Order, cache: &mut DecodeCache) -> IfKnown<multicast::M
         Body::Fetched(v1::Fetched { sender, data }) => {
             let v1::Data { sequence, time, index, count, payload, .. } = required(data, "message")?;
             check(index < count, "fragment")?;
-            let (sender, payload) = (to_position(sender)?, cache.payload(&payload));
+            let (sender, payload) =
+                (to_position(sender)?, cache.fragment(&payload, &payload, count));
             Core::Fetched { sender, sequence, time, index, count, payload }
         }
         Body::Learn(from) => Core::Learn { from },
@@ -264,7 +266,7 @@ fn to_catch_up_chunk(chunk: v1::Lesson, cache: &mut DecodeCache) -> Checked<mult
 
 fn to_delivery(delivery: v1::Delivery, cache: &mut DecodeCache) -> multicast::Delivery {
     let v1::Delivery { position, time, sender, incarnation, sequence, payload } = delivery;
-    let (sender, payload) = (NodeId::from_raw(sender), cache.payload(&payload));
+    let (sender, payload) = (NodeId::from_raw(sender), cache.ordered(&payload));
     multicast::Delivery { position, time, sender, incarnation, sequence, payload }
 }
 
@@ -344,11 +346,11 @@ fn to_rumor(rumor: v1::Rumor, cache: &mut DecodeCache) -> IfKnown<gossip::Rumor>
             Core::Record { name }
         }
         Content::User(payload) => {
-            Core::User { topic: cache.topic(&rumor.topic)?, payload: cache.payload(&payload) }
+            Core::User { topic: cache.topic(&rumor.topic)?, payload: cache.rumor(&payload) }
         }
         Content::Piece(v1::Piece { index, count, payload }) => {
             check(index < count, "fragment")?;
-            let payload = cache.payload(&payload);
+            // The core copies the chunks when it joins them.
             Core::Piece { index, count, topic: cache.topic(&rumor.topic)?, payload }
         }
     };
@@ -362,7 +364,9 @@ fn to_rumors(rumors: v1::Rumors, cache: &mut DecodeCache) -> Checked<gossip::Mes
     check(lengths_match && !user.is_empty(), "list of rumors")?;
     check(first.checked_add(user.len() as u64).is_some(), "sequence")?;
     let topics = topics.iter().map(String::as_str).chain(iter::repeat(""));
-    let rumor = |((hops, topic), payload)| Ok((hops, cache.topic(topic)?, cache.payload(payload)));
+    let rumor = |((hops, topic), payload): (_, &Bytes)| {
+        Ok((hops, cache.topic(topic)?, cache.rumor(payload)))
+    };
     let said = hops.into_iter().zip(topics).zip(&user).map(rumor).collect::<Checked<_>>()?;
     Ok(gossip::Message::Rumors { origin: to_origin(origin)?, first, said })
 }

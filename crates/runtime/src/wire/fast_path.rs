@@ -98,8 +98,8 @@ pub(super) fn decode(whole: &Bytes, cache: &mut DecodeCache) -> Option<Message> 
             let mut fields = Fields { rest: body };
             let (kind, body) = fields.bytes()?;
             let message = match kind {
-                GOSSIP_RUMOR => gossip::Message::Rumor(rumor(body, whole, cache)?),
-                GOSSIP_DELEGATED => delegated(body, whole, cache)?,
+                GOSSIP_RUMOR => gossip::Message::Rumor(rumor(body, cache)?),
+                GOSSIP_DELEGATED => delegated(body, cache)?,
                 _ => return None,
             };
             fields.rest.is_empty().then_some(Message::Gossip(message))
@@ -125,7 +125,7 @@ fn data(bytes: &[u8], whole: &Bytes, cache: &mut DecodeCache) -> Option<multicas
     let collects = fields.flag(6)?;
     let fits = fields.rest.is_empty() && index < count;
     fits.then(|| {
-        let payload = cache.pack(whole, payload);
+        let payload = cache.fragment(whole, payload, count);
         multicast::Body::Data { sequence, time, index, count, payload, collects }
     })
 }
@@ -175,14 +175,14 @@ fn request(bytes: &[u8], cache: &mut DecodeCache) -> Option<tokenring::Body> {
     Some(tokenring::Body::Request { lock, requester, number, hops })
 }
 
-fn rumor(bytes: &[u8], whole: &Bytes, cache: &mut DecodeCache) -> Option<gossip::Rumor> {
+fn rumor(bytes: &[u8], cache: &mut DecodeCache) -> Option<gossip::Rumor> {
     let mut fields = Fields { rest: bytes };
     let (1, from) = fields.bytes()? else { return None };
     let (sequence, hops) = (fields.number(2)?, fields.number(3)?);
     // Without a payload, the rumor has another kind of content.
     let (5, payload) = fields.bytes()? else { return None };
     let topic = cache.topic(std::str::from_utf8(fields.last(6)?).ok()?).ok()?;
-    let payload = cache.pack(whole, payload);
+    let payload = cache.rumor(payload);
     let mut from = Fields { rest: from };
     let node = NodeId::from_raw(from.fixed64(1)?);
     let life = InstanceId(u128::from_be_bytes(from.last(2)?.try_into().ok()?));
@@ -191,10 +191,10 @@ fn rumor(bytes: &[u8], whole: &Bytes, cache: &mut DecodeCache) -> Option<gossip:
     Some(gossip::Rumor { origin, sequence, hops: u32::try_from(hops).ok()?, content })
 }
 
-fn delegated(bytes: &[u8], whole: &Bytes, cache: &mut DecodeCache) -> Option<gossip::Message> {
+fn delegated(bytes: &[u8], cache: &mut DecodeCache) -> Option<gossip::Message> {
     let mut fields = Fields { rest: bytes };
     let level = u8::try_from(fields.number(1)?).ok()?;
-    let rumor = rumor(fields.last(2)?, whole, cache)?;
+    let rumor = rumor(fields.last(2)?, cache)?;
     Some(gossip::Message::Delegated { level, rumor })
 }
 
