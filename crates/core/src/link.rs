@@ -45,6 +45,9 @@ impl Lane {
         match message {
             Message::Order(message) => match message.body {
                 Body::Data { .. } => Self::Order,
+                // An announcement overtakes the data that it announces.
+                Body::Lesson { ref deliveries, .. } if deliveries.is_empty() => Self::Urgent,
+                Body::Loaded { ref bytes, .. } if bytes.is_empty() => Self::Urgent,
                 Body::Fetched { .. } | Body::Lesson { .. } | Body::Loaded { .. } => Self::State,
                 _ => Self::Urgent,
             },
@@ -100,7 +103,7 @@ impl Subject {
             Body::Lesson { ref deliveries, .. } => {
                 Some(Self::new(("chunk", deliveries.first()?.position), 0))
             }
-            Body::Loaded { snapshot, offset, .. } if snapshot != 0 => {
+            Body::Loaded { snapshot, offset, ref bytes, .. } if !bytes.is_empty() => {
                 Some(Self::new(("snapshot", snapshot, offset), 0))
             }
             _ => None,

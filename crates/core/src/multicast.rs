@@ -9,7 +9,7 @@
 //!
 //! | handlers | parts that they use |
 //! | --- | --- |
-//! | `member.rs`: within a view | `queue`, `stream`, `receipts`, `acks`, `window`, `resend`, `slow` |
+//! | `member.rs`: within a view | `queue`, `stream`, `receipts`, `acks`, `window`, `resend`, `slow`, `transfers` |
 //! | `views.rs`: from view to view | `gather`, `cut` |
 //! | `joining.rs`: catch-up | `catch_up`, `snapshot`, `history` |
 //! | `order.rs`, `restart.rs`: across views | `journal`, `replay` |
@@ -36,6 +36,7 @@ mod stream;
 #[cfg(test)]
 pub(crate) mod tests;
 mod timeout;
+mod transfers;
 mod types;
 mod views;
 mod window;

@@ -351,7 +351,9 @@ impl Node {
     /// Returns whether the total order accepts another message. This is the back-pressure on the
     /// application: if it is false, keep the message and ask again after the next input.
     pub fn accepts_sends(&self) -> bool {
+        let is_postponed = |group: &Group| group.change.machine.is_postponed();
         self.order().is_none_or(Multicast::accepts_sends)
+            && !self.group.as_ref().is_some_and(is_postponed)
     }
 
     /// Returns whether gossip accepts another rumor.
@@ -455,7 +457,7 @@ impl Node {
             }
             (Timer::Change(timer), Some(group)) => group.change.handle(Input::Timer(timer), cx),
             (Timer::Lock(timer), Some(group)) => group.drive_lock(Input::Timer(timer), cx),
-            (Timer::Order(timer), Some(group)) => group.drive_order(Input::Timer(timer), cx),
+            (Timer::Order(timer), Some(group)) => group.on_order_timer(timer, cx),
             (Timer::Jobs(timer), Some(group)) => group.jobs.handle(Input::Timer(timer), cx),
         }
     }

@@ -2,9 +2,11 @@
 //!
 //! The network guarantees neither order nor delivery: the protocols have to provide that.
 
+mod bandwidth;
 mod rules;
 
 use crate::{dice::Dice, fault::Tally};
+pub use bandwidth::Bandwidth;
 use core::time::Duration;
 use roundelay_core::id::NodeId;
 pub(crate) use rules::{Bursts, Cut, Jam, Packet, Partition, Path, Rule, Shape, Slowness, Verdict};

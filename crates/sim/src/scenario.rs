@@ -11,6 +11,7 @@ mod shape;
 mod versions;
 mod workload;
 
+pub use crate::network::Bandwidth;
 pub(crate) use fault_plan::{Blackout, Pause, PowerCut, Split};
 pub use fault_plan::{FaultPlan, Outage};
 pub(crate) use part::Kind;

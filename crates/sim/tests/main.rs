@@ -9,6 +9,7 @@
 #![allow(clippy::print_stdout, reason = "some tests report counts")]
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
+mod bandwidth;
 mod golden;
 mod gossip;
 mod model;

@@ -29,8 +29,8 @@ fn crash_loop(seed: u64, versions: Versions) -> Option<Scenario> {
     if !scenario.group_can_start() || scenario.mode == Mode::Circulate {
         return None;
     }
-    let faults = "skew,lateness,loss,duplication,straggling,bursts,blackout,partition,jam,slowness,\
-                  pause,outage,power,force,restore";
+    let faults = "skew,lateness,bandwidth,loss,duplication,straggling,bursts,blackout,partition,jam,\
+                  slowness,pause,outage,power,force,restore";
     scenario = scenario.without(&scenario.find(faults).expect("these are all faults"));
     scenario = scenario.with_versions(versions);
     scenario.fault_time = FAULT_TIME;

@@ -288,6 +288,11 @@ impl ViewChange {
         self.member().iter().flat_map(|it| &it.paces.reported).map(|pace| pace.underway).collect()
     }
 
+    /// Whether a view change waits for slow transfers. New messages would prolong them (V10).
+    pub(crate) fn is_postponed(&self) -> bool {
+        self.member().is_some_and(|member| member.ending.is_postponed)
+    }
+
     /// The current status.
     pub fn status(&self) -> Status {
         let Some(member) = self.member() else { return Status::default() };

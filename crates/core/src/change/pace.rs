@@ -32,6 +32,11 @@ impl Paces {
         select(all(self.reported.len()), |p| self.reported[p].behind)
     }
 
+    /// The members that are receiving messages over a slow link (V10).
+    pub(super) fn loading(&self) -> u64 {
+        select(all(self.reported.len()), |p| self.reported[p].is_loading())
+    }
+
     /// Updates the slow members at a heartbeat. One heartbeat is not enough: if all members are
     /// slow, some accuse the others before these can accuse them in turn.
     pub(super) fn update(&mut self, view: &View, heard: u64) {

@@ -122,6 +122,8 @@ pub(super) struct MemberState {
 pub(super) struct Ending {
     /// Whether the view must end because a member is wedged, or larger fences are needed.
     pub(super) is_due: bool,
+    /// Whether the view must end, but waits for slow transfers (V10).
+    pub(super) is_postponed: bool,
     /// The members that want to leave.
     pub(super) leavers: u64,
     /// The largest view of another branch whose fences this group has to exceed, or 0 (V12).

@@ -37,6 +37,7 @@ impl MemberState {
             return self.check_promises(node, cx);
         }
         let keep = self.keep(node);
+        self.ending.is_postponed = self.awaits_transfers(keep) && self.needs_change(keep);
         if !self.may_start(keep, node, cx) || cx.has(Mutation::NobodyDrives) && self.is_wedged() {
             self.ending.turn = None;
             return;
@@ -65,7 +66,14 @@ impl MemberState {
     fn may_start(&self, keep: u64, node: &Local, cx: &Cx<'_>) -> bool {
         let is_replaced = node.replaced || node.superseded == Some(self.cluster);
         let waits = self.mute && (self.connectivity.beats_due.is_some() || is_replaced);
-        contains(keep, self.me) && !waits && self.decides(keep, cx) && self.needs_change(keep)
+        let is_ready = contains(keep, self.me) && !waits && !self.awaits_transfers(keep);
+        is_ready && self.decides(keep, cx) && self.needs_change(keep)
+    }
+
+    /// Whether the first ballot waits for messages in transit. The members would have to fetch them
+    /// before the next view, and a wedged member cannot renew its lease (H6).
+    fn awaits_transfers(&self, keep: u64) -> bool {
+        self.paxos.largest.round == 0 && self.paces.loading() & keep != 0
     }
 
     /// Whether the view must end. A change removes members that are behind (V4), so joiners wait
@@ -178,9 +186,12 @@ impl MemberState {
 
     pub(super) fn on_pace(&mut self, mut pace: Pace, node: &mut Local, cx: &mut Cx<'_>) {
         pace.behind &= cx.now() < self.catch_up_until;
-        if !self.is_wedged()
-            && replace(&mut self.paces.reported[self.me], pace).behind != pace.behind
-        {
+        if self.is_wedged() {
+            return;
+        }
+
+        let before = replace(&mut self.paces.reported[self.me], pace);
+        if before.behind != pace.behind || before.is_loading() != pace.is_loading() {
             self.send_beats(node, cx);
             self.check_view(node, cx);
         }

@@ -15,6 +15,16 @@ const PATIENCE_IN_VIEW: Duration = Duration::from_secs(3);
 /// How long a node outside a view looks for a donor at least. It may not have reached all members.
 const DONOR_SEARCH: Duration = Duration::from_secs(3);
 
+/// The requested position in an empty chunk that announces a large one. No node requests it, so
+/// earlier versions ignore such a chunk.
+pub(super) const ANNOUNCEMENT: u64 = 0;
+
+/// How long a source keeps its turn after an announcement. It answers each request with another one.
+const PATIENCE_ANNOUNCED: Duration = Duration::from_secs(3);
+
+/// The most timer intervals that a silent source keeps its turn.
+const INTERVALS_MAX: u32 = 16;
+
 /// The progress of catch-up.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct CatchUp {
@@ -34,6 +44,11 @@ pub(super) struct CatchUp {
     pub(super) is_paused: bool,
     /// Whether messages have arrived since the timer was set.
     has_progress: bool,
+    /// The number of timer intervals that a silent source keeps its turn, and how many have passed.
+    intervals: u32,
+    silent_intervals: u32,
+    /// Until this time, a large chunk from the source counts as being on its way.
+    announced_until: Time,
     /// The time of the last request.
     pub(super) since: Time,
     /// The number of this node's view if it has only newcomers, which may all miss a message.
@@ -62,7 +77,7 @@ struct Download {
     failures: usize,
     /// The time of the first request.
     began: Time,
-    /// The time of the last new part.
+    /// The time of the last new part, or of its announcement.
     since: Time,
 }
 
@@ -100,6 +115,9 @@ impl CatchUp {
             snapshot: Snapshot::Unrequested,
             is_paused: false,
             has_progress: false,
+            intervals: 1,
+            silent_intervals: 0,
+            announced_until: Time::ZERO,
             since: now,
             view_of_newcomers: None,
             behind: BTreeMap::new(),
@@ -160,10 +178,32 @@ impl CatchUp {
             }
             return None;
         }
-        if core::mem::take(&mut self.has_progress) || self.is_paused {
+
+        let has_progress = core::mem::take(&mut self.has_progress);
+        let is_silent = !has_progress && !self.is_paused && now >= self.announced_until;
+        self.silent_intervals = if is_silent { self.silent_intervals + 1 } else { 0 };
+        if self.silent_intervals < self.intervals {
             return None;
         }
         self.next_source(position, snapshots, now)
+    }
+
+    /// Stays with the first source that announces a large chunk, so that no other one sends it too.
+    pub(super) fn on_announcement(&mut self, from: NodeId, now: Time) {
+        let Some(turn) = self.sources.iter().position(|source| *source == from) else { return };
+        let is_loading = matches!(self.snapshot, Snapshot::Loading(_));
+        if !is_loading && (turn == self.turn || now >= self.announced_until) {
+            (self.turn, self.announced_until) = (turn, now + PATIENCE_ANNOUNCED);
+        }
+    }
+
+    /// Gives the sources more time if one has answered after its turn. Otherwise no answer would
+    /// ever be expected if the round trip is longer than the timer interval.
+    pub(super) fn on_unexpected(&mut self, from: NodeId, requested: u64, position: u64) {
+        let is_loading = matches!(self.snapshot, Snapshot::Loading(_));
+        if self.source() != Some(from) && !is_loading && requested == position + 1 {
+            self.intervals = INTERVALS_MAX.min(2 * self.intervals);
+        }
     }
 
     /// Whether a chunk answers the last request, and not an earlier one or an earlier instance.
@@ -190,6 +230,7 @@ impl CatchUp {
     /// messages before it and no snapshot can replace them.
     pub(super) fn next_source(&mut self, position: u64, snapshots: bool, now: Time) -> Option<u64> {
         self.turn = (self.turn + 1) % self.sources.len().max(1);
+        (self.silent_intervals, self.announced_until) = (0, Time::ZERO);
         self.failures += 1;
         if self.failures < self.sources.len() {
             return None;
@@ -263,10 +304,14 @@ impl Download {
             self.state.reserve(part.size as usize);
         }
         let at = self.state.len() as u64;
-        if part.offset != at || (part.bytes.is_empty() && at < part.size) {
+        if part.offset != at {
             return Progress::Nothing;
         }
+
         self.since = now;
+        if part.bytes.is_empty() && at < part.size {
+            return Progress::Nothing; // The donor announces the part.
+        }
         self.state.extend_from_slice(&part.bytes);
         if end < part.size {
             return Progress::Partial;

@@ -3,6 +3,7 @@
 use super::{
     resend::{PART_BYTES_MAX, PART_MESSAGES_MAX},
     stream::{Fragment, Limits, Outcome, Stream},
+    transfers::TRANSFER_BYTES,
     types::{Body, Cut, Holder},
 };
 use crate::{id::NodeId, time::Time};
@@ -14,6 +15,9 @@ const ROUNDS_MAX: usize = 2;
 
 /// How many rounds without a useful answer mean that the messages may be lost.
 const SILENT_ROUNDS_MAX: usize = 16;
+
+/// How many timer intervals may pass between two fragments of a large message.
+const FRAGMENT_INTERVALS: u32 = 15;
 
 /// The state of fetching a cut. Fetched messages are kept apart from those received in the view,
 /// because the report of this member must not change (V2).
@@ -125,8 +129,13 @@ impl Gathering {
     }
 
     /// Turns to the next holder if there was no progress since the last time-out.
-    pub(super) fn on_timeout(&mut self) {
-        if core::mem::take(&mut self.has_progress) {
+    pub(super) fn on_timeout(&mut self, repeat: Duration, now: Time) {
+        // Another holder would send the whole message again.
+        let has_begun = |it: &Request| self.streams[it.sender].buffered_bytes() >= TRANSFER_BYTES;
+        let is_arriving = self.request.as_ref().is_some_and(has_begun)
+            && now.since(self.answered) < repeat * FRAGMENT_INTERVALS;
+
+        if core::mem::take(&mut self.has_progress) || is_arriving {
             self.failures = 0;
         } else {
             self.turn = (self.turn + 1) % self.holders.len().max(1);

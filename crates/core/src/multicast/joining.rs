@@ -1,11 +1,12 @@
 //! Catch-up and joining: fetches the missing part of the order, and answers nodes that do the same.
 
 use super::{
-    catch_up::{CatchUp, Part, Progress},
+    catch_up::{ANNOUNCEMENT, CatchUp, Part, Progress},
     journal::Journal,
     resend::{PART_MESSAGES_MAX, part_limit},
     snapshot::{Answer, Donation, NO_SNAPSHOT, PATIENCE},
     state::{Cx, Multicast, Order},
+    transfers::TRANSFER_BYTES,
     types::{Body, Delivery, Event, Message, SNAPSHOT_BYTES_MAX, Timer},
 };
 use crate::{id::NodeId, mutation::Mutation};
@@ -84,6 +85,8 @@ impl Multicast {
             let is_expected = catch_up.expects(from, requested, order.position);
             if follows || is_expected && skip_gap(catch_up, order, first, cx) {
                 take_chunk(catch_up, order, deliveries, last, cx);
+            } else if !is_expected {
+                catch_up.on_unexpected(from, requested, order.position);
             }
         }
         self.join_if_complete(cx);
@@ -201,9 +204,14 @@ impl Order {
             return first != 0;
         }
         let (kept, mut fits) = (self.history.since(first).take(PART_MESSAGES_MAX), part_limit());
-        let deliveries = kept.take_while(|delivery| fits(&delivery.payload)).cloned().collect();
-        let body = Body::Lesson { from: first, deliveries, position: self.position };
-        cx.send(from, Message { view, body });
+        let deliveries: Vec<_> = kept.take_while(|it| fits(&it.payload)).cloned().collect();
+        let position = self.position;
+
+        if deliveries.iter().map(|it| it.payload.len()).sum::<usize>() >= TRANSFER_BYTES {
+            let body = Body::Lesson { from: ANNOUNCEMENT, deliveries: Vec::new(), position };
+            cx.send(from, Message { view: 0, body });
+        }
+        cx.send(from, Message { view, body: Body::Lesson { from: first, deliveries, position } });
         true
     }
 
@@ -242,6 +250,12 @@ impl Order {
         if donation.answer != Answer::Pending {
             let part = donation.part(snapshot, offset, self.config.fragment_bytes);
             let Some(body) = part else { return false };
+            if let Body::Loaded { snapshot, position, size, offset, ref bytes } = body
+                && bytes.len() >= TRANSFER_BYTES
+            {
+                let body = Body::Loaded { snapshot, position, size, offset, bytes: Bytes::new() };
+                cx.send(to, Message { view: 0, body });
+            }
             cx.send(to, Message { view: 0, body });
         }
         true

@@ -1,7 +1,7 @@
 //! Routes each input to the handler for it.
 
 use super::{
-    catch_up::Part,
+    catch_up::{ANNOUNCEMENT, Part},
     gather::Gathering,
     state::{Cx, Membership, Multicast, Order},
     stream::Fragment,
@@ -30,8 +30,7 @@ impl Protocol for Multicast {
             Input::Message { from, message } => self.on_message(from, message, cx),
             Input::Appended(number) => self.on_appended(number, cx),
             Input::LinkUp(peer) => self.in_view(|member| member.on_link_up(peer, cx)),
-            // A broken link says nothing about the node behind it.
-            Input::LinkDown(_) => return,
+            Input::LinkDown(peer) => return self.in_view(|member| member.on_link_down(peer)),
             Input::Timer(Timer::Flush) => self.in_view(|member| member.on_flush(cx)),
             Input::Timer(Timer::Heartbeat) => self.in_view(|member| member.on_heartbeat(cx)),
             Input::Timer(Timer::Want) => self.in_view(|member| member.on_want_timer(cx)),
@@ -88,6 +87,12 @@ impl Multicast {
             (Body::Learn { from: first }, ..) => {
                 let view = self.catch_up.as_ref().and_then(|it| it.view_of_newcomers);
                 self.order().on_learn(from, first, view.unwrap_or(0), cx)
+            }
+            (Body::Lesson { from: ANNOUNCEMENT, .. }, ..) => {
+                if let Some(catch_up) = &mut self.catch_up {
+                    catch_up.on_announcement(from, cx.now());
+                }
+                true
             }
             (Body::Lesson { from: requested, deliveries, position }, ..) => {
                 self.on_chunk(from, requested, deliveries, position, cx);
@@ -263,6 +268,11 @@ impl Multicast {
     /// The progress of the order as this member sees it (V11).
     pub fn pace(&self) -> Pace {
         self.membership.as_ref().map_or_else(Pace::default, Membership::pace)
+    }
+
+    /// Whether messages are arriving slowly: see [`Pace::is_loading`].
+    pub(crate) fn is_loading(&self) -> bool {
+        self.membership.as_ref().is_some_and(|member| member.transfers.are_slow)
     }
 
     /// Whether this member is missing messages from before its view (V4).

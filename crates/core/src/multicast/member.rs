@@ -199,6 +199,8 @@ impl Membership {
         if self.is_leap(time) {
             return false;
         }
+
+        self.transfers.on_data(from, fragment.payload.len());
         let before = self.queue.streams[from].received();
         match self.queue.receive(from, fragment) {
             Outcome::Invalid => return false,
@@ -430,6 +432,10 @@ impl Membership {
 
     pub(super) fn on_heartbeat(&mut self, cx: &mut Cx<'_>) {
         self.timers.heartbeat = false;
+        if self.is_active() {
+            self.transfers.check(&self.queue.streams, cx.now());
+        }
+
         if self.is_unsettled() {
             if cx.now().since(self.clock_sent) >= self.order.config.heartbeat {
                 self.update_acks();
@@ -511,6 +517,12 @@ impl Membership {
         cx.send(peer, self.clock());
     }
 
+    pub(super) fn on_link_down(&mut self, peer: NodeId) {
+        if let Some(member) = self.peer_position(peer) {
+            self.transfers.on_link_down(member);
+        }
+    }
+
     /// Handles a new acknowledgement of own messages, which may continue a retransmission.
     fn on_acknowledged(&mut self, member: usize, cx: &mut Cx<'_>) {
         let acknowledged = self.queue.receipts.of(member, self.me);
@@ -569,7 +581,9 @@ impl Membership {
         // Until it has caught up, a member shows no other progress (V4).
         let behind = self.role.is_behind;
         let caught_up = if behind { self.order.position } else { 0 };
-        Pace { accused: self.slow.accused, underway: caught_up + buffered as u64, behind }
+        let loading = if self.transfers.are_slow { Pace::LOADING } else { 0 };
+        let underway = (caught_up + buffered as u64) | loading;
+        Pace { accused: self.slow.accused, underway, behind }
     }
 
     /// Accuses the members that have delayed the order for longer than `allowed` (V11).

@@ -11,6 +11,7 @@ use super::{
     resend::Resend,
     slow::SlowMembers,
     snapshot::Donation,
+    transfers::Transfers,
     types::{Config, Refusal, Report, Ticket},
     window::Window,
 };
@@ -105,6 +106,7 @@ pub(super) struct Membership {
     pub(super) clock_sent: Time,
     pub(super) timers: Timers,
     pub(super) slow: SlowMembers,
+    pub(super) transfers: Transfers,
     /// Whether the current input cannot unblock the queue.
     pub(super) stays_blocked: bool,
     /// The ceiling has to be raised when the order reaches this position (V5).

@@ -238,7 +238,12 @@ impl Stream {
 
     /// Whether the sender has sent messages that are not received.
     pub(super) fn is_incomplete(&self) -> bool {
-        self.seen.max(self.announced) > self.received
+        self.last_known() > self.received
+    }
+
+    /// The last sequence that the sender is known to have sent.
+    pub(super) fn last_known(&self) -> u64 {
+        self.seen.max(self.announced)
     }
 
     /// Whether a message is missing although a later one has arrived.

@@ -140,7 +140,8 @@ pub enum Body {
     },
     /// A catch-up chunk: the answer to `Learn`, as large as one frame may be.
     Lesson {
-        /// The requested position. It may have been requested by an earlier instance.
+        /// The requested position. It may have been requested by an earlier instance. With 0, the
+        /// chunk is empty, and announces a large one.
         from: u64,
         /// Consecutive messages, oldest first. The first may be later than requested.
         deliveries: Vec<Delivery>,
@@ -164,7 +165,7 @@ pub enum Body {
         size: u64,
         /// The offset of this part in the state, in bytes.
         offset: u64,
-        /// The bytes of this part.
+        /// The bytes of this part. An empty part announces a large one.
         bytes: Bytes,
     },
 }
@@ -284,9 +285,20 @@ pub struct Pace {
     /// A bit for each position whose member has delayed the others for too long.
     pub accused: u64,
     /// Changes whenever the member makes progress with something that it cannot acknowledge yet.
+    /// The highest bit is [`Self::is_loading`].
     pub underway: u64,
     /// Whether the member is missing messages from before the view (V4).
     pub behind: bool,
+}
+
+impl Pace {
+    pub(super) const LOADING: u64 = 1 << 63;
+
+    /// Whether the member is receiving messages over a slow link, which a view change should wait
+    /// for (V10).
+    pub fn is_loading(&self) -> bool {
+        self.underway & Self::LOADING != 0
+    }
 }
 
 /// An event of the multicast.

@@ -10,6 +10,7 @@ use super::{
     slow::SlowMembers,
     state::{Cx, FormerSend, Membership, Memory, Multicast, Order, Role, Timers},
     stream::{Fragment, Limits, Received, Stream, fragments},
+    transfers::Transfers,
     types::{Cut, Event, Holder, Message, Report, Timer},
 };
 use crate::{
@@ -101,6 +102,7 @@ impl Membership {
             clock_sent: cx.now(),
             timers: Timers::default(),
             slow: SlowMembers::new(n, cx.now()),
+            transfers: Transfers::new(n),
             stays_blocked: false,
             raise_at: cut.position + POSITIONS_AHEAD / 2,
             order,
@@ -225,7 +227,7 @@ impl Membership {
 
     pub(super) fn on_fetch_timer(&mut self, cx: &mut Cx<'_>) {
         if let Some(gathering) = self.gathering.as_mut().filter(|gathering| !gathering.is_done) {
-            gathering.on_timeout();
+            gathering.on_timeout(self.order.config.repeat, cx.now());
             cx.set_timer(Timer::Fetch, self.order.config.repeat);
             self.fetch(cx);
         }

@@ -148,6 +148,16 @@ impl Group {
         self.drive_lock(Input::Command(tokenring::Command::Beat), cx);
     }
 
+    /// The others learn at once that a slow transfer has begun or ended (V10).
+    pub(super) fn on_order_timer(&mut self, timer: multicast::Timer, cx: &mut Cx<'_>) {
+        let Some(order) = &mut self.order else { return };
+        let was_loading = order.machine.is_loading();
+        order.handle(Input::Timer(timer), cx);
+        if order.machine.is_loading() != was_loading {
+            self.report_pace(cx);
+        }
+    }
+
     pub(super) fn on_lock_message(
         &mut self,
         from: NodeId,

@@ -26,6 +26,7 @@ const DURABLE: u64 = 0x6475_7261_626c_6521;
 const POWER: u64 = 0x706f_7765_7263_7574;
 const STALL: u64 = 0x7374_616c_6c65_6421;
 const CRASH_LOOP: u64 = 0x6372_6173_685f_6c70;
+const BANDWIDTH: u64 = 0x6e61_7272_6f77_6c79;
 const OPERATOR: u64 = 0x6861_6e64_735f_6f6e;
 
 impl Scenario {
@@ -45,6 +46,7 @@ impl Scenario {
         if shape.takeover.is_some() && dice.chance(500) {
             fault_plan.worsen();
         }
+        fault_plan.draw_bandwidth(&mut Dice::new(seed ^ BANDWIDTH));
         let mut fault_time =
             draw_leaves(&mut dice, &shape, (period, fault_time), &mut fault_plan, &mut nodes);
         let all_leave = draw_all_leave(seed, &shape, fault_time, &mut nodes);

@@ -2,17 +2,19 @@
 
 use crate::{
     dice::{Dice, ms},
-    network::{Bursts, Cut, Jam, Network, Partition, Path, Rule, Shape, Slowness},
+    network::{Bandwidth, Bursts, Cut, Jam, Network, Partition, Path, Rule, Shape, Slowness},
     sim::CrashPoint,
 };
 use core::time::Duration;
-use roundelay_core::{id::NodeId, time::Time};
+use roundelay_core::{id::NodeId, node::Message, time::Time};
 
 /// The faults of a run.
 #[derive(Clone, Debug, Default)]
 pub struct FaultPlan {
     /// The shortest and the longest delay of a message.
-    pub(crate) latency: (Duration, Duration),
+    pub latency: (Duration, Duration),
+    /// The bandwidth of each machine, if it is limited.
+    pub bandwidth: Option<Bandwidth>,
     /// The number of lost messages per thousand.
     pub(crate) loss: u32,
     /// The number of duplicated messages per thousand.
@@ -133,8 +135,10 @@ impl FaultPlan {
     }
 
     /// Adds the faults to the rules of a network.
-    pub(crate) fn apply<M>(&self, network: &mut Network<M>) {
+    pub(crate) fn apply(&self, network: &mut Network<Message>) {
         network.latency = self.latency;
+        // The bandwidth comes first, because the other faults happen after a message has left.
+        network.add(self.bandwidth.map(|it| Rule::bandwidth(it, 2 * self.latency.1)));
         network.add((self.loss > 0).then(|| Rule::loss(self.loss)));
         network.add(self.bursts.map(Rule::bursts));
         network.add(self.blackouts.iter().map(|blackout| Rule::cut(blackout.cut)));
@@ -144,6 +148,13 @@ impl FaultPlan {
         network.add(self.slow.iter().copied().map(Rule::slowness));
         // Jams come last, so that no other rule delays the messages that they release.
         network.add(self.jams.iter().copied().map(Rule::jam));
+    }
+
+    /// Limits the bandwidth in some runs.
+    pub(super) fn draw_bandwidth(&mut self, dice: &mut Dice) {
+        let bytes_per_s = dice.pick(&[5_000, 30_000, 300_000]);
+        let wait_max = dice.pick(&[ms(200), ms(2000)]);
+        self.bandwidth = dice.chance(150).then_some(Bandwidth { bytes_per_s, wait_max });
     }
 
     /// Draws one or two power cuts. The second one may happen while nodes restart.

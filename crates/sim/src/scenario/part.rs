@@ -25,6 +25,7 @@ pub(crate) enum Kind {
     Skew,
     /// Late timers and long batches.
     Lateness,
+    Bandwidth,
     Loss,
     Duplication,
     Straggling,
@@ -60,10 +61,11 @@ impl fmt::Display for Unknown {
 impl core::error::Error for Unknown {}
 
 impl Kind {
-    const FAULTS: [(Self, &str); 16] = [
+    const FAULTS: [(Self, &str); 17] = [
         (Self::Reordering, "reordering"),
         (Self::Skew, "skew"),
         (Self::Lateness, "lateness"),
+        (Self::Bandwidth, "bandwidth"),
         (Self::Loss, "loss"),
         (Self::Duplication, "duplication"),
         (Self::Straggling, "straggling"),
@@ -106,6 +108,7 @@ impl Kind {
                 let short = settings.batch_max == SHORTEST_BATCH && settings.lateness_max.is_zero();
                 usize::from(!short)
             }
+            Self::Bandwidth => usize::from(fault_plan.bandwidth.is_some()),
             Self::Loss => usize::from(fault_plan.loss > 0),
             Self::Duplication => usize::from(fault_plan.duplication > 0),
             Self::Straggling => usize::from(fault_plan.straggling.0 > 0),
@@ -146,6 +149,9 @@ impl Scenario {
         }
         if gone(Kind::Lateness, 1) {
             (settings.batch_max, settings.lateness_max) = (SHORTEST_BATCH, Duration::ZERO);
+        }
+        if gone(Kind::Bandwidth, 1) {
+            fault_plan.bandwidth = None;
         }
         if gone(Kind::Loss, 1) {
             fault_plan.loss = 0;

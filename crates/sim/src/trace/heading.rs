@@ -144,6 +144,9 @@ fn describe(scenario: &Scenario, ScenarioPart { kind, number }: ScenarioPart) ->
             Span(settings.lateness_max),
             Span(settings.batch_max)
         ),
+        Kind::Bandwidth => fault_plan.bandwidth.map_or_else(String::new, |bandwidth| {
+            format!("each machine sends {} bytes per second", bandwidth.bytes_per_s)
+        }),
         Kind::Loss => format!("{} of 1000 messages are lost", fault_plan.loss),
         Kind::Duplication => format!("{} of 1000 messages arrive twice", fault_plan.duplication),
         Kind::Straggling => {

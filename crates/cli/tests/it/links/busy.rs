@@ -122,8 +122,7 @@ impl Site {
 
     /// Waits until a machine has delivered the first message.
     fn expect_delivery(&self, machine: usize, bytes: u32) {
-        let reader =
-            self.machines.shell(machine, "roundelay deliveries --from 1 | head -c 1");
+        let reader = self.machines.shell(machine, "roundelay deliveries --from 1 | head -c 1");
         self.lock_until_end(reader, bytes);
     }
 }

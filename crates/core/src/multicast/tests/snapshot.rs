@@ -206,3 +206,15 @@ fn newcomer_is_mute_until_restored() {
     assert_eq!(rest, [restored(30, "EIGHT BYTES!"), CAUGHT_UP, FLUSH, CANCEL_LEARN, BEAT_TIMER]);
     assert_eq!(d.fire(Timer::Flush), [all_in(2, &[0, 1], clock(31, 0, &[31, 0, 0]))]);
 }
+
+#[test]
+fn donor_that_announces_a_part_is_kept() {
+    let mut d = newcomer();
+    d.receive_in(0, 0, part(7, 30, 0, "eight by"));
+    for _ in 0..3 {
+        d.pass(Duration::from_secs(9));
+        assert_eq!(d.receive_in(0, 0, part(7, 30, 8, "")), []);
+        assert_eq!(d.fire(Timer::Learn), [LEARN_TIMER, load(0, 7, 8)]);
+    }
+    assert_eq!(d.receive_in(0, 0, part(7, 30, 8, "tes!"))[0], restored(30, "eight bytes!"));
+}
