@@ -157,6 +157,8 @@ impl Network for Machines {
 
 impl Drop for Machines {
     fn drop(&mut self) {
+        // The forwarder would fail when its devices disappear.
+        self.forwarder = None;
         for name in &self.names {
             let _ = Command::new("ip").args(["netns", "delete", name]).status();
         }

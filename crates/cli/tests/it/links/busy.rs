@@ -69,8 +69,8 @@ impl Site {
         self.machines.spawn(machine, &format!("{command} --file {file} --timeout 1h"))
     }
 
-    /// Passes a lock between the first two machines until the command ends.
-    fn lock_until_end(&self, mut command: Process, bytes: u32) {
+    /// Passes a lock between the first two machines until the command ends. Returns the time of its output.
+    fn lock_until_end(&self, mut command: Process, bytes: u32) -> Instant {
         let limit = Instant::now() + SOON + secs((bytes / RATE_MIN).into());
         let mut longest = Duration::ZERO;
         for machine in [1, 2].into_iter().cycle() {
@@ -85,16 +85,18 @@ impl Site {
             assert!(Instant::now() < limit, "the transfer does not end");
         }
         println!("the longest wait for a lock was {longest:.1?}");
+
+        let (answered, _) = command.timed_line();
         command.finish().ok();
+        answered
     }
 
     /// Sends a message from the first machine to two others. Returns the time that it took, divided by the time
     /// that the bandwidth requires for two copies.
     fn transfer(&mut self, command: &str, bytes: u32) -> f64 {
         let (started, before) = (Instant::now(), self.machines.sent_bytes(1));
-        self.lock_until_end(self.start(1, command, bytes), bytes);
+        let took = self.lock_until_end(self.start(1, command, bytes), bytes) - started;
 
-        let took = started.elapsed();
         let copies = f64::from(self.machines.sent_bytes(1) - before) / f64::from(bytes);
         let required = f64::from(2 * bytes * 8) / f64::from(self.shape.bits_per_s);
         println!(
@@ -122,7 +124,8 @@ impl Site {
 
     /// Waits until a machine has delivered the first message.
     fn expect_delivery(&self, machine: usize, bytes: u32) {
-        let reader = self.machines.shell(machine, "roundelay deliveries --from 1 | head -c 1");
+        let reader =
+            self.machines.shell(machine, "roundelay deliveries --from 1 | head -c 1 | wc -c");
         self.lock_until_end(reader, bytes);
     }
 }
@@ -146,13 +149,14 @@ fn transfers_through_large_buffers_disturb_nothing() {
 
 #[test]
 fn small_message_overtakes_a_large_rumor() {
-    let Some(site) = Site::new(2, BLOATED) else { return };
+    let Some(mut site) = Site::new(2, BLOATED) else { return };
     let before = site.machines.sent_bytes(1);
     let mut publisher = site.start(1, PUBLISH, 8 * MIB);
     wait_until("the transfer", || site.machines.sent_bytes(1) > before + MIB / 8);
 
     site.machines.run(1, "send small").ok();
     assert!(publisher.is_running() && site.machines.sent_bytes(1) < before + 6 * MIB);
+    site.expect_no_disturbance();
 }
 
 #[test]
@@ -165,17 +169,33 @@ fn newcomer_catches_up_on_a_slow_link() {
     site.expect_delivery(3, 3 * MIB);
     site.expect_running_commands();
     let sent = site.machines.sent_bytes(1) + site.machines.sent_bytes(2) - before;
+    println!("the members sent {sent} bytes");
     assert!(sent < 3 * 3 * MIB, "each member sends at most one copy, but they sent {sent} bytes");
 }
 
 #[test]
+fn locks_survive_a_crash_during_a_transfer() {
+    let Some(mut site) = Site::new(3, Shape { bits_per_s: 2_000_000, ..DISTANT }) else { return };
+    let before = site.machines.sent_bytes(1);
+    let mut sender = site.start(1, SEND, 3 * MIB);
+    wait_until("the transfer", || site.machines.sent_bytes(1) > before + MIB);
+
+    site.holders.pop();
+    site.agents[2].kill();
+    sender.finish().ok();
+    site.agents[0].wait_view_size(2);
+    site.machines.run(2, "lock backup3 -- true").ok();
+    site.expect_running_commands();
+}
+
+#[test]
 fn observer_sends_and_receives_on_a_slow_link() {
-    let Some(mut site) = Site::new(1, Shape { bits_per_s: 1_000_000, ..BLOATED }) else { return };
+    let Some(mut site) = Site::new(1, Shape { bits_per_s: 400_000, ..DISTANT }) else { return };
     site.add_agent("--observer").wait_for("ready");
     site.hold_lock(2);
 
-    site.lock_until_end(site.start(2, SEND, 3 * MIB / 2), 3 * MIB / 2);
-    site.expect_delivery(2, 3 * MIB / 2);
+    site.lock_until_end(site.start(2, SEND, MIB / 2), MIB / 2);
+    site.expect_delivery(2, MIB / 2);
     site.expect_running_commands();
 }
 
