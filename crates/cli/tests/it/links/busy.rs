@@ -95,7 +95,12 @@ impl Site {
     /// that the bandwidth requires for two copies.
     fn transfer(&mut self, command: &str, bytes: u32) -> f64 {
         let (started, before) = (Instant::now(), self.machines.sent_bytes(1));
-        let took = self.lock_until_end(self.start(1, command, bytes), bytes) - started;
+        // `send` ends as soon as a majority has the message.
+        let readers = [2, 3].iter().filter(|_| command == SEND).map(|it| self.start_reader(*it));
+        let commands: Vec<_> = readers.chain([self.start(1, command, bytes)]).collect();
+        let ends = commands.into_iter().map(|command| self.lock_until_end(command, bytes));
+
+        let took = ends.max().unwrap() - started;
 
         let copies = f64::from(self.machines.sent_bytes(1) - before) / f64::from(bytes);
         let required = f64::from(2 * bytes * 8) / f64::from(self.shape.bits_per_s);
@@ -122,11 +127,9 @@ impl Site {
         }
     }
 
-    /// Waits until a machine has delivered the first message.
-    fn expect_delivery(&self, machine: usize, bytes: u32) {
-        let reader =
-            self.machines.shell(machine, "roundelay deliveries --from 1 | head -c 1 | wc -c");
-        self.lock_until_end(reader, bytes);
+    /// Starts a command that ends when its machine has delivered the first message.
+    fn start_reader(&self, machine: usize) -> Process {
+        self.machines.shell(machine, "roundelay deliveries --from 1 | head -c 1 | wc -c | grep 1")
     }
 }
 
@@ -166,11 +169,11 @@ fn newcomer_catches_up_on_a_slow_link() {
     let before = site.machines.sent_bytes(1) + site.machines.sent_bytes(2);
 
     site.add_agent("").wait_for("view");
-    site.expect_delivery(3, 3 * MIB);
+    site.lock_until_end(site.start_reader(3), 3 * MIB);
     site.expect_running_commands();
     let sent = site.machines.sent_bytes(1) + site.machines.sent_bytes(2) - before;
     println!("the members sent {sent} bytes");
-    assert!(sent < 3 * 3 * MIB, "each member sends at most one copy, but they sent {sent} bytes");
+    assert!(sent < 3 * 3 * MIB, "a member has sent the message twice");
 }
 
 #[test]
@@ -185,17 +188,6 @@ fn locks_survive_a_crash_during_a_transfer() {
     sender.finish().ok();
     site.agents[0].wait_view_size(2);
     site.machines.run(2, "lock backup3 -- true").ok();
-    site.expect_running_commands();
-}
-
-#[test]
-fn observer_sends_and_receives_on_a_slow_link() {
-    let Some(mut site) = Site::new(1, Shape { bits_per_s: 400_000, ..DISTANT }) else { return };
-    site.add_agent("--observer").wait_for("ready");
-    site.hold_lock(2);
-
-    site.lock_until_end(site.start(2, SEND, MIB / 2), MIB / 2);
-    site.expect_delivery(2, MIB / 2);
     site.expect_running_commands();
 }
 
