@@ -36,7 +36,7 @@ LINT_MODULES = mypy, ruff
 
 .PHONY: help test suite model ci fix fmt clippy doc deny proto demo sim chaos fuzz upgrade released before instructions
 .PHONY: compiled test-programs test-dashboard test-protocols test-simulator test-python lint-python test-packages
-.PHONY: program wheel deb image crates
+.PHONY: test-slow-links program wheel deb image crates
 
 help:                                ## this list
 	@sed -n 's/^\([a-z-]*\):.*##/  \1\t/p' $(MAKEFILE_LIST) | expand -t 16
@@ -76,6 +76,9 @@ test-python: $(if $(PROGRAM),,compiled) ## the Python client, the wheel and the 
 
 test-packages: program               ## installs and uses every package, and runs the samples in all languages
 	PROGRAM='$(DIST)/roundelay' $(PYTEST)
+
+test-slow-links:                     ## the largest messages on 10 Mbit/s links with delay and loss (as root, 25 minutes)
+	$(CARGO) test --workspace --locked --test it -- --ignored --nocapture --test-threads 1 links::busy
 
 suite: test-programs test-dashboard test-protocols test-simulator ## the Rust tests alone
 
