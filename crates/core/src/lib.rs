@@ -34,6 +34,7 @@ pub mod protocol;
 #[cfg(feature = "recording")]
 pub mod recording;
 pub mod rules;
+pub mod stray;
 mod tally;
 #[cfg(test)]
 mod testing;

@@ -31,4 +31,5 @@ mod mutations;
 mod order;
 mod restart;
 mod shared;
+mod stray;
 mod views;

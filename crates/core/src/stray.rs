@@ -1,0 +1,217 @@
+//! Finds out whether a node is a *stray*: it has a group of its own, although it was told to join
+//! another one (V13).
+//!
+//! A node that once ran without join addresses has created a group, and returns to it after every
+//! restart. That group grants the same locks as the real one. So a node that remembers a group asks
+//! at its join addresses, in rounds, until it knows that its group has contained one of these
+//! machines. It grants nothing before the first round has ended, or after it has found another
+//! group.
+
+#[cfg(test)]
+mod tests;
+
+use crate::id::Name;
+use alloc::{collections::BTreeSet, string::String, vec::Vec};
+
+/// The number of addresses that a node remembers.
+pub const ADDRESSES_MAX: usize = 256;
+
+/// Whether a node may grant locks.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Standing {
+    /// The first round has not ended. The node grants nothing yet.
+    Checking,
+    /// Nothing suggests that the node is in the wrong group.
+    Clear,
+    /// A join address leads to another group. The node grants nothing.
+    Stray(Contact),
+}
+
+/// A node of another group.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct Contact {
+    /// Its address, `host:port`.
+    pub address: String,
+    /// Its name, if it has revealed it.
+    pub name: Option<Name>,
+}
+
+impl Contact {
+    /// Creates a contact.
+    pub fn new(address: impl Into<String>, name: Option<Name>) -> Self {
+        Self { address: address.into(), name }
+    }
+}
+
+/// What a node tells its callers about its whole group.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Stance {
+    /// The group may grant locks.
+    #[default]
+    Grants,
+    /// The node is its whole group, and its first round has not ended.
+    Checking,
+    /// The node is its whole group, and has stopped because of the node with this name.
+    YieldsTo(Name),
+}
+
+/// The answer of a machine at a join address.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Answer {
+    /// The node with this name is in the group of the caller, or in none.
+    Welcome(Name),
+    /// The node is in another group.
+    OtherGroup(Option<Name>, Stance),
+}
+
+/// The part of the check that survives a restart. It belongs to one group.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub struct Memory {
+    /// The addresses of machines that the group has contained, oldest first.
+    pub own: Vec<String>,
+    /// The other group at a join address. It stays known while it is unreachable.
+    pub other: Option<Contact>,
+}
+
+/// The check of one node.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct JoinCheck {
+    me: Name,
+    /// The join addresses.
+    joins: Vec<String>,
+    /// The other members and former members of the group.
+    names: BTreeSet<Name>,
+    memory: Memory,
+    /// Whether the group comes from an earlier instance. Otherwise this one has found it through
+    /// its join addresses.
+    is_returning: bool,
+    has_finished_round: bool,
+    /// The other group that the current round has found.
+    found: Option<Contact>,
+}
+
+impl JoinCheck {
+    /// Starts the check of the node `me`. `memory` is `None` if the node remembers no group.
+    pub fn new(me: Name, joins: Vec<String>, memory: Option<Memory>) -> Self {
+        let is_returning = memory.is_some();
+        let mut memory = memory.unwrap_or_default();
+        // An operator who removes the address has chosen the node's own group.
+        memory.other.take_if(|other| !joins.contains(&other.address));
+
+        let names = BTreeSet::new();
+        Self { me, joins, names, memory, is_returning, has_finished_round: false, found: None }
+    }
+
+    /// Returns whether this node may grant locks.
+    pub fn standing(&self) -> Standing {
+        if !self.has_doubts() {
+            return Standing::Clear;
+        }
+
+        match &self.memory.other {
+            Some(other) => Standing::Stray(other.clone()),
+            None if self.has_finished_round => Standing::Clear,
+            None => Standing::Checking,
+        }
+    }
+
+    /// Returns what this node tells its callers. It cannot speak for other members, which have
+    /// join addresses of their own.
+    pub fn stance(&self) -> Stance {
+        match self.standing() {
+            _ if !self.names.is_empty() => Stance::Grants,
+            Standing::Checking => Stance::Checking,
+            Standing::Stray(Contact { name: Some(name), .. }) => Stance::YieldsTo(name),
+            Standing::Stray(_) | Standing::Clear => Stance::Grants,
+        }
+    }
+
+    /// Returns what the next instance has to know.
+    pub fn memory(&self) -> &Memory {
+        &self.memory
+    }
+
+    /// Returns the join addresses.
+    pub fn joins(&self) -> &[String] {
+        &self.joins
+    }
+
+    /// Returns whether no further round is needed, because the group has contained a machine of the
+    /// join addresses, or there are none.
+    pub fn is_settled(&self) -> bool {
+        self.joins.is_empty() || self.joins.iter().any(|join| self.memory.own.contains(join))
+    }
+
+    /// Returns whether this node is a stray, or may still turn out to be one.
+    pub fn has_doubts(&self) -> bool {
+        self.is_returning && !self.is_settled()
+    }
+
+    /// Notes a member or former member of the group.
+    pub fn on_member(&mut self, name: &Name) {
+        if *name != self.me {
+            self.names.insert(name.clone());
+        }
+    }
+
+    /// Notes the address of another node. It counts if the group has contained that node.
+    pub fn on_address(&mut self, name: &Name, address: &str) {
+        if self.names.contains(name) {
+            self.remember(address);
+        }
+    }
+
+    /// Notes that the join address `join` resolves to `address`.
+    pub fn on_resolved(&mut self, join: &str, address: &str) {
+        if self.memory.own.iter().any(|own| own == address) {
+            self.remember(join);
+        }
+    }
+
+    /// Notes the answer of another node at the join address `join`.
+    pub fn on_answer(&mut self, join: &str, answer: Answer) {
+        match answer {
+            Answer::Welcome(name) => self.on_address(&name, join),
+            // A former member has lost its data and created a group. It is the stray.
+            Answer::OtherGroup(Some(name), _) if self.names.contains(&name) => self.remember(join),
+            // Two nodes list each other. The one that was granting first continues.
+            Answer::OtherGroup(_, Stance::YieldsTo(name))
+                if name == self.me || self.names.contains(&name) => {}
+            Answer::OtherGroup(_, Stance::Checking) if self.has_finished_round => {}
+            Answer::OtherGroup(name, _) => _ = self.found.get_or_insert(Contact::new(join, name)),
+        }
+    }
+
+    /// Ends a round. Only now does another group count, because a later answer of the same round
+    /// could have settled the check.
+    pub fn end_round(&mut self) {
+        let found = self.found.take();
+        self.has_finished_round = true;
+
+        if self.has_doubts() && self.memory.other.is_none() {
+            self.memory.other = found;
+        }
+    }
+
+    fn remember(&mut self, address: &str) {
+        let own = &mut self.memory.own;
+        if own.iter().any(|own| own == address) {
+            return;
+        }
+
+        own.push(address.into());
+        if own.len() > ADDRESSES_MAX {
+            let oldest = own.iter().position(|own| !self.joins.contains(own));
+            own.remove(oldest.unwrap_or(0));
+        }
+
+        if self.is_settled() {
+            self.memory.other = None;
+        }
+    }
+}

@@ -1,0 +1,119 @@
+use super::*;
+use alloc::{format, string::ToString as _};
+
+fn name(text: &str) -> Name {
+    Name::new(text).unwrap()
+}
+
+/// The check of `web2`, which returns to a group.
+fn returning(joins: &[&str], memory: Memory) -> JoinCheck {
+    JoinCheck::new(
+        name("web2"),
+        joins.iter().map(|join| (*join).to_string()).collect(),
+        Some(memory),
+    )
+}
+
+fn other(node: &str) -> Answer {
+    Answer::OtherGroup(Some(name(node)), Stance::Grants)
+}
+
+fn round(check: &mut JoinCheck, join: &str, answer: Answer) -> Standing {
+    check.on_answer(join, answer);
+    check.end_round();
+    check.standing()
+}
+
+fn stray(address: &str, node: &str) -> Standing {
+    Standing::Stray(Contact::new(address, Some(name(node))))
+}
+
+#[test]
+fn node_grants_only_after_its_first_round() {
+    let mut check = returning(&["a:1"], Memory::default());
+    assert_eq!(check.standing(), Standing::Checking);
+
+    check.end_round();
+    assert_eq!(check.standing(), Standing::Clear);
+    assert_eq!(round(&mut check, "a:1", other("web1")), stray("a:1", "web1"));
+}
+
+#[test]
+fn node_without_join_address_or_earlier_group_is_clear() {
+    assert_eq!(returning(&[], Memory::default()).standing(), Standing::Clear);
+
+    let mut new = JoinCheck::new(name("web2"), ["a:1".into()].into(), None);
+    assert_eq!(new.standing(), Standing::Clear);
+    assert_eq!(round(&mut new, "a:1", other("web1")), Standing::Clear);
+    assert_eq!(new.memory().other, None);
+}
+
+#[test]
+fn stray_stays_one_until_the_address_is_removed() {
+    let mut check = returning(&["a:1"], Memory::default());
+    round(&mut check, "a:1", other("web1"));
+    check.end_round();
+    assert_eq!(check.standing(), stray("a:1", "web1"));
+
+    let memory = check.memory();
+    assert_eq!(returning(&["b:1", "a:1"], memory.clone()).standing(), stray("a:1", "web1"));
+    assert_eq!(returning(&["b:1"], memory.clone()).standing(), Standing::Checking);
+}
+
+#[test]
+fn any_machine_of_the_group_settles_the_check() {
+    let proofs: [fn(&mut JoinCheck); 4] = [
+        |check| check.on_address(&name("web3"), "b:1"),
+        |check| check.on_resolved("b:1", "10.0.0.3:1"),
+        |check| check.on_answer("b:1", Answer::Welcome(name("web3"))),
+        |check| check.on_answer("b:1", other("web3")),
+    ];
+    for prove in proofs {
+        let mut check = returning(&["a:1", "b:1"], Memory::default());
+        check.on_member(&name("web3"));
+        check.on_address(&name("web3"), "10.0.0.3:1");
+        check.on_answer("a:1", other("web1"));
+        assert_eq!(check.standing(), Standing::Checking);
+
+        prove(&mut check);
+        check.end_round();
+        assert_eq!(check.standing(), Standing::Clear);
+        assert!(returning(&["a:1", "b:1"], check.memory().clone()).is_settled());
+    }
+}
+
+#[test]
+fn strangers_and_namesakes_settle_nothing() {
+    let mut check = returning(&["a:1"], Memory::default());
+    check.on_member(&name("web2"));
+    check.on_address(&name("web1"), "a:1");
+    check.on_resolved("a:1", "10.0.0.1:1");
+    check.on_answer("a:1", Answer::Welcome(name("web1")));
+
+    assert_eq!(round(&mut check, "a:1", other("web2")), stray("a:1", "web2"));
+}
+
+#[test]
+fn stray_recovers_when_the_other_machine_joins_it() {
+    let mut check = returning(&["a:1"], Memory::default());
+    round(&mut check, "a:1", other("web1"));
+    assert_eq!(check.stance(), Stance::YieldsTo(name("web1")));
+
+    check.on_member(&name("web1"));
+    assert_eq!(check.stance(), Stance::Grants);
+    check.on_address(&name("web1"), "a:1");
+    assert_eq!((check.standing(), &check.memory().other), (Standing::Clear, &None));
+}
+
+#[test]
+fn join_address_outlasts_other_addresses() {
+    let mut check = returning(&["a:1"], Memory::default());
+    check.on_member(&name("web1"));
+    check.on_address(&name("web1"), "a:1");
+    for port in 0..2 * ADDRESSES_MAX {
+        check.on_address(&name("web1"), &format!("b:{port}"));
+    }
+
+    assert_eq!(check.memory().own.len(), ADDRESSES_MAX);
+    assert!(check.is_settled());
+}
