@@ -138,6 +138,18 @@ impl Builder {
         self
     }
 
+    /// Checks that the group in the data directory is the one at these addresses, `host:port`. A node that once ran
+    /// alone has a group of its own, and returns to it even if it is told to join another one.
+    ///
+    /// The node keeps working whatever it finds. The application must take no locks and send no messages unless
+    /// [`Node::standing`] is clear, because other nodes rely on that. Set this in every run, also without
+    /// addresses, so that the node remembers the machines of its group.
+    #[cfg(feature = "disk")]
+    pub fn check_join(mut self, addresses: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        self.options.check_join = Some(addresses.into_iter().map(Into::into).collect());
+        self
+    }
+
     /// Stores ordered messages in the data directory, so that they survive a restart of all members. Set this on all
     /// members: a message is only safe on those that store it.
     ///

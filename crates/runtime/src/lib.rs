@@ -82,6 +82,7 @@ mod rumor;
 mod security;
 mod shared;
 mod storage;
+mod stray;
 mod sync;
 #[cfg(test)]
 mod testing;
@@ -110,15 +111,15 @@ pub use roundelay_core::InstanceId as Life;
 pub use roundelay_core::{
     InstanceId, Name, NodeId, Time, View, bootstrap::Trigger, change::JoinRefusal,
     detector::State as PeerState, gossip::MemberState, gossip::Strategy, gossip::Topic,
-    multicast::Delivery, multicast::SNAPSHOT_BYTES_MAX, tokenring::Access, tokenring::LockName,
-    tokenring::Mode,
+    multicast::Delivery, multicast::SNAPSHOT_BYTES_MAX, stray::Standing, tokenring::Access,
+    tokenring::LockName, tokenring::Mode,
 };
 pub use rumor::{Lagged, Reach, Rumor};
 #[cfg(feature = "tls")]
 pub use security::Credentials;
 pub use storage::StorageError;
 #[cfg(feature = "disk")]
-pub use storage::{forget_group, remembers_group};
+pub use storage::{forget_group, remembers_group, set_group_aside};
 pub use traffic::Traffic;
 pub use transport::{FailedLink, Guest, RefusedCalls};
 

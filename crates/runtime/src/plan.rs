@@ -38,6 +38,7 @@ pub(crate) struct Options {
     pub(crate) credentials: Option<Credentials>,
     pub(crate) limits: Limits,
     pub(crate) data_dir: Option<PathBuf>,
+    pub(crate) check_join: Option<Vec<String>>,
     pub(crate) durable: bool,
     pub(crate) snapshots: bool,
     pub(crate) evict_slow: Option<Duration>,

@@ -13,6 +13,7 @@ use crate::{
     rumor::RumorItem,
     security::tls::Tls,
     storage::dir_check::DirCheck,
+    stray::Strays,
     traffic::Counters,
     transport::{failed::FailedLinks, refusals::Refusals},
 };
@@ -50,6 +51,8 @@ pub(crate) struct Shared {
     pub(crate) lease: Lease,
     /// The current view, while this node is a member of it.
     pub(crate) installed: watch::Sender<Option<View>>,
+    /// The first group in the history of the current one, or 0.
+    pub(crate) origin: AtomicU64,
     pub(crate) stopped: watch::Sender<bool>,
     /// The reason, if the node has stopped by itself.
     pub(crate) failure: OnceLock<Failure>,
@@ -59,6 +62,7 @@ pub(crate) struct Shared {
     pub(crate) traffic: Arc<Counters>,
     pub(crate) failed: Arc<FailedLinks>,
     pub(crate) refusals: Arc<Refusals>,
+    pub(crate) strays: Arc<Strays>,
     runtime: Handle,
     tickets: AtomicU64,
     names: RwLock<BTreeMap<NodeId, Name>>,
@@ -99,6 +103,7 @@ impl Shared {
             driver,
             lease: Lease::new(clock),
             installed: watch::Sender::new(None),
+            origin: AtomicU64::new(0),
             stopped: watch::Sender::new(false),
             failure: OnceLock::new(),
             dir_check,
@@ -106,6 +111,7 @@ impl Shared {
             traffic: Arc::default(),
             failed: Arc::default(),
             refusals: Arc::default(),
+            strays: Arc::default(),
             runtime: Handle::current(),
             tickets: AtomicU64::new(1),
             names: RwLock::new(plan.names()),

@@ -5,6 +5,7 @@
 //! but could not distinguish an incomplete write from later damage. It might return an older record, and the
 //! node would forget a promise (V1).
 
+pub(crate) mod addresses;
 #[cfg_attr(not(feature = "disk"), path = "disabled/backend.rs")]
 mod backend;
 mod checksum;
@@ -186,11 +187,15 @@ impl Storage {
 
     /// Copies the record and the log to a new subdirectory, which is a data directory itself.
     pub(crate) fn set_aside(&self) -> Result<PathBuf> {
-        let mut names = (1..=u64::MAX).map(|n| self.path.with_file_name(format!("{SET_ASIDE}{n}")));
-        let aside = names.find(|name| !name.exists()).expect("not all numbers are taken");
+        let aside = self.next_aside();
         Self::open(&aside, &self.node)?.write(&self.envelope()?)?;
         log::copy(&self.path.with_file_name("."), &aside)?;
         Ok(aside)
+    }
+
+    fn next_aside(&self) -> PathBuf {
+        let mut names = (1..=u64::MAX).map(|n| self.path.with_file_name(format!("{SET_ASIDE}{n}")));
+        names.find(|name| !name.exists()).expect("not all numbers are taken")
     }
 
     fn envelope(&self) -> Result<Envelope> {
@@ -235,6 +240,31 @@ pub fn forget_group(dir: &Path, node: &Name) -> Result<()> {
     sync(dir)
 }
 
+/// Moves the group of a node that is not running, with its messages and job records, to a new subdirectory of its
+/// data directory, and returns that path. The next start then begins without a group.
+///
+/// # Errors
+///
+/// The directory cannot be used, for example because the node is running.
+pub fn set_group_aside(dir: &Path, node: &Name) -> Result<PathBuf> {
+    let storage = Storage::open(dir, node)?;
+    let aside = storage.next_aside();
+    file::create_dir(&aside).map_err(failed("create", &aside))?;
+
+    let entries = fs::read_dir(dir).map_err(failed("read", dir))?;
+    let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
+    let mut names: Vec<String> = names.filter(|name| name != LOCK && is_data_file(name)).collect();
+    // The record goes last, so that a crash cannot leave files of this group to the next one.
+    names.sort_by_key(|name| name == FILE);
+
+    for name in names {
+        let path = dir.join(&name);
+        file::rename(&path, &aside.join(name)).map_err(failed("move", &path))?;
+        sync(dir)?;
+    }
+    Ok(aside)
+}
+
 /// Creates the record file of a new node. The file is renamed once it is complete.
 fn create_record(dir: &Path, node: &Name) -> Result<()> {
     let (path, unfinished) = (dir.join(FILE), dir.join(UNFINISHED));
@@ -266,7 +296,7 @@ fn make_private(dir: &Path) -> Result<()> {
 
 fn is_data_file(name: &str) -> bool {
     let name = name.strip_suffix(".new").unwrap_or(name);
-    [FILE, LOCK, jobs::FILE, members::ADDRESSES, members::NAMES].contains(&name)
+    [FILE, LOCK, addresses::FILE, jobs::FILE, members::ADDRESSES, members::NAMES].contains(&name)
         || log::first_entry(name).is_some()
 }
 

@@ -12,6 +12,7 @@ mod guest;
 #[cfg_attr(not(feature = "tls"), path = "disabled/handshake.rs")]
 mod handshake;
 pub(crate) mod inbound;
+mod join_check;
 mod joining;
 pub(crate) mod listener;
 pub(crate) mod outbox;

@@ -12,7 +12,7 @@ use roundelay_core::{
     node::Message,
     view::Saved,
 };
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::atomic::Ordering};
 
 /// Beyond this number, only the senders of retained messages are saved.
 const NAMES_MAX: usize = 256;
@@ -30,6 +30,7 @@ impl Driver {
     /// Tells the links which group this node is in, and saves its members for the next start.
     pub(super) fn note_group(&mut self) {
         let origin = self.node.branch().map_or(0, |branch| branch.origin);
+        self.shared.origin.store(origin, Ordering::Relaxed);
         self.links.admission().set_group(self.node.open_group(), origin);
         self.save_members(Vec::new());
     }
@@ -39,8 +40,16 @@ impl Driver {
         let Some(files) = &mut self.data_dir.members else { return };
         let view = self.node.view();
         let is_listed = |id| view.is_none_or(|view| view.position(id).is_some());
-        let members = self.node.gossip().into_iter().flat_map(gossip::Gossip::group_members);
-        let members = members.filter(|member| match member.state {
+        let gossip_members =
+            || self.node.gossip().into_iter().flat_map(gossip::Gossip::group_members);
+        self.shared.strays.update(|check| {
+            view.into_iter()
+                .flat_map(|view| &view.members[..])
+                .for_each(|it| check.on_member(&it.name));
+            gossip_members().for_each(|member| check.on_address(&member.name, &member.address));
+        });
+
+        let members = gossip_members().filter(|member| match member.state {
             MemberState::Alive => true,
             // A dead member may come back while the view lists it.
             MemberState::Dead => is_listed(member.name.id()),

@@ -14,14 +14,15 @@ use crate::{
     request::Requests,
     security::tls::Tls,
     shared::Shared,
-    storage::jobs::JobFile,
+    storage::{addresses::AddressFile, jobs::JobFile, members::Roster},
+    stray::Strays,
     transport::{
         Identity, LinkEvent, admission::Admission, dialer::Connector, graceful::OpenSockets,
         listener::Listener, socket,
     },
 };
 use rand_core::SeedableRng as _;
-use roundelay_core::{InstanceId, Rng, Time, node, rules};
+use roundelay_core::{InstanceId, Rng, Time, node, rules, stray::JoinCheck};
 use std::{io, net::SocketAddr, sync::Arc, thread, time::SystemTime};
 use tokio::{
     net::{TcpListener, lookup_host},
@@ -112,9 +113,11 @@ pub(super) async fn prepare(plan: Plan) -> Result<(Node, Task), StartError> {
     let recording = options.record.as_deref().map(record).transpose()?;
     let dir_check = data_dir.dir_check.clone();
     let shared = Arc::new(Shared::new(&plan, address, clock, dir_check, tls.clone(), waker));
+    start_join_check(&plan, &data_dir, &shared.strays).map_err(StartError::System)?;
     let (requests, incoming) = Requests::new(&shared.driver);
     let wants_group = plan.group.as_ref().is_some_and(|group| group.options.open);
-    let (name, admission) = (plan.name.clone(), Admission::new(wants_group));
+    let (name, admission) =
+        (plan.name.clone(), Admission::new(wants_group, Arc::clone(&shared.strays)));
     let me = Identity { name, instance, listen: advertised, admission, tls };
     let (links, link_events, shutdown) = connect(&plan, me, listener, &shared);
     let driver = Driver {
@@ -149,6 +152,34 @@ pub(super) async fn prepare(plan: Plan) -> Result<(Node, Task), StartError> {
     };
     let node = Node::new(Arc::clone(&shared), requests);
     Ok((node, Task { driver, shutdown, stop_guard: StopGuard(shared) }))
+}
+
+/// Starts the check of [`Builder::check_join`](crate::Builder::check_join). Without a data directory, a node
+/// cannot return to a wrong group.
+fn start_join_check(plan: &Plan, data_dir: &DataDir, strays: &Strays) -> io::Result<()> {
+    let options = &plan.options;
+    let (Some(joins), Some(dir), Some(_)) = (&options.check_join, &options.data_dir, &plan.group)
+    else {
+        return Ok(());
+    };
+
+    let file = AddressFile::open(dir)?;
+    let record =
+        data_dir.found.as_ref().map(|saved| &saved.record).filter(|record| !record.is_blank());
+    let memory = record.map(|_| file.memory().clone());
+    let mut check = JoinCheck::new(plan.name.clone(), joins.clone(), memory);
+
+    if let Some((record, members)) = record.zip(data_dir.members.as_ref()) {
+        let Roster { contacts, names } = members.known();
+        let listed = record.installed.view.members.iter().map(|member| &member.name);
+        listed.chain(names).for_each(|name| check.on_member(name));
+        for (name, address) in contacts {
+            check.on_address(name, address);
+        }
+    }
+
+    strays.start(check, file);
+    Ok(())
 }
 
 /// Returns random bytes from the system.
@@ -217,6 +248,7 @@ fn connect(
     let queue_limits = (limits.urgent_bytes_max, limits.bulk_bytes_max);
     let heartbeat = plan.detector().heartbeat;
     let connector = Connector { me, events, open, failed, queue_limits, heartbeat };
+    tokio::spawn(connector.clone().check_join(listen.subscribe()));
     let book = plan.book.iter().map(|(id, (_, address))| (*id, address.clone())).collect();
     let mut links =
         Links::new(connector, book, Arc::clone(&shared.traffic), Arc::clone(&shared.driver));

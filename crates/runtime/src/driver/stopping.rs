@@ -113,6 +113,7 @@ impl Driver {
         if let Err(error) = self.data_dir.finish(self.now).await {
             self.on_storage_error(error);
         }
+        self.shared.strays.stop();
         self.data_dir.close();
         let (dropped, unknown) = (self.links.dropped, self.unknown);
         tracing::debug!(target: "roundelay::driver", dropped, unknown, "the node stops");

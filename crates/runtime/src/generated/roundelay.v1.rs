@@ -51,6 +51,9 @@ pub struct Hello {
     /// Whether a caller without a callee wants a link.
     #[prost(bool, tag = "9")]
     pub stays: bool,
+    /// Whether the caller may be a stray (V13). It then wants no link to a group of another origin.
+    #[prost(bool, tag = "10")]
+    pub doubts: bool,
 }
 /// A group that others can join.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -81,6 +84,12 @@ pub struct Welcome {
     /// Whether the connection stays open as a link.
     #[prost(bool, tag = "5")]
     pub stands: bool,
+    /// Whether the called node is its whole group, and grants nothing until it has asked at its join addresses (V13).
+    #[prost(bool, tag = "6")]
+    pub checking: bool,
+    /// Set if the called node is its whole group, and grants nothing because its join addresses lead to this node.
+    #[prost(string, tag = "7")]
+    pub yields_to: ::prost::alloc::string::String,
 }
 /// The reason for refusing or ending a link.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

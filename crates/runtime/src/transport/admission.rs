@@ -1,12 +1,18 @@
 //! Decides which nodes may connect to this one.
 
-use crate::{sync::lock, wire::Hello};
-use roundelay_core::{InstanceId, NodeId, bootstrap::GroupId};
-use std::{collections::BTreeMap, sync::Mutex};
+use crate::{stray::Strays, sync::lock, wire::Hello};
+use roundelay_core::{InstanceId, Name, NodeId, bootstrap::GroupId};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex},
+};
 
 /// The driver updates this, and the tasks that dial and accept read it.
 #[derive(Default)]
-pub(crate) struct Admission(Mutex<State>);
+pub(crate) struct Admission {
+    state: Mutex<State>,
+    pub(crate) strays: Arc<Strays>,
+}
 
 #[derive(Default)]
 struct State {
@@ -27,72 +33,85 @@ struct Reached {
     is_responsive: bool,
 }
 
-impl State {
-    /// Returns the groups of this node and of the caller, if they are unrelated. Branches of one
-    /// group keep their links, so that one of them can give way (V12).
-    fn unrelated(&self, hello: &Hello) -> Option<(GroupId, GroupId)> {
-        let is_related = self.origin != 0 && self.origin == hello.origin;
-        self.group.zip(hello.group).filter(|(own, its)| !is_related && own.is_apart_from(*its))
-    }
-}
-
 impl Admission {
-    pub(crate) fn new(wants_group: bool) -> Self {
-        Self(Mutex::new(State { wants_group, ..State::default() }))
+    pub(crate) fn new(wants_group: bool, strays: Arc<Strays>) -> Self {
+        Self { state: Mutex::new(State { wants_group, ..State::default() }), strays }
     }
 
     /// Returns whether this node still has to find its group.
     pub(crate) fn needs_group(&self) -> bool {
-        let state = lock(&self.0);
+        let state = lock(&self.state);
         state.wants_group && state.group.is_none()
     }
 
     /// Returns the group of this node, and its origin.
     pub(crate) fn group(&self) -> (Option<GroupId>, u64) {
-        let state = lock(&self.0);
+        let state = lock(&self.state);
         (state.group, state.origin)
     }
 
     /// Sets the group of this node, if others can join it. Nodes of other groups are refused.
     pub(crate) fn set_group(&self, group: Option<GroupId>, origin: u64) {
-        let mut state = lock(&self.0);
+        let mut state = lock(&self.state);
         (state.group, state.origin) = (group, origin);
     }
 
     pub(crate) fn reached(&self, peer: NodeId, instance: InstanceId, address: String) {
-        lock(&self.0).reached.insert(peer, Reached { instance, address, is_responsive: true });
+        lock(&self.state).reached.insert(peer, Reached { instance, address, is_responsive: true });
     }
 
     /// Notes whether this peer has sent anything recently. If so, no other node can use its name.
     pub(crate) fn set_responsive(&self, peer: NodeId, is_responsive: bool) {
-        if let Some(reached) = lock(&self.0).reached.get_mut(&peer) {
+        if let Some(reached) = lock(&self.state).reached.get_mut(&peer) {
             reached.is_responsive = is_responsive;
         }
     }
 
     pub(crate) fn lost(&self, peer: NodeId) {
-        lock(&self.0).reached.remove(&peer);
+        lock(&self.state).reached.remove(&peer);
     }
 
     pub(crate) fn has_no_links(&self) -> bool {
-        lock(&self.0).reached.is_empty()
+        lock(&self.state).reached.is_empty()
     }
 
     /// Returns whether a caller from another group mistakes this node for one of its members.
     pub(crate) fn is_mistaken_for_member(&self, hello: &Hello) -> bool {
-        hello.callee.is_some() && lock(&self.0).unrelated(hello).is_some()
+        expected_member(hello).is_some() && self.unrelated(hello).is_some()
+    }
+
+    /// Returns the groups of this node and of the caller, if they are unrelated. Branches of one
+    /// group keep their links, so that one of them can give way (V12).
+    fn unrelated(&self, hello: &Hello) -> Option<(GroupId, GroupId)> {
+        let (group, origin) = self.group();
+        let observed = || self.strays.observed().filter(|_| hello.callee.is_none());
+        let (own, origin) = group.map(|group| (group, origin)).or_else(observed)?;
+        let its = hello.group?;
+        if origin != 0 && origin == hello.origin {
+            return None;
+        }
+
+        // Version 0.1 drops the origin, so a member that missed a recovery may name another one.
+        // Such a member has no doubts, and calls by name.
+        let may_be_stray = expected_member(hello).is_none() || self.strays.has_doubts();
+        let has_other_origin = origin != 0 && hello.origin != 0 && own.run != its.run;
+        (own.is_apart_from(its) || may_be_stray && has_other_origin).then_some((own, its))
     }
 
     /// Returns why a caller that listens at `dial` is refused, if it is.
     pub(crate) fn refuses(&self, hello: &Hello, dial: Option<&str>) -> Option<String> {
-        let state = lock(&self.0);
-        if let Some((own, its)) = state.unrelated(hello) {
+        let is_joining = hello.callee.is_none();
+        if let Some((own, its)) = self.unrelated(hello) {
+            if is_joining {
+                self.strays.note_caller(&hello.name, dial.unwrap_or(&hello.listen));
+            }
             return Some(explain_other_group(hello, its, own));
         }
+
+        let state = lock(&self.state);
         // A caller may take over a name if it has the same address as the earlier instance, or if
         // that instance is silent. A caller that wants to join waits until the link to the earlier
         // instance is gone.
-        let is_joining = hello.callee.is_none();
         let reached = state
             .reached
             .get(&hello.name.id())
@@ -108,9 +127,15 @@ impl Admission {
     }
 }
 
+/// The name under which the caller takes this node for a member of its group. A stray has names
+/// only from its file.
+fn expected_member(hello: &Hello) -> Option<&Name> {
+    hello.callee.as_ref().filter(|_| !hello.has_doubts)
+}
+
 fn explain_other_group(hello: &Hello, its: GroupId, own: GroupId) -> String {
     let (caller, its, own) = (&hello.name, its.run, own.run);
-    if let Some(callee) = &hello.callee {
+    if let Some(callee) = expected_member(hello) {
         // The caller knows this node, which has probably restarted without its data directory.
         return format!(
             "{callee} is no longer in the group of {caller}; an agent that has just restarted rejoins by itself. \
@@ -118,9 +143,8 @@ fn explain_other_group(hello: &Hello, its: GroupId, own: GroupId) -> String {
         );
     }
     format!(
-        "{caller} belongs to a different group ({its:016x}) than this node ({own:016x}); to merge them, choose the \
-         group to keep, stop every member of the other one, move their data directories away, and let them join \
-         the group that you keep"
+        "{caller} belongs to a different group ({its:016x}) than this node ({own:016x}), and groups never merge; \
+         each member of the group that you do not keep has to give up its data and join the other one"
     )
 }
 
@@ -168,5 +192,23 @@ mod tests {
         assert_eq!(admission.refuses(&sibling, None), None);
         assert!(!refuses(None) && !refuses(group(8, 0)) && !refuses(group(7, 1)));
         assert!(!admission.is_mistaken_for_member(&hello(1, Some("b"), group(8, 0))));
+    }
+
+    #[test]
+    fn stray_of_another_origin_is_refused_in_any_epoch() {
+        let admission = Admission::default();
+        admission.set_group(Some(GroupId { run: 8, lineage: 1 }), 5);
+        let refuses = |callee, origin| {
+            let group = Some(GroupId { run: 7, lineage: 0 });
+            admission.refuses(&Hello { origin, ..hello(1, callee, group) }, None).is_some()
+        };
+
+        assert!(refuses(None, 7));
+        assert!(!refuses(None, 5) && !refuses(None, 0) && !refuses(Some("b"), 7));
+
+        let group = Some(GroupId { run: 7, lineage: 0 });
+        let stray = Hello { origin: 7, has_doubts: true, ..hello(1, Some("b"), group) };
+        assert!(admission.refuses(&stray, None).unwrap().contains("groups never merge"));
+        assert!(!admission.is_mistaken_for_member(&stray));
     }
 }

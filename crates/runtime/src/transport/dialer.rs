@@ -146,11 +146,13 @@ impl Connector {
         callee: Option<&Name>,
         reverse: bool,
     ) -> Result<(Welcome, Channel, Reader), DialError> {
-        let io = self.connect(address).await?;
-        let mut io = self.secure(io).await?;
-        let mut answers = Reader::default();
+        self.call(address, || self.hello(callee, reverse)).await
+    }
+
+    /// Returns the introduction of this node.
+    pub(super) fn hello(&self, callee: Option<&Name>, reverse: bool) -> Hello {
         let (group, origin) = self.me.admission.group();
-        let hello = wire::encode_hello(&Hello {
+        Hello {
             name: self.me.name.clone(),
             instance: self.me.instance,
             callee: callee.cloned(),
@@ -160,7 +162,21 @@ impl Connector {
             reverse,
             // A node that has peers already needs no link to a join address.
             wants_link: callee.is_none() && self.me.admission.has_no_links(),
-        });
+            has_doubts: self.me.admission.strays.has_doubts(),
+        }
+    }
+
+    /// Connects to `address`, and then sends an introduction. Connecting can take long, so the
+    /// introduction is created afterwards.
+    pub(super) async fn call(
+        &self,
+        address: &str,
+        hello: impl FnOnce() -> Hello,
+    ) -> Result<(Welcome, Channel, Reader), DialError> {
+        let io = self.connect(address).await?;
+        let mut io = self.secure(io).await?;
+        let mut answers = Reader::default();
+        let hello = wire::encode_hello(&hello());
         let introduce = async {
             let hello = [&PREFACE[..], &framed(&hello)].concat();
             io.stream().write_all(&hello).await.map_err(|error| DialError::Broken(error.kind()))?;

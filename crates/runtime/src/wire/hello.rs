@@ -4,7 +4,7 @@ use super::{
     fields::{Checked, check, from_instance, to_instance, to_name},
     v1,
 };
-use roundelay_core::{InstanceId, Name, bootstrap::GroupId};
+use roundelay_core::{InstanceId, Name, bootstrap::GroupId, stray::Stance};
 
 pub(crate) const VERSION: u32 = 2;
 /// The oldest version that this one supports. Groups are upgraded node by node, so each version has to work
@@ -31,6 +31,8 @@ pub(crate) struct Hello {
     pub(crate) reverse: bool,
     /// Whether a caller without a `callee` wants a link.
     pub(crate) wants_link: bool,
+    /// Whether the caller may be a stray (V13).
+    pub(crate) has_doubts: bool,
 }
 
 #[cfg(test)]
@@ -38,7 +40,17 @@ impl Hello {
     /// Creates the introduction of a node without address and group, for any callee.
     pub(crate) fn of(name: Name, instance: InstanceId) -> Self {
         let (callee, listen, group) = (None, String::new(), None);
-        Self { name, instance, callee, listen, group, origin: 0, reverse: false, wants_link: false }
+        Self {
+            name,
+            instance,
+            callee,
+            listen,
+            group,
+            origin: 0,
+            reverse: false,
+            wants_link: false,
+            has_doubts: false,
+        }
     }
 }
 
@@ -49,6 +61,7 @@ pub(crate) struct Welcome {
     pub(crate) instance: InstanceId,
     /// Whether the connection stays open as a link.
     pub(crate) is_link: bool,
+    pub(crate) stance: Stance,
 }
 
 pub(crate) fn encode_hello(hello: &Hello) -> v1::Hello {
@@ -66,6 +79,7 @@ pub(crate) fn encode_hello(hello: &Hello) -> v1::Hello {
         }),
         lends: hello.reverse,
         stays: hello.wants_link,
+        doubts: hello.has_doubts,
     }
 }
 
@@ -82,6 +96,7 @@ pub(crate) fn decode_hello(hello: v1::Hello) -> Checked<Hello> {
         origin: hello.group.map_or(0, |group| group.origin),
         reverse: hello.lends,
         wants_link: hello.stays,
+        has_doubts: hello.doubts,
     })
 }
 
@@ -93,12 +108,22 @@ pub(crate) fn encode_welcome(welcome: &Welcome) -> v1::Welcome {
         // The first release only dials reverse connections to nodes that announce them.
         borrows: true,
         stands: welcome.is_link,
+        checking: welcome.stance == Stance::Checking,
+        yields_to: match &welcome.stance {
+            Stance::YieldsTo(name) => name.to_string(),
+            _ => String::new(),
+        },
     }
 }
 
 pub(crate) fn decode_welcome(welcome: &v1::Welcome) -> Checked<Welcome> {
     let (name, instance) = (to_name(&welcome.name)?, to_instance(&welcome.life)?);
-    Ok(Welcome { name, instance, is_link: welcome.stands })
+    let stance = match welcome.yields_to.as_str() {
+        "" if welcome.checking => Stance::Checking,
+        "" => Stance::Grants,
+        other => Stance::YieldsTo(to_name(other)?),
+    };
+    Ok(Welcome { name, instance, is_link: welcome.stands, stance })
 }
 
 pub(super) fn to_address(address: String) -> Checked<String> {

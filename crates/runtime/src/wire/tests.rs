@@ -15,6 +15,7 @@ use roundelay_core::{
     bootstrap::{self, GroupId},
     detector, gossip, multicast,
     node::Message,
+    stray::Stance,
     tokenring::{self, Kind, LockName, Mode, PERMITS_MAX, Taken},
     view::MEMBERS_MAX,
 };
@@ -109,11 +110,23 @@ fn introductions_survive_encoding() {
         let (name, instance, callee) =
             (random.name(), random.instance(), random.maybe(Random::name));
         let listen = random.maybe(|it| it.text(40, "az09.:")).unwrap_or_default();
-        let [reverse, wants_link] = random.flags();
+        let [reverse, wants_link, has_doubts] = random.flags();
         let group = Some(GroupId { run: 7, lineage: 1 }).filter(|_| callee.is_none());
         let origin = if group.is_some() { 9 } else { 0 };
-        let welcome = Welcome { name: name.clone(), instance, is_link: wants_link };
-        let hello = Hello { name, instance, callee, listen, group, origin, reverse, wants_link };
+        let undecided = if reverse { Stance::Checking } else { Stance::Grants };
+        let stance = callee.clone().map_or(undecided, Stance::YieldsTo);
+        let welcome = Welcome { name: name.clone(), instance, is_link: wants_link, stance };
+        let hello = Hello {
+            name,
+            instance,
+            callee,
+            listen,
+            group,
+            origin,
+            reverse,
+            wants_link,
+            has_doubts,
+        };
         assert_eq!(decode_hello(encode_hello(&hello)), Ok(hello));
         assert_eq!(decode_welcome(&encode_welcome(&welcome)), Ok(welcome));
     });

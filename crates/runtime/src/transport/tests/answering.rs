@@ -17,7 +17,12 @@ async fn accept(listener: &TcpListener, is_link: bool) -> (Caller, v1::Hello) {
     let hello = answers.frame(&mut io, ANSWER_BYTES_MAX).await.unwrap().unwrap();
     let hello = v1::Hello::decode(hello).unwrap();
     let mut caller = Caller { io, answers };
-    let me = Welcome { name: name(PEER), instance: InstanceId(INSTANCE), is_link };
+    let me = Welcome {
+        name: name(PEER),
+        instance: InstanceId(INSTANCE),
+        is_link,
+        stance: <_>::default(),
+    };
     let me = Kind::Welcome(wire::encode_welcome(&me));
     caller.write(&v1::Answer { kind: Some(me) }).await;
     (caller, hello)

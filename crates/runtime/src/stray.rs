@@ -1,0 +1,139 @@
+//! What a node knows about other groups: whether it is a stray itself (V13), and which nodes of other groups
+//! try to join through it. [`roundelay_core::stray`] decides, and `transport/join_check.rs` asks.
+
+use crate::{node::Node, storage::addresses::AddressFile, sync::lock};
+use roundelay_core::{
+    Name,
+    bootstrap::GroupId,
+    stray::{Contact, JoinCheck, Stance, Standing},
+};
+use std::{
+    mem::replace,
+    sync::{Mutex, atomic::Ordering},
+    time::{Duration, Instant},
+};
+use tokio::sync::watch;
+
+/// How long a caller from another group is listed. It calls every few seconds while it runs.
+const CALLER_TIME: Duration = Duration::from_secs(8);
+/// The maximum number of listed callers.
+const CALLERS_MAX: usize = 16;
+
+pub(crate) struct Strays {
+    /// `None` if the node checks nothing, or has stopped.
+    check: Mutex<Option<(JoinCheck, AddressFile)>>,
+    standing: watch::Sender<Standing>,
+    /// The callers from other groups, each with the time of its last call.
+    callers: Mutex<Vec<(Contact, Instant)>>,
+    /// The group that the application uses, if this node is not a member itself, and its origin.
+    observed: Mutex<Option<(GroupId, u64)>>,
+}
+
+impl Default for Strays {
+    fn default() -> Self {
+        Self {
+            check: Mutex::default(),
+            standing: watch::Sender::new(Standing::Clear),
+            callers: Mutex::default(),
+            observed: Mutex::default(),
+        }
+    }
+}
+
+impl Strays {
+    pub(crate) fn start(&self, check: JoinCheck, file: AddressFile) {
+        *lock(&self.check) = Some((check, file));
+        self.update(|_| {});
+    }
+
+    /// Ends the check, and waits until its file is written.
+    pub(crate) fn stop(&self) {
+        let check = lock(&self.check).take();
+        drop(check);
+    }
+
+    /// Changes the check, if there is one, and wakes the tasks that wait for its result.
+    pub(crate) fn update(&self, change: impl FnOnce(&mut JoinCheck)) {
+        let Some((check, file)) = &mut *lock(&self.check) else { return };
+        change(check);
+
+        file.save(check.memory());
+        let standing = check.standing();
+        self.standing.send_if_modified(|before| replace(before, standing.clone()) != standing);
+    }
+
+    /// Returns the join addresses, unless the check is settled.
+    pub(crate) fn unsettled(&self) -> Option<Vec<String>> {
+        let check = lock(&self.check);
+        check
+            .as_ref()
+            .filter(|(check, _)| !check.is_settled())
+            .map(|(check, _)| check.joins().to_vec())
+    }
+
+    pub(crate) fn has_doubts(&self) -> bool {
+        lock(&self.check).as_ref().is_some_and(|(check, _)| check.has_doubts())
+    }
+
+    pub(crate) fn stance(&self) -> Stance {
+        lock(&self.check).as_ref().map(|(check, _)| check.stance()).unwrap_or_default()
+    }
+
+    pub(crate) fn observed(&self) -> Option<(GroupId, u64)> {
+        *lock(&self.observed)
+    }
+
+    /// Notes a caller from another group that wants to join.
+    pub(crate) fn note_caller(&self, name: &Name, address: &str) {
+        let mut callers = lock(&self.callers);
+        callers.retain(|(caller, at)| {
+            caller.name.as_ref() != Some(name) && at.elapsed() < CALLER_TIME
+        });
+
+        if callers.len() < CALLERS_MAX {
+            callers.push((Contact::new(address, Some(name.clone())), Instant::now()));
+        }
+    }
+}
+
+impl Node {
+    /// Returns the result of [`Builder::check_join`](crate::Builder::check_join) so far.
+    pub fn standing(&self) -> Standing {
+        self.shared().strays.standing.borrow().clone()
+    }
+
+    /// Waits until the [standing](Node::standing) of this node meets a condition, and returns it.
+    pub async fn wait_standing(&self, condition: impl FnMut(&Standing) -> bool) -> Standing {
+        let mut standing = self.shared().strays.standing.subscribe();
+        standing.wait_for(condition).await.expect("this handle keeps the sender").clone()
+    }
+
+    /// Returns the nodes of other groups that have tried to join through this node in the last few seconds,
+    /// sorted by name.
+    pub fn strays(&self) -> Vec<Contact> {
+        let view = self.view();
+        let has_joined = |caller: &Contact| {
+            let id = caller.name.as_ref().map(Name::id);
+            view.as_ref().zip(id).is_some_and(|(view, id)| view.position(id).is_some())
+        };
+
+        let callers = lock(&self.shared().strays.callers);
+        let recent =
+            callers.iter().filter(|(caller, at)| at.elapsed() < CALLER_TIME && !has_joined(caller));
+        let mut strays: Vec<Contact> = recent.map(|(caller, _)| caller.clone()).collect();
+        strays.sort_by(|a, b| a.name.cmp(&b.name));
+        strays
+    }
+
+    /// Returns the number of the first group in the history of this node's group, or 0 if it is unknown. A recovery
+    /// without a quorum does not change it.
+    pub fn origin(&self) -> u64 {
+        self.shared().origin.load(Ordering::Relaxed)
+    }
+
+    /// Names the group that the application uses although this node is not a member of it, with its
+    /// [origin](Node::origin). Members of other groups can then not join the network through this node.
+    pub fn observe_group(&self, group: Option<(GroupId, u64)>) {
+        *lock(&self.shared().strays.observed) = group;
+    }
+}
