@@ -32,6 +32,7 @@ mod service;
 mod socket;
 mod state;
 mod status;
+mod stray;
 mod streaming;
 mod subscription;
 mod systemd;
@@ -56,11 +57,11 @@ use entrance::Entrance;
 use futures_util::future::OptionFuture;
 use reload::Reload;
 use roundelay::{
-    Delivered, Deliveries, Event, Installed, MemberState, Node, NodeId, PeerState, Time,
+    Delivered, Deliveries, Event, Installed, MemberState, Name, Node, NodeId, PeerState, Time,
     core::{bootstrap, tokenring::first_view_above},
 };
 use sd_notify::NotifyState;
-use std::{ops::ControlFlow, pin::pin, sync::Arc, time::Duration};
+use std::{ops::ControlFlow, path::Path, pin::pin, sync::Arc, time::Duration};
 use tokio::time::{sleep, timeout};
 
 /// The number of connections that can wait to be served.
@@ -109,6 +110,7 @@ pub async fn run(
     // An observer copies the ordered messages from a member for as long as it runs.
     let upstream = state.calls.upstream.clone();
     let following = OptionFuture::from(upstream.as_ref().map(|it| it.follow(&context.output)));
+    let group = Arc::clone(&state.group);
     let mut daemon = Daemon {
         context: &context,
         node,
@@ -123,6 +125,7 @@ pub async fn run(
     let ran = tokio::select! {
         ran = daemon.run(events, context.shutdown.clone()) => ran,
         Some(()) = following => Ok(()),
+        () = group.stray.report(&context.output) => Ok(()),
     };
     let exit = daemon.leave(ran).await;
     watchdog.abort();
@@ -130,8 +133,8 @@ pub async fn run(
     // A restart replaces the process, and would leave the socket behind.
     drop(entrance);
     let Some(exit) = exit? else { return Ok(()) };
-    if let (Exit::Rejoin(_), Some(dir)) = (&exit, &args.data_dir) {
-        roundelay::forget_group(dir, &plan.name)?;
+    if let Some(dir) = &args.data_dir {
+        exit.clear(dir, &plan.name, &context).await?;
     }
     exit.conclude(&context).await?.map_or(Ok(()), |addresses| rejoin::restart(&addresses))
 }
@@ -184,6 +187,8 @@ struct Daemon<'a> {
 enum Exit {
     /// The previous group of the agent still runs, with a member at this address.
     Rejoin(Address),
+    /// The agent is a stray, and the operator has chosen the group at this address (V13).
+    Join(String),
     /// The group exists already, and its fencing tokens are too low.
     FencesTooLow(Usage),
     /// The node has given way to the branch at these addresses (V12).
@@ -191,11 +196,30 @@ enum Exit {
 }
 
 impl Exit {
+    /// Removes the group that the agent has given up from its data directory.
+    async fn clear(&self, dir: &Path, name: &Name, context: &Context) -> anyhow::Result<()> {
+        match self {
+            Self::Rejoin(_) => roundelay::forget_group(dir, name)?,
+            Self::Join(address) => {
+                let aside = roundelay::set_group_aside(dir, name)?;
+                let text = format!(
+                    "the former data is in {}; joining the group at {address}…",
+                    aside.display()
+                );
+                context.output.line(text).await;
+                context.output.flush().await;
+            }
+            Self::FencesTooLow(_) | Self::GaveWay { .. } => {}
+        }
+        Ok(())
+    }
+
     /// Returns the addresses to rejoin through after a restart, or None if the agent should stop.
     async fn conclude(self, context: &Context) -> Result<Option<Vec<String>>, Usage> {
         let Context { output, shutdown } = context;
         let addresses = match self {
             Self::Rejoin(address) => vec![address.to_string()],
+            Self::Join(address) => vec![address],
             Self::FencesTooLow(reason) => return Err(reason),
             Self::GaveWay { addresses, reason } => {
                 let next = if shutdown.is_requested() { "" } else { "; restarting…" };
@@ -212,6 +236,7 @@ impl Exit {
 enum Step {
     Delivered(Delivered),
     Reload,
+    Join(String),
 }
 
 impl Program for Daemon<'_> {
@@ -229,6 +254,7 @@ impl Program for Daemon<'_> {
         tokio::select! {
             delivered = self.deliveries.next() => delivered.map(Step::Delivered),
             Some(()) = self.reload.requested() => Some(Step::Reload),
+            address = self.state.group.stray.join_requested() => address.map(Step::Join),
         }
     }
 
@@ -239,6 +265,7 @@ impl Program for Daemon<'_> {
                     self.context.output.report(Report::Loss { after }).await;
                 }
             }
+            Step::Join(address) => self.exit = Some(Exit::Join(address)),
             Step::Reload => match self.reload.run() {
                 Ok(text) => self.context.output.line(text).await,
                 Err(text) => self.context.output.error(text).await,
@@ -295,8 +322,8 @@ impl Program for Daemon<'_> {
                         the same names in the same order on every machine, then restart the agents";
             self.context.output.error(text).await;
         } else if is_any_up {
-            let text = "other agents answer, but none of them is in a group yet; start one agent without --join \
-                        to create the group";
+            let text = "other agents answer, but none of them is in a group yet; --join must name a member, \
+                        not an observer. Only if there is no group at all, start one agent without --join";
             self.context.output.error(text).await;
         } else if self.state.group.refusing_members().next().is_none() {
             let text = "waiting for a member of the group: none answers at the addresses that this agent knows";
@@ -327,7 +354,7 @@ impl Daemon<'_> {
             format!("in the group; view {}: {}", view.number, member_names(view).join(" "))
         });
         self.monitor.book.retain_for(view);
-        systemd::set_status(&shown);
+        systemd::set_status(self.state.group.stray.problem().as_ref().unwrap_or(&shown));
         let before = self.monitor.show_view(view, shown).await;
         if before.is_none() && self.fence_above > 0 {
             self.check_fences(installed).await;
@@ -351,7 +378,8 @@ impl Daemon<'_> {
     /// loop.
     async fn leave(self, ran: anyhow::Result<()>) -> anyhow::Result<Option<Exit>> {
         let Self { context, node, state, exit, mut deliveries, .. } = self;
-        let rejoins = winning_branch(&node).is_some() || matches!(exit, Some(Exit::Rejoin(_)));
+        let rejoins = winning_branch(&node).is_some()
+            || matches!(exit, Some(Exit::Rejoin(_) | Exit::Join(_)));
         let restarts = rejoins && !context.shutdown.is_requested();
         systemd::notify(&[if restarts { NotifyState::Reloading } else { NotifyState::Stopping }]);
         context.output.hurry();

@@ -6,6 +6,7 @@
 mod human;
 mod jobs;
 mod report;
+mod stray;
 
 pub use human::describe;
 pub use jobs::{DrainLine, JobLine, RunLine};
@@ -14,6 +15,7 @@ pub use report::{
     MemberLine, Message, MissingLine, PeerLine, PeerState, Queue, Queued, QuorumState, Reach,
     Report, RingStatus, Role, Rumor, RumorStatus, Setting, WaitLine, text_and_base64,
 };
+pub use stray::OtherGroup;
 
 pub use crate::text::{circle, escape, join_with_and, to_json};
 

@@ -35,6 +35,7 @@ pub(crate) async fn run(command: Client) -> anyhow::Result<ExitCode> {
         Client::Jobs(args) => admin::jobs(args).await,
         Client::Leave(args) => admin::leave(args).await,
         Client::Force(args) => admin::force(args).await,
+        Client::Join(args) => admin::join(args).await,
         Client::Forget(args) => admin::forget(args).await,
         Client::Doctor(args) => calls::with_agent(&args, None, doctor::check_all).await,
     }

@@ -3,7 +3,7 @@
 use super::v1::{self, delivery::Kind};
 use crate::output::{
     AgentStatus, DrainLine, HolderLine, JobLine, LockLine, MemberLine, Message, MissingLine,
-    PeerState, Reach, Report, Role, RunLine, WaitLine, text_and_base64,
+    OtherGroup, PeerState, Reach, Report, Role, RunLine, WaitLine, text_and_base64,
 };
 use crate::text::lasting;
 
@@ -96,7 +96,15 @@ impl From<v1::StatusResponse> for AgentStatus {
             order_wait: status.order_wait.map(wait),
             through: Some(status.through).filter(|member| !member.is_empty()),
             draining: status.draining.map(DrainLine::from),
+            joins_other: status.joins_other.map(OtherGroup::from),
+            strays: status.strays.into_iter().map(OtherGroup::from).collect(),
         }
+    }
+}
+
+impl From<v1::OtherGroup> for OtherGroup {
+    fn from(v1::OtherGroup { name, address }: v1::OtherGroup) -> Self {
+        Self { name: Some(name).filter(|name| !name.is_empty()), address }
     }
 }
 

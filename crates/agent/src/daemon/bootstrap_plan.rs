@@ -86,6 +86,7 @@ impl Plan {
             .lease(args.lease)
             .fences_above(args.fence_above.unwrap_or(0));
         let listener = self.listener.take();
+        let join_addresses = self.join_addresses(args)?;
         let configure = |mut builder: Builder| {
             if let Some(listener) = listener {
                 builder = builder.listener(listener);
@@ -96,6 +97,7 @@ impl Plan {
             if let Some(address) = &self.advertise {
                 builder = builder.advertise(address.to_string());
             }
+            let builder = builder.check_join(join_addresses);
             let builder = builder.gossip(Gossip::join(self.contacts.clone())).guests(guests);
             with_data_dir(builder.durable(args.durable), args.data_dir.clone())
         };
@@ -112,6 +114,15 @@ impl Plan {
             is_stateless: args.data_dir.is_none(),
             is_observer: args.observer,
         }
+    }
+
+    /// The addresses that `--join` gives for other agents.
+    fn join_addresses(&self, args: &Agent) -> Result<Vec<String>, Usage> {
+        if args.join.iter().any(|target| is_file(target)) {
+            let others = self.peers.list.iter().filter(|peer| peer.name != self.name);
+            return Ok(others.map(|peer| peer.address.to_string()).collect());
+        }
+        Ok(join_targets(args)?.iter().map(ToString::to_string).collect())
     }
 
     /// A file lists this agent with all others.

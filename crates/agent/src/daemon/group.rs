@@ -1,7 +1,7 @@
 //! Tracks whether the agent has a quorum, and until when unknown clients may still hold locks.
 
-use super::{options::Options, rejoin};
-use roundelay::{FailedLink, Node, View, core::time::longest_elsewhere};
+use super::{options::Options, rejoin, stray::StrayGate};
+use roundelay::{FailedLink, Node, Standing, View, core::time::longest_elsewhere};
 use std::{
     sync::{
         OnceLock,
@@ -14,6 +14,7 @@ use tokio::{sync::watch, time::sleep_until};
 /// The group as this agent sees it.
 pub(super) struct GroupState {
     node: Node,
+    pub(super) stray: StrayGate,
     /// An observer has no view of its own.
     is_observer: bool,
     /// Whether too few members are reachable to know who holds a lock.
@@ -41,6 +42,7 @@ impl GroupState {
     pub(super) fn new(node: Node, options: &Options) -> Self {
         let Options { creates_alone, is_stateless, is_observer, .. } = *options;
         Self {
+            stray: StrayGate::new(node.clone()),
             node,
             is_observer,
             lacks_majority: AtomicBool::new(false),
@@ -82,10 +84,10 @@ impl GroupState {
     }
 
     /// Whether no lock may be granted yet, because clients of an earlier instance or of a previous
-    /// group may still hold it.
+    /// group may still hold it, or because the agent may be in the wrong group.
     pub(super) fn is_embargoed(&self) -> bool {
         let is_early = self.is_stateless && self.leases_end.borrow().is_none();
-        is_early || self.embargo_until().is_some()
+        is_early || self.embargo_until().is_some() || self.node.standing() != Standing::Clear
     }
 
     fn embargo_until(&self) -> Option<Instant> {
@@ -102,6 +104,7 @@ impl GroupState {
         while let Some(until) = self.embargo_until() {
             sleep_until(until.into()).await;
         }
+        self.node.wait_standing(|standing| *standing == Standing::Clear).await;
     }
 
     /// Whether the group has been stable long enough to grant all locks. If so, a refused lock is

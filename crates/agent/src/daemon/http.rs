@@ -206,15 +206,22 @@ struct SendRequest {
 }
 
 async fn send(State(front): State<Arc<FrontEnd>>, Json(request): Json<SendRequest>) -> Response {
-    sent(front.messages.send(request.text.into()).await)
+    sent(&front, front.messages.send(request.text.into())).await
 }
 
 async fn publish(State(front): State<Arc<FrontEnd>>, Json(request): Json<SendRequest>) -> Response {
-    sent(front.messages.publish(Topic::default(), request.text.into()).await)
+    sent(&front, front.messages.publish(Topic::default(), request.text.into())).await
 }
 
-fn sent(number: Result<u64, impl Display>) -> Response {
-    match number {
+async fn sent<E: Display>(
+    front: &FrontEnd,
+    send: impl Future<Output = Result<u64, E>>,
+) -> Response {
+    if let Err(refusal) = front.messages.stray().pass().await {
+        return unavailable(refusal.message());
+    }
+
+    match send.await {
         // A string, because JavaScript numbers are exact only up to 2^53.
         Ok(number) => Json(json!({ "number": number.to_string() })).into_response(),
         Err(error) => unavailable(error),

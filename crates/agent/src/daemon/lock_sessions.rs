@@ -9,6 +9,7 @@ use super::{
     drain::{Drain, extend_stop_timeout},
     grants::{Grants, Release},
     lock_call::{LockCall, NotGranted},
+    stray,
 };
 use crate::{
     api::{
@@ -76,6 +77,7 @@ impl LockSessions {
         let acquire = async {
             tokio::select! {
                 biased;
+                problem = self.acquirer.group.stray.closed() => Err(stray::refusal(problem).into()),
                 // A command that holds a lock may need another one to finish.
                 () = self.drain.started(), if !call.request.nested => {
                     Err(Box::pin(self.postpone(call, started)).await)
@@ -170,6 +172,7 @@ impl LockSessions {
                 }
                 release = releases.recv() => return release,
                 reason = grant.lost() => break reason,
+                problem = self.acquirer.group.stray.closed() => break problem,
                 () = self.leaving.requested() => break LEAVING.to_owned(),
                 _ = renewals.tick() => {
                     deadline = extended(deadline, grant, lease);

@@ -1,6 +1,6 @@
 //! Publishes rumors and sends ordered messages for clients, and counts them.
 
-use super::{group::GroupState, observer::Upstream};
+use super::{group::GroupState, observer::Upstream, stray::StrayGate};
 use crate::{
     api::{invalid, payloads::Payloads, refused, unavailable, unknown, v1},
     args::agent::topic,
@@ -60,6 +60,11 @@ impl Messages {
             rumor_payloads: Payloads::default(),
             ordered_payloads: Payloads::default(),
         }
+    }
+
+    /// The gate that every request for a message has to pass first.
+    pub(super) fn stray(&self) -> &StrayGate {
+        &self.group.stray
     }
 
     /// How many rumors and ordered messages clients have sent through this agent.

@@ -92,6 +92,7 @@ impl Upstream {
                 let address = members[turn % members.len()].clone();
                 let target = MemberTarget::new(&self.node, address);
                 let ended = Box::pin(self.follow_member(&target, &mut group, output)).await;
+                self.node.observe_group(None);
                 if self.current.send_replace(None).is_some() {
                     failures = 0;
                 }
@@ -119,6 +120,7 @@ impl Upstream {
         // Members of an older version do not report their group.
         let now = GroupId { run: status.group, lineage: status.view / EPOCH_VIEWS };
         if now.run != 0 {
+            self.node.observe_group(Some((now, status.origin)));
             let before = std::mem::replace(group, now);
             let is_another = before.run != 0 && before.run != now.run;
             if is_another && before.lineage >= now.lineage {

@@ -112,6 +112,7 @@ impl v1::agent_server::Agent for Service {
         if let Some(upstream) = &self.calls.upstream {
             return upstream.member()?.forget_job(request).await.map_err(relay_error);
         }
+        self.calls.messages.stray().pass().await?;
         self.calls.sessions.acquirer.forget_job(request.into_inner().lock).await?;
         Ok(Response::new(v1::ForgetJobResponse {}))
     }
@@ -140,6 +141,7 @@ impl v1::agent_server::Agent for Service {
     async fn publish(&self, request: Request<v1::PublishRequest>) -> Reply<v1::PublishResponse> {
         let v1::PublishRequest { topic, payload, audience } = request.into_inner();
         let messages = &self.calls.messages;
+        messages.stray().pass().await?;
         let sequence = messages.publish(to_topic(&topic)?, payload).await.map_err(publish_error)?;
         let reach = match audience {
             Some(audience) => Some(messages.wait_delivered(sequence, audience).await?),
@@ -173,6 +175,7 @@ impl v1::agent_server::Agent for Service {
         if let Some(upstream) = &self.calls.upstream {
             return upstream.member()?.send(request).await.map_err(relay_error);
         }
+        self.calls.messages.stray().pass().await?;
         let sent = self.calls.messages.send(request.into_inner().payload).await;
         Ok(Response::new(v1::SendResponse { position: sent.map_err(send_error)? }))
     }
@@ -229,6 +232,12 @@ impl v1::agent_server::Agent for Service {
             Err(error @ ForgetError::Stopped) => Err(unknown(error)),
             Err(error) => Err(refused(Code::FailedPrecondition, error)),
         }
+    }
+
+    async fn join(&self, _: Request<v1::JoinRequest>) -> Reply<v1::JoinResponse> {
+        self.calls.messages.stray().request_join().await?;
+        self.calls.left.requested().await;
+        Ok(Response::new(v1::JoinResponse {}))
     }
 
     async fn leave(&self, _: Request<v1::LeaveRequest>) -> Reply<v1::LeaveResponse> {

@@ -1,8 +1,8 @@
 //! The state of this agent and of the nodes that it knows, for clients and for probes.
 
 use super::{drain::Drain, group::GroupState, message_log::MessageLog, observer::Upstream};
-use crate::{api::v1, boot, dashboard::update, shutdown::Shutdown};
-use roundelay::{MemberState, Node, NodeId, PeerState, Time, core::node};
+use crate::{api::v1, boot, dashboard::update, output::AgentStatus, shutdown::Shutdown};
+use roundelay::{MemberState, Node, NodeId, PeerState, Standing, Time, core::node};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::timeout;
 
@@ -88,6 +88,7 @@ impl StatusSource {
             waiting_for: absent.iter().flatten().map(|id| node.name_of(*id)).collect(),
             position: self.log.reached(),
             group: group.unwrap_or_default(),
+            origin: node.origin(),
             stable: status.order.as_ref().map_or(0, |order| order.stable),
             through: String::new(),
             clock_ns: boot::nanos(boot::now()),
@@ -95,12 +96,24 @@ impl StatusSource {
             order_wait: status.order.and_then(|order| order_wait(node, order.waiting_for?)),
             changing,
             draining: self.drain.status(),
+            joins_other: self.group.stray.other_group(),
+            strays: self.group.stray.callers(),
         };
         // An observer reports the state of the group as its member sees it.
         let Some(member) = self.upstream.as_ref().and_then(|it| it.current()) else { return own };
-        let v1::StatusResponse { node, group, stable, missing, order_wait, changing, .. } =
-            member.status;
-        v1::StatusResponse { through: node, group, stable, missing, order_wait, changing, ..own }
+        let member = member.status;
+        v1::StatusResponse {
+            through: member.node,
+            group: member.group,
+            origin: member.origin,
+            stable: member.stable,
+            missing: member.missing,
+            order_wait: member.order_wait,
+            changing: member.changing,
+            joins_other: member.joins_other,
+            strays: if own.strays.is_empty() { member.strays } else { own.strays },
+            ..own
+        }
     }
 
     /// The view number, and whether there is a quorum. An observer reports those of its member.
@@ -133,9 +146,12 @@ impl StatusSource {
         let Ok(status) = timeout(NODE_TIMEOUT, self.node.status()).await else {
             return Err("the node does not respond".into());
         };
-        if self.upstream.is_some() {
-            let is_connected = self.view(&status).0 > 0;
-            return is_connected.then_some(()).ok_or("cannot reach any member of the group".into());
+        if let Some(upstream) = &self.upstream {
+            let member = upstream.current().ok_or("cannot reach any member of the group")?;
+            return AgentStatus::from(member.status).stray_problem().map_or(Ok(()), Err);
+        }
+        if let Some(problem) = self.group.stray.problem() {
+            return Err(problem);
         }
         if self.node.view().is_none() {
             let absent = status.founding.map(|bootstrap| bootstrap.absent).unwrap_or_default();
@@ -148,6 +164,9 @@ impl StatusSource {
         }
         if !status.change.is_some_and(|change| change.quorum) {
             return Err("cannot reach a majority of the group".into());
+        }
+        if self.node.standing() == Standing::Checking {
+            return Err("checking that --join leads to the group of this agent".into());
         }
         // An agent that is alone has a majority. But if members refuse it, its group is elsewhere.
         let Some(link) = self.group.refusing_members().next() else { return Ok(()) };

@@ -29,6 +29,7 @@ pub(super) fn publish(
 ) -> impl Stream<Item = Result<Vec<u64>, Status>> {
     answer(|receipts| async move {
         while let Some(batch) = batches.message().await.map_err(unreadable)? {
+            messages.stray().pass().await?;
             let topic = to_topic(&batch.topic)?;
             for payload in batch.payloads {
                 let receipt = messages.enqueue_rumor(topic.clone(), payload).await;
@@ -46,6 +47,7 @@ pub(super) fn send(
 ) -> impl Stream<Item = Result<Vec<u64>, Status>> {
     answer(|receipts| async move {
         while let Some(batch) = batches.message().await.map_err(unreadable)? {
+            messages.stray().pass().await?;
             for payload in batch.payloads {
                 let receipt = messages.enqueue(payload).await;
                 push(&receipts, receipt.map_err(send_error)?.map_err(send_error)).await?;

@@ -409,6 +409,26 @@ pub struct StatusResponse {
     /// Set while the agent drains.
     #[prost(message, optional, tag = "20")]
     pub draining: ::core::option::Option<Draining>,
+    /// Set if the agent is a stray: it has a group of its own, although its --join leads to this node of another group.
+    /// Calls for locks and messages then fail with FAILED_PRECONDITION.
+    #[prost(message, optional, tag = "21")]
+    pub joins_other: ::core::option::Option<OtherGroup>,
+    /// Nodes of other groups that try to join through this agent.
+    #[prost(message, repeated, tag = "22")]
+    pub strays: ::prost::alloc::vec::Vec<OtherGroup>,
+    /// The first group in the history of this one, or 0 if that is unknown. Force does not change it.
+    #[prost(fixed64, tag = "23")]
+    pub origin: u64,
+}
+/// A node of another group.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OtherGroup {
+    /// Empty if it is unknown.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// "host:port".
+    #[prost(string, tag = "2")]
+    pub address: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OrderWait {
@@ -754,6 +774,10 @@ pub struct ForgetRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ForgetResponse {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JoinRequest {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JoinResponse {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LeaveRequest {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1302,6 +1326,29 @@ pub mod agent_client {
                 .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Forget"));
             self.inner.unary(req, path, codec).await
         }
+        /// Makes a stray agent (see StatusResponse.joins_other) give up its own group and join the other one. The agent answers when
+        /// it has left. It then sets its data aside and restarts. Fails with FAILED_PRECONDITION if it is not a stray.
+        pub async fn join(
+            &mut self,
+            request: impl tonic::IntoRequest<super::JoinRequest>,
+        ) -> std::result::Result<tonic::Response<super::JoinResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = super::super::Codec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/roundelay.client.v1.Agent/Join",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("roundelay.client.v1.Agent", "Join"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Makes the agent leave its group and exit, after it has handed over its locks. Commands that hold a lock through
         /// it are stopped first.
         pub async fn leave(
@@ -1516,6 +1563,12 @@ pub mod agent_server {
             &self,
             request: tonic::Request<super::ForgetRequest>,
         ) -> std::result::Result<tonic::Response<super::ForgetResponse>, tonic::Status>;
+        /// Makes a stray agent (see StatusResponse.joins_other) give up its own group and join the other one. The agent answers when
+        /// it has left. It then sets its data aside and restarts. Fails with FAILED_PRECONDITION if it is not a stray.
+        async fn join(
+            &self,
+            request: tonic::Request<super::JoinRequest>,
+        ) -> std::result::Result<tonic::Response<super::JoinResponse>, tonic::Status>;
         /// Makes the agent leave its group and exit, after it has handed over its locks. Commands that hold a lock through
         /// it are stopped first.
         async fn leave(
@@ -2387,6 +2440,49 @@ pub mod agent_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ForgetSvc(inner);
+                        let codec = super::super::Codec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/roundelay.client.v1.Agent/Join" => {
+                    #[allow(non_camel_case_types)]
+                    struct JoinSvc<T: Agent>(pub Arc<T>);
+                    impl<T: Agent> tonic::server::UnaryService<super::JoinRequest>
+                    for JoinSvc<T> {
+                        type Response = super::JoinResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::JoinRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Agent>::join(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = JoinSvc(inner);
                         let codec = super::super::Codec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

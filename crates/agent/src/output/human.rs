@@ -5,6 +5,7 @@ use super::report::{
     MissingLine, PeerLine, PeerState, Queue, Queued, QuorumState, Reach, Report, RingStatus, Role,
     Rumor, RumorStatus, Setting, WaitLine,
 };
+use super::stray::OtherGroup;
 use crate::{
     log,
     text::{align, circle, escape, lasting},
@@ -350,6 +351,8 @@ fn agent_status(status: &AgentStatus) -> String {
         }
         (None, _) => "not in a group at the moment".into(),
     });
+    lines.extend(status.stray_problem());
+    lines.extend(status.strays.iter().map(OtherGroup::calls));
     lines.extend(status.draining.as_ref().map(ToString::to_string));
     let (unheard, gone): (Vec<_>, Vec<_>) = status.missing.iter().partition(|it| it.member);
     if !unheard.is_empty() {

@@ -1,6 +1,9 @@
 //! The reports that programs print. Scripts rely on the JSON events and fields.
 
-use super::jobs::{DrainLine, JobLine, RunLine};
+use super::{
+    jobs::{DrainLine, JobLine, RunLine},
+    stray::OtherGroup,
+};
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use serde::{Deserialize, Serialize, Serializer};
 
@@ -449,6 +452,19 @@ pub struct AgentStatus {
     pub through: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub draining: Option<DrainLine>,
+    /// The other group at a join address, if the agent is a stray.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub joins_other: Option<OtherGroup>,
+    /// Nodes of other groups that try to join through the agent.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub strays: Vec<OtherGroup>,
+}
+
+impl AgentStatus {
+    /// Explains why the agent, or the member of an observer, grants nothing, if it is a stray.
+    pub fn stray_problem(&self) -> Option<String> {
+        Some(self.joins_other.as_ref()?.stops(self.through.as_ref().unwrap_or(&self.node)))
+    }
 }
 
 /// A member that delays ordered messages.

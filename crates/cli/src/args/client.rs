@@ -39,6 +39,17 @@ Examples:
 
 If something is wrong, `roundelay doctor` says what to do.";
 
+const JOIN: &str = "\
+An agent that once ran without --join has a group of its own, and returns to it at every start. If \
+its --join leads to another group, it grants no locks, and `roundelay status` asks for this command. \
+Any other agent refuses it.
+
+The agent moves its messages and job records to set-aside-N in its data directory, restarts, and joins \
+the other group. If its own group has further members, run the command on each of them.
+
+Example:
+  roundelay join";
+
 const SEND: &str = "\
 Examples:
   roundelay send 'config v7'
@@ -75,6 +86,9 @@ pub(crate) enum Client {
     Deliveries(Deliveries),
     /// Recover the group after a majority of its members is lost for good
     Force(Force),
+    /// Make a stray agent give up its own group and join the one at its --join
+    #[command(after_help = JOIN)]
+    Join(Call),
     /// Remove a dead member from the member list
     Forget(Forget),
     /// Make the local agent leave its group and exit

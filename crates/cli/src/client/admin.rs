@@ -1,17 +1,18 @@
 //! The commands that show or change the state of the group.
 
-use super::calls::{self, POLL, ask, response, with_agent};
+use super::calls::{self, AGENT_RESTART_MAX, POLL, ask, response, with_agent};
 use crate::{
     api::v1,
-    args::client::{Force, Forget, Jobs, Leave, Locks, WatchArgs},
+    args::client::{Call, Force, Forget, Jobs, Leave, Locks, WatchArgs},
     client::Agent,
+    failure::TimedOut,
     output::{JobLine, LockLine, MemberLine, Report},
     program::RECOVERED,
 };
 use anyhow::Context as _;
 use roundelay::LockName;
 use std::{collections::BTreeSet, process::ExitCode};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 pub(super) async fn status(display: WatchArgs) -> anyhow::Result<ExitCode> {
     show(&display, async |agent| Ok(Report::AgentStatus(calls::status(agent).await?.into()))).await
@@ -99,6 +100,37 @@ pub(super) async fn force(Force { dead, anyway, call }: Force) -> anyhow::Result
         let reply = agent.calls.clone().force(v1::ForceRequest { dead, anyway }).await;
         let view = response(agent, reply)?.view;
         output.note(format!("{RECOVERED}. The new group starts with view {view}")).await;
+        Ok(())
+    })
+    .await
+}
+
+pub(super) async fn join(call: Call) -> anyhow::Result<ExitCode> {
+    with_agent(&call.client, call.timeout, async |agent, output| {
+        let before = calls::status(agent).await?;
+        if let Some(member) = Some(&before.through).filter(|_| before.joins_other.is_some()) {
+            anyhow::ensure!(member.is_empty(), "this agent is an observer; run the command on {member}");
+        }
+        response(agent, agent.calls.clone().join(v1::JoinRequest {}).await)?;
+
+        let joined = async {
+            loop {
+                sleep(POLL).await;
+                // The agent is away while it restarts.
+                let Ok(agent) = Agent::reach(&call.client.target).await else { continue };
+                let Ok(status) = calls::status(&agent).await else { continue };
+                if status.view > 0 && status.group != before.group {
+                    return status;
+                }
+            }
+        };
+        let v1::StatusResponse { node, view, .. } = timeout(AGENT_RESTART_MAX, joined).await.map_err(|_| {
+            let text = "the agent has given up its own group, but is not in the other one yet; it keeps trying, \
+                        and `roundelay doctor` shows why";
+            TimedOut(text.into())
+        })?;
+
+        output.note(format!("{node} has joined the group (view {view}), and has set its former data aside")).await;
         Ok(())
     })
     .await

@@ -7,7 +7,7 @@ use crate::{
     api::v1,
     client::Agent,
     failure::without_codes,
-    output::{Check, DrainLine, Finding, Output, Report, grouped},
+    output::{AgentStatus, Check, DrainLine, Finding, Output, Report, grouped},
     web,
 };
 use certificate::certificate;
@@ -50,8 +50,14 @@ pub(super) async fn check_all(agent: &Agent, output: &Output) -> anyhow::Result<
     let probes = join_all(others.map(async |it| (probe(&it, &status.node).await, it))).await;
     let answers: Vec<&Probe> = probes.iter().filter_map(|(probe, _)| probe.as_ref().ok()).collect();
 
-    let mut findings = vec![finding(Check::Group, &status.node, group(&status, &failed, &answers))];
-    let unnamed = failed.iter().filter(|link| link.peer.is_empty());
+    let shown = AgentStatus::from(status.clone());
+    let group = shown.stray_problem().map_or_else(|| group(&status, &failed, &answers), Err);
+    let mut findings = vec![finding(Check::Group, &status.node, group)];
+    findings.extend(shown.strays.iter().map(|stray| {
+        finding(Check::Member, stray.name.as_ref().unwrap_or(&stray.address), Err(stray.calls()))
+    }));
+    // A stray is refused at its join addresses, which the first finding explains.
+    let unnamed = failed.iter().filter(|link| link.peer.is_empty() && shown.joins_other.is_none());
     findings.extend(unnamed.map(|link| {
         let text =
             format!("{} cannot join a group through this address: {}", status.node, link.reason);

@@ -14,6 +14,7 @@ use crate::{
     args::{Format, client::Lock},
     boot,
     failure::{NoAgent, Usage},
+    output::OtherGroup,
 };
 use roundelay::jobs::{JobError, longest_wait};
 use std::{
@@ -90,7 +91,10 @@ impl<'a> Request<'a> {
         loop {
             let asked = Instant::now();
             let requested = async {
-                let agent = local_agent(self.args).await?;
+                let (agent, status) = local_agent(self.args).await?;
+                if absent_since.is_none() {
+                    self.warn_of_strays(status);
+                }
                 let on_delay = async |reason| self.explain_wait(&agent, reason).await;
                 let grant = long_call(&agent, self.attempt(&agent), on_delay).await??;
                 anyhow::Ok((agent, grant))
@@ -255,6 +259,13 @@ impl<'a> Request<'a> {
         holders.describe()
     }
 
+    /// A stray that cannot reach this group, or runs an earlier version, grants the same lock.
+    fn warn_of_strays(&self, status: v1::StatusResponse) {
+        for stray in status.strays {
+            self.reporter.waiting(&format!("warning: {}", OtherGroup::from(stray).calls()));
+        }
+    }
+
     fn print_waiting(&self, details: &str) {
         self.reporter.waiting(&format!("waiting for the lock {}{details}", self.args.name));
     }
@@ -264,25 +275,28 @@ fn stopped(agent: &Agent) -> anyhow::Error {
     Unavailable(calls::stopped(agent).0).into()
 }
 
-/// Connects to the agent. It has to be on this machine, because deadlines refer to its clock.
-async fn local_agent(args: &Lock) -> anyhow::Result<Agent> {
+/// Connects to the agent, and reads its status. It has to be on this machine, because deadlines
+/// refer to its clock.
+async fn local_agent(args: &Lock) -> anyhow::Result<(Agent, v1::StatusResponse)> {
     let agent = Agent::reach(&args.target).await?;
     if !agent.is_here {
         let text = "`roundelay lock` needs an agent on the machine where the command runs; start one here, and omit \
                     --agent";
         return Err(Usage(text.into()).into());
     }
-    if !shares_boot_clock(&agent).await? {
+
+    let asked = boot::now();
+    let status = status(&agent).await?;
+    if !shares_boot_clock(&status, asked) {
         let text = "the agent runs on another machine or has its own clock (a tunnel or a virtual machine?), but \
                     `roundelay lock` needs an agent on the machine where the command runs; start one here";
         return Err(Usage(text.into()).into());
     }
-    Ok(agent)
+    Ok((agent, status))
 }
 
-/// Whether the deadlines of this agent refer to the boot clock of this machine.
-async fn shares_boot_clock(agent: &Agent) -> anyhow::Result<bool> {
-    let asked = boot::now();
-    let read = Duration::from_nanos(status(agent).await?.clock_ns);
-    Ok(read.is_zero() || (asked..=boot::now()).contains(&read))
+/// Whether the deadlines of an agent refer to the boot clock of this machine.
+fn shares_boot_clock(status: &v1::StatusResponse, asked: Duration) -> bool {
+    let read = Duration::from_nanos(status.clock_ns);
+    read.is_zero() || (asked..=boot::now()).contains(&read)
 }

@@ -31,5 +31,6 @@ mod released;
 mod replay;
 mod restart;
 mod sim;
+mod stray;
 mod terminal;
 mod tokenring;

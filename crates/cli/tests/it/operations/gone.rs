@@ -1,6 +1,6 @@
 //! Agents that never return, that are refused, or that return with their history.
 
-use crate::harness::{Group, assert_contains, web};
+use crate::harness::{Group, assert_contains, wait_until, web};
 
 #[test]
 fn dead_member_is_listed_until_forgotten() {
@@ -26,13 +26,16 @@ fn rejected_agent_reports_the_reason() {
     let mut group = Group::new(2);
     (0..2).for_each(|index| group.start(index, "--data-dir $NAME").wait_view_size(1));
     group[1].stop();
+    group.dir.run("key generate").ok();
     let other = group.address(0);
-    group.start(1, &format!("--data-dir $NAME --join {other}")).wait_view_size(1);
+    let flags = format!("--data-dir $NAME --join {other} --group-key group.key");
+    group.start(1, &flags).wait_view_size(1);
     group.wait_ok(0, "doctor");
 
-    let ready = web::get(group.ports[1], "/readyz");
-    assert_eq!(ready.status, 503);
-    assert_contains(&ready.text(), "different group");
+    wait_until("the reason", || {
+        let ready = web::get(group.ports[1], "/readyz");
+        ready.status == 503 && ready.text().contains("alone in a group, because it cannot join")
+    });
     let finding = format!("WRONG  {other}: web2 cannot join a group through this address");
     group.run(1, "doctor").prints(1, &finding);
     group.stop();

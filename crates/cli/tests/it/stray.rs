@@ -1,0 +1,160 @@
+//! Agents that once ran without `--join`, and so have a group of their own (V13).
+
+use crate::harness::{Group, assert_contains, wait_until, web};
+
+const DATA: &str = "--data-dir $NAME";
+const REMEDY: &str = "run this on web2: roundelay join";
+
+/// Runs an agent without `--join`, and stops it.
+fn run_alone(group: &mut Group, index: usize, flags: &str) {
+    group.start(index, &format!("{DATA} {flags}")).wait_view_size(1);
+    group.remove(index).stop();
+}
+
+/// Starts an agent with the addresses of these agents in `--join`, and waits until it listens.
+fn start_with_join(group: &mut Group, index: usize, others: &[usize]) {
+    let others: Vec<String> = others.iter().map(|other| group.address(*other)).collect();
+    group.start(index, &format!("{DATA} --join {}", others.join(","))).wait_for("ready");
+}
+
+#[track_caller]
+fn expect_stray(group: &Group, index: usize) {
+    let remedy = format!("run this on {}: roundelay join", Group::name(index));
+    let ended = group.run(index, "lock nightly -- echo ran").reports(2, &remedy);
+    assert_eq!(ended.stdout, "");
+}
+
+#[test]
+fn stray_grants_nothing_until_it_joins() {
+    let mut group = Group::new(2);
+    group.start(0, &format!("{DATA} --durable")).wait_view_size(1);
+    group.start(1, &format!("{DATA} --durable")).wait_view_size(1);
+    group.ok(1, "send own");
+    group.ok(1, "lock backup --every 24h -- true");
+    group.remove(1).stop();
+    let mut holder = group.hold(0, "nightly");
+
+    // The first request does not overtake the check.
+    group.start(1, &format!("{DATA} --durable --join {}", group.address(0))).wait_for("ready");
+    expect_stray(&group, 1);
+    for line in ["lock nightly --try -- true", "lock backup --every 24h -- true"] {
+        group.run(1, line).reports(2, REMEDY);
+    }
+    for line in ["send x", "publish news x", "jobs backup --forget"] {
+        group.run(1, line).reports(1, REMEDY);
+    }
+    group.spawn(1, "send").pipe("x\n").reports(1, REMEDY);
+    let ready = web::get(group.ports[1], "/readyz");
+    assert_eq!(ready.status, 503);
+    assert_contains(&ready.text(), REMEDY);
+    group[1].wait_error(REMEDY);
+
+    // Both sides name the same command, and the real group works.
+    for index in [0, 1] {
+        group.run(index, "status").prints(0, REMEDY);
+        group.run(index, "doctor").prints(1, REMEDY);
+    }
+    assert_eq!(group.json(1, "status")["joins_other"]["name"], "web1");
+    assert_eq!(group.json(0, "status")["strays"][0]["address"], group.address(1));
+    group.run(0, "lock other -- true").reports(0, REMEDY);
+    group.run(0, "join").reports(1, "web1 has found no other group");
+
+    group.ok(1, "join");
+    group.wait_view();
+    group.run(1, "lock nightly --try -- true").reports(75, "");
+    holder.release();
+    assert_eq!(group.ok(1, "send real"), "1\n");
+    assert_eq!(group.ok(1, "lock backup --every 24h -- echo ran"), "ran\n");
+    assert!(
+        ["view.redb", "jobs"].iter().all(|it| group.dir.join("web2/set-aside-1").join(it).exists())
+    );
+    (0..2).for_each(|index| _ = group.wait_ok(index, "doctor"));
+    group.stop();
+}
+
+#[test]
+fn stray_stops_its_command_and_remembers_the_other_group() {
+    let mut group = Group::new(2);
+    (0..2).for_each(|index| run_alone(&mut group, index, ""));
+    start_with_join(&mut group, 1, &[0]);
+    let mut holder = group.hold(1, "nightly");
+
+    group.start(0, DATA);
+    holder.finish().reports(76, REMEDY);
+
+    group.stop();
+    group.nodes.clear();
+    start_with_join(&mut group, 1, &[0]);
+    expect_stray(&group, 1);
+
+    // The operator chooses its own group.
+    group.remove(1).stop();
+    group.start(1, DATA).wait_view_size(1);
+    group.ok(1, "lock nightly -- true");
+    group.stop();
+}
+
+#[test]
+fn stray_at_a_join_address_does_not_stop_the_group() {
+    let mut group = Group::new(3);
+    run_alone(&mut group, 1, "");
+    group.join(0, DATA);
+    group.join(2, DATA);
+    group.remove(2).stop();
+    group.wait_view();
+    group.remove(0).stop();
+
+    // Of the machines that web1 lists, only the stray runs, and it grants locks.
+    group.start(1, DATA).wait_view_size(1);
+    start_with_join(&mut group, 0, &[1, 2]);
+    group.ok(0, "lock nightly -- true");
+    assert!(group.json(0, "status")["joins_other"].is_null());
+    group.stop();
+}
+
+#[test]
+fn of_two_agents_that_list_each_other_the_first_continues() {
+    let mut group = Group::new(2);
+    (0..2).for_each(|index| run_alone(&mut group, index, ""));
+    start_with_join(&mut group, 0, &[1]);
+    let mut holder = group.hold(0, "nightly");
+
+    start_with_join(&mut group, 1, &[0]);
+    expect_stray(&group, 1);
+    let refusals = |metrics: String| {
+        metrics
+            .lines()
+            .find(|it| it.contains("refused_calls_total{") && it.contains("\"refused\""))
+            .map(str::to_owned)
+    };
+    // The stray refuses every round of web1.
+    for _ in 0..3 {
+        let before = refusals(group.get(1, "/metrics"));
+        wait_until("another call", || refusals(group.get(1, "/metrics")) != before);
+    }
+
+    group.ok(0, "lock other -- true");
+    holder.release();
+    group.stop();
+}
+
+#[test]
+fn stray_is_found_by_any_way_to_join() {
+    let mut group = Group::new(5);
+    group.list(2);
+    // Large fencing tokens put the group into another recovery epoch.
+    group.join(0, &format!("{DATA} --fence-above 80000000000000000"));
+    group.observe(4);
+    group.wait_ok(4, "lock nightly -- true");
+    (1..4).for_each(|index| run_alone(&mut group, index, ""));
+
+    group.start_listed(1, DATA).wait_for("ready");
+    let dns = format!("{DATA} --expect 2 --join dns:localhost:{}", group.ports[0]);
+    group.start(2, &dns).wait_for("view");
+    start_with_join(&mut group, 3, &[4]);
+
+    (1..4).for_each(|index| expect_stray(&group, index));
+    (1..3).for_each(|index| _ = group.ok(index, "join"));
+    group[0].wait_view_size(3);
+    group.stop();
+}
