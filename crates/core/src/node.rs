@@ -358,7 +358,14 @@ impl Node {
 
     /// Returns whether gossip accepts another rumor.
     pub fn accepts_rumors(&self) -> bool {
-        self.gossip().is_none_or(Gossip::accepts_rumors)
+        self.gossip().is_none_or(Gossip::accepts_rumors) || self.keeps_rumors_for_nobody()
+    }
+
+    /// Returns whether unconfirmed rumors fill their share of the memory, although this node is its
+    /// whole network. A node without a view may still be waiting to join others.
+    fn keeps_rumors_for_nobody(&self) -> bool {
+        self.view().is_some_and(|view| view.len() == 1)
+            && self.gossip().is_some_and(Gossip::is_full_and_alone)
     }
 }
 
@@ -548,7 +555,15 @@ impl Node {
     }
 
     fn drive_gossip(&mut self, input: InputOf<Gossip>, cx: &mut Cx<'_>) {
+        // Room is made only for a new rumor. Earlier versions held that command back, so their
+        // recordings keep their results.
+        let is_publishing = matches!(input, Input::Command(gossip::Command::Publish { .. }));
+        let needs_room = is_publishing && self.keeps_rumors_for_nobody();
+
         if let Some(gossip) = &mut self.gossip {
+            if needs_room {
+                gossip.machine.stop_keeping_own();
+            }
             gossip.handle(input, cx);
         }
     }

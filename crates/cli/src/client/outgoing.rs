@@ -34,7 +34,7 @@ const BATCH_LINES: usize = 1024;
 const BATCH_BYTES: usize = 64 << 10;
 
 const ALONE: &str = "no other node is connected, and the agent keeps only 64 MiB of messages that no other node has; \
-                     connect another agent. If no other node needs these messages, restart the agent instead";
+                     `roundelay doctor` shows which nodes are missing";
 const UNCONFIRMED: &str =
     "the other nodes have not yet received all data of this agent; a link may be slow";
 const TOO_FEW: &str =

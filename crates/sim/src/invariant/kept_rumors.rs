@@ -9,14 +9,16 @@ use roundelay_core::{
     node,
     protocol::Input,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// No node reports that it has dropped an own rumor before another node has received it. No node
-/// ever drops a record.
+/// No node reports that it has dropped an own rumor before another node has received it, unless it
+/// has been the only member of its group. No node ever drops a record.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct KeptRumors {
     /// The rumors that have arrived at any node.
     arrived: BTreeMap<Origin, Numbers>,
+    /// The instances that have had a view of their own.
+    alone: BTreeSet<Origin>,
 }
 
 impl Invariant for KeptRumors {
@@ -33,11 +35,15 @@ impl Invariant for KeptRumors {
                     self.arrived.entry(origin).or_default().insert(first, last);
                 }
             }
+            Seen::Saved(record) if record.installed.view.len() == 1 => {
+                self.alone.insert(who.origin());
+            }
             Seen::Sent(_, node::Message::Gossip(Message::Forgotten(ranges))) => {
                 for range @ Range { origin, first, last } in ranges {
                     ensure!(*first > 0, "dropped the record of {origin:?}");
                     let arrived = self.arrived.get(origin);
                     let is_safe = *origin != who.origin()
+                        || self.alone.contains(origin)
                         || arrived.is_some_and(|arrived| arrived.contains(*first, *last));
                     ensure!(is_safe, "dropped {range:?}, which no other node has");
                 }

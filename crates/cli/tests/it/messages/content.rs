@@ -1,7 +1,7 @@
 //! Files, binary content and topic patterns.
 
 use super::agents;
-use crate::harness::{PROGRAM, json_lines, setting};
+use crate::harness::{PROGRAM, assert_contains, json_lines, setting};
 use std::fs::{self, File};
 
 /// ```text
@@ -69,6 +69,18 @@ fn endless_input_is_refused() {
         let script = format!("-e -c exec '{PROGRAM}' {line} < /dev/zero");
         group.dir.start_other("sh", &script).finish().reports(code, reason);
     }
+}
+
+#[test]
+fn single_agent_keeps_publishing() {
+    let mut group = agents(1, 0);
+    File::create(group.dir.join("large")).unwrap().set_len(64 << 20).unwrap();
+    for _ in 0..3 {
+        group.ok(0, "publish files --file large");
+    }
+    group.ok(0, "publish deploys small");
+    assert_contains(&group.ok(0, "subscribe deploys --last 1 --count 1"), "small");
+    group.stop();
 }
 
 #[test]

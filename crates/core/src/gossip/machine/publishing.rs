@@ -2,13 +2,31 @@
 
 use super::{ChunkedPublish, Cx, Gossip, anti_entropy::CONFIRMATION_INTERVAL};
 use crate::{
-    gossip::{Content, Event, Refusal, Rumor, Ticket, Topic, prefix::LEVELS, store::Retained},
+    gossip::{
+        Content, Event, MemberState, Refusal, Rumor, Ticket, Topic, prefix::LEVELS, store::Retained,
+    },
     mutation::Mutation,
     time::Time,
 };
 use bytes::Bytes;
 
 impl Gossip {
+    /// Whether own rumors wait for a confirmation, although this node knows nobody who could send
+    /// one. A dead member counts, because it may return.
+    pub(crate) fn is_full_and_alone(&self) -> bool {
+        !self.store.accepts_own()
+            && self.chunked.is_none()
+            && self.neighbors.is_alone()
+            && !self.is_joining()
+            && self.members().count() == 1
+            && self.former_members().all(|member| member.state == MemberState::Left)
+    }
+
+    /// Lets all own rumors expire like those of other nodes.
+    pub(crate) fn stop_keeping_own(&mut self) {
+        self.store.confirm_all();
+    }
+
     pub(super) fn on_publish(
         &mut self,
         ticket: Ticket,
