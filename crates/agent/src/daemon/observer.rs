@@ -41,6 +41,8 @@ pub(super) struct UpstreamMember {
     /// The address of the member, and the credentials for it.
     pub(super) target: MemberTarget,
     pub(super) calls: Client,
+    /// A second connection for ordered messages. On a slow link, they would delay all other calls.
+    messages: Client,
     /// The last status that the member has reported.
     pub(super) status: v1::StatusResponse,
 }
@@ -70,8 +72,12 @@ impl Upstream {
 
     /// A client for the current member.
     pub(super) fn member(&self) -> Result<Client, Status> {
-        let reason = "this agent is an observer and cannot reach any member of the group";
-        self.current().map(|member| member.calls).ok_or_else(|| unavailable(reason))
+        self.current().map(|member| member.calls).ok_or_else(no_member)
+    }
+
+    /// A client that sends ordered messages to the current member.
+    pub(super) fn member_for_messages(&self) -> Result<Client, Status> {
+        self.current().map(|member| member.messages).ok_or_else(no_member)
     }
 
     /// Waits until the observer is connected to a member.
@@ -129,11 +135,13 @@ impl Upstream {
         }
         self.log.note_joined(status.position);
         let from = self.log.last() + 1;
-        let order = calls.deliveries(v1::DeliveriesRequest { from });
+        let mut messages = timeout(ANSWER_TIMEOUT, Agent::reach_member(target)).await??.calls;
+        let order = messages.deliveries(v1::DeliveriesRequest { from });
         let mut order = timeout(ANSWER_TIMEOUT, order).await??.into_inner();
         output.line(format!("observing the group through {}", status.node)).await;
         let member = |calls: &Client, status| {
-            Some(UpstreamMember { target: target.clone(), calls: calls.clone(), status })
+            let (calls, messages) = (calls.clone(), messages.clone());
+            Some(UpstreamMember { target: target.clone(), calls, messages, status })
         };
         self.current.send_replace(member(&calls, status));
         let mut pause = Box::pin(sleep(STATUS_INTERVAL));
@@ -176,6 +184,10 @@ pub(super) fn relay_error(error: Status) -> Status {
     }
     let reason = error.message();
     unknown(format!("the member that this observer uses closed the connection: {reason}"))
+}
+
+fn no_member() -> Status {
+    unavailable("this agent is an observer and cannot reach any member of the group")
 }
 
 /// Reads the status of a member. An error means that the observer should use another one.

@@ -173,7 +173,7 @@ impl v1::agent_server::Agent for Service {
 
     async fn send(&self, request: Request<v1::SendRequest>) -> Reply<v1::SendResponse> {
         if let Some(upstream) = &self.calls.upstream {
-            return upstream.member()?.send(request).await.map_err(relay_error);
+            return upstream.member_for_messages()?.send(request).await.map_err(relay_error);
         }
         self.calls.messages.stray().pass().await?;
         let sent = self.calls.messages.send(request.into_inner().payload).await;

@@ -76,7 +76,7 @@ async fn relay_batch(
     payloads: Vec<Bytes>,
     receipts: &Receipts<Ready<Result<u64, Status>>>,
 ) -> Result<(), Status> {
-    let mut member = upstream.member()?;
+    let mut member = upstream.member_for_messages()?;
     let batch = v1::SendBatch { payloads: payloads.clone() };
     match member.send_stream(stream::iter([batch])).boxed().await {
         Err(error) if error.code() == Code::Unimplemented => {

@@ -192,6 +192,17 @@ fn locks_survive_a_crash_during_a_transfer() {
 }
 
 #[test]
+fn observer_sends_and_receives_on_a_slow_link() {
+    let Some(mut site) = Site::new(1, Shape { bits_per_s: 400_000, ..DISTANT }) else { return };
+    site.add_agent("--observer").wait_for("ready");
+    site.hold_lock(2);
+
+    site.lock_until_end(site.start(2, SEND, MIB / 2), MIB / 2);
+    site.lock_until_end(site.start_reader(2), MIB / 2);
+    site.expect_running_commands();
+}
+
+#[test]
 #[ignore = "takes 20 minutes"]
 fn largest_messages_arrive_despite_losses() {
     let Some(mut site) = Site::new(3, LOSSY) else { return };
