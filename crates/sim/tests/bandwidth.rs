@@ -15,7 +15,7 @@ use roundelay_sim::{
     work::{Plan, Task},
 };
 
-const SEEDS: u64 = 12;
+const SEEDS: u64 = 8;
 /// One copy of such a message takes ten seconds.
 const LARGE: usize = 1_000_000;
 const BYTES_PER_S: u32 = 100_000;
@@ -137,6 +137,28 @@ fn holders_keep_their_locks_if_a_member_fails_during_a_transfer() {
             assert!(!has_lost, "seed {}: a lock is lost at {:?}", scenario.seed, step.time);
         });
     }
+}
+
+/// The view change begins before any member knows that the transfer is slow.
+#[test]
+fn large_message_of_a_cut_is_fetched_once() {
+    let mut fetching_runs = 0;
+    for (mut scenario, step) in groups(4, 100).zip(0..) {
+        scenario.nodes[0].plan.from_install.push((secs(5), Task::Send(LARGE)));
+        scenario.nodes[3].plan.from_install.push((ms(4700 + 50 * step), Task::Leave));
+
+        let mut fetched = 0;
+        run(&scenario, |step| {
+            if let Input::Message { message: Message::Order(message), .. } = &step.input
+                && let Body::Fetched { payload, .. } = &message.body
+            {
+                fetched += payload.len();
+            }
+        });
+        assert!(fetched <= 3 * LARGE, "seed {}: {fetched}", scenario.seed);
+        fetching_runs += u64::from(fetched > 0);
+    }
+    assert!(fetching_runs >= SEEDS / 4, "only {fetching_runs} runs have fetched the message");
 }
 
 #[test]

@@ -151,15 +151,17 @@ fn transfers_through_large_buffers_disturb_nothing() {
 }
 
 #[test]
-fn small_message_overtakes_a_large_rumor() {
+fn small_message_and_newcomer_overtake_a_large_rumor() {
     let Some(mut site) = Site::new(2, BLOATED) else { return };
     let before = site.machines.sent_bytes(1);
     let mut publisher = site.start(1, PUBLISH, 8 * MIB);
     wait_until("the transfer", || site.machines.sent_bytes(1) > before + MIB / 8);
 
     site.machines.run(1, "send small").ok();
-    assert!(publisher.is_running() && site.machines.sent_bytes(1) < before + 6 * MIB);
     site.expect_no_disturbance();
+    site.add_agent("").wait_for("view");
+    assert!(publisher.is_running() && site.machines.sent_bytes(1) < before + 6 * MIB);
+    site.expect_running_commands();
 }
 
 #[test]

@@ -218,3 +218,15 @@ fn donor_that_announces_a_part_is_kept() {
     }
     assert_eq!(d.receive_in(0, 0, part(7, 30, 8, "tes!"))[0], restored(30, "eight bytes!"));
 }
+
+#[test]
+fn large_part_is_announced() {
+    let mut a = donor(Config { fragment_bytes: 60 << 10, ..with_snapshots(0) });
+    a.receive_in(0, 3, ask(0, 0));
+    let state = Some(Bytes::from(alloc::vec![7; 100_000]));
+    let sent = bodies(&a.command(Command::Snapshot { position: 30, state }));
+    let [Body::Loaded { bytes: first, .. }, Body::Loaded { bytes: second, .. }] = &sent[..] else {
+        panic!("{sent:?}")
+    };
+    assert_eq!((first.len(), second.len()), (0, 100_000));
+}
