@@ -88,6 +88,20 @@ fn holders_take_turns_without_progress() {
 }
 
 #[test]
+fn holder_keeps_its_turn_while_fragments_arrive() {
+    let (message_bytes_max, fragment_bytes) = (200 << 10, 100 << 10);
+    let mut b = Driver::with(Config { message_bytes_max, fragment_bytes, ..config(1) }, 3);
+    b.gather(&cut(&[1, 0, 0], 0), &[holder(0, &[1, 0, 0]), holder(2, &[1, 0, 0])]);
+
+    let payload = vec![7; fragment_bytes].into();
+    b.receive(0, Body::Fetched { sender: 0, sequence: 1, time: 1, index: 0, count: 2, payload });
+    assert_eq!(b.fire(Timer::Fetch), [FETCH_TIMER, one(0, fetch(0, 1, 1))]);
+
+    b.pass(Duration::from_secs(10));
+    assert_eq!(b.fire(Timer::Fetch), [FETCH_TIMER, one(2, fetch(0, 1, 1))]);
+}
+
+#[test]
 fn cut_is_fetched_in_parts() {
     let mut b = Driver::new(1, 2);
     b.command(Command::Wedge);
