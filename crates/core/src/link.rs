@@ -18,7 +18,7 @@ use core::{
 };
 
 /// Smaller ordered messages and rumors have no subject: tracking them costs more than a repetition.
-const TRACKED_BYTES_MIN: usize = 4 << 10;
+const TRACKED_BYTES_MIN: usize = 16 << 10;
 /// The longest time in the queue that extends the time for an answer.
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
@@ -140,7 +140,7 @@ impl Subject {
 /// A *position* counts the bytes of the lane since the link came up.
 #[derive(Clone, Debug, Default)]
 pub struct Underway {
-    /// For each subject, the time from which it may be repeated.
+    /// The time at which each subject may be sent again.
     until: BTreeMap<u64, Time>,
     queued: VecDeque<Queued>,
     /// The subjects that have left the queue, oldest first.
@@ -153,7 +153,7 @@ pub struct Underway {
 struct Queued {
     hash: u64,
     since: Time,
-    /// The position by which the message has left the queue, once that is known.
+    /// The position of the end of its batch. None until the batch is queued.
     end: Option<u64>,
 }
 
