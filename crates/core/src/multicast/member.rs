@@ -199,8 +199,6 @@ impl Membership {
         if self.is_leap(time) {
             return false;
         }
-
-        self.transfers.on_data(from, fragment.payload.len());
         let before = self.queue.streams[from].received();
         match self.queue.receive(from, fragment) {
             Outcome::Invalid => return false,

@@ -1,6 +1,6 @@
 //! The messages of one sender: reassembles fragments, detects gaps and tracks the sender's clock.
 
-use super::types::{Body, Config, UNSTABLE_MESSAGES_MAX};
+use super::types::{Body, Config, DELIVERY_OVERHEAD, UNSTABLE_MESSAGES_MAX};
 use alloc::{
     collections::{BTreeMap, VecDeque},
     vec,
@@ -136,6 +136,8 @@ pub(super) struct Stream {
     received: u64,
     /// The time of the last received message.
     time: u64,
+    /// The size of that message.
+    last_bytes: usize,
     /// The valid clock of the sender (T1).
     clock: u64,
     /// The latest clock `(after, time)` that is not valid yet.
@@ -241,6 +243,12 @@ impl Stream {
         self.last_known() > self.received
     }
 
+    /// Estimates the size of the messages that are sent and not received, from the last one.
+    pub(super) fn incomplete_bytes(&self) -> usize {
+        let messages = self.last_known().saturating_sub(self.received) as usize;
+        self.buffered_bytes + messages.saturating_mul(self.last_bytes + DELIVERY_OVERHEAD)
+    }
+
     /// The last sequence that the sender is known to have sent.
     pub(super) fn last_known(&self) -> u64 {
         self.seen.max(self.announced)
@@ -276,6 +284,7 @@ impl Stream {
     pub(super) fn push(&mut self, time: u64, payload: Bytes) {
         self.received += 1;
         self.time = time;
+        self.last_bytes = payload.len();
         self.clock = self.clock.max(time);
         self.undelivered += 1;
         self.undelivered_bytes += payload.len();

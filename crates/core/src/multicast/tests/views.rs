@@ -97,7 +97,7 @@ fn holder_keeps_its_turn_while_fragments_arrive() {
     b.receive(0, Body::Fetched { sender: 0, sequence: 1, time: 1, index: 0, count: 2, payload });
     assert_eq!(b.fire(Timer::Fetch), [FETCH_TIMER, one(0, fetch(0, 1, 1))]);
 
-    b.pass(Duration::from_secs(10));
+    b.pass(Duration::from_secs(2));
     assert_eq!(b.fire(Timer::Fetch), [FETCH_TIMER, one(2, fetch(0, 1, 1))]);
 }
 
