@@ -40,11 +40,10 @@ impl Place {
             Usage("--as needs a directory, and this user has no home; add --state-dir DIR".into())
         })?;
         let dir = dir.join("subscriptions").join(file_name(agent));
-        file::create_dir(&dir).map_err(|error| {
+        // Several users may share the directory, so only the files are private.
+        fs::create_dir_all(&dir).and_then(|()| file::sync_name(&dir)).map_err(|error| {
             Usage(format!("cannot create {}: {error}; choose another --state-dir", dir.display()))
         })?;
-        // An earlier version has left the directory readable, with the places of all subscriptions.
-        file::make_private(&dir);
 
         let path = dir.join(format!("{}.json", file_name(name)));
         let shown = path.display();
