@@ -271,6 +271,8 @@ impl HeldLock {
         let mut ended: Option<ExitStatus> = None;
         // An exit before this time counts as requested by a signal.
         let mut stop_until: Option<Instant> = None;
+        // Whether the front has received SIGTERM. A command may survive other signals by design.
+        let mut is_terminated = false;
         let (mut term_sent, mut explained) = (None::<Instant>, false);
         loop {
             if guarded::has_foreign_process() && !std::mem::replace(&mut explained, true) {
@@ -300,6 +302,7 @@ impl HeldLock {
                     FrontEvent::Signal { signal, from_terminal } => {
                         let until = stop_request_end(signal);
                         stop_until = stop_until.max(until);
+                        is_terminated |= signal == Signal::TERM;
                         if ended.is_none() || self.lost.is_some() {
                             if !from_terminal {
                                 forward(signal, child, group);
@@ -309,7 +312,7 @@ impl HeldLock {
                         }
                     }
                     FrontEvent::Ready => {}
-                    FrontEvent::Gone => self.on_front_killed(is_stopping),
+                    FrontEvent::Gone => self.on_front_killed(is_terminated),
                 },
                 _ = self.child_exits.recv() => guarded::reap_orphans(child),
                 () = sleep(pause) => {}
@@ -348,10 +351,10 @@ impl HeldLock {
         next.saturating_sub(boot::now()).clamp(shortest, boot::POLL)
     }
 
-    /// The front was killed, so the command must end. If it had been asked to stop before, its
+    /// The front was killed, so the command must end. If it had received SIGTERM before, its
     /// supervisor has given it all the time that it should get.
-    fn on_front_killed(&mut self, was_stopping: bool) {
-        if was_stopping {
+    fn on_front_killed(&mut self, was_terminated: bool) {
+        if was_terminated {
             self.deadline.end_by(Duration::ZERO);
         } else {
             self.deadline.end_soon(boot::now());

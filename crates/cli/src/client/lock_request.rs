@@ -24,6 +24,8 @@ use std::{
 use tokio::time::sleep;
 use tonic::{Code, Status, Streaming};
 
+/// The versions of agents that ignore `--grace`.
+const WITHOUT_GRACE: [&str; 2] = ["0.1.0", "0.1.1"];
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// The environment variable that tells the command which lock it runs under.
@@ -92,6 +94,10 @@ impl<'a> Request<'a> {
             let asked = Instant::now();
             let requested = async {
                 let (agent, status) = local_agent(self.args).await?;
+                // After a grant, the refusal would leave a job with a run that never happened.
+                if self.args.grace.is_some() && WITHOUT_GRACE.contains(&status.version.as_str()) {
+                    return Err(self.too_old(&agent, "does not know --grace").await);
+                }
                 if absent_since.is_none() {
                     self.warn_of_strays(status);
                 }

@@ -11,7 +11,7 @@ seconds if the agent leaves, and about a sixth of the lease if it hangs or loses
 first one. With --grace, it is always that time: SIGTERM comes early enough, and a leaving agent waits. So a longer time \
 lets a shorter outage stop COMMAND. The limit is half of the lease minus a second, or a quarter of a lease below 4s.
 
-If `roundelay lock` is killed, COMMAND is stopped as when the agent leaves. It is killed at once if it was asked to stop \
+If `roundelay lock` is killed, COMMAND is stopped as when the agent leaves. It is killed at once if `roundelay lock` got SIGTERM \
 before, if the process lock-keeper is killed, or if the deadline has passed while the machine was suspended.
 
 If COMMAND is suspended with Ctrl-Z, it keeps the lock. If it is still waiting for the lock, others go first.

@@ -89,6 +89,19 @@ fn command_of_a_killed_client_ends_under_its_lock() {
 }
 
 #[test]
+fn earlier_reload_does_not_cost_the_grace_period() {
+    let group = Group::joined(1, "");
+    let script = "trap 'echo reloaded' HUP; trap 'echo yes > cleaned; exit' TERM; echo; while :; do sleep 0.05; done";
+    let mut holder = group.spawn(0, &format!("lock nightly -- sh -c {script}"));
+    holder.line();
+    holder.signal("HUP");
+    holder.wait_text("reloaded");
+
+    holder.kill();
+    assert_eq!(group.ok(0, "lock nightly -- cat cleaned"), "yes\n");
+}
+
+#[test]
 fn process_without_its_main_thread_is_stopped() {
     let group = Group::joined(1, "");
     let program = "import ctypes, os, threading, time\n\
