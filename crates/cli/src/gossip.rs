@@ -68,6 +68,7 @@ pub(crate) async fn run(args: Gossip, mut console: Console) -> anyhow::Result<()
         confirm: Timer::default(),
     };
     let ended = program.run(events, shutdown).await;
+    let ended = ended.and_then(|()| program.console.input.check_complete());
     program.leave().await.and(ended)
 }
 

@@ -41,6 +41,8 @@ pub(crate) struct Input {
     /// When the last line was read.
     last_read: Option<Instant>,
     ended: bool,
+    /// Whether the input has ended early, at an endless line.
+    is_cut_off: bool,
 }
 
 enum Kind {
@@ -118,7 +120,14 @@ impl Input {
     }
 
     fn new(kind: Kind, lines: mpsc::Receiver<Received>) -> Self {
-        Self { kind, lines, ahead: VecDeque::new(), last_read: None, ended: false }
+        Self {
+            kind,
+            lines,
+            ahead: VecDeque::new(),
+            last_read: None,
+            ended: false,
+            is_cut_off: false,
+        }
     }
 
     /// Whether the input is a script, which gets no prompts and runs one command at a time.
@@ -191,6 +200,7 @@ impl Input {
                     return Command::End;
                 }
                 Some(Received::Line(line)) => {
+                    self.is_cut_off |= line.text == Err(InvalidLine::Endless);
                     let before = self.last_read.replace(line.at);
                     let is_separate = before.is_none_or(|before| line.at - before > SAME_WRITE);
                     let at_once = is_separate || !self.is_script();
@@ -210,6 +220,14 @@ impl Input {
             Received::Line(line) => Some(line.text),
             Received::Interrupted => None,
         }
+    }
+
+    /// Fails if a part of the input was ignored, so that the program does not exit with success.
+    pub(crate) fn check_complete(&self) -> anyhow::Result<()> {
+        if self.is_cut_off {
+            bail!(Usage("the input was not read to its end; remove the endless line".into()));
+        }
+        Ok(())
     }
 
     /// Whether commands have been read ahead.

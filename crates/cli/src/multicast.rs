@@ -90,6 +90,7 @@ pub(crate) async fn run(args: Multicast, mut console: Console) -> anyhow::Result
         recovery: None,
     };
     let ended = order.run(events, order.console.shutdown.clone()).await;
+    let ended = ended.and_then(|()| order.console.input.check_complete());
     let left = order.leave().await;
     state.close();
     // An error means that the server has panicked, which is reported elsewhere.

@@ -73,6 +73,7 @@ pub(crate) async fn run(args: Tokenring, mut console: Console) -> anyhow::Result
         args,
     };
     let ended = ring.run(events, ring.console.shutdown.clone()).await;
+    let ended = ended.and_then(|()| ring.console.input.check_complete());
     ring.leave().await.and(ended)
 }
 

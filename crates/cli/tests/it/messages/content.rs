@@ -58,11 +58,13 @@ fn pattern_selects_topics() {
 fn endless_input_is_refused() {
     let group = agents(1, 0);
     let agent = format!("--agent {}", group.address(0));
+    group.dir.write("alone.txt", format!("p1 127.0.0.1 {}\n", group.ports[1]));
     for (line, code, reason) in [
         (format!("publish log {agent}"), 2, "line 1: the line is longer than 1 MiB"),
         (format!("send {agent}"), 2, "line 1: the line is longer than 1 MiB"),
         (format!("send --file - {agent}"), 2, "larger than 16 MiB"),
         (format!("chat --plain {agent}"), 1, "the line has no end within 64 MiB"),
+        ("multicast p1 --peers alone.txt".into(), 2, "the input was not read to its end"),
         ("multicast p1 --peers /dev/zero".into(), 2, "the file is larger than"),
         ("sim story /dev/zero".into(), 2, "the file is larger than"),
     ] {
