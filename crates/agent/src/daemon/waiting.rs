@@ -75,7 +75,6 @@ impl Waiting {
             },
             "Status" => reply(request, self.status()).await,
             "Members" => reply(request, self.members()).await,
-            "Locks" => reply(request, v1::LocksResponse::default()).await,
             "Examine" => reply(request, self.examine().await).await,
             "Leave" => {
                 self.shutdown.request();

@@ -21,10 +21,14 @@ pub(super) struct Snapshot {
 impl Snapshot {
     /// Requests the state from an agent.
     pub(super) async fn take(agent: &Agent) -> anyhow::Result<Self> {
-        let status = calls::status(agent).await?.into();
+        let status: AgentStatus = calls::status(agent).await?.into();
         let members = calls::members(agent).await?.members;
         let request = v1::LocksRequest::default();
-        let locks = calls::ask(agent, agent.calls.clone().locks(request)).await?.locks;
+        let locks = match calls::ask(agent, agent.calls.clone().locks(request)).await {
+            // The status shows that the agent is in no group, and so knows of no locks.
+            Err(_) if status.view.is_none() => Vec::new(),
+            answer => answer?.locks,
+        };
         let members = members.into_iter().map(MemberLine::from).collect();
         let locks = locks.into_iter().map(LockLine::from).collect();
         Ok(Self { at: Instant::now(), status, members, locks })

@@ -52,6 +52,7 @@ fn commands_wait_for_a_dns_group() {
     group.wait_output(0, "doctor", reason);
     group.run(0, "lock a --try -- true").reports(3, reason);
     group.run(0, "lock a --timeout 200ms -- true").reports(3, "the command was not run");
+    group.run(0, "locks").reports(1, reason);
     group.run(0, "top --once").prints(0, "web1");
     group.ok(0, "leave");
     group[0].expect_exit(0);
