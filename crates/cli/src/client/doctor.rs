@@ -186,10 +186,10 @@ fn reachability(
                 (None, Err(reason)) => reason.as_str(),
                 (None, Ok(_)) => "it responds, but is not in the group",
             };
+            let forget = forget_command(name);
             Err(format!(
                 "gone; the group works without it ({why}). Start it, or check the network. If it is not coming \
-                 back: {}",
- forget_command(name)
+                 back: {forget}"
             ))
         }
         (_, Some(reason)) => Err(format!("{from} cannot connect to it at {address}: {reason}")),
@@ -228,10 +228,11 @@ fn reachability(
 fn dead_observer(member: &v1::Member) -> Option<Finding> {
     let v1::Member { name, address, observer, .. } = member;
     (*observer && member.state() == v1::member::State::Down).then(|| {
+        let forget = forget_command(name);
         let text = format!(
             "gone; this observer was last at {address}. Start it, or check the network. If it is not coming back: \
-             {}",
- forget_command(name));
+             {forget}"
+        );
         finding(Check::Member, name, Err(text))
     })
 }
