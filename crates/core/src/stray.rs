@@ -56,13 +56,18 @@ pub enum Stance {
     Checking,
     /// The node is its whole group, and has stopped because of the node with this name.
     YieldsTo(Name),
+    /// The node is a member or an observer of the caller's group.
+    Shares,
 }
 
 /// The answer of a machine at a join address.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Answer {
-    /// The node with this name is in the group of the caller, or in none.
+    /// The node is a member or an observer of the caller's group.
+    OwnGroup,
+    /// The node with this name is in no group, or its version does not say whether it is in the
+    /// caller's group.
     Welcome(Name),
     /// The node is in another group.
     OtherGroup(Option<Name>, Stance),
@@ -147,15 +152,24 @@ impl JoinCheck {
         self.joins.is_empty() || self.joins.iter().any(|join| self.memory.own.contains(join))
     }
 
-    /// Returns whether this node is a stray, or may still turn out to be one.
-    pub fn has_doubts(&self) -> bool {
-        self.is_returning && !self.is_settled()
+    /// Returns whether this node may be a stray that knows the other node only from its join
+    /// addresses.
+    pub fn doubts(&self, other: &Name) -> bool {
+        self.has_doubts() && !self.names.contains(other)
     }
 
     /// Notes a member or former member of the group.
     pub fn on_member(&mut self, name: &Name) {
         if *name != self.me {
             self.names.insert(name.clone());
+        }
+    }
+
+    /// Notes that an earlier version has not kept the addresses of former members. If the group has
+    /// had other members, any join address may have been one of them.
+    pub fn on_unknown_history(&mut self) {
+        if !self.names.is_empty() {
+            self.joins.clone().iter().for_each(|join| self.remember(join));
         }
     }
 
@@ -176,6 +190,7 @@ impl JoinCheck {
     /// Notes the answer of another node at the join address `join`.
     pub fn on_answer(&mut self, join: &str, answer: Answer) {
         match answer {
+            Answer::OwnGroup => self.remember(join),
             Answer::Welcome(name) => self.on_address(&name, join),
             // A former member has lost its data and created a group. It is the stray.
             Answer::OtherGroup(Some(name), _) if self.names.contains(&name) => self.remember(join),
@@ -196,6 +211,11 @@ impl JoinCheck {
         if self.has_doubts() && self.memory.other.is_none() {
             self.memory.other = found;
         }
+    }
+
+    /// Whether this node is a stray, or may still turn out to be one.
+    fn has_doubts(&self) -> bool {
+        self.is_returning && !self.is_settled()
     }
 
     fn remember(&mut self, address: &str) {

@@ -13,6 +13,7 @@ use roundelay_core::{
     Name, NodeId, View, bootstrap, change,
     gossip::{FOLLOWED_MAX, Topic},
     holders, jobs, node,
+    stray::Contact,
     tokenring::{Access, LockName, Refusal, Wait},
 };
 use std::{
@@ -60,6 +61,8 @@ pub(crate) enum Request {
     Forget { member: Name, reply: Reply<(), ForgetError> },
     /// Adds a neighbor for gossip.
     AddNeighbor { name: Name, address: String },
+    /// Asks whether the join addresses lead only to other groups.
+    FindOtherGroup(oneshot::Sender<Option<Contact>>),
     /// Leaves the group, then stops.
     Leave,
     /// Stops without leaving.

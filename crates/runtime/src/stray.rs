@@ -1,7 +1,7 @@
 //! What a node knows about other groups: whether it is a stray itself (V13), and which nodes of other groups
 //! try to join through it. [`roundelay_core::stray`] decides, and `transport/join_check.rs` asks.
 
-use crate::{node::Node, storage::addresses::AddressFile, sync::lock};
+use crate::{node::Node, request::Request, storage::addresses::AddressFile, sync::lock};
 use roundelay_core::{
     Name,
     bootstrap::GroupId,
@@ -62,17 +62,16 @@ impl Strays {
         self.standing.send_if_modified(|before| replace(before, standing.clone()) != standing);
     }
 
-    /// Returns the join addresses, unless the check is settled.
-    pub(crate) fn unsettled(&self) -> Option<Vec<String>> {
-        let check = lock(&self.check);
-        check
-            .as_ref()
-            .filter(|(check, _)| !check.is_settled())
-            .map(|(check, _)| check.joins().to_vec())
+    pub(crate) fn joins(&self) -> Vec<String> {
+        lock(&self.check).as_ref().map(|(check, _)| check.joins().to_vec()).unwrap_or_default()
     }
 
-    pub(crate) fn has_doubts(&self) -> bool {
-        lock(&self.check).as_ref().is_some_and(|(check, _)| check.has_doubts())
+    pub(crate) fn is_settled(&self) -> bool {
+        lock(&self.check).as_ref().is_none_or(|(check, _)| check.is_settled())
+    }
+
+    pub(crate) fn doubts(&self, other: &Name) -> bool {
+        lock(&self.check).as_ref().is_some_and(|(check, _)| check.doubts(other))
     }
 
     pub(crate) fn stance(&self) -> Stance {
@@ -106,6 +105,12 @@ impl Node {
     pub async fn wait_standing(&self, condition: impl FnMut(&Standing) -> bool) -> Standing {
         let mut standing = self.shared().strays.standing.subscribe();
         standing.wait_for(condition).await.expect("this handle keeps the sender").clone()
+    }
+
+    /// Asks at the addresses of [`Builder::check_join`](crate::Builder::check_join) now, without regard to former
+    /// members. Returns a node of another group, unless one of the addresses leads to the group of this node.
+    pub async fn find_other_group(&self) -> Option<Contact> {
+        self.ask(Request::FindOtherGroup).await.ok()?
     }
 
     /// Returns the nodes of other groups that have tried to join through this node in the last few seconds,

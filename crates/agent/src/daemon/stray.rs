@@ -58,10 +58,15 @@ impl StrayGate {
 
     /// Asks the agent to give up its group.
     pub(super) async fn request_join(&self) -> Result<(), Status> {
-        let checked = self.node.wait_standing(|standing| *standing != Standing::Checking).await;
-        let Standing::Stray(other) = checked else {
+        let other = match self.node.wait_standing(|standing| *standing != Standing::Checking).await
+        {
+            Standing::Stray(other) => Some(other),
+            // The machine at its join address may have left this group for the other one.
+            _ => self.node.find_other_group().await,
+        };
+        let Some(other) = other else {
             return Err(refusal(format!(
-                "{} has found no other group at the addresses of its --join, so it keeps its group; run this \
+                "{} keeps its group, because its --join does not lead to another one; run this \
                  command only where `roundelay status` asks for it",
                 self.node.name()
             )));

@@ -1327,7 +1327,8 @@ pub mod agent_client {
             self.inner.unary(req, path, codec).await
         }
         /// Makes a stray agent (see StatusResponse.joins_other) give up its own group and join the other one. The agent answers when
-        /// it has left. It then sets its data aside and restarts. Fails with FAILED_PRECONDITION if it is not a stray.
+        /// it has left. It then sets its data aside and restarts. Fails with FAILED_PRECONDITION unless its
+        /// --join leads only to other groups.
         pub async fn join(
             &mut self,
             request: impl tonic::IntoRequest<super::JoinRequest>,
@@ -1564,7 +1565,8 @@ pub mod agent_server {
             request: tonic::Request<super::ForgetRequest>,
         ) -> std::result::Result<tonic::Response<super::ForgetResponse>, tonic::Status>;
         /// Makes a stray agent (see StatusResponse.joins_other) give up its own group and join the other one. The agent answers when
-        /// it has left. It then sets its data aside and restarts. Fails with FAILED_PRECONDITION if it is not a stray.
+        /// it has left. It then sets its data aside and restarts. Fails with FAILED_PRECONDITION unless its
+        /// --join leads only to other groups.
         async fn join(
             &self,
             request: tonic::Request<super::JoinRequest>,

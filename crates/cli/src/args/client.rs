@@ -42,10 +42,11 @@ If something is wrong, `roundelay doctor` says what to do.";
 const JOIN: &str = "\
 An agent that once ran without --join has a group of its own, and returns to it at every start. If \
 its --join leads to another group, it grants no locks, and `roundelay status` asks for this command. \
-Any other agent refuses it.
+An agent refuses it if its --join leads to its own group, or to none.
 
 The agent moves its messages and job records to set-aside-N in its data directory, restarts, and joins \
-the other group. If its own group has further members, run the command on each of them.
+the other group. If its own group has further members, they grant locks until you run the command \
+there, too.
 
 Example:
   roundelay join";

@@ -1,6 +1,7 @@
 //! Agents that once ran without `--join`, and so have a group of their own (V13).
 
 use crate::harness::{Group, assert_contains, wait_until, web};
+use std::fs;
 
 const DATA: &str = "--data-dir $NAME";
 const REMEDY: &str = "run this on web2: roundelay join";
@@ -57,7 +58,7 @@ fn stray_grants_nothing_until_it_joins() {
     assert_eq!(group.json(1, "status")["joins_other"]["name"], "web1");
     assert_eq!(group.json(0, "status")["strays"][0]["address"], group.address(1));
     group.run(0, "lock other -- true").reports(0, REMEDY);
-    group.run(0, "join").reports(1, "web1 has found no other group");
+    group.run(0, "join").reports(1, "web1 keeps its group");
 
     group.ok(1, "join");
     group.wait_view();
@@ -156,5 +157,70 @@ fn stray_is_found_by_any_way_to_join() {
     (1..4).for_each(|index| expect_stray(&group, index));
     (1..3).for_each(|index| _ = group.ok(index, "join"));
     group[0].wait_view_size(3);
+    group.stop();
+}
+
+#[test]
+fn members_of_a_stray_group_follow_one_by_one() {
+    let mut group = Group::new(3);
+    group.join(1, DATA);
+    group.join(2, DATA);
+    group.run(2, "join").reports(1, "web3 keeps its group");
+    group.start(0, DATA).wait_view_size(1);
+
+    group.remove(1).stop();
+    start_with_join(&mut group, 1, &[0]);
+    expect_stray(&group, 1);
+    group.ok(1, "join");
+    group.ok(2, "join");
+    group.wait_view();
+    group.stop();
+}
+
+#[test]
+fn agent_resumes_when_the_other_one_becomes_its_observer() {
+    let mut group = Group::new(2);
+    run_alone(&mut group, 0, "");
+    group.start(1, "").wait_view_size(1);
+    start_with_join(&mut group, 0, &[1]);
+    expect_stray(&group, 0);
+
+    group.remove(1).stop();
+    group.observe(1);
+    group.wait_ok(0, "lock nightly -- true");
+    group.stop();
+}
+
+/// Earlier versions do not know at which addresses former members were.
+#[test]
+fn new_machine_at_a_former_address_does_not_stop_an_upgraded_group() {
+    let mut group = Group::joined(2, "");
+    group.remove(0).stop();
+    group.wait_view();
+    group.remove(1).stop();
+    fs::remove_file(group.dir.join("web2/addresses.txt")).unwrap();
+
+    let new = format!("agent --name new1 --listen {}", group.address(0));
+    group.start_line(0, &new).wait_view_size(1);
+    start_with_join(&mut group, 1, &[0]);
+    group.ok(1, "lock nightly -- true");
+    group.stop();
+}
+
+#[test]
+fn member_with_a_dead_join_address_calls_back_a_former_member() {
+    let mut group = Group::new(3);
+    group.join(0, "");
+    (1..3).for_each(|index| group.join(index, DATA));
+    for index in 1..3 {
+        group.remove(index).stop();
+        group.wait_view();
+        start_with_join(&mut group, index, &[3]);
+        group.wait_view();
+    }
+
+    group.kill(&[0]);
+    group.wait_view();
+    group.start(0, "").wait_view_size(3);
     group.stop();
 }

@@ -62,7 +62,9 @@ fn stray_stays_one_until_the_address_is_removed() {
 
 #[test]
 fn any_machine_of_the_group_settles_the_check() {
-    let proofs: [fn(&mut JoinCheck); 4] = [
+    let proofs: [fn(&mut JoinCheck); 6] = [
+        JoinCheck::on_unknown_history,
+        |check| check.on_answer("b:1", Answer::OwnGroup),
         |check| check.on_address(&name("web3"), "b:1"),
         |check| check.on_resolved("b:1", "10.0.0.3:1"),
         |check| check.on_answer("b:1", Answer::Welcome(name("web3"))),
@@ -86,6 +88,7 @@ fn any_machine_of_the_group_settles_the_check() {
 fn strangers_and_namesakes_settle_nothing() {
     let mut check = returning(&["a:1"], Memory::default());
     check.on_member(&name("web2"));
+    check.on_unknown_history();
     check.on_address(&name("web1"), "a:1");
     check.on_resolved("a:1", "10.0.0.1:1");
     check.on_answer("a:1", Answer::Welcome(name("web1")));

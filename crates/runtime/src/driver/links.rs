@@ -32,7 +32,7 @@ const URGENT_BYTES_MAX: usize = 16 << 10;
 const REUSED_BYTES_MAX: usize = 4 << 20;
 
 pub(crate) struct Links {
-    connector: Connector,
+    pub(super) connector: Connector,
     /// The address book. It takes precedence over the addresses that callers provide.
     book: BTreeMap<NodeId, String>,
     peers: BTreeMap<NodeId, Peer>,

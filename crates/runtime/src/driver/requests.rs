@@ -104,6 +104,11 @@ impl Driver {
             Request::Links(reply) => drop(reply.send(self.link_statuses())),
             Request::Unconfirmed(reply) => drop(reply.send(self.unconfirmed())),
             Request::Forget { member, reply } => drop(reply.send(self.forget(&member))),
+            Request::FindOtherGroup(reply) => {
+                let search =
+                    self.links.connector.clone().find_other_group(self.node.view().cloned());
+                tokio::spawn(async move { drop(reply.send(search.await)) });
+            }
             Request::AddNeighbor { name, address } => {
                 let id = name.id();
                 self.links.add(name, address);

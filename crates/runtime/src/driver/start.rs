@@ -166,7 +166,7 @@ fn start_join_check(plan: &Plan, data_dir: &DataDir, strays: &Strays) -> io::Res
     let file = AddressFile::open(dir)?;
     let record =
         data_dir.found.as_ref().map(|saved| &saved.record).filter(|record| !record.is_blank());
-    let memory = record.map(|_| file.memory().clone());
+    let memory = record.map(|_| file.memory().cloned().unwrap_or_default());
     let mut check = JoinCheck::new(plan.name.clone(), joins.clone(), memory);
 
     if let Some((record, members)) = record.zip(data_dir.members.as_ref()) {
@@ -175,6 +175,9 @@ fn start_join_check(plan: &Plan, data_dir: &DataDir, strays: &Strays) -> io::Res
         listed.chain(names).for_each(|name| check.on_member(name));
         for (name, address) in contacts {
             check.on_address(name, address);
+        }
+        if file.memory().is_none() {
+            check.on_unknown_history();
         }
     }
 

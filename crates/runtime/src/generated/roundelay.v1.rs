@@ -51,7 +51,7 @@ pub struct Hello {
     /// Whether a caller without a callee wants a link.
     #[prost(bool, tag = "9")]
     pub stays: bool,
-    /// Whether the caller may be a stray (V13). It then wants no link to a group of another origin.
+    /// Whether the caller may be a stray (V13), and the callee has never been in its group.
     #[prost(bool, tag = "10")]
     pub doubts: bool,
 }
@@ -90,6 +90,9 @@ pub struct Welcome {
     /// Set if the called node is its whole group, and grants nothing because its join addresses lead to this node.
     #[prost(string, tag = "7")]
     pub yields_to: ::prost::alloc::string::String,
+    /// Whether the called node is a member or an observer of the caller's group.
+    #[prost(bool, tag = "8")]
+    pub shares: bool,
 }
 /// The reason for refusing or ending a link.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

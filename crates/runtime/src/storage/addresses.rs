@@ -15,29 +15,30 @@ pub(super) const FILE: &str = "addresses.txt";
 
 /// The file of a running node. Dropping it waits until the last change is written.
 pub(crate) struct AddressFile {
-    memory: Memory,
+    /// `None` if there is no file, because an earlier version has used the directory.
+    memory: Option<Memory>,
     saver: Saver<String>,
 }
 
 impl AddressFile {
     pub(crate) fn open(dir: &Path) -> io::Result<Self> {
         let path = dir.join(FILE);
-        let memory = parse(&String::from_utf8_lossy(&fs::read(&path).unwrap_or_default()));
+        let memory = fs::read(&path).ok().map(|bytes| parse(&String::from_utf8_lossy(&bytes)));
 
         let what = path.display().to_string();
         let saver = Saver::start(what, move |text: &String| file::replace(&path, text.as_bytes()))?;
         Ok(Self { memory, saver })
     }
 
-    pub(crate) fn memory(&self) -> &Memory {
-        &self.memory
+    pub(crate) fn memory(&self) -> Option<&Memory> {
+        self.memory.as_ref()
     }
 
     /// Replaces the file, if anything has changed.
     pub(crate) fn save(&mut self, memory: &Memory) {
-        if self.memory != *memory {
+        if self.memory() != Some(memory) {
             self.saver.save(format(memory));
-            self.memory.clone_from(memory);
+            self.memory = Some(memory.clone());
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Decides which nodes may connect to this one.
 
 use crate::{stray::Strays, sync::lock, wire::Hello};
-use roundelay_core::{InstanceId, Name, NodeId, bootstrap::GroupId};
+use roundelay_core::{InstanceId, Name, NodeId, bootstrap::GroupId, stray::Stance};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex},
@@ -80,6 +80,12 @@ impl Admission {
         expected_member(hello).is_some() && self.unrelated(hello).is_some()
     }
 
+    /// Returns what this node tells a caller about its group.
+    pub(crate) fn stance(&self, hello: &Hello) -> Stance {
+        let own = self.group().0.or_else(|| Some(self.strays.observed()?.0));
+        if own.is_some() && own == hello.group { Stance::Shares } else { self.strays.stance() }
+    }
+
     /// Returns the groups of this node and of the caller, if they are unrelated. Branches of one
     /// group keep their links, so that one of them can give way (V12).
     fn unrelated(&self, hello: &Hello) -> Option<(GroupId, GroupId)> {
@@ -93,7 +99,7 @@ impl Admission {
 
         // Version 0.1 drops the origin, so a member that missed a recovery may name another one.
         // Such a member has no doubts, and calls by name.
-        let may_be_stray = expected_member(hello).is_none() || self.strays.has_doubts();
+        let may_be_stray = expected_member(hello).is_none() || self.strays.doubts(&hello.name);
         let has_other_origin = origin != 0 && hello.origin != 0 && own.run != its.run;
         (own.is_apart_from(its) || may_be_stray && has_other_origin).then_some((own, its))
     }

@@ -162,7 +162,7 @@ impl Connector {
             reverse,
             // A node that has peers already needs no link to a join address.
             wants_link: callee.is_none() && self.me.admission.has_no_links(),
-            has_doubts: self.me.admission.strays.has_doubts(),
+            has_doubts: callee.is_some_and(|callee| self.me.admission.strays.doubts(callee)),
         }
     }
 

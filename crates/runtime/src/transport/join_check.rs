@@ -4,10 +4,16 @@ use super::{
     HANDSHAKE_TIMEOUT,
     dialer::{Connector, DialError},
 };
-use crate::wire::{Hello, Welcome};
+use crate::{
+    sync::lock,
+    wire::{Hello, Welcome},
+};
 use futures_util::future::join_all;
-use roundelay_core::stray::{Answer, JoinCheck, Stance};
-use std::time::Duration;
+use roundelay_core::{
+    View,
+    stray::{Answer, Contact, JoinCheck, Memory, Stance, Standing},
+};
+use std::{sync::Mutex, time::Duration};
 use tokio::{
     net::lookup_host,
     sync::watch,
@@ -20,6 +26,9 @@ const GROUP_POLL: Duration = Duration::from_millis(20);
 /// The maximum number of machines that are asked for one DNS name.
 const MACHINES_MAX: usize = 64;
 
+/// Applies a change to a check.
+type Update<'a> = dyn Fn(&dyn Fn(&mut JoinCheck)) + Sync + 'a;
+
 impl Connector {
     /// Asks in rounds, until the check is settled or `running` closes.
     pub(crate) async fn check_join(self, mut running: watch::Receiver<()>) {
@@ -29,40 +38,54 @@ impl Connector {
         }
     }
 
+    /// Runs one round of a check that knows only the members of this view.
+    pub(crate) async fn find_other_group(self, view: Option<View>) -> Option<Contact> {
+        let joins = self.me.admission.strays.joins();
+        let mut check = JoinCheck::new(self.me.name.clone(), joins, Some(Memory::default()));
+        view.iter()
+            .flat_map(|view| &view.members[..])
+            .for_each(|member| check.on_member(&member.name));
+
+        let check = Mutex::new(check);
+        self.ask_round(&|change| change(&mut lock(&check))).await;
+
+        let Standing::Stray(other) = lock(&check).standing() else { return None };
+        Some(other)
+    }
+
     async fn ask_in_rounds(&self) {
         let admission = &self.me.admission;
-        while let Some(joins) = admission.strays.unsettled() {
+        while !admission.strays.is_settled() {
             // Nobody refuses a caller without a group.
             if admission.group().0.is_none() {
                 sleep(GROUP_POLL).await;
                 continue;
             }
 
-            // A machine that does not answer in time is unreachable in this round.
-            let round = join_all(joins.iter().map(|join| self.ask_all(join)));
-            let _ = timeout(HANDSHAKE_TIMEOUT, round).await;
-            admission.strays.update(JoinCheck::end_round);
-
+            self.ask_round(&|change| admission.strays.update(change)).await;
             sleep(ROUND_PAUSE).await;
         }
     }
 
+    /// Asks all machines of all join addresses. One that does not answer in time is unreachable.
+    async fn ask_round(&self, update: &Update<'_>) {
+        let joins = self.me.admission.strays.joins();
+        let round = join_all(joins.iter().map(|join| self.ask_all(join, update)));
+        let _ = timeout(HANDSHAKE_TIMEOUT, round).await;
+        update(&JoinCheck::end_round);
+    }
+
     /// Asks all machines of one join address.
-    async fn ask_all(&self, join: &str) {
-        let strays = &self.me.admission.strays;
+    async fn ask_all(&self, join: &str, update: &Update<'_>) {
         let Ok(addresses) = lookup_host(join).await else { return };
         let addresses: Vec<String> = addresses.map(|address| address.to_string()).collect();
-
         for address in &addresses {
-            strays.update(|check| check.on_resolved(join, address));
-        }
-        if strays.unsettled().is_none() {
-            return;
+            update(&|check| check.on_resolved(join, address));
         }
 
         join_all(addresses.iter().take(MACHINES_MAX).map(async |address| {
             if let Some(answer) = self.ask(address).await {
-                strays.update(|check| check.on_answer(join, answer));
+                update(&|check| check.on_answer(join, answer.clone()));
             }
         }))
         .await;
@@ -73,18 +96,24 @@ impl Connector {
     async fn ask(&self, address: &str) -> Option<Answer> {
         let hello = || Hello { wants_link: false, ..self.hello(None, false) };
         let reason = match self.call(address, hello).await {
+            Ok((Welcome { stance: Stance::Shares, .. }, ..)) => return Some(Answer::OwnGroup),
             Ok((welcome, ..)) => return Some(Answer::Welcome(welcome.name)),
             Err(DialError::Refused(reason)) => reason,
             Err(_) => return None,
         };
 
-        match self.call(address, || Hello { group: None, origin: 0, ..hello() }).await {
-            Ok((Welcome { name, stance, .. }, ..)) => Some(Answer::OtherGroup(Some(name), stance)),
+        let answer = match self.call(address, || Hello { group: None, origin: 0, ..hello() }).await
+        {
+            Ok((Welcome { name, stance, .. }, ..)) => Answer::OtherGroup(Some(name), stance),
             // The other group also has a node with the name of this one.
             Err(DialError::Refused(other)) if other != reason => {
-                Some(Answer::OtherGroup(None, Stance::Grants))
+                Answer::OtherGroup(None, Stance::Grants)
             }
-            Err(_) => None,
-        }
+            Err(_) => return None,
+        };
+
+        // Another reason, such as an earlier instance with this name, may have passed meanwhile.
+        let again = self.call(address, hello).await;
+        matches!(again, Err(DialError::Refused(same)) if same == reason).then_some(answer)
     }
 }

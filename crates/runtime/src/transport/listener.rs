@@ -255,7 +255,7 @@ impl Caller<'_> {
         let only_asks = hello.callee.is_none() && !(hello.wants_link && hello.name != self.me.name);
         let is_link = hello.instance != self.me.instance && !only_asks && self.is_callee(&hello);
         let (name, instance) = (self.me.name.clone(), self.me.instance);
-        let stance = self.me.admission.strays.stance();
+        let stance = self.me.admission.stance(&hello);
         let welcome = wire::encode_welcome(&Welcome { name, instance, is_link, stance });
         let welcome = framed(&v1::Answer { kind: Some(v1::answer::Kind::Welcome(welcome)) });
         if io.stream().write_all(&welcome).await.is_err() || !is_link {

@@ -31,7 +31,7 @@ pub(crate) struct Hello {
     pub(crate) reverse: bool,
     /// Whether a caller without a `callee` wants a link.
     pub(crate) wants_link: bool,
-    /// Whether the caller may be a stray (V13).
+    /// Whether the caller may be a stray (V13), and the callee has never been in its group.
     pub(crate) has_doubts: bool,
 }
 
@@ -109,6 +109,7 @@ pub(crate) fn encode_welcome(welcome: &Welcome) -> v1::Welcome {
         borrows: true,
         stands: welcome.is_link,
         checking: welcome.stance == Stance::Checking,
+        shares: welcome.stance == Stance::Shares,
         yields_to: match &welcome.stance {
             Stance::YieldsTo(name) => name.to_string(),
             _ => String::new(),
@@ -119,6 +120,7 @@ pub(crate) fn encode_welcome(welcome: &Welcome) -> v1::Welcome {
 pub(crate) fn decode_welcome(welcome: &v1::Welcome) -> Checked<Welcome> {
     let (name, instance) = (to_name(&welcome.name)?, to_instance(&welcome.life)?);
     let stance = match welcome.yields_to.as_str() {
+        "" if welcome.shares => Stance::Shares,
         "" if welcome.checking => Stance::Checking,
         "" => Stance::Grants,
         other => Stance::YieldsTo(to_name(other)?),
