@@ -52,6 +52,8 @@ pub enum Stance {
     /// The group may grant locks.
     #[default]
     Grants,
+    /// The node is its whole group, which it has created in its current run. It may grant locks.
+    New,
     /// The node is its whole group, and its first round has not ended.
     Checking,
     /// The node is its whole group, and has stopped because of the node with this name.
@@ -130,6 +132,7 @@ impl JoinCheck {
     pub fn stance(&self) -> Stance {
         match self.standing() {
             _ if !self.names.is_empty() => Stance::Grants,
+            _ if !self.is_returning => Stance::New,
             Standing::Checking => Stance::Checking,
             Standing::Stray(Contact { name: Some(name), .. }) => Stance::YieldsTo(name),
             Standing::Stray(_) | Standing::Clear => Stance::Grants,
@@ -198,6 +201,8 @@ impl JoinCheck {
             Answer::OtherGroup(_, Stance::YieldsTo(name))
                 if name == self.me || self.names.contains(&name) => {}
             Answer::OtherGroup(_, Stance::Checking) if self.has_finished_round => {}
+            // A new machine has started without join addresses, beside a group that was working.
+            Answer::OtherGroup(_, Stance::New) if self.is_established() => self.remember(join),
             Answer::OtherGroup(name, _) => _ = self.found.get_or_insert(Contact::new(join, name)),
         }
     }
@@ -216,6 +221,11 @@ impl JoinCheck {
     /// Whether this node is a stray, or may still turn out to be one.
     fn has_doubts(&self) -> bool {
         self.is_returning && !self.is_settled()
+    }
+
+    /// Whether this node grants locks in a group that has had other members.
+    fn is_established(&self) -> bool {
+        !self.names.is_empty() && self.standing() == Standing::Clear
     }
 
     fn remember(&mut self, address: &str) {

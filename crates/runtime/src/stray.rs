@@ -21,7 +21,7 @@ const CALLERS_MAX: usize = 16;
 
 pub(crate) struct Strays {
     /// `None` if the node checks nothing, or has stopped.
-    check: Mutex<Option<(JoinCheck, AddressFile)>>,
+    check: Mutex<Option<(JoinCheck, Option<AddressFile>)>>,
     standing: watch::Sender<Standing>,
     /// The callers from other groups, each with the time of its last call.
     callers: Mutex<Vec<(Contact, Instant)>>,
@@ -41,7 +41,7 @@ impl Default for Strays {
 }
 
 impl Strays {
-    pub(crate) fn start(&self, check: JoinCheck, file: AddressFile) {
+    pub(crate) fn start(&self, check: JoinCheck, file: Option<AddressFile>) {
         *lock(&self.check) = Some((check, file));
         self.update(|_| {});
     }
@@ -57,7 +57,9 @@ impl Strays {
         let Some((check, file)) = &mut *lock(&self.check) else { return };
         change(check);
 
-        file.save(check.memory());
+        if let Some(file) = file {
+            file.save(check.memory());
+        }
         let standing = check.standing();
         self.standing.send_if_modified(|before| replace(before, standing.clone()) != standing);
     }

@@ -86,7 +86,7 @@ impl Plan {
             .lease(args.lease)
             .fences_above(args.fence_above.unwrap_or(0));
         let listener = self.listener.take();
-        let join_addresses = self.join_addresses(args)?;
+        let join_addresses = self.join_addresses(args);
         let configure = |mut builder: Builder| {
             if let Some(listener) = listener {
                 builder = builder.listener(listener);
@@ -108,6 +108,7 @@ impl Plan {
     pub(super) fn options(&self, args: &Agent) -> Options {
         Options {
             listed: self.peers.list.clone(),
+            joins: self.join_addresses(args),
             security: args.security.clone(),
             data_dir: args.data_dir.clone(),
             creates_alone: self.creates_alone,
@@ -117,12 +118,13 @@ impl Plan {
     }
 
     /// The addresses that `--join` gives for other agents.
-    fn join_addresses(&self, args: &Agent) -> Result<Vec<String>, Usage> {
+    fn join_addresses(&self, args: &Agent) -> Vec<String> {
         if args.join.iter().any(|target| is_file(target)) {
             let others = self.peers.list.iter().filter(|peer| peer.name != self.name);
-            return Ok(others.map(|peer| peer.address.to_string()).collect());
+            return others.map(|peer| peer.address.to_string()).collect();
         }
-        Ok(join_targets(args)?.iter().map(ToString::to_string).collect())
+        // The plan has already refused invalid addresses.
+        join_targets(args).iter().flatten().map(ToString::to_string).collect()
     }
 
     /// A file lists this agent with all others.

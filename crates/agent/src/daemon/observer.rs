@@ -9,6 +9,7 @@ use crate::{
     log::TARGET,
     output::{Output, Report},
 };
+use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use roundelay::{
     Node,
     core::{bootstrap::GroupId, gossip::MemberState, view::EPOCH_VIEWS},
@@ -24,12 +25,16 @@ use tonic::Status;
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 const REPORT_AFTER_FAILURES: u64 = 6;
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a node of `--join` may take to name its group. It may be gone for good.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a member may take for a call that it answers at once.
 pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The connection of an observer to a member.
 pub(super) struct Upstream {
     node: Node,
+    /// The addresses of `--join`.
+    joins: Vec<String>,
     /// Receives the ordered messages of the group.
     log: Arc<MessageLog>,
     current: watch::Sender<Option<UpstreamMember>>,
@@ -48,8 +53,8 @@ pub(super) struct UpstreamMember {
 }
 
 impl Upstream {
-    pub(super) fn new(node: Node, log: Arc<MessageLog>) -> Self {
-        Self { node, log, current: watch::Sender::new(None) }
+    pub(super) fn new(node: Node, joins: Vec<String>, log: Arc<MessageLog>) -> Self {
+        Self { node, joins, log, current: watch::Sender::new(None) }
     }
 
     /// The current member, if there is one.
@@ -126,6 +131,9 @@ impl Upstream {
         // Members of an older version do not report their group.
         let now = GroupId { run: status.group, lineage: status.view / EPOCH_VIEWS };
         if now.run != 0 {
+            let is_wrong = now.run != group.run && self.joins_other_group(&status).await;
+            anyhow::ensure!(!is_wrong, "it is in another group than the nodes of --join");
+
             self.node.observe_group(Some((now, status.origin)));
             let before = std::mem::replace(group, now);
             let is_another = before.run != 0 && before.run != now.run;
@@ -160,6 +168,28 @@ impl Upstream {
                 }
             }
         }
+    }
+
+    /// Whether `--join` leads only to other groups than that of this member. Gossip lists the members
+    /// of two groups if an observer connects them.
+    async fn joins_other_group(&self, member: &v1::StatusResponse) -> bool {
+        let ask = async |address: &String| {
+            let target = MemberTarget::new(&self.node, address.clone());
+            let mut calls = Agent::reach_member(&target).await.ok()?.calls;
+            Some(calls.status(v1::StatusRequest {}).await.ok()?.into_inner())
+        };
+        let answers = self.joins.iter().map(|address| timeout(JOIN_TIMEOUT, ask(address)));
+        let mut answers: FuturesUnordered<_> = answers.collect();
+
+        let mut has_other = false;
+        while let Some(answer) = answers.next().await {
+            let Ok(Some(status)) = answer else { continue };
+            if status.group == member.group {
+                return false;
+            }
+            has_other |= status.origin != 0 && member.origin != 0 && status.origin != member.origin;
+        }
+        has_other
     }
 
     /// The addresses of members, according to gossip.

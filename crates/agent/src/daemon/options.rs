@@ -8,6 +8,8 @@ use std::path::PathBuf;
 pub struct Options {
     /// The members that a file lists.
     pub listed: Vec<Peer>,
+    /// The addresses that `--join` gives for other agents.
+    pub joins: Vec<String>,
     pub security: Security,
     pub data_dir: Option<PathBuf>,
     /// Whether the agent creates a group alone, because it knows of none.

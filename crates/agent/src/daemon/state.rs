@@ -59,7 +59,7 @@ impl AgentState {
         let (keys, data_dir) = (options.security.keys.clone(), options.data_dir.clone());
         let (grants, log) = (Arc::new(Grants::new()), Arc::<MessageLog>::default());
         let group = Arc::new(GroupState::new(node.clone(), &options));
-        let upstream = || Arc::new(Upstream::new(node.clone(), log.clone()));
+        let upstream = || Arc::new(Upstream::new(node.clone(), options.joins.clone(), log.clone()));
         let upstream = options.is_observer.then(upstream);
         let drain = Arc::new(Drain::new(grants.clone(), shutdown.clone()));
         let table = Arc::new(LockTable {

@@ -6,7 +6,7 @@ use crate::{
     args::client::{Call, Force, Forget, Jobs, Leave, Locks, WatchArgs},
     client::Agent,
     failure::TimedOut,
-    output::{JobLine, LockLine, MemberLine, Report},
+    output::{AgentStatus, JobLine, LockLine, MemberLine, Report},
     program::RECOVERED,
 };
 use anyhow::Context as _;
@@ -152,10 +152,18 @@ async fn show(
     read: impl AsyncFn(&Agent) -> anyhow::Result<Report>,
 ) -> anyhow::Result<ExitCode> {
     with_agent(&call.client, call.timeout, async |agent, output| {
+        let first = read(agent).await?;
+        // The answer of a stray is about its own group. The status says so itself.
+        if !matches!(first, Report::AgentStatus(_))
+            && let Some(problem) = AgentStatus::from(calls::status(agent).await?).stray_problem()
+        {
+            output.stderr_line(format!("warning: {problem}")).await;
+        }
         if !watch {
-            output.report(read(agent).await?).await;
+            output.report(first).await;
             return Ok(());
         }
+
         let mut shown = None;
         loop {
             let report = without_times(read(agent).await?);

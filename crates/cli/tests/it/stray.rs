@@ -45,6 +45,7 @@ fn stray_grants_nothing_until_it_joins() {
         group.run(1, line).reports(1, REMEDY);
     }
     group.spawn(1, "send").pipe("x\n").reports(1, REMEDY);
+    group.run(1, "locks").reports(0, REMEDY);
     let ready = web::get(group.ports[1], "/readyz");
     assert_eq!(ready.status, 503);
     assert_contains(&ready.text(), REMEDY);
@@ -222,5 +223,47 @@ fn member_with_a_dead_join_address_calls_back_a_former_member() {
     group.kill(&[0]);
     group.wait_view();
     group.start(0, "").wait_view_size(3);
+    group.stop();
+}
+
+#[test]
+fn new_machine_at_the_only_join_address_does_not_stop_the_group() {
+    let mut group = Group::new(3);
+    (0..2).for_each(|index| group.join(index, DATA));
+    group.remove(1).stop();
+    group.wait_view();
+    start_with_join(&mut group, 1, &[2]);
+    group.wait_view();
+    let mut holder = group.hold(1, "nightly");
+
+    group.start(2, "").wait_view_size(1);
+    wait_until("the end of the check", || {
+        group.dir.read("web2/addresses.txt").contains(&group.address(2))
+    });
+    group.ok(1, "lock other -- true");
+    holder.release();
+    group.stop();
+}
+
+/// The observer web4 connects the gossip of both groups.
+#[test]
+fn observer_uses_the_group_of_its_join_address() {
+    let mut group = Group::new(5);
+    (1..3).for_each(|index| group.join(index, DATA));
+    group.start(3, &format!("--observer --join {}", group.address(1)));
+    group.wait_ok(3, "lock nightly -- true");
+    group.start(0, DATA).wait_view_size(1);
+    group.remove(1).stop();
+    start_with_join(&mut group, 1, &[0]);
+    group.ok(1, "join");
+
+    // The name of an observer decides which member it tries first.
+    for name in ["a", "b", "c", "d", "e", "f"] {
+        let line = format!("agent --name {name} --listen {} --observer", group.address(4));
+        group.start_line(4, &format!("{line} --join {}", group.address(0)));
+        group.wait_output(4, "status", "observer through");
+        assert_ne!(group.json(4, "status")["through"], "web3");
+        group.remove(4).stop();
+    }
     group.stop();
 }

@@ -120,3 +120,18 @@ fn join_address_outlasts_other_addresses() {
     assert_eq!(check.memory().own.len(), ADDRESSES_MAX);
     assert!(check.is_settled());
 }
+
+#[test]
+fn new_group_stops_no_established_one() {
+    for (has_others, was_first) in [(true, true), (true, false), (false, true)] {
+        let mut check = returning(&["a:1"], Memory::default());
+        check.on_member(&name(if has_others { "web3" } else { "web2" }));
+        if was_first {
+            check.end_round();
+        }
+
+        let new = JoinCheck::new(name("web1"), Vec::new(), None).stance();
+        let standing = round(&mut check, "a:1", Answer::OtherGroup(Some(name("web1")), new));
+        assert_eq!(standing == Standing::Clear, has_others && was_first);
+    }
+}

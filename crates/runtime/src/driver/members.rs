@@ -10,6 +10,7 @@ use roundelay_core::{
     gossip::{self, MemberState},
     multicast::{self, Body},
     node::Message,
+    stray::JoinCheck,
     view::Saved,
 };
 use std::{collections::BTreeSet, sync::atomic::Ordering};
@@ -37,19 +38,13 @@ impl Driver {
 
     /// Saves the addresses and names of the members, and the names of these other senders.
     pub(super) fn save_members(&mut self, others: Vec<Name>) {
+        self.shared.strays.update(|check| self.note_members(check));
+
         let Some(files) = &mut self.data_dir.members else { return };
         let view = self.node.view();
         let is_listed = |id| view.is_none_or(|view| view.position(id).is_some());
-        let gossip_members =
-            || self.node.gossip().into_iter().flat_map(gossip::Gossip::group_members);
-        self.shared.strays.update(|check| {
-            view.into_iter()
-                .flat_map(|view| &view.members[..])
-                .for_each(|it| check.on_member(&it.name));
-            gossip_members().for_each(|member| check.on_address(&member.name, &member.address));
-        });
-
-        let members = gossip_members().filter(|member| match member.state {
+        let members = self.node.gossip().into_iter().flat_map(gossip::Gossip::group_members);
+        let members = members.filter(|member| match member.state {
             MemberState::Alive => true,
             // A dead member may come back while the view lists it.
             MemberState::Dead => is_listed(member.name.id()),
@@ -66,6 +61,16 @@ impl Driver {
         let members = view.into_iter().flat_map(|view| &view.members[..]);
         names.extend(members.map(|member| member.name.clone()).chain(others));
         files.save(Roster { contacts, names });
+    }
+
+    /// Tells the join check which machines the group contains.
+    fn note_members(&self, check: &mut JoinCheck) {
+        for member in self.node.view().into_iter().flat_map(|view| &view.members[..]) {
+            check.on_member(&member.name);
+        }
+        for member in self.node.gossip().into_iter().flat_map(gossip::Gossip::group_members) {
+            check.on_address(&member.name, &member.address);
+        }
     }
 
     /// Sends a message. A catch-up chunk is preceded by the names of its senders.

@@ -154,19 +154,15 @@ pub(super) async fn prepare(plan: Plan) -> Result<(Node, Task), StartError> {
     Ok((node, Task { driver, shutdown, stop_guard: StopGuard(shared) }))
 }
 
-/// Starts the check of [`Builder::check_join`](crate::Builder::check_join). Without a data directory, a node
-/// cannot return to a wrong group.
+/// Starts the check of [`Builder::check_join`](crate::Builder::check_join).
 fn start_join_check(plan: &Plan, data_dir: &DataDir, strays: &Strays) -> io::Result<()> {
-    let options = &plan.options;
-    let (Some(joins), Some(dir), Some(_)) = (&options.check_join, &options.data_dir, &plan.group)
-    else {
-        return Ok(());
-    };
+    let (Some(joins), Some(_)) = (&plan.options.check_join, &plan.group) else { return Ok(()) };
 
-    let file = AddressFile::open(dir)?;
+    let file = plan.options.data_dir.as_deref().map(AddressFile::open).transpose()?;
+    let saved = file.as_ref().and_then(AddressFile::memory);
     let record =
         data_dir.found.as_ref().map(|saved| &saved.record).filter(|record| !record.is_blank());
-    let memory = record.map(|_| file.memory().cloned().unwrap_or_default());
+    let memory = record.map(|_| saved.cloned().unwrap_or_default());
     let mut check = JoinCheck::new(plan.name.clone(), joins.clone(), memory);
 
     if let Some((record, members)) = record.zip(data_dir.members.as_ref()) {
@@ -176,7 +172,7 @@ fn start_join_check(plan: &Plan, data_dir: &DataDir, strays: &Strays) -> io::Res
         for (name, address) in contacts {
             check.on_address(name, address);
         }
-        if file.memory().is_none() {
+        if saved.is_none() {
             check.on_unknown_history();
         }
     }

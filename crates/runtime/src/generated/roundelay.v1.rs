@@ -93,6 +93,9 @@ pub struct Welcome {
     /// Whether the called node is a member or an observer of the caller's group.
     #[prost(bool, tag = "8")]
     pub shares: bool,
+    /// Whether the called node is its whole group, which it has created in its current run.
+    #[prost(bool, tag = "9")]
+    pub is_new: bool,
 }
 /// The reason for refusing or ending a link.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -145,7 +145,8 @@ fn explain_other_group(hello: &Hello, its: GroupId, own: GroupId) -> String {
         // The caller knows this node, which has probably restarted without its data directory.
         return format!(
             "{callee} is no longer in the group of {caller}; an agent that has just restarted rejoins by itself. \
-             Only if this persists, restart {callee} with an empty data directory and let it join {caller}"
+             Only if this persists, and the group of {caller} is the one to keep, restart {callee} with an empty data \
+             directory and let it join {caller}"
         );
     }
     format!(

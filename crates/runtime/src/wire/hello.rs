@@ -109,6 +109,7 @@ pub(crate) fn encode_welcome(welcome: &Welcome) -> v1::Welcome {
         borrows: true,
         stands: welcome.is_link,
         checking: welcome.stance == Stance::Checking,
+        is_new: welcome.stance == Stance::New,
         shares: welcome.stance == Stance::Shares,
         yields_to: match &welcome.stance {
             Stance::YieldsTo(name) => name.to_string(),
@@ -121,6 +122,7 @@ pub(crate) fn decode_welcome(welcome: &v1::Welcome) -> Checked<Welcome> {
     let (name, instance) = (to_name(&welcome.name)?, to_instance(&welcome.life)?);
     let stance = match welcome.yields_to.as_str() {
         "" if welcome.shares => Stance::Shares,
+        "" if welcome.is_new => Stance::New,
         "" if welcome.checking => Stance::Checking,
         "" => Stance::Grants,
         other => Stance::YieldsTo(to_name(other)?),

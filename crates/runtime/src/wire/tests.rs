@@ -113,8 +113,8 @@ fn introductions_survive_encoding() {
         let [reverse, wants_link, has_doubts] = random.flags();
         let group = Some(GroupId { run: 7, lineage: 1 }).filter(|_| callee.is_none());
         let origin = if group.is_some() { 9 } else { 0 };
-        let others = [Stance::Grants, Stance::Checking, Stance::Shares];
-        let other = others[usize::from(reverse) + usize::from(has_doubts)].clone();
+        let others = [Stance::Grants, Stance::Checking, Stance::Shares, Stance::New];
+        let other = others[2 * usize::from(reverse) + usize::from(has_doubts)].clone();
         let stance = callee.clone().map_or(other, Stance::YieldsTo);
         let welcome = Welcome { name: name.clone(), instance, is_link: wants_link, stance };
         let hello = Hello {
