@@ -64,7 +64,11 @@ fn endless_input_is_refused() {
         (format!("send {agent}"), 2, "line 1: the line is longer than 1 MiB"),
         (format!("send --file - {agent}"), 2, "larger than 16 MiB"),
         (format!("chat --plain {agent}"), 1, "the line has no end within 64 MiB"),
-        ("multicast p1 --peers alone.txt".into(), 2, "the input was not read to its end"),
+        (
+            "multicast p1 --peers alone.txt --no-generate".into(),
+            2,
+            "the input was not read to its end",
+        ),
         ("multicast p1 --peers /dev/zero".into(), 2, "the file is larger than"),
         ("sim story /dev/zero".into(), 2, "the file is larger than"),
     ] {
