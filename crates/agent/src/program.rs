@@ -26,7 +26,7 @@ use std::{
 pub use timer::{Timer, maybe};
 use tokio::{
     net::lookup_host,
-    time::{sleep, timeout},
+    time::{Instant, sleep, sleep_until, timeout, timeout_at},
 };
 
 /// How long leaving may take. With the output before and after it, this stays below 5 s.
@@ -76,21 +76,35 @@ impl Context {
 
     /// Leaves the group. Returns an error if the node had stopped before.
     pub async fn leave(&self, node: &Node) -> anyhow::Result<()> {
-        let mut leave = std::pin::pin!(timeout(LEAVE_TIMEOUT, node.leave()));
-        let left = tokio::select! {
-            left = &mut leave => left,
-            () = sleep(LEAVE_NOTICE) => {
-                self.output.note("leaving…").await;
-                leave.await
+        tokio::select! {
+            () = node.leave() => {}
+            () = self.leave_timeout(node) => {
+                tracing::warn!(target: TARGET, "left before the others had confirmed it");
             }
-        };
-        if left.is_err() {
-            tracing::warn!(target: TARGET, "left before the others had confirmed it");
         }
+
         if let Some(failure) = node.failure() {
             anyhow::bail!("the node has stopped: {failure}");
         }
         Ok(())
+    }
+
+    /// Waits for as long as leaving may take, and says why it takes long.
+    async fn leave_timeout(&self, node: &Node) {
+        let mut deadline = Instant::now() + LEAVE_TIMEOUT;
+        sleep(LEAVE_NOTICE).await;
+        self.output.note("leaving…").await;
+
+        let mut is_explained = false;
+        while Instant::now() < deadline {
+            if timeout_at(deadline, node.has_slow_transfers()).await == Ok(true) {
+                deadline = Instant::now() + LEAVE_TIMEOUT;
+                if !std::mem::replace(&mut is_explained, true) {
+                    self.output.note("waiting for ordered messages on a slow link").await;
+                }
+            }
+            sleep_until(deadline.min(Instant::now() + LEAVE_NOTICE)).await;
+        }
     }
 }
 

@@ -356,6 +356,12 @@ impl Node {
             && !self.group.as_ref().is_some_and(is_postponed)
     }
 
+    /// Returns whether ordered messages are arriving slowly at some member. The view cannot change
+    /// until they have arrived (V10), so a node that is leaving has to stay.
+    pub fn has_slow_transfers(&self) -> bool {
+        self.group.as_ref().is_some_and(|group| group.change.machine.has_transfers())
+    }
+
     /// Returns whether gossip accepts another rumor.
     pub fn accepts_rumors(&self) -> bool {
         self.gossip().is_none_or(Gossip::accepts_rumors) || self.keeps_rumors_for_nobody()

@@ -217,8 +217,13 @@ impl Node {
         self.shared().tls.as_ref().map(|tls| tls.credentials())
     }
 
-    /// Leaves the group and stops the node, within 5 seconds. Afterwards all other methods report that the node
-    /// has stopped.
+    /// Returns whether ordered messages are arriving slowly at some member. Nodes can join and leave only afterwards.
+    pub async fn has_slow_transfers(&self) -> bool {
+        self.inspect(node::Node::has_slow_transfers).await
+    }
+
+    /// Leaves the group and stops the node, within 5 seconds after any [slow transfers](Node::has_slow_transfers).
+    /// Afterwards all other methods report that the node has stopped.
     ///
     /// All guards lose their locks immediately ([`Guard::lost`](crate::Guard::lost)). Other nodes get these
     /// locks as soon as the guards are dropped, and otherwise when the lease expires.

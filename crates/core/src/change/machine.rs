@@ -288,6 +288,11 @@ impl ViewChange {
         self.member().iter().flat_map(|it| &it.paces.reported).map(|pace| pace.underway).collect()
     }
 
+    /// Whether a view change would have to wait for slow transfers (V10).
+    pub(crate) fn has_transfers(&self) -> bool {
+        self.member().is_some_and(|member| member.awaits_transfers(member.keep(&self.node)))
+    }
+
     /// Whether a view change waits for slow transfers. New messages would prolong them (V10).
     pub(crate) fn is_postponed(&self) -> bool {
         self.member().is_some_and(|member| member.ending.is_postponed)

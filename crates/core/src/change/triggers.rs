@@ -71,9 +71,11 @@ impl MemberState {
     }
 
     /// Whether the first ballot waits for messages in transit. The members would have to fetch them
-    /// before the next view, and a wedged member cannot renew its lease (H6).
-    fn awaits_transfers(&self, keep: u64) -> bool {
-        self.paxos.largest.round == 0 && self.paces.loading() & keep != 0
+    /// before the next view, and a wedged member cannot renew its lease (H6). A renewal against
+    /// another branch does not wait: the others do not know of it, and would keep sending.
+    pub(super) fn awaits_transfers(&self, keep: u64) -> bool {
+        let is_first = self.paxos.largest.round == 0 && self.ending.rival_view == 0;
+        is_first && self.paces.loading() & keep != 0
     }
 
     /// Whether the view must end. A change removes members that are behind (V4), so joiners wait

@@ -65,6 +65,8 @@ impl Driver {
                 self.phase = Phase::Leaving(since);
                 self.command(Command::Leave);
             }
+            // The time limit begins when the view can change.
+            Phase::Leaving(_) if self.node.has_slow_transfers() => self.phase = Phase::Leaving(now),
             Phase::Leaving(since) if since + LEAVE_TIMEOUT <= now => self.phase = Phase::Stopped,
             _ => {}
         }

@@ -193,6 +193,22 @@ fn locks_survive_a_crash_during_a_transfer() {
     site.expect_running_commands();
 }
 
+/// The second member of two has no majority if the first one exits before the next view.
+#[test]
+fn leaving_member_waits_for_a_transfer() {
+    let Some(mut site) = Site::new(2, Shape { bits_per_s: 2_000_000, ..DISTANT }) else { return };
+    let before = site.machines.sent_bytes(2);
+    let mut sender = site.start(2, SEND, 4 * MIB);
+    wait_until("the transfer", || site.machines.sent_bytes(2) > before + MIB);
+
+    site.holders.remove(0);
+    site.machines.run(1, "leave").ok();
+    sender.finish().ok();
+    site.agents[1].wait_view_size(1);
+    site.machines.run(2, "lock backup1 -- true").ok();
+    site.expect_running_commands();
+}
+
 #[test]
 fn observer_sends_and_receives_on_a_slow_link() {
     let Some(mut site) = Site::new(1, Shape { bits_per_s: 400_000, ..DISTANT }) else { return };
