@@ -207,7 +207,11 @@ impl Links {
         if lane == Lane::Urgent {
             let urgent = encoded.insert(wire::encode_in_parts(message, &mut self.batch));
             if urgent.bytes() > URGENT_BYTES_MAX {
-                (lane, subject) = (Lane::State, Some(Subject::exactly(message)));
+                // Ordered messages rest during a view change, but a catch-up may go on.
+                let is_change =
+                    matches!((message, urgent), (Message::Change(_), Encoded::Whole(_)));
+                lane = if is_change { Lane::Order } else { Lane::State };
+                subject = Some(Subject::exactly(message));
             }
         }
 
