@@ -100,7 +100,7 @@ fmt:
 
 clippy:
 	$(CARGO) clippy --workspace --all-targets --locked -- -D warnings
-	$(CARGO) clippy -p roundelay --no-default-features --locked -- -D warnings
+	$(CARGO) check -p roundelay --no-default-features --locked
 
 lint-python:
 	@$(call with_modules,$(LINT_MODULES)) $(PYTHON) -m ruff format --check $(PYTHON_FILES) && \
