@@ -85,14 +85,14 @@ fn files_are_private_in_an_existing_directory() {
     group.ok(0, "lock nightly --every 1h -- true");
     group.ok(0, "deliveries --from 1 --count 1 --as reader --state-dir state");
     group.stop();
-    assert_eq!(shared_files(&group.dir, "data state/subscriptions/*"), "data\ndata/notes\n");
+    assert_eq!(shared_files(&group.dir, "data state/subscriptions/*/*"), "data\ndata/notes\n");
 
     // Earlier versions have left their files like this.
     group.dir.shell("mkdir data/set-aside-1; cp data/view.redb data/order-* data/set-aside-1; chmod -R go+rX data state");
     group.join(0, flags);
     group.ok(0, "send more");
     group.ok(0, "deliveries --count 1 --as reader --state-dir state");
-    assert_eq!(shared_files(&group.dir, "data state/subscriptions/*"), "data\ndata/notes\n");
+    assert_eq!(shared_files(&group.dir, "data state/subscriptions/*/*"), "data\ndata/notes\n");
 }
 
 #[test]
