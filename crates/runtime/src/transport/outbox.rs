@@ -240,7 +240,10 @@ impl Connection {
 
             let is_empty = matches!(&answer, Ok(Some(answer)) if answer.is_empty());
             match answer.map(|answer| answer.map(Answer::decode)) {
-                Ok(None) => return Poll::Ready(Ended::Cleanly),
+                // After a write has reported a reset, reading finds only the end of the stream.
+                Ok(None) => {
+                    return Poll::Ready(self.write_error.map_or(Ended::Cleanly, Ended::Broken));
+                }
                 Ok(Some(Ok(Answer { kind: Some(Kind::Refused(Refused { reason })) }))) => {
                     return Poll::Ready(Ended::WithReason(reason));
                 }
