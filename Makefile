@@ -66,7 +66,7 @@ test-dashboard:                      ## the tests of the dashboard, with a brows
 	RUST_TEST_THREADS=1 $(CARGO) test $(PROGRAMS) --tests -- dashboard::
 
 test-protocols:                      ## the unit tests of the protocols and of the simulator
-	$(CARGO) test -p roundelay-core -p roundelay-sim --locked --lib --profile unit
+	$(CARGO) test -p roundelay-core -p roundelay-sim --locked --lib
 
 test-simulator:                      ## transcripts, mutations, short models and 1,000 simulated runs
 	$(CARGO) test --workspace --locked --test simulator
