@@ -132,12 +132,26 @@ pub struct Context<'a, P: Protocol + ?Sized> {
     rng: &'a mut Rng,
     effects: &'a mut Vec<EffectOf<P>>,
     mutation: Option<Mutation>,
+    is_checking: bool,
 }
 
 impl<'a, P: Protocol + ?Sized> Context<'a, P> {
     /// A context for one input at time `now`. Effects are added to `effects`.
     pub fn new(now: Time, rng: &'a mut Rng, effects: &'a mut Vec<EffectOf<P>>) -> Self {
-        Self { now, rng, effects, mutation: None }
+        Self { now, rng, effects, mutation: None, is_checking: cfg!(debug_assertions) }
+    }
+
+    /// Lets each state machine check its own invariants after this input, and panic if one is
+    /// violated. Debug builds always do that, and the simulator does it in every build.
+    #[must_use]
+    pub fn with_checks(self) -> Self {
+        Self { is_checking: true, ..self }
+    }
+
+    /// Whether a state machine checks its invariants at the end of `handle`. A mutation breaks them
+    /// on purpose, and the simulator has to detect it by its consequences.
+    pub(crate) fn checks_invariants(&self) -> bool {
+        self.is_checking && self.mutation.is_none()
     }
 
     /// Leaves out one rule. Only simulators and tests do this: the linter rejects a call from
@@ -234,9 +248,10 @@ impl<'a, P: Protocol + ?Sized> Context<'a, P> {
         P::Message: From<C::Message>,
         P::Timer: From<C::Timer>,
     {
-        let Self { now, mutation, .. } = *self;
-        let mut cx = Context { now, rng: self.rng, effects: scratch, mutation };
+        let Self { now, mutation, is_checking, .. } = *self;
+        let mut cx = Context { now, rng: self.rng, effects: scratch, mutation, is_checking };
         child.handle(input, &mut cx);
+
         self.effects.reserve(scratch.len());
         for effect in scratch.drain(..) {
             self.effects.push(match effect {
