@@ -187,5 +187,5 @@ image: program                       ## the container image (ENGINE=docker for D
 	$(ENGINE) build --tag $(IMAGE) --file deploy/Containerfile '$(DIST)'
 
 crates:                              ## the package of each crate, verified by a build
-	$(CARGO) package --workspace --locked
+	$(CARGO) package --workspace --exclude roundelay-fuzz --locked
 	mkdir -p '$(DIST)' && cp '$(TARGET_DIR)'/package/*.crate '$(DIST)'

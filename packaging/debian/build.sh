@@ -12,7 +12,7 @@ share=$root/usr/share
 install -D "$program" "$root/usr/bin/roundelay"
 install -D -m 644 -t "$root/lib/systemd/system" deploy/roundelay.service
 install -D -m 644 -t "$root/etc/roundelay" deploy/roundelay.toml
-install -D -m 644 -t "$share/roundelay" crates/agent/proto/client.proto deploy/prometheus-rules.yaml deploy/grafana.json
+install -D -m 644 -t "$share/roundelay" crates/client/proto/client.proto deploy/prometheus-rules.yaml deploy/grafana.json
 install -D -m 644 CHANGELOG.md "$share/doc/roundelay/changelog"
 {
     printf 'Roundelay is licensed under the Apache License 2.0 (/usr/share/common-licenses/Apache-2.0)\n'

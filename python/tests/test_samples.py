@@ -28,7 +28,7 @@ def sample(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFact
     """Builds a sample in an empty directory."""
     home = tmp_path_factory.mktemp(request.param)
     shutil.copytree(ROOT / "docs/clients", home, dirs_exist_ok=True)
-    shutil.copy(ROOT / "crates/agent/proto/client.proto", home)
+    shutil.copy(ROOT / "crates/client/proto/client.proto", home)
     if request.param == "node":
         require("node", "npm")
         run("npm", "install", "--prefix=.", "--no-audit", "@grpc/grpc-js", "@grpc/proto-loader", cwd=home)

@@ -1,126 +1,158 @@
-//! Command-line arguments that several programs share, and those of the agent.
+//! The command line of the agent.
 
-pub mod agent;
-pub mod security;
+use clap::Args;
+use roundelay::{Group, core::view::MEMBERS_MAX};
+use roundelay_client::address::Address;
+use roundelay_program::args::{Format, OutputArgs, SECURITY, Security, lease, time};
+use std::{
+    ffi::OsStr,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
-use clap::{Args, ValueEnum};
-use std::{ops::RangeInclusive, time::Duration};
+/// Marks a `--join` target as a DNS name that lists several agents.
+pub(crate) const DNS_PREFIX: &str = "dns:";
 
-/// The longest duration that a flag accepts; anything longer is a mistake.
-const DURATION_MAX: Duration = Duration::from_hours(30 * 24);
+/// `roundelay agent`
+#[derive(Debug, Args)]
+#[command(after_help = "\
+The agent runs until Ctrl-C, SIGTERM or `roundelay leave`. Other commands on this machine use it \
+without a key, and http://127.0.0.1:7464/ shows the group in a browser.
 
-/// The periods that a job can have.
-pub(crate) const PERIODS: RangeInclusive<Duration> =
-    Duration::from_secs(1)..=Duration::from_hours(366 * 24);
+Try it on one machine:
+  roundelay agent --name web1
+  roundelay lock nightly -- ./backup.sh           in a second terminal
 
-const LEASE_MIN: Duration = Duration::from_secs(1);
+On a network, the agents of a group share a key. The first agent creates the group, and the others \
+join through any member:
+  roundelay key generate
+      then copy group.key to every machine
+  roundelay agent --name web1 --listen 10.0.0.4 --group-key group.key
+  roundelay agent --name web2 --listen 10.0.0.5 --group-key group.key \\
+      --join 10.0.0.4
 
-/// How to print.
-#[derive(Clone, Copy, Debug, Args)]
-pub struct OutputArgs {
-    /// Print text for people, or only JSON on stdout, one object per line
-    #[arg(long = "output", value_enum, default_value_t = Format::Human)]
-    pub format: Format,
+Machines that start at the same time can create the group together. It starts when all are running:
+  roundelay agent --name web1 --join machines.txt ...
+      the same file everywhere, with one `name host port` per line
+  roundelay agent --name web1 --join dns:web.internal --expect 3 ...
+      a DNS name that resolves to the addresses of all agents
+
+A group works best with up to 33 members. Beyond that, add agents with --observer.
+
+Every flag can also be set in roundelay.toml or as an environment variable, such as \
+ROUNDELAY_DATA_DIR for --data-dir. `roundelay config show` prints the settings in use. `man roundelay-agent` \
+describes restarts, SIGHUP and the HTTP endpoints for monitoring.")]
+pub struct Agent {
+    /// Name of this agent, unique in its group
+    #[arg(long)]
+    pub name: String,
+
+    /// Join a group through this member, or the first of several that answers. With a FILE of all members, or
+    /// dns:NAME and --expect, create a group together with them
+    #[arg(long, value_name = "HOST[:PORT]|FILE", value_delimiter = ',', alias = "machines")]
+    pub join: Vec<String>,
+
+    /// Join as an observer: publish and receive messages, and use locks through a member, without counting
+    /// towards the majority. A group can have thousands of observers
+    #[arg(long, requires = "join", conflicts_with = "expect")]
+    pub observer: bool,
+
+    /// With --join dns:NAME: number of agents that create the group
+    #[arg(long, value_name = "N", requires = "join", value_parser = expected)]
+    pub expect: Option<usize>,
+
+    /// Address of this machine to listen on; the other agents must be able to reach it [default:
+    /// 127.0.0.1:7464, or the address in FILE]
+    #[arg(long, value_name = "HOST[:PORT]", value_parser = valid_address)]
+    pub listen: Option<String>,
+
+    /// Address that the other agents dial, if it is not the one to listen on (0.0.0.0, port forwarding)
+    #[arg(long, value_name = "HOST[:PORT]", value_parser = Address::parse)]
+    pub advertise: Option<Address>,
+
+    /// How long an unreachable member keeps its locks; the agent that creates the group decides
+    #[arg(long, value_name = "TIME", default_value = "5s", value_parser = lease)]
+    pub lease: Duration,
+
+    /// On SIGTERM, wait up to this time for commands that hold locks, as `roundelay leave --drain` does [default: stop
+    /// them immediately]
+    #[arg(long, value_name = "TIME", value_parser = time)]
+    pub drain: Option<Duration>,
+
+    /// Start the fencing tokens of a new group above N, because a resource remembers tokens of a group that no
+    /// longer exists
+    #[arg(long, value_name = "N", requires = "data_dir", conflicts_with = "observer", value_parser = fence_above)]
+    pub fence_above: Option<u64>,
+
+    /// Remember the group across restarts in this directory; each agent needs its own
+    #[arg(long, value_name = "DIR")]
+    pub data_dir: Option<PathBuf>,
+
+    /// Keep messages from `roundelay send` in the data directory, too. With this flag on every agent, they
+    /// survive a power failure of the whole group. Each message then waits for two disk writes
+    #[arg(long, requires = "data_dir", conflicts_with = "observer")]
+    pub durable: bool,
+
+    #[command(flatten)]
+    pub security: Security,
+
+    /// Also serve local commands at this Unix socket. They name it with --agent PATH
+    #[arg(long, help_heading = SECURITY, value_name = "PATH")]
+    pub socket: Option<PathBuf>,
+
+    /// Permissions of the socket: 600 admits the user of the agent, and 660 also its group
+    #[arg(long, help_heading = SECURITY, value_name = "MODE", default_value = "600", requires = "socket", value_parser = mode)]
+    pub socket_mode: u32,
+
+    /// Serve local commands only at the socket, and no longer at 127.0.0.1. This needs a key or certificates
+    #[arg(long, help_heading = SECURITY, requires = "socket")]
+    pub socket_only: bool,
+
+    /// Log level: error, warn, info, debug, or a filter such as warn,roundelay=debug [default: warn]
+    #[arg(long, value_name = "LEVEL")]
+    pub log: Option<String>,
+
+    /// Format of everything on stderr: text for people, or one JSON object per line [default: human]
+    #[arg(long, value_enum, value_name = "FORMAT")]
+    pub log_format: Option<Format>,
+
+    /// Settings file [default: roundelay.toml, or /etc/roundelay/roundelay.toml]
+    #[arg(long, value_name = "FILE")]
+    pub config: Option<PathBuf>,
+
+    #[command(flatten)]
+    pub output: OutputArgs,
 }
 
-/// The format of the output.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Format {
-    // Lines for people.
-    Human,
-    // One object per line.
-    Json,
+/// Accepts an address, and keeps it as written.
+fn valid_address(text: &str) -> Result<String, String> {
+    Address::parse(text).map(|_| text.to_owned())
 }
 
-/// Parses a time like `500ms`, `1.5s` or `1h30m`. The default unit is seconds, as for sleep(1).
-pub fn duration(text: &str) -> Result<Duration, String> {
-    match time(text)? {
-        Duration::ZERO => Err("the time must be longer than 0".into()),
-        duration => Ok(duration),
-    }
+/// Whether `--join` names a file that lists all members.
+pub(crate) fn is_file(target: &str) -> bool {
+    // No host name ends in one of these.
+    let is_text = |ending: &OsStr| {
+        ["txt", "json", "csv"].iter().any(|known| ending.eq_ignore_ascii_case(known))
+    };
+    target.contains('/') || Path::new(target).extension().is_some_and(is_text)
 }
 
-/// Like [`duration`], but zero is valid, too.
-pub fn time(text: &str) -> Result<Duration, String> {
-    match Duration::try_from_secs_f64(seconds(text)?) {
-        Ok(time) if time <= DURATION_MAX => Ok(time),
-        _ => Err(format!("{text} is too long; the maximum is 720h (30 days)")),
-    }
+fn expected(text: &str) -> Result<usize, String> {
+    let count = text.parse().ok().filter(|count| (1..=MEMBERS_MAX).contains(count));
+    count.ok_or_else(|| format!("{text:?} is not a number of agents from 1 to {MEMBERS_MAX}"))
 }
 
-/// Parses the period of a job.
-pub fn period(text: &str) -> Result<Duration, String> {
-    if text.parse::<u64>().is_ok() {
-        return Err(format!("a period needs a unit, such as {text}m, {text}h or {text}d"));
-    }
-    let period = Duration::try_from_secs_f64(seconds(text)?).ok();
-    period
-        .filter(|period| PERIODS.contains(period))
-        .ok_or_else(|| "a period must be between 1s and 366d".into())
+fn mode(text: &str) -> Result<u32, String> {
+    // TOML writes octal numbers with this prefix.
+    let mode = u32::from_str_radix(text.strip_prefix("0o").unwrap_or(text), 8).ok();
+    // Without access for its owner, the agent could not tell that its old socket is unused.
+    let mode = mode.filter(|mode| (0o600..=0o777).contains(mode));
+    mode.ok_or_else(|| format!("{text:?} is not a mode for the socket; use 600, 660 or 666"))
 }
 
-/// Adds up the parts of a time. Units must decrease, so `1h30` and `1m30m` are invalid.
-fn seconds(text: &str) -> Result<f64, String> {
-    let wrong = || format!("{text:?} is not a time; write it like 500ms, 1.5s, 2m, 1h30m or 7d");
-    let is_numeric = |c: char| c.is_ascii_digit() || c == '.';
-    let (mut rest, mut sum, mut larger) = (text.trim(), 0.0, f64::INFINITY);
-    loop {
-        let (number, tail) = rest.split_at(rest.find(|c| !is_numeric(c)).unwrap_or(rest.len()));
-        let (unit, tail) = tail.split_at(tail.find(is_numeric).unwrap_or(tail.len()));
-        let unit_ms = match unit.trim() {
-            "" if larger.is_infinite() && tail.is_empty() => 1e3,
-            "ms" => 1.0,
-            "s" => 1e3,
-            "m" | "min" => 60e3,
-            "h" => 3600e3,
-            "d" => 86_400e3,
-            "w" => 604_800e3,
-            _ => return Err(wrong()),
-        };
-        sum += number.parse::<f64>().ok().filter(|_| unit_ms < larger).ok_or_else(wrong)? * unit_ms;
-        if tail.is_empty() {
-            return Ok(sum / 1000.0);
-        }
-        (rest, larger) = (tail, unit_ms);
-    }
-}
-
-/// Parses the lease of a group.
-pub fn lease(text: &str) -> Result<Duration, String> {
-    let reason =
-        "a lease must be at least 1s, so that a short pause does not cost the holder its lock";
-    Some(duration(text)?).filter(|lease| *lease >= LEASE_MIN).ok_or_else(|| reason.into())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn times_are_parsed() {
-        assert_eq!(duration("500ms"), Ok(Duration::from_millis(500)));
-        assert_eq!(duration("1.5s"), Ok(Duration::from_millis(1500)));
-        assert_eq!(duration("1.5"), Ok(Duration::from_millis(1500)));
-        assert_eq!(duration("2m"), Ok(Duration::from_mins(2)));
-        assert_eq!(duration("1h"), Ok(Duration::from_hours(1)));
-        for text in ["1h30m", "1h 30m", "1 h 30 min", "1.5h", "89m59s1000ms"] {
-            assert_eq!(duration(text), Ok(Duration::from_mins(90)), "{text}");
-        }
-        assert_eq!(period("52w1d"), Ok(Duration::from_hours(365 * 24)));
-        assert!(period("24").is_err());
-        for text in ["1h30", "1m30m", "30m1h", "1 5ms", "31d"] {
-            assert!(duration(text).is_err(), "{text}");
-        }
-        for text in ["", ".", "s", "1x", "-1s", "1..2s", "0s", "1e9h", "99999999999h", "NaNs"] {
-            assert!(duration(text).is_err(), "{text}");
-        }
-    }
-
-    #[test]
-    fn short_leases_are_refused() {
-        assert_eq!(lease("1s"), Ok(Duration::from_secs(1)));
-        for text in ["999ms", "0s", "soon", "1000h"] {
-            assert!(lease(text).is_err(), "{text}");
-        }
-    }
+fn fence_above(text: &str) -> Result<u64, String> {
+    let max = Group::FENCES_ABOVE_MAX;
+    let fence = text.parse().ok().filter(|fence| *fence <= max);
+    fence.ok_or_else(|| format!("{text:?} is not a fencing token from 0 to {max}"))
 }

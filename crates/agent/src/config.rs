@@ -6,20 +6,16 @@
 
 mod file;
 
-use crate::{
-    args::agent::{Agent, DNS_PREFIX, is_file},
-    connection::socket_path,
-    failure::Usage,
-    files::Address,
-    log,
-    output::{Report, Setting},
-};
+use crate::args::{Agent, DNS_PREFIX, is_file};
 use clap::{
     Arg, ArgAction, Args as _, Command, ValueHint,
     error::{ContextKind, ContextValue},
 };
 use file::File;
 use roundelay::Name;
+use roundelay_client::address::{Address, socket_path};
+use roundelay_program::{Usage, log};
+use serde::Serialize;
 use std::{
     collections::BTreeMap,
     env,
@@ -30,6 +26,26 @@ use std::{
 
 /// The settings of commands that use an agent.
 const CLIENT_SETTINGS: [&str; 5] = ["agent", "group-key", "ca", "cert", "cert-key"];
+
+/// The settings that an agent would run with.
+#[derive(Debug)]
+pub struct Settings {
+    /// The path of `roundelay.toml`, if there is one.
+    pub file: Option<String>,
+    pub list: Vec<Setting>,
+    /// The error for the first value that the agent will refuse.
+    pub flaw: Option<Usage>,
+}
+
+/// A setting of the agent.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Setting {
+    /// The name of its flag.
+    pub name: String,
+    pub value: Option<String>,
+    /// The environment variable or the position in a file. None for a default.
+    pub origin: Option<String>,
+}
 
 /// A setting in one of the sources.
 #[derive(Debug)]
@@ -56,8 +72,8 @@ pub(crate) fn values(all: &Command) -> Result<BTreeMap<String, String>, Usage> {
     Ok(find(all)?.iter().map(|entry| (name(entry.arg).into(), entry.values.join(","))).collect())
 }
 
-/// All settings, and the first value that the agent will refuse.
-pub fn show(all: &Command, config: Option<PathBuf>) -> Result<(Report, Option<Usage>), Usage> {
+/// All settings, for `roundelay config show`.
+pub fn show(all: &Command, config: Option<PathBuf>) -> Result<Settings, Usage> {
     let ([agent, _], known) = all_settings(all);
     let file = File::find(config, true)?;
     check_keys(all, &file)?;
@@ -78,7 +94,7 @@ pub fn show(all: &Command, config: Option<PathBuf>) -> Result<(Report, Option<Us
         }
     });
     let file = file.path.map(|path| path.display().to_string());
-    Ok((Report::Settings { file, settings: settings.collect() }, first_flaw(&chosen)))
+    Ok(Settings { file, list: settings.collect(), flaw: first_flaw(&chosen) })
 }
 
 /// Finds the settings for the running command, except those typed on its command line.

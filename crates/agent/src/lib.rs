@@ -1,22 +1,40 @@
-//! The agent of Roundelay: a daemon that joins a group and serves the programs on its machine.
+//! The agent of Roundelay: a daemon that joins a group and serves the programs of its machine.
+//!
+//! [`run`] is `roundelay agent`. A program that starts its own node can serve the same clients with
+//! an [`AgentState`].
+//!
+//! | module | contents |
+//! | --- | --- |
+//! | [`args`], [`config`] | the flags, and the same settings from the environment and `roundelay.toml` |
+//! | `lifecycle` | starts the node, runs the event loop, and leaves the group or restarts |
+//! | `state` | builds the parts below, and gives each one the others that it uses |
+//! | `server` | the listeners, the connections and the gRPC service |
+//! | `admission` | the rights of a connection |
+//! | `http` | probes, metrics and the [`dashboard`] |
+//! | `status` | the state of the agent, for clients, probes and `roundelay doctor` |
+//! | `locks` | acquires and holds locks for clients, runs jobs, and drains |
+//! | `messages` | publishes and sends for clients, and keeps what has arrived |
+//! | `group` | the quorum, agents in the wrong group, and observers |
+//! | `systemd` | notifies the service manager |
+//!
+//! The gRPC API itself is defined in the crate `roundelay-client`.
 
-pub mod api;
+mod admission;
 pub mod args;
-pub mod boot;
 pub mod config;
-pub mod connection;
-pub mod daemon;
-pub mod dashboard;
-pub mod failure;
-pub mod files;
-#[cfg(test)]
-mod fuzz;
-#[cfg(test)]
-mod fuzz_times;
-pub mod key;
-pub mod log;
-pub mod output;
-pub mod program;
-pub mod shutdown;
-pub mod text;
-pub mod web;
+mod group;
+mod http;
+mod lifecycle;
+mod locks;
+mod messages;
+mod options;
+mod server;
+mod state;
+mod status;
+mod systemd;
+
+pub use self::http::{dashboard, guarded};
+pub use lifecycle::run;
+pub use options::Options;
+pub use server::entrance::{GUESTS, accept};
+pub use state::AgentState;

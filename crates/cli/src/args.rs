@@ -4,15 +4,17 @@ pub(crate) mod client;
 pub(crate) mod receive;
 pub(crate) mod tools;
 
-pub(crate) use roundelay_agent::args::{Format, OutputArgs, agent, duration, lease, security};
-pub(crate) use roundelay_lab::args::{
+use clap::{Args, CommandFactory as _, Parser, Subcommand, ValueEnum, builder::ArgPredicate};
+use roundelay_agent::{args::Agent, config};
+use roundelay_lab::args::{
     bench,
     demo::{Demo, DemoNode},
     maelstrom, sim,
 };
-
-use clap::{Args, CommandFactory as _, Parser, Subcommand, ValueEnum, builder::ArgPredicate};
-use roundelay_agent::{config, failure::Usage};
+use roundelay_program::{
+    Usage,
+    args::{OutputArgs, Security, duration, lease},
+};
 use std::{env, ffi::OsString, num::ParseFloatError, path::PathBuf, time::Duration};
 
 /// The minimum of `--evict-slow`: two heartbeat intervals.
@@ -70,7 +72,7 @@ pub(crate) enum Command {
     Bench(bench::Workload),
     /// Create the key that the members of a group share
     #[command(subcommand)]
-    Key(security::KeyCommand),
+    Key(tools::KeyCommand),
     /// Show the agent's settings and where each one comes from
     #[command(subcommand)]
     Config(tools::Config),
@@ -87,7 +89,7 @@ pub(crate) enum Command {
 #[derive(Subcommand)]
 pub(crate) enum Program {
     /// Run the agent that makes this machine part of a group
-    Agent(agent::Agent),
+    Agent(Agent),
     /// Teaching program: a token ring, where the node with the token holds the lock
     #[command(display_order = LISTED_LAST)]
     Tokenring(Tokenring),
@@ -127,7 +129,7 @@ pub(crate) struct Shared {
     pub(crate) listen: Option<String>,
 
     #[command(flatten)]
-    pub(crate) security: security::Security,
+    pub(crate) security: Security,
 
     #[command(flatten)]
     pub(crate) output: OutputArgs,

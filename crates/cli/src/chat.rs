@@ -7,15 +7,13 @@ mod link;
 mod page;
 mod plain;
 
-use crate::{
-    args::tools::Chat,
-    client::Agent,
-    output::{self, Output},
-    screen::Screen,
-    shutdown::Shutdown,
-};
+use crate::{args::tools::Chat, screen::Screen};
 use link::{Link, not_delivered};
 use page::Page;
+use roundelay_program::{
+    Shutdown,
+    output::{self, Output},
+};
 use std::{
     io::{self, Write},
     process::ExitCode,
@@ -30,12 +28,12 @@ pub(crate) async fn run(args: Chat) -> anyhow::Result<ExitCode> {
     let shutdown = Shutdown::on_signals(true)?;
     if !plain && Screen::is_wanted(client.output.format) {
         // Log messages would destroy the screen, so there are none.
-        let agent = Agent::reach(&client.target).await?;
+        let agent = client.target.reach().await?;
         return on_screen(Link::start(client.target, agent, 1), &shutdown).await;
     }
-    crate::log::start(None, None)?;
+    roundelay_program::log::start(None, None)?;
     let output = Output::start(client.output.format, None, shutdown.clone());
-    let ended = match Agent::reach(&client.target).await {
+    let ended = match client.target.reach().await {
         Ok(agent) => plain::run(Link::start(client.target, agent, 0), &output, &shutdown).await,
         Err(error) => Err(error),
     };

@@ -15,7 +15,6 @@ mod texts;
 
 pub(crate) use front::is_keeper;
 pub(crate) use lock::run_keeper;
-pub(crate) use roundelay_agent::connection::Agent;
 
 use crate::args::client::Client;
 use std::process::ExitCode;

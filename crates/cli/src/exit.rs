@@ -1,6 +1,6 @@
 //! The end of a command: its last output, and the exit by a signal.
 
-use crate::output::Output;
+use roundelay_program::output::Output;
 use rustix::process::Signal;
 use signal_hook::low_level::emulate_default_handler;
 use std::process::{self, ExitCode};

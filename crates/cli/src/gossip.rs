@@ -5,15 +5,20 @@ mod setup;
 
 use crate::{
     args::Gossip,
-    files::{Address, Peers},
-    generator::Generator,
     input::Command,
     outbox::{HINT, Outbox, Sent},
-    output::{PeerState, Report, Rumor, RumorStatus},
-    program::{Console, Listings, Monitor, Program, Timer, find, split_command, unknown_command},
+    program::{Console, Listings, find, split_command, unknown_command},
+    report::{ClassicReport, RumorStatus},
 };
 use census::Census;
 use roundelay::{Builder, Event, Lagged, MemberState, Name, Node, NodeId, Rumors, Topic};
+use roundelay_client::address::Address;
+use roundelay_program::{
+    files::Peers,
+    generator::Generator,
+    node::{Monitor, Program, Timer},
+    output::{PeerState, Report, Rumor},
+};
 use setup::{Setup, Topology};
 use std::{collections::VecDeque, ops::ControlFlow, time::Duration};
 use tokio::time::{sleep, timeout};
@@ -211,7 +216,7 @@ impl Gossiper {
             ("/nodes", "") => self.census.ask(),
             ("/rumors", "") => {
                 let rumors = self.recent.iter().cloned().collect();
-                self.console.output.report(Report::Rumors { rumors }).await;
+                self.console.output.report(ClassicReport::Rumors { rumors }).await;
             }
             ("/status", "") => self.on_status().await,
             ("/help", "") => self.console.output.line(HELP).await,
@@ -276,7 +281,7 @@ impl Gossiper {
             let named: Vec<String> = named.iter().map(|id| self.monitor.name(*id)).collect();
             peers.retain(|peer| peer.state != PeerState::Down || named.contains(&peer.name));
         }
-        self.console.output.report(Report::Peers { peers }).await;
+        self.console.output.report(ClassicReport::Peers { peers }).await;
     }
 
     async fn on_status(&self) {
@@ -293,7 +298,7 @@ impl Gossiper {
             retained: status.retained,
             retained_bytes: status.retained_bytes,
         };
-        self.console.output.report(Report::RumorStatus(report)).await;
+        self.console.output.report(ClassicReport::RumorStatus(report)).await;
     }
 
     /// Sends what has been typed, and leaves.

@@ -2,13 +2,13 @@
 //!
 //! A separate thread reads them, so typing blocks nothing else.
 
-use crate::{
-    args::Format,
-    failure::Usage,
-    output::{Output, Printer},
-    terminal::Terminal,
-};
+use crate::terminal::Terminal;
 use anyhow::bail;
+use roundelay_program::{
+    Usage,
+    args::Format,
+    output::{Output, Printer},
+};
 use rustyline::{DefaultEditor, error::ReadlineError};
 use std::{
     collections::VecDeque,
@@ -351,7 +351,7 @@ fn edit_line(editor: &mut DefaultEditor, prompt: &str) -> Result<String, Readlin
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shutdown::Shutdown;
+    use roundelay_program::Shutdown;
 
     fn script() -> (Input, mpsc::Sender<Received>) {
         let (read, lines) = mpsc::channel(64);

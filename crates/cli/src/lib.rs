@@ -1,37 +1,43 @@
-//! The `roundelay` command. Cargo starts to compile a library earlier than a binary.
+//! The `roundelay` command.
 
 mod args;
 mod chat;
 mod client;
 mod exit;
-#[cfg(test)]
-mod fuzz;
+mod failure;
 mod gossip;
 mod input;
+mod key;
 mod manual;
 mod multicast;
 mod outbox;
 mod program;
+mod report;
 mod screen;
 mod terminal;
 mod tokenring;
 mod top;
 
 use args::{
-    Cli, Command, Format, Program,
+    Cli, Command, Program,
     client::{Client, Lock},
-    sim::{SimCommand, TraceCommand},
     tools::Config,
 };
 use clap::{CommandFactory as _, Parser};
 use input::{Cancelled, Input};
-use output::Output;
 use program::Console;
-use roundelay_agent::{
-    api, boot, config, daemon as agent, failure, files, key, log, output, shutdown, web,
+use report::Answer;
+use roundelay_agent::config::{self, Settings};
+use roundelay_lab::{
+    args::sim::{SimCommand, TraceCommand},
+    bench, demo, maelstrom, sim,
 };
-use roundelay_lab::{bench, demo, generator, maelstrom, sim};
-use shutdown::Shutdown;
+use roundelay_program::{
+    Shutdown,
+    args::Format,
+    log,
+    output::{self, Output},
+};
 use std::{
     io::{self, IsTerminal},
     process::ExitCode,
@@ -124,9 +130,9 @@ async fn run(command: Command, terminal: &Terminal) -> anyhow::Result<ExitCode> 
 async fn show_config(Config::Show { config, output }: Config) -> anyhow::Result<ExitCode> {
     let output = Output::start(output.format, None, Shutdown::new());
     let ended = match config::show(&Cli::command(), config) {
-        Ok((report, invalid)) => {
-            output.report(report).await;
-            invalid.map_or(Ok(ExitCode::SUCCESS), |invalid| Err(invalid.into()))
+        Ok(Settings { file, list, flaw }) => {
+            output.report(Answer::Settings { file, settings: list }).await;
+            flaw.map_or(Ok(ExitCode::SUCCESS), |flaw| Err(flaw.into()))
         }
         Err(error) => Err(error.into()),
     };
@@ -152,7 +158,9 @@ async fn run_program(program: Program, terminal: &Terminal) -> anyhow::Result<Ex
     let level = log::start(log_filter, has_editor.then(|| output.log_writers()))?;
     let console = Console { input, output: output.clone(), shutdown };
     let ended = match program {
-        Program::Agent(args) => agent::run(args, console.context(), level, Cli::command()).await,
+        Program::Agent(args) => {
+            roundelay_agent::run(args, console.context(), level, Cli::command()).await
+        }
         Program::Tokenring(args) => tokenring::run(args, console).await,
         Program::Gossip(args) => gossip::run(args, console).await,
         Program::Multicast(args) => multicast::run(args, console).await,

@@ -2,16 +2,13 @@
 
 mod details;
 
-use crate::{
-    args::{
-        Cli,
-        tools::{Completions, Manual},
-    },
-    failure::Usage,
-    output::note_failure,
+use crate::args::{
+    Cli,
+    tools::{Completions, Manual},
 };
 use clap::{Command, CommandFactory};
 use clap_mangen::Man;
+use roundelay_program::{Usage, output::note_failure};
 use std::{
     fs,
     io::{self, Write as _},

@@ -2,21 +2,25 @@
 //! `roundelay chat` can connect to the port of a peer and take part.
 
 use crate::{
-    agent::{AgentState, GUESTS, Options, accept},
     args::{self, Multicast},
-    files::Peers,
-    generator::Generator,
     input::Command,
     outbox::{HINT, Outbox, Sent},
-    output::{Clock, HeadWait, MemberClock, Message, Queue, Queued, Report},
     program::{
-        Console, Listings, Monitor, Program, Recovery, check_name, force, maybe, member_names,
-        report_recovery, split_command, unknown_command, with_data_dir,
+        Console, Listings, Recovery, check_name, force, report_recovery, split_command,
+        unknown_command,
     },
+    report::{ClassicReport, Clock, HeadWait, MemberClock, Queue, Queued},
 };
 use roundelay::{
     Builder, Delivered, Deliveries, Delivery, Event, ForceError, Gossip, Group, Guest, Installed,
     Lagged, Node, NodeId, Rumor, Rumors, Trigger, View, core::bootstrap,
+};
+use roundelay_agent::{AgentState, GUESTS, Options, accept};
+use roundelay_program::{
+    files::Peers,
+    generator::Generator,
+    node::{Monitor, Program, maybe, member_names, with_data_dir},
+    output::{Message, Report},
 };
 use std::{ops::ControlFlow, pin::pin, sync::Arc};
 use tokio::sync::mpsc;
@@ -255,7 +259,7 @@ impl Order {
         match split_command(line) {
             ("/peers", "") => {
                 let peers = self.monitor.book.lines(|_| None);
-                self.console.output.report(Report::Peers { peers }).await;
+                self.console.output.report(ClassicReport::Peers { peers }).await;
             }
             ("/clock", "") => self.on_clock().await,
             ("/queue", "") => {
@@ -353,7 +357,7 @@ impl Order {
         let member = |&(id, time)| MemberClock { name: self.monitor.name(id), time };
         let members = status.clocks.iter().map(member).collect();
         let clock = Clock { time: status.clock, position: status.position, members };
-        self.console.output.report(Report::Clock(clock)).await;
+        self.console.output.report(ClassicReport::Clock(clock)).await;
     }
 
     async fn on_queue(&self) {
@@ -383,13 +387,13 @@ impl Order {
         });
         let messages = messages.collect();
         let queue = Queue { waiting_for, waited_ms, head, messages };
-        self.console.output.report(Report::Queue(queue)).await;
+        self.console.output.report(ClassicReport::Queue(queue)).await;
     }
 
     async fn on_history(&self) {
         let history = self.node.history().await;
         let messages = history.iter().map(|delivery| self.message(delivery)).collect();
-        self.console.output.report(Report::History { messages }).await;
+        self.console.output.report(ClassicReport::History { messages }).await;
     }
 
     /// Sends what has been typed, and leaves.

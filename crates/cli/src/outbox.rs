@@ -2,12 +2,11 @@
 
 use crate::{
     args,
-    generator::Generator,
     input::Command,
-    output::Output,
-    program::{Console, maybe, split_command},
+    program::{Console, split_command},
 };
 use futures_util::future::{BoxFuture, FutureExt};
+use roundelay_program::{generator::Generator, node::maybe, output::Output};
 use std::{collections::VecDeque, ops::ControlFlow, time::Duration};
 use tokio::time::timeout;
 
@@ -183,7 +182,7 @@ impl Outbox {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use roundelay_lab::words::Texts;
+    use roundelay_program::generator::Texts;
 
     #[tokio::test(start_paused = true)]
     async fn texts_are_sent_in_order() {

@@ -2,23 +2,23 @@
 
 mod listing;
 
+pub(crate) use listing::{Listing, Listings, names_difference, publish_hint};
+
 use crate::{
-    args::{Shared, security::Security},
-    failure::Usage,
-    files::{self, Peer, Peers, is_loopback},
+    args::Shared,
     input::{Cancelled, Input},
-    output::Output,
-    shutdown::Shutdown,
 };
 use futures_util::future::{BoxFuture, FutureExt};
-pub(crate) use listing::{Listing, Listings, names_difference, publish_hint};
 use roundelay::{Builder, Events, FailedLink, ForceError, Name, Node, Rumors, View};
-pub(crate) use roundelay_agent::program::{
-    Context, Monitor, Program, Timer, maybe, member_names, own_program, refusing_link,
-    with_data_dir,
+use roundelay_client::address::is_loopback;
+use roundelay_program::{
+    Shutdown, Usage,
+    args::Security,
+    files::{self, Peer, Peers},
+    generator::Texts,
+    node::{Context, check_recording, launch, refusing_link, with_record},
+    output::Output,
 };
-use roundelay_agent::program::{check_recording, launch, with_record};
-use roundelay_lab::words::{self, Texts};
 use std::{path::Path, time::Duration};
 use tokio::time::timeout;
 
@@ -67,7 +67,7 @@ impl Console {
 
     /// Reads the texts of `--words`. Without that flag, offers [`WORDS_FILE`] at a terminal.
     pub(crate) async fn ask_texts(&mut self, given: Option<&Path>) -> anyhow::Result<Texts> {
-        let (read, file) = (|path| files::read(path, words::parse), Path::new(WORDS_FILE));
+        let (read, file) = (|path| files::read(path, Texts::parse), Path::new(WORDS_FILE));
         if let Some(path) = given {
             return Ok(read(path)?);
         }
@@ -209,7 +209,7 @@ pub(crate) fn unknown_command(line: &str, help: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::args::{Format, OutputArgs};
+    use roundelay_program::args::{Format, OutputArgs};
 
     #[test]
     fn missing_key_is_reported_first() {

@@ -2,7 +2,6 @@
 
 pub(crate) mod frame;
 
-use crate::{args::Format, output};
 use crossterm::{
     cursor::{Hide, MoveTo, MoveToColumn, Show},
     event::{self, DisableBracketedPaste, EnableBracketedPaste, Event},
@@ -14,6 +13,7 @@ use crossterm::{
     },
 };
 use frame::{Frame, Row, Span, clip};
+use roundelay_program::{args::Format, output};
 use std::{
     io::{self, IsTerminal, Write as _},
     panic, thread,

@@ -1,6 +1,6 @@
 //! Restores the settings of the terminal at the end.
 
-use crate::output::Printer;
+use roundelay_program::output::Printer;
 use rustix::termios::{self, OptionalActions, Termios};
 use rustyline::{Config, DefaultEditor, ExternalPrinter as _};
 use std::io::{self, Write};

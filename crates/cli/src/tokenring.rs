@@ -7,11 +7,8 @@ mod setup;
 use crate::{
     args::Tokenring,
     input::Command,
-    output::{PeerState, Report, RingStatus, circle, describe, join_with_and},
-    program::{
-        Console, Listing, Monitor, Program, Recovery, force, maybe, report_recovery, split_command,
-        unknown_command,
-    },
+    program::{Console, Listing, Recovery, force, report_recovery, split_command, unknown_command},
+    report::{ClassicReport, LockReport, RingStatus, circle},
 };
 use absent::Absent;
 use announcements::{Announcements, FileDifference, LockState};
@@ -22,6 +19,10 @@ use roundelay::{
         bootstrap::{self, StartError},
         tokenring,
     },
+};
+use roundelay_program::{
+    node::{Monitor, Program, maybe},
+    output::{PeerState, Printable, join_with_and},
 };
 use setup::Setup;
 use std::{
@@ -189,7 +190,7 @@ impl Program for Ring {
             Event::Founding(bootstrap::Event::WaitingFor(names)) => self.on_waiting(names).await,
             Event::Lock(tokenring::Event::Token { view, hop, from }) => {
                 let from = self.monitor.name(from);
-                self.console.output.report(Report::Token { view, hop, from }).await;
+                self.console.output.report(ClassicReport::Token { view, hop, from }).await;
             }
             Event::Lock(tokenring::Event::WaitingFor(peer)) => {
                 self.monitor.show_waiting(&[peer]).await;
@@ -301,7 +302,7 @@ impl Ring {
                 self.fence = (fence, describe_fence(view.as_ref(), fence));
                 let (lock, waited_ms) =
                     (guard.lock().to_string(), since.elapsed().as_secs_f64() * 1e3);
-                self.report_fence(Report::Acquired { lock, fence, waited_ms }, fence).await;
+                self.report_fence(LockReport::Acquired { lock, fence, waited_ms }, fence).await;
                 self.announcements.announce(LockState::Holds);
                 Lock::Held(guard)
             }
@@ -323,7 +324,7 @@ impl Ring {
             // The guard is dropped after the report.
             let _held = std::mem::replace(&mut self.lock, Lock::Free);
             self.announcements.announce(LockState::Idle);
-            self.report_fence(Report::Lost { lock, fence, reason }, fence).await;
+            self.report_fence(LockReport::Lost { lock, fence, reason }, fence).await;
         }
     }
 
@@ -346,19 +347,19 @@ impl Ring {
     }
 
     /// Prints a report. The text for people describes the fence.
-    async fn report_fence(&self, report: Report, fence: u64) {
+    async fn report_fence(&self, report: impl Printable, fence: u64) {
         let output = &self.console.output;
         if !output.is_human() {
             return output.report(report).await;
         }
         let (plain, shown) = (format!("fence {fence}"), self.shown_fence(fence));
-        output.note(describe(&report).replacen(&plain, &shown, 1)).await;
+        output.note(report.describe().replacen(&plain, &shown, 1)).await;
     }
 
     /// Prints the release before performing it, so that no node prints the next grant earlier.
     async fn release(&self, guard: Guard) {
         let (lock, fence) = (guard.lock().to_string(), guard.fence());
-        self.report_fence(Report::Released { lock, fence }, fence).await;
+        self.report_fence(LockReport::Released { lock, fence }, fence).await;
         self.console.output.flush().await;
         guard.release().await;
     }
@@ -373,7 +374,7 @@ impl Ring {
         }
         let view = self.monitor.view.as_ref().map_or(0, |view| view.number);
         let from = self.node.name().to_string();
-        output.report(Report::Token { view, hop: 0, from }).await;
+        output.report(ClassicReport::Token { view, hop: 0, from }).await;
     }
 
     async fn on_waiting(&mut self, names: Vec<Name>) {
@@ -424,7 +425,7 @@ impl Ring {
         if self.monitor.view.is_some() {
             self.console.hint(&self.announcements.describe_lock()).await;
         }
-        self.report_fence(Report::RingStatus(report), self.fence.0).await;
+        self.report_fence(ClassicReport::RingStatus(report), self.fence.0).await;
         self.monitor.explain_wait().await;
     }
 
@@ -432,7 +433,7 @@ impl Ring {
         let started = self.monitor.view.is_some();
         let members = self.monitor.view.as_ref().map_or_else(|| self.setup.members(), ring_order);
         let next = self.setup.next.clone();
-        self.console.output.report(Report::Ring { members, started, next }).await;
+        self.console.output.report(ClassicReport::Ring { members, started, next }).await;
     }
 
     /// Releases the lock and leaves the ring.

@@ -4,15 +4,16 @@ mod draw;
 mod snapshot;
 
 use crate::{
-    args::{agent::AgentTarget, tools::Top},
-    client::{Agent, calls::with_agent},
-    output::{Output, Report},
+    args::{client::AgentTarget, tools::Top},
+    client::calls::with_agent,
+    report::Answer,
     screen::Screen,
-    shutdown::Shutdown,
 };
 use anyhow::Context as _;
 use crossterm::event::{Event, KeyCode, KeyModifiers};
 use draw::Page;
+use roundelay_client::connection::Agent;
+use roundelay_program::{Shutdown, output::Output};
 use snapshot::Snapshot;
 use std::{process::ExitCode, time::Duration};
 use tokio::{sync::mpsc, time::sleep};
@@ -23,7 +24,7 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) async fn run(args: Top) -> anyhow::Result<ExitCode> {
     let Top { once, client } = args;
     if once || !Screen::is_wanted(client.output.format) {
-        crate::log::start(None, None)?;
+        roundelay_program::log::start(None, None)?;
         return with_agent(&client, None, print_once).await;
     }
     // Log messages would destroy the screen, so there are none.
@@ -33,15 +34,15 @@ pub(crate) async fn run(args: Top) -> anyhow::Result<ExitCode> {
 async fn print_once(agent: &Agent, output: &Output) -> anyhow::Result<()> {
     let Snapshot { status, members, locks, .. } = Snapshot::take(agent).await?;
     let view = status.view.unwrap_or_default();
-    output.report(Report::AgentStatus(status)).await;
-    output.report(Report::Members { view, members }).await;
-    output.report(Report::Locks { locks, silent: Vec::new(), draining: Vec::new() }).await;
+    output.report(Answer::AgentStatus(status)).await;
+    output.report(Answer::Members { view, members }).await;
+    output.report(Answer::Locks { locks, silent: Vec::new(), draining: Vec::new() }).await;
     Ok(())
 }
 
 async fn on_screen(target: AgentTarget) -> anyhow::Result<ExitCode> {
     let shutdown = Shutdown::on_signals(true)?;
-    let agent = Agent::reach(&target).await?;
+    let agent = target.reach().await?;
     let mut page = Page::new(Snapshot::take(&agent).await?);
     let (sender, mut snapshots) = mpsc::channel(1);
     // On a task of its own, so that the user can quit while the agent does not answer.
@@ -72,7 +73,7 @@ async fn on_screen(target: AgentTarget) -> anyhow::Result<ExitCode> {
 async fn poll(target: &AgentTarget, connection: &mut Option<Agent>) -> anyhow::Result<Snapshot> {
     let agent = match connection.take() {
         Some(agent) => agent,
-        None => Agent::reach(target).await?,
+        None => target.reach().await?,
     };
     Snapshot::take(&agent).await.inspect(|_| *connection = Some(agent))
 }

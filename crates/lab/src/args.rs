@@ -5,8 +5,6 @@ pub mod demo;
 pub mod maelstrom;
 pub mod sim;
 
-pub(crate) use roundelay_agent::args::{Format, OutputArgs, duration, lease, security, time};
-
 /// Parses the flags of one subcommand.
 #[cfg(test)]
 pub(crate) fn parse<A: clap::Args>(flags: &str) -> A {

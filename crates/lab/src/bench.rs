@@ -22,15 +22,11 @@ mod table;
 
 use crate::{
     INTERRUPTED,
-    args::{
-        Format,
-        bench::{ReportArgs, Workload},
-    },
+    args::bench::{ReportArgs, Workload},
     json::Object,
-    output::print_line,
-    shutdown::Shutdown,
 };
 use hdrhistogram::Histogram;
+use roundelay_program::{Shutdown, args::Format, output::print_line};
 use serde::{Deserialize, Serialize};
 use std::process::ExitCode;
 use table::Table;
@@ -127,7 +123,7 @@ mod tests {
 
     #[test]
     fn violations_fail_the_run() {
-        let output = crate::args::OutputArgs { format: Format::Json };
+        let output = roundelay_program::args::OutputArgs { format: Format::Json };
         let args = ReportArgs { assertions: Vec::new(), html: None, quiet: true, output };
         let finish = |violations| finish(Object::default(), None, violations, &args);
         assert!(finish(Vec::new()).is_ok());

@@ -5,21 +5,19 @@ mod check;
 mod children;
 mod network;
 pub mod node;
+mod report;
 mod tour;
 
-use crate::{
-    args::demo::Demo,
-    dashboard,
-    failure::Usage,
-    machine::TempDir,
-    node_name,
-    output::{Output, QuorumState, Report},
-    shutdown::Shutdown,
-};
+use crate::{args::demo::Demo, machine::TempDir, node_name, web};
 use anyhow::{Context, anyhow, bail};
 use check::{Grants, Order, Rumors};
 use children::{Children, Event};
 use futures_util::future::OptionFuture;
+use report::DemoReport;
+use roundelay_program::{
+    Shutdown, Usage,
+    output::{Output, QuorumState},
+};
 use std::{
     collections::BTreeSet, fs, ops::ControlFlow, path::Path, process::ExitCode, time::Duration,
 };
@@ -70,7 +68,7 @@ pub async fn run(
     let page = format!("http://{}/", children.addresses[0]);
     output.note(format!("open in a browser: {page}")).await;
     if args.open
-        && let Err(why) = dashboard::open(&page)
+        && let Err(why) = web::open(&page)
     {
         output.stderr_line(why).await;
     }
@@ -107,7 +105,7 @@ fn prepare_recordings(dir: &Path) -> Result<(), Usage> {
     fs::create_dir_all(dir).map_err(failed)?;
     let paths = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
     let mut recordings = paths.filter(|path| path.extension().is_some_and(|it| it == "rec"));
-    recordings.try_for_each(|path| crate::program::check_recording(&path))
+    recordings.try_for_each(|path| roundelay_program::node::check_recording(&path))
 }
 
 /// Starts the processes and waits until they form a group. Returns `None` after an early end.
@@ -356,14 +354,14 @@ impl Supervisor {
     async fn violation(&mut self, what: impl ToString) {
         self.violations += 1;
         if self.violations <= SHOWN_MAX {
-            self.output.report(Report::Violation { what: what.to_string() }).await;
+            self.output.report(DemoReport::Violation { what: what.to_string() }).await;
         }
     }
 
     async fn progress(&mut self) {
         let (seconds, violations) = (self.since.elapsed().as_secs(), self.violations);
         let [grants, rumors, messages] = self.counts();
-        let report = Report::Progress { seconds, grants, rumors, messages, violations };
+        let report = DemoReport::Progress { seconds, grants, rumors, messages, violations };
         self.output.report(report).await;
     }
 
@@ -392,7 +390,9 @@ impl Supervisor {
         }
         let (nodes, violations) = (self.nodes.len(), self.violations);
         let [grants, rumors, messages] = self.counts();
-        self.output.report(Report::Summary { nodes, grants, rumors, messages, violations }).await;
+        self.output
+            .report(DemoReport::Summary { nodes, grants, rumors, messages, violations })
+            .await;
         Ok(if self.violations == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
     }
 }

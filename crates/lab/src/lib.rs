@@ -3,17 +3,12 @@
 pub mod args;
 pub mod bench;
 pub mod demo;
-pub mod generator;
 mod json;
 mod machine;
 pub mod maelstrom;
 mod page;
 pub mod sim;
-pub mod words;
-
-use roundelay_agent::{
-    daemon, dashboard, failure, files, key, log, output, program, shutdown, web,
-};
+mod web;
 
 /// The exit code after Ctrl-C.
 const INTERRUPTED: u8 = 130;

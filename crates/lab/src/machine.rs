@@ -1,7 +1,8 @@
 //! The resources of this machine: clocks, memory, temporary files, ports and cores.
 
-use crate::{args::bench::Pin, failure::Usage};
+use crate::args::bench::Pin;
 use anyhow::Context as _;
+use roundelay_program::Usage;
 use rustix::time::{ClockId, clock_gettime};
 use std::{
     fs,

@@ -30,7 +30,7 @@ pub fn run(args: Maelstrom) -> anyhow::Result<ExitCode> {
     let (sender, lines) = sync_channel(BATCH);
     // The thread ends with the process at the latest.
     thread::spawn(move || read(&sender));
-    crate::log::start(None, None)?;
+    roundelay_program::log::start(None, None)?;
     match serve(Server::new(args), &lines, BufWriter::new(io::stdout().lock())) {
         // A broken pipe means that the test bench has exited.
         Err(error) if !is_broken_pipe(&error) => Err(error),

@@ -3,7 +3,7 @@
 
 #![expect(clippy::cast_precision_loss, reason = "coordinates in a drawing")]
 
-use crate::failure::Usage;
+use roundelay_program::Usage;
 use std::{fmt::Write as _, fs, path::Path};
 
 /// Colors that are easy to tell apart in light and dark mode.

@@ -13,7 +13,8 @@ mod stdout;
 mod stories;
 mod sweep;
 
-use crate::{INTERRUPTED, args::sim::SimCommand, shutdown::Shutdown};
+use crate::{INTERRUPTED, args::sim::SimCommand};
+use roundelay_program::Shutdown;
 use std::{process::ExitCode, time::Duration};
 use tokio::task::spawn_blocking;
 

@@ -1,7 +1,7 @@
 //! `roundelay.toml`: settings by the names of their flags.
 
-use crate::{
-    failure::Usage,
+use roundelay_program::{
+    Usage,
     files::{self, ParseError},
 };
 use std::{

@@ -3,11 +3,11 @@
 use super::receive::{Handle, Receive};
 use clap::{Args, Command, FromArgMatches as _, Subcommand};
 use roundelay::{LockName, Topic, core::tokenring::PERMITS_MAX};
-use roundelay_agent::args::{
-    Format, OutputArgs,
-    agent::{AgentTarget, lock_name, topic},
-    duration, period, time,
+use roundelay_client::{
+    api::{lock_name, topic},
+    connection::Agent,
 };
+use roundelay_program::args::{Format, Keys, OutputArgs, duration, period, time};
 use std::{ffi::OsString, path::PathBuf, time::Duration};
 
 const PERMITS: i64 = PERMITS_MAX as i64;
@@ -447,5 +447,23 @@ fn audience(text: &str) -> Result<u64, String> {
         Ok(nodes) if nodes > 0 => Ok(nodes),
         _ if text == "all" => Ok(0),
         _ => Err("use a number of nodes, at least 1, or `all`".into()),
+    }
+}
+
+/// The agent that a command talks to.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct AgentTarget {
+    #[arg(long = "agent", value_name = "HOST:PORT|PATH", default_value = "127.0.0.1:7464")]
+    #[arg(help = "Agent to use: its address, or the path of its socket [env: ROUNDELAY_AGENT]")]
+    pub(crate) address: String,
+
+    #[command(flatten)]
+    pub(crate) keys: Keys,
+}
+
+impl AgentTarget {
+    /// Connects to the agent.
+    pub(crate) async fn reach(&self) -> anyhow::Result<Agent> {
+        Agent::reach(&self.address, self.keys.credentials()).await
     }
 }

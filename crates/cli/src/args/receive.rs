@@ -1,7 +1,7 @@
 //! Flags that control how a command handles the messages that it receives.
 
 use clap::Args;
-use roundelay_agent::args::duration;
+use roundelay_program::args::duration;
 use std::{ffi::OsString, path::PathBuf, time::Duration};
 
 /// The longest name of a subscription, in bytes.

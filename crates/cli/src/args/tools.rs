@@ -3,7 +3,7 @@
 use super::client::AgentArgs;
 use clap::{Args, Subcommand};
 use clap_complete::Shell;
-use roundelay_agent::args::OutputArgs;
+use roundelay_program::args::OutputArgs;
 use std::path::PathBuf;
 
 #[derive(Args)]
@@ -119,4 +119,28 @@ pub(crate) struct Manual {
     /// Write the pages of all commands to this directory, which is created if needed
     #[arg(long, value_name = "DIR")]
     pub(crate) dir: Option<PathBuf>,
+}
+
+/// The commands below `roundelay key`.
+#[derive(Subcommand)]
+pub(crate) enum KeyCommand {
+    /// Create a new group key
+    #[command(after_help = "\
+Examples:
+  roundelay key generate
+      write group.key, readable only by you
+  scp group.key web2:
+      copy it to every machine
+  roundelay agent --name web1 --listen 10.0.0.4 --group-key group.key
+
+To replace the key of a running group, use a file that contains both keys. An agent presents the first \
+key and trusts both, and reads the file again every ten seconds:
+  1. cat group.key new.key > both.key    use both.key on every machine
+  2. cat new.key group.key > both.key    when every machine has step 1
+  3. new.key alone                       when every machine has step 2")]
+    Generate {
+        /// File to write; an existing file is never overwritten
+        #[arg(value_name = "FILE", default_value = "group.key")]
+        file: PathBuf,
+    },
 }

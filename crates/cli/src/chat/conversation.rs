@@ -4,11 +4,8 @@ use super::{
     item::{Item, Message, Tick, pending_rows},
     link::NEW_GROUP,
 };
-use crate::screen::frame;
-use crate::{
-    api::v1::{self, delivery::Kind},
-    screen::sanitize,
-};
+use crate::screen::{frame, sanitize};
+use roundelay_client::api::v1::{self, delivery::Kind};
 use std::{
     collections::{BTreeMap, VecDeque},
     mem,

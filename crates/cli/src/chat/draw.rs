@@ -40,9 +40,10 @@ mod tests {
             conversation::tests::message,
             link::{State, Update},
         },
-        output::{MemberLine, PeerState, Role},
+        report::{MemberLine, Role},
     };
     use crossterm::event::{Event, KeyCode, KeyEvent, KeyModifiers};
+    use roundelay_program::output::PeerState;
     use tokio::sync::mpsc::{Receiver, channel};
 
     fn page() -> (Page, Receiver<String>) {

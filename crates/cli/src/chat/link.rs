@@ -1,11 +1,10 @@
 //! The connection between a chat and its agent. All events arrive in one queue. After the agent has
 //! exited, the chat connects again.
 
-use crate::{
+use crate::{args::client::AgentTarget, client::calls, report::MemberLine};
+use roundelay_client::{
     api::{OUTCOME, v1},
-    args::agent::AgentTarget,
-    client::{Agent, calls},
-    output::MemberLine,
+    connection::Agent,
 };
 use std::{convert::Infallible, time::Duration};
 use tokio::{
@@ -104,7 +103,7 @@ async fn stay_connected(
             return;
         }
         sleep(RECONNECT_INTERVAL).await;
-        connected = Agent::reach(&target).await;
+        connected = target.reach().await;
     }
 }
 

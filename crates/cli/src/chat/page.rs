@@ -5,10 +5,11 @@ use super::{
     link::{QUEUE_FULL, State, Update},
 };
 use crate::{
-    output::{MemberLine, PeerState, Role, escape},
+    report::{MemberLine, Role},
     screen::{self, sanitize},
 };
 use crossterm::event::{Event, KeyCode, KeyEvent, KeyEventKind, KeyModifiers};
+use roundelay_program::output::{PeerState, escape};
 use std::{collections::VecDeque, ops::ControlFlow};
 use tokio::sync::mpsc::Sender;
 use tui_input::{Input, InputRequest as Edit};

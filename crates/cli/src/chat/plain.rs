@@ -1,11 +1,11 @@
 //! The chat without a full screen, for pipes, scripts and screen readers.
 
 use super::link::{Link, NEW_GROUP, QUEUE_FULL, Update, not_delivered};
-use crate::{
-    failure::NoAgent,
-    input::{Command, Input},
-    output::Output,
-    shutdown::Shutdown,
+use crate::input::{Command, Input};
+use roundelay_client::connection::NoAgent;
+use roundelay_program::{
+    Shutdown,
+    output::{Output, Report},
 };
 use std::process::ExitCode;
 
@@ -46,7 +46,7 @@ pub(super) async fn run(
             update = link.updates.recv() => match update {
                 Some(Update::Delivered(kind)) => {
                     last = kind.positions().1.max(last);
-                    output.report(kind.into()).await;
+                    output.report(Report::from(kind)).await;
                 }
                 Some(Update::NewGroup) => {
                     // The expected positions belonged to the former group.

@@ -2,26 +2,26 @@
 
 use super::calls::{self, AGENT_RESTART_MAX, POLL, ask, response, with_agent};
 use crate::{
-    api::v1,
     args::client::{Call, Force, Forget, Jobs, Leave, Locks, WatchArgs},
-    client::Agent,
     failure::TimedOut,
-    output::{AgentStatus, JobLine, LockLine, MemberLine, Report},
     program::RECOVERED,
+    report::{AgentStatus, Answer, JobLine, LockLine, MemberLine},
 };
 use anyhow::Context as _;
 use roundelay::LockName;
+use roundelay_client::{api::v1, connection::Agent};
+use roundelay_program::output::Report;
 use std::{collections::BTreeSet, process::ExitCode};
 use tokio::time::{sleep, timeout};
 
 pub(super) async fn status(display: WatchArgs) -> anyhow::Result<ExitCode> {
-    show(&display, async |agent| Ok(Report::AgentStatus(calls::status(agent).await?.into()))).await
+    show(&display, async |agent| Ok(Answer::AgentStatus(calls::status(agent).await?.into()))).await
 }
 
 pub(super) async fn members(display: WatchArgs) -> anyhow::Result<ExitCode> {
     show(&display, async |agent| {
         let v1::MembersResponse { view, members } = calls::members(agent).await?;
-        Ok(Report::Members { view, members: members.into_iter().map(MemberLine::from).collect() })
+        Ok(Answer::Members { view, members: members.into_iter().map(MemberLine::from).collect() })
     })
     .await
 }
@@ -48,7 +48,7 @@ pub(super) async fn locks(Locks { name, display }: Locks) -> anyhow::Result<Exit
                 locks.push(v1::LockInfo { lock, ..Default::default() }.into());
             }
         }
-        Ok(Report::Locks { locks, silent: silent.into_iter().collect(), draining })
+        Ok(Answer::Locks { locks, silent: silent.into_iter().collect(), draining })
     })
     .await
 }
@@ -72,7 +72,7 @@ pub(super) async fn jobs(Jobs { name, forget, display }: Jobs) -> anyhow::Result
             let is_found = display.watch || !jobs.is_empty();
             anyhow::ensure!(is_found, "there is no job {name}; `roundelay jobs` lists them");
         }
-        Ok(Report::Jobs { jobs: jobs.into_iter().map(JobLine::from).collect() })
+        Ok(Answer::Jobs { jobs: jobs.into_iter().map(JobLine::from).collect() })
     })
     .await
 }
@@ -117,7 +117,7 @@ pub(super) async fn join(call: Call) -> anyhow::Result<ExitCode> {
             loop {
                 sleep(POLL).await;
                 // The agent is away while it restarts.
-                let Ok(agent) = Agent::reach(&call.client.target).await else { continue };
+                let Ok(agent) = call.client.target.reach().await else { continue };
                 let Ok(status) = calls::status(&agent).await else { continue };
                 if status.view > 0 && status.group != before.group {
                     return status;
@@ -149,12 +149,12 @@ pub(super) async fn forget(Forget { member, call }: Forget) -> anyhow::Result<Ex
 /// Prints a report. With `--watch`, prints it again after each change.
 async fn show(
     WatchArgs { watch, call }: &WatchArgs,
-    read: impl AsyncFn(&Agent) -> anyhow::Result<Report>,
+    read: impl AsyncFn(&Agent) -> anyhow::Result<Answer>,
 ) -> anyhow::Result<ExitCode> {
     with_agent(&call.client, call.timeout, async |agent, output| {
         let first = read(agent).await?;
         // The answer of a stray is about its own group. The status says so itself.
-        if !matches!(first, Report::AgentStatus(_))
+        if !matches!(first, Answer::AgentStatus(_))
             && let Some(problem) = AgentStatus::from(calls::status(agent).await?).stray_problem()
         {
             output.stderr_line(format!("warning: {problem}")).await;
@@ -177,14 +177,14 @@ async fn show(
 }
 
 /// Removes the times, which would count as changes.
-fn without_times(mut report: Report) -> Report {
+fn without_times(mut report: Answer) -> Answer {
     match &mut report {
-        Report::Locks { locks, .. } => {
+        Answer::Locks { locks, .. } => {
             locks.iter_mut().filter_map(|lock| lock.lease_ms.as_mut()).for_each(|ms| *ms = 0);
             let holders = locks.iter_mut().flat_map(|lock| &mut lock.holders);
             holders.for_each(|holder| holder.held_ms = None);
         }
-        Report::AgentStatus(status) => {
+        Answer::AgentStatus(status) => {
             status.draining.iter_mut().for_each(|drain| drain.left_ms = None);
             status.missing.iter_mut().for_each(|missing| missing.silent_ms = None);
             status.order_wait.iter_mut().for_each(|wait| wait.waited_ms = None);

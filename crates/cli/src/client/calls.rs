@@ -1,13 +1,11 @@
 //! Calls to the agent, with their time limits and error messages.
 
-use crate::{
-    api::v1,
-    args::client::AgentArgs,
-    failure::{NoAgent, TimedOut},
-    output::Output,
-    shutdown::Shutdown,
+use crate::{args::client::AgentArgs, failure::TimedOut};
+use roundelay_client::{
+    api::{Reply, v1},
+    connection::{Agent, NoAgent},
 };
-use roundelay_agent::{api::Reply, connection::Agent};
+use roundelay_program::{Shutdown, output::Output};
 use std::{
     pin::pin,
     process::{ExitCode, Termination},
@@ -34,7 +32,7 @@ pub(crate) async fn with_agent<T: Termination>(
 ) -> anyhow::Result<ExitCode> {
     let closed = Shutdown::new();
     let output = Output::start(client.output.format, None, closed.clone());
-    let work = Box::pin(async { work(&Agent::reach(&client.target).await?, &output).await });
+    let work = Box::pin(async { work(&client.target.reach().await?, &output).await });
     let ended = tokio::select! {
         ended = within(limit, work) => ended.map(T::report),
         () = closed.requested() => Ok(ExitCode::SUCCESS),

@@ -1,6 +1,6 @@
 //! When a command under a lock gets SIGTERM and SIGKILL (H11). All times are on the boot clock.
 
-use roundelay_agent::api::grace::{KILL_TIME, STOP_GRACE};
+use roundelay_client::api::grace::{KILL_TIME, STOP_GRACE};
 use std::time::Duration;
 
 /// Without `--grace`, SIGTERM is sent this fraction of a lease before the deadline.
@@ -71,7 +71,7 @@ impl Deadline {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use roundelay_agent::api::grace::{longest, stop_time};
+    use roundelay_client::api::grace::{longest, stop_time};
 
     const NOW: Duration = Duration::from_hours(1);
     const LEASES: [u64; 7] = [1, 3, 5, 50, 60, 3600, 30 * 86_400];

@@ -4,14 +4,13 @@ mod certificate;
 
 use super::calls::{self, response};
 use crate::{
-    api::v1,
-    client::Agent,
     failure::without_codes,
-    output::{AgentStatus, Check, DrainLine, Finding, Output, Report, grouped},
-    web,
+    report::{AgentStatus, Answer, Check, Finding},
 };
 use certificate::certificate;
 use futures_util::future::join_all;
+use roundelay_client::{api::v1, connection::Agent, web};
+use roundelay_program::output::{DrainLine, Output, grouped};
 use std::{
     process::ExitCode,
     time::{Duration, Instant, SystemTime},
@@ -74,7 +73,7 @@ pub(super) async fn check_all(agent: &Agent, output: &Output) -> anyhow::Result<
     ]);
     let is_healthy = findings.iter().all(|finding| finding.ok);
     for finding in findings {
-        output.report(Report::Checked(finding)).await;
+        output.report(Answer::Checked(finding)).await;
     }
     Ok(if is_healthy { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

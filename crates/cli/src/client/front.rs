@@ -8,13 +8,14 @@
 //! cannot be granted to anyone else before.
 
 use super::{guarded, reporter::Reporter};
-use crate::{args::client::Lock, exit, output::Output, program::own_program, shutdown::Shutdown};
+use crate::{args::client::Lock, exit};
 use anyhow::Context as _;
 use futures_util::{
     StreamExt as _,
     future::join,
     stream::{BoxStream, SelectAll, poll_fn},
 };
+use roundelay_program::{Shutdown, node::own_program, output::Output};
 use rustix::{
     io::{FdFlags, fcntl_setfd},
     net::{

@@ -20,13 +20,12 @@ use crate::{
         receive::Receive,
     },
     failure::TimedOut,
-    output::Output,
-    shutdown::Shutdown,
 };
 use consumer::Consumer;
 use handler::Handler;
 use link::Link;
 use place::Place;
+use roundelay_program::{Shutdown, output::Output};
 use std::{future::pending, io, pin::pin, process::ExitCode, time::Duration};
 use tokio::{
     signal::unix::{SignalKind, signal},

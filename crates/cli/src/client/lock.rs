@@ -4,7 +4,6 @@
 //! ends the command before that, even if the agent has died, is stopped or is cut off (H11).
 
 use super::{
-    Agent,
     deadline::Deadline,
     front::{Front, FrontEvent, Streams, USER_SIGNALS},
     guarded::{self, SCAN_INTERVAL, signal_all},
@@ -12,14 +11,18 @@ use super::{
     reporter::Reporter,
 };
 use crate::{
-    api::v1::{self, lock_event::Kind},
-    args::{Format, client::Lock},
-    boot, exit,
+    args::client::Lock,
+    exit,
     failure::{error_text, exit_code},
-    log,
-    output::Report,
+    report::LockReport,
 };
 use futures_util::FutureExt as _;
+use roundelay_client::{
+    api::v1::{self, lock_event::Kind},
+    boot,
+    connection::Agent,
+};
+use roundelay_program::{args::Format, log};
 use rustix::{
     io::{Errno, FdFlags, fcntl_setfd},
     process::{Signal, setsid},
@@ -69,7 +72,7 @@ pub(crate) async fn run_keeper() -> anyhow::Result<ExitCode> {
         Err(ref error) if let Some(Skipped(success)) = error.downcast_ref() => {
             if !args.quiet {
                 let (lock, success) = (args.name.to_string(), success.clone().into());
-                reporter.announce(&Report::Skipped { lock, success });
+                reporter.announce(&LockReport::Skipped { lock, success });
             }
             Ok(ExitCode::from(args.skipped_exit_code))
         }
@@ -125,7 +128,7 @@ async fn run_locked(
     let result = ended.filter(|_| args.every.is_some() && held.lost.is_none());
     let unrecorded = held.release(front, result).await.filter(|_| result == Some(0));
     let (code, report) = match (held.lost.take().or(unrecorded), ended) {
-        (None, Some(code)) => (code, Report::Released { lock, fence }),
+        (None, Some(code)) => (code, LockReport::Released { lock, fence }),
         (reason, ended) => {
             let outcome = match (result, ended) {
                 (Some(_), _) => "success of the command may not be recorded",
@@ -137,7 +140,7 @@ async fn run_locked(
             if reporter.format == Format::Human {
                 reporter.error(&format!("lost the lock {lock}, and the {outcome}: {reason}"));
             }
-            (args.lost_exit_code, Report::Lost { lock, fence, reason })
+            (args.lost_exit_code, LockReport::Lost { lock, fence, reason })
         }
     };
     reporter.report(&report);
@@ -172,16 +175,16 @@ async fn acquire(
         };
         let (lock, fence) = (args.name.to_string(), held.granted.fence);
         let waited_ms = request.waited().as_secs_f64() * 1000.0;
-        reporter.report(&Report::Acquired { lock: lock.clone(), fence, waited_ms });
+        reporter.report(&LockReport::Acquired { lock: lock.clone(), fence, waited_ms });
         if let Some(run) = due.and_then(|due| due.previous).filter(|run| run.exit_code.is_none()) {
-            reporter.announce(&Report::Unfinished { lock: lock.clone(), run: run.into() });
+            reporter.announce(&LockReport::Unfinished { lock: lock.clone(), run: run.into() });
         }
         match front.prepare(&held.agent.socket).await {
             Some(FrontEvent::Ready) => return Ok(Some(held)),
             Some(_) => return Ok(None),
             None => drop(held.release(front, None).await),
         }
-        reporter.report(&Report::Released { lock, fence });
+        reporter.report(&LockReport::Released { lock, fence });
         if front.next().await != FrontEvent::Ready {
             return Ok(None);
         }

@@ -1,22 +1,25 @@
 //! Requests the lock of `roundelay lock`, and explains waits and refusals.
 
 use super::{
-    Agent,
     calls::{self, AGENT_RESTART_MAX, CHECK_DELAY, ask, long_call, status},
     deadline::Deadline,
     reporter::Reporter,
 };
-use crate::{
+use crate::args::client::Lock;
+use roundelay::jobs::{JobError, longest_wait};
+use roundelay_client::{
     api::{
         OUTCOME,
         v1::{self, lock_event::Kind},
     },
-    args::{Format, client::Lock},
     boot,
-    failure::{NoAgent, Usage},
-    output::OtherGroup,
+    connection::{Agent, NoAgent},
 };
-use roundelay::jobs::{JobError, longest_wait};
+use roundelay_program::{
+    Usage,
+    args::Format,
+    output::{OtherGroup, describe_holders},
+};
 use std::{
     env,
     time::{Duration, Instant, UNIX_EPOCH},
@@ -262,7 +265,7 @@ impl<'a> Request<'a> {
         let mut holders = ask(agent, calls.holders(v1::HoldersRequest { lock })).await.ok()?;
         // One of them is this request.
         holders.waiting = holders.waiting.saturating_sub(1);
-        holders.describe()
+        describe_holders(&holders)
     }
 
     /// A stray that cannot reach this group, or runs an earlier version, grants the same lock.
@@ -284,7 +287,7 @@ fn stopped(agent: &Agent) -> anyhow::Error {
 /// Connects to the agent, and reads its status. It has to be on this machine, because deadlines
 /// refer to its clock.
 async fn local_agent(args: &Lock) -> anyhow::Result<(Agent, v1::StatusResponse)> {
-    let agent = Agent::reach(&args.target).await?;
+    let agent = args.target.reach().await?;
     if !agent.is_here {
         let text = "`roundelay lock` needs an agent on the machine where the command runs; start one here, and omit \
                     --agent";

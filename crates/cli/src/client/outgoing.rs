@@ -1,7 +1,6 @@
 //! `roundelay publish` and `roundelay send`.
 
 use super::{
-    Agent,
     calls::{
         ANSWER_TIMEOUT, CHECK_DELAY, CHECK_DELAY_MAX, delay_reason, long_call, members, status,
         with_agent,
@@ -9,10 +8,9 @@ use super::{
     texts::{Lines, read_file},
 };
 use crate::{
-    api::v1,
     args::client::{MessageArgs, Publish},
-    failure::{NoAgent, TimedOut, Usage},
-    output::{Output, Reach, Report},
+    failure::TimedOut,
+    report::{Answer, Reach},
 };
 use anyhow::Context as _;
 use bytes::Bytes;
@@ -21,6 +19,11 @@ use futures_util::{
     stream::{self, BoxStream},
 };
 use roundelay::{Limits, Topic};
+use roundelay_client::{
+    api::v1,
+    connection::{Agent, NoAgent},
+};
+use roundelay_program::{Usage, output::Output};
 use std::{cell::Cell, convert::Infallible, pin::pin, process::ExitCode, time::Duration};
 use tokio::{
     sync::{mpsc, watch},
@@ -100,7 +103,7 @@ impl Sender<'_> {
         let mut calls = self.agent.calls.clone();
         let Some(topic) = &self.topic else {
             let sent = self.answer(calls.send(v1::SendRequest { payload })).await?.into_inner();
-            self.output.report(Report::Sent { position: sent.position }).await;
+            self.output.report(Answer::Sent { position: sent.position }).await;
             return Ok(());
         };
         let request =
@@ -108,7 +111,7 @@ impl Sender<'_> {
         let v1::PublishResponse { sequence, reach } =
             self.answer(calls.publish(request)).await?.into_inner();
         let enough = reach.as_ref().is_none_or(|reach| reach.enough);
-        self.output.report(Report::Published { sequence, reach: reach.map(Reach::from) }).await;
+        self.output.report(Answer::Published { sequence, reach: reach.map(Reach::from) }).await;
         let reason = "too few nodes received the message in time; it keeps spreading";
         anyhow::ensure!(enough, TimedOut(reason.into()));
         Ok(())
@@ -178,8 +181,8 @@ impl Sender<'_> {
             })?;
             progress.send_modify(|it| it.answered += numbers.len() as u64);
             let report = |number| match self.topic {
-                Some(_) => Report::Published { sequence: number, reach: None },
-                None => Report::Sent { position: number },
+                Some(_) => Answer::Published { sequence: number, reach: None },
+                None => Answer::Sent { position: number },
             };
             self.output.report_all(numbers.into_iter().map(report)).await;
         }

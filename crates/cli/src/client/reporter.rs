@@ -1,9 +1,10 @@
 //! The messages of `roundelay lock`.
 
-use crate::{
+use crate::report::LockReport;
+use roundelay_program::{
     args::Format,
     log,
-    output::{Report, describe, to_json},
+    output::{Printable, Report, to_json},
 };
 use std::io::{self, Write as _};
 
@@ -17,17 +18,17 @@ pub(super) struct Reporter {
 
 impl Reporter {
     /// Prints an event only as JSON. People see its effect in the output of the command.
-    pub(super) fn report(self, report: &Report) {
+    pub(super) fn report(self, report: &LockReport) {
         if self.format == Format::Json {
             let _ = writeln!(io::stderr(), "{}", to_json(report));
         }
     }
 
     /// Prints an event in either format.
-    pub(super) fn announce(self, report: &Report) {
+    pub(super) fn announce(self, report: &LockReport) {
         match self.format {
             Format::Json => self.report(report),
-            Format::Human => drop(writeln!(io::stderr(), "{}", log::note(&describe(report)))),
+            Format::Human => drop(writeln!(io::stderr(), "{}", log::note(&report.describe()))),
         }
     }
 

@@ -1,7 +1,8 @@
 //! The content to send: an argument, a file, or the lines of standard input.
 
-use crate::{failure::Usage, input::Input, output::Output};
+use crate::input::Input;
 use bytes::Bytes;
+use roundelay_program::{Usage, output::Output};
 use std::{
     fs::File,
     io::{self, Read},

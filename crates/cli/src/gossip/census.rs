@@ -1,7 +1,8 @@
 //! `/nodes`: counts the nodes that rumors of this node reach, over any number of hops.
 
-use crate::program::{Timer, publish_hint};
+use crate::program::publish_hint;
 use roundelay::{Node, Rumor};
+use roundelay_program::node::Timer;
 use std::{
     collections::BTreeSet,
     hash::{BuildHasher, RandomState},

@@ -2,11 +2,14 @@
 
 use crate::{
     args::{Gossip, StrategyArg},
-    failure::Usage,
-    files::{Address, Peer, Peers},
     program::{Console, check_name, find},
 };
 use roundelay::{Name, NodeId, Strategy};
+use roundelay_client::address::Address;
+use roundelay_program::{
+    Usage,
+    files::{Peer, Peers},
+};
 
 const K_DEFAULT: f64 = 3.0;
 

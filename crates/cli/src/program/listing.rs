@@ -1,7 +1,8 @@
 //! Nodes publish the contents of their peer files, so that users learn where two files differ.
 
-use crate::files::{Address, Peers};
 use roundelay::{Node, Rumor, Topic};
+use roundelay_client::address::Address;
+use roundelay_program::files::Peers;
 use serde::{Deserialize, Serialize};
 
 const TOPIC: &str = "roundelay.file";

@@ -1,11 +1,8 @@
 //! Asks the user who typed `start` whether to start the ring without absent nodes.
 
-use crate::{
-    files::Peers,
-    output::join_with_and,
-    program::{Timer, find, split_names},
-};
+use crate::program::{find, split_names};
 use roundelay::Name;
+use roundelay_program::{files::Peers, node::Timer, output::join_with_and};
 use std::time::Duration;
 
 /// How long nodes may take to connect before the user is asked.

@@ -1,9 +1,10 @@
 //! Rumors that tell the other nodes of a ring about this node's file and its use of the lock. They
 //! only inform users; the lock does not depend on them.
 
-use crate::program::{Listing, maybe, names_difference};
+use crate::program::{Listing, names_difference};
 use futures_util::future::{BoxFuture, FutureExt};
 use roundelay::{Lagged, Node, Rumor, Rumors, Topic};
+use roundelay_program::node::maybe;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, VecDeque},

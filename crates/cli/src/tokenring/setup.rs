@@ -2,10 +2,10 @@
 
 use crate::{
     args::{ModeArg, Tokenring},
-    files::Peers,
-    program::{Console, check_name, find, with_data_dir},
+    program::{Console, check_name, find},
 };
 use roundelay::{Builder, Events, Gossip, Group, Mode, Node, Rumors, Trigger};
+use roundelay_program::{files::Peers, node::with_data_dir};
 
 /// The members of the ring, and the names of this node and its successor.
 pub(super) struct Setup {

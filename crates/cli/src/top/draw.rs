@@ -2,13 +2,14 @@
 
 use super::snapshot::{Rates, Snapshot};
 use crate::{
-    output::{LockLine, PeerState, Role, grouped},
+    report::{LockLine, Role},
     screen::{
         frame::{Frame, Row, Span, fit},
         list, sanitize,
     },
 };
 use crossterm::style::Stylize as _;
+use roundelay_program::output::{PeerState, grouped};
 use unicode_width::UnicodeWidthStr as _;
 
 /// The headers of the tables. They are wide enough that usual changes move no column.
@@ -162,7 +163,8 @@ fn rate(rate: Option<f64>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{api::v1, output::MemberLine};
+    use crate::report::MemberLine;
+    use roundelay_client::api::v1;
     use std::time::{Duration, Instant};
 
     fn snapshot(at: Instant, position: u64, fence: u64) -> Snapshot {

@@ -1,10 +1,10 @@
 //! Snapshots of the group's state, and the rates that follow from their differences.
 
 use crate::{
-    api::v1,
-    client::{Agent, calls},
-    output::{AgentStatus, LockLine, MemberLine},
+    client::calls,
+    report::{AgentStatus, LockLine, MemberLine},
 };
+use roundelay_client::{api::v1, connection::Agent};
 use std::{collections::BTreeMap, time::Instant};
 
 /// The number of bits below the view number in a fence.

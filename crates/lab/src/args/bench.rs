@@ -1,8 +1,8 @@
 //! The command line of `roundelay bench`.
 
-use super::{OutputArgs, duration, security::Security};
 use crate::bench::assertion::Assertion;
 use clap::{Args, Subcommand, ValueEnum};
+use roundelay_program::args::{OutputArgs, Security, duration};
 use std::{path::PathBuf, time::Duration};
 
 #[derive(Debug, Subcommand)]

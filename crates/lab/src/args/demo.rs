@@ -1,8 +1,10 @@
 //! The command line of `demo`.
 
-use super::{OutputArgs, duration, lease};
-use crate::files::{ParseError, Peers};
 use clap::Args;
+use roundelay_program::{
+    args::{OutputArgs, duration, lease},
+    files::{ParseError, Peers},
+};
 use std::{path::PathBuf, time::Duration};
 
 #[derive(Debug, Args)]

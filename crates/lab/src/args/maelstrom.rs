@@ -1,7 +1,7 @@
 //! The command line of `maelstrom`.
 
-use super::time;
 use clap::{Args, ValueEnum};
+use roundelay_program::args::time;
 use std::time::Duration;
 
 #[derive(Clone, Copy, Debug, Args)]

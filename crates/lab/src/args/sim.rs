@@ -2,9 +2,9 @@
 
 mod gossip;
 
-use super::OutputArgs;
 use clap::{Args, Subcommand, ValueEnum};
 pub use gossip::Gossip;
+use roundelay_program::args::OutputArgs;
 use roundelay_sim::{Selection, scenario::Protocols};
 use std::{ops::Range, path::PathBuf, time::Duration};
 
@@ -175,7 +175,7 @@ pub struct Run {
     pub only: Option<String>,
 
     /// Stop the faults after this much virtual time at the latest
-    #[arg(long, value_name = "TIME", value_parser = super::duration)]
+    #[arg(long, value_name = "TIME", value_parser = roundelay_program::args::duration)]
     pub storm: Option<Duration>,
 
     /// Print only the result, not every event

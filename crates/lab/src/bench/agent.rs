@@ -8,9 +8,8 @@ use crate::{args::bench::BenchAgent, machine};
 use anyhow::{Context as _, bail, ensure};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
-use roundelay_agent::{
+use roundelay_client::{
     api::v1,
-    args::{agent::AgentTarget, security::Keys},
     connection::{Agent, Client},
 };
 use std::{
@@ -92,9 +91,9 @@ async fn start(addresses: &[String], index: usize) -> anyhow::Result<(Child, Cli
     }
     command.env_clear().stdin(Stdio::null()).stdout(Stdio::null()).kill_on_drop(true);
     let mut child = command.spawn().context("cannot start an agent")?;
-    let target = AgentTarget { address, keys: Keys::default() };
+
     while child.try_wait()?.is_none() {
-        if let Ok(Agent { mut calls, .. }) = Agent::reach(&target).await
+        if let Ok(Agent { mut calls, .. }) = Agent::reach(&address, None).await
             && calls.status(v1::StatusRequest {}).await?.into_inner().view > 0
         {
             return Ok((child, calls));

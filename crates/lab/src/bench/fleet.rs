@@ -5,18 +5,18 @@ use super::{
     member::{self, Benchmark},
 };
 use crate::{
-    args::{
-        bench::{Members, ReportArgs},
-        security::{Keys, Security},
-    },
-    failure::Usage,
+    args::bench::{Members, ReportArgs},
     json::Object,
-    key,
     machine::{self, TempDir},
     node_name,
 };
 use anyhow::{Context, anyhow, bail, ensure};
 use futures_util::future::try_join_all;
+use roundelay::{Credentials, file};
+use roundelay_program::{
+    Usage,
+    args::{Keys, Security},
+};
 use std::{
     ffi::OsStr,
     process::{ExitCode, Stdio},
@@ -62,7 +62,10 @@ pub(super) async fn run<B: Benchmark>(
 pub(super) fn temporary_key() -> anyhow::Result<(Security, TempDir)> {
     let dir = TempDir::new("bench")?;
     let path = dir.0.join("group.key");
-    key::generate(&path).with_context(|| format!("cannot write {}", path.display()))?;
+    let key = Credentials::new_group_key()?;
+    file::replace(&path, key.as_bytes())
+        .with_context(|| format!("cannot write {}", path.display()))?;
+
     let keys = Keys { group_key: Some(path), ..Keys::default() };
     Ok((Security { keys, insecure: false }, dir))
 }

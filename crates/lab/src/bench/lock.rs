@@ -13,14 +13,13 @@ use super::{
     result_of,
     table::{Table, number},
 };
-use crate::{
-    STOPPED, args::bench::BenchLock, failure::Usage, json::Object, machine::now_ns, node_name,
-};
+use crate::{STOPPED, args::bench::BenchLock, json::Object, machine::now_ns, node_name};
 use anyhow::{Context, ensure};
 use bytes::Bytes;
 use history::{Grant, History, Measured};
 use relock::Uncontended;
 use roundelay::{LockName, Node};
+use roundelay_program::Usage;
 use serde::{Deserialize, Serialize};
 use std::{ops::RangeInclusive, process::ExitCode, time::Duration};
 use tokio::task::JoinSet;

@@ -5,10 +5,11 @@ use super::{
     progress::Progress,
     table::Table,
 };
-use crate::{STOPPED, args::bench::Members, failure::Usage, json::Object, machine, node_name};
+use crate::{STOPPED, args::bench::Members, json::Object, machine, node_name};
 use anyhow::{Context, bail, ensure};
 use bytes::Bytes;
 use roundelay::{Delivered, Deliveries, Group, Limits, Node, PeerState, StartError};
+use roundelay_program::Usage;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{io::ErrorKind, slice, time::Duration};
 use tokio::time::timeout;

@@ -10,11 +10,10 @@ use super::{
     per, result_of,
     table::{Table, number},
 };
-use crate::{
-    STOPPED, args::bench::BenchMulticast, failure::Usage, json::Object, machine::now_ns, node_name,
-};
+use crate::{STOPPED, args::bench::BenchMulticast, json::Object, machine::now_ns, node_name};
 use anyhow::{Context, ensure};
 use order::Order;
+use roundelay_program::Usage;
 use serde::{Deserialize, Serialize};
 use std::{collections::VecDeque, process::ExitCode};
 

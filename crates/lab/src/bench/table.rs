@@ -1,9 +1,7 @@
 //! The result of a benchmark for people: a table in the terminal, or a page.
 
-use crate::{
-    output::grouped,
-    page::{Page, Span, spans},
-};
+use crate::page::{Page, Span, spans};
+use roundelay_program::output::grouped;
 use serde_json::{Map, Value};
 use std::fmt::Write as _;
 

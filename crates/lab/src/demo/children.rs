@@ -1,8 +1,9 @@
 //! Starts the processes of the demo, reads their events and stops them.
 
 use super::{network::Network, tour};
-use crate::{args::demo::Demo, machine, node_name, output::QuorumState};
+use crate::{args::demo::Demo, machine, node_name};
 use anyhow::{Context, bail};
+use roundelay_program::output::QuorumState;
 use rustix::process::{Pid, Signal, kill_process};
 use serde::Deserialize;
 use std::{path::Path, pin::pin, process::Stdio, time::Duration};
@@ -20,7 +21,7 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time limit after SIGTERM.
 const TERMINATE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The JSON lines of a node that the demo uses. See [`Report`](crate::output::Report).
+/// The JSON lines of a node that the demo uses. See [`Report`](roundelay_program::output::Report).
 #[derive(Deserialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub(super) enum Event {

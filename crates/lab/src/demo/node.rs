@@ -2,21 +2,20 @@
 //! input: `work`, `rest` and `quit`, and during a tour `keep` (hold the lock from the next grant
 //! on), `send TEXT` and the `story` for its dashboard. It exits when its input ends.
 
-use crate::{
-    STOPPED,
-    args::{demo::DemoNode, security::Security},
-    daemon::{AgentState, GUESTS, Options},
-    failure::Usage,
-    generator::Generator,
-    output::{Message, QuorumState, Report},
-    program::{Context, launch, member_names, with_record},
-    shutdown::Shutdown,
-    words::Texts,
-};
+use super::report::DemoReport;
+use crate::{STOPPED, args::demo::DemoNode};
 use anyhow::Context as _;
 use roundelay::{
     Builder, Delivered, Deliveries, Delivery, Event, Events, Gossip, Group, Guard, Guest, LockName,
     Node, Rumors, core::bootstrap,
+};
+use roundelay_agent::{AgentState, GUESTS, Options};
+use roundelay_program::{
+    Shutdown, Usage,
+    args::Security,
+    generator::{Generator, Texts},
+    node::{Context, launch, member_names, with_record},
+    output::{Message, QuorumState, Report},
 };
 use std::{
     path::{Path, PathBuf},
@@ -151,7 +150,7 @@ impl Worker {
                     if tasks.is_empty() {
                         let grants = self.grants.load(Ordering::Relaxed);
                         let (rumors, messages) = self.state.message_counts();
-                        self.context.output.report(Report::Rested { grants, rumors, messages }).await;
+                        self.context.output.report(DemoReport::Rested { grants, rumors, messages }).await;
                     }
                 }
             }
@@ -267,13 +266,13 @@ impl Worker {
         }
         let Some((value, last)) = parse_counter(&before) else {
             let what = format!("the counter was {before:?}: another process was writing it");
-            self.context.output.report(Report::Violation { what }).await;
+            self.context.output.report(DemoReport::Violation { what }).await;
             return Ok(Some(0));
         };
         if last >= fence {
             let what =
                 format!("the fence {fence} is not above {last}, which wrote the counter before");
-            self.context.output.report(Report::Violation { what }).await;
+            self.context.output.report(DemoReport::Violation { what }).await;
         }
         // Replaces the file atomically, because this process may be killed at any moment.
         let new = path.with_extension(self.node.name().as_str());

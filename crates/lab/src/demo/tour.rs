@@ -1,13 +1,10 @@
 //! The guided tour: the holder of the lock is killed, then another holder is disconnected. The tour
 //! explains what the group does and checks each statement.
 
-use super::{Ended, Supervisor};
-use crate::{
-    dashboard::update::Story,
-    node_name,
-    output::{Report, join_with_and},
-    shutdown::Shutdown,
-};
+use super::{Ended, Supervisor, report::DemoReport};
+use crate::node_name;
+use roundelay_agent::dashboard::update::Story;
+use roundelay_program::{Shutdown, output::join_with_and};
 use std::{
     collections::BTreeSet,
     io::{self, BufRead as _},
@@ -285,13 +282,13 @@ impl Tour<'_> {
         let number = self.story.number + 1;
         self.story = Story { number, of: CHAPTERS, title: title.into(), text, ..Story::default() };
         let Story { title, text, .. } = self.story.clone();
-        self.demo.output.report(Report::Chapter { number, of: CHAPTERS, title, text }).await;
+        self.demo.output.report(DemoReport::Chapter { number, of: CHAPTERS, title, text }).await;
         self.update_dashboards().await;
     }
 
     /// Reports a statement that the tour has checked.
     async fn confirm(&mut self, what: String) {
-        self.demo.output.report(Report::Seen { what: what.clone() }).await;
+        self.demo.output.report(DemoReport::Seen { what: what.clone() }).await;
         self.story.seen.push(what);
         self.update_dashboards().await;
     }

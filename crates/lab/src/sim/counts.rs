@@ -1,9 +1,7 @@
 //! Counters of simulated runs.
 
-use crate::{
-    output::grouped,
-    page::{Bar, bars},
-};
+use crate::page::{Bar, bars};
+use roundelay_program::output::grouped;
 use roundelay_sim::{Fault, fault::Tally, goal::Counts};
 use serde::{Serialize, Serializer};
 

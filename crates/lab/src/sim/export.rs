@@ -5,17 +5,14 @@
 //! each node that happened before it. The clocks are computed from the recorded messages.
 
 use super::{replay, stdout::Stdout};
-use crate::{
-    INTERRUPTED,
-    args::{Format, sim::Export},
-    shutdown::Shutdown,
-};
+use crate::{INTERRUPTED, args::sim::Export};
 use roundelay_core::{
     id::NodeId,
     node::{Message, Node},
     protocol::{Effect, Input},
     trace::TraceHasher,
 };
+use roundelay_program::{Shutdown, args::Format};
 use roundelay_sim::{NodeNames, Step, trace};
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},

@@ -6,10 +6,8 @@
 mod page;
 
 use super::{progress::Meter, stdout::Stdout};
-use crate::{
-    INTERRUPTED, args::sim::Gossip, failure::Usage, files, json::Object, machine, output::grouped,
-    shutdown::Shutdown,
-};
+use crate::{INTERRUPTED, args::sim::Gossip, json::Object, machine};
+use roundelay_program::{Shutdown, Usage, files, output::grouped};
 use roundelay_sim::gossip::{self, Progress, Report};
 use std::{
     process::ExitCode,

@@ -7,15 +7,7 @@
 mod frames;
 
 use super::stories;
-use crate::{
-    args::sim::Play,
-    daemon::guarded,
-    dashboard,
-    failure::Usage,
-    output::{escape, print_line},
-    shutdown::Shutdown,
-    web,
-};
+use crate::{args::sim::Play, web};
 use axum::{
     Json, Router,
     extract::{DefaultBodyLimit, State},
@@ -23,7 +15,12 @@ use axum::{
     response::{IntoResponse, Response},
     routing::{get, post},
 };
+use roundelay_agent::{dashboard, guarded};
 use roundelay_core::mutation::Mutation;
+use roundelay_program::{
+    Shutdown, Usage,
+    output::{escape, print_line},
+};
 use roundelay_sim::story::{self, KNOWN};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -56,7 +53,7 @@ pub(super) async fn run(args: &Play, shutdown: Shutdown) -> anyhow::Result<ExitC
     let page = format!("http://{}/", listener.local_addr()?);
     print_line(&format!("open the playground in a browser: {page} (Ctrl-C stops it)"))?;
     if args.open
-        && let Err(why) = dashboard::open(&page)
+        && let Err(why) = web::open(&page)
     {
         print_line(&escape(&why))?;
     }

@@ -1,8 +1,9 @@
 //! `roundelay sim replay`: repeats recorded runs of real nodes.
 
 use super::stdout::Stdout;
-use crate::{INTERRUPTED, args::sim::Replay, failure::Usage, json::Object, shutdown::Shutdown};
+use crate::{INTERRUPTED, args::sim::Replay, json::Object};
 use roundelay_core::node::Node;
+use roundelay_program::{Shutdown, Usage};
 use roundelay_sim::{
     NodeNames as _, Step,
     invariant::Violation,

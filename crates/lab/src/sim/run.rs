@@ -3,8 +3,9 @@
 mod page;
 
 use super::{case::Case, counts, stdout::Stdout};
-use crate::{args::sim::Run, failure::Usage, json::Object, output::grouped};
+use crate::{args::sim::Run, json::Object};
 use page::Recorder;
+use roundelay_program::{Usage, output::grouped};
 use roundelay_sim::{attempt, run::Report, trace};
 use std::{collections::BTreeSet, process::ExitCode};
 

@@ -1,7 +1,8 @@
 //! The output of the simulator: lines of text or JSON on a buffered stdout.
 
-use crate::{args::Format, json::Object, output::note_failure};
+use crate::json::Object;
 use roundelay_core::{node::Node, time::Time};
+use roundelay_program::{args::Format, output::note_failure};
 use roundelay_sim::{NodeNames, Step, trace};
 use std::{
     fmt::Display,

@@ -1,8 +1,9 @@
 //! `roundelay sim story`: plays a script. Some scripts are built in.
 
 use super::{diagram::diagram, stdout::Stdout};
-use crate::{args::sim::Story, failure::Usage, files, json::Object, page::Page};
+use crate::{args::sim::Story, json::Object, page::Page};
 use roundelay_core::id::Name;
+use roundelay_program::{Usage, files};
 use roundelay_sim::story::{self, KNOWN, Played, Script, play};
 use std::process::ExitCode;
 

@@ -6,11 +6,10 @@ use crate::{
     args::sim::Sweep,
     json::Object,
     machine::{cores, cpu_time},
-    output::grouped,
     page::Page,
-    shutdown::Shutdown,
 };
 use roundelay_core::id::mix64;
+use roundelay_program::{Shutdown, output::grouped};
 use roundelay_sim::{
     Scenario, Selection, attempt,
     fault::Tally,

@@ -1,7 +1,7 @@
 //! Judges the certificate that an agent uses, and its files.
 
 use super::Verdict;
-use crate::api::v1::Certificate;
+use roundelay_client::api::v1::Certificate;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// A certificate should be renewed before this fraction of its lifetime remains.

@@ -1,17 +1,15 @@
 //! The items that a source passes to the consumer, and the position after them.
 
-use crate::{
-    api::{
-        cursor::{Cursor, RumorId},
-        v1::{self, delivery::Kind},
-    },
-    args::receive::Receive,
-    output::{MemberLine, Report, Rumor, text_and_base64},
-};
+use crate::{args::receive::Receive, report::MemberLine};
 use anyhow::Context as _;
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use bytes::Bytes;
 use roundelay::NodeId;
+use roundelay_client::api::{
+    cursor::{Cursor, RumorId},
+    v1::{self, delivery::Kind},
+};
+use roundelay_program::output::{Report, Rumor, text_and_base64};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
 /// The most messages in a batch. Saving a file is slow, and a stopping command finishes its batch.

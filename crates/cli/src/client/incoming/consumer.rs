@@ -6,13 +6,10 @@ use super::{
     handler::Handler,
     place::Place,
 };
-use crate::{
-    args::receive::Receive,
-    output::{Output, Report},
-    shutdown::Shutdown,
-};
+use crate::{args::receive::Receive, report::Answer};
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use roundelay::file::Staged;
+use roundelay_program::{Shutdown, output::Output};
 use std::collections::{BTreeMap, VecDeque};
 use tokio::sync::mpsc;
 
@@ -153,7 +150,7 @@ impl Consumer<'_> {
                     let bytes = payload.len();
                     let topic =
                         if let Item::Rumor(rumor) = item { Some(rumor.topic) } else { None };
-                    output.report(Report::Saved { path, bytes, origin, topic }).await;
+                    output.report(Answer::Saved { path, bytes, origin, topic }).await;
                 }
             }
         }

@@ -1,8 +1,8 @@
 //! The files of `--save`, and the input of handlers.
 
-use crate::failure::Usage;
 use anyhow::Context as _;
 use roundelay::file::{self, Staged};
+use roundelay_program::Usage;
 use std::{
     fs::{self, File},
     io::{self, Seek as _, Write as _},

@@ -3,11 +3,13 @@
 use super::{batch::Item, files};
 use crate::{
     args::receive::Handle,
-    failure::Usage,
-    output::{Handled, Output, Report, to_json},
-    shutdown::Shutdown,
+    report::{Answer, Handled},
 };
 use anyhow::Context as _;
+use roundelay_program::{
+    Shutdown, Usage,
+    output::{Output, to_json},
+};
 use rustix::{
     fs::{Access, access},
     process::{Pid, Signal, kill_process_group, test_kill_process_group},
@@ -83,7 +85,7 @@ impl<'a> Handler<'a> {
                 retry_ms: retries.then_some(pause.as_millis() as u64),
                 subject: subject(item),
             };
-            self.output.report_aside(Report::Handled(handled)).await;
+            self.output.report_aside(Answer::Handled(handled)).await;
             if !ok && !retries && !is_stopping {
                 self.failures.update(|count| count + 1);
                 let text = format!("{}: skipped, because no --retries are left", subject(item));

@@ -1,13 +1,14 @@
 //! A connection to the agent that survives its restart.
 
 use crate::{
-    api::v1,
-    args::agent::AgentTarget,
+    args::client::AgentTarget,
     client::calls::{AGENT_RESTART_MAX, short_call, stopped},
-    failure::NoAgent,
-    output::Output,
 };
-use roundelay_agent::connection::{Agent, is_unreachable};
+use roundelay_client::{
+    api::v1,
+    connection::{Agent, NoAgent, is_unreachable},
+};
+use roundelay_program::output::Output;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 use tonic::{Code, Status};
@@ -34,7 +35,7 @@ impl Link {
     ) -> anyhow::Result<Self> {
         let mut lost_at = None;
         let agent = loop {
-            match Agent::reach(target).await {
+            match target.reach().await {
                 Err(error) if waits_forever && error.is::<NoAgent>() => {
                     if lost_at.replace(Instant::now()).is_none() {
                         output.stderr_line(format!("waiting: {error}")).await;
@@ -100,7 +101,7 @@ impl Link {
         let lost_at = *self.lost_at.get_or_insert_with(Instant::now);
         while self.waits_forever || lost_at.elapsed() < AGENT_RESTART_MAX {
             sleep(RETRY_DELAY).await;
-            if let Ok(agent) = Agent::reach(&self.target).await {
+            if let Ok(agent) = self.target.reach().await {
                 self.agent = agent;
                 return Ok(());
             }

@@ -5,10 +5,11 @@ use super::{
     link::Link,
 };
 use crate::{
-    api::{OUTCOME, v1},
     client::calls::{POLL, short_call},
-    output::{MemberLine, PeerState, Role},
+    report::{MemberLine, Role},
 };
+use roundelay_client::api::{OUTCOME, v1};
+use roundelay_program::output::PeerState;
 use std::collections::BTreeMap;
 use tokio::{sync::mpsc, time::sleep};
 use tonic::Code;

@@ -4,17 +4,16 @@ use super::{
     batch::{Batch, Group, Item, Position, batch_max},
     link::{Link, RETRY_DELAY},
 };
-use crate::{
+use crate::args::client::Deliveries;
+use futures_util::FutureExt as _;
+use roundelay::core::view::EPOCH_VIEWS;
+use roundelay_client::{
     api::{
         FROM,
         v1::{self, delivery::Kind},
     },
-    args::client::Deliveries,
-    failure::NoAgent,
+    connection::{Client, NoAgent},
 };
-use futures_util::FutureExt as _;
-use roundelay::core::view::EPOCH_VIEWS;
-use roundelay_agent::connection::Client;
 use std::pin::pin;
 use tokio::{sync::mpsc, time::sleep};
 use tonic::{Code, Status, Streaming};

@@ -1,9 +1,9 @@
 //! The file in which a named subscription keeps its position.
 
 use super::batch::Position;
-use crate::failure::Usage;
 use anyhow::Context as _;
 use roundelay::file::{self, Staged};
+use roundelay_program::Usage;
 use serde::{Deserialize, Serialize};
 use std::{
     env,
@@ -106,7 +106,7 @@ fn file_name(name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::{super::batch::Group, *};
-    use crate::fuzz::check;
+    use roundelay_fuzz::check;
     use std::path::Component;
 
     #[test]

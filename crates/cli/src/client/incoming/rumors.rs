@@ -4,13 +4,13 @@ use super::{
     batch::{Batch, Item, Position, batch_max},
     link::Link,
 };
-use crate::{
+use crate::args::client::Subscribe;
+use roundelay_client::{
     api::v1::{
         self,
         listen_request::{Start, Topics},
     },
-    args::client::Subscribe,
-    failure::NoAgent,
+    connection::NoAgent,
 };
 use tokio::sync::mpsc;
 use tonic::Code;

@@ -10,7 +10,7 @@ use std::{
 use tokio::net::TcpStream;
 use tonic::{Streaming, body::Body};
 
-pub(crate) use roundelay_agent::api::v1;
+pub(crate) use roundelay_client::api::v1;
 
 pub(crate) type Calls = v1::agent_client::AgentClient<Connection>;
 

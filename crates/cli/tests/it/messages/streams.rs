@@ -3,7 +3,7 @@
 use super::{agents, numbers};
 use crate::harness::{Dir, calls::connect};
 use futures_util::{StreamExt as _, stream};
-use roundelay_agent::api::{OUTCOME, REFUSED, v1};
+use roundelay_client::api::{OUTCOME, REFUSED, v1};
 
 #[test]
 fn observer_keeps_order_of_lines() {

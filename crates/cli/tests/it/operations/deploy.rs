@@ -238,7 +238,7 @@ fn kubernetes_manifests_are_consistent() {
     let name = service["metadata"]["name"].as_str().unwrap();
     assert!(args.contains(&format!("--join=dns:{name}").as_str()), "{args:?}");
     let drain = args.iter().find_map(|arg| arg.strip_prefix("--drain=")).unwrap();
-    let drain = roundelay_agent::args::time(drain).unwrap().as_secs();
+    let drain = roundelay_program::args::time(drain).unwrap().as_secs();
     assert!(pod["terminationGracePeriodSeconds"].as_u64().unwrap() >= drain + 10);
     let replicas = spec["replicas"].as_i64().unwrap();
     assert!(args.contains(&format!("--expect={replicas}").as_str()), "{args:?}");

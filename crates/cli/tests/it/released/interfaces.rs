@@ -12,7 +12,7 @@ use std::{fs, path::Path};
 
 /// The protobuf files, and whether programs use the names in them.
 pub(crate) const PROTOS: [(&str, bool); 2] =
-    [("crates/agent/proto/client.proto", true), ("crates/runtime/proto/roundelay.proto", false)];
+    [("crates/client/proto/client.proto", true), ("crates/runtime/proto/roundelay.proto", false)];
 
 /// Fails if `missing` finds a difference from this file of any release.
 fn check(file: &str, missing: impl Fn(&Path) -> Vec<String>) {

@@ -14,7 +14,7 @@ use crate::harness::{
     calls::{connect, v1},
     json_lines, wait_until,
 };
-use roundelay_agent::api::cursor::{Cursor, RumorId};
+use roundelay_client::api::cursor::{Cursor, RumorId};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::{fs, path::Path};

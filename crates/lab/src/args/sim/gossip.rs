@@ -1,7 +1,7 @@
 //! The command line of `roundelay sim gossip`.
 
-use crate::args::{OutputArgs, duration};
 use clap::{Args, Parser};
+use roundelay_program::args::{OutputArgs, duration};
 use roundelay_sim::gossip::{Links, NODES_MAX, Options, Strategy};
 use std::{ffi::OsString, ops::RangeInclusive, path::PathBuf, str::FromStr, time::Duration};
 

@@ -1,8 +1,9 @@
 //! Connected graphs for the nodes of the gossip benchmark.
 
-use crate::{args::bench::Graph, failure::Usage};
+use crate::args::bench::Graph;
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng as _, SeedableRng as _};
+use roundelay_program::Usage;
 use std::collections::BTreeSet;
 
 /// The neighbors of each node, or none if the nodes find them themselves.

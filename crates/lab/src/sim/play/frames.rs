@@ -1,6 +1,6 @@
 //! Records a simulated run as the dashboard displays it: the status of each member over time.
 
-use crate::dashboard::update::{Delivered, Happened, Rumor, State, Update, text};
+use roundelay_agent::dashboard::update::{Delivered, Happened, Rumor, State, Update, text};
 use roundelay_core::{
     change, gossip,
     id::{Name, NodeId},

@@ -1,7 +1,6 @@
 //! The HTML report of a run: work, faults, and a diagram of the events.
 
 use crate::{
-    output::grouped,
     page::Page,
     sim::{
         case::Case,
@@ -16,6 +15,7 @@ use roundelay_core::{
     protocol::{Effect, Input},
     time::Time,
 };
+use roundelay_program::output::grouped;
 use roundelay_sim::{
     Scenario, Step,
     goal::is_background,

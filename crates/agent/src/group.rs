@@ -1,0 +1,134 @@
+//! Tracks whether the agent has a quorum, and until when unknown clients may still hold locks.
+
+pub(crate) mod observer;
+pub(crate) mod stray;
+
+use crate::options::Options;
+use roundelay::{FailedLink, Node, Standing, View, core::time::longest_elsewhere};
+use std::{
+    sync::{
+        OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::{Duration, Instant, SystemTime},
+};
+use stray::StrayGate;
+use tokio::{sync::watch, time::sleep_until};
+
+/// A previous group finds this agent within this time, because it dials absent members every two
+/// seconds. Until then the agent grants nothing, or a lock could have two holders.
+const DISCOVERY_TIME: Duration = Duration::from_secs(3);
+
+/// The group as this agent sees it.
+pub(crate) struct GroupState {
+    node: Node,
+    pub(crate) stray: StrayGate,
+    /// An observer has no view of its own.
+    is_observer: bool,
+    /// Whether too few members are reachable to know who holds a lock.
+    lacks_majority: AtomicBool,
+    /// Set if this agent has created its group alone. Until then, a previous group may find it.
+    pub(crate) alone_until: Option<Instant>,
+    /// Without a data directory, the agent cannot know which locks an earlier instance has granted.
+    is_stateless: bool,
+    /// The latest end of such locks. Set if a stateless agent has bootstrapped its group.
+    created_until: OnceLock<Instant>,
+    /// None before the first view.
+    leases_end: watch::Sender<Option<LeasesEnd>>,
+}
+
+/// When the leases of the members that a view has removed end.
+#[derive(Clone, Copy)]
+struct LeasesEnd {
+    view: u64,
+    at: Instant,
+    /// The same time by the wall clock, for people.
+    clock: SystemTime,
+}
+
+impl GroupState {
+    pub(crate) fn new(node: Node, options: &Options) -> Self {
+        let Options { creates_alone, is_stateless, is_observer, .. } = *options;
+        Self {
+            stray: StrayGate::new(node.clone()),
+            node,
+            is_observer,
+            lacks_majority: AtomicBool::new(false),
+            alone_until: creates_alone.then(|| Instant::now() + DISCOVERY_TIME),
+            is_stateless,
+            created_until: OnceLock::new(),
+            leases_end: watch::Sender::new(None),
+        }
+    }
+
+    pub(crate) fn note_view(&self, view: &View) {
+        let left = longest_elsewhere(view.lease);
+        let (at, clock) = (Instant::now() + left, SystemTime::now() + left);
+        if self.is_stateless && view.number == 1 {
+            self.created_until.get_or_init(|| at);
+        }
+        self.leases_end.send_replace(Some(LeasesEnd { view: view.number, at, clock }));
+    }
+
+    pub(crate) fn note_quorum(&self, regained: bool) {
+        self.lacks_majority.store(!regained, Ordering::Relaxed);
+    }
+
+    /// Whether this agent cannot know who holds a lock, because it reaches no majority.
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.lacks_majority.load(Ordering::Relaxed) || self.node.view().is_none()
+    }
+
+    /// Waits for the first view.
+    pub(crate) async fn joined(&self) {
+        let _ = self.leases_end.subscribe().wait_for(Option::is_some).await;
+    }
+
+    /// The time until the leases of lost members end, and that moment on the wall clock. None if
+    /// they have ended.
+    pub(crate) fn leases_end(&self) -> Option<(Duration, SystemTime)> {
+        let LeasesEnd { at, clock, .. } = (*self.leases_end.borrow())?;
+        Some((at.checked_duration_since(Instant::now())?, clock))
+    }
+
+    /// Whether no lock may be granted yet, because clients of an earlier instance or of a previous
+    /// group may still hold it, or because the agent may be in the wrong group.
+    pub(crate) fn is_embargoed(&self) -> bool {
+        let is_early = self.is_stateless && self.leases_end.borrow().is_none();
+        is_early || self.embargo_until().is_some() || self.node.standing() != Standing::Clear
+    }
+
+    fn embargo_until(&self) -> Option<Instant> {
+        let until = self.alone_until.max(self.created_until.get().copied());
+        until.filter(|until| *until > Instant::now())
+    }
+
+    /// Waits until locks may be granted.
+    pub(crate) async fn embargo_ended(&self) {
+        if self.is_stateless {
+            // A client that waits for the group learns of the view before it is noted here.
+            self.joined().await;
+        }
+        while let Some(until) = self.embargo_until() {
+            sleep_until(until.into()).await;
+        }
+        self.node.wait_standing(|standing| *standing == Standing::Clear).await;
+    }
+
+    /// Whether the group has been stable long enough to grant all locks. If so, a refused lock is
+    /// held by another client.
+    pub(crate) async fn is_stable(&self) -> bool {
+        let Some(change) = self.node.status().await.change else { return false };
+        let number = change.view.map_or(0, |view| view.number);
+        let is_healthy = change.member && change.quorum && change.unheard.is_empty();
+        let has_passed = |it: LeasesEnd| it.view == number && it.at <= Instant::now();
+        is_healthy && !change.wedged && self.leases_end.borrow().is_some_and(has_passed)
+    }
+
+    /// The members that refuse this agent's connections, while it is alone and tries to join them.
+    pub(crate) fn refusing_members(&self) -> impl Iterator<Item = FailedLink> {
+        let is_alone = !self.is_observer && self.node.view().is_none_or(|view| view.len() == 1);
+        let failed = self.node.failed_links().into_iter();
+        failed.filter(move |link| is_alone && link.peer.is_none() && link.is_refused)
+    }
+}

@@ -1,0 +1,105 @@
+//! Stops an agent that was told to join a group, but has one of its own (V13). `roundelay join`
+//! makes it give that up.
+
+use crate::systemd;
+use roundelay::{Node, Standing, core::stray::Contact};
+use roundelay_client::api::{refused, v1};
+use roundelay_program::output::{OtherGroup, Output};
+use tokio::sync::watch;
+use tonic::{Code, Status};
+
+/// Refuses the requests of clients while the agent is a stray.
+pub(crate) struct StrayGate {
+    node: Node,
+    /// The address to join through, once the operator has asked for that.
+    join: watch::Sender<Option<String>>,
+}
+
+impl StrayGate {
+    pub(crate) fn new(node: Node) -> Self {
+        Self { node, join: watch::Sender::new(None) }
+    }
+
+    /// The node of the other group, if this agent is a stray.
+    pub(crate) fn other_group(&self) -> Option<v1::OtherGroup> {
+        match self.node.standing() {
+            Standing::Stray(other) => Some(to_api(other)),
+            _ => None,
+        }
+    }
+
+    /// The nodes of other groups that try to join through this agent.
+    pub(crate) fn callers(&self) -> Vec<v1::OtherGroup> {
+        self.node.strays().into_iter().map(to_api).collect()
+    }
+
+    /// The reason why this agent does not work, if it is a stray.
+    pub(crate) fn problem(&self) -> Option<String> {
+        Some(OtherGroup::from(self.other_group()?).stops(self.node.name().as_str()))
+    }
+
+    /// Waits until this agent is a stray, and returns the reason.
+    pub(crate) async fn closed(&self) -> String {
+        loop {
+            self.node.wait_standing(|standing| matches!(standing, Standing::Stray(_))).await;
+            if let Some(problem) = self.problem() {
+                return problem;
+            }
+        }
+    }
+
+    /// Waits for the first result of the check, and fails if this agent is a stray.
+    pub(crate) async fn pass(&self) -> Result<(), Status> {
+        self.node.wait_standing(|standing| *standing != Standing::Checking).await;
+        self.problem().map_or(Ok(()), |problem| Err(refusal(problem)))
+    }
+
+    /// Asks the agent to give up its group.
+    pub(crate) async fn request_join(&self) -> Result<(), Status> {
+        let other = match self.node.wait_standing(|standing| *standing != Standing::Checking).await
+        {
+            Standing::Stray(other) => Some(other),
+            // The machine at its join address may have left this group for the other one.
+            _ => self.node.find_other_group().await,
+        };
+        let Some(other) = other else {
+            return Err(refusal(format!(
+                "{} keeps its group, because its --join does not lead to another one; run this \
+                 command only where `roundelay status` asks for it",
+                self.node.name()
+            )));
+        };
+
+        self.join.send_replace(Some(other.address));
+        Ok(())
+    }
+
+    /// Waits for [`StrayGate::request_join`], and returns the address to join through.
+    pub(crate) async fn join_requested(&self) -> Option<String> {
+        self.join.subscribe().wait_for(Option::is_some).await.ok()?.clone()
+    }
+
+    /// Reports to the log and the service manager when the agent stops or resumes. Never returns.
+    pub(crate) async fn report(&self, output: &Output) {
+        loop {
+            let problem = self.closed().await;
+            systemd::set_status(&problem);
+            output.error(problem).await;
+
+            self.node.wait_standing(|standing| *standing == Standing::Clear).await;
+            systemd::set_status("in the group");
+            output
+                .line("a machine of --join is in the group now; the agent grants locks again")
+                .await;
+        }
+    }
+}
+
+/// The error for a request that fails until the operator acts.
+pub(crate) fn refusal(reason: String) -> Status {
+    refused(Code::FailedPrecondition, reason)
+}
+
+fn to_api(Contact { address, name, .. }: Contact) -> v1::OtherGroup {
+    v1::OtherGroup { name: name.map(|name| name.to_string()).unwrap_or_default(), address }
+}

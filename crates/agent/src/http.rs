@@ -1,0 +1,282 @@
+//! The HTTP front end of an agent: probes, metrics, and the dashboard with its feeds.
+
+pub mod dashboard;
+pub(crate) mod feed;
+mod group_feed;
+pub(crate) mod metrics;
+
+use crate::{
+    admission::{Caller, Origin},
+    messages::Messages,
+    status::StatusSource,
+};
+use axum::{
+    Extension, Json, Router,
+    extract::{DefaultBodyLimit, Request, State},
+    http::{HeaderName, StatusCode, Version, header, uri::Authority},
+    middleware::{self, Next},
+    response::{
+        IntoResponse, Response,
+        sse::{Event, KeepAlive, Sse},
+    },
+    routing::{get, post},
+};
+use feed::Source;
+use futures_util::{Stream, StreamExt};
+use metrics::Metrics;
+use roundelay::Topic;
+use roundelay_program::Shutdown;
+use serde::Deserialize;
+use serde_json::json;
+use std::{convert::Infallible, fmt::Display, net::IpAddr, sync::Arc};
+
+/// The largest message that a page may send, in bytes.
+const TEXT_BYTES_MAX: usize = 64 << 10;
+
+const USE_LOCALHOST: &str = "use localhost or 127.0.0.1 as the host in the address";
+
+/// The headers of every response. They isolate the pages from other sites.
+const HEADERS: [(HeaderName, &str); 6] = [
+    (
+        header::CONTENT_SECURITY_POLICY,
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
+         connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
+    ),
+    (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    (header::REFERRER_POLICY, "no-referrer"),
+    (header::CACHE_CONTROL, "no-store"),
+    (HeaderName::from_static("cross-origin-opener-policy"), "same-origin"),
+    (HeaderName::from_static("cross-origin-resource-policy"), "same-origin"),
+];
+
+/// The parts of the agent that the HTTP front end uses.
+pub(crate) struct FrontEnd {
+    pub(crate) status: Arc<StatusSource>,
+    pub(crate) metrics: Metrics,
+    pub(crate) feed: Arc<Source>,
+    pub(crate) messages: Arc<Messages>,
+    /// Signals that the agent has left its group.
+    pub(crate) left: Shutdown,
+}
+
+/// All routes except the gRPC calls.
+pub(crate) fn routes(front: FrontEnd) -> Router {
+    Router::new()
+        .route("/livez", get(livez))
+        .route("/readyz", get(readyz))
+        .route("/metrics", get(metrics))
+        .route("/api/feed", get(own))
+        .route("/api/group", get(group))
+        .route("/api/send", post(send))
+        .route("/api/publish", post(publish))
+        .fallback(get(page))
+        .layer(DefaultBodyLimit::max(TEXT_BYTES_MAX))
+        .layer(middleware::from_fn(guard))
+        .with_state(Arc::new(front))
+}
+
+/// Applies the agent's access rules to pages that are served on loopback only.
+pub fn guarded(pages: Router) -> Router {
+    protected(pages).layer(Extension(Origin::LOCAL))
+}
+
+/// Applies the agent's access rules to pages whose requests carry their [`Origin`].
+pub(crate) fn protected(pages: Router) -> Router {
+    pages.layer(middleware::from_fn(guard))
+}
+
+/// Refuses requests that the caller may not make, and adds the headers to the answer.
+async fn guard(Extension(origin): Extension<Origin>, request: Request, next: Next) -> Response {
+    let mut answer = match refusal(origin, &request) {
+        None => next.run(request).await,
+        Some(why) => (StatusCode::FORBIDDEN, format!("{why}\n")).into_response(),
+    };
+    for (name, value) in HEADERS {
+        answer.headers_mut().insert(name, value.parse().expect("it is plain text"));
+    }
+    answer
+}
+
+/// The reason to refuse this request, if there is one.
+fn refusal(origin: Origin, request: &Request) -> Option<&'static str> {
+    let path = request.uri().path();
+    // The host header reveals a site that resolves its name to this machine (DNS rebinding).
+    let host = host(request);
+    if matches!(path, "/livez" | "/readyz") {
+        return None;
+    }
+    if path == "/metrics" {
+        // Scrapers may use any name for the machine, and so may everybody at its network address.
+        let is_foreign = !host.is_some_and(|host| is_local_host(host.host()));
+        let is_refused = origin.is_at_local_address && is_foreign && is_from_browser(request);
+        return is_refused.then_some(USE_LOCALHOST);
+    }
+
+    let required = if path == "/api/feed" { Caller::Trusted } else { Caller::Local };
+    if origin.caller < required && origin.is_at_local_address {
+        return Some(
+            "this agent serves this page only at its socket; forward a port to it: ssh -L 8080:SOCKET HOST",
+        );
+    }
+    if origin.caller < required {
+        return Some(
+            "this page is only served to the machine of the agent, at 127.0.0.1; from another one, use an SSH tunnel",
+        );
+    }
+
+    let headers = request.headers();
+    if !host.as_ref().is_some_and(|host| is_local_host(host.host())) {
+        return Some(USE_LOCALHOST);
+    }
+    let text = |name| headers.get(name).map(|value| value.to_str().unwrap_or_default());
+    let own = host.as_ref().map(|host| format!("http://{host}"));
+    let foreign = text(header::ORIGIN).is_some_and(|origin| Some(origin) != own.as_deref())
+        || path.starts_with("/api/")
+            && text(HeaderName::from_static("sec-fetch-site"))
+                .is_some_and(|site| !matches!(site, "same-origin" | "none"));
+    foreign.then_some("requests from the pages of other sites are not allowed")
+}
+
+fn host(request: &Request) -> Option<Authority> {
+    if request.version() == Version::HTTP_2 {
+        return request.uri().authority().cloned();
+    }
+    request.headers().get(header::HOST)?.to_str().ok()?.parse().ok()
+}
+
+fn is_local_host(host: &str) -> bool {
+    let ip = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
+    ip.map_or(host.eq_ignore_ascii_case("localhost"), |ip| ip.is_loopback())
+}
+
+/// A page can change these headers of its requests, but cannot remove the language.
+fn is_from_browser(request: &Request) -> bool {
+    let headers = request.headers();
+    headers.contains_key(header::ACCEPT_LANGUAGE)
+        || headers.get(header::USER_AGENT).is_some_and(|it| it.as_bytes().starts_with(b"Mozilla/"))
+}
+
+async fn livez(State(front): State<Arc<FrontEnd>>) -> Response {
+    front.status.is_alive().await.map_or_else(unavailable, |()| "alive\n".into_response())
+}
+
+async fn readyz(State(front): State<Arc<FrontEnd>>) -> Response {
+    front.status.is_ready().await.map_or_else(unavailable, |()| "ready\n".into_response())
+}
+
+fn unavailable(why: impl Display) -> Response {
+    (StatusCode::SERVICE_UNAVAILABLE, format!("{why}\n")).into_response()
+}
+
+async fn metrics(State(front): State<Arc<FrontEnd>>) -> Response {
+    const TEXT: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+    ([(header::CONTENT_TYPE, TEXT)], front.metrics.text().await).into_response()
+}
+
+/// A file of the dashboard.
+async fn page(request: Request) -> Response {
+    match dashboard::file(request.uri().path()) {
+        Some((kind, text)) => ([(header::CONTENT_TYPE, kind)], text).into_response(),
+        None => (StatusCode::NOT_FOUND, "page not found; the dashboard is at /\n").into_response(),
+    }
+}
+
+/// The updates of this member.
+async fn own(State(front): State<Arc<FrontEnd>>) -> Response {
+    watch(&front, feed::updates(Arc::clone(&front.feed)))
+}
+
+/// The updates of all members.
+async fn group(State(front): State<Arc<FrontEnd>>) -> Response {
+    watch(&front, group_feed::updates(Arc::clone(&front.feed)))
+}
+
+/// Sends a feed until the client disconnects or the agent exits.
+fn watch(front: &FrontEnd, feed: impl Stream<Item = String> + Send + 'static) -> Response {
+    let Some(permit) = front.feed.watch() else {
+        return unavailable("too many open dashboards; close one and reload this page");
+    };
+    let feed = front.left.end_stream(feed).map(move |text| {
+        let _owned_by_the_stream = &permit;
+        Ok::<_, Infallible>(Event::default().data(text))
+    });
+    Sse::new(feed).keep_alive(KeepAlive::default()).into_response()
+}
+
+/// A text that a user sends from the dashboard.
+#[derive(Deserialize)]
+struct SendRequest {
+    text: String,
+}
+
+async fn send(State(front): State<Arc<FrontEnd>>, Json(request): Json<SendRequest>) -> Response {
+    sent(&front, front.messages.send(request.text.into())).await
+}
+
+async fn publish(State(front): State<Arc<FrontEnd>>, Json(request): Json<SendRequest>) -> Response {
+    sent(&front, front.messages.publish(Topic::default(), request.text.into())).await
+}
+
+async fn sent<E: Display>(
+    front: &FrontEnd,
+    send: impl Future<Output = Result<u64, E>>,
+) -> Response {
+    if let Err(refusal) = front.messages.stray().pass().await {
+        return unavailable(refusal.message());
+    }
+
+    match send.await {
+        // A string, because JavaScript numbers are exact only up to 2^53.
+        Ok(number) => Json(json!({ "number": number.to_string() })).into_response(),
+        Err(error) => unavailable(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use axum::body::Body;
+
+    fn is_allowed(caller: Caller, path: &str, headers: &[(&str, &str)]) -> bool {
+        let mut request = Request::builder().uri(path);
+        for (name, value) in headers {
+            request = request.header(*name, *value);
+        }
+        let origin = Origin { caller, is_at_local_address: caller == Caller::Local };
+        refusal(origin, &request.body(Body::empty()).unwrap()).is_none()
+    }
+
+    #[test]
+    fn remote_callers_get_only_probes() {
+        let host = [("host", "localhost:7464")];
+        for path in ["/livez", "/readyz", "/metrics"] {
+            assert!(is_allowed(Caller::Unauthenticated, path, &[("host", "web1:7464")]), "{path}");
+        }
+        for path in ["/", "/api/group", "/api/send", "/api/feed"] {
+            assert!(!is_allowed(Caller::Unauthenticated, path, &host), "{path}");
+            assert_eq!(is_allowed(Caller::Trusted, path, &host), path == "/api/feed", "{path}");
+            assert!(is_allowed(Caller::Local, path, &host), "{path}");
+        }
+    }
+
+    #[test]
+    fn other_sites_are_refused() {
+        let local = |headers: &[(&str, &str)]| is_allowed(Caller::Local, "/api/send", headers);
+        for host in ["127.0.0.1:7464", "[::1]:7464", "LOCALHOST"] {
+            assert!(local(&[("host", host)]), "{host}");
+            assert!(local(&[("host", host), ("origin", &format!("http://{host}"))]), "{host}");
+        }
+        for host in ["evil.example", "evil.example:7464", "127.0.0.1.evil.example", "10.0.0.4", ""]
+        {
+            assert!(!local(&[("host", host)]), "{host}");
+        }
+        assert!(!local(&[]));
+        let host = ("host", "localhost:7464");
+        for origin in ["null", "http://localhost", "https://localhost:7464", "http://evil.example"]
+        {
+            assert!(!local(&[host, ("origin", origin)]), "{origin}");
+        }
+        assert!(!local(&[host, ("sec-fetch-site", "cross-site")]));
+        assert!(local(&[host, ("sec-fetch-site", "same-origin")]));
+    }
+}

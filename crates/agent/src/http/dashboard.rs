@@ -1,0 +1,57 @@
+//! The files of the dashboard. Browsers run them unchanged.
+
+pub mod update;
+
+/// The content type and the text of the file at this path.
+pub fn file(path: &str) -> Option<(&'static str, &'static str)> {
+    FILES.iter().find(|(name, ..)| *name == path).map(|&(_, kind, text)| (kind, text))
+}
+
+/// Like [`file()`], for the playground. It replaces the data source by a simulation.
+pub fn playground_file(path: &str) -> Option<(&'static str, &'static str)> {
+    if path == "/source.js" { Some((SCRIPT, PLAY)) } else { file(path) }
+}
+
+const HTML: &str = "text/html; charset=utf-8";
+const STYLE: &str = "text/css; charset=utf-8";
+const SCRIPT: &str = "text/javascript; charset=utf-8";
+const IMAGE: &str = "image/svg+xml";
+const PLAY: &str = include_str!("dashboard/play.js");
+
+/// The path, content type and text of each file.
+const FILES: &[(&str, &str, &str)] = &[
+    ("/", HTML, include_str!("dashboard/index.html")),
+    ("/style.css", STYLE, include_str!("dashboard/style.css")),
+    ("/icon.svg", IMAGE, include_str!("dashboard/icon.svg")),
+    ("/main.js", SCRIPT, include_str!("dashboard/main.js")),
+    ("/group.js", SCRIPT, include_str!("dashboard/group.js")),
+    ("/draw.js", SCRIPT, include_str!("dashboard/draw.js")),
+    ("/members.js", SCRIPT, include_str!("dashboard/members.js")),
+    ("/overview.js", SCRIPT, include_str!("dashboard/overview.js")),
+    ("/ring.js", SCRIPT, include_str!("dashboard/ring.js")),
+    ("/order.js", SCRIPT, include_str!("dashboard/order.js")),
+    ("/gossip.js", SCRIPT, include_str!("dashboard/gossip.js")),
+    ("/trees.js", SCRIPT, include_str!("dashboard/trees.js")),
+    ("/chat.js", SCRIPT, include_str!("dashboard/chat.js")),
+    ("/events.js", SCRIPT, include_str!("dashboard/events.js")),
+    ("/story.js", SCRIPT, include_str!("dashboard/story.js")),
+    ("/source.js", SCRIPT, include_str!("dashboard/source.js")),
+];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn page_is_small_and_self_contained() {
+        let bytes: usize = FILES.iter().map(|(.., text)| text.len()).sum();
+        assert!(bytes + PLAY.len() <= 200 << 10, "{bytes} bytes");
+        for (name, _, text) in FILES.iter().chain([&("play.js", SCRIPT, PLAY)]) {
+            // The SVG namespace looks like an address, but is never loaded.
+            let text = text.replace("http://www.w3.org/2000/svg", "");
+            for foreign in ["http://", "https://", "innerHTML", "eval(", " style=\""] {
+                assert!(!text.contains(foreign), "{name} has {foreign}");
+            }
+        }
+    }
+}

@@ -1,0 +1,274 @@
+//! The updates that a dashboard receives about real or simulated members. Numbers that may exceed
+//! the precision of JavaScript are strings.
+
+use bytes::Bytes;
+use roundelay::{
+    NodeId, View,
+    core::{multicast, node::Status, tokenring},
+};
+use roundelay_program::output::PeerState;
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::BTreeSet,
+    time::{SystemTime, UNIX_EPOCH},
+};
+
+/// The limit of shown locks and waiting messages. Locks in use come first.
+const LOCKS_MAX: usize = 100;
+const QUEUE_MAX: usize = 50;
+/// Longer texts are truncated.
+const TEXT_BYTES_MAX: usize = 2000;
+
+/// The changes at a member since its last update.
+#[derive(Debug, Default, Serialize)]
+pub struct Update {
+    pub node: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub state: Option<State>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub delivered: Vec<Delivered>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub rumors: Vec<Rumor>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub happened: Vec<Happened>,
+}
+
+/// The state of a member.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct State {
+    pub version: &'static str,
+    pub listen: String,
+    view: Option<String>,
+    /// In the order of the ring.
+    members: Vec<String>,
+    quorum: bool,
+    waiting_for: Vec<String>,
+    /// Nodes that do not respond, whether or not they are still members.
+    missing: Vec<String>,
+    peers: Vec<(String, PeerState)>,
+    locks: Vec<LockState>,
+    order: Option<Order>,
+    gossip: Option<Gossip>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub story: Option<Story>,
+}
+
+/// A chapter of a tour, which the page shows beside the group.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Story {
+    /// The number of the chapter, and of all chapters.
+    pub number: usize,
+    pub of: usize,
+    pub title: String,
+    pub text: String,
+    /// The checks that have passed in this chapter.
+    pub seen: Vec<String>,
+    /// The instruction for continuing, if the tour waits for the user.
+    pub next: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+struct LockState {
+    lock: String,
+    /// Whether this member has the token.
+    token: bool,
+    fence: Option<String>,
+    /// Whether others can hold the lock at the same time.
+    together: bool,
+    waiting: usize,
+    wanted_by: Vec<String>,
+    /// The latest end of the lease of a lost member, in milliseconds of Unix time, if clients wait
+    /// for it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lease_until: Option<u64>,
+    #[serde(skip)]
+    is_leased: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+struct Order {
+    clock: String,
+    position: String,
+    queue: Vec<Waiting>,
+    waits_for: Vec<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+struct Waiting {
+    time: String,
+    sender: String,
+    sequence: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+struct Gossip {
+    /// Each neighbor, and whether its link is part of the broadcast tree.
+    neighbors: Vec<(String, bool)>,
+    retained: usize,
+    missing: u64,
+    duplicates: u64,
+    repaired: u64,
+}
+
+#[derive(Debug, Serialize)]
+pub struct Delivered {
+    pub position: String,
+    pub time: String,
+    pub sender: String,
+    pub sequence: String,
+    pub text: String,
+}
+
+#[derive(Debug, Serialize)]
+pub struct Rumor {
+    pub origin: String,
+    /// The instance of the origin. Each instance restarts its numbers.
+    pub life: String,
+    pub sequence: String,
+    pub hops: u32,
+    /// The neighbor that sent it; none for the origin itself.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub from: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub topic: Option<String>,
+    pub text: String,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(tag = "event", rename_all = "snake_case")]
+pub enum Happened {
+    /// The connection to a peer has changed.
+    Peer { name: String, state: PeerState },
+    /// This member has lost or regained its majority.
+    Quorum { regained: bool },
+    /// A client has lost its lock.
+    Lost { lock: String, fence: String },
+    /// A token was lost with its member and replaced.
+    Regenerated { lock: String },
+    /// Messages after this position may be lost.
+    Loss { after: String },
+    /// Messages that were delivered elsewhere while this member was away.
+    Missed { from: String, to: String },
+}
+
+impl Update {
+    /// Whether the update contains nothing.
+    pub fn is_empty(&self) -> bool {
+        let Self { node: _, state, delivered, rumors, happened } = self;
+        state.is_none() && delivered.is_empty() && rumors.is_empty() && happened.is_empty()
+    }
+}
+
+impl State {
+    /// The state of a node in this view.
+    pub fn new(status: Status, view: Option<&View>, name: impl Fn(&NodeId) -> String) -> Self {
+        let missing = missing(&status, view);
+        let bootstrap = status.founding.filter(|_| view.is_none());
+        let members =
+            view.iter().flat_map(|view| view.members.iter()).map(|member| name(&member.id));
+        Self {
+            version: env!("CARGO_PKG_VERSION"),
+            listen: String::new(),
+            members: members.collect(),
+            quorum: view.is_some() && status.change.is_some_and(|change| change.quorum),
+            view: view.map(|view| view.number.to_string()),
+            waiting_for: bootstrap.iter().flat_map(|it| &it.absent).map(&name).collect(),
+            missing: missing.iter().map(&name).collect(),
+            peers: status.peers.iter().map(|(id, state)| (name(id), (*state).into())).collect(),
+            locks: status.lock.map(|lock| locks(lock, &name)).unwrap_or_default(),
+            order: status.order.map(|status| order(&status, &name)),
+            gossip: status.gossip.map(|gossip| Gossip {
+                neighbors: gossip.neighbors.iter().map(|(id, tree)| (name(id), *tree)).collect(),
+                retained: gossip.retained,
+                missing: gossip.missing,
+                duplicates: gossip.duplicates,
+                repaired: gossip.repaired,
+            }),
+            story: None,
+        }
+    }
+
+    /// Records when the leases of lost members end.
+    pub(crate) fn note_leases(&mut self, until: SystemTime) {
+        let until = until.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
+        for lock in self.locks.iter_mut().filter(|lock| lock.is_leased) {
+            lock.lease_until = Some(until);
+        }
+    }
+}
+
+/// The nodes that do not respond, whether or not they are still members. All messages about them
+/// use this list.
+pub fn missing(status: &Status, view: Option<&View>) -> BTreeSet<NodeId> {
+    if view.is_none() {
+        return BTreeSet::new();
+    }
+    let down = status.peers.iter().filter(|(_, state)| *state == roundelay::PeerState::Down);
+    let unheard = status.change.iter().flat_map(|change| &change.unheard);
+    down.map(|(id, _)| id).chain(unheard).copied().collect()
+}
+
+/// Whether clients wait here for a lock that nobody holds. In a group with a majority, only the
+/// lease of a lost member can cause that.
+pub(crate) fn waits_for_lease(lock: &tokenring::LockStatus) -> bool {
+    lock.token && lock.waiters > 0 && lock.fence.is_none() && lock.holders.is_empty()
+}
+
+fn order(status: &multicast::Status, name: impl Fn(&NodeId) -> String) -> Order {
+    let waiting = |waiting: &multicast::Waiting| Waiting {
+        time: waiting.time.to_string(),
+        sender: name(&waiting.sender),
+        sequence: waiting.sequence.to_string(),
+    };
+    Order {
+        clock: status.clock.to_string(),
+        position: status.position.to_string(),
+        queue: status.queue.iter().take(QUEUE_MAX).map(waiting).collect(),
+        waits_for: status.waiting_for.iter().map(|(id, _)| name(id)).collect(),
+    }
+}
+
+fn locks(status: tokenring::Status, name: impl Fn(&NodeId) -> String) -> Vec<LockState> {
+    let mut locks = status.locks;
+    // A stable sort, so that the same idle locks are shown each time.
+    locks
+        .sort_by_key(|lock| lock.fence.is_none() && lock.waiters == 0 && lock.wanted_by.is_empty());
+    locks.truncate(LOCKS_MAX);
+    locks.sort_by(|a, b| a.lock.cmp(&b.lock));
+    let shown = |lock: tokenring::LockStatus| LockState {
+        lock: lock.lock.to_string(),
+        token: lock.token,
+        fence: lock.fence.map(|fence| fence.to_string()),
+        together: lock.access != tokenring::Access::Exclusive,
+        waiting: lock.waiters,
+        wanted_by: lock.wanted_by.iter().map(&name).collect(),
+        lease_until: None,
+        is_leased: waits_for_lease(&lock),
+    };
+    locks.into_iter().map(shown).collect()
+}
+
+impl Happened {
+    /// Converts a lock event, if the dashboard shows it.
+    pub fn to_lock(event: &tokenring::Event) -> Option<Self> {
+        match event {
+            tokenring::Event::Lost { lock, fence, .. } => {
+                Some(Self::Lost { lock: lock.to_string(), fence: fence.to_string() })
+            }
+            tokenring::Event::Regenerated { lock } => {
+                Some(Self::Regenerated { lock: lock.to_string() })
+            }
+            _ => None,
+        }
+    }
+}
+
+/// The beginning of a payload as text.
+pub fn text(payload: &Bytes) -> String {
+    let shown = &payload[..payload.len().min(TEXT_BYTES_MAX)];
+    let text = String::from_utf8_lossy(shown);
+    if payload.len() > shown.len() {
+        return format!("{text}… ({} bytes)", payload.len());
+    }
+    text.into_owned()
+}

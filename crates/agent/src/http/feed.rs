@@ -1,0 +1,190 @@
+//! The dashboard updates of this member, which are produced only while a dashboard is open.
+//!
+//! A feed polls the node ten times a second and reports what is new. It shows only a sample of a
+//! flood of messages, so its cost does not depend on the load.
+
+use super::dashboard::update::{Delivered, Happened, Rumor, State, Story, Update, text};
+use crate::{
+    group::GroupState,
+    messages::message_log::{Cursor, MessageLog},
+    options::Options,
+};
+use futures_util::{FutureExt, Stream, stream};
+use roundelay::{Event, Events, Node, Rumors};
+use roundelay_client::api::v1::delivery::Kind;
+use roundelay_program::files::Peer;
+use std::{sync::Arc, time::Duration};
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore, watch},
+    time::{Instant, sleep},
+};
+
+/// The most open feeds, for browsers and for other members together.
+const WATCHERS_MAX: usize = 64;
+
+const POLL: Duration = Duration::from_millis(100);
+/// The pause after a slow poll is this many times as long as the poll.
+const PAUSE_FACTOR: u32 = 20;
+/// The number of earlier messages that a new watcher receives.
+const HISTORY: u64 = 200;
+/// The most messages, and the most rumors, in one update.
+const ITEMS_MAX: usize = 100;
+
+/// The parts of the agent that the feeds use.
+pub(crate) struct Source {
+    pub(crate) node: Node,
+    log: Arc<MessageLog>,
+    group: Arc<GroupState>,
+    /// The members that a file lists.
+    pub(crate) listed: Vec<Peer>,
+    /// A story that the page shows beside the group. The demo has one.
+    pub(crate) story: watch::Sender<Option<Story>>,
+    watchers: Arc<Semaphore>,
+}
+
+impl Source {
+    pub(crate) fn new(
+        node: Node,
+        log: Arc<MessageLog>,
+        group: Arc<GroupState>,
+        options: &Options,
+    ) -> Self {
+        let listed = options.listed.clone();
+        let watchers = Arc::new(Semaphore::new(WATCHERS_MAX));
+        Self { node, log, group, listed, story: watch::Sender::default(), watchers }
+    }
+
+    /// Admits a watcher until it drops the permit. None if there are too many.
+    pub(crate) fn watch(&self) -> Option<OwnedSemaphorePermit> {
+        Arc::clone(&self.watchers).try_acquire_owned().ok()
+    }
+
+    /// The number of open dashboard connections.
+    pub(crate) fn watching(&self) -> usize {
+        WATCHERS_MAX - self.watchers.available_permits()
+    }
+}
+
+struct Feed {
+    source: Arc<Source>,
+    events: Events,
+    rumors: Rumors,
+    /// The next message to read.
+    next: Cursor,
+    shown: Option<State>,
+    pause: Duration,
+}
+
+/// The feed of this member, which begins with the last messages.
+pub(crate) fn updates(source: Arc<Source>) -> impl Stream<Item = String> + Send {
+    let (events, rumors) = (source.node.events(), source.node.subscribe_all());
+    let next = source.log.cursor(source.log.last().saturating_sub(HISTORY) + 1);
+    let feed = Feed { source, events, rumors, next, shown: None, pause: Duration::ZERO };
+    stream::unfold(feed, |mut feed| async {
+        loop {
+            sleep(feed.pause).await;
+            let since = Instant::now();
+            let update = feed.poll().await;
+            feed.pause = POLL.max(since.elapsed() * PAUSE_FACTOR);
+            if let Some(update) = update {
+                return Some((serde_json::to_string(&update).expect("all keys are strings"), feed));
+            }
+        }
+    })
+}
+
+impl Feed {
+    /// The next update, if there is anything new.
+    async fn poll(&mut self) -> Option<Update> {
+        let mut new = Update { node: self.source.node.name().to_string(), ..Update::default() };
+        self.read_order(&mut new).await;
+        self.read_rumors(&mut new).await;
+        while let Some(Some(event)) = self.events.next().now_or_never() {
+            new.happened.extend(happened(event));
+        }
+        let state = self.state().await;
+        if self.shown.as_ref() != Some(&state) {
+            self.shown = Some(state.clone());
+            new.state = Some(state);
+        }
+        (!new.is_empty()).then_some(new)
+    }
+
+    async fn read_order(&mut self, new: &mut Update) {
+        let Source { node, log, .. } = &*self.source;
+        if log.is_stale(self.next) {
+            self.next = log.cursor(1);
+        }
+        let last = log.last();
+        let kept = if self.shown.is_none() { HISTORY } else { ITEMS_MAX as u64 };
+        self.next.position = (last + 1).saturating_sub(kept).max(self.next.position);
+        while self.next.position <= last {
+            let name = |delivery: &roundelay::Delivery| node.name_of(delivery.sender);
+            let Some((kind, next)) = log.read(self.next, name).await else { return };
+            self.next = next;
+            match kind {
+                Kind::Message(message) => new.delivered.push(Delivered {
+                    position: message.position.to_string(),
+                    time: message.time.to_string(),
+                    sender: message.sender,
+                    sequence: message.sequence.to_string(),
+                    text: text(&message.payload),
+                }),
+                Kind::Missed(missed) => new.happened.push(Happened::Missed {
+                    from: missed.from.to_string(),
+                    to: missed.to.to_string(),
+                }),
+                Kind::Loss(loss) => {
+                    new.happened.push(Happened::Loss { after: loss.after.to_string() });
+                }
+            }
+        }
+    }
+
+    async fn read_rumors(&mut self, new: &mut Update) {
+        let mut rumors = Vec::new();
+        while let Some(Some(next)) = self.rumors.next().now_or_never() {
+            // An error means that some rumors were dropped, because there were too many.
+            rumors.extend(next);
+            if rumors.len() == ITEMS_MAX {
+                // The remaining rumors are dropped.
+                self.rumors = self.source.node.subscribe_all();
+                break;
+            }
+        }
+        if rumors.is_empty() {
+            return;
+        }
+        let from = self.source.node.brought_by(&rumors).await;
+        new.rumors.extend(rumors.into_iter().zip(from).map(|(rumor, from)| Rumor {
+            origin: rumor.origin,
+            life: rumor.life.0.to_string(),
+            sequence: rumor.sequence.to_string(),
+            hops: rumor.hops,
+            from,
+            topic: (!rumor.topic.is_default()).then(|| rumor.topic.to_string()),
+            text: text(&rumor.payload),
+        }));
+    }
+
+    async fn state(&self) -> State {
+        let node = &self.source.node;
+        let view = node.view();
+        let mut state = State::new(node.status().await, view.as_ref(), |id| node.name_of(*id));
+        if let Some((_, until)) = self.source.group.leases_end() {
+            state.note_leases(until);
+        }
+        state.listen = node.listen_addr().to_string();
+        state.story.clone_from(&self.source.story.borrow());
+        state
+    }
+}
+
+fn happened(event: Event) -> Option<Happened> {
+    Some(match event {
+        Event::Peer { name, state, .. } => Happened::Peer { name, state: state.into() },
+        Event::Quorum { regained } => Happened::Quorum { regained },
+        Event::Lock(event) => return Happened::to_lock(&event),
+        _ => return None,
+    })
+}

@@ -1,0 +1,233 @@
+//! `/metrics` for Prometheus. The times of locks are recorded continuously. All other values are
+//! read from the node for each request.
+
+use super::feed::Source;
+use crate::{
+    admission::Admission,
+    locks::{drain::Drain, grants::Grants, jobs},
+    messages::message_log::MessageLog,
+    status::{StatusSource, examine::free_bytes},
+};
+use prometheus_client::{
+    encoding::text::encode,
+    metrics::{
+        counter::{ConstCounter, Counter},
+        family::Family,
+        gauge::{ConstGauge, Gauge},
+        info::Info,
+    },
+    registry::{Registry, Unit},
+};
+use roundelay::{
+    LinkStatus, Name, Node, NodeId, PeerState, RefusedCalls, Traffic, core::node::Status,
+};
+use std::{
+    path::PathBuf,
+    sync::{Arc, atomic::AtomicU64},
+    time::UNIX_EPOCH,
+};
+
+/// The parts of the agent that the metrics describe.
+pub(crate) struct Metrics {
+    pub(crate) node: Node,
+    pub(crate) status: Arc<StatusSource>,
+    pub(crate) grants: Arc<Grants>,
+    pub(crate) drain: Arc<Drain>,
+    pub(crate) log: Arc<MessageLog>,
+    pub(crate) feed: Arc<Source>,
+    pub(crate) admission: Arc<Admission>,
+    pub(crate) data_dir: Option<PathBuf>,
+}
+
+/// A metric with one label.
+type Labeled<M> = Family<[(&'static str, String); 1], M>;
+
+impl Metrics {
+    /// All metrics in the text format of Prometheus.
+    pub(crate) async fn text(&self) -> String {
+        let status = self.node.status().await;
+        let registry = &mut Registry::with_prefix("roundelay");
+        self.group(registry, &status);
+        self.lock(registry, &status);
+        jobs::register(registry, &self.node.jobs().await);
+        self.order(registry, &status);
+        gossip(registry, &status);
+        self.links(registry, self.node.links().await);
+        sent(registry, self.node.traffic());
+        self.refused(registry, &status);
+        if let Some(free) = free_bytes(self.data_dir.clone()).await {
+            let help = "Free space in the file system of the data directory";
+            let free = ConstGauge::new(clamped(free));
+            registry.register_with_unit("data_dir_free", help, Unit::Bytes, free);
+        }
+        encoded(registry)
+    }
+
+    fn group(&self, registry: &mut Registry, status: &Status) {
+        let (view, quorum) = self.status.view(status);
+        let members = self.node.view().map_or(0, |view| view.members.len());
+        agent(registry, self.node.name(), view);
+        gauge(registry, "members", "Members in the current view", members);
+        let help = "1 if the agent can reach a majority of the members, else 0";
+        gauge(registry, "quorum", help, quorum);
+        let help = "1 while the agent waits for commands to end before it leaves, else 0";
+        gauge(registry, "draining", help, self.drain.is_active());
+        let links = Labeled::<Gauge>::default();
+        // A peer that has left properly is not missing.
+        for (peer, state) in status.peers.iter().filter(|(_, state)| *state != PeerState::Left) {
+            links.get_or_create(&self.label(*peer)).set(i64::from(*state == PeerState::Up));
+        }
+        registry.register("link_up", "1 if this peer is connected and responds, else 0", links);
+        gauge(registry, "watchers", "Open dashboard connections", self.feed.watching());
+    }
+
+    fn lock(&self, registry: &mut Registry, status: &Status) {
+        let Grants { wait_times, hold_times, release_times, .. } = &*self.grants;
+        let help = "Time that clients of this agent waited for a lock before they acquired it";
+        registry.register_with_unit("lock_wait", help, Unit::Seconds, wait_times.clone());
+        let help = "Time that clients of this agent held a lock";
+        registry.register_with_unit("lock_hold", help, Unit::Seconds, hold_times.clone());
+        let help = "Time from the release of a lock until the next local client had it or the token was sent to another member";
+        registry.register_with_unit("lock_release", help, Unit::Seconds, release_times.clone());
+        let Some(lock) = &status.lock else { return };
+        let held = lock.locks.iter().filter(|lock| lock.fence.is_some()).count();
+        let waiters: usize = lock.locks.iter().map(|lock| lock.waiters).sum();
+        gauge(registry, "locks_known", "Locks that this member knows", lock.locks.len());
+        gauge(registry, "locks_held", "Locks held by clients of this member", held);
+        gauge(registry, "lock_waiters", "Clients of this member that wait for a lock", waiters);
+    }
+
+    fn order(&self, registry: &mut Registry, status: &Status) {
+        let help = "Ordered messages delivered at this member";
+        counter(registry, "order_delivered_messages", help, self.log.count());
+        let Some(order) = &status.order else { return };
+        let help = "Position of the last ordered message delivered at this member";
+        gauge(registry, "order_position", help, order.position);
+        gauge(registry, "order_clock", "Lamport clock of this member", order.clock);
+        let help = "Ordered messages received but not yet delivered";
+        gauge(registry, "order_queue_messages", help, order.queue.len());
+        let help = "Bytes sent by this member that not all members have yet";
+        gauge(registry, "order_unstable_bytes", help, order.unstable_bytes);
+        let lag = Labeled::<Gauge>::default();
+        for (peer, clock) in &order.clocks {
+            lag.get_or_create(&self.label(*peer)).set(clamped(order.clock.saturating_sub(*clock)));
+        }
+        let help = "How far the last known Lamport clock of this peer is behind, which is what it has not acknowledged";
+        registry.register("order_clock_lag", help, lag);
+        let waited = order.head.as_ref().map(|head| self.node.now().since(head.since));
+        let waited = ConstGauge::new(waited.unwrap_or_default().as_secs_f64());
+        let help = "Time that the next ordered message has waited for delivery";
+        registry.register_with_unit("order_wait", help, Unit::Seconds, waited);
+        counter(registry, "order_resent_messages", "Ordered messages sent again", order.resent);
+    }
+
+    fn links(&self, registry: &mut Registry, links: Vec<LinkStatus>) {
+        let waiting = Labeled::<Gauge>::default();
+        let round_trips = Labeled::<Gauge<f64, AtomicU64>>::default();
+        for LinkStatus { peer, waiting_bytes, round_trip } in links {
+            waiting.get_or_create(&self.label(peer)).set(clamped(waiting_bytes));
+            if let Some(round_trip) = round_trip {
+                round_trips.get_or_create(&self.label(peer)).set(round_trip.as_secs_f64());
+            }
+        }
+        let help = "Bytes waiting to be sent to this peer";
+        registry.register_with_unit("link_queue", help, Unit::Bytes, waiting);
+        let help = "Shortest recent round trip to this peer";
+        registry.register_with_unit("link_round_trip", help, Unit::Seconds, round_trips);
+    }
+
+    /// Refused connections and invalid messages.
+    fn refused(&self, registry: &mut Registry, status: &Status) {
+        let RefusedCalls { refused, silent, garbage } = self.node.refused_calls();
+        let clients = &self.admission;
+        let calls = [
+            ("refused", refused + clients.refused.get()),
+            ("silent", silent + clients.silent.get()),
+            ("crowded", clients.crowded.get()),
+            ("garbage", garbage),
+        ];
+        by_kind(registry, "refused_calls", "Connections refused, by reason", &calls);
+        let order = status.order.as_ref().map_or(0, |order| order.ignored);
+        let gossip = status.gossip.as_ref().map_or(0, |gossip| gossip.ignored);
+        let help = "Invalid messages received from peers";
+        by_kind(registry, "ignored_messages", help, &[("order", order), ("gossip", gossip)]);
+    }
+
+    fn label(&self, peer: NodeId) -> [(&'static str, String); 1] {
+        [("peer", self.node.name_of(peer))]
+    }
+}
+
+/// The metrics that identify this agent (see `roundelay_client::web`), for the time before its node runs.
+pub(crate) fn introduction(node: &Name) -> String {
+    let mut registry = Registry::with_prefix("roundelay");
+    agent(&mut registry, node, 0);
+    encoded(&registry)
+}
+
+fn agent(registry: &mut Registry, node: &Name, view: u64) {
+    let labels = [("node", node.to_string()), ("version", env!("CARGO_PKG_VERSION").into())];
+    registry.register("agent", "Name and version of the agent", Info::new(labels));
+    gauge(registry, "view_number", "Number of the current view, or 0 outside a group", view);
+    let time = ConstGauge::new(UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64());
+    registry.register_with_unit("time", "Wall clock of the machine", Unit::Seconds, time);
+}
+
+fn gossip(registry: &mut Registry, status: &Status) {
+    let Some(gossip) = &status.gossip else { return };
+    gauge(registry, "gossip_neighbors", "Connected gossip neighbors", gossip.neighbors.len());
+    let help = "Published messages kept for nodes that missed them";
+    gauge(registry, "gossip_retained_rumors", help, gossip.retained);
+    let help = "Bytes of the published messages kept for nodes that missed them";
+    gauge(registry, "gossip_retained_bytes", help, gossip.retained_bytes);
+    let help = "Published messages that a neighbor has and this node still lacks";
+    gauge(registry, "gossip_missing_rumors", help, gossip.missing);
+    let help = "Published messages received for the first time";
+    counter(registry, "gossip_received_rumors", help, gossip.received);
+    let help = "Published messages received again";
+    counter(registry, "gossip_duplicate_rumors", help, gossip.duplicates);
+    let help = "Published messages that this node missed at first and then fetched";
+    counter(registry, "gossip_repaired_rumors", help, gossip.repaired);
+}
+
+fn sent(registry: &mut Registry, sent: Traffic) {
+    let counts = [
+        ("detector", sent.detector),
+        ("founding", sent.founding),
+        ("change", sent.change),
+        ("lock", sent.lock),
+        ("lease", sent.lease),
+        ("order_data", sent.order_data),
+        ("order_clocks", sent.order_clocks),
+        ("order_control", sent.order_control),
+        ("rumors", sent.rumors),
+        ("gossip_control", sent.gossip_control),
+    ];
+    by_kind(registry, "sent_messages", "Messages sent to peers, by purpose", &counts);
+}
+
+fn by_kind(registry: &mut Registry, name: &str, help: &str, counts: &[(&str, u64)]) {
+    let family = Labeled::<Counter>::default();
+    for (kind, count) in counts {
+        family.get_or_create(&[("kind", (*kind).into())]).inc_by(*count);
+    }
+    registry.register(name, help, family);
+}
+
+fn counter(registry: &mut Registry, name: &str, help: &str, value: u64) {
+    registry.register(name, help, ConstCounter::new(value));
+}
+
+fn gauge(registry: &mut Registry, name: &str, help: &str, value: impl TryInto<i64>) {
+    registry.register(name, help, ConstGauge::new(clamped(value)));
+}
+
+fn clamped(value: impl TryInto<i64>) -> i64 {
+    value.try_into().unwrap_or(i64::MAX)
+}
+
+fn encoded(registry: &Registry) -> String {
+    let mut text = String::new();
+    encode(&mut text, registry).expect("writing to a string cannot fail");
+    text
+}

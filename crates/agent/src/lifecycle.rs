@@ -1,0 +1,388 @@
+//! `roundelay agent`: a member of a group that serves the programs of its machine.
+
+mod bootstrap_plan;
+mod dns_bootstrap;
+mod rejoin;
+mod reload;
+
+use crate::{
+    args::Agent,
+    server::{self, entrance::Entrance},
+    state::AgentState,
+    systemd,
+};
+use bootstrap_plan::Plan;
+use clap::Command;
+use futures_util::future::OptionFuture;
+use reload::Reload;
+use roundelay::{
+    Delivered, Deliveries, Event, Installed, MemberState, Name, Node, NodeId, PeerState, Time,
+    core::{bootstrap, tokenring::first_view_above},
+};
+use roundelay_client::address::Address;
+use roundelay_program::{
+    Usage,
+    log::Level,
+    node::{Context, Monitor, Program, Timer, member_names},
+    output::Report,
+};
+use sd_notify::NotifyState;
+use std::{ops::ControlFlow, path::Path, pin::pin, sync::Arc, time::Duration};
+use tokio::time::{sleep, timeout};
+
+/// How long all members may run without a group before the agent reports a problem.
+const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(10);
+/// Floating-point numbers represent integers up to this one exactly.
+const JSON_EXACT: u64 = 1 << 53;
+/// How long a leaving agent waits until another node has its rumors. Together with the time to
+/// leave the group, this stays below the promised 5 s.
+const RUMOR_FLUSH_TIMEOUT: Duration = Duration::from_millis(900);
+const RUMOR_FLUSH_POLL: Duration = Duration::from_millis(20);
+/// The command for recovery without a quorum.
+const FORCE: &str = "roundelay force --dead";
+
+/// Runs the agent until its exit is requested. `command` defines the command line, which SIGHUP
+/// parses again.
+pub async fn run(
+    args: Agent,
+    context: Context,
+    level: Level,
+    command: Command,
+) -> anyhow::Result<()> {
+    let reload = Reload::new(command, level)?;
+    server::raise_file_limit();
+    let mut entrance = Entrance::open(&args)?;
+    let Some(mut plan) = Plan::make(&args, &context, &mut entrance).await? else {
+        entrance.server.close().await;
+        return Ok(());
+    };
+    let (node, events, rumors) = plan.start(&args, entrance.guests.clone()).await?;
+    let deliveries = node.deliveries();
+
+    entrance.listen_locally(node.listen_addr()).await?;
+    let state = AgentState::with_rumors(&node, plan.options(&args), &context.shutdown, rumors);
+    let state = Arc::new(state);
+    let serving = tokio::spawn(Arc::clone(&state).serve_with(entrance.server.clone()));
+    tokio::spawn(Arc::clone(&state.calls.drain).supervise(args.drain, context.output.clone()));
+    context.ready(&node, &plan.peers, &args.security).await;
+    entrance.announce(&context.output).await;
+    systemd::notify(&[NotifyState::Ready, NotifyState::Status("not in a group yet")]);
+    let status = Arc::clone(&state.calls.status);
+    let watchdog = tokio::spawn(systemd::watchdog(async move || status.is_alive().await));
+
+    let monitor = Monitor::new(&node, &plan.peers, &context.output).with_group(FORCE);
+    // An observer copies the ordered messages from a member for as long as it runs.
+    let upstream = state.calls.upstream.clone();
+    let following = OptionFuture::from(upstream.as_ref().map(|it| it.follow(&context.output)));
+    let group = Arc::clone(&state.group);
+    let mut daemon = Daemon {
+        context: &context,
+        node,
+        monitor,
+        deliveries,
+        state,
+        is_listed: plan.is_listed,
+        fence_above: args.fence_above.unwrap_or(0),
+        exit: None,
+        reload,
+    };
+    let ran = tokio::select! {
+        ran = daemon.run(events, context.shutdown.clone()) => ran,
+        Some(()) = following => Ok(()),
+        () = group.stray.report(&context.output) => Ok(()),
+    };
+    let exit = daemon.leave(ran).await;
+    watchdog.abort();
+    let _ = serving.await;
+    // A restart replaces the process, and would leave the socket behind.
+    drop(entrance);
+    let Some(exit) = exit? else { return Ok(()) };
+    if let Some(dir) = &args.data_dir {
+        exit.clear(dir, &plan.name, &context).await?;
+    }
+    exit.conclude(&context).await?.map_or(Ok(()), |addresses| rejoin::restart(&addresses))
+}
+
+/// The addresses of the other branch, if the node has given way to it (V12).
+fn winning_branch(node: &Node) -> Option<Vec<String>> {
+    Some(node.failure()?.rejoin_addresses()?.to_vec())
+}
+
+/// Waits until another node has all rumors that were published here, if there is another node.
+async fn flush_rumors(node: &Node) {
+    while node.unconfirmed().await > 0 {
+        if node.view().is_some_and(|view| view.len() == 1) && node.members().await.len() <= 1 {
+            return;
+        }
+        sleep(RUMOR_FLUSH_POLL).await;
+    }
+}
+
+/// Makes clients release their locks, and returns whether they did so in time. That may take long,
+/// and unread messages would stall the group meanwhile.
+async fn end_locks(state: &AgentState, deliveries: &mut Deliveries) -> bool {
+    let mut ending = pin!(state.end_locks());
+    loop {
+        tokio::select! {
+            are_released = &mut ending => return are_released,
+            Some(delivered) = deliveries.next() => {
+                state.note_delivered(delivered);
+            }
+        }
+    }
+}
+
+/// The event loop state of a running agent.
+struct Daemon<'a> {
+    context: &'a Context,
+    node: Node,
+    monitor: Monitor,
+    deliveries: Deliveries,
+    state: Arc<AgentState>,
+    /// Whether several agents create the group.
+    is_listed: bool,
+    /// The fencing tokens of the group must be above this one, or the agent exits.
+    fence_above: u64,
+    exit: Option<Exit>,
+    reload: Reload,
+}
+
+/// The reason why an agent exits by itself.
+enum Exit {
+    /// The previous group of the agent still runs, with a member at this address.
+    Rejoin(Address),
+    /// The agent is a stray, and the operator has chosen the group at this address (V13).
+    Join(String),
+    /// The group exists already, and its fencing tokens are too low.
+    FencesTooLow(Usage),
+    /// The node has given way to the branch at these addresses (V12).
+    GaveWay { addresses: Vec<String>, reason: String },
+}
+
+impl Exit {
+    /// Removes the group that the agent has given up from its data directory.
+    async fn clear(&self, dir: &Path, name: &Name, context: &Context) -> anyhow::Result<()> {
+        match self {
+            Self::Rejoin(_) => roundelay::forget_group(dir, name)?,
+            Self::Join(address) => {
+                let aside = roundelay::set_group_aside(dir, name)?;
+                let text = format!(
+                    "the former data is in {}; joining the group at {address}…",
+                    aside.display()
+                );
+                context.output.line(text).await;
+                context.output.flush().await;
+            }
+            Self::FencesTooLow(_) | Self::GaveWay { .. } => {}
+        }
+        Ok(())
+    }
+
+    /// Returns the addresses to rejoin through after a restart, or None if the agent should stop.
+    async fn conclude(self, context: &Context) -> Result<Option<Vec<String>>, Usage> {
+        let Context { output, shutdown } = context;
+        let addresses = match self {
+            Self::Rejoin(address) => vec![address.to_string()],
+            Self::Join(address) => vec![address],
+            Self::FencesTooLow(reason) => return Err(reason),
+            Self::GaveWay { addresses, reason } => {
+                let next = if shutdown.is_requested() { "" } else { "; restarting…" };
+                output.error(reason + next).await;
+                output.flush().await;
+                addresses
+            }
+        };
+        // The next instance would not know that the agent was asked to stop.
+        Ok((!shutdown.is_requested()).then_some(addresses))
+    }
+}
+
+enum Step {
+    Delivered(Delivered),
+    Reload,
+    Join(String),
+}
+
+impl Program for Daemon<'_> {
+    type Step = Step;
+
+    fn monitor(&mut self) -> &mut Monitor {
+        &mut self.monitor
+    }
+
+    async fn is_done(&mut self) -> bool {
+        self.exit.is_some()
+    }
+
+    async fn next(&mut self) -> Option<Step> {
+        tokio::select! {
+            delivered = self.deliveries.next() => delivered.map(Step::Delivered),
+            Some(()) = self.reload.requested() => Some(Step::Reload),
+            address = self.state.group.stray.join_requested() => address.map(Step::Join),
+        }
+    }
+
+    async fn on_step(&mut self, step: Step) -> ControlFlow<()> {
+        match step {
+            Step::Delivered(delivered) => {
+                if let Some(after) = self.state.note_delivered(delivered) {
+                    self.context.output.report(Report::Loss { after }).await;
+                }
+            }
+            Step::Join(address) => self.exit = Some(Exit::Join(address)),
+            Step::Reload => match self.reload.run() {
+                Ok(text) => self.context.output.line(text).await,
+                Err(text) => self.context.output.error(text).await,
+            },
+        }
+        ControlFlow::Continue(())
+    }
+
+    async fn on_event(&mut self, event: Event) {
+        match event {
+            Event::View(installed) => self.on_view(&installed).await,
+            Event::Member { name, address, state: MemberState::Alive } => {
+                self.monitor.book.learn(&name, address);
+            }
+            // The agent keeps waiting for members that a file lists.
+            Event::Member { name, .. } if !self.is_listed => {
+                self.monitor.book.forget(NodeId::from_name(&name));
+            }
+            Event::Quorum { regained } => {
+                self.state.group.note_quorum(regained);
+                let lost = "no majority of the group is reachable";
+                systemd::set_status(if regained { "in the group" } else { lost });
+                self.monitor.show_event(event).await;
+            }
+            Event::Founding(bootstrap::Event::Refused(bootstrap::StartError::OtherList)) => {
+                let text = "cannot create the group, because the members have different files; list the same \
+                            names in the same order on every machine, then restart the agents";
+                self.context.output.error(text).await;
+            }
+            Event::MissedBy { name, address } => self.on_previous_group(&name, &address).await,
+            event => self.monitor.show_event(event).await,
+        }
+    }
+
+    /// Reports absent members, or the probable problem if all are running.
+    async fn on_absence(&mut self) {
+        let status = self.node.status().await;
+        let Some(bootstrap) = status.founding else { return };
+        // The monitor does not know the peers from the data directory.
+        let is_any_up = status.peers.iter().any(|(_, state)| *state == PeerState::Up);
+        let age = self.node.now().since(Time::ZERO);
+        if !bootstrap.absent.is_empty() {
+            self.monitor.show_waiting(&bootstrap.absent).await;
+        } else if self.monitor.first_view.is_running() {
+            self.monitor.absence_timer = Timer::after(BOOTSTRAP_TIMEOUT);
+        } else if let Some(change) = status.change.filter(|change| !change.unheard.is_empty()) {
+            // The previous group of this agent needs them.
+            self.monitor.show_waiting(&change.unheard).await;
+        } else if is_any_up && age < BOOTSTRAP_TIMEOUT {
+            // A returning agent can join once the group has removed its earlier instance.
+            self.monitor.absence_timer = Timer::after(BOOTSTRAP_TIMEOUT);
+        } else if self.is_listed {
+            let text = "all members in the file are running, but this agent is not in a group with them; list \
+                        the same names in the same order on every machine, then restart the agents";
+            self.context.output.error(text).await;
+        } else if is_any_up {
+            let text = "other agents answer, but none of them is in a group yet; --join must name a member, \
+                        not an observer. Only if there is no group at all, start one agent without --join";
+            self.context.output.error(text).await;
+        } else if self.state.group.refusing_members().next().is_none() {
+            let text = "waiting for a member of the group: none answers at the addresses that this agent knows";
+            self.context.output.line(text).await;
+        }
+    }
+}
+
+impl Daemon<'_> {
+    /// The previous group has found this agent, which had forgotten it and created a new one. The
+    /// agent gives the new group up if that has had no other member, lock or message.
+    async fn on_previous_group(&mut self, name: &str, address: &str) {
+        let first = first_view_above(self.fence_above);
+        let is_new =
+            self.monitor.view.as_ref().is_none_or(|view| view.number == first && view.len() == 1);
+        let Ok(address) = Address::parse(address) else { return };
+        if self.state.group.alone_until.is_some() && is_new && self.state.give_up() {
+            let text = "is still in the previous group of this agent, which now rejoins it";
+            self.context.output.line(format!("{name} {text}")).await;
+            self.exit = Some(Exit::Rejoin(address));
+        }
+    }
+
+    async fn on_view(&mut self, installed: &Installed) {
+        let view = &installed.view;
+        self.state.note_view(view);
+        let shown = self.monitor.describe_change(view).unwrap_or_else(|| {
+            format!("in the group; view {}: {}", view.number, member_names(view).join(" "))
+        });
+        self.monitor.book.retain_for(view);
+        systemd::set_status(self.state.group.stray.problem().as_ref().unwrap_or(&shown));
+        let before = self.monitor.show_view(view, shown).await;
+        if before.is_none() && self.fence_above > 0 {
+            self.check_fences(installed).await;
+        }
+    }
+
+    /// Fencing tokens can start above a number only when a group is created.
+    async fn check_fences(&mut self, installed: &Installed) {
+        let (number, above) = (installed.view.number, self.fence_above);
+        if number < first_view_above(above) {
+            let text = "the group already exists and its fencing tokens are lower; omit the flag to join it";
+            self.exit = Some(Exit::FencesTooLow(Usage(format!("--fence-above {above}: {text}"))));
+        } else if !installed.joins && number >= first_view_above(JSON_EXACT) {
+            let text = "warning: the fencing tokens are above 2^53; programs that read JSON numbers as floating \
+                        point round them";
+            self.context.output.stderr_line(text).await;
+        }
+    }
+
+    /// Makes clients release their locks, and leaves the group. `ran` is the result of the event
+    /// loop.
+    async fn leave(self, ran: anyhow::Result<()>) -> anyhow::Result<Option<Exit>> {
+        let Self { context, node, state, exit, mut deliveries, .. } = self;
+        let rejoins = winning_branch(&node).is_some()
+            || matches!(exit, Some(Exit::Rejoin(_) | Exit::Join(_)));
+        let restarts = rejoins && !context.shutdown.is_requested();
+        systemd::notify(&[if restarts { NotifyState::Reloading } else { NotifyState::Stopping }]);
+        context.output.hurry();
+        let are_released = end_locks(&state, &mut deliveries).await;
+        // A node that has given way has no locks left that a late client could rely on.
+        if !are_released && winning_branch(&node).is_none() {
+            // Leaving or dropping the guards would release locks that clients still rely on. The
+            // others treat this exit as a crash, and free the locks after the lease.
+            let text = "a local client did not release its lock, which becomes available when the lease expires";
+            context.output.error(text).await;
+            context.output.flush().await;
+            std::process::exit(1);
+        }
+        // A timeout means that no other node is reachable.
+        let _ = timeout(RUMOR_FLUSH_TIMEOUT, flush_rumors(&node)).await;
+        let ended = context.leave(&node).await;
+        state.close();
+        // The node may also give way while it leaves.
+        if let (Some(addresses), Err(reason)) = (winning_branch(&node), &ended) {
+            return Ok(Some(Exit::GaveWay { addresses, reason: reason.to_string() }));
+        }
+        ended.and(ran).map(|()| exit)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use roundelay_program::{Shutdown, output::Output};
+
+    #[tokio::test]
+    async fn agent_that_gave_way_stops_on_request() {
+        let (output, printed) = Output::captured();
+        let context = Context { output, shutdown: Shutdown::new() };
+        let exit = || Exit::GaveWay { addresses: vec!["web2".into()], reason: "gave way".into() };
+        assert_eq!(exit().conclude(&context).await, Ok(Some(vec!["web2".into()])));
+        context.shutdown.request();
+        assert_eq!(exit().conclude(&context).await, Ok(None));
+        let printed: Vec<String> = printed.try_iter().collect();
+        assert_eq!(printed, ["error: gave way; restarting…", "error: gave way"]);
+    }
+}

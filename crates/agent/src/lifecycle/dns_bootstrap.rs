@@ -1,0 +1,174 @@
+//! Finds the other agents by DNS (`--join dns:NAME --expect N`).
+//!
+//! The agents that create a group need the same list of names (V8), but DNS has only addresses. So
+//! each agent serves its name on its port and asks all addresses, until enough agents run. An agent
+//! that lies about its name can only make the bootstrap fail.
+
+use crate::{
+    args::Agent,
+    server::{
+        entrance::{Entrance, forward_connections},
+        router::Stage,
+        waiting::Waiting,
+    },
+    systemd,
+};
+use futures_util::future::join_all;
+use roundelay::Name;
+use roundelay_client::{
+    address::{Address, Host},
+    web,
+};
+use roundelay_program::{Usage, files::Peer, node::Context};
+use rustix::net::sockopt::set_ipv6_v6only;
+use sd_notify::NotifyState;
+use std::{
+    collections::BTreeMap,
+    io,
+    net::{self, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
+use tokio::{
+    net::{TcpListener, TcpSocket, lookup_host},
+    sync::watch,
+    time::{sleep, timeout},
+};
+
+const POLL: Duration = Duration::from_millis(300);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+const BACKLOG: u32 = 1024;
+
+/// The agents that were found.
+#[derive(Default)]
+pub(super) struct Found {
+    /// Whether a group exists, which this agent joins or returns to.
+    pub(super) group_exists: bool,
+    pub(super) others: Vec<Peer>,
+    /// The address under which this agent has found itself.
+    pub(super) own_address: Option<Address>,
+}
+
+/// The agents to wait for.
+pub(super) struct DnsBootstrap {
+    pub(super) names: Vec<Address>,
+    /// The number of agents that create the group.
+    pub(super) expected: usize,
+    /// Whether this agent remembers a group, and so does not wait for other agents.
+    pub(super) knows_group: bool,
+    /// Whether this agent has to learn its own address from DNS.
+    pub(super) needs_own_address: bool,
+}
+
+impl DnsBootstrap {
+    /// Serves clients at `listener` until the expected number of agents run, or one of them is in a
+    /// group. None if the program should exit instead.
+    pub(super) async fn find(
+        &self,
+        own: &Peer,
+        args: &Agent,
+        context: &Context,
+        entrance: &mut Entrance,
+        listener: &net::TcpListener,
+    ) -> anyhow::Result<Option<Found>> {
+        // The node would refuse them only after the wait, when the others count on this agent.
+        let credentials = args.security.keys.credentials();
+        if let Some(Err(error)) = credentials.as_ref().map(|it| it.validity(&own.name)) {
+            return Err(
+                Usage(format!("cannot use the credentials of {}: {error}", own.name)).into()
+            );
+        }
+
+        let listen = listener.local_addr()?;
+        entrance.listen_locally(listen).await?;
+        let reason = watch::Sender::new("looking for the other agents".to_owned());
+        entrance.server.enter(Stage::Waiting(Arc::new(Waiting {
+            name: own.name.clone(),
+            listen,
+            join: args.join.join(","),
+            data_dir: args.data_dir.clone(),
+            credentials,
+            shutdown: context.shutdown.clone(),
+            reason: reason.subscribe(),
+        })));
+        // Clients are served, so the wait does not count towards the start timeout of a service.
+        systemd::notify(&[NotifyState::Ready]);
+
+        let listener = TcpListener::from_std(listener.try_clone()?)?;
+        Ok(tokio::select! {
+            found = self.wait(own, context, &reason) => Some(found),
+            () = forward_connections(listener, entrance.guests.clone()) => None,
+            () = context.shutdown.requested() => None,
+            () = systemd::watchdog(async || Ok(())) => None,
+        })
+    }
+
+    async fn wait(&self, own: &Peer, context: &Context, reason: &watch::Sender<String>) -> Found {
+        loop {
+            let mut found = ask_all(own, &self.names).await;
+            found.group_exists |= self.knows_group;
+            let (count, expected) = (found.others.len() + 1, self.expected);
+            let text = if self.needs_own_address && found.own_address.is_none() {
+                "waiting for DNS to list the address of this agent".to_owned()
+            } else if found.group_exists || count == expected {
+                return found;
+            } else if count < expected {
+                format!("waiting for more agents: {count} of {expected} are running")
+            } else {
+                format!(
+                    "{count} agents are running, but --expect is {expected}; correct --expect, or stop the extra agents"
+                )
+            };
+            if reason.send_replace(text.clone()) != text {
+                systemd::set_status(&text);
+                context.output.line(&text).await;
+            }
+            sleep(POLL).await;
+        }
+    }
+}
+
+/// Opens the port that the node takes over later, so that no client finds it closed in between.
+pub(super) async fn listen(address: &Address) -> Result<net::TcpListener, Usage> {
+    let listener = bind(&address.to_string()).await.and_then(TcpListener::into_std);
+    listener.map_err(|error| Usage(format!("cannot listen on {address}: {error}")))
+}
+
+/// `[::]` also accepts IPv4, whatever the system's default is.
+async fn bind(address: &str) -> io::Result<TcpListener> {
+    let address = lookup_host(address).await?.next().ok_or(io::ErrorKind::NotFound)?;
+    let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+    if address.is_ipv6() {
+        set_ipv6_v6only(&socket, false)?;
+    }
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
+}
+
+/// Asks the agents at all addresses of the names.
+async fn ask_all(own: &Peer, names: &[Address]) -> Found {
+    let looked_up = join_all(names.iter().map(|name| lookup_host(name.to_string()))).await;
+    let mut addresses: Vec<SocketAddr> = looked_up.into_iter().flatten().flatten().collect();
+    addresses.sort_unstable();
+    addresses.dedup();
+    let asked = join_all(addresses.into_iter().map(|socket| async move {
+        let info =
+            timeout(ANSWER_TIMEOUT, web::introduction(&socket.to_string())).await.ok()?.ok()?;
+        let address = Address { host: Host::Ip(socket.ip()), port: socket.port() };
+        Some((Name::new(&info.name).ok()?, address, info.view))
+    }))
+    .await;
+    let mut found = Found::default();
+    let mut others: BTreeMap<Name, Address> = BTreeMap::new();
+    for (name, address, view) in asked.into_iter().flatten() {
+        if name == own.name {
+            found.own_address = Some(address);
+            continue;
+        }
+        found.group_exists |= view > 0;
+        others.entry(name).or_insert(address);
+    }
+    found.others = others.into_iter().map(|(name, address)| Peer { name, address }).collect();
+    found
+}

@@ -1,0 +1,73 @@
+//! Reloads the settings on `SIGHUP`. The agent applies those that can change while it runs, and
+//! lists the others.
+
+use crate::{config, systemd};
+use clap::Command;
+use roundelay_program::log::Level;
+use sd_notify::NotifyState;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io::{self, IsTerminal as _},
+};
+use tokio::signal::unix::{Signal, SignalKind, signal};
+
+const LOG: &str = "log";
+
+/// The settings that the agent runs with.
+pub(super) struct Reload {
+    /// None at a terminal, where SIGHUP means that the terminal was closed and ends the agent.
+    signals: Option<Signal>,
+    /// The definition of the command line.
+    command: Command,
+    settings: BTreeMap<String, String>,
+    level: Level,
+}
+
+impl Reload {
+    pub(super) fn new(command: Command, level: Level) -> anyhow::Result<Self> {
+        let hangup = || signal(SignalKind::hangup());
+        let signals = (!io::stdin().is_terminal()).then(hangup).transpose()?;
+        Ok(Self { signals, settings: config::values(&command)?, command, level })
+    }
+
+    /// Waits for the request to reload. Returns None at once if there can be none.
+    pub(super) async fn requested(&mut self) -> Option<()> {
+        self.signals.as_mut()?.recv().await
+    }
+
+    /// Reloads the settings and returns the result as text.
+    pub(super) fn run(&mut self) -> Result<String, String> {
+        if let Ok(now) = NotifyState::monotonic_usec_now() {
+            systemd::notify(&[NotifyState::Reloading, now]);
+        }
+        let done = self.apply();
+        systemd::notify(&[NotifyState::Ready]);
+        done
+    }
+
+    fn apply(&mut self) -> Result<String, String> {
+        let failed = |error| {
+            format!("cannot reload the settings: {error}; the agent keeps its current ones")
+        };
+        let now = config::values(&self.command).map_err(failed)?;
+        let mut results = Vec::new();
+        if self.settings.get(LOG) != now.get(LOG) {
+            let level = now.get(LOG).map(String::as_str);
+            self.level.set(level).map_err(failed)?;
+            self.settings.remove(LOG);
+            self.settings.extend(level.map(|level| (LOG.into(), level.into())));
+            results.push(format!("log level is now {}", level.unwrap_or("the default")));
+        }
+        // The other settings keep their old values, so the next reload lists them again.
+        let names: BTreeSet<&String> = self.settings.keys().chain(now.keys()).collect();
+        let changed = names.into_iter().filter(|name| self.settings.get(*name) != now.get(*name));
+        let changed: Vec<&str> = changed.map(String::as_str).collect();
+        if !changed.is_empty() {
+            results.push(format!("restart the agent to apply {}", changed.join(", ")));
+        }
+        if results.is_empty() {
+            results.push("no changes".into());
+        }
+        Ok(format!("settings reloaded: {}", results.join("; ")))
+    }
+}

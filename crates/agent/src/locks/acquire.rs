@@ -1,0 +1,261 @@
+//! Acquires locks for clients: from the node, or from a member if this agent is an observer.
+
+use super::{
+    call::{LockCall, NotGranted},
+    grants::slot,
+    jobs,
+    relayed::RelayedLock,
+    table::LockTable,
+};
+use crate::group::{GroupState, observer::Upstream};
+use roundelay::{
+    Guard, LockError, LockName, Node,
+    jobs::{Running, Turn},
+};
+use roundelay_client::api::{grace::STOP_GRACE, refused, unavailable, unknown, v1};
+use roundelay_program::output::describe_holders;
+use std::{sync::Arc, time::Duration};
+use tokio::time::{Instant, sleep, timeout};
+use tonic::{Code, Status};
+
+/// A refusal within this time comes from the holder of the lock, and not from a timeout.
+const HOLDER_TIMEOUT: Duration = Duration::from_millis(800);
+/// How long a call that does not wait for the lock still waits for a quorum.
+const QUORUM_WAIT: Duration = Duration::from_secs(2);
+/// The pause between attempts while the state of a lock is unknown.
+const RETRY_DELAY: Duration = Duration::from_millis(250);
+
+/// A lock that was granted to a client of this agent.
+pub(crate) enum Grant {
+    /// Granted by the node of this agent, with the run of the job if the call has one.
+    Own(Guard, Option<Running>),
+    /// Granted by a member, because this agent is an observer.
+    Relayed(Box<RelayedLock>),
+}
+
+impl Grant {
+    pub(crate) fn waited(&self) -> Duration {
+        match self {
+            Self::Own(guard, _) => guard.waited(),
+            Self::Relayed(lock) => lock.waited,
+        }
+    }
+
+    /// How long the lock stays valid without a renewal.
+    pub(crate) fn valid_for(&self) -> Duration {
+        match self {
+            Self::Own(guard, _) => guard.valid_for(),
+            Self::Relayed(lock) => lock.valid_for(),
+        }
+    }
+
+    /// Waits until the lock is lost, and returns the reason.
+    pub(crate) async fn lost(&mut self) -> String {
+        match self {
+            Self::Own(guard, _) => guard.lost().await.to_string(),
+            Self::Relayed(lock) => Box::pin(lock.lost()).await,
+        }
+    }
+
+    /// The event that tells the client to run its job.
+    pub(crate) fn due(&self) -> Option<v1::Due> {
+        match self {
+            Self::Own(_, job) => {
+                Some(v1::Due { previous: job.as_ref()?.previous().map(jobs::to_api) })
+            }
+            Self::Relayed(lock) => lock.due.clone(),
+        }
+    }
+
+    /// Releases the lock in any case. Fails if the result of its job may not be recorded.
+    pub(crate) async fn release(self, exit_code: Option<u32>) -> Result<(), Status> {
+        let (guard, job) = match self {
+            Self::Own(guard, job) => (guard, job),
+            Self::Relayed(lock) => return Box::pin(lock.release(exit_code)).await,
+        };
+        let recorded = match job.zip(exit_code) {
+            Some((job, code)) => Box::pin(guard.finish_job(job, code)).await.map_err(unknown),
+            None => Ok(()),
+        };
+        guard.release().await;
+        recorded
+    }
+}
+
+/// Acquires locks from the node or from a member.
+pub(crate) struct Acquirer {
+    pub(crate) node: Node,
+    pub(crate) group: Arc<GroupState>,
+    pub(crate) table: Arc<LockTable>,
+    pub(crate) upstream: Option<Arc<Upstream>>,
+}
+
+impl Acquirer {
+    /// Acquires the lock of a call within its time limit. Thousands of calls may wait, so the
+    /// futures of rare cases are boxed.
+    pub(crate) async fn acquire(&self, call: &LockCall) -> Result<Grant, NotGranted> {
+        match (&self.upstream, &call.request.job) {
+            (Some(upstream), _) => {
+                Ok(Grant::Relayed(Box::new(Box::pin(RelayedLock::acquire(upstream, call)).await?)))
+            }
+            (None, Some(job)) => Box::pin(self.begin_job(call, job)).await,
+            (None, None) => Ok(Grant::Own(self.lock(call).await?, None)),
+        }
+    }
+
+    /// The event that reports a grant. The caller fills in the ticket and the deadline.
+    pub(crate) fn granted(&self, call: &LockCall, grant: &Grant) -> v1::Granted {
+        match grant {
+            Grant::Own(guard, _) => v1::Granted {
+                fence: guard.fence(),
+                slot: slot(guard.access(), guard.slot()),
+                lease_ms: self.lease().as_millis() as u64,
+                grace_ms: call.request.grace_ms,
+                ..v1::Granted::default()
+            },
+            Grant::Relayed(lock) => lock.granted,
+        }
+    }
+
+    /// Removes the record of a job, unless its lock is held.
+    pub(crate) async fn forget_job(&self, lock: String) -> Result<(), Status> {
+        let request = v1::LockRequest { lock, ..Default::default() };
+        let (call, _) = LockCall::new(request, &self.node, Arc::default())?;
+        if jobs::record(&call.lock, &self.node).await.is_none() {
+            let reason = "there is no such job; `roundelay jobs` lists them";
+            return Err(refused(Code::NotFound, reason));
+        }
+        self.try_lock(&call).await?.forget_job().await.map_err(unknown)
+    }
+
+    /// Skips a job if this member knows of a recent success, which needs no lock to confirm it.
+    pub(crate) async fn check_due(&self, call: &LockCall) -> Result<(), NotGranted> {
+        if let Some(job) = &call.request.job
+            && let Ok(job_call) = jobs::call(job, &self.node)
+            && let Some(success) =
+                jobs::record(&call.lock, &self.node).await.and_then(|it| it.success)
+            && !job_call.is_due_after(success.call.time_ms)
+        {
+            return Err(NotGranted::Skipped(jobs::skipped(success, job).into()));
+        }
+        Ok(())
+    }
+
+    async fn begin_job(&self, call: &LockCall, job: &v1::Job) -> Result<Grant, NotGranted> {
+        let job_call = jobs::call(job, &self.node)?;
+        self.check_due(call).await?;
+        let guard = self.lock(call).await?;
+        match guard.begin_job(job_call).await.map_err(jobs::explain)? {
+            Turn::Due(job) => Ok(Grant::Own(guard, Some(job))),
+            Turn::Skipped(success) => Err(NotGranted::Skipped(jobs::skipped(success, job).into())),
+            _ => Err(unavailable("the job cannot start now").into()),
+        }
+    }
+
+    /// Requests the lock from the node.
+    async fn lock(&self, call: &LockCall) -> Result<Guard, Status> {
+        let request = async {
+            self.group.embargo_ended().await;
+            self.node.lock_as(call.lock.clone(), call.access).await
+        };
+        let granted = match call.wait() {
+            None => request.await,
+            Some(Duration::ZERO) => return Box::pin(self.try_lock(call)).await,
+            Some(wait) => match timeout(wait, request).await {
+                Ok(granted) => granted,
+                Err(_) if self.group.is_embargoed() || !Box::pin(self.is_taken(call)).await => {
+                    return Err(self.cannot_know());
+                }
+                Err(_) => Err(LockError::NotAvailable),
+            },
+        };
+        match granted {
+            Ok(guard) => Ok(guard),
+            Err(error) => Err(Box::pin(self.explain(&error, &call.lock)).await),
+        }
+    }
+
+    /// Acquires the lock if it is free. After a view change, or while a member does not respond,
+    /// that is unknown for a while. Then this tries again until it gets the lock or finds a holder.
+    async fn try_lock(&self, call: &LockCall) -> Result<Guard, Status> {
+        let lease = self.lease();
+        let (started, limit) = (Instant::now(), 2 * lease + STOP_GRACE);
+        let mut is_announced = false;
+        loop {
+            if self.node.view().is_some() && self.group.is_embargoed() {
+                call.announce_delay(limit + lease);
+                self.group.embargo_ended().await;
+            }
+            let asked = Instant::now();
+            let error = match self.node.try_lock_as(call.lock.clone(), call.access).await {
+                // The first view has brought both the lock and an embargo.
+                Ok(guard) if self.group.is_embargoed() => {
+                    guard.release().await;
+                    continue;
+                }
+                Ok(guard) => return Ok(guard),
+                Err(error) => error,
+            };
+            if error != LockError::NotAvailable
+                || asked.elapsed() < HOLDER_TIMEOUT && self.group.is_stable().await
+                || self.is_taken(call).await
+            {
+                return Err(self.explain(&error, &call.lock).await);
+            }
+            if started.elapsed() >= if self.group.is_cut_off() { QUORUM_WAIT } else { limit } {
+                return Err(self.cannot_know());
+            }
+            if !std::mem::replace(&mut is_announced, true) {
+                call.announce_delay(limit);
+            }
+            sleep(RETRY_DELAY).await;
+        }
+    }
+
+    /// The lease of the group. A node without a view holds no lock, or has just lost it.
+    fn lease(&self) -> Duration {
+        self.node.view().map_or(Duration::ZERO, |view| view.lease)
+    }
+
+    /// Whether a lock that was not available is known to be in use.
+    async fn is_taken(&self, call: &LockCall) -> bool {
+        match self.table.is_taken(&call.lock, call.access).await {
+            Some(is_taken) => is_taken,
+            None => self.group.is_stable().await,
+        }
+    }
+
+    /// The error for a client that does not get the lock.
+    async fn explain(&self, error: &LockError, lock: &LockName) -> Status {
+        let code = match error {
+            LockError::NotStarted => return unavailable("the agent is not in a group yet"),
+            LockError::NotAvailable if self.group.is_cut_off() => return self.cannot_know(),
+            LockError::NotAvailable => Code::DeadlineExceeded,
+            LockError::OtherKind { .. } | LockError::OldMember { .. } | LockError::NoLock => {
+                Code::FailedPrecondition
+            }
+            LockError::NoSuchPermits | LockError::BadName(_) => Code::InvalidArgument,
+            LockError::TooMany | LockError::FencesUsedUp => Code::ResourceExhausted,
+            LockError::Leaving | LockError::Stopped => Code::Unavailable,
+        };
+        let holders = match error {
+            LockError::NotAvailable | LockError::OtherKind { .. } => {
+                self.table.holders(lock).await.ok()
+            }
+            _ => None,
+        };
+        match holders.as_ref().and_then(describe_holders) {
+            Some(holders) if *error == LockError::NotAvailable => refused(code, holders),
+            Some(holders) => refused(code, format!("{error}; it is {holders}")),
+            None => refused(code, error),
+        }
+    }
+
+    fn cannot_know(&self) -> Status {
+        unavailable(if self.group.is_cut_off() {
+            "the agent cannot reach a majority of the group, so it cannot know whether the lock is free"
+        } else {
+            "the group is changing, so the agent does not know yet whether the lock is free"
+        })
+    }
+}

@@ -1,0 +1,189 @@
+//! A lock that a member holds for a client of an observer.
+//!
+//! The client stops its work by a deadline on the clock of its own machine. The member releases the
+//! lock before its own deadline only on request: if it loses the observer, the client may still
+//! run (H11).
+
+use super::call::{LockCall, NotGranted};
+use crate::group::observer::{ANSWER_TIMEOUT, Upstream, relay_error};
+use roundelay::core::time::shortest_elsewhere;
+use roundelay_client::{
+    api::{
+        OUTCOME, Reply, unavailable, unknown,
+        v1::{self, lock_event::Kind},
+    },
+    boot,
+    connection::{Agent, Client, MemberTarget},
+};
+use roundelay_program::log::TARGET;
+use std::time::Duration;
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, timeout, timeout_at},
+};
+use tonic::{Response, Status, Streaming};
+
+/// The pause before another member is asked.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+/// The time limit for calls that may have to wait until the group notices a dead member.
+const SLOW_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// A lock that a member holds for a client of this machine.
+pub(crate) struct RelayedLock {
+    pub(super) granted: v1::Granted,
+    pub(super) due: Option<v1::Due>,
+    pub(super) waited: Duration,
+    calls: Client,
+    /// A task updates this from the events of the member, until the lock is dropped.
+    validity: watch::Receiver<Validity>,
+}
+
+struct Validity {
+    /// When the lock expires, on the boot clock of this machine.
+    deadline: Duration,
+    /// The reason if the lock is lost.
+    lost: Option<String>,
+}
+
+impl RelayedLock {
+    /// Asks one member after the other, for as long as the client waits.
+    pub(super) async fn acquire(upstream: &Upstream, call: &LockCall) -> Result<Self, NotGranted> {
+        let (started, wait) = (Instant::now(), call.wait());
+        if wait.is_some() {
+            call.announce_delay(SLOW_TIMEOUT);
+        }
+        let end =
+            wait.and_then(|wait| started.checked_add((wait + ANSWER_TIMEOUT).max(SLOW_TIMEOUT)));
+        let attempts = async {
+            let mut turn = 0;
+            loop {
+                turn += 1;
+                let left = wait.map(|wait| wait.saturating_sub(started.elapsed()));
+                let wait_ms = left.map(|left| u64::try_from(left.as_millis()).unwrap_or(u64::MAX));
+                let request = v1::LockRequest { wait_ms, relayed: true, ..call.request.clone() };
+                match Self::attempt(upstream.member_for_locks(turn).await, request).await {
+                    // The member has granted nothing, and another one may be available.
+                    Err(NotGranted::Failed(error)) if !error.metadata().contains_key(OUTCOME) => {
+                        tracing::debug!(target: TARGET, %error, "the member that should grant the lock is gone");
+                    }
+                    answered => return answered,
+                }
+                sleep(RETRY_DELAY).await;
+            }
+        };
+        let lock = match end {
+            Some(end) => timeout_at(end, attempts)
+                .await
+                .unwrap_or_else(|_| Err(unavailable("no member of the group responds").into())),
+            None => attempts.await,
+        };
+        Ok(Self { waited: started.elapsed(), ..lock? })
+    }
+
+    /// An error without an outcome means that the member is gone, or drains.
+    async fn attempt(
+        member: Option<MemberTarget>,
+        request: v1::LockRequest,
+    ) -> Result<Self, NotGranted> {
+        let member = member.ok_or_else(|| Status::unavailable("no member is reachable"))?;
+        // Each lock has its own connection, because a shared one would run out of streams.
+        let reached = Agent::reach_member(&member).await;
+        let Agent { mut calls, .. } = reached.map_err(|it| Status::unavailable(it.to_string()))?;
+        // The member accepts the call at once, and reports the grant later.
+        let mut events = answer(calls.lock(request)).await?;
+        let mut due = None;
+        let granted = loop {
+            let event = tokio::select! {
+                event = events.message() => event?,
+                () = sleep(ANSWER_TIMEOUT) => {
+                    // Fails if the member is suspended, or its machine is off.
+                    to_local_time(&mut calls, 0).await?;
+                    continue;
+                }
+            };
+            match event.ok_or_else(|| Status::unavailable("it ended the call"))?.kind {
+                Some(Kind::Granted(granted)) => break granted,
+                Some(Kind::Due(job)) => due = Some(job),
+                Some(Kind::Skipped(success)) => return Err(NotGranted::Skipped(success.into())),
+                _ => {}
+            }
+        };
+        let deadline = to_local_time(&mut calls, granted.deadline_ns).await?;
+        let (updates, validity) = watch::channel(Validity { deadline, lost: None });
+        tokio::spawn(follow_renewals(events, calls.clone(), updates));
+        Ok(Self { granted, due, waited: Duration::ZERO, calls, validity })
+    }
+
+    /// How long the lock stays valid without a renewal.
+    pub(super) fn valid_for(&self) -> Duration {
+        self.validity.borrow().deadline.saturating_sub(boot::now())
+    }
+
+    /// Waits until the lock is lost, and returns the reason. A suspended member reports nothing.
+    pub(super) async fn lost(&mut self) -> String {
+        while !self.valid_for().is_zero() {
+            let left = self.valid_for().min(boot::POLL);
+            let lost = self.validity.wait_for(|it| it.lost.is_some());
+            if let Ok(lost) = timeout(left, lost).await {
+                return lost.ok().and_then(|it| it.lost.clone()).unwrap_or_default();
+            }
+        }
+        "the member that granted the lock does not renew it".into()
+    }
+
+    /// Releases the lock. Fails if the result of its job may not be recorded.
+    pub(super) async fn release(mut self, exit_code: Option<u32>) -> Result<(), Status> {
+        let request = v1::UnlockRequest { ticket: self.granted.ticket, exit_code };
+        let limit = if exit_code.is_some() { SLOW_TIMEOUT } else { ANSWER_TIMEOUT };
+        let error = match timeout(limit, self.calls.unlock(request)).await {
+            Ok(Ok(_)) => return Ok(()),
+            Ok(Err(error)) => relay_error(error),
+            Err(_) => unknown("the member that granted the lock does not respond"),
+        };
+        tracing::debug!(target: TARGET, "the lock becomes available when its deadline has passed");
+        exit_code.map_or(Ok(()), |_| Err(error))
+    }
+}
+
+/// Receives the renewals of the lock until it is lost.
+async fn follow_renewals(
+    mut events: Streaming<v1::LockEvent>,
+    mut calls: Client,
+    validity: watch::Sender<Validity>,
+) {
+    let lost = loop {
+        let event = tokio::select! {
+            event = events.message() => event,
+            () = validity.closed() => return,
+        };
+        let renewed = match event {
+            Ok(Some(v1::LockEvent { kind: Some(Kind::Renewed(renewed)) })) => renewed,
+            Ok(Some(v1::LockEvent { kind: Some(Kind::Lost(lost)) })) => break lost.reason,
+            Ok(Some(_)) => continue,
+            Ok(None) | Err(_) => {
+                break "the connection to the member that granted the lock is gone".into();
+            }
+        };
+        // If this fails, the next message fails, too.
+        if let Ok(deadline) = to_local_time(&mut calls, renewed.deadline_ns).await {
+            validity.send_modify(|it| it.deadline = it.deadline.max(deadline));
+        }
+    };
+    validity.send_modify(|it| it.lost = Some(lost));
+}
+
+/// Converts a time on the clock of a member to the local clock. The result is never too late.
+async fn to_local_time(calls: &mut Client, remote_ns: u64) -> Result<Duration, Status> {
+    let asked = boot::now();
+    let status = answer(calls.status(v1::StatusRequest {})).await?;
+    // The member has read its clock after this request was sent.
+    let left = Duration::from_nanos(remote_ns.saturating_sub(status.clock_ns));
+    Ok(asked + shortest_elsewhere(left))
+}
+
+/// Waits for the answer of a member. The error for a timeout has no outcome.
+async fn answer<T>(call: impl Future<Output = Reply<T>>) -> Result<T, Status> {
+    let answer =
+        timeout(ANSWER_TIMEOUT, call).await.map_err(|_| Status::unavailable("no answer"))?;
+    answer.map(Response::into_inner)
+}

@@ -1,0 +1,228 @@
+//! Publishes rumors and sends ordered messages for clients, and counts them.
+
+pub(crate) mod message_log;
+mod payloads;
+pub(crate) mod rumor_log;
+pub(crate) mod streaming;
+pub(crate) mod subscription;
+
+use crate::group::{GroupState, observer::Upstream, stray::StrayGate};
+use bytes::Bytes;
+use futures_util::TryFutureExt as _;
+use payloads::Payloads;
+use roundelay::{Node, NodeId, PublishError, Reach, SendError, Topic};
+use roundelay_client::api::{invalid, refused, topic, unavailable, unknown, v1};
+use roundelay_program::Shutdown;
+use std::{
+    collections::BTreeSet,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::{Duration, Instant},
+};
+use tokio::{
+    sync::watch,
+    time::{sleep, sleep_until, timeout, timeout_at},
+};
+use tonic::{Code, Status};
+
+/// How long a publisher waits if delivery tracking is at its limit.
+const TRACKING_TIMEOUT: Duration = Duration::from_secs(1);
+/// How often an agent that has just started checks whether it knows all members.
+const POLL: Duration = Duration::from_millis(20);
+
+/// Passes the messages of clients to the node.
+pub(crate) struct Messages {
+    node: Node,
+    group: Arc<GroupState>,
+    upstream: Option<Arc<Upstream>>,
+    shutdown: Shutdown,
+    /// Set when the agent gives up the group that it has created, to rejoin its previous one.
+    is_given_up: watch::Sender<bool>,
+    published: AtomicU64,
+    sent: AtomicU64,
+    rumor_payloads: Payloads,
+    ordered_payloads: Payloads,
+}
+
+impl Messages {
+    pub(crate) fn new(
+        node: Node,
+        group: Arc<GroupState>,
+        upstream: Option<Arc<Upstream>>,
+        shutdown: Shutdown,
+    ) -> Self {
+        Self {
+            node,
+            group,
+            upstream,
+            shutdown,
+            is_given_up: watch::Sender::new(false),
+            published: AtomicU64::new(0),
+            sent: AtomicU64::new(0),
+            rumor_payloads: Payloads::default(),
+            ordered_payloads: Payloads::default(),
+        }
+    }
+
+    /// The gate that every request for a message has to pass first.
+    pub(crate) fn stray(&self) -> &StrayGate {
+        &self.group.stray
+    }
+
+    /// How many rumors and ordered messages clients have sent through this agent.
+    pub(crate) fn counts(&self) -> (u64, u64) {
+        (self.published.load(Ordering::Relaxed), self.sent.load(Ordering::Relaxed))
+    }
+
+    /// Publishes a rumor. Returns its sequence number.
+    pub(crate) async fn publish(
+        self: &Arc<Self>,
+        topic: Topic,
+        payload: Bytes,
+    ) -> Result<u64, PublishError> {
+        self.enqueue_rumor(topic, payload).await?.await
+    }
+
+    /// Hands a rumor to the node. The returned future waits for its sequence number.
+    pub(crate) async fn enqueue_rumor(
+        self: &Arc<Self>,
+        topic: Topic,
+        payload: Bytes,
+    ) -> Result<impl Future<Output = Result<u64, PublishError>> + use<>, PublishError> {
+        let receipt = self.node.enqueue_rumor(topic, self.rumor_payloads.detach(payload)).await?;
+        // Counted now, because the rumor is published even if the client does not wait.
+        self.published.fetch_add(1, Ordering::Relaxed);
+        let this = Arc::clone(self);
+        Ok(receipt.inspect_err(move |_| _ = this.published.fetch_sub(1, Ordering::Relaxed)))
+    }
+
+    /// Sends an ordered message. Returns its position.
+    pub(crate) async fn send(self: &Arc<Self>, payload: Bytes) -> Result<u64, SendError> {
+        self.enqueue(payload).await?.await
+    }
+
+    /// Hands an ordered message to the node. The returned future waits for its position.
+    pub(crate) async fn enqueue(
+        self: &Arc<Self>,
+        payload: Bytes,
+    ) -> Result<impl Future<Output = Result<u64, SendError>> + use<>, SendError> {
+        let payload = self.ordered_payloads.detach(payload);
+        let receipt = self.send_counted(self.node.multicast().enqueue(payload)).await?;
+        let this = Arc::clone(self);
+        Ok(receipt.inspect_err(move |_| _ = this.sent.fetch_sub(1, Ordering::SeqCst)))
+    }
+
+    /// Sends an ordered message without waiting for its position.
+    pub(crate) async fn submit(&self, payload: Bytes) -> Result<(), SendError> {
+        self.send_counted(self.node.multicast().submit(payload)).await
+    }
+
+    /// Gives up the group that this agent has created, if `is_unused` and no message was sent.
+    pub(crate) fn give_up(&self, is_unused: impl FnOnce() -> bool) -> bool {
+        // The flag is set before the counter is read. A sender does the opposite, so one of the two
+        // sees the other.
+        self.is_given_up.send_replace(true);
+        let is_unused = is_unused() && self.sent.load(Ordering::SeqCst) == 0;
+        self.is_given_up.send_replace(is_unused);
+        is_unused
+    }
+
+    /// Runs `send` and counts it. An agent that has created its group alone first gives a
+    /// previous group time to find it, because that group would never receive the message.
+    async fn send_counted<T>(
+        &self,
+        send: impl Future<Output = Result<T, SendError>>,
+    ) -> Result<T, SendError> {
+        if let Some(until) = self.group.alone_until.filter(|until| *until > Instant::now()) {
+            let mut given_up = self.is_given_up.subscribe();
+            tokio::select! {
+                () = sleep_until(until.into()) => {}
+                _ = given_up.wait_for(|given_up| *given_up) => return Err(SendError::Leaving),
+                () = self.shutdown.requested() => return Err(SendError::Leaving),
+            }
+        }
+        // Counted first, because the message is sent even if the client does not wait.
+        self.sent.fetch_add(1, Ordering::SeqCst);
+        let sent = if *self.is_given_up.borrow() { Err(SendError::Leaving) } else { send.await };
+        self.sent.fetch_sub(u64::from(sent.is_err()), Ordering::SeqCst);
+        sent
+    }
+
+    /// Waits until the requested number of nodes has a rumor that was published here.
+    pub(crate) async fn wait_delivered(
+        &self,
+        sequence: u64,
+        audience: v1::Audience,
+    ) -> Result<v1::Reach, Status> {
+        let v1::Audience { nodes, within_ms } = audience;
+        let until = within_ms.and_then(|ms| Instant::now().checked_add(Duration::from_millis(ms)));
+        // An agent that has just started does not know all members yet.
+        let knows_all = nodes > 0 || before(until, self.wait_members_known()).await.is_some();
+        let busy = "the message is published, but too many callers wait for delivery reports";
+        let tracking = timeout(TRACKING_TIMEOUT, self.node.spread(sequence)).await;
+        let tracking = tracking.map_err(|_| refused(Code::ResourceExhausted, busy))?;
+        let mut tracking = tracking.ok_or_else(|| unknown(PublishError::Stopped))?;
+        let is_enough = |reach: &Reach| match nodes {
+            0 => reach.lacking == 0 && knows_all,
+            nodes => reach.heard as u64 >= nodes,
+        };
+        before(until, tracking.until(is_enough)).await.transpose().map_err(unknown)?;
+        let reach = tracking.reach();
+        let (enough, heard, lacking) =
+            (is_enough(&reach), reach.heard as u64, reach.lacking as u64);
+        Ok(v1::Reach { heard, lacking, missing: reach.missing, enough })
+    }
+
+    /// Waits until this agent knows all members of its group, and all nodes that they know.
+    async fn wait_members_known(&self) {
+        if let Some(upstream) = &self.upstream {
+            return upstream.connected().await;
+        }
+        self.group.joined().await;
+        loop {
+            let gossip = self.node.status().await.gossip.unwrap_or_default();
+            let known: BTreeSet<NodeId> =
+                gossip.group.iter().chain(&gossip.gone).map(|it| it.name.id()).collect();
+            let view = self.node.view();
+            let mut members = view.iter().flat_map(|view| view.members.iter());
+            if known.is_empty() || members.all(|member| known.contains(&member.id)) {
+                return;
+            }
+            sleep(POLL).await;
+        }
+    }
+}
+
+/// Waits for `future` until the deadline, if there is one.
+async fn before<F: Future>(deadline: Option<Instant>, future: F) -> Option<F::Output> {
+    match deadline {
+        Some(deadline) => timeout_at(deadline.into(), future).await.ok(),
+        None => Some(future.await),
+    }
+}
+
+/// The topic of a message that a client publishes.
+pub(crate) fn to_topic(text: &str) -> Result<Topic, Status> {
+    if text.is_empty() { Ok(Topic::default()) } else { topic(text).map_err(invalid) }
+}
+
+pub(crate) fn publish_error(error: PublishError) -> Status {
+    match error {
+        PublishError::TooLarge { .. } => invalid(error),
+        PublishError::Full => refused(Code::ResourceExhausted, error),
+        PublishError::NoGossip => refused(Code::FailedPrecondition, error),
+        PublishError::Stopped => unknown(error),
+    }
+}
+
+pub(crate) fn send_error(error: SendError) -> Status {
+    match error {
+        SendError::Unknown | SendError::Stopped => unknown(error),
+        SendError::TooLarge { .. } => invalid(error),
+        SendError::WindowFull => refused(Code::ResourceExhausted, error),
+        SendError::NoOrder => refused(Code::FailedPrecondition, error),
+        SendError::Leaving => unavailable(error),
+    }
+}

@@ -1,0 +1,47 @@
+//! Copies payloads before they are stored. A decoded payload would keep its whole buffer alive.
+
+use bytes::{Bytes, BytesMut};
+use std::sync::{Mutex, PoisonError};
+
+/// Smaller payloads share a block, because a separate allocation would add at least 50 %.
+const SMALL_BYTES: usize = 128;
+const BLOCK_BYTES: usize = 4096;
+/// A payload of this size fills most of the buffer of its call, and needs no copy.
+const LARGE_BYTES: usize = roundelay::RUMOR_BYTES_MAX / 2;
+
+/// Copies payloads that are dropped in about the order of their arrival.
+#[derive(Default)]
+pub(super) struct Payloads {
+    block: Mutex<BytesMut>,
+}
+
+impl Payloads {
+    pub(super) fn detach(&self, payload: Bytes) -> Bytes {
+        match payload.len() {
+            LARGE_BYTES.. => payload,
+            SMALL_BYTES.. => Bytes::copy_from_slice(&payload),
+            length => {
+                let mut block = self.block.lock().unwrap_or_else(PoisonError::into_inner);
+                if block.capacity() < length {
+                    *block = BytesMut::with_capacity(BLOCK_BYTES);
+                }
+                block.extend_from_slice(&payload);
+                block.split().freeze()
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn copy_does_not_keep_the_buffer() {
+        let (payloads, buffer) = (Payloads::default(), Bytes::from(vec![7; 8192]));
+        for length in [5, 100, 5000] {
+            let copy = payloads.detach(buffer.slice(..length));
+            assert!(copy == buffer[..length] && buffer.is_unique());
+        }
+    }
+}

@@ -1,0 +1,20 @@
+//! The settings that the parts of an agent share.
+
+use roundelay_program::{args::Security, files::Peer};
+use std::path::PathBuf;
+
+/// The settings of an [`AgentState`](crate::AgentState).
+#[derive(Debug, Default)]
+pub struct Options {
+    /// The members that a file lists.
+    pub listed: Vec<Peer>,
+    /// The addresses that `--join` gives for other agents.
+    pub joins: Vec<String>,
+    pub security: Security,
+    pub data_dir: Option<PathBuf>,
+    /// Whether the agent creates a group alone, because it knows of none.
+    pub creates_alone: bool,
+    /// Whether the agent cannot know of an earlier instance, whose clients may still hold locks.
+    pub is_stateless: bool,
+    pub is_observer: bool,
+}

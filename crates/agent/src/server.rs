@@ -1,0 +1,216 @@
+//! Accepts the connections of clients. Programs use gRPC, browsers and probes use HTTP.
+
+pub(crate) mod discovery;
+pub(crate) mod entrance;
+pub(crate) mod router;
+pub(crate) mod service;
+mod socket;
+pub(crate) mod waiting;
+
+use crate::admission::{Admission, CONNECTIONS_MAX, Caller, Origin};
+use entrance::pause_after;
+use futures_util::future::OptionFuture;
+use hyper_util::{
+    rt::{TokioExecutor, TokioIo, TokioTimer},
+    server::conn::auto::{Builder, Connection},
+    service::TowerToHyperService,
+};
+use roundelay::Guest;
+use roundelay_client::address::is_loopback;
+use roundelay_program::{Shutdown, log::TARGET};
+use router::{ConnectionRouter, Stage};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use std::{
+    error::Error,
+    io,
+    pin::pin,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::UnixListener,
+    sync::{Semaphore, mpsc, watch},
+    time::timeout,
+};
+
+/// The limit of open calls per connection. It is high because all waiting clients of a program may
+/// share a connection, and a release must still get through.
+const CALLS_MAX: u32 = 16_384;
+/// The largest header of a call, in bytes.
+const HEADER_BYTES_MAX: u32 = 8 << 10;
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The lifetime of an unauthenticated connection, which is enough for a probe.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long connections can finish when the agent exits.
+const CLOSE_TIMEOUT: Duration = Duration::from_millis(200);
+/// The limits of an unauthenticated HTTP/2 connection: open calls, and unread bytes.
+const UNAUTHENTICATED_CALLS_MAX: u32 = 8;
+const UNAUTHENTICATED_BYTES_MAX: u32 = 64 << 10;
+
+/// Raises the limit of open files. The usual 1024 only exist for programs that use `select`.
+pub(crate) fn raise_file_limit() {
+    let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
+    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
+        tracing::debug!(target: TARGET, %error, "cannot raise the limit of open files");
+    }
+}
+
+/// Serves the connections of all clients.
+#[derive(Clone)]
+pub(crate) struct Server {
+    pub(crate) admission: Arc<Admission>,
+    stage: watch::Sender<Stage>,
+    /// Each connection holds a permit.
+    permits: Arc<Semaphore>,
+    closing: Shutdown,
+}
+
+impl Server {
+    /// Accepts connections until [`Server::close`]. Their requests wait for [`Server::enter`].
+    pub(crate) fn start(
+        admission: Admission,
+        guests: mpsc::Receiver<Guest>,
+        socket: Option<UnixListener>,
+    ) -> Self {
+        let server = Self {
+            admission: Arc::new(admission),
+            stage: watch::Sender::new(Stage::Starting),
+            permits: Arc::new(Semaphore::new(CONNECTIONS_MAX as usize)),
+            closing: Shutdown::new(),
+        };
+        tokio::spawn(server.clone().accept(guests, socket));
+        server
+    }
+
+    pub(crate) fn enter(&self, stage: Stage) {
+        self.stage.send_replace(stage);
+    }
+
+    /// Stops accepting clients, and lets the connected ones read their last answers.
+    pub(crate) async fn close(&self) {
+        self.closing.request();
+        let _ = timeout(CLOSE_TIMEOUT, self.permits.acquire_many(CONNECTIONS_MAX)).await;
+    }
+
+    async fn accept(self, mut guests: mpsc::Receiver<Guest>, socket: Option<UnixListener>) {
+        while let Ok(permit) = Arc::clone(&self.permits).acquire_owned().await {
+            let server = self.clone();
+            let at_socket = OptionFuture::from(socket.as_ref().map(UnixListener::accept));
+            tokio::select! {
+                Some(guest) = guests.recv() => drop(tokio::spawn(async move {
+                    server.serve_guest(guest).await;
+                    drop(permit);
+                })),
+                Some(accepted) = at_socket => match accepted {
+                    Ok((stream, _)) => drop(tokio::spawn(async move {
+                        server.serve_authenticated(stream, Origin::LOCAL).await;
+                        drop(permit);
+                    })),
+                    Err(error) => pause_after(&error).await,
+                },
+                () = self.closing.requested() => return,
+            }
+        }
+    }
+
+    async fn serve_guest(&self, guest: Guest) {
+        let admission = &self.admission;
+        let (from, to) = match guest.remote().and_then(|from| Ok((from.ip(), guest.local()?.ip())))
+        {
+            Ok(addresses) => addresses,
+            Err(error) => return log_early_end(&error),
+        };
+        let origin = admission.origin(from, to, guest.is_trusted());
+        let _permit = match (origin.caller != Caller::Local).then(|| admission.admit()) {
+            Some(None) => return admission.crowded.add("too many connections from other machines"),
+            permit => permit,
+        };
+
+        let stream = match timeout(HANDSHAKE_TIMEOUT, guest.open()).await {
+            Ok(Ok(stream)) => stream,
+            Ok(Err(error)) if error.kind() == io::ErrorKind::InvalidData => {
+                return admission.refused.add(error);
+            }
+            Ok(Err(error)) => return log_early_end(&error),
+            Err(_) => return admission.silent.add("no handshake in time"),
+        };
+        if origin.caller != Caller::Unauthenticated {
+            return self.serve_authenticated(stream, origin).await;
+        }
+
+        let evicted = admission.admit_unauthenticated();
+        // A program on this machine may use HTTP/2, so that it learns why its call is refused.
+        let connection = Box::pin(serve_http(stream, self.router(origin), is_loopback(from)));
+        tokio::select! {
+            _ = timeout(PROBE_TIMEOUT, connection) => {}
+            _ = evicted => admission.crowded.add("newer connections need the slot"),
+        }
+    }
+
+    async fn serve_authenticated<S>(&self, stream: S, origin: Origin)
+    where
+        S: AsyncRead + AsyncWrite + Unpin + 'static,
+    {
+        let router = self.router(origin);
+        let closed_by_agent = Arc::clone(&router.closed_by_agent);
+        let mut connection = pin!(serve_http(stream, router, true));
+        let ended = tokio::select! {
+            ended = &mut connection => ended,
+            () = self.closing.requested() => {
+                connection.as_mut().graceful_shutdown();
+                connection.await
+            }
+        };
+
+        if let Err(error) = ended {
+            // The calls end when this function returns, and then read this flag.
+            let by_client = error.source().is_some_and(<dyn Error>::is::<io::Error>);
+            closed_by_agent.store(!by_client, Ordering::Release);
+            tracing::debug!(target: TARGET, %error, "the connection of a client failed");
+        }
+    }
+
+    fn router(&self, origin: Origin) -> ConnectionRouter {
+        ConnectionRouter {
+            stage: self.stage.subscribe(),
+            admission: Arc::clone(&self.admission),
+            origin,
+            closed_by_agent: Arc::default(),
+        }
+    }
+}
+
+fn log_early_end(error: &io::Error) {
+    tracing::debug!(target: TARGET, %error, "a client disconnected early");
+}
+
+/// Serves HTTP/1.1 or HTTP/2, as the client chooses. The builder is dropped here, to save memory
+/// with thousands of connections.
+fn serve_http<S: AsyncRead + AsyncWrite + Unpin + 'static>(
+    stream: S,
+    router: ConnectionRouter,
+    allows_http2: bool,
+) -> Connection<'static, TokioIo<S>, TowerToHyperService<ConnectionRouter>, TokioExecutor> {
+    let mut builder = Builder::new(TokioExecutor::new());
+    // There are no pings: a client's exit closes the connection, and remaining processes of its
+    // command may keep it open to hold the lock.
+    builder.http1().timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT);
+    builder
+        .http2()
+        .timer(TokioTimer::new())
+        .max_concurrent_streams(CALLS_MAX)
+        .max_header_list_size(HEADER_BYTES_MAX);
+    if router.origin.caller == Caller::Unauthenticated {
+        builder
+            .http2()
+            .max_concurrent_streams(UNAUTHENTICATED_CALLS_MAX)
+            .initial_connection_window_size(UNAUTHENTICATED_BYTES_MAX);
+    }
+    if !allows_http2 {
+        // Only one request at a time.
+        builder = builder.http1_only();
+    }
+    builder.serve_connection(TokioIo::new(stream), TowerToHyperService::new(router)).into_owned()
+}

@@ -1,0 +1,116 @@
+//! The listeners for the clients of an agent. They open before its node runs.
+
+use super::{
+    Server,
+    socket::{self, SocketFile},
+};
+use crate::{admission::Admission, args::Agent};
+use roundelay::Guest;
+use roundelay_program::{Usage, log::TARGET, output::Output};
+use std::{
+    io,
+    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
+    path::{self, PathBuf},
+    time::Duration,
+};
+use tokio::{net::TcpListener, sync::mpsc, time::sleep};
+
+/// The number of connections that can wait to be served.
+pub const GUESTS: usize = 64;
+
+const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+
+/// The listeners of an agent, and the server behind them.
+pub(crate) struct Entrance {
+    pub(crate) server: Server,
+    /// Passes TCP connections to the server.
+    pub(crate) guests: mpsc::Sender<Guest>,
+    socket: Option<(PathBuf, SocketFile)>,
+    is_socket_only: bool,
+    /// The TCP address for local clients, once it is open.
+    local: Option<SocketAddr>,
+}
+
+impl Entrance {
+    /// Starts the server, and opens the socket if there is one.
+    pub(crate) fn open(args: &Agent) -> Result<Self, Usage> {
+        if args.socket_only && args.security.keys.credentials().is_none() {
+            let text = "--socket-only needs a key, or any local process could join the group through the port; add \
+                        --group-key FILE with a key from `roundelay key generate`, and do not use --insecure";
+            return Err(Usage(text.into()));
+        }
+
+        let listening = args.socket.as_ref().map(|path| socket::listen(path, args.socket_mode));
+        let (listener, file) = listening.transpose()?.unzip();
+        // Clients have other working directories.
+        let path = args.socket.as_ref().map(|it| path::absolute(it).unwrap_or_else(|_| it.clone()));
+
+        let admission = Admission::new(&args.security, path.clone().filter(|_| args.socket_only));
+        let (guests, callers) = mpsc::channel(GUESTS);
+        let server = Server::start(admission, callers, listener);
+        let socket = path.zip(file);
+        Ok(Self { server, guests, socket, is_socket_only: args.socket_only, local: None })
+    }
+
+    /// Opens the local addresses beside that of the node, unless they are open already.
+    pub(crate) async fn listen_locally(&mut self, node: SocketAddr) -> Result<(), Usage> {
+        if self.local.is_some() {
+            return Ok(());
+        }
+
+        let local = accept(node, self.guests.clone()).await.map_err(|error| {
+            Usage(format!("cannot listen on 127.0.0.1:{} for local commands: {error}", node.port()))
+        })?;
+        self.local = Some(local);
+        Ok(())
+    }
+
+    /// Tells the user how to reach the agent.
+    pub(crate) async fn announce(&self, output: &Output) {
+        let local = self.local.filter(|_| !self.is_socket_only);
+        let socket = self.socket.as_ref().map(|(path, _)| path.display().to_string());
+        let addresses: Vec<String> = local.iter().map(ToString::to_string).chain(socket).collect();
+        output.note(format!("local commands connect to {}", addresses.join(" or "))).await;
+        if let Some(local) = local {
+            output.note(format!("dashboard: http://{local}/")).await;
+        }
+    }
+}
+
+/// Listens for clients at 127.0.0.1 and `::1`, on the port of the node, even if the node uses
+/// another address. At its own address, the node hands over the connections of clients itself.
+pub async fn accept(listen: SocketAddr, guests: mpsc::Sender<Guest>) -> io::Result<SocketAddr> {
+    let ip = listen.ip().to_canonical();
+    let address = SocketAddr::from((Ipv4Addr::LOCALHOST, listen.port()));
+    let mut listening = Ok(address);
+    if ip != Ipv4Addr::LOCALHOST && !ip.is_unspecified() {
+        match TcpListener::bind(address).await {
+            Ok(listener) => drop(tokio::spawn(forward_connections(listener, guests.clone()))),
+            Err(error) => listening = Err(error),
+        }
+    }
+    // This address may be in use or not exist. Programs use the other one.
+    if ip != Ipv6Addr::LOCALHOST
+        && listen.ip() != Ipv6Addr::UNSPECIFIED
+        && let Ok(listener) = TcpListener::bind((Ipv6Addr::LOCALHOST, listen.port())).await
+    {
+        tokio::spawn(forward_connections(listener, guests));
+    }
+    listening
+}
+
+/// Passes connections to a server until it ends.
+pub(crate) async fn forward_connections(listener: TcpListener, guests: mpsc::Sender<Guest>) {
+    while let Ok(room) = guests.reserve().await {
+        match listener.accept().await {
+            Ok((stream, _)) => room.send(stream.into()),
+            Err(error) => pause_after(&error).await,
+        }
+    }
+}
+
+/// Waits before the next attempt to accept a client. The usual cause is too many open files.
+pub(crate) async fn pause_after(error: &io::Error) {
+    tracing::debug!(target: TARGET, %error, "cannot accept a client");
+    sleep(ACCEPT_PAUSE).await;
+}

@@ -1,0 +1,158 @@
+//! Routes the requests of one connection to gRPC (over HTTP/2) or to the HTTP pages.
+
+use super::{
+    service::{Calls, Service},
+    waiting::Waiting,
+};
+use crate::{
+    admission::{Admission, Caller, Origin},
+    locks::call::ClosedByAgent,
+};
+use axum::Router;
+use futures_util::future::{BoxFuture, FutureExt as _};
+use http::{Request, Response, Version, header};
+use hyper::body::Incoming;
+use roundelay_client::api::{
+    ANSWER_BYTES_MAX, MESSAGE_BYTES_MAX, OUTCOME, refused, v1::agent_server::AgentServer,
+};
+use std::{
+    convert::Infallible,
+    future::pending,
+    ops::ControlFlow,
+    sync::Arc,
+    task::{Context, Poll},
+};
+use tokio::sync::watch;
+use tonic::{Code, Status, body::Body};
+use tower::Service as _;
+
+/// The part of the agent that answers requests. Connections stay open when it changes.
+#[derive(Clone)]
+pub(crate) enum Stage {
+    /// Requests wait for the next stage.
+    Starting,
+    /// The agent waits for others before it starts its node.
+    Waiting(Arc<Waiting>),
+    Running(Services),
+}
+
+/// The services of an agent whose node runs.
+#[derive(Clone)]
+pub(crate) struct Services {
+    pub(crate) calls: Arc<Calls>,
+    /// The HTTP routes.
+    pub(crate) pages: Router,
+    /// The gRPC services for health checks and reflection.
+    pub(crate) tools: Router,
+}
+
+#[derive(Clone)]
+pub(crate) struct ConnectionRouter {
+    pub(crate) stage: watch::Receiver<Stage>,
+    pub(crate) admission: Arc<Admission>,
+    pub(crate) origin: Origin,
+    pub(crate) closed_by_agent: ClosedByAgent,
+}
+
+impl tower::Service<Request<Incoming>> for ConnectionRouter {
+    type Response = Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<'static, Result<Self::Response, Infallible>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: Request<Incoming>) -> Self::Future {
+        let (router, request) = (self.clone(), request.map(Body::new));
+        if is_grpc(&request) {
+            router.answer_call(request).map(Ok).boxed()
+        } else {
+            router.answer_page(request).map(Ok).boxed()
+        }
+    }
+}
+
+impl ConnectionRouter {
+    async fn answer_page(mut self, mut request: Request<Body>) -> Response<Body> {
+        let mut pages = self.wait_for(Stage::pages).await;
+        request.extensions_mut().insert(self.origin);
+        let Ok(answer) = pages.call(request).await;
+        answer.map(Body::new)
+    }
+
+    async fn answer_call(mut self, mut request: Request<Body>) -> Response<Body> {
+        if self.origin.caller < Caller::Member {
+            return refused(Code::PermissionDenied, self.admission.refusal(self.origin))
+                .into_http();
+        }
+
+        if let Stage::Waiting(waiting) = self.wait_for(Stage::after_start).await {
+            let started = self.wait_for(Stage::services).map(drop);
+            match Box::pin(waiting.answer(request, started)).await {
+                ControlFlow::Break(answer) => return answer,
+                ControlFlow::Continue(held) => request = held,
+            }
+        }
+
+        let Services { calls, mut tools, .. } = self.wait_for(Stage::services).await;
+        if request.uri().path().starts_with("/grpc.") {
+            let Ok(answer) = tools.call(request).await;
+            return answer.map(Body::new);
+        }
+        let mut agent = AgentServer::new(Service { calls, closed_by_agent: self.closed_by_agent })
+            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(ANSWER_BYTES_MAX);
+        let Ok(answer) = agent.call(request).await;
+        with_outcome(answer)
+    }
+
+    /// Waits for a stage that has the wanted part.
+    async fn wait_for<T>(&mut self, part: fn(&Stage) -> Option<T>) -> T {
+        loop {
+            let found = part(&self.stage.borrow_and_update());
+            if let Some(found) = found {
+                return found;
+            }
+            if self.stage.changed().await.is_err() {
+                // The agent exits, which ends the connection.
+                return pending().await;
+            }
+        }
+    }
+}
+
+impl Stage {
+    fn pages(&self) -> Option<Router> {
+        match self {
+            Self::Starting => None,
+            Self::Waiting(waiting) => Some(waiting.pages()),
+            Self::Running(services) => Some(services.pages.clone()),
+        }
+    }
+
+    fn services(&self) -> Option<Services> {
+        if let Self::Running(services) = self { Some(services.clone()) } else { None }
+    }
+
+    fn after_start(&self) -> Option<Self> {
+        (!matches!(self, Self::Starting)).then(|| self.clone())
+    }
+}
+
+fn is_grpc(request: &Request<Body>) -> bool {
+    let kind = request.headers().get(header::CONTENT_TYPE);
+    request.version() == Version::HTTP_2
+        && kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"))
+}
+
+/// Marks errors of the gRPC library as refused. Such requests were too large, invalid or unknown,
+/// and never reached the agent.
+fn with_outcome(answer: Response<Body>) -> Response<Body> {
+    match Status::from_header_map(answer.headers()) {
+        Some(error) if error.code() != Code::Ok && !error.metadata().contains_key(OUTCOME) => {
+            refused(error.code(), error.message()).into_http()
+        }
+        _ => answer,
+    }
+}

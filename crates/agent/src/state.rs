@@ -1,0 +1,180 @@
+//! Builds all parts of a running agent, and gives each part the others that it uses.
+
+use crate::{
+    admission::Admission,
+    group::{GroupState, observer::Upstream},
+    http::{self, FrontEnd, dashboard::update::Story, feed::Source, metrics::Metrics},
+    locks::{
+        acquire::Acquirer, drain::Drain, grants::Grants, sessions::LockSessions, table::LockTable,
+    },
+    messages::{Messages, message_log::MessageLog, rumor_log::RumorLog},
+    options::Options,
+    server::{
+        Server, discovery,
+        router::{Services, Stage},
+        service::Calls,
+    },
+    status::{StatusSource, examine::Examiner},
+};
+use bytes::Bytes;
+use roundelay::{Delivered, Guest, Node, PublishError, Rumors, SendError, Topic, View};
+use roundelay_program::Shutdown;
+use std::{fmt, sync::Arc};
+use tokio::sync::mpsc;
+
+/// A node that serves clients: an agent, a peer of `roundelay multicast`, or a node of the demo.
+pub struct AgentState {
+    pub(crate) group: Arc<GroupState>,
+    pub(crate) calls: Arc<Calls>,
+    feed: Arc<Source>,
+    options: Options,
+}
+
+impl fmt::Debug for AgentState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("AgentState").field("options", &self.options).finish_non_exhaustive()
+    }
+}
+
+impl AgentState {
+    /// Serves the clients of `node`. They can request `shutdown`.
+    pub fn new(node: &Node, options: Options, shutdown: &Shutdown) -> Self {
+        Self::with_rumors(node, options, shutdown, node.subscribe_all())
+    }
+
+    /// Takes a subscription from before the start of the node, so that clients miss no rumor.
+    pub(crate) fn with_rumors(
+        node: &Node,
+        options: Options,
+        shutdown: &Shutdown,
+        rumors: Rumors,
+    ) -> Self {
+        let (keys, data_dir) = (options.security.keys.clone(), options.data_dir.clone());
+        let (grants, log) = (Arc::new(Grants::new()), Arc::<MessageLog>::default());
+        let group = Arc::new(GroupState::new(node.clone(), &options));
+        let upstream = || Arc::new(Upstream::new(node.clone(), options.joins.clone(), log.clone()));
+        let upstream = options.is_observer.then(upstream);
+        let drain = Arc::new(Drain::new(grants.clone(), shutdown.clone()));
+        let table = Arc::new(LockTable {
+            node: node.clone(),
+            group: group.clone(),
+            grants: grants.clone(),
+            drain: drain.clone(),
+        });
+        let acquirer = Acquirer {
+            node: node.clone(),
+            group: group.clone(),
+            table: table.clone(),
+            upstream: upstream.clone(),
+        };
+        let status = Arc::new(StatusSource {
+            node: node.clone(),
+            listed: options.listed.iter().map(|peer| peer.name.id()).collect(),
+            group: group.clone(),
+            upstream: upstream.clone(),
+            drain: drain.clone(),
+            log: log.clone(),
+            shutdown: shutdown.clone(),
+        });
+        let feed = Arc::new(Source::new(node.clone(), log.clone(), group.clone(), &options));
+        let messages =
+            Messages::new(node.clone(), group.clone(), upstream.clone(), shutdown.clone());
+        let calls = Calls {
+            node: node.clone(),
+            sessions: LockSessions::new(acquirer, grants.clone(), drain.clone()),
+            messages: Arc::new(messages),
+            rumors: RumorLog::new(node.clone(), rumors),
+            examiner: Examiner { node: node.clone(), group: group.clone(), data_dir, keys },
+            shutdown: shutdown.clone(),
+            left: Shutdown::new(),
+            grants,
+            drain,
+            table,
+            log,
+            status,
+            upstream,
+        };
+        Self { group, calls: Arc::new(calls), feed, options }
+    }
+
+    /// Serves clients until [`AgentState::close`].
+    pub async fn serve(self: Arc<Self>, guests: mpsc::Receiver<Guest>) {
+        let admission = Admission::new(&self.options.security, None);
+        self.serve_with(Server::start(admission, guests, None)).await;
+    }
+
+    /// Takes over a server that may have clients already.
+    pub(crate) async fn serve_with(self: Arc<Self>, server: Server) {
+        let pages = http::routes(self.front_end(server.admission.clone()));
+        let (calls, tools) = (self.calls.clone(), discovery::routes(self.calls.status.clone()));
+        server.enter(Stage::Running(Services { calls: calls.clone(), pages, tools }));
+        let filling = tokio::spawn(async move { calls.rumors.fill().await });
+
+        self.calls.left.requested().await;
+        server.close().await;
+        filling.abort();
+    }
+
+    fn front_end(&self, admission: Arc<Admission>) -> FrontEnd {
+        let Calls { node, grants, drain, log, messages, status, left, .. } = &*self.calls;
+        let metrics = Metrics {
+            node: node.clone(),
+            status: status.clone(),
+            grants: grants.clone(),
+            drain: drain.clone(),
+            log: log.clone(),
+            feed: self.feed.clone(),
+            admission,
+            data_dir: self.options.data_dir.clone(),
+        };
+        let (status, feed) = (status.clone(), self.feed.clone());
+        FrontEnd { status, metrics, feed, messages: messages.clone(), left: left.clone() }
+    }
+
+    /// Notes that a view has begun.
+    pub fn note_view(&self, view: &View) {
+        self.group.note_view(view);
+    }
+
+    /// Stores a delivery for clients. If messages may be lost, returns the position before them.
+    pub fn note_delivered(&self, delivered: Delivered) -> Option<u64> {
+        self.calls.log.add(delivered)
+    }
+
+    /// Tells all clients to stop their work. Returns whether all locks were released in time.
+    pub async fn end_locks(&self) -> bool {
+        self.calls.sessions.end_all().await
+    }
+
+    /// Ends all connections, after the node has left its group.
+    pub fn close(&self) {
+        self.calls.log.close();
+        self.calls.left.request();
+    }
+
+    /// Sends an ordered message as a client would, without waiting for its position.
+    pub async fn submit(&self, payload: Bytes) -> Result<(), SendError> {
+        self.calls.messages.submit(payload).await
+    }
+
+    /// Publishes a rumor on the default topic as a client would.
+    pub async fn publish(&self, payload: Bytes) -> Result<(), PublishError> {
+        self.calls.messages.publish(Topic::default(), payload).await.map(drop)
+    }
+
+    /// How many rumors and ordered messages clients have sent.
+    pub fn message_counts(&self) -> (u64, u64) {
+        self.calls.messages.counts()
+    }
+
+    /// Shows this story on the dashboard from now on.
+    pub fn show_story(&self, story: Story) {
+        self.feed.story.send_replace(Some(story));
+    }
+
+    /// Gives up the group that this agent has created alone, if no client has used it.
+    pub(crate) fn give_up(&self) -> bool {
+        let Calls { messages, grants, log, .. } = &*self.calls;
+        messages.give_up(|| grants.count() == 0 && log.last() == 0)
+    }
+}

@@ -1,0 +1,217 @@
+//! The state of this agent and of the nodes that it knows, for clients and for probes.
+
+pub(crate) mod examine;
+
+use crate::{
+    group::{GroupState, observer::Upstream},
+    http::dashboard::update,
+    locks::drain::Drain,
+    messages::message_log::MessageLog,
+};
+use roundelay::{MemberState, Node, NodeId, PeerState, Standing, Time, core::node};
+use roundelay_client::{api::v1, boot};
+use roundelay_program::Shutdown;
+use roundelay_program::output::OtherGroup;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tokio::time::timeout;
+
+/// If an ordered message waits this long, the status names the member that delays it.
+const ORDER_WAIT_MIN: Duration = Duration::from_millis(100);
+/// How long the node may take to respond to a probe.
+const NODE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Reads the state of the agent and of its group.
+pub(crate) struct StatusSource {
+    pub(crate) node: Node,
+    /// The members that a file lists.
+    pub(crate) listed: Vec<NodeId>,
+    pub(crate) group: Arc<GroupState>,
+    pub(crate) upstream: Option<Arc<Upstream>>,
+    pub(crate) drain: Arc<Drain>,
+    pub(crate) log: Arc<MessageLog>,
+    pub(crate) shutdown: Shutdown,
+}
+
+impl StatusSource {
+    /// All nodes that this agent knows.
+    pub(crate) async fn members(&self) -> v1::MembersResponse {
+        let node = &self.node;
+        let status = node.status().await;
+        let view = node.view();
+        // Before the group exists, the agent waits for the members in the file.
+        let listed = self.listed.iter().filter(|_| view.is_none());
+        let mut known: BTreeMap<NodeId, PeerState> =
+            listed.map(|id| (*id, PeerState::Down)).collect();
+        let is_connected = status.peers.iter().any(|(_, state)| *state == PeerState::Up);
+        known.extend(status.peers);
+        for member in view.iter().flat_map(|view| view.members.iter()) {
+            known.entry(member.id).or_insert(PeerState::Down);
+        }
+        known.insert(node.name().id(), PeerState::Up);
+        let mut addresses = BTreeMap::new();
+        for member in node.members().await.into_iter().chain(node.former_members().await) {
+            let id = member.name.id();
+            // This agent has links to few observers, so their state comes from gossip. That state
+            // is stale while the agent has no link at all.
+            match member.state {
+                _ if member.in_group => {}
+                MemberState::Alive if is_connected => _ = known.insert(id, PeerState::Up),
+                MemberState::Alive => _ = known.insert(id, PeerState::Suspect),
+                MemberState::Dead => _ = known.insert(id, PeerState::Down),
+                MemberState::Left => _ = known.entry(id).and_modify(|it| *it = PeerState::Left),
+            }
+            addresses.insert(id, (member.address, !member.in_group));
+        }
+        let mut members: Vec<v1::Member> = known
+            .into_iter()
+            .map(|(id, state)| {
+                let (address, observer) = addresses.remove(&id).unwrap_or_default();
+                let member = view.as_ref().is_some_and(|view| view.position(id).is_some());
+                let (name, state) = (node.name_of(id), to_api(state).into());
+                v1::Member { name, member, state, address, observer }
+            })
+            .collect();
+        members.sort_by(|a, b| a.name.cmp(&b.name));
+        let view = view.map_or(0, |view| view.number);
+        v1::MembersResponse { view, members }
+    }
+
+    /// The state of this agent.
+    pub(crate) async fn agent(&self) -> v1::StatusResponse {
+        let node = &self.node;
+        let status = node.status().await;
+        let (view, quorum) = self.view(&status);
+        let missing = missing(node, &status);
+        let group = status.founding.as_ref().and_then(|bootstrap| bootstrap.run);
+        let absent = status.founding.map(|bootstrap| bootstrap.absent);
+        let changing = view > 0 && status.change.as_ref().is_some_and(|change| change.wedged);
+        // A previous group may need all of its members.
+        let unreachable = status.change.map(|change| change.unheard);
+        let absent = absent.filter(|it| !it.is_empty()).or(unreachable).filter(|_| view == 0);
+        let own = v1::StatusResponse {
+            node: node.name().to_string(),
+            listen: node.listen_addr().to_string(),
+            version: env!("CARGO_PKG_VERSION").into(),
+            view,
+            quorum,
+            waiting_for: absent.iter().flatten().map(|id| node.name_of(*id)).collect(),
+            position: self.log.reached(),
+            group: group.unwrap_or_default(),
+            origin: node.origin(),
+            stable: status.order.as_ref().map_or(0, |order| order.stable),
+            through: String::new(),
+            clock_ns: boot::nanos(boot::now()),
+            missing,
+            order_wait: status.order.and_then(|order| order_wait(node, order.waiting_for?)),
+            changing,
+            draining: self.drain.status(),
+            joins_other: self.group.stray.other_group(),
+            strays: self.group.stray.callers(),
+        };
+        // An observer reports the state of the group as its member sees it.
+        let Some(member) = self.upstream.as_ref().and_then(|it| it.current()) else { return own };
+        let member = member.status;
+        v1::StatusResponse {
+            through: member.node,
+            group: member.group,
+            origin: member.origin,
+            stable: member.stable,
+            missing: member.missing,
+            order_wait: member.order_wait,
+            changing: member.changing,
+            joins_other: member.joins_other,
+            strays: if own.strays.is_empty() { member.strays } else { own.strays },
+            ..own
+        }
+    }
+
+    /// The view number, and whether there is a quorum. An observer reports those of its member.
+    pub(crate) fn view(&self, status: &node::Status) -> (u64, bool) {
+        if let Some(upstream) = &self.upstream {
+            return upstream.current().map_or((0, false), |it| (it.status.view, it.status.quorum));
+        }
+        let quorum = status.change.as_ref().is_some_and(|change| change.quorum);
+        self.node.view().map_or((0, false), |view| (view.number, quorum))
+    }
+
+    /// Checks that the node runs and responds.
+    pub(crate) async fn is_alive(&self) -> Result<(), &'static str> {
+        // A stopped node answers at once, with an empty status.
+        match timeout(NODE_TIMEOUT, self.node.status()).await {
+            Ok(status) if status.gossip.is_some() || status.order.is_some() => Ok(()),
+            Ok(_) => Err("the node has stopped"),
+            Err(_) => Err("the node does not respond"),
+        }
+    }
+
+    /// Checks that locks and messages can make progress through this agent.
+    pub(crate) async fn is_ready(&self) -> Result<(), String> {
+        if self.shutdown.is_requested() {
+            return Err("leaving the group".into());
+        }
+        if self.drain.is_active() {
+            return Err("draining: leaving the group when the running commands have ended".into());
+        }
+        let Ok(status) = timeout(NODE_TIMEOUT, self.node.status()).await else {
+            return Err("the node does not respond".into());
+        };
+        if let Some(upstream) = &self.upstream {
+            let member = upstream.current().ok_or("cannot reach any member of the group")?;
+            let Some(other) = member.status.joins_other else { return Ok(()) };
+            return Err(OtherGroup::from(other).stops(&member.status.node));
+        }
+        if let Some(problem) = self.group.stray.problem() {
+            return Err(problem);
+        }
+        if self.node.view().is_none() {
+            let absent = status.founding.map(|bootstrap| bootstrap.absent).unwrap_or_default();
+            let names: Vec<String> = absent.iter().map(|id| self.node.name_of(*id)).collect();
+            return Err(if names.is_empty() {
+                "not in a group".into()
+            } else {
+                format!("the group starts when these members are running: {}", names.join(", "))
+            });
+        }
+        if !status.change.is_some_and(|change| change.quorum) {
+            return Err("cannot reach a majority of the group".into());
+        }
+        if self.node.standing() == Standing::Checking {
+            return Err("checking that --join leads to the group of this agent".into());
+        }
+        // An agent that is alone has a majority. But if members refuse it, its group is elsewhere.
+        let Some(link) = self.group.refusing_members().next() else { return Ok(()) };
+        Err(format!("alone in a group, because it cannot join {}: {}", link.address, link.reason))
+    }
+}
+
+/// The member that delays ordered messages, if the delay is unusually long.
+fn order_wait(node: &Node, (id, since): (NodeId, Time)) -> Option<v1::OrderWait> {
+    let waited = node.now().since(since);
+    let wait = v1::OrderWait { member: node.name_of(id), waited_ms: waited.as_millis() as u64 };
+    (waited >= ORDER_WAIT_MIN).then_some(wait)
+}
+
+/// The members that do not respond, sorted by name.
+fn missing(node: &Node, status: &node::Status) -> Vec<v1::MissingMember> {
+    let view = node.view();
+    let ids = update::missing(status, view.as_ref());
+    let last_heard: BTreeMap<NodeId, Time> = status.silent.iter().copied().collect();
+    let silent = |id| Some(node.now().since(*last_heard.get(&id)?).as_millis() as u64);
+    let missing = ids.into_iter().map(|id| v1::MissingMember {
+        name: node.name_of(id),
+        member: view.as_ref().is_some_and(|view| view.position(id).is_some()),
+        silent_ms: silent(id),
+    });
+    let mut missing: Vec<v1::MissingMember> = missing.collect();
+    missing.sort_by(|a, b| a.name.cmp(&b.name));
+    missing
+}
+
+fn to_api(state: PeerState) -> v1::member::State {
+    match state {
+        PeerState::Up => v1::member::State::Up,
+        PeerState::Suspect => v1::member::State::Suspect,
+        PeerState::Down => v1::member::State::Down,
+        PeerState::Left => v1::member::State::Left,
+    }
+}

@@ -1,0 +1,114 @@
+//! The checks of `roundelay doctor` that only the agent can run, because only it has access to its
+//! data directory and keys.
+
+use crate::group::GroupState;
+use roundelay::{Credentials, FailedLink, Name, Node, StorageError};
+use roundelay_client::api::v1;
+use roundelay_program::args::Keys;
+use rustix::fs::statvfs;
+use std::{
+    fs::{self, File},
+    io::{self, Write as _},
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::{Duration, Instant, SystemTime, UNIX_EPOCH},
+};
+use tokio::{task::spawn_blocking, time::timeout};
+
+/// The file that tests the disk. Its name is fixed, so that leftovers do not accumulate.
+const PROBE: &str = "doctor.probe";
+/// The time limit for the disk when metrics are read.
+const DISK_TIMEOUT: Duration = Duration::from_secs(1);
+
+pub(crate) struct Examiner {
+    pub(crate) node: Node,
+    pub(crate) group: Arc<GroupState>,
+    pub(crate) data_dir: Option<PathBuf>,
+    pub(crate) keys: Keys,
+}
+
+impl Examiner {
+    /// Checks the disk, the certificate and the links.
+    pub(crate) async fn examine(&self) -> v1::ExamineResponse {
+        let failed = self.node.failed_links().into_iter().filter(|link| link.peer.is_some());
+        let convert = |FailedLink { peer, address, reason, .. }| v1::FailedLink {
+            peer: peer.unwrap_or_default(),
+            address,
+            reason,
+        };
+        let failed_links = failed.chain(self.group.refusing_members()).map(convert).collect();
+        let (node, dir) = (self.node.clone(), self.data_dir.clone());
+        let credentials = self.keys.credentials();
+        // A disk may be slow, and this thread serves all clients.
+        let examined = spawn_blocking(move || v1::ExamineResponse {
+            disk: dir.map(|dir| disk(&dir, node.check_data_dir().map_err(cause))),
+            certificate: credentials.map(|files| v1::Certificate {
+                in_use: node.credentials().map(|it| Box::new(certificate(&it, node.name()))),
+                ..certificate(&files, node.name())
+            }),
+            failed_links,
+        });
+        examined.await.unwrap_or_default()
+    }
+}
+
+/// The free bytes in the data directory. None without one, or if the disk does not respond.
+pub(crate) async fn free_bytes(data_dir: Option<PathBuf>) -> Option<u64> {
+    let dir = data_dir?;
+    let space = spawn_blocking(move || free(&dir).ok());
+    timeout(DISK_TIMEOUT, space).await.ok()?.ok()?
+}
+
+fn free(dir: &Path) -> io::Result<u64> {
+    let space = statvfs(dir)?;
+    Ok(space.f_bavail * space.f_frsize)
+}
+
+/// Examines a data directory that no node has opened yet, and creates it if necessary.
+pub(crate) fn unused_disk(dir: &Path) -> v1::Disk {
+    disk(dir, roundelay::file::create_dir(dir))
+}
+
+fn disk(dir: &Path, files: io::Result<()>) -> v1::Disk {
+    let directory = dir.display().to_string();
+    match files.and_then(|()| probe(dir)) {
+        Ok((took, free_bytes)) => {
+            v1::Disk { directory, sync_us: took.as_micros() as u64, free_bytes, ..<_>::default() }
+        }
+        Err(error) => v1::Disk { directory, problem: error.to_string(), ..v1::Disk::default() },
+    }
+}
+
+/// Removes the name of the directory from an error, because the finding has it already.
+fn cause(error: StorageError) -> io::Error {
+    match error {
+        StorageError::Io { source, .. } => source,
+        error => io::Error::other(error),
+    }
+}
+
+/// Measures how long a small durable write takes, and the free bytes.
+fn probe(dir: &Path) -> io::Result<(Duration, u64)> {
+    let path = dir.join(PROBE);
+    let started = Instant::now();
+    let mut file = File::create(&path)?;
+    let written = file.write_all(&[0; 4096]).and_then(|()| file.sync_all());
+    let took = started.elapsed();
+    let removed = fs::remove_file(&path);
+    written.and(removed)?;
+    Ok((took, free(dir)?))
+}
+
+pub(crate) fn certificate(credentials: &Credentials, name: &Name) -> v1::Certificate {
+    let seconds =
+        |time: SystemTime| time.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs());
+    match credentials.validity(name) {
+        Ok(None) => v1::Certificate::default(),
+        Ok(Some((from, until))) => v1::Certificate {
+            valid_from: seconds(from),
+            valid_until: seconds(until),
+            ..<_>::default()
+        },
+        Err(error) => v1::Certificate { problem: error.to_string(), ..<_>::default() },
+    }
+}

@@ -1,1 +1,0 @@
-../../agent/src/fuzz.rs

@@ -1,0 +1,233 @@
+//! The reports that only the commands print. Scripts rely on the JSON events and fields.
+
+mod classic;
+mod group;
+mod jobs;
+mod locks;
+
+pub(crate) use classic::{
+    ClassicReport, Clock, HeadWait, MemberClock, Queue, Queued, RingStatus, RumorStatus, circle,
+};
+pub(crate) use group::{AgentStatus, MemberLine, Role};
+pub(crate) use jobs::JobLine;
+pub(crate) use locks::{LockLine, LockReport};
+
+use roundelay_agent::config::Setting;
+use roundelay_client::api::v1;
+use roundelay_program::output::{Printable, align, escape};
+use serde::{Serialize, Serializer};
+
+/// The most items of a list that are shown.
+const LIST_MAX: usize = 100;
+
+/// The result of a command that uses an agent, or shows its settings.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[serde(tag = "event", rename_all = "snake_case")]
+pub(crate) enum Answer {
+    /// Answers `locks`.
+    Locks {
+        locks: Vec<LockLine>,
+        /// Members that did not answer.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        silent: Vec<String>,
+        /// Members that leave when their clients have released their locks.
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        draining: Vec<String>,
+    },
+    /// Answers `jobs`.
+    Jobs { jobs: Vec<JobLine> },
+    /// Answers `members`.
+    Members { view: u64, members: Vec<MemberLine> },
+    /// Answers `status` of an agent.
+    #[serde(rename = "status")]
+    AgentStatus(AgentStatus),
+    /// The result of one check of `doctor`.
+    Checked(Finding),
+    /// Answers `config show`.
+    Settings { file: Option<String>, settings: Vec<Setting> },
+    /// Answers `publish`, with the coverage if the caller asked for it.
+    Published {
+        sequence: u64,
+        #[serde(flatten)]
+        reach: Option<Reach>,
+    },
+    /// Answers `send`: the message has this position.
+    Sent { position: u64 },
+    /// A message was written to a file.
+    Saved {
+        path: String,
+        bytes: usize,
+        origin: String,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        topic: Option<String>,
+    },
+    /// A handler has exited.
+    Handled(Handled),
+}
+
+/// The result of a check of `doctor`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Finding {
+    pub(crate) check: Check,
+    /// The member that was checked. Empty if the check is not about one member.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub(crate) of: String,
+    pub(crate) ok: bool,
+    /// The observation, with a remedy if there is a problem.
+    pub(crate) text: String,
+}
+
+/// The checks of `doctor`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Check {
+    /// Whether the agent is in its group.
+    Group,
+    /// Whether a member and the agent can reach each other.
+    Member,
+    Versions,
+    Clocks,
+    Certificate,
+    Disk,
+}
+
+/// How many nodes have received a rumor.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Reach {
+    pub(crate) heard: u64,
+    pub(crate) lacking: u64,
+    /// Nodes that have not received it; only the first ones if there are many.
+    pub(crate) missing: Vec<String>,
+}
+
+/// One run of a handler.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Handled {
+    /// The sender of the message, or the node whose state has changed.
+    pub(crate) origin: String,
+    pub(crate) id: Option<String>,
+    pub(crate) attempt: u64,
+    pub(crate) ok: bool,
+    pub(crate) code: Option<i32>,
+    pub(crate) signal: Option<i32>,
+    pub(crate) timed_out: bool,
+    pub(crate) took_ms: u64,
+    /// The pause before the next attempt, if there is one.
+    pub(crate) retry_ms: Option<u64>,
+    /// Names the message for people.
+    #[serde(skip)]
+    pub(crate) subject: String,
+}
+
+impl Printable for Answer {
+    fn describe(&self) -> String {
+        match self {
+            Self::Locks { locks, silent, draining } => {
+                locks::describe_locks(locks, silent, draining)
+            }
+            Self::Jobs { jobs } => jobs::table(jobs),
+            Self::Members { view, members } => group::describe_members(*view, members),
+            Self::AgentStatus(status) => group::agent_status(status),
+            Self::Checked(finding) => describe_finding(finding),
+            Self::Settings { file, settings } => describe_settings(file.as_deref(), settings),
+            Self::Published { sequence, reach } => {
+                let reach = reach.as_ref().map(describe_reach).unwrap_or_default();
+                format!("published as number {sequence} of this agent{reach}")
+            }
+            Self::Sent { position } => position.to_string(),
+            Self::Saved { path, .. } => escape(path),
+            Self::Handled(handled) => describe_handled(handled),
+        }
+    }
+}
+
+impl From<v1::Reach> for Reach {
+    fn from(v1::Reach { heard, lacking, missing, .. }: v1::Reach) -> Self {
+        Self { heard, lacking, missing }
+    }
+}
+
+fn describe_finding(finding: &Finding) -> String {
+    let Finding { check, of, ok, text } = finding;
+    let subject = match check {
+        Check::Group | Check::Member => escape(of),
+        Check::Versions => "versions".into(),
+        Check::Clocks => "clocks".into(),
+        Check::Certificate => "certificate".into(),
+        Check::Disk => "disk".into(),
+    };
+    format!("{}  {subject}: {}", if *ok { "ok   " } else { "WRONG" }, escape(text))
+}
+
+fn describe_settings(file: Option<&str>, settings: &[Setting]) -> String {
+    let row = |Setting { name, value, origin }: &Setting| {
+        let origin = origin.as_deref().unwrap_or(if value.is_some() { "default" } else { "" });
+        [name.clone(), escape(value.as_deref().unwrap_or("-")), escape(origin)]
+    };
+    let rows: Vec<_> = settings.iter().map(row).collect();
+    format!("{}\n{}", escape(file.unwrap_or("no roundelay.toml found")), align(&rows))
+}
+
+fn describe_reach(Reach { heard, lacking, missing }: &Reach) -> String {
+    if *lacking == 0 {
+        return format!("; received by all {heard} nodes");
+    }
+    let more = lacking.saturating_sub(missing.len() as u64);
+    let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+    format!("; received by {heard} of {} nodes, not by {}{more}", heard + lacking, names(missing))
+}
+
+fn describe_handled(handled: &Handled) -> String {
+    let end = match (handled.code, handled.signal) {
+        _ if handled.timed_out => "exceeded --exec-timeout and was stopped".into(),
+        (Some(code), _) => format!("exited with code {code}"),
+        (None, signal) => format!("died of signal {}", signal.unwrap_or_default()),
+    };
+    let retry = handled.retry_ms.map(|ms| format!("; trying again in {} s", ms / 1000));
+    let (subject, ms) = (escape(&handled.subject), handled.took_ms);
+    format!("{subject}: the handler {end} after {ms} ms{}", retry.unwrap_or_default())
+}
+
+fn names(names: &[String]) -> String {
+    escape(&names.join(", "))
+}
+
+fn waited(ms: f64) -> String {
+    match ms {
+        ..10.0 => format!("{ms:.1} ms"),
+        ..10_000.0 => format!("{ms:.0} ms"),
+        _ => format!("{:.1} s", ms / 1000.0),
+    }
+}
+
+/// Rounds to one decimal place.
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+fn tenths<S: Serializer>(value: &f64, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_f64((value * 10.0).round() / 10.0)
+}
+
+#[expect(clippy::ref_option, reason = "serde passes a reference")]
+fn tenths_if_any<S: Serializer>(number: &Option<f64>, to: S) -> Result<S::Ok, S::Error> {
+    match number {
+        Some(number) => tenths(number, to),
+        None => to.serialize_none(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use roundelay_program::output::to_json;
+
+    #[test]
+    fn json_format_is_stable() {
+        let published = |reach| to_json(&Answer::Published { sequence: 3, reach });
+        assert_eq!(published(None), r#"{"event":"published","sequence":3}"#);
+
+        let json = r#"{"event":"published","sequence":3,"heard":2,"lacking":1,"missing":["p1"]}"#;
+        assert_eq!(
+            published(Some(Reach { heard: 2, lacking: 1, missing: vec!["p1".into()] })),
+            json
+        );
+    }
+}

@@ -1,0 +1,198 @@
+//! The reports about an agent and its group.
+
+use super::names;
+use roundelay_client::api::v1;
+use roundelay_program::output::{DrainLine, NO_MAJORITY, OtherGroup, PeerState, escape, lasting};
+use serde::Serialize;
+use std::iter;
+
+/// A node that an agent knows.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct MemberLine {
+    pub(crate) name: String,
+    /// The address that its peers dial, if that is known.
+    pub(crate) address: Option<String>,
+    pub(crate) role: Role,
+    pub(crate) state: PeerState,
+}
+
+/// The role of a node in a group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Role {
+    /// The node is in the view.
+    Member,
+    /// The node takes part in gossip, and uses a member for locks and ordered messages.
+    Observer,
+    /// The node is neither in the view nor an observer.
+    Outside,
+}
+
+/// The state of an agent.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct AgentStatus {
+    pub(crate) node: String,
+    pub(crate) listen: String,
+    pub(crate) version: String,
+    /// The view number, or None outside a group.
+    pub(crate) view: Option<u64>,
+    /// Whether a majority is reachable.
+    pub(crate) quorum: bool,
+    /// Whether locks and messages wait for a change of the members.
+    pub(crate) changing: bool,
+    /// Members that must start before the group can begin.
+    pub(crate) waiting_for: Vec<String>,
+    /// Nodes that do not respond.
+    pub(crate) missing: Vec<MissingLine>,
+    /// The position of the last ordered message.
+    pub(crate) position: u64,
+    /// The member that delays the next message, if the delay is long.
+    pub(crate) order_wait: Option<WaitLine>,
+    /// The member that an observer is connected to.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) through: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) draining: Option<DrainLine>,
+    /// The other group at a join address, if the agent is a stray.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) joins_other: Option<OtherGroup>,
+    /// Nodes of other groups that try to join through the agent.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) strays: Vec<OtherGroup>,
+}
+
+/// A member that delays ordered messages.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct WaitLine {
+    pub(crate) member: String,
+    pub(crate) waited_ms: Option<u64>,
+}
+
+/// A node that does not respond to an agent.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct MissingLine {
+    pub(crate) name: String,
+    /// Whether the node is in the view, and so counts for the majority.
+    pub(crate) member: bool,
+    /// The time since its last message, if it has ever sent one.
+    pub(crate) silent_ms: Option<u64>,
+}
+
+impl AgentStatus {
+    /// Explains why the agent, or the member of an observer, grants nothing, if it is a stray.
+    pub(crate) fn stray_problem(&self) -> Option<String> {
+        Some(self.joins_other.as_ref()?.stops(self.through.as_ref().unwrap_or(&self.node)))
+    }
+}
+
+impl From<v1::Member> for MemberLine {
+    fn from(line: v1::Member) -> Self {
+        let state = match line.state() {
+            v1::member::State::Up => PeerState::Up,
+            v1::member::State::Suspect => PeerState::Suspect,
+            v1::member::State::Down | v1::member::State::Unspecified => PeerState::Down,
+            v1::member::State::Left => PeerState::Left,
+        };
+        let role = match (line.member, line.observer) {
+            (true, _) => Role::Member,
+            (false, true) => Role::Observer,
+            (false, false) => Role::Outside,
+        };
+        let address = Some(line.address).filter(|address| !address.is_empty());
+        Self { name: line.name, address, role, state }
+    }
+}
+
+impl From<v1::MissingMember> for MissingLine {
+    fn from(v1::MissingMember { name, member, silent_ms }: v1::MissingMember) -> Self {
+        Self { name, member, silent_ms }
+    }
+}
+
+impl From<v1::StatusResponse> for AgentStatus {
+    fn from(status: v1::StatusResponse) -> Self {
+        let wait =
+            |it: v1::OrderWait| WaitLine { member: it.member, waited_ms: Some(it.waited_ms) };
+        Self {
+            node: status.node,
+            listen: status.listen,
+            version: status.version,
+            view: Some(status.view).filter(|view| *view > 0),
+            quorum: status.quorum,
+            changing: status.changing,
+            waiting_for: status.waiting_for,
+            missing: status.missing.into_iter().map(MissingLine::from).collect(),
+            position: status.position,
+            order_wait: status.order_wait.map(wait),
+            through: Some(status.through).filter(|member| !member.is_empty()),
+            draining: status.draining.map(DrainLine::from),
+            joins_other: status.joins_other.map(OtherGroup::from),
+            strays: status.strays.into_iter().map(OtherGroup::from).collect(),
+        }
+    }
+}
+
+pub(super) fn describe_members(view: u64, members: &[MemberLine]) -> String {
+    let view = if view == 0 { "no view yet".into() } else { format!("view {view}") };
+    iter::once(view).chain(members.iter().map(describe_member)).collect::<Vec<_>>().join("\n")
+}
+
+fn describe_member(member: &MemberLine) -> String {
+    let MemberLine { name, address, role, state } = member;
+    let role = match role {
+        Role::Member => "member",
+        Role::Observer => "observer",
+        Role::Outside => "not a member",
+    };
+    let address = address.as_ref().map_or_else(String::new, |at| format!(", at {}", escape(at)));
+    format!("{} {}, {role}{address}", escape(name), state.describe())
+}
+
+pub(super) fn agent_status(status: &AgentStatus) -> String {
+    let AgentStatus { view, position, waiting_for, .. } = status;
+    let [node, listen, version] =
+        [&status.node, &status.listen, &status.version].map(|it| escape(it));
+    let mut lines = vec![format!("{node} at {listen}, version {version}")];
+    lines.push(match (view, &status.through) {
+        (Some(view), None) => format!("member of the group: view {view}, position {position}"),
+        (Some(view), Some(member)) => {
+            format!("observer through {}: view {view}, position {position}", escape(member))
+        }
+        (None, _) => "not in a group at the moment".into(),
+    });
+    lines.extend(status.stray_problem());
+    lines.extend(status.strays.iter().map(OtherGroup::calls));
+    lines.extend(status.draining.as_ref().map(ToString::to_string));
+    let (unheard, gone): (Vec<_>, Vec<_>) = status.missing.iter().partition(|it| it.member);
+    if !unheard.is_empty() {
+        let effect = match (status.quorum, status.changing) {
+            (true, false) => "the others are a majority and continue",
+            (true, true) => {
+                "locks and messages wait until the group has removed them. If this lasts, run `roundelay doctor`"
+            }
+            (false, _) => "there is no majority without them, so locks and messages wait",
+        };
+        lines.push(format!("unreachable: {}; {effect}", describe_missing(&unheard)));
+    } else if !status.quorum && view.is_some() {
+        lines.push(NO_MAJORITY.into());
+    }
+    if !gone.is_empty() {
+        lines.push(format!("down: {}; the group continues without them", describe_missing(&gone)));
+    }
+    if let Some(WaitLine { member, waited_ms }) = &status.order_wait {
+        let waited = waited_ms.map(|ms| format!(", {ms} ms")).unwrap_or_default();
+        lines.push(format!("message delivery is waiting for {}{waited}", escape(member)));
+    }
+    if !waiting_for.is_empty() {
+        lines.push(format!("the group starts once these have joined: {}", names(waiting_for)));
+    }
+    lines.join("\n")
+}
+
+fn describe_missing(missing: &[&MissingLine]) -> String {
+    let describe = |MissingLine { name, silent_ms, .. }: &&MissingLine| {
+        let silent = silent_ms.map(|ms| format!(" (for {})", lasting(ms)));
+        escape(name) + &silent.unwrap_or_default()
+    };
+    missing.iter().map(describe).collect::<Vec<_>>().join(", ")
+}

@@ -1,0 +1,193 @@
+//! The reports about locks: the events of a holder, and the list of all locks.
+
+use super::{LIST_MAX, jobs::RunLine, names, tenths, waited};
+use roundelay_client::api::v1;
+use roundelay_program::output::{Printable, escape, lasting};
+use serde::Serialize;
+
+/// An event of a program that holds a lock or runs a job.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[serde(tag = "event", rename_all = "snake_case")]
+pub(crate) enum LockReport {
+    /// This node has the lock.
+    Acquired {
+        lock: String,
+        fence: u64,
+        #[serde(serialize_with = "tenths")]
+        waited_ms: f64,
+    },
+    /// This node released the lock.
+    Released { lock: String, fence: u64 },
+    /// This node lost the lock, which no longer protects anything.
+    Lost { lock: String, fence: u64, reason: String },
+    /// The job is not due, because this run has succeeded.
+    Skipped {
+        lock: String,
+        #[serde(flatten)]
+        success: RunLine,
+    },
+    /// The job runs again, because this run did not report back.
+    Unfinished {
+        lock: String,
+        #[serde(flatten)]
+        run: RunLine,
+    },
+}
+
+/// The state of a lock, combined from the members that have answered.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct LockLine {
+    pub(crate) lock: String,
+    /// The member that has the token, or had it last.
+    pub(crate) at: Option<String>,
+    /// The fencing token, if the lock is held.
+    pub(crate) fence: Option<u64>,
+    /// The number of waiting clients.
+    pub(crate) waiting: u64,
+    /// The other members that have requested the token, in order.
+    pub(crate) wanted_by: Vec<String>,
+    /// Whether the lock is held in shared mode.
+    pub(crate) shared: bool,
+    /// The number of permits, if the lock is a semaphore.
+    pub(crate) permits: Option<u32>,
+    pub(crate) holders: Vec<HolderLine>,
+    /// The longest remaining wait for the lease of a lost member, if there is such a wait.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) lease_ms: Option<u64>,
+}
+
+/// A holder of a lock.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct HolderLine {
+    pub(crate) member: String,
+    pub(crate) fence: u64,
+    /// The number of the permit, if the lock is a semaphore.
+    pub(crate) slot: Option<u32>,
+    /// How long the lock has been held, if that is known.
+    pub(crate) held_ms: Option<u64>,
+}
+
+impl Printable for LockReport {
+    fn describe(&self) -> String {
+        match self {
+            Self::Acquired { fence, waited_ms, .. } => {
+                format!("you have the lock (fence {fence}, waited {})", waited(*waited_ms))
+            }
+            Self::Released { fence, .. } => format!("you released the lock (fence {fence})"),
+            Self::Lost { fence, reason, .. } => {
+                format!("you have lost the lock (fence {fence}): {}", escape(reason))
+            }
+            Self::Skipped { lock, success } => success.skipped(lock),
+            Self::Unfinished { lock, run } => run.unfinished(lock),
+        }
+    }
+}
+
+impl From<v1::LockInfo> for LockLine {
+    fn from(lock: v1::LockInfo) -> Self {
+        Self {
+            lock: lock.lock,
+            at: Some(lock.at).filter(|at| !at.is_empty()),
+            fence: lock.fence,
+            waiting: lock.waiting,
+            wanted_by: lock.wanted_by,
+            shared: lock.shared,
+            permits: Some(lock.permits).filter(|permits| *permits > 0),
+            holders: lock.holders.into_iter().map(HolderLine::from).collect(),
+            lease_ms: lock.lease_ms,
+        }
+    }
+}
+
+impl From<v1::LockHolder> for HolderLine {
+    fn from(v1::LockHolder { member, fence, slot, held_ms }: v1::LockHolder) -> Self {
+        Self { member, fence, slot, held_ms }
+    }
+}
+
+pub(super) fn describe_locks(locks: &[LockLine], silent: &[String], draining: &[String]) -> String {
+    // A terminal shows the end of a long list, so the locks in use come last.
+    let is_idle =
+        |lock: &&LockLine| lock.holders.is_empty() && lock.fence.is_none() && lock.waiting == 0;
+    let mut sorted: Vec<&LockLine> = locks.iter().collect();
+    if locks.len() > LIST_MAX {
+        sorted.sort_by_key(|lock| !is_idle(lock));
+    }
+    let mut lines: Vec<String> =
+        sorted.into_iter().map(|lock| describe_lock(lock, silent)).collect();
+    if lines.is_empty() {
+        lines.push("no locks are in use".into());
+    }
+    let drains = |name: &String| {
+        format!("{} is draining: it leaves when its locks are released", escape(name))
+    };
+    lines.extend(draining.iter().map(drains));
+    if !silent.is_empty() {
+        let silent = names(silent);
+        lines.push(format!(
+            "no answer from {silent}; locks held there may be missing from the list"
+        ));
+    }
+    lines.join("\n")
+}
+
+fn describe_lock(lock: &LockLine, silent: &[String]) -> String {
+    let LockLine { lock, at, fence, waiting, wanted_by, shared, permits, holders, lease_ms } = lock;
+    let holder = |holder: &HolderLine| {
+        let slot = holder.slot.map_or_else(String::new, |slot| format!("permit {slot}, "));
+        format!("{} ({slot}fence {}{})", escape(&holder.member), holder.fence, held_for(holder))
+    };
+    let alone = holders.iter().find(|holder| Some(holder.fence) == *fence);
+    let since = alone.map(held_for).unwrap_or_default();
+    let holders = holders.iter().map(holder).collect::<Vec<_>>().join(", ");
+    let place = match (permits, at, fence) {
+        // `--watch` does not count down.
+        _ if *lease_ms == Some(0) => "waiting until the lease of a lost member ends".into(),
+        _ if let Some(ms) = lease_ms => {
+            format!("waiting until the lease of a lost member ends, in at most {}", lasting(*ms))
+        }
+        _ if *shared => format!("shared by {holders}"),
+        (Some(permits), ..) if holders.is_empty() => format!("{permits} permits, none in use"),
+        (Some(permits), ..) => format!("{permits} permits, held by {holders}"),
+        (None, Some(at), Some(fence)) => format!("held by {} (fence {fence}{since})", escape(at)),
+        (None, Some(at), None) if silent.contains(at) => format!("last held by {}", escape(at)),
+        (None, Some(at), None) => format!("free, last held by {}", escape(at)),
+        (None, None, _) => "free".into(),
+    };
+    let mut parts = vec![format!("{}: {place}", escape(lock))];
+    if *waiting > 0 {
+        parts.push(format!("{waiting} waiting"));
+    }
+    if !wanted_by.is_empty() {
+        parts.push(format!("wanted by {}", names(wanted_by)));
+    }
+    parts.join("; ")
+}
+
+fn held_for(holder: &HolderLine) -> String {
+    holder.held_ms.map(|ms| format!(", for {}", lasting(ms))).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use roundelay_program::output::to_json;
+
+    #[test]
+    fn events_have_a_stable_format_and_a_sentence() {
+        let lock = || "default".to_owned();
+
+        let acquired = LockReport::Acquired { lock: lock(), fence: 4, waited_ms: 12.345 };
+        let json = r#"{"event":"acquired","lock":"default","fence":4,"waited_ms":12.3}"#;
+        assert_eq!(to_json(&acquired), json);
+        assert_eq!(acquired.describe(), "you have the lock (fence 4, waited 12 ms)");
+
+        let released = LockReport::Released { lock: lock(), fence: 4 };
+        assert_eq!(to_json(&released), r#"{"event":"released","lock":"default","fence":4}"#);
+
+        let lost = LockReport::Lost { lock: lock(), fence: 4, reason: "why".into() };
+        let json = r#"{"event":"lost","lock":"default","fence":4,"reason":"why"}"#;
+        assert_eq!(to_json(&lost), json);
+        assert_eq!(lost.describe(), "you have lost the lock (fence 4): why");
+    }
+}

@@ -1,0 +1,130 @@
+//! The API between agents and their clients: `proto/client.proto`.
+
+pub mod cursor;
+pub mod grace;
+mod topics;
+
+use prost::Message;
+use roundelay::{LockName, Topic};
+use std::{fmt::Display, marker::PhantomData, ops::RangeInclusive, time::Duration};
+use tonic::{
+    Code, Status,
+    codec::{self, BufferSettings},
+    metadata::MetadataValue,
+};
+use tonic_prost::ProstCodec;
+
+/// The generated messages and services.
+#[allow(
+    clippy::pedantic,
+    clippy::large_enum_variant,
+    clippy::allow_attributes_without_reason,
+    dead_code,
+    unreachable_pub,
+    reason = "generated code documents itself in the .proto file"
+)]
+pub mod v1 {
+    include!("generated/roundelay.client.v1.rs");
+}
+
+/// The descriptors of the API, for gRPC server reflection.
+pub const DESCRIPTORS: &[u8] = include_bytes!("generated/roundelay.client.v1.bin");
+
+/// The metadata key under which an error reports the outcome of the request.
+pub const OUTCOME: &str = "roundelay-outcome";
+/// The request was not carried out, and will not be.
+pub const REFUSED: &str = "refused";
+/// It is unknown whether the request was carried out.
+pub const UNKNOWN: &str = "unknown";
+
+/// The metadata key under which `Deliveries` reports its first position.
+pub const FROM: &str = "roundelay-from";
+
+/// The size limit of a request, in bytes: a rumor with its metadata.
+pub const MESSAGE_BYTES_MAX: usize = roundelay::RUMOR_BYTES_MAX + (4 << 10);
+/// The size limit of an answer, in bytes: the same with a cursor.
+pub const ANSWER_BYTES_MAX: usize = MESSAGE_BYTES_MAX + (8 << 20);
+
+/// The periods that a job can have.
+pub const PERIODS: RangeInclusive<Duration> =
+    Duration::from_secs(1)..=Duration::from_hours(366 * 24);
+
+/// The result of a call.
+pub type Reply<T> = Result<tonic::Response<T>, Status>;
+
+/// Parses the name of a lock.
+pub fn lock_name(text: &str) -> Result<LockName, String> {
+    LockName::new(text)
+        .ok_or_else(|| "a lock name must have 1 to 255 bytes and no control characters".into())
+}
+
+/// Parses a topic.
+pub fn topic(text: &str) -> Result<Topic, String> {
+    Topic::new(text)
+        .ok_or_else(|| "a topic must have 1 to 255 bytes and no control characters".into())
+}
+
+/// The error for a request that was not carried out, and will not be.
+pub fn refused(code: Code, reason: impl Display) -> Status {
+    with_outcome(code, reason, REFUSED)
+}
+
+/// Refuses a request that is not valid.
+pub fn invalid(reason: impl Display) -> Status {
+    refused(Code::InvalidArgument, reason)
+}
+
+/// Refuses a request that may succeed later.
+pub fn unavailable(reason: impl Display) -> Status {
+    refused(Code::Unavailable, reason)
+}
+
+/// The error for a request that may have been carried out or not.
+pub fn unknown(reason: impl Display) -> Status {
+    with_outcome(Code::Unknown, reason, UNKNOWN)
+}
+
+fn with_outcome(code: Code, reason: impl Display, outcome: &'static str) -> Status {
+    let mut status = Status::new(code, reason.to_string());
+    status.metadata_mut().insert(OUTCOME, MetadataValue::from_static(outcome));
+    status
+}
+
+impl v1::delivery::Kind {
+    /// The first and the last position that this event covers.
+    pub fn positions(&self) -> (u64, u64) {
+        match *self {
+            Self::Message(v1::Message { position, .. }) => (position, position),
+            Self::Missed(v1::Missed { from, to }) => (from, to),
+            Self::Loss(v1::Loss { after, to }) => (after + 1, to),
+        }
+    }
+}
+
+/// A protobuf codec with small buffers, because thousands of clients may wait for a short answer.
+#[derive(Debug, Default)]
+pub struct Codec<T, U>(PhantomData<(T, U)>);
+
+/// The initial size of a buffer for answers, in bytes.
+const BUFFER_BYTES: usize = 128;
+/// Buffered answers are sent when they reach this size.
+const FULL_BYTES: usize = 32 << 10;
+
+impl<T, U> codec::Codec for Codec<T, U>
+where
+    T: Message + 'static,
+    U: Message + Default + 'static,
+{
+    type Encode = T;
+    type Decode = U;
+    type Encoder = <ProstCodec<T, U> as codec::Codec>::Encoder;
+    type Decoder = <ProstCodec<T, U> as codec::Codec>::Decoder;
+
+    fn encoder(&mut self) -> Self::Encoder {
+        ProstCodec::<T, U>::raw_encoder(BufferSettings::new(BUFFER_BYTES, FULL_BYTES))
+    }
+
+    fn decoder(&mut self) -> Self::Decoder {
+        ProstCodec::<T, U>::default().decoder()
+    }
+}

@@ -1,0 +1,178 @@
+//! The position of a subscriber in the stream of rumors.
+//!
+//! Rumors have no total order, and a restarted agent receives them again in a different order. So a
+//! cursor is the set of rumors that the subscriber has passed, which is valid at every agent.
+
+use super::v1;
+use bytes::Bytes;
+use prost::Message;
+use rangemap::RangeSet;
+use roundelay::{InstanceId, Limits};
+use std::{collections::BTreeMap, ops::Range};
+
+/// The first byte of an encoded cursor.
+const VERSION: u8 = 1;
+
+/// The rumors that a subscriber has received, or does not want.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Cursor {
+    /// The sequence numbers, for each instance that has published.
+    pub passed: BTreeMap<InstanceId, RangeSet<u64>>,
+    /// Instances up to this one may be omitted, because all of their rumors had expired.
+    pub horizon: Option<InstanceId>,
+}
+
+/// Identifies a rumor in a [`Cursor`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RumorId {
+    instance: InstanceId,
+    sequences: Range<u64>,
+}
+
+impl RumorId {
+    /// None if the agent is too old to name the instance.
+    pub fn of(rumor: &v1::Rumor) -> Option<Self> {
+        let sequences = sequences(rumor.sequence, rumor.payload.len());
+        Some(Self { instance: to_instance(&rumor.instance)?, sequences })
+    }
+}
+
+impl std::fmt::Display for RumorId {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{:032x}-{:010}", self.instance.0, self.sequences.end - 1)
+    }
+}
+
+impl Cursor {
+    /// None if these bytes are not a cursor.
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        let encoded = Encoded::decode(bytes.strip_prefix(&[VERSION])?).ok()?;
+        let stream = |stream: EncodedStream| {
+            let (ranges, rest) = stream.bounds.as_chunks();
+            let is_valid = rest.is_empty() && stream.bounds.is_sorted_by(|a, b| a < b);
+            let ranges = is_valid.then(|| ranges.iter().map(|&[start, end]| start..end).collect());
+            to_instance(&stream.instance).zip(ranges)
+        };
+        let passed = encoded.streams.into_iter().map(stream).collect::<Option<_>>()?;
+        Some(Self { passed, horizon: to_instance(&encoded.horizon) })
+    }
+
+    pub fn encode(&self) -> Bytes {
+        let streams = self.passed.iter().map(|(instance, ranges)| EncodedStream {
+            instance: instance_bytes(*instance),
+            bounds: ranges.iter().flat_map(|range| [range.start, range.end]).collect(),
+        });
+        let horizon = self.horizon.map(instance_bytes).unwrap_or_default();
+        let mut bytes = vec![VERSION];
+        Encoded { streams: streams.collect(), horizon }
+            .encode(&mut bytes)
+            .expect("a vector has no limit");
+        bytes.into()
+    }
+
+    /// Removes a rumor from the cursor, so that the subscriber receives it again.
+    pub fn rewind(&mut self, rumor: &RumorId) {
+        if let Some(passed) = self.passed.get_mut(&rumor.instance) {
+            passed.remove(rumor.sequences.clone());
+        }
+    }
+}
+
+/// The sequence numbers of a rumor. It takes one per chunk, and the last one identifies it.
+pub fn sequences(last: u64, bytes: usize) -> Range<u64> {
+    let chunks = bytes.div_ceil(Limits::default().fragment_bytes).max(1) as u64;
+    let end = last.saturating_add(1);
+    end.saturating_sub(chunks)..end
+}
+
+pub fn instance_bytes(instance: InstanceId) -> Bytes {
+    Bytes::copy_from_slice(&instance.0.to_be_bytes())
+}
+
+fn to_instance(bytes: &[u8]) -> Option<InstanceId> {
+    Some(InstanceId(u128::from_be_bytes(bytes.try_into().ok()?)))
+}
+
+/// Subscribers store this format, so fields can only be added.
+#[derive(Message)]
+struct Encoded {
+    #[prost(message, repeated, tag = "1")]
+    streams: Vec<EncodedStream>,
+    #[prost(bytes = "bytes", tag = "2")]
+    horizon: Bytes,
+}
+
+#[derive(Message)]
+struct EncodedStream {
+    #[prost(bytes = "bytes", tag = "1")]
+    instance: Bytes,
+    /// The start and the exclusive end of each range.
+    #[prost(uint64, repeated, tag = "2")]
+    bounds: Vec<u64>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use roundelay_fuzz::{Random, check};
+
+    fn cursor(random: &mut Random) -> Cursor {
+        let horizon = (random.below(2) == 0).then(|| InstanceId(random.number().into()));
+        let mut cursor = Cursor { passed: BTreeMap::new(), horizon };
+        for _ in 0..random.below(8) {
+            let instance = InstanceId(random.pick(&[0, 7, u128::MAX]));
+            let range = sequences(random.number(), random.below(1 << 20));
+            cursor.passed.entry(instance).or_default().insert(range);
+        }
+        cursor
+    }
+
+    #[test]
+    fn fuzz_cursors_survive_encoding() {
+        check(2_000, |random| {
+            let cursor = cursor(random);
+            let bytes = cursor.encode();
+            assert_eq!(Cursor::decode(&bytes), Some(cursor));
+
+            if let Some(damaged) = Cursor::decode(&random.corrupt(&bytes)) {
+                assert_eq!(Cursor::decode(&damaged.encode()), Some(damaged));
+            }
+        });
+    }
+
+    #[test]
+    fn fuzz_rewinding_removes_only_its_rumor() {
+        check(2_000, |random| {
+            let mut cursor = cursor(random);
+            let (instance, probe) = (InstanceId(7), random.number());
+            let rumor =
+                RumorId { instance, sequences: sequences(random.number(), random.below(1 << 20)) };
+            let has_probe = |cursor: &Cursor| {
+                cursor.passed.get(&instance).is_some_and(|it| it.contains(&probe))
+            };
+
+            let expected = has_probe(&cursor) && !rumor.sequences.contains(&probe);
+            cursor.rewind(&rumor);
+            assert_eq!(has_probe(&Cursor::decode(&cursor.encode()).unwrap()), expected);
+        });
+    }
+
+    fn stored(bounds: [u8; 4]) -> Vec<u8> {
+        [&[1, 10, 24, 10, 16][..], &7_u128.to_be_bytes(), &[18, 4], &bounds].concat()
+    }
+
+    #[test]
+    fn stored_format_is_stable() {
+        let passed = [(InstanceId(7), [1..4, 6..9].into_iter().collect())].into();
+        let cursor = Cursor { passed, horizon: None };
+        assert_eq!(cursor.encode(), stored([1, 4, 6, 9]));
+        assert_eq!(Cursor::decode(&cursor.encode()), Some(cursor));
+    }
+
+    #[test]
+    fn malformed_cursors_are_rejected() {
+        for bytes in [vec![], b"text".to_vec(), stored([1, 4, 6, 6]), stored([4, 1, 6, 9])] {
+            assert_eq!(Cursor::decode(&bytes), None, "{bytes:?}");
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! Topic patterns.
+
+use super::v1::listen_request::Topics;
+
+impl Topics {
+    /// The topic or the pattern.
+    pub fn text(&self) -> &str {
+        let (Self::Topic(text) | Self::Pattern(text)) = self;
+        text
+    }
+
+    pub fn matches(&self, topic: &str) -> bool {
+        match self {
+            Self::Topic(wanted) => wanted == topic,
+            Self::Pattern(pattern) => matches(pattern, topic),
+        }
+    }
+}
+
+/// Only `*` is special, so a topic that is used as a pattern always matches itself.
+fn matches(pattern: &str, topic: &str) -> bool {
+    let mut parts = pattern.split('*');
+    let (Some(first), Some(last)) = (parts.next(), parts.next_back()) else {
+        return pattern == topic;
+    };
+    let middle = topic.strip_prefix(first).and_then(|rest| rest.strip_suffix(last));
+    middle.and_then(|rest| parts.try_fold(rest, |rest, it| Some(rest.split_once(it)?.1))).is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use roundelay_fuzz::check;
+
+    /// Tries every length for each star.
+    fn matches_slowly(pattern: &[u8], topic: &[u8]) -> bool {
+        match pattern {
+            [] => topic.is_empty(),
+            [b'*', rest @ ..] => (0..=topic.len()).any(|at| matches_slowly(rest, &topic[at..])),
+            [first, rest @ ..] => topic.first() == Some(first) && matches_slowly(rest, &topic[1..]),
+        }
+    }
+
+    #[test]
+    fn fuzz_patterns_match_as_defined() {
+        check(5_000, |random| {
+            let pattern = random.text(6, &["a", "ab", "ü", "/", "*", "*"]);
+            let topic = random.text(6, &["a", "b", "ü", "/", "*"]);
+            let expected = matches_slowly(pattern.as_bytes(), topic.as_bytes());
+            assert_eq!(matches(&pattern, &topic), expected, "{pattern} {topic}");
+            assert!(matches(&pattern, &pattern.replace('*', &topic)), "{pattern} {topic}");
+        });
+    }
+
+    #[test]
+    fn star_matches_any_text() {
+        for topic in ["log/web1", "log/", "log/a/b", "log/*"] {
+            assert!(matches("log/*", topic), "{topic}");
+        }
+        assert!(matches("*/ü*/**r", "log/über/error") && matches("a?[", "a?["));
+        for (pattern, topic) in [("log/*", "log"), ("a*a", "a"), ("*b*a*", "ab"), ("a", "ab")] {
+            assert!(!matches(pattern, topic), "{pattern} {topic}");
+        }
+    }
+}

@@ -1,0 +1,285 @@
+//! Connects to an agent.
+
+use crate::{
+    address::{Address, Endpoint, is_localhost, is_loopback},
+    api::{
+        ANSWER_BYTES_MAX, MESSAGE_BYTES_MAX, OUTCOME,
+        v1::{self, agent_client::AgentClient},
+    },
+};
+use http::Uri;
+use hyper::client::conn::http2::{Builder, SendRequest};
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use roundelay::{Credentials, CredentialsError, Node};
+use socket2::{SockRef, Socket};
+use std::{
+    error::Error,
+    fmt::Display,
+    io,
+    net::IpAddr,
+    path::Path,
+    pin::Pin,
+    task::{Context, Poll},
+    time::Duration,
+};
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::{TcpStream, UnixStream},
+    time::{sleep, timeout},
+};
+use tonic::{Code, Status, body::Body};
+
+/// The target of log lines. Filters find them together with those of the agent.
+const TARGET: &str = "roundelay::agent";
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The pause before the next attempt while the queue of a socket is full.
+const BUSY_PAUSE: Duration = Duration::from_millis(20);
+/// Only agents on other machines are pinged. Without pings, a call would wait forever after a power
+/// failure there.
+const PING_INTERVAL: Duration = Duration::from_secs(10);
+const PING_TIMEOUT: Duration = Duration::from_secs(10);
+/// The flow-control window of one call.
+const UNREAD_BYTES: u32 = 256 << 10;
+/// The flow-control window of the connection. The HTTP/2 library counts 256 bytes for each small
+/// unread answer, and closes the connection at half of this limit. One call never reaches that.
+const ALL_UNREAD_BYTES: u32 = 64 * UNREAD_BYTES;
+
+/// A gRPC client for an agent. Clones share the connection.
+pub type Client = AgentClient<Connection>;
+
+/// A connected agent.
+#[derive(Debug)]
+pub struct Agent {
+    pub address: Endpoint,
+    pub calls: Client,
+    /// The same connection, to share it with other processes and to close it.
+    pub socket: Socket,
+    /// Whether the agent is on this machine.
+    pub is_here: bool,
+}
+
+/// A member that an agent calls.
+#[derive(Clone, Debug)]
+pub struct MemberTarget {
+    pub address: String,
+    pub credentials: Option<Credentials>,
+}
+
+/// The agent cannot be reached. The message names the remedy.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct NoAgent(pub String);
+
+/// The address or the credentials are wrong, so another attempt would fail, too. The message names
+/// the remedy.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct Misconfigured(pub String);
+
+impl MemberTarget {
+    /// The member at `address`, which is called with the credentials of `node`.
+    pub fn new(node: &Node, address: String) -> Self {
+        Self { address, credentials: node.credentials() }
+    }
+}
+
+impl Agent {
+    /// Connects a command to the agent that `--agent` names.
+    pub async fn reach(address: &str, credentials: Option<Credentials>) -> anyhow::Result<Self> {
+        let invalid = |reason| Misconfigured(format!("--agent: {reason}"));
+        let address = match Endpoint::parse(address).map_err(invalid)? {
+            Endpoint::Socket(path) => return Self::at_socket(&path).await,
+            Endpoint::Tcp(address) => address,
+        };
+
+        let (stream, ip) = connect(&address).await?;
+        if !is_loopback(ip) {
+            return Self::over_tcp(address, stream, ip, credentials.as_ref()).await;
+        }
+
+        // Local programs usually need no key, and may be unable to read the one in the settings.
+        let plain = Self::over_tcp(address.clone(), stream, ip, None).await?;
+        let Some(credentials) = credentials else { return Ok(plain) };
+        let Some(refusal) = plain.refusal().await? else { return Ok(plain) };
+        let (stream, ip) = connect(&address).await?;
+        match Self::over_tcp(address, stream, ip, Some(&credentials)).await {
+            // The refusal names the socket, which is the better way in.
+            Err(_) if is_localhost(ip) => Err(plain.explain(&refusal)),
+            secured => secured,
+        }
+    }
+
+    /// Connects an agent to a member. With credentials, the member has to prove its own even on
+    /// this machine, where any process could listen at the port of a member that has stopped.
+    pub async fn reach_member(member: &MemberTarget) -> anyhow::Result<Self> {
+        let address = Address::parse(&member.address).map_err(Misconfigured)?;
+        let (stream, ip) = connect(&address).await?;
+        Self::over_tcp(address, stream, ip, member.credentials.as_ref()).await
+    }
+
+    async fn at_socket(path: &Path) -> anyhow::Result<Self> {
+        let address = Endpoint::Socket(path.to_owned());
+        let stream = in_time(connect_socket(path)).await.map_err(|error| match error.kind() {
+            io::ErrorKind::PermissionDenied => anyhow::Error::from(Misconfigured(format!(
+                "permission denied for the socket {address}; run this command as a user who may write to it and \
+                 enter its directory, or change --socket-mode of the agent"
+            ))),
+            io::ErrorKind::InvalidInput => {
+                Misconfigured(format!("--agent: {address} is too long for a socket; use at most 100 bytes")).into()
+            }
+            _ => absent(&address, &error).into(),
+        })?;
+
+        let socket = SockRef::from(&stream).try_clone()?;
+        let calls = handshake(stream, None).await.map_err(|error| absent(&address, &error))?;
+        Ok(Self { address, calls, socket, is_here: true })
+    }
+
+    /// Starts to use a connection to `ip`, with TLS if there are credentials.
+    async fn over_tcp(
+        address: Address,
+        stream: TcpStream,
+        ip: IpAddr,
+        credentials: Option<&Credentials>,
+    ) -> anyhow::Result<Self> {
+        let (address, is_here) = (Endpoint::Tcp(address), is_loopback(ip));
+        let socket = SockRef::from(&stream).try_clone()?;
+        stream.set_nodelay(true)?;
+        let Some(credentials) = credentials else {
+            let text = "requires the key of its group; add --group-key FILE";
+            anyhow::ensure!(
+                is_here,
+                Misconfigured(format!("an agent on another machine ({address}) {text}"))
+            );
+            let calls = handshake(stream, None).await.map_err(|error| absent(&address, &error))?;
+            return Ok(Self { address, calls, socket, is_here });
+        };
+
+        let secured = in_time(credentials.call(stream, b"h2")).await;
+        if let Some(error) = secured.as_ref().err().and_then(io::Error::get_ref)
+            && error.is::<CredentialsError>()
+        {
+            return Err(Misconfigured(error.to_string()).into());
+        }
+        let refused = |error| NoAgent(format!("cannot connect to the agent at {address}: {error}"));
+        let keep_alive = (!is_here).then_some(PING_INTERVAL);
+        let calls = handshake(secured.map_err(refused)?, keep_alive).await.map_err(refused)?;
+        Ok(Self { address, calls, socket, is_here })
+    }
+
+    /// The answer of the agent if it does not serve this connection.
+    async fn refusal(&self) -> Result<Option<Status>, NoAgent> {
+        let mut calls = self.calls.clone();
+        let answer = timeout(CONNECT_TIMEOUT, calls.status(v1::StatusRequest {})).await;
+        let answer = answer.map_err(|_| self.silent())?;
+        Ok(answer.err().filter(|status| status.code() == Code::PermissionDenied))
+    }
+
+    /// Converts the error of a call into a message and an exit code.
+    pub fn explain(&self, status: &Status) -> anyhow::Error {
+        let Self { address, .. } = self;
+        let text = if status.code() == Code::Unimplemented {
+            format!(
+                "{address} is not an agent, or its version does not support this command; check --agent"
+            )
+        } else if status.code() == Code::PermissionDenied {
+            return Misconfigured(format!("cannot use {address}: {}", status.message())).into();
+        } else if status.metadata().contains_key(OUTCOME) {
+            return anyhow::anyhow!("{}", status.message());
+        } else {
+            format!(
+                "lost the connection to the agent at {address}, so it is unknown whether the request took effect; \
+                 check that the agent is running"
+            )
+        };
+        NoAgent(text).into()
+    }
+
+    /// The error for an agent that does not respond.
+    pub fn silent(&self) -> NoAgent {
+        NoAgent(format!(
+            "the agent at {} does not respond; check whether its process is suspended or overloaded",
+            self.address
+        ))
+    }
+}
+
+/// Whether a call has failed because the machine of the agent has stopped answering pings.
+pub fn is_unreachable(status: &Status) -> bool {
+    let mut causes = std::iter::successors(status.source(), |&cause| cause.source());
+    causes.any(|cause| cause.downcast_ref().is_some_and(hyper::Error::is_timeout))
+}
+
+/// Opens a connection, and returns it with the IP address of the agent.
+async fn connect(address: &Address) -> Result<(TcpStream, IpAddr), NoAgent> {
+    let absent = |error| absent(address, &error);
+    let stream = in_time(TcpStream::connect(address.to_string())).await.map_err(absent)?;
+    let ip = stream.peer_addr().map_err(absent)?.ip();
+    Ok((stream, ip))
+}
+
+/// Unlike TCP, a socket does not let callers wait while its queue is full.
+async fn connect_socket(path: &Path) -> io::Result<UnixStream> {
+    loop {
+        match UnixStream::connect(path).await {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => sleep(BUSY_PAUSE).await,
+            connected => return connected,
+        }
+    }
+}
+
+fn absent(address: &impl Display, error: &io::Error) -> NoAgent {
+    NoAgent(format!(
+        "no agent at {address} ({error}); start one with `roundelay agent --name NAME`, or name another address with \
+         --agent"
+    ))
+}
+
+async fn in_time<T>(step: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    timeout(CONNECT_TIMEOUT, step).await.map_err(|_| io::ErrorKind::TimedOut)?
+}
+
+/// Opens an HTTP/2 connection, with pings at the interval `keep_alive`.
+async fn handshake(
+    io: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    keep_alive: Option<Duration>,
+) -> io::Result<Client> {
+    let mut builder = Builder::new(TokioExecutor::new());
+    builder
+        .timer(TokioTimer::new())
+        .keep_alive_interval(keep_alive)
+        .keep_alive_timeout(PING_TIMEOUT)
+        .initial_stream_window_size(UNREAD_BYTES)
+        .initial_connection_window_size(ALL_UNREAD_BYTES);
+    let (calls, connection) =
+        builder.handshake(TokioIo::new(io)).await.map_err(io::Error::other)?;
+    tokio::spawn(async move {
+        if let Err(error) = connection.await {
+            tracing::debug!(target: TARGET, %error, "the connection to the agent failed");
+        }
+    });
+    Ok(AgentClient::with_origin(Connection { calls }, Uri::from_static("http://agent"))
+        .max_decoding_message_size(ANSWER_BYTES_MAX)
+        .max_encoding_message_size(MESSAGE_BYTES_MAX))
+}
+
+/// An HTTP/2 connection, which is closed when its last clone is dropped.
+#[derive(Clone, Debug)]
+pub struct Connection {
+    calls: SendRequest<Body>,
+}
+
+impl tower::Service<http::Request<Body>> for Connection {
+    type Response = http::Response<hyper::body::Incoming>;
+    type Error = hyper::Error;
+    type Future = Pin<Box<dyn Future<Output = Result<Self::Response, hyper::Error>> + Send>>;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), hyper::Error>> {
+        self.calls.poll_ready(cx)
+    }
+
+    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        Box::pin(self.calls.send_request(request))
+    }
+}

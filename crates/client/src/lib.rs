@@ -1,0 +1,16 @@
+//! The client of a Roundelay agent. Commands, benchmarks and other agents all reach an agent
+//! through this crate.
+//!
+//! | module | contents |
+//! | --- | --- |
+//! | [`connection`] | connects to an agent, and explains why a call has failed |
+//! | [`api`] | the gRPC API of `proto/client.proto`, with its errors, cursors and grace periods |
+//! | [`address`] | the addresses of agents and other nodes, as people write them |
+//! | [`boot`] | the clock on which the deadlines of locks are measured |
+//! | [`web`] | HTTP requests to the port of an agent |
+
+pub mod address;
+pub mod api;
+pub mod boot;
+pub mod connection;
+pub mod web;

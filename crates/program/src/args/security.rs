@@ -1,0 +1,66 @@
+//! The flags for keys and certificates.
+
+use clap::Args;
+use roundelay::{Builder, Credentials};
+use std::path::PathBuf;
+
+/// Help lists these flags below the others.
+pub const SECURITY: &str = "Security";
+
+/// The credentials of a node or a client.
+#[derive(Clone, Debug, Default, Args)]
+pub struct Keys {
+    /// Key of the group, from `roundelay key generate`. Only nodes with this key can join, and all traffic
+    /// between them is encrypted
+    #[arg(long, help_heading = SECURITY, value_name = "FILE")]
+    pub group_key: Option<PathBuf>,
+
+    /// Trust certificates of this authority instead of a group key (PEM)
+    #[arg(long, help_heading = SECURITY, value_name = "FILE", requires = "cert", conflicts_with = "group_key")]
+    pub ca: Option<PathBuf>,
+
+    /// With --ca: certificate of this node, valid for its name
+    #[arg(long, help_heading = SECURITY, value_name = "FILE", requires = "cert_key")]
+    pub cert: Option<PathBuf>,
+
+    /// With --ca: private key of the certificate
+    #[arg(long, help_heading = SECURITY, value_name = "FILE", requires = "ca")]
+    pub cert_key: Option<PathBuf>,
+}
+
+/// The credentials of a node, or the choice to run without any.
+#[derive(Clone, Debug, Default, Args)]
+pub struct Security {
+    #[command(flatten)]
+    pub keys: Keys,
+
+    /// Allow a network address without a key: anybody who can reach the port is trusted
+    #[arg(long, help_heading = SECURITY, conflicts_with_all = ["group_key", "ca"])]
+    pub insecure: bool,
+}
+
+impl Keys {
+    /// The credentials, if any are set.
+    pub fn credentials(&self) -> Option<Credentials> {
+        let Self { group_key, ca, cert, cert_key } = self;
+        match (group_key, ca, cert, cert_key) {
+            (Some(key), ..) => Some(Credentials::group_key(key)),
+            (None, Some(ca), Some(cert), Some(key)) => {
+                Some(Credentials::certificates(ca, cert, key))
+            }
+            // The parser rejects incomplete sets.
+            _ => None,
+        }
+    }
+}
+
+impl Security {
+    /// Configures a node with these credentials.
+    pub fn apply(&self, builder: Builder) -> Builder {
+        let builder = builder.insecure(self.insecure);
+        match self.keys.credentials() {
+            Some(credentials) => builder.credentials(credentials),
+            None => builder,
+        }
+    }
+}

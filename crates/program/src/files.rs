@@ -1,0 +1,294 @@
+//! Files that list nodes, such as `machines.txt` or `peers.json`. The format is detected.
+
+mod columns;
+#[cfg(test)]
+mod fuzz;
+mod json;
+mod lines;
+mod repair;
+
+use crate::Usage;
+use roundelay::{Name, core::view::MEMBERS_MAX};
+use roundelay_client::address::{Address, DEFAULT_PORT};
+use std::{
+    borrow::Cow,
+    fs::File,
+    io::{self, Read as _},
+    net::Ipv6Addr,
+    path::Path,
+};
+
+/// The largest file that is read.
+const FILE_BYTES_MAX: usize = 1 << 20;
+
+/// A node of the file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Peer {
+    pub name: Name,
+    /// The address to listen on.
+    pub address: Address,
+}
+
+/// The listed nodes, in the order of the file.
+#[derive(Clone, Debug)]
+pub struct Peers {
+    /// The name of the file.
+    pub file: String,
+    pub list: Vec<Peer>,
+}
+
+/// An error at a position in a file.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{line}:{column}: {reason}")]
+pub struct ParseError {
+    /// Counted from 1.
+    pub line: usize,
+    /// Counted from 1, in characters.
+    pub column: usize,
+    /// The cause, and the remedy.
+    pub reason: String,
+}
+
+impl Peers {
+    /// Reads the file. The name of this node, if known, resolves ambiguous lines.
+    pub fn read(path: &Path, own: Option<&str>) -> Result<Self, Usage> {
+        let file = path.display().to_string();
+        if !path.exists() {
+            let example = if path.extension().is_some_and(|extension| extension == "json") {
+                r#"such as [{"name": "p1", "host": "127.0.0.1", "port": 7001}, …]"#
+            } else {
+                "with one line per node, such as p1 127.0.0.1 7001"
+            };
+            return Err(Usage(format!(
+                "{file} does not exist; create it, {example}, or name another file"
+            )));
+        }
+        Ok(Self { list: read(path, |text| parse(text, own))?, file })
+    }
+
+    /// Parses a list that has the format of a file.
+    pub fn parse(text: &str) -> Result<Self, ParseError> {
+        parse(text, None).map(Self::of)
+    }
+
+    /// A list that was not read from a file.
+    pub fn of(list: Vec<Peer>) -> Self {
+        Self { file: "the command line".into(), list }
+    }
+
+    /// The peer called `name`.
+    pub fn named(&self, name: &str) -> Result<&Peer, Usage> {
+        self.list.iter().find(|peer| peer.name.as_str() == name).ok_or_else(|| {
+            Usage(format!("{name:?} is not in {}, which lists {}", self.file, self.names()))
+        })
+    }
+
+    /// The first names, for use in a message.
+    pub fn names(&self) -> String {
+        const SHOWN: usize = 12;
+        let names = self.list.iter().take(SHOWN).map(|peer| peer.name.as_str());
+        names.chain((self.list.len() > SHOWN).then_some("…")).collect::<Vec<_>>().join(", ")
+    }
+
+    /// Refuses a list that is too long for a group.
+    pub fn check_group(&self) -> Result<(), Usage> {
+        let (file, count) = (&self.file, self.list.len());
+        if count <= MEMBERS_MAX {
+            return Ok(());
+        }
+        Err(Usage(format!(
+            "{file} lists {count} nodes, but a group can have at most {MEMBERS_MAX} members; remove some lines"
+        )))
+    }
+}
+
+/// The nodes that a text lists: as JSON, or one per line.
+fn parse(text: &str, own: Option<&str>) -> Result<Vec<Peer>, ParseError> {
+    let mut lines = text.lines().filter(|line| !is_comment(line)).map(str::trim_start);
+    let start = lines.find(|line| !line.is_empty()).unwrap_or_default();
+    let is_ipv6 = start.strip_prefix('[').and_then(|rest| rest.split(']').next());
+    let is_ipv6 = is_ipv6.is_some_and(|inner| inner.parse::<Ipv6Addr>().is_ok());
+    if start.starts_with(['{', '[']) && !is_ipv6 && !lines::is_legacy_node(start) {
+        json::parse(text)
+    } else {
+        lines::parse(text, own)
+    }
+}
+
+/// Whether a line is a comment, or a code fence that was copied from a page.
+fn is_comment(line: &str) -> bool {
+    ["#", "//", "```"].iter().any(|start| line.trim_start().starts_with(start))
+}
+
+/// The `host:port` of a URL. Other texts are returned unchanged.
+fn without_scheme(text: &str) -> &str {
+    match text.split_once("://") {
+        Some((_, rest)) => rest.split('/').next().unwrap_or(rest),
+        None => text,
+    }
+}
+
+/// Reads a text file and parses it.
+pub fn read<T>(path: &Path, parse: impl FnOnce(&str) -> Result<T, ParseError>) -> Result<T, Usage> {
+    let file = path.display();
+    let bytes = read_bytes(path).map_err(|error| {
+        Usage(format!("cannot read {file}: {error}; fix the file, or name another one"))
+    })?;
+    text(&bytes).and_then(|text| parse(&text)).map_err(|wrong| Usage(format!("{file}:{wrong}")))
+}
+
+/// Reads a text file that has a parser of its own.
+pub fn read_text(path: &Path) -> io::Result<String> {
+    text(&read_bytes(path)?).map(Cow::into_owned).map_err(io::Error::other)
+}
+
+/// Stops one byte after the limit, because a device or a pipe may never end.
+fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+/// The text of a file, without a byte order mark. Windows also saves UTF-16.
+fn text(bytes: &[u8]) -> Result<Cow<'_, str>, ParseError> {
+    let refused = |reason| ParseError { line: 1, column: 1, reason };
+    if bytes.len() > FILE_BYTES_MAX {
+        return Err(refused(format!("the file is larger than {FILE_BYTES_MAX} bytes")));
+    }
+    let utf16: Option<fn([u8; 2]) -> u16> = match bytes {
+        [0xff, 0xfe, ..] => Some(u16::from_le_bytes),
+        [0xfe, 0xff, ..] => Some(u16::from_be_bytes),
+        _ => None,
+    };
+    if let Some(unit) = utf16 {
+        let units = bytes[2..].chunks(2).map(|pair| unit([pair[0], *pair.get(1).unwrap_or(&0)]));
+        let text: Result<String, _> = char::decode_utf16(units).collect();
+        let damaged = |_| refused("the file is damaged UTF-16; save it as UTF-8".into());
+        return text.map(Cow::Owned).map_err(damaged);
+    }
+    let text = std::str::from_utf8(bytes).map_err(|error| {
+        let valid = String::from_utf8_lossy(&bytes[..error.valid_up_to()]);
+        ParseError::at(&valid, valid.len(), "this is not UTF-8; save the file as UTF-8")
+    })?;
+    Ok(Cow::Borrowed(text.strip_prefix('\u{feff}').unwrap_or(text)))
+}
+
+/// A parsed node, with the parts of the text that give its name and its address.
+struct Entry<'a> {
+    peer: Peer,
+    name_at: &'a str,
+    address_at: &'a str,
+}
+
+/// An error in a part of the text.
+struct Mistake<'a> {
+    part: &'a str,
+    reason: String,
+}
+
+type Parsed<'a, T> = Result<T, Mistake<'a>>;
+
+impl<'a> Mistake<'a> {
+    fn new(part: &'a str, reason: impl Into<String>) -> Self {
+        Self { part, reason: reason.into() }
+    }
+
+    /// The byte offset in `text`, which the part must borrow from.
+    fn offset(&self, text: &str) -> usize {
+        self.part.as_ptr() as usize - text.as_ptr() as usize
+    }
+}
+
+/// Returns the peers, unless two of them have the same name or address.
+fn without_duplicates(entries: Vec<Entry<'_>>) -> Parsed<'_, Vec<Peer>> {
+    let mut peers: Vec<Peer> = Vec::new();
+    for Entry { peer: Peer { name, address }, name_at, address_at } in entries {
+        let Some(other) = peers.iter().find(|it| it.name == name || it.address == address) else {
+            peers.push(Peer { name, address });
+            continue;
+        };
+        if other.name == name {
+            let reason = format!("the name {name} is used twice; every node needs its own");
+            return Err(Mistake::new(name_at, reason));
+        }
+        let mut reason = format!("{address} is already the address of {}", other.name);
+        if address.port == DEFAULT_PORT {
+            let hint = format!("write {name} {} 7002", address.host);
+            reason = format!("{reason}; without a port, a node has port {DEFAULT_PORT}; {hint}");
+        }
+        return Err(Mistake::new(address_at, reason));
+    }
+    Ok(peers)
+}
+
+impl ParseError {
+    /// An error at this byte of `text`.
+    pub fn at(text: &str, byte: usize, reason: impl Into<String>) -> Self {
+        let before = &text[..text.floor_char_boundary(byte)];
+        let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
+        let line = before.matches('\n').count() + 1;
+        Self { line, column: before[line_start..].chars().count() + 1, reason: reason.into() }
+    }
+}
+
+/// The result of a parser as `name address, …`.
+#[cfg(test)]
+fn shown(parsed: Result<Vec<Peer>, ParseError>) -> String {
+    let peers = parsed.unwrap().into_iter().map(|peer| format!("{} {}", peer.name, peer.address));
+    peers.collect::<Vec<_>>().join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn invalid_text_has_a_position() {
+        let wrong = text(b"p1 h\n\xc3\xa4 \xff").unwrap_err();
+        assert_eq!(wrong.to_string(), "2:3: this is not UTF-8; save the file as UTF-8");
+        assert!(text(b"\xff\xfe\0\xd8").is_err());
+        assert!(text(&vec![b'#'; FILE_BYTES_MAX + 1]).is_err());
+    }
+
+    #[test]
+    fn all_encodings_are_read() {
+        for bytes in [&b"p1"[..], b"\xef\xbb\xbfp1", b"\xff\xfep\x001\0", b"\xfe\xff\0p\x001"] {
+            assert_eq!(text(bytes).as_deref(), Ok("p1"));
+        }
+    }
+
+    #[test]
+    fn format_is_detected() {
+        for file in [
+            "// a ring\np1 ::1 7001",
+            "```json\n{\"p1\": \"[::1]:7001\"}\n```",
+            "\n {'p1': '[::1]:7001'}",
+            "[[\"p1\", \"::1\", 7001]]",
+        ] {
+            assert_eq!(shown(parse(file, None)), "p1 [::1]:7001");
+        }
+        assert_eq!(parse("[::1]:7001", None).unwrap()[0].name.as_str(), "[::1]:7001");
+        assert_eq!(parse("[a] h 1\n{b} h 2", None).unwrap()[1].name.as_str(), "{b}");
+    }
+
+    #[test]
+    fn missing_file_is_named() {
+        let error = Peers::read(Path::new("no/such/file"), None).unwrap_err();
+        assert!(error.0.starts_with("no/such/file does not exist; create it"), "{}", error.0);
+    }
+
+    #[test]
+    fn unknown_name_lists_known_ones() {
+        let list = parse("p1 a\np2 b\n", None).unwrap();
+        let peers = Peers { file: "machines.txt".into(), list };
+        let Usage(error) = peers.named("p9").unwrap_err();
+        assert_eq!(error, "\"p9\" is not in machines.txt, which lists p1, p2");
+        assert_eq!(peers.named("p2").unwrap().name.as_str(), "p2");
+    }
+
+    #[test]
+    fn oversized_group_is_refused() {
+        let many: Vec<String> = (0..=MEMBERS_MAX).map(|i| format!("p{i} h {}", i + 1)).collect();
+        assert!(Peers::parse(&many.join("\n")).unwrap().check_group().is_err());
+    }
+}

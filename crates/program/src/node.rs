@@ -1,0 +1,259 @@
+//! Runs a node in a program: its start, the event loop, and leaving the group.
+
+mod event_loop;
+mod monitor;
+mod peers;
+mod timer;
+
+pub use event_loop::Program;
+pub use monitor::{Monitor, refusing_link};
+pub use peers::{PeerBook, member_names};
+pub use timer::{Timer, maybe};
+
+use crate::{
+    Shutdown, Usage,
+    args::Security,
+    files::{Peer, Peers},
+    log::TARGET,
+    output::{Output, Report},
+};
+use roundelay::{Builder, Events, Node, Rumors, StartError, StorageError};
+use roundelay_client::address::{Address, is_loopback};
+use std::{
+    io,
+    net::IpAddr,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+use tokio::{
+    net::lookup_host,
+    time::{Instant, sleep, sleep_until, timeout, timeout_at},
+};
+
+/// How long leaving may take. With the output before and after it, this stays below 5 s.
+const LEAVE_TIMEOUT: Duration = Duration::from_millis(4500);
+/// After this time, a message says that the node is leaving.
+const LEAVE_NOTICE: Duration = Duration::from_millis(500);
+/// How long the resolver may take for a warning.
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The path that starts this program again, even if its file has been replaced.
+pub fn own_program() -> io::Result<PathBuf> {
+    let path = std::env::current_exe()?;
+    let is_replaced = cfg!(target_os = "linux") && !path.exists();
+    // `/proc/self/exe` is only the fallback, because process lists would show that path.
+    Ok(if is_replaced { "/proc/self/exe".into() } else { path })
+}
+
+/// The output and the exit request of a program that runs a node.
+#[derive(Clone, Debug)]
+pub struct Context {
+    pub output: Output,
+    /// Requested when the program should exit.
+    pub shutdown: Shutdown,
+}
+
+impl Context {
+    /// Reports that a node is ready, with warnings about its address.
+    pub async fn ready(&self, node: &Node, peers: &Peers, security: &Security) {
+        let (name, address) = (node.name().as_str(), node.listen_addr());
+        if security.insecure && !is_loopback(address.ip()) {
+            let warning = "warning: --insecure: anyone who can connect to";
+            self.output.stderr_line(format!("{warning} {address} can join the group")).await;
+        }
+        let ready = Report::Ready { node: name.into(), listen: address.to_string() };
+        self.output.report(ready).await;
+        if is_loopback(address.ip()) {
+            let others = peers.list.iter().filter(|peer| peer.name != *node.name()).cloned();
+            let (name, others) = (name.to_owned(), others.collect::<Vec<_>>());
+            let output = self.output.clone();
+            tokio::spawn(async move {
+                if let Some(warning) = unreachable_warning(&name, &others).await {
+                    output.stderr_line(warning).await;
+                }
+            });
+        }
+    }
+
+    /// Leaves the group. Returns an error if the node had stopped before.
+    pub async fn leave(&self, node: &Node) -> anyhow::Result<()> {
+        tokio::select! {
+            () = node.leave() => {}
+            () = self.leave_timeout(node) => {
+                tracing::warn!(target: TARGET, "left before the others had confirmed it");
+            }
+        }
+
+        if let Some(failure) = node.failure() {
+            anyhow::bail!("the node has stopped: {failure}");
+        }
+        Ok(())
+    }
+
+    /// Waits for as long as leaving may take, and says why it takes long.
+    async fn leave_timeout(&self, node: &Node) {
+        let mut deadline = Instant::now() + LEAVE_TIMEOUT;
+        sleep(LEAVE_NOTICE).await;
+        self.output.note("leaving…").await;
+
+        let mut is_explained = false;
+        while Instant::now() < deadline {
+            if timeout_at(deadline, node.has_slow_transfers()).await == Ok(true) {
+                deadline = Instant::now() + LEAVE_TIMEOUT;
+                if !std::mem::replace(&mut is_explained, true) {
+                    self.output.note("waiting for ordered messages on a slow link").await;
+                }
+            }
+            sleep_until(deadline.min(Instant::now() + LEAVE_NOTICE)).await;
+        }
+    }
+}
+
+/// Starts the node called `name` in `peers`. Returns it with all of its events and rumors.
+pub async fn launch(
+    peers: &Peers,
+    name: &str,
+    listen: Option<&str>,
+    security: &Security,
+    configure: impl FnOnce(Builder) -> Builder,
+) -> anyhow::Result<(Node, Events, Rumors)> {
+    let listen = listen_address(peers.named(name)?, listen)?;
+    let mut builder = security.apply(Node::builder(name).listen(listen.to_string()));
+    for peer in &peers.list {
+        builder = builder.peer(peer.name.as_str(), peer.address.to_string());
+    }
+    let mut builder = configure(builder);
+    let (events, rumors) = (builder.events(), builder.subscribe_all());
+    let node = builder.start().await.map_err(|error| start_error(error, name, &listen))?;
+    Ok((node, events, rumors))
+}
+
+/// Adds the data directory, if one was given.
+pub fn with_data_dir(builder: Builder, dir: Option<PathBuf>) -> Builder {
+    if let Some(dir) = dir { builder.data_dir(dir) } else { builder }
+}
+
+/// Adds the file to record to, if one was given.
+pub fn with_record(builder: Builder, file: Option<&Path>) -> Builder {
+    if let Some(file) = file { builder.record(file) } else { builder }
+}
+
+/// The address to listen on: that of the file, or of `--listen`.
+fn listen_address(own: &Peer, flag: Option<&str>) -> Result<Address, Usage> {
+    let Some(text) = flag else { return Ok(own.address.clone()) };
+    Address::parse_with_default(text, own.address.port)
+        .map_err(|reason| Usage(format!("--listen: {reason}")))
+}
+
+/// The cause of a failed start, and what to do.
+fn start_error(error: StartError, name: &str, listen: &Address) -> anyhow::Error {
+    let text = match error {
+        StartError::System(_)
+        | StartError::Storage(StorageError::Damaged { .. } | StorageError::DamagedLog { .. }) => {
+            return error.into();
+        }
+        StartError::NotLoopback(address) => format!(
+            "{name} would listen on {address}, where any other machine could connect and join; add \
+             --group-key FILE with a key from `roundelay key generate`, or --insecure if you trust \
+             everybody on this network"
+        ),
+        StartError::Listen { address, source } => {
+            let remedy = match source.kind() {
+                io::ErrorKind::AddrInUse => format!(
+                    "the port is in use; stop the program that uses it (is {name} running already?), \
+                     or choose another port"
+                ),
+                io::ErrorKind::AddrNotAvailable => format!(
+                    "this machine does not have that address; start {name} on the machine that has \
+                     it, or add --listen with an address of this machine"
+                ),
+                io::ErrorKind::PermissionDenied => format!("{source}; choose a port above 1023"),
+                _ => source.to_string(),
+            };
+            format!("cannot listen on {address}: {remedy}")
+        }
+        StartError::Storage(error @ StorageError::Io { .. }) => format!("--data-dir: {error}"),
+        StartError::Credentials(error) => format!("cannot use the credentials of {name}: {error}"),
+        StartError::Record { path, source } => {
+            format!("--record: cannot write {}: {source}", path.display())
+        }
+        StartError::Resolve { source, .. } => format!(
+            "cannot resolve {listen}: {source}; correct the name, or add --listen with an address of \
+             this machine"
+        ),
+        error => error.to_string(),
+    };
+    Usage(text).into()
+}
+
+/// Refuses to overwrite a file that has any content.
+pub fn check_recording(path: &Path) -> Result<(), Usage> {
+    match std::fs::metadata(path) {
+        Ok(file) if file.is_file() && file.len() > 0 => Err(Usage(format!(
+            "--record: {} already exists; choose another name, or move the file",
+            path.display()
+        ))),
+        _ => Ok(()),
+    }
+}
+
+/// A warning if this node listens on loopback, but others are on other machines.
+async fn unreachable_warning(name: &str, others: &[Peer]) -> Option<String> {
+    for Peer { name: other, address } in others {
+        let Ok(Ok(found)) = timeout(RESOLVE_TIMEOUT, lookup_host(address.to_string())).await else {
+            continue;
+        };
+        let ips: Vec<IpAddr> = found.map(|found| found.ip().to_canonical()).collect();
+        if !ips.is_empty() && !ips.iter().any(IpAddr::is_loopback) {
+            return Some(format!(
+                "warning: {name} listens on loopback, where {other} ({address}) cannot reach it; \
+                 give {name} a network address in the file, or add --listen"
+            ));
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn start_errors_have_a_remedy() {
+        let listen = Address::parse("h:7001").unwrap();
+        let address = "10.0.0.4:7001".parse().unwrap();
+        let failed = |kind: io::ErrorKind| StartError::Listen { address, source: kind.into() };
+        let elsewhere = "p1 on the machine that has it, or add --listen";
+        for (error, remedy) in [
+            (StartError::NotLoopback(address), "--insecure"),
+            (failed(io::ErrorKind::AddrInUse), "is p1 running already"),
+            (failed(io::ErrorKind::AddrNotAvailable), elsewhere),
+            (failed(io::ErrorKind::PermissionDenied), "above 1023"),
+        ] {
+            let error = start_error(error, "p1", &listen);
+            assert!(error.is::<Usage>() && error.to_string().contains(remedy), "{error}");
+        }
+        let system = StartError::System(io::ErrorKind::OutOfMemory.into());
+        assert!(!start_error(system, "p1", &listen).is::<Usage>());
+    }
+
+    #[tokio::test]
+    async fn loopback_with_remote_peers_warns() {
+        let others = Peers::parse("p2 127.0.0.1\np3 [::1]\n").unwrap().list;
+        assert_eq!(unreachable_warning("p1", &others).await, None);
+        // An address for documentation (RFC 5737): nothing is sent to it.
+        let others = Peers::parse("p2 127.0.0.1\np3 192.0.2.1\n").unwrap().list;
+        let warning = unreachable_warning("p1", &others).await.unwrap();
+        assert!(warning.contains("where p3 (192.0.2.1:7464) cannot reach it"), "{warning}");
+    }
+
+    #[test]
+    fn listen_flag_overrides_the_file() {
+        let own = Peers::parse("p1 [::1] 7001").unwrap().list.remove(0);
+        let listen = |text| listen_address(&own, text).map(|a| a.to_string());
+        assert_eq!(listen(None), Ok("[::1]:7001".into()));
+        assert_eq!(listen(Some("0.0.0.0")), Ok("0.0.0.0:7001".into()));
+        assert_eq!(listen(Some("0.0.0.0:9")), Ok("0.0.0.0:9".into()));
+        assert!(listen(Some("0.0.0.0:x")).unwrap_err().0.starts_with("--listen: "));
+    }
+}

@@ -1,0 +1,153 @@
+//! Reports as text for people. Texts from other nodes are escaped.
+
+use super::{
+    Printable,
+    report::{Message, PeerState, QuorumState, Report, Rumor},
+};
+use crate::{log, text::escape};
+
+/// Says that the group has no quorum.
+pub const NO_MAJORITY: &str = "no majority is reachable, so locks and messages wait";
+
+impl Printable for Report {
+    fn describe(&self) -> String {
+        match self {
+            Self::Ready { node, listen } => format!("{} listens on {listen}", escape(node)),
+            Self::View { shown, .. } => escape(shown),
+            Self::Quorum { state, unheard, force } => quorum(*state, unheard, force),
+            Self::Loss { after } => {
+                format!(
+                    "messages after position {after} may be lost: too few members still have them"
+                )
+            }
+            Self::Missed { from, to } => {
+                format!("missed messages {from} to {to}: no member stores them any longer")
+            }
+            Self::Rumor(rumor) => rumor.describe(),
+            Self::Delivered(message) | Self::DeliveredBytes { message, .. } => message.describe(),
+            Self::Peer { name, state } => format!("{} {}", escape(name), state.describe()),
+            Self::Error { message } => log::error(message),
+            Self::Waiting { names, addresses } => describe_waiting(names, addresses),
+            Self::Draining(drain) => drain.to_string(),
+        }
+    }
+
+    fn is_error(&self) -> bool {
+        matches!(self, Self::Error { .. })
+    }
+}
+
+impl PeerState {
+    /// The words that follow the name of the peer.
+    pub fn describe(self) -> &'static str {
+        match self {
+            Self::Up => "is up",
+            Self::Down => "is down",
+            Self::Suspect => "does not respond",
+            Self::Left => "has left",
+        }
+    }
+}
+
+impl Rumor {
+    /// The rumor as one line for people.
+    pub fn describe(&self) -> String {
+        let Self { origin, hops, topic, text, .. } = self;
+        let subject =
+            topic.as_ref().map(|topic| format!(" on {}", escape(topic))).unwrap_or_default();
+        let (origin, text) = (escape(origin), escape(text));
+        match hops {
+            0 => format!("{origin} (this node){subject}: {text}"),
+            1 => format!("{origin} (1 hop){subject}: {text}"),
+            _ => format!("{origin} ({hops} hops){subject}: {text}"),
+        }
+    }
+}
+
+impl Message {
+    /// The message as one line for people.
+    pub fn describe(&self) -> String {
+        let Self { position, time, sender, text, .. } = self;
+        format!("{position:>5}  {}: {}   (time {time})", escape(sender), escape(text))
+    }
+}
+
+fn quorum(state: QuorumState, unheard: &[String], force: &str) -> String {
+    let missing = escape(&unheard.join(", "));
+    let what = match (state, unheard) {
+        (QuorumState::Regained, []) => return "a majority is reachable again".into(),
+        // The others may connect in a moment. Without them, a majority of restarted members cannot
+        // decide the next view (V5).
+        (QuorumState::Regained, _) => {
+            return format!(
+                "a majority is reachable again, but not {missing}. If locks and messages keep waiting, \
+                 start {missing}"
+            );
+        }
+        (QuorumState::Lost, []) => return NO_MAJORITY.into(),
+        (QuorumState::Lost, _) => {
+            format!("no majority without {missing}, so locks and messages wait")
+        }
+    };
+    if force.is_empty() {
+        return format!(
+            "{what}. They are running, but refuse the connection: see \"no link to …\" above"
+        );
+    }
+    let condition = "Only if they are switched off for good, or ran without --data-dir";
+    format!(
+        "{what}. Start them if they are not running. {condition}: `{force} {}`",
+        escape(&unheard.join(","))
+    )
+}
+
+fn describe_waiting(names: &[String], addresses: &[String]) -> String {
+    let shown = names.iter().zip(addresses).map(|(name, at)| match at.as_str() {
+        "" => escape(name),
+        at => format!("{} ({at})", escape(name)),
+    });
+    format!("waiting for {}…", shown.collect::<Vec<_>>().join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reports_are_sentences() {
+        let waiting =
+            Report::Waiting { names: vec!["p3".into()], addresses: vec!["127.0.0.1:7003".into()] };
+        assert_eq!(waiting.describe(), "waiting for p3 (127.0.0.1:7003)…");
+
+        let unheard = vec!["p2".into(), "p3".into()];
+        let quorum = Report::Quorum { state: QuorumState::Lost, unheard, force: "/force" };
+        assert!(quorum.describe().starts_with("no majority without p2, p3, so "));
+        assert!(quorum.describe().ends_with(
+            "Only if they are switched off for good, or ran without --data-dir: `/force p2,p3`"
+        ));
+    }
+
+    #[test]
+    fn regained_quorum_names_missing_members() {
+        let regained = |unheard: &[String]| quorum(QuorumState::Regained, unheard, "force");
+        assert_eq!(regained(&[]), "a majority is reachable again");
+        assert!(regained(&["p3".into()]).ends_with("keep waiting, start p3"));
+    }
+
+    #[test]
+    fn remote_texts_are_escaped() {
+        let text = "\x1b]0;gotcha\x07".to_owned();
+        let (origin, topic) = ("p\u{9b}".into(), Some("a\u{202e}b".into()));
+        let rumor = Rumor { origin, sequence: 1, hops: 2, topic, text: text.clone(), base64: None };
+        let message = Message { position: 1, time: 1, sender: "a\x1b".into(), sequence: 1, text };
+        for report in [
+            Report::Rumor(rumor),
+            Report::Delivered(message),
+            Report::Peer { name: "\x1b".into(), state: PeerState::Up },
+            Report::Error { message: "\x1b".into() },
+        ] {
+            let shown = report.describe();
+            assert!(!shown.chars().any(char::is_control), "{shown:?}");
+        }
+    }
+}

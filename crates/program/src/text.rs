@@ -1,0 +1,111 @@
+//! Formats texts for a terminal, and escapes untrusted ones.
+
+use serde::Serialize;
+use std::fmt::Write as _;
+
+/// Escapes the characters that could move the cursor, or change the colors or the text direction.
+pub fn escape(text: &str) -> String {
+    let mut shown = String::with_capacity(text.len());
+    for c in text.chars() {
+        if is_unsafe(c) {
+            shown.extend(c.escape_default());
+        } else {
+            shown.push(c);
+        }
+    }
+    shown
+}
+
+/// Like [`escape`], but keeps line breaks.
+pub(crate) fn escape_lines(text: &str) -> String {
+    text.lines().map(escape).collect::<Vec<_>>().join("\n")
+}
+
+/// One line of JSON that is safe to show on a terminal.
+pub fn to_json(value: &impl Serialize) -> String {
+    let json = serde_json::to_string(value).expect("all keys are strings");
+    if !json.chars().any(is_unsafe) {
+        return json;
+    }
+    // Such characters occur only in strings, where an escape sequence has the same meaning.
+    let mut safe = String::with_capacity(json.len() + 16);
+    for c in json.chars() {
+        if is_unsafe(c) {
+            write!(safe, "\\u{:04x}", u32::from(c)).expect("writing to a string cannot fail");
+        } else {
+            safe.push(c);
+        }
+    }
+    safe
+}
+
+/// Formats rows as a table with aligned columns.
+pub fn align<const N: usize>(rows: &[[String; N]]) -> String {
+    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
+    let widths: [usize; N] = std::array::from_fn(|column| width(column).unwrap_or(0));
+    let line = |row: &[String; N]| {
+        let cells = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}"));
+        cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
+    };
+    rows.iter().map(line).collect::<Vec<_>>().join("\n")
+}
+
+/// Lists names as in a sentence: "p4", "p4 and p5", "p4, p5 and p6".
+pub fn join_with_and(names: impl IntoIterator<Item = impl ToString>) -> String {
+    let names: Vec<String> = names.into_iter().map(|name| name.to_string()).collect();
+    match names.split_last() {
+        Some((last, rest)) if !rest.is_empty() => format!("{} and {last}", rest.join(", ")),
+        _ => names.concat(),
+    }
+}
+
+/// Formats a duration in milliseconds, rounded down to one unit.
+pub fn lasting(ms: u64) -> String {
+    match ms / 1000 {
+        seconds @ ..120 => format!("{seconds} s"),
+        seconds @ ..7200 => format!("{} min", seconds / 60),
+        seconds @ ..259_200 => format!("{} h", seconds / 3600),
+        seconds => format!("{} days", seconds / 86_400),
+    }
+}
+
+/// A number with its digits in groups of three.
+pub fn grouped(number: u64) -> String {
+    let digits = number.to_string();
+    let mut text = String::new();
+    for (at, digit) in digits.chars().enumerate() {
+        if at > 0 && (digits.len() - at).is_multiple_of(3) {
+            text.push(',');
+        }
+        text.push(digit);
+    }
+    text
+}
+
+/// Whether this is a control character, a line separator or a bidirectional override.
+fn is_unsafe(c: char) -> bool {
+    c.is_control()
+        || matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}')
+        || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn digits_are_grouped() {
+        let all = [0, 12, 123, 1_234, 123_456, 1_234_567].map(grouped);
+        assert_eq!(all, ["0", "12", "123", "1,234", "123,456", "1,234,567"]);
+    }
+
+    #[test]
+    fn control_characters_are_escaped() {
+        assert_eq!(
+            escape("a\x1b[2Jb\r\n\u{9b}31m\u{202e}x\t."),
+            "a\\u{1b}[2Jb\\r\\n\\u{9b}31m\\u{202e}x\\t."
+        );
+        assert_eq!(escape("Grüße, 世界 🎵"), "Grüße, 世界 🎵");
+        assert_eq!(escape_lines("a\nb\x07"), "a\nb\\u{7}");
+    }
+}
