@@ -118,6 +118,8 @@ impl fmt::Debug for NodeId {
 
 /// One run of a process: a number that no other run has (V7). Later runs should have higher numbers. If two
 /// processes in a network have the same name, the later one stops.
+///
+/// A node replaces 40 bits of the id in its settings by the version of its [rules](crate::rules).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct InstanceId(pub u128);

@@ -5,7 +5,8 @@
 //! * [`gossip`]: messages that reach every connected node exactly once.
 //! * [`multicast`]: totally ordered messages by Lamport clocks.
 //! * [`bootstrap`] creates a group, [`change`] lets its members agree on each change, [`detector`]
-//!   monitors the peers, and [`node`] combines all protocols.
+//!   monitors the peers, and [`stack`] combines all protocols. [`node`] offers them behind enums that
+//!   never grow.
 //! * [`link`] tells a driver how to share a busy link between them.
 //!
 //! Each protocol is a [`protocol::Protocol`]: a deterministic state machine that takes one input
@@ -34,6 +35,7 @@ pub mod protocol;
 #[cfg(feature = "recording")]
 pub mod recording;
 pub mod rules;
+pub mod stack;
 pub mod stray;
 mod tally;
 #[cfg(test)]

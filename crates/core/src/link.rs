@@ -7,7 +7,7 @@
 use crate::{
     gossip::{self, Content},
     multicast::{self, Body},
-    node::Message,
+    stack::Message,
     time::Time,
     trace::TraceHasher,
 };
@@ -58,7 +58,7 @@ impl Lane {
             Message::Gossip(_) => Self::Gossip,
             Message::Jobs(message) if message.records.len() > 1 => Self::State,
             Message::Detector(_)
-            | Message::Founding(_)
+            | Message::Bootstrap(_)
             | Message::Change(_)
             | Message::Lock(_)
             | Message::Jobs(_)

@@ -1,377 +1,112 @@
-//! The node: all protocols of one process, composed into a single [`Protocol`].
+//! A node with a fixed set of protocols, whose enums a program can match exhaustively.
 //!
-//! Each protocol is a child of the node. The node forwards most events of a child to the
-//! application, and handles the others itself. For example, it passes a decided view to the lock
-//! and the total order (`node/group.rs`).
+//! A [`Node`] is a [`Stack`] with the protocols of version 0.1.1. It gets all repairs of these
+//! protocols, but no new ones. Use a `Stack` to get those, too.
 
-mod group;
-mod rivals;
+mod convert;
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;
+mod types;
+
+pub use crate::stack::{Config, GroupConfig, Status};
+pub use types::{Command, Event, Message, Timer};
 
 use crate::{
     bootstrap,
     branch::Branch,
-    change,
-    detector::{self, Detector},
-    gossip::{self, Gossip},
-    holders,
-    id::{InstanceId, Name, NodeId},
-    jobs::{self, Jobs},
-    multicast::{self, Multicast},
-    protocol::{Context, EffectOf, Input, InputOf, Protocol},
-    time::Time,
-    tokenring::{self, TokenRing},
-    view::{Saved, View},
+    gossip::Gossip,
+    id::{InstanceId, NodeId},
+    jobs::Jobs,
+    multicast::Multicast,
+    protocol::{Context, EffectOf, InputOf, Protocol},
+    rules,
+    stack::Stack,
+    tokenring::TokenRing,
+    view::View,
 };
-use alloc::{boxed::Box, vec::Vec};
+use alloc::vec::Vec;
 use core::time::Duration;
-use group::Group;
 
-type Cx<'a> = Context<'a, Node>;
-
-/// Settings of a node.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub struct Config {
-    /// The name of the node.
-    pub name: Name,
-    /// The instance: this run of the process.
-    pub life: InstanceId,
-    /// Settings of the failure detector.
-    pub detector: detector::Config,
-    /// Settings of the group, which locks and total order need. `None` if the node joins no group.
-    pub group: Option<GroupConfig>,
-    /// Settings of gossip. `None` disables it.
-    pub gossip: Option<gossip::Config>,
-}
-
-/// Settings of a member of a group.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub struct GroupConfig {
-    /// Settings of the bootstrap, which creates the first view.
-    pub founding: bootstrap::Config,
-    /// Settings of the view change.
-    pub change: change::Config,
-    /// Settings of the lock. `None` disables it.
-    pub lock: Option<tokenring::Config>,
-    /// Settings of the total order. `None` disables it.
-    pub order: Option<multicast::Config>,
-}
-
-/// A message between nodes.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub enum Message {
-    /// A message of the failure detector.
-    Detector(detector::Message),
-    /// A message of the bootstrap.
-    Founding(bootstrap::Message),
-    /// A message of the view change.
-    Change(change::Message),
-    /// A message of the lock.
-    Lock(tokenring::Message),
-    /// A message of the total order.
-    Order(multicast::Message),
-    /// A message of gossip.
-    Gossip(gossip::Message),
-    /// Records of jobs.
-    Jobs(jobs::Message),
-    /// A question about the holders of a lock, or its answer.
-    Holders(holders::Message),
-}
-
-/// The timers of a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub enum Timer {
-    /// A timer of the failure detector.
-    Detector(detector::Timer),
-    /// A timer of the bootstrap.
-    Founding(bootstrap::Timer),
-    /// A timer of the view change.
-    Change(change::Timer),
-    /// A timer of the lock.
-    Lock(tokenring::Timer),
-    /// A timer of the total order.
-    Order(multicast::Timer),
-    /// A timer of gossip.
-    Gossip(gossip::Timer),
-    /// The timer of jobs.
-    Jobs(jobs::Timer),
-}
-
-/// A command of the application.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub enum Command {
-    /// Start the bootstrap from this node.
-    Start,
-    /// A command for the lock.
-    Lock(tokenring::Command),
-    /// A command for the total order.
-    Order(multicast::Command),
-    /// A command for gossip.
-    Gossip(gossip::Command),
-    /// Leave the group and the network gracefully, answered by [`Event::LeaveDone`].
-    Leave,
-    /// Recover without a quorum, as a new group. The named members can never return (V9).
-    Force(Vec<Name>),
-    /// Start the group without these members, which are not running (V8, rule 9).
-    StartWithout(Vec<Name>),
-    /// Agree when another node starts the group with [`Command::StartWithout`].
-    AllowAbsent,
-    /// A request about a job.
-    Jobs(jobs::Command),
-    /// Ask who holds a lock, answered by one [`Event::Holders`] for each member that responds.
-    Holders(holders::Question),
-}
-
-/// An event for the application.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub enum Event {
-    /// A peer's state changed.
-    Peer {
-        /// The peer.
-        peer: NodeId,
-        /// Its new state.
-        state: detector::State,
-    },
-    /// An event of the bootstrap.
-    Founding(bootstrap::Event),
-    /// A view begins. All events of the previous view have been emitted.
-    View {
-        /// The view.
-        view: View,
-        /// Whether this view admits this instance. False for the first view of a group.
-        joins: bool,
-        /// Whether messages after `position` may be lost (V5).
-        loss: bool,
-        /// The position of the last ordered message before this view.
-        position: u64,
-    },
-    /// The group continues without this instance, which tries to rejoin unless it has left.
-    Out {
-        /// Whether this instance asked to leave.
-        left: bool,
-        /// Whether it was removed for delaying the total order. It is admitted again later (V11).
-        slow: bool,
-    },
-    /// An event of the view change.
-    Change(change::Event),
-    /// An event of the lock.
-    Lock(tokenring::Event),
-    /// An event of the total order.
-    Order(multicast::Event),
-    /// An event of gossip.
-    Gossip(gossip::Event),
-    /// The node has left and handed everything over, so the process may stop.
-    LeaveDone,
-    /// An event of jobs.
-    Jobs(jobs::Event),
-    /// A member's answer to [`Command::Holders`].
-    Holders(NodeId, holders::Clients),
-}
-
-/// The state of a node, for status reports.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Status {
-    /// The peers and their states.
-    pub peers: Vec<(NodeId, detector::State)>,
-    /// The time of the last message from each peer that is suspect or down.
-    pub silent: Vec<(NodeId, Time)>,
-    /// The state of the bootstrap.
-    pub founding: Option<bootstrap::Status>,
-    /// The state of the view change.
-    pub change: Option<change::Status>,
-    /// The state of the lock.
-    pub lock: Option<tokenring::Status>,
-    /// The state of the total order. No message counts as stable while a member may still miss
-    /// messages of earlier views.
-    pub order: Option<multicast::Status>,
-    /// The state of gossip.
-    pub gossip: Option<gossip::Status>,
-}
-
-/// One protocol of the node, with a reusable buffer for its effects.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-struct Child<C: Protocol> {
-    machine: C,
-    scratch: Vec<EffectOf<C>>,
-    /// The events that the node has yet to handle.
-    events: Vec<C::Event>,
-}
-
-/// An event of a child. Forwarded events keep their place among the other effects. For example, the
-/// application learns that a lock is released before the token is sent.
-trait ChildEvent: Into<Event> {
-    /// Returns whether the node handles the event instead of forwarding it.
-    fn is_internal(&self) -> bool {
-        false
-    }
-}
-
-impl<C: Protocol> Child<C>
-where
-    Message: From<C::Message>,
-    Timer: From<C::Timer>,
-    C::Event: ChildEvent,
-{
-    fn new(machine: C) -> Self {
-        Self { machine, scratch: Vec::new(), events: Vec::new() }
-    }
-
-    fn handle(&mut self, input: InputOf<C>, cx: &mut Cx<'_>) {
-        cx.drive(&mut self.machine, input, &mut self.scratch, |event| {
-            if event.is_internal() {
-                self.events.push(event);
-                return None;
-            }
-            Some(event.into())
-        });
-    }
-
-    fn command(&mut self, command: C::Command, cx: &mut Cx<'_>) {
-        self.handle(Input::Command(command), cx);
-    }
-}
-
-/// All protocols of one process.
+/// The failure detector, the group with its lock, total order and jobs, and gossip.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Node {
-    id: NodeId,
-    detector: Child<Detector>,
-    group: Option<Group>,
-    gossip: Option<Child<Gossip>>,
-    leaving: bool,
+    stack: Stack,
+    /// A reusable buffer for the effects of the stack.
+    scratch: Vec<EffectOf<Stack>>,
 }
 
 impl Node {
-    /// Creates a node, which waits for [`Input::Start`].
+    /// Creates a node, which waits for [`Input::Start`](crate::Input::Start). It marks the id of
+    /// its instance with the [rules] that it follows.
     pub fn new(config: Config) -> Self {
-        Self {
-            id: config.name.id(),
-            detector: Child::new(Detector::new(config.detector)),
-            group: config.group.map(|group| Group::new(config.name.id(), group)),
-            gossip: config.gossip.map(Gossip::new).map(Child::new),
-            leaving: false,
-        }
+        let stack = Stack::with_marked_id(config.marked(rules::NODE));
+        Self { stack, scratch: Vec::new() }
     }
 
     /// Returns the id of this node.
     pub fn id(&self) -> NodeId {
-        self.id
+        self.stack.id()
+    }
+
+    /// Returns the id of this instance, as its peers see it.
+    pub fn instance(&self) -> InstanceId {
+        self.stack.instance()
     }
 
     /// Returns the state for status reports.
     pub fn status(&self) -> Status {
-        let group = self.group.as_ref();
-        let mut peers = self.detector.machine.peers();
-        for (id, state) in &mut peers {
-            let is_silent =
-                || self.gossip().is_some_and(|it| it.hears_of_silence(*id) && it.is_silent(*id));
-            *state = match *state {
-                detector::State::Down if !self.is_expected(*id) => detector::State::Left,
-                detector::State::Up if is_silent() => detector::State::Suspect,
-                state => state,
-            };
-        }
-        let is_silent = |state| matches!(state, detector::State::Suspect | detector::State::Down);
-        let silent = peers.iter().filter(|(_, state)| is_silent(*state));
-        let last_heard = |(id, _): &(NodeId, _)| Some((*id, self.detector.machine.heard(*id)?));
-        let silent = silent.filter_map(last_heard).collect();
-        let change = group.map(|group| group.change.machine.status());
-        let mut order = self.order().map(Multicast::status);
-        if let Some(order) = &mut order
-            && !change.as_ref().is_some_and(|change| change.complete)
-        {
-            // The total order assumes that all members have the messages of earlier views.
-            order.stable = 0;
-        }
-        Status {
-            peers,
-            silent,
-            founding: group.map(|group| group.bootstrap.machine.status()),
-            change,
-            lock: self.lock().map(TokenRing::status),
-            order,
-            gossip: self.gossip().map(Gossip::status),
-        }
+        self.stack.status()
     }
 
     /// Returns the shortest recent round-trip time to a connected peer.
     pub fn round_trip(&self, id: NodeId) -> Option<Duration> {
-        self.detector.machine.round_trip(id)
-    }
-
-    /// Returns whether a peer counts as failed when it is down. That applies to members of the
-    /// view, and to those that gossip still misses. Other peers have left or were forgotten.
-    fn is_expected(&self, id: NodeId) -> bool {
-        let in_view = self.view().is_some_and(|view| view.position(id).is_some());
-        in_view || self.gossip().is_none_or(|gossip| gossip.misses(id))
+        self.stack.round_trip(id)
     }
 
     /// Returns the current view, if this instance is a member.
     pub fn view(&self) -> Option<&View> {
-        self.group.as_ref()?.change.machine.view()
+        self.stack.view()
     }
 
     /// Returns the group of this node, if other nodes can join it.
     pub fn open_group(&self) -> Option<bootstrap::GroupId> {
-        self.group.as_ref()?.bootstrap.machine.open_group()
+        self.stack.open_group()
     }
 
     /// Returns the branch of the group that this node is on (V12).
     pub fn branch(&self) -> Option<&Branch> {
-        self.group.as_ref()?.rivals.branch.as_ref()
+        self.stack.branch()
     }
 
     /// Returns the total order, if it is enabled.
     pub fn order(&self) -> Option<&Multicast> {
-        Some(&self.group.as_ref()?.order.as_ref()?.machine)
+        self.stack.order()
     }
 
     /// Returns the lock protocol, if it is enabled.
     pub fn lock(&self) -> Option<&TokenRing> {
-        Some(&self.group.as_ref()?.lock.as_ref()?.machine)
+        self.stack.lock()
     }
 
     /// Returns the records of jobs.
     pub fn jobs(&self) -> Option<&Jobs> {
-        Some(&self.group.as_ref()?.jobs.machine)
+        self.stack.jobs()
     }
 
     /// Returns the gossip protocol, if it is enabled.
     pub fn gossip(&self) -> Option<&Gossip> {
-        self.gossip.as_ref().map(|child| &child.machine)
+        self.stack.gossip()
     }
 
     /// Returns whether the total order accepts another message. This is the back-pressure on the
     /// application: if it is false, keep the message and ask again after the next input.
     pub fn accepts_sends(&self) -> bool {
-        let is_postponed = |group: &Group| group.change.machine.is_postponed();
-        self.order().is_none_or(Multicast::accepts_sends)
-            && !self.group.as_ref().is_some_and(is_postponed)
-    }
-
-    /// Returns whether ordered messages are arriving slowly at some member. The view cannot change
-    /// until they have arrived (V10), so a node that is leaving has to stay.
-    pub fn has_slow_transfers(&self) -> bool {
-        self.group.as_ref().is_some_and(|group| group.change.machine.has_transfers())
+        self.stack.accepts_sends()
     }
 
     /// Returns whether gossip accepts another rumor.
     pub fn accepts_rumors(&self) -> bool {
-        self.gossip().is_none_or(Gossip::accepts_rumors) || self.keeps_rumors_for_nobody()
-    }
-
-    /// Returns whether unconfirmed rumors fill their share of the memory, although this node is its
-    /// whole network. A node without a view may still be waiting to join others.
-    fn keeps_rumors_for_nobody(&self) -> bool {
-        self.view().is_some_and(|view| view.len() == 1)
-            && self.gossip().is_some_and(Gossip::is_full_and_alone)
+        self.stack.accepts_rumors()
     }
 }
 
@@ -381,264 +116,8 @@ impl Protocol for Node {
     type Command = Command;
     type Event = Event;
 
-    fn handle(&mut self, input: InputOf<Self>, cx: &mut Cx<'_>) {
-        match input {
-            Input::Start(saved) => self.on_start(saved, cx),
-            Input::Message { from, message } => self.on_message(from, message, cx),
-            Input::Timer(timer) => self.on_timer(timer, cx),
-            Input::Command(command) => self.on_command(command, cx),
-            Input::LinkUp(peer) => self.on_link(peer, true, cx),
-            Input::LinkDown(peer) => self.on_link(peer, false, cx),
-            Input::Appended(number) if let Some(group) = &mut self.group => {
-                group.drive_order(Input::Appended(number), cx);
-            }
-            Input::Appended(_) => {}
-        }
-        let group = self.group.as_mut().filter(|group| group.has_events());
-        let has_left = group.is_some_and(|group| group.on_events(cx));
-        if has_left {
-            self.finish_leave(cx);
-        }
-    }
-}
-
-impl Node {
-    fn on_start(&mut self, saved: Option<Box<Saved>>, cx: &mut Cx<'_>) {
-        self.detector.handle(Input::Start(None), cx);
-        if let Some(group) = &mut self.group {
-            group.on_start(saved, cx);
-        }
-        self.drive_gossip(Input::Start(None), cx);
-    }
-
-    fn on_message(&mut self, from: NodeId, message: Message, cx: &mut Cx<'_>) {
-        // A suspected peer that says goodbye changes to `Left` without being `Up` first.
-        let is_goodbye = matches!(message, Message::Detector(detector::Message::Goodbye));
-        if !is_goodbye && !self.detector.machine.hear_if_up(from, cx.now()) {
-            self.detector.command(detector::Command::Heard(from), cx);
-            self.update_peer(from, cx);
-        }
-        match message {
-            Message::Detector(message) => {
-                self.detector.handle(Input::Message { from, message }, cx);
-                if is_goodbye {
-                    self.update_peer(from, cx);
-                }
-            }
-            Message::Gossip(message) => self.drive_gossip(Input::Message { from, message }, cx),
-            Message::Holders(holders::Message::Ask { ticket, lock }) => {
-                let clients = holders::Clients::of(self.lock(), &lock, ticket, cx.now());
-                cx.send(from, Message::Holders(holders::Message::Answer(clients)));
-            }
-            Message::Holders(holders::Message::Answer(clients)) => {
-                cx.emit(Event::Holders(from, clients));
-            }
-            Message::Change(change::Message {
-                cluster, body: change::Body::Claim(claim), ..
-            }) => {
-                // An instance that has given way takes no further part in a group.
-                self.group.take_if(|group| group.on_claim(from, cluster, *claim, cx).is_break());
-            }
-            Message::Founding(message) if let Some(group) = &mut self.group => {
-                group.on_bootstrap_message(from, message, cx);
-                self.update_peer(from, cx);
-            }
-            Message::Change(message) if let Some(group) = &mut self.group => {
-                group.on_change_message(from, message, cx);
-            }
-            Message::Lock(message) if let Some(group) = &mut self.group => {
-                group.on_lock_message(from, message, cx);
-            }
-            Message::Order(message) if let Some(group) = &mut self.group => {
-                group.on_order_message(from, message, cx);
-            }
-            Message::Jobs(message) if let Some(group) = &mut self.group => {
-                group.on_jobs_message(from, message, cx);
-            }
-            // This node is in no group.
-            _ => {}
-        }
-    }
-
-    fn on_timer(&mut self, timer: Timer, cx: &mut Cx<'_>) {
-        match (timer, &mut self.group) {
-            (Timer::Detector(detector::Timer::Tick), _) => self.on_tick(cx),
-            (Timer::Gossip(timer), _) => self.drive_gossip(Input::Timer(timer), cx),
-            (_, None) => {}
-            (Timer::Founding(timer), Some(group)) => {
-                group.bootstrap.handle(Input::Timer(timer), cx);
-            }
-            (Timer::Change(timer), Some(group)) => group.change.handle(Input::Timer(timer), cx),
-            (Timer::Lock(timer), Some(group)) => group.drive_lock(Input::Timer(timer), cx),
-            (Timer::Order(timer), Some(group)) => group.on_order_timer(timer, cx),
-            (Timer::Jobs(timer), Some(group)) => group.jobs.handle(Input::Timer(timer), cx),
-        }
-    }
-
-    /// Sends heartbeats, and runs the periodic work of the other protocols with them.
-    fn on_tick(&mut self, cx: &mut Cx<'_>) {
-        if let Some(Child { machine: gossip, .. }) = &self.gossip {
-            // A peer needs no heartbeats if gossip reports its failure. The listed members of a
-            // group always monitor each other directly.
-            let group = self.group.as_ref();
-            let is_listed = |peer| group.is_some_and(|group| group.bootstrap.machine.lists(peer));
-            self.detector.machine.rest(|peer| gossip.hears_of_silence(peer) && !is_listed(peer));
-        }
-        self.detector.handle(Input::Timer(detector::Timer::Tick), cx);
-        for (peer, _) in self.detector.machine.peers() {
-            self.update_peer(peer, cx);
-        }
-        if let Some(latency) = self.detector.machine.latency() {
-            self.drive_gossip(Input::Command(gossip::Command::Latency(latency)), cx);
-        }
-        if let Some(group) = &mut self.group {
-            group.on_beat(cx);
-        }
-    }
-
-    fn on_command(&mut self, command: Command, cx: &mut Cx<'_>) {
-        match (command, &mut self.group) {
-            (Command::Leave, _) => self.on_leave(cx),
-            (Command::Gossip(command), group) => {
-                if let (gossip::Command::Join { name, .. }, Some(group)) = (&command, group) {
-                    group.bootstrap.command(bootstrap::Command::Follow(name.id()), cx);
-                }
-                self.drive_gossip(Input::Command(command), cx);
-            }
-            (Command::Holders(holders::Question { ticket, lock, members }), _) => {
-                let own = holders::Clients::of(self.lock(), &lock, ticket, cx.now());
-                cx.emit(Event::Holders(self.id, own));
-                let question = Message::Holders(holders::Message::Ask { ticket, lock });
-                cx.send_many(&members.into(), question);
-            }
-            (command, Some(group)) => group.on_command(command, cx),
-            (Command::Start | Command::StartWithout(_), None) => {
-                cx.emit(bootstrap::Event::Refused(bootstrap::StartError::NoGroup).into());
-            }
-            (Command::Force(_), None) => {
-                cx.emit(change::Event::ForceRefused(change::ForceError::NotAMember).into());
-            }
-            (
-                Command::Lock(_) | Command::Order(_) | Command::Jobs(_) | Command::AllowAbsent,
-                None,
-            ) => {}
-        }
-    }
-
-    fn on_link(&mut self, peer: NodeId, is_up: bool, cx: &mut Cx<'_>) {
-        self.detector.handle(link_input(peer, is_up), cx);
-        if let Some(group) = &mut self.group {
-            if is_up {
-                group.introduce(peer, cx);
-            }
-            group.bootstrap.handle(link_input(peer, is_up), cx);
-        }
-        self.drive_gossip(link_input(peer, is_up), cx);
-        self.update_peer(peer, cx);
-    }
-
-    /// Passes the detector's state of a peer to the group.
-    fn update_peer(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
-        if let Some(group) = &mut self.group {
-            group.update_peer(peer, self.detector.machine.state(peer), cx);
-        }
-    }
-
-    fn on_leave(&mut self, cx: &mut Cx<'_>) {
-        if core::mem::replace(&mut self.leaving, true) {
-            return;
-        }
-        match &mut self.group {
-            Some(group) => group.on_leave(cx),
-            None => self.finish_leave(cx),
-        }
-    }
-
-    fn finish_leave(&mut self, cx: &mut Cx<'_>) {
-        self.drive_gossip(Input::Command(gossip::Command::Leave), cx);
-        self.detector.command(detector::Command::Leave, cx);
-        cx.emit(Event::LeaveDone);
-    }
-
-    fn drive_gossip(&mut self, input: InputOf<Gossip>, cx: &mut Cx<'_>) {
-        // Room is made only for a new rumor. Earlier versions held that command back, so their
-        // recordings keep their results.
-        let is_publishing = matches!(input, Input::Command(gossip::Command::Publish { .. }));
-        let needs_room = is_publishing && self.keeps_rumors_for_nobody();
-
-        if let Some(gossip) = &mut self.gossip {
-            if needs_room {
-                gossip.machine.stop_keeping_own();
-            }
-            gossip.handle(input, cx);
-        }
-    }
-}
-
-fn link_input<M, T, C>(peer: NodeId, is_up: bool) -> Input<M, T, C> {
-    if is_up { Input::LinkUp(peer) } else { Input::LinkDown(peer) }
-}
-
-/// Wraps types of a protocol in a variant of the node's types of the same name.
-macro_rules! impl_from {
-    ($module:ident as $variant:ident: $($kind:ident),*) => {$(
-        impl From<$module::$kind> for $kind {
-            fn from(inner: $module::$kind) -> Self {
-                Self::$variant(inner)
-            }
-        }
-    )*};
-}
-
-impl_from!(detector as Detector: Message, Timer);
-impl_from!(bootstrap as Founding: Message, Timer, Event);
-impl_from!(change as Change: Message, Timer, Event);
-impl_from!(tokenring as Lock: Message, Timer, Event);
-impl_from!(multicast as Order: Message, Timer, Event);
-impl_from!(gossip as Gossip: Message, Timer, Event);
-impl_from!(jobs as Jobs: Message, Timer, Event);
-
-impl ChildEvent for detector::Event {}
-
-impl ChildEvent for bootstrap::Event {
-    fn is_internal(&self) -> bool {
-        matches!(self, Self::Installed { .. } | Self::Outside { .. })
-    }
-}
-
-impl ChildEvent for change::Event {
-    fn is_internal(&self) -> bool {
-        !matches!(self, Self::Quorum { .. } | Self::JoinRefused(_) | Self::ForceRefused(_))
-    }
-}
-
-impl ChildEvent for tokenring::Event {
-    fn is_internal(&self) -> bool {
-        matches!(self, Self::FencesUsedUp)
-    }
-}
-
-impl ChildEvent for multicast::Event {
-    fn is_internal(&self) -> bool {
-        matches!(
-            self,
-            Self::Gathered
-                | Self::Lacking
-                | Self::Learned
-                | Self::Drained
-                | Self::CaughtUp
-                | Self::Advanced { .. }
-        )
-    }
-}
-
-impl ChildEvent for gossip::Event {}
-
-impl ChildEvent for jobs::Event {}
-
-impl From<detector::Event> for Event {
-    fn from(event: detector::Event) -> Self {
-        let detector::Event::Changed { peer, state } = event;
-        Self::Peer { peer, state }
+    fn handle(&mut self, input: InputOf<Self>, cx: &mut Context<'_, Self>) {
+        self.stack.handle(convert::input(input), &mut cx.for_child(&mut self.scratch));
+        cx.extend(self.scratch.drain(..).filter_map(convert::effect));
     }
 }

@@ -248,9 +248,7 @@ impl<'a, P: Protocol + ?Sized> Context<'a, P> {
         P::Message: From<C::Message>,
         P::Timer: From<C::Timer>,
     {
-        let Self { now, mutation, is_checking, .. } = *self;
-        let mut cx = Context { now, rng: self.rng, effects: scratch, mutation, is_checking };
-        child.handle(input, &mut cx);
+        child.handle(input, &mut self.for_child(scratch));
 
         self.effects.reserve(scratch.len());
         for effect in scratch.drain(..) {
@@ -269,5 +267,14 @@ impl<'a, P: Protocol + ?Sized> Context<'a, P> {
                 },
             });
         }
+    }
+
+    /// The context of the same input for a wrapped protocol, which adds its effects to `effects`.
+    pub(crate) fn for_child<'b, C: Protocol>(
+        &'b mut self,
+        effects: &'b mut Vec<EffectOf<C>>,
+    ) -> Context<'b, C> {
+        let Self { now, mutation, is_checking, .. } = *self;
+        Context { now, rng: self.rng, effects, mutation, is_checking }
     }
 }

@@ -20,9 +20,14 @@
 //! The last hash is written after the node has handled the input. If an input crashes the node, the
 //! recording ends with that input.
 
+mod node;
+
+pub use node::{arrive, entry, handle};
+
 use crate::{
-    node::{self, Node},
+    node::Node,
     protocol::{EffectOf, InputOf},
+    stack::{self, Stack},
     time::Time,
     trace::TraceHasher,
 };
@@ -57,7 +62,7 @@ pub struct Header {
     /// The version of the program that recorded.
     pub version: String,
     /// The settings of the node.
-    pub config: node::Config,
+    pub config: stack::Config,
     /// The seed of its randomness.
     pub seed: [u8; 32],
     /// The time when the node's clock was at zero, in nanoseconds since 1970 UTC. It only serves to compare
@@ -67,15 +72,32 @@ pub struct Header {
 
 /// An input with its trace hashes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Entry {
+pub struct Entry<I = InputOf<Node>> {
     /// The time on the node's clock.
     pub time: Time,
     /// The input.
-    pub input: InputOf<Node>,
+    pub input: I,
     /// The trace hash with this time and input.
     pub arrived: u64,
     /// The trace hash with the effects. None if the recording ends before them.
     pub handled: Option<u64>,
+}
+
+/// An entry with an input of a [`Stack`].
+pub type StackEntry = Entry<InputOf<Stack>>;
+
+impl StackEntry {
+    /// Whether this entry is unchanged, and follows the entry that ended with the trace hash
+    /// `previous`. The hash before the first entry is 0.
+    pub fn follows(&self, previous: u64) -> bool {
+        let mut trace = TraceHasher::resume(previous);
+        extend(&mut trace, &(self.time, &self.input)) == self.arrived
+    }
+
+    /// The trace hash after this input, if it has these effects.
+    pub fn hash_after(&self, effects: &[EffectOf<Stack>]) -> u64 {
+        extend(&mut TraceHasher::resume(self.arrived), effects)
+    }
 }
 
 /// The reason why a recording cannot be read.
@@ -116,38 +138,39 @@ impl Recorder {
 
     /// Writes an input, before the node handles it. After an error, nothing was written and the recording
     /// has ended.
-    pub fn input(
+    pub fn write_input(
         &mut self,
         time: Time,
-        input: &InputOf<Node>,
+        input: &InputOf<Stack>,
         out: &mut Vec<u8>,
     ) -> Result<(), Error> {
-        write_part(&(time, input), INPUT_BYTES_MAX, out)?;
-        out.extend_from_slice(&arrive(&mut self.trace, time, input).to_le_bytes());
-        Ok(())
+        self.write_timed(time, input, out)
     }
 
     /// Writes the hash of the effects.
-    pub fn effects(&mut self, effects: &[EffectOf<Node>], out: &mut Vec<u8>) {
-        out.extend_from_slice(&handle(&mut self.trace, effects).to_le_bytes());
+    pub fn write_effects(&mut self, effects: &[EffectOf<Stack>], out: &mut Vec<u8>) {
+        self.write_hash(effects, out);
     }
 
     /// The trace hash so far.
     pub fn hash(&self) -> u64 {
         self.trace.finish()
     }
-}
 
-/// Adds an input to a trace.
-pub fn arrive(trace: &mut TraceHasher, time: Time, input: &InputOf<Node>) -> u64 {
-    (time, input).hash(trace);
-    trace.finish()
-}
+    fn write_timed(
+        &mut self,
+        time: Time,
+        input: &(impl Serialize + Hash),
+        out: &mut Vec<u8>,
+    ) -> Result<(), Error> {
+        write_part(&(time, input), INPUT_BYTES_MAX, out)?;
+        self.write_hash(&(time, input), out);
+        Ok(())
+    }
 
-/// Adds the effects of an input to a trace.
-pub fn handle(trace: &mut TraceHasher, effects: &[EffectOf<Node>]) -> u64 {
-    effects.hash(trace);
-    trace.finish()
+    fn write_hash(&mut self, value: &(impl Hash + ?Sized), out: &mut Vec<u8>) {
+        out.extend_from_slice(&extend(&mut self.trace, value).to_le_bytes());
+    }
 }
 
 /// Reads the beginning of a recording. Returns the header and its length, or None if more bytes are needed.
@@ -166,7 +189,14 @@ pub fn header(bytes: &[u8]) -> Result<Option<(Header, usize)>, Error> {
 
 /// Reads an entry. Returns the entry and its length, or None if more bytes are needed. If these are the
 /// `last` bytes, the final hash of the entry may be missing.
-pub fn entry(bytes: &[u8], last: bool) -> Result<Option<(Entry, usize)>, Error> {
+pub fn read_entry(bytes: &[u8], last: bool) -> Result<Option<(StackEntry, usize)>, Error> {
+    decode_entry(bytes, last)
+}
+
+fn decode_entry<I: DeserializeOwned>(
+    bytes: &[u8],
+    last: bool,
+) -> Result<Option<(Entry<I>, usize)>, Error> {
     let Some(body) = read_part(bytes, INPUT_BYTES_MAX)? else { return Ok(None) };
     let mut end = LENGTH + body.len();
     let Some(arrived) = read_hash(&bytes[end..]) else { return Ok(None) };
@@ -201,6 +231,12 @@ fn read_part(bytes: &[u8], max: usize) -> Result<Option<&[u8]>, Error> {
 
 fn read_hash(bytes: &[u8]) -> Option<u64> {
     bytes.first_chunk().map(|bytes| u64::from_le_bytes(*bytes))
+}
+
+/// Adds a value to a trace, and returns the new hash.
+fn extend(trace: &mut TraceHasher, value: &(impl Hash + ?Sized)) -> u64 {
+    value.hash(trace);
+    trace.finish()
 }
 
 fn hash_of(bytes: &[u8]) -> u64 {

@@ -1,18 +1,25 @@
 //! Versions of the protocol rules.
 //!
-//! New rules change what the members of a group decide. The id of each instance contains the newest
-//! version of the rules that its program knows, as a UUID contains its version. Members can
-//! therefore tell the version of an instance that has sent nothing yet, and recordings of earlier
-//! versions replay with the same results.
+//! New rules change what the members of a group decide. A node always follows the rules of its own
+//! version, and marks the id of its instance with their number, as a UUID contains its version. The
+//! members can therefore tell the rules of a peer that has sent nothing yet. A rule that needs all
+//! members stays off while the view has one that does not know it.
 
-use crate::id::InstanceId;
+use crate::id::{InstanceId, mix64};
 
-/// The rules that this version follows.
+/// The rules that a [`Stack`](crate::stack::Stack) of this version follows.
 ///
 /// * 1: a record says that no message was sent yet (V5).
 /// * 2: only the older members are homes of locks, and a token waits only for the loss that concerns it (H2).
 /// * 3: members store the records of jobs, and answer who holds a lock. One of two branches gives way (V12).
 pub const CURRENT: u8 = 3;
+
+/// The rules that a [`Node`](crate::node::Node) or a single protocol follows. Higher numbers stand
+/// for protocols that only a stack has, so this one never grows.
+pub(crate) const NODE: u8 = 3;
+
+/// The first rules under which only the older members are homes of locks (H2).
+pub(crate) const OLDER_HOMES: u8 = 2;
 
 /// The first rules with [`jobs`](crate::jobs) and [`holders`](crate::holders).
 pub const JOBS: u8 = 3;
@@ -24,24 +31,37 @@ pub const COMMON_GAPS: u8 = 3;
 pub const BRANCHES: u8 = 3;
 
 /// The first rules under which an active node uses the first view once it receives a beat (V8).
+#[deprecated(note = "no decision depends on whether a peer knows this rule")]
 pub const FIRST_BEAT: u8 = 3;
 
 /// The first rules under which a member waits for reachable holders before it gives up a cut (V6).
+#[deprecated(note = "no decision depends on whether a peer knows this rule")]
 pub const LAST_FETCH: u8 = 3;
 
 /// The offset of the version in the id of an instance. The 32 bits above the version are a fixed
-/// mark. In version 0.1, all of these bits are random.
+/// mark. In version 0.1.0, all of these bits are random.
 const SHIFT: u32 = 40;
 /// The 40 bits of mark and version.
 const BITS: u128 = 0xff_ffff_ffff << SHIFT;
 const MARK: u128 = 0x0072_756c_6500 << SHIFT;
 
-/// Embeds the current version of the rules in a random id.
+/// Returns the id that a [`Stack`](crate::stack::Stack) uses if its settings have this one. An id that
+/// is already marked with the current rules stays as it is.
 pub const fn instance(random: InstanceId) -> InstanceId {
-    InstanceId(random.0 & !BITS | MARK | (CURRENT as u128) << SHIFT)
+    mark(random, CURRENT)
 }
 
-/// Returns the newest rules that an instance knows, or 0 for version 0.1.
+/// Marks an id with these rules, in place of those that it may name.
+pub(crate) const fn mark(id: InstanceId, rules: u8) -> InstanceId {
+    // Ids that differ only in the replaced bits must stay different (V7), so a hash of these bits
+    // goes into the lower ones.
+    let replaced = if known_to(id) == 0 { ((id.0 & BITS) >> SHIFT) as u64 } else { 0 };
+    let folded = mix64(replaced) >> (u64::BITS - SHIFT);
+
+    InstanceId((id.0 & !BITS ^ folded as u128) | MARK | (rules as u128) << SHIFT)
+}
+
+/// Returns the newest rules that an instance knows, or 0 for version 0.1.0.
 pub const fn known_to(instance: InstanceId) -> u8 {
     let number = (instance.0 >> SHIFT) as u8;
     if instance.0 & BITS == MARK | (number as u128) << SHIFT { number } else { 0 }
@@ -55,12 +75,25 @@ pub fn known_to_all(instances: impl Iterator<Item = InstanceId>) -> u8 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use alloc::collections::BTreeSet;
 
     #[test]
-    fn instance_id_contains_rules_and_stays_unique() {
-        let (one, other) = (instance(InstanceId(u128::MAX)), instance(InstanceId(u128::MAX - 1)));
-        assert_eq!((known_to(one), known_to(other)), (CURRENT, CURRENT));
-        assert!(one != other && one.0 >> 80 == u128::MAX >> 80);
+    fn marked_id_contains_rules_and_time() {
+        let marked = instance(InstanceId(u128::MAX));
+
+        assert_eq!(known_to(marked), CURRENT);
+        assert_eq!(marked.0 >> 80, u128::MAX >> 80, "the upper bits order the instances");
+        assert_eq!(instance(marked), marked);
+    }
+
+    #[test]
+    fn ids_that_differ_in_any_bit_stay_different() {
+        let marked: BTreeSet<_> = (0..128).map(|bit| instance(InstanceId(1 << bit))).collect();
+        assert_eq!(marked.len(), 128);
+    }
+
+    #[test]
+    fn unmarked_id_is_of_the_first_release() {
         assert_eq!([InstanceId(0), InstanceId(7), InstanceId(u128::MAX)].map(known_to), [0; 3]);
     }
 }

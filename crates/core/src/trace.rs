@@ -11,6 +11,14 @@ const PI: u64 = 0x243f_6a88_85a3_08d3;
 #[derive(Clone, Debug, Default)]
 pub struct TraceHasher(u64);
 
+#[cfg(feature = "recording")]
+impl TraceHasher {
+    /// Continues a trace whose hash so far is `hash`.
+    pub(crate) fn resume(hash: u64) -> Self {
+        Self(hash)
+    }
+}
+
 impl Hasher for TraceHasher {
     fn finish(&self) -> u64 {
         self.0

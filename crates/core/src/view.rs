@@ -13,10 +13,7 @@ pub(crate) mod positions;
 
 pub use members::{EPOCH_VIEWS, MEMBERS_MAX, Member, VIEWS_MAX, View, is_successor};
 
-use crate::{
-    id::{InstanceId, Name},
-    rules,
-};
+use crate::id::{InstanceId, Name};
 use alloc::vec::Vec;
 use bytes::Bytes;
 use core::time::Duration;
@@ -128,8 +125,7 @@ impl Record {
     /// The record of a member that installs this value.
     pub fn of(cluster: u64, lives: Vec<InstanceId>, installed: Value) -> Self {
         // Before the first message of a group, no position has been assigned (V5).
-        let knows_rule = lives.last().is_some_and(|own| rules::known_to(*own) >= 1);
-        let is_silent = knows_rule && installed.order.position == 0;
+        let is_silent = installed.order.position == 0;
         let ceiling = if is_silent { 0 } else { installed.order.position + POSITIONS_AHEAD };
         let (promised, accepted, stopped) = (None, None, None);
         Self { cluster, lives, installed, promised, accepted, ceiling, stopped }

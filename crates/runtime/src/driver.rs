@@ -43,7 +43,7 @@ use recording::Recording;
 use replies::Replies;
 use roundelay_core::{
     EffectOf, Input, NodeId, Rng, Time, gossip, jobs, multicast,
-    node::{Command, Node, Timer},
+    stack::{Command, Stack, Timer},
 };
 use std::{
     future::poll_fn,
@@ -103,12 +103,12 @@ struct Shutdown {
 
 /// The core of a node, with its clock, links, disk and queues.
 struct Driver {
-    node: Node,
+    node: Stack,
     rng: Rng,
     clock: Clock,
     pauses: Pauses,
     now: Time,
-    effects: Vec<EffectOf<Node>>,
+    effects: Vec<EffectOf<Stack>>,
     timers: Timers<Timer>,
     links: Links,
     link_events: (ReadyFlag, mpsc::Receiver<LinkEvent>),

@@ -13,7 +13,7 @@ use crate::{
 use roundelay_core::{
     Name, NodeId, Time, View, bootstrap,
     gossip::{Gossip, Member},
-    node::{self, Status},
+    stack::{self, Status},
 };
 use std::{fmt, net::SocketAddr, sync::Arc};
 use tokio::sync::oneshot;
@@ -175,7 +175,7 @@ impl Node {
 
     /// Returns the state of the protocols. After the node has stopped, the state is empty.
     pub async fn status(&self) -> Status {
-        self.inspect(node::Node::status).await
+        self.inspect(stack::Stack::status).await
     }
 
     /// Returns the members of the network that this node has [joined](crate::Gossip::join), including itself. With
@@ -219,7 +219,7 @@ impl Node {
 
     /// Returns whether ordered messages are arriving slowly at some member. Nodes can join and leave only afterwards.
     pub async fn has_slow_transfers(&self) -> bool {
-        self.inspect(node::Node::has_slow_transfers).await
+        self.inspect(stack::Stack::has_slow_transfers).await
     }
 
     /// Leaves the group and stops the node, within 5 seconds after any [slow transfers](Node::has_slow_transfers).
@@ -257,7 +257,7 @@ impl Node {
     /// Reads the state of the core on the driver's task. A stopped node returns the default value.
     pub(crate) async fn inspect<T: Default + Send + 'static>(
         &self,
-        read: impl FnOnce(&node::Node) -> T + Send + 'static,
+        read: impl FnOnce(&stack::Stack) -> T + Send + 'static,
     ) -> T {
         let answer =
             self.ask(|reply| Request::Inspect(Box::new(|core| drop(reply.send(read(core))))));

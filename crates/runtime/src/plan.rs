@@ -9,7 +9,7 @@ use roundelay_core::{
     bootstrap::{self, Trigger},
     change, detector,
     gossip::{self, Strategy},
-    multicast, node,
+    multicast, stack,
     tokenring::{self, Mode},
 };
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
@@ -110,8 +110,8 @@ impl Plan {
         instance: InstanceId,
         address: String,
         known: &[Contact],
-    ) -> node::Config {
-        node::Config {
+    ) -> stack::Config {
+        stack::Config {
             name: self.name.clone(),
             life: instance,
             detector: self.detector(),
@@ -163,8 +163,8 @@ impl Plan {
         })
     }
 
-    fn core_group(&self, group: &GroupPlan, instance: InstanceId) -> node::GroupConfig {
-        node::GroupConfig {
+    fn core_group(&self, group: &GroupPlan, instance: InstanceId) -> stack::GroupConfig {
+        stack::GroupConfig {
             founding: bootstrap::Config {
                 name: self.name.clone(),
                 life: instance,

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use roundelay_core::{
     Name, NodeId, View, bootstrap, change,
     gossip::{FOLLOWED_MAX, Topic},
-    holders, jobs, node,
+    holders, jobs, stack,
     stray::Contact,
     tokenring::{Access, LockName, Refusal, Wait},
 };
@@ -48,7 +48,7 @@ pub(crate) enum Request {
     /// Ends the `Job` or `Holders` request with this ticket.
     EndQuery(u64),
     /// Reads the state of the core.
-    Inspect(Box<dyn FnOnce(&node::Node) + Send>),
+    Inspect(Box<dyn FnOnce(&stack::Stack) + Send>),
     /// Returns the state of the outgoing links.
     Links(oneshot::Sender<Vec<LinkStatus>>),
     /// Tracks the delivery of a rumor of this node. The sender is dropped if there is no such rumor.

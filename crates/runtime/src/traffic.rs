@@ -1,6 +1,6 @@
 //! Counts the messages that a node sends.
 
-use roundelay_core::{gossip, multicast, node::Message, tokenring};
+use roundelay_core::{gossip, multicast, stack::Message, tokenring};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// The number of messages that a node has sent, by purpose. See [`Node::traffic`](crate::Node::traffic). A
@@ -82,7 +82,7 @@ impl Counters {
     pub(crate) fn count(&self, message: &Message, recipients: u64) {
         let counter = match message {
             Message::Detector(_) => &self.detector,
-            Message::Founding(_) => &self.bootstrap,
+            Message::Bootstrap(_) => &self.bootstrap,
             Message::Change(_) => &self.change,
             Message::Lock(message) => match &message.body {
                 tokenring::Body::Stamp { .. } => &self.lease,
@@ -105,6 +105,7 @@ impl Counters {
                 | gossip::Message::Rumors { .. },
             ) => &self.rumors,
             Message::Gossip(_) => &self.gossip_control,
+            _ => unreachable!("the core has the same version, so all its messages are listed"),
         };
         // Only the driver writes, so this needs no atomic addition.
         counter.store(counter.load(Relaxed) + recipients, Relaxed);

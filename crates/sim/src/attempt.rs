@@ -5,7 +5,7 @@ use crate::{
     scenario::Scenario,
     sim::Step,
 };
-use roundelay_core::node::Node;
+use roundelay_core::stack::Stack;
 use std::{
     cell::{Cell, RefCell},
     panic::{self, AssertUnwindSafe},
@@ -28,7 +28,7 @@ thread_local! {
 /// level.
 pub fn attempt(
     scenario: &Scenario,
-    watch: &mut dyn FnMut(&Step<'_, Node>),
+    watch: &mut dyn FnMut(&Step<'_, Stack>),
 ) -> Result<Report, Failure> {
     guard(|| run::run(scenario, watch))?
 }

@@ -4,7 +4,7 @@ use core::time::Duration;
 use roundelay_core::{
     Name,
     jobs::{self, Answer, Call, Event::Answered, Outcome},
-    node::{Command, Event},
+    stack::{Command, Event},
     time::Time,
     tokenring::{self, Access, LockName, Ticket, Wait},
 };

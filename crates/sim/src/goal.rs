@@ -9,9 +9,9 @@ use roundelay_core::{
     bootstrap, change,
     gossip::{self, Origin},
     id::{NodeId, mix64},
-    multicast, node,
+    multicast,
     protocol::Input,
-    rules,
+    stack,
     tokenring::{self, LockName, Mode},
     view::{Record, View},
 };
@@ -190,7 +190,7 @@ struct Progress {
 impl Goals {
     pub(crate) fn see(&mut self, who: Instance, seen: Seen<'_>) {
         match seen {
-            Seen::Sent(_, node::Message::Change(message)) => match &message.body {
+            Seen::Sent(_, stack::Message::Change(message)) => match &message.body {
                 change::Body::Decided { value } => self.on_decided(&value.view),
                 change::Body::Beat { .. } => _ = self.beats.insert(who, message.view),
                 _ => {}
@@ -206,19 +206,19 @@ impl Goals {
                 }
             }
             Seen::Emitted(event) => match event {
-                node::Event::View { view, joins, position, .. } => {
+                stack::Event::View { view, joins, position, .. } => {
                     self.bases.insert(view.number, *position);
                     self.on_view(who, view, *joins);
                 }
-                node::Event::Out { slow, .. } => {
+                stack::Event::Out { slow, .. } => {
                     self.counts.evicted += u64::from(*slow);
                     self.views.remove(&who);
                 }
-                node::Event::Founding(bootstrap::Event::Refused(_)) => self.on_start_refused(who),
-                node::Event::Lock(event) => self.on_lock(who, event),
-                node::Event::Order(event) => self.on_order(who, event),
-                node::Event::Gossip(event) => self.on_gossip(who, event),
-                node::Event::LeaveDone => {
+                stack::Event::Bootstrap(bootstrap::Event::Refused(_)) => self.on_start_refused(who),
+                stack::Event::Lock(event) => self.on_lock(who, event),
+                stack::Event::Order(event) => self.on_order(who, event),
+                stack::Event::Gossip(event) => self.on_gossip(who, event),
+                stack::Event::LeaveDone => {
                     self.counts.leaves += 1;
                     self.leaving.remove(&who);
                     self.left.insert(who);
@@ -278,39 +278,19 @@ impl Goals {
         };
         let members = || view.members.iter().map(Instance::of);
         let decides = |who: Instance| stays(who) || restarted(who);
-        // Older versions do not save whether their group has sent messages.
-        let is_new_version = |who: Instance| rules::known_to(who.id) >= 1;
-        let had_no_messages = !self.has_messages && members().all(is_new_version);
         // The remaining members must remember every message that the view may have delivered (V5).
         // A member that has not caught up has delivered nothing in the view (V4).
         let is_remembered = self.count_caught_up(view, stays) > 0
             && members().filter(|who| stays(*who)).count() >= view.len().div_ceil(2);
         // The first view is used only once a strict majority is active, without the tie rule (V8).
-        // But once a member sends beats, the others follow, unless they run version 0.1.
+        // But once a member sends beats, the others follow.
         let is_member = |now: &&Instance| members().any(|it| it.node == now.node && decides(it));
-        let (beating, waiting): (Vec<&Instance>, Vec<_>) =
-            running.iter().filter(is_member).partition(|now| self.beats.contains_key(now));
-        let follows = |now: &&Instance| rules::known_to(now.id) >= rules::FIRST_BEAT;
+        let is_beating = running.iter().filter(is_member).any(|now| self.beats.contains_key(now));
         let can_begin = self.newest.as_ref().is_some_and(|newest| newest.number > 1)
-            || (!beating.is_empty() && waiting.iter().all(follows))
+            || is_beating
             || members().filter(|who| decides(*who)).count() >= view.majority();
-        let remembers = members().all(decides) || had_no_messages || is_remembered;
+        let remembers = members().all(decides) || !self.has_messages || is_remembered;
         !(can_begin && is_quorum(view, decides) && remembers)
-    }
-
-    /// Whether the newest view has only newcomers that lack the messages before it, and one of them
-    /// still runs version 0.1. That version waits for these messages instead of skipping them.
-    pub(crate) fn waits_for_lost_history(&self, running: &[Instance]) -> bool {
-        let is_old = |who: Instance| {
-            rules::known_to(who.id) < rules::COMMON_GAPS
-                && running.contains(&who)
-                && !self.left.contains(&who)
-        };
-        self.newest.as_ref().is_some_and(|view| {
-            view.members.iter().all(|member| member.incarnation == view.number)
-                && self.count_caught_up(view, |_| true) == 0
-                && view.members.iter().map(Instance::of).any(is_old)
-        })
     }
 
     /// Whether these members can decide on the next view: they must be a quorum, and enough of them
@@ -439,27 +419,27 @@ impl Goals {
         }
     }
 
-    fn on_command(&mut self, who: Instance, command: &node::Command) {
+    fn on_command(&mut self, who: Instance, command: &stack::Command) {
         match command {
-            node::Command::Lock(
+            stack::Command::Lock(
                 tokenring::Command::Lock { lock, ticket, .. }
                 | tokenring::Command::Relock { lock, next: ticket, .. },
             ) => _ = self.waiting.insert((who, *ticket), lock.clone()),
-            node::Command::Order(multicast::Command::Send { ticket, .. }) => {
+            stack::Command::Order(multicast::Command::Send { ticket, .. }) => {
                 self.unsent.insert((who, *ticket));
                 self.is_sending = true;
             }
-            node::Command::Gossip(gossip::Command::Publish { ticket, .. }) => {
+            stack::Command::Gossip(gossip::Command::Publish { ticket, .. }) => {
                 self.unpublished.insert((who, *ticket));
             }
-            node::Command::Gossip(gossip::Command::Follow { sequence }) => {
+            stack::Command::Gossip(gossip::Command::Follow { sequence }) => {
                 self.followed.insert((who, *sequence));
             }
-            node::Command::Gossip(gossip::Command::InOrder(true)) => {
+            stack::Command::Gossip(gossip::Command::InOrder(true)) => {
                 self.in_order.entry(who).or_default();
             }
-            node::Command::Start => *self.starting.entry(who).or_default() += 1,
-            node::Command::Leave => _ = self.leaving.insert(who),
+            stack::Command::Start => *self.starting.entry(who).or_default() += 1,
+            stack::Command::Leave => _ = self.leaving.insert(who),
             _ => {}
         }
     }
@@ -588,19 +568,19 @@ fn is_quorum(view: &View, takes_part: impl Fn(Instance) -> bool) -> bool {
 
 /// Whether an idle group may send this message. Heartbeats, periodic comparisons and circulating
 /// tokens are allowed. A group that cannot continue may also repeat its attempts.
-pub fn is_background(message: &node::Message, scenario: &Scenario, stuck: bool) -> bool {
+pub fn is_background(message: &stack::Message, scenario: &Scenario, stuck: bool) -> bool {
     use gossip::Message as G;
     let cannot_continue = scenario.group && (stuck || !scenario.group_can_start());
     match message {
-        node::Message::Detector(_) => true,
-        node::Message::Gossip(G::Hash(_) | G::Table { .. } | G::Ping { .. } | G::Ack { .. }) => {
+        stack::Message::Detector(_) => true,
+        stack::Message::Gossip(G::Hash(_) | G::Table { .. } | G::Ping { .. } | G::Ack { .. }) => {
             true
         }
-        node::Message::Change(message) => {
+        stack::Message::Change(message) => {
             cannot_continue
                 || matches!(message.body, change::Body::Beat { .. } | change::Body::Claim(_))
         }
-        node::Message::Lock(message) => {
+        stack::Message::Lock(message) => {
             let circulates = match &message.body {
                 tokenring::Body::Stamp { .. } => return true,
                 tokenring::Body::Pass { lock, .. } => lock.is_default(),
@@ -609,12 +589,14 @@ pub fn is_background(message: &node::Message, scenario: &Scenario, stuck: bool) 
             };
             cannot_continue || scenario.mode == Mode::Circulate && circulates
         }
-        node::Message::Founding(_) | node::Message::Order(_) | node::Message::Jobs(_) => {
+        stack::Message::Bootstrap(_) | stack::Message::Order(_) | stack::Message::Jobs(_) => {
             cannot_continue
         }
         // Where rumors may be dropped, a publisher may wait forever until all nodes have one.
-        node::Message::Gossip(G::WhoHeard { .. } | G::Hearers { .. }) => !scenario.gossip_retains(),
-        node::Message::Gossip(_) | node::Message::Holders(_) => false,
+        stack::Message::Gossip(G::WhoHeard { .. } | G::Hearers { .. }) => {
+            !scenario.gossip_retains()
+        }
+        _ => false,
     }
 }
 
@@ -632,7 +614,7 @@ mod tests {
                 goals.on_view(who(*node), &view, false);
                 goals.beats.insert(who(*node), view.number);
             }
-            goals.see(who(leaver), Seen::Emitted(&node::Event::LeaveDone));
+            goals.see(who(leaver), Seen::Emitted(&stack::Event::LeaveDone));
             goals.on_end(who(leaver));
             goals.lists_departed_joiner()
         };

@@ -53,8 +53,8 @@ use roundelay_core::{
     gossip::Origin,
     id::{InstanceId, NodeId},
     multicast::LogEntry,
-    node::{self, Node},
     protocol::{Effect, EffectOf, Input, InputOf, To},
+    stack::{self, Stack},
     time::Time,
     tokenring::LockName,
     view::{Member, Record},
@@ -64,9 +64,9 @@ use roundelay_core::{
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Seen<'a> {
     /// The first observation of each step.
-    Input(&'a InputOf<Node>),
-    Sent(&'a To, &'a node::Message),
-    Emitted(&'a node::Event),
+    Input(&'a InputOf<Stack>),
+    Sent(&'a To, &'a stack::Message),
+    Emitted(&'a stack::Event),
     Saved(&'a Record),
     Appended(&'a LogEntry),
     /// The last observation of each step that may have changed the lock or the order.
@@ -76,9 +76,9 @@ pub(crate) enum Seen<'a> {
 impl<'a> Seen<'a> {
     /// Returns `None` for effects on which no property depends. Timers and heartbeats alone are
     /// half of all effects.
-    pub(crate) fn of(effect: &'a EffectOf<Node>) -> Option<Self> {
+    pub(crate) fn of(effect: &'a EffectOf<Stack>) -> Option<Self> {
         match effect {
-            Effect::Send { message: node::Message::Detector(_), .. } => None,
+            Effect::Send { message: stack::Message::Detector(_), .. } => None,
             Effect::Send { to, message } => Some(Self::Sent(to, message)),
             Effect::Emit(event) => Some(Self::Emitted(event)),
             // A blank record says that the node is in no view.
@@ -93,10 +93,10 @@ impl<'a> Seen<'a> {
         matches!(
             self,
             Self::Input(
-                Input::Message { message: node::Message::Gossip(_), .. }
-                    | Input::Timer(node::Timer::Gossip(_))
-            ) | Self::Sent(_, node::Message::Gossip(_))
-                | Self::Emitted(node::Event::Gossip(_))
+                Input::Message { message: stack::Message::Gossip(_), .. }
+                    | Input::Timer(stack::Timer::Gossip(_))
+            ) | Self::Sent(_, stack::Message::Gossip(_))
+                | Self::Emitted(stack::Event::Gossip(_))
         )
     }
 }
@@ -130,7 +130,7 @@ impl Instance {
         Self { node: member.id, id: member.life }
     }
 
-    pub(crate) fn with(config: &node::Config) -> Self {
+    pub(crate) fn with(config: &stack::Config) -> Self {
         Self { node: config.name.id(), id: config.life }
     }
 

@@ -5,8 +5,8 @@ use roundelay_core::{
     gossip,
     id::NodeId,
     multicast::{self, Command},
-    node::{self, Config, Status},
     protocol::Input,
+    stack::{self, Config, Status},
     tokenring::{LockStatus, Mode},
     view::View,
 };
@@ -32,7 +32,7 @@ impl Meter {
         step: &Step<'_, P>,
     ) -> Result<(), Violation> {
         let (node, time, machine) = (step.node, step.time, step.machine.node());
-        if step.events().any(|event| matches!(event, node::Event::View { .. })) {
+        if step.events().any(|event| matches!(event, stack::Event::View { .. })) {
             let unread = machine.order().map_or(0, |order| order.status().unread_bytes);
             let members = machine.view().map_or(usize::MAX, View::len);
             let members = self.allowances.get(&node).map_or(members, |it| it.members.min(members));
@@ -40,7 +40,7 @@ impl Meter {
         }
         self.unmeasured += 1;
         let sends =
-            matches!(step.input, Input::Command(node::Command::Order(Command::Send { .. })));
+            matches!(step.input, Input::Command(stack::Command::Order(Command::Send { .. })));
         if self.unmeasured < MEASURE_EVERY && !sends {
             return Ok(());
         }
@@ -154,7 +154,7 @@ fn check_gossip(config: &gossip::Config, status: &gossip::Status) -> Result<(), 
 mod tests {
     use super::*;
     use bytes::Bytes;
-    use roundelay_core::{multicast::Waiting, node::Node};
+    use roundelay_core::{multicast::Waiting, stack::Stack};
 
     fn scenario() -> Scenario {
         let has_both =
@@ -171,7 +171,7 @@ mod tests {
     fn judge(change: impl Fn(&mut multicast::Status, &mut gossip::Status)) -> (bool, usize) {
         let scenario = scenario();
         let config = &scenario.nodes[0].config;
-        let mut status = Node::new(config.clone()).status();
+        let mut status = Stack::new(config.clone()).status();
         let (order, gossip) = (status.order.as_mut().unwrap(), status.gossip.as_mut().unwrap());
         order.clocks = scenario.ids().map(|node| (node, 0)).collect();
         change(order, gossip);

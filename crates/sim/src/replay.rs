@@ -13,7 +13,7 @@ mod history;
 mod names;
 mod reader;
 
-pub use history::{Failure, Gap, History, Problem, RecordedInstance};
+pub use history::{Effects, Failure, Gap, History, Problem, RecordedInstance};
 pub use names::RecordedNames;
 pub use reader::{ReadError, Reader};
 
@@ -22,8 +22,7 @@ use core::fmt;
 use rand_core::SeedableRng as _;
 use roundelay_core::{
     protocol::{Context, EffectOf, Rng},
-    recording::{self, Entry, Header},
-    trace::TraceHasher,
+    recording::{Header, StackEntry},
 };
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -32,9 +31,11 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 pub struct Replay<P: SystemUnderTest> {
     machine: P,
     rng: Rng,
-    trace: TraceHasher,
+    /// The trace hash of the recording after the last input.
+    hash: u64,
     effects: Vec<EffectOf<P>>,
     inputs: u64,
+    has_panicked: bool,
 }
 
 /// A difference between a replay and its recording.
@@ -52,34 +53,38 @@ impl<P: SystemUnderTest> Replay<P> {
     /// Creates the node in its state before the first input.
     pub fn new(header: &Header) -> Self {
         Self {
-            machine: P::new(header.config.clone()),
+            machine: P::for_replay(header),
             rng: Rng::from_seed(header.seed),
-            trace: TraceHasher::default(),
+            hash: 0,
             effects: Vec::new(),
             inputs: 0,
+            has_panicked: false,
         }
     }
 
-    /// Gives the node its next input. The replay cannot continue after an error.
-    pub fn step(&mut self, entry: &Entry) -> Result<(), Divergence> {
+    /// Gives the node its next input, and compares its effects with the recorded ones. Each input is
+    /// compared by itself, so later ones may match again after [`Divergence::Effects`].
+    pub fn step(&mut self, entry: &StackEntry) -> Result<(), Divergence> {
         self.effects.clear();
-        if recording::arrive(&mut self.trace, entry.time, &entry.input) != entry.arrived {
+        if !entry.follows(self.hash) {
             return Err(Divergence::Input);
         }
-        let mut cx = Context::new(entry.time, &mut self.rng, &mut self.effects);
-        let (machine, input) = (&mut self.machine, entry.input.clone());
-        let handle = || machine.handle(input, &mut cx);
+
         // The state that a panic leaves behind is not used again.
-        if catch_unwind(AssertUnwindSafe(handle)).is_err() {
+        if !self.has_panicked {
+            let mut cx = Context::new(entry.time, &mut self.rng, &mut self.effects);
+            let handle = || self.machine.handle(entry.input.clone(), &mut cx);
+            self.has_panicked = catch_unwind(AssertUnwindSafe(handle)).is_err();
+        }
+
+        // A recording does not show the effects of the last input before a node was killed.
+        let replayed = entry.hash_after(&self.effects);
+        self.hash = entry.handled.unwrap_or(replayed);
+        if self.has_panicked {
             return Err(Divergence::Panic);
         }
         self.inputs += 1;
-        let handled = recording::handle(&mut self.trace, &self.effects);
-        match entry.handled {
-            Some(recorded) if recorded != handled => Err(Divergence::Effects),
-            // A recording does not show the effects of the last input before a node was killed.
-            _ => Ok(()),
-        }
+        if replayed == self.hash { Ok(()) } else { Err(Divergence::Effects) }
     }
 
     /// Returns the effects of the last input.
@@ -99,7 +104,7 @@ impl<P: SystemUnderTest> Replay<P> {
 
     /// Returns the trace hash so far.
     pub fn hash(&self) -> u64 {
-        core::hash::Hasher::finish(&self.trace)
+        self.hash
     }
 }
 

@@ -25,7 +25,7 @@ use core::time::Duration;
 use links::Links;
 use operator::Operator;
 pub use outcome::{Failure, Report};
-use roundelay_core::{gossip, id::NodeId, node, protocol::Input, time::Time};
+use roundelay_core::{gossip, id::NodeId, protocol::Input, stack, time::Time};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A run with more steps than this counts as endless.
@@ -257,7 +257,7 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
                     let record = |node| self.sim.disk(node).record();
                     let is_stuck =
                         self.goals.is_stuck(&self.running(), record) && self.may_be_stuck();
-                    if !is_stuck && !self.goals.waits_for_lost_history(&self.running()) {
+                    if !is_stuck {
                         return Err(Failure::Unreached(unmet));
                     }
                     self.stuck = true;
@@ -343,7 +343,7 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
         let (node, now) = (who.node, self.sim.now());
         for (after, command) in commands {
             self.planned_until = self.planned_until.max(now + after);
-            if command == node::Command::Leave {
+            if command == stack::Command::Leave {
                 self.control(now + after, Control::Leave(who));
             } else {
                 self.sim.command_at(now + after, node, command);
@@ -366,7 +366,7 @@ impl<'a, P: SystemUnderTest> Run<'a, P> {
 /// The reaction of a node's application and driver to a step.
 struct Reaction {
     /// The commands of the application, with their delays.
-    commands: Vec<(Duration, node::Command)>,
+    commands: Vec<(Duration, stack::Command)>,
     /// The events that may concern the links of gossip.
     links: Vec<gossip::Event>,
     has_started: bool,
@@ -379,11 +379,11 @@ impl Reaction {
         let mut commands = if has_started { application.on_start() } else { Vec::new() };
         commands.extend(step.events().flat_map(|event| application.on_event(event, step.time)));
         let links = step.events().filter_map(|event| match event {
-            node::Event::Gossip(gossip::Event::Heard(_) | gossip::Event::InOrder { .. }) => None,
-            node::Event::Gossip(event) => Some(event.clone()),
+            stack::Event::Gossip(gossip::Event::Heard(_) | gossip::Event::InOrder { .. }) => None,
+            stack::Event::Gossip(event) => Some(event.clone()),
             _ => None,
         });
-        let has_left = step.events().any(|event| matches!(event, node::Event::LeaveDone));
+        let has_left = step.events().any(|event| matches!(event, stack::Event::LeaveDone));
         Self { commands, links: links.collect(), has_started, has_left }
     }
 }

@@ -5,19 +5,19 @@
 
 mod drawing;
 mod fault_plan;
+mod instances;
 mod part;
 mod settings;
 mod shape;
-mod versions;
 mod workload;
 
 pub use crate::network::Bandwidth;
 pub(crate) use fault_plan::{Blackout, Pause, PowerCut, Split};
 pub use fault_plan::{FaultPlan, Outage};
+pub use instances::set_instance;
 pub(crate) use part::Kind;
 pub use part::{ScenarioPart, Unknown};
 pub(crate) use shape::closed_ring;
-pub use versions::{Versions, set_instance};
 
 use crate::{
     invariant::Instance,
@@ -30,7 +30,7 @@ use roundelay_core::{
     bootstrap::Trigger,
     gossip::Origin,
     id::NodeId,
-    node::{self, GroupConfig},
+    stack::{self, GroupConfig},
     time::Time,
     tokenring::Mode,
 };
@@ -58,8 +58,6 @@ pub struct Scenario {
     pub edges: Vec<(usize, usize)>,
     /// The faults of the network and the machines.
     pub fault_plan: FaultPlan,
-    /// The versions of the program that take part.
-    pub versions: Versions,
     /// The timing of the simulator.
     pub settings: Settings,
     /// Whether all members leave, while their processes go on to answer the others.
@@ -93,7 +91,7 @@ impl NodeNames for Scenario {
 #[derive(Clone, Debug)]
 pub struct NodePlan {
     /// The settings of the node's first instance.
-    pub config: node::Config,
+    pub config: stack::Config,
     /// The node's own clock.
     pub clock: Clock,
     /// The true start time of the process.

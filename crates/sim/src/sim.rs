@@ -428,7 +428,7 @@ impl<P: Protocol> Simulator<P> {
         let id = slot.id;
         let now = slot.clock.shows(self.now);
         let clock = Reading { shows: now, slow_ppm: slot.clock.slow_ppm };
-        let cx = Context::new(now, &mut slot.rng, &mut effects);
+        let cx = Context::new(now, &mut slot.rng, &mut effects).with_checks();
         #[expect(clippy::disallowed_methods, reason = "simulated nodes can leave out a rule")]
         slot.machine.handle(input.clone(), &mut cx.with_mutation(self.settings.mutation));
         let ended = self.perform_effects(node, &mut effects);

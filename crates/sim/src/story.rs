@@ -15,7 +15,7 @@ use core::fmt;
 pub use draw::draw;
 pub use known::{KNOWN, Known, comment_of, find, script_of};
 pub use play::play;
-use roundelay_core::{id::NodeId, node::Node, time::Time};
+use roundelay_core::{id::NodeId, stack::Stack, time::Time};
 pub use script::Script;
 pub use transcript::clock;
 
@@ -23,7 +23,7 @@ pub use transcript::clock;
 #[derive(Debug)]
 pub enum Moment<'a> {
     /// A node processes an input.
-    Step(&'a Step<'a, Node>),
+    Step(&'a Step<'a, Stack>),
     /// An instance ends.
     End {
         /// The true time.

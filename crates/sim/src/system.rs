@@ -1,28 +1,41 @@
 //! The system under test: a node, or a modified node.
 
 use roundelay_core::{
-    node::{self, Node},
     protocol::Protocol,
+    recording::Header,
+    stack::{self, Stack},
 };
 
-/// A protocol with the same interface as a [`Node`]. Tests also implement it for modified nodes, to
+/// A protocol with the same interface as a [`Stack`]. Tests also implement it for modified nodes, to
 /// prove that a check can fail.
 pub trait SystemUnderTest:
-    Protocol<Message = node::Message, Timer = node::Timer, Command = node::Command, Event = node::Event>
+    Protocol<
+        Message = stack::Message,
+        Timer = stack::Timer,
+        Command = stack::Command,
+        Event = stack::Event,
+    >
 {
     /// Creates a node that has not started.
-    fn new(config: node::Config) -> Self;
+    fn new(config: stack::Config) -> Self;
+
+    /// Creates the node of a recording, in its state before the first input.
+    fn for_replay(header: &Header) -> Self;
 
     /// Returns the inner node.
-    fn node(&self) -> &Node;
+    fn node(&self) -> &Stack;
 }
 
-impl SystemUnderTest for Node {
-    fn new(config: node::Config) -> Self {
+impl SystemUnderTest for Stack {
+    fn new(config: stack::Config) -> Self {
         Self::new(config)
     }
 
-    fn node(&self) -> &Node {
+    fn for_replay(header: &Header) -> Self {
+        Self::for_replay(header)
+    }
+
+    fn node(&self) -> &Stack {
         self
     }
 }

@@ -10,8 +10,8 @@ use core::{fmt, time::Duration};
 pub use heading::{faults, heading};
 use roundelay_core::{
     id::NodeId,
-    node::Node,
     protocol::{Effect, EffectOf, Input},
+    stack::Stack,
     time::Time,
 };
 
@@ -34,7 +34,7 @@ pub struct StepText {
 }
 
 /// Describes a step.
-pub fn describe(names: &dyn NodeNames, step: &Step<'_, Node>) -> StepText {
+pub fn describe(names: &dyn NodeNames, step: &Step<'_, Stack>) -> StepText {
     let width = names.width();
     let wording = Wording { names, view: step.machine.view() };
     let mut effects = effects(wording, step.effects);
@@ -60,7 +60,7 @@ impl fmt::Display for StepText {
     }
 }
 
-fn input(wording: Wording<'_>, step: &Step<'_, Node>) -> String {
+fn input(wording: Wording<'_>, step: &Step<'_, Stack>) -> String {
     let name = |node: &NodeId| wording.names.name(*node);
     match &step.input {
         Input::Start(None) => "starts".into(),
@@ -77,7 +77,7 @@ fn input(wording: Wording<'_>, step: &Step<'_, Node>) -> String {
 }
 
 /// Describes the effects. A message to several peers appears once.
-fn effects(wording: Wording<'_>, effects: &[EffectOf<Node>]) -> Vec<String> {
+fn effects(wording: Wording<'_>, effects: &[EffectOf<Stack>]) -> Vec<String> {
     // Each text with the receivers, if it is a message.
     let mut texts: Vec<(Option<Vec<String>>, String)> = Vec::new();
     for effect in effects {

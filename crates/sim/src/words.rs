@@ -11,7 +11,7 @@ pub(crate) use messages::{kind, protocol};
 use roundelay_core::{
     gossip::{self, Origin, Topic},
     id::{Name, NodeId},
-    multicast, node,
+    multicast, stack,
     tokenring::{self, Access, Wait},
     view::View,
 };
@@ -46,69 +46,71 @@ pub(crate) struct Wording<'a> {
 
 impl Wording<'_> {
     /// Describes a timer.
-    pub(crate) fn timer(timer: node::Timer) -> String {
+    pub(crate) fn timer(timer: stack::Timer) -> String {
         let (protocol, timer): (_, &dyn Debug) = match &timer {
-            node::Timer::Detector(timer) => ("detector", timer),
-            node::Timer::Founding(timer) => ("bootstrap", timer),
-            node::Timer::Change(timer) => ("view change", timer),
-            node::Timer::Lock(timer) => ("lock", timer),
-            node::Timer::Jobs(timer) => ("jobs", timer),
-            node::Timer::Order(timer) => ("order", timer),
-            node::Timer::Gossip(timer) => ("gossip", timer),
+            stack::Timer::Detector(timer) => ("detector", timer),
+            stack::Timer::Bootstrap(timer) => ("bootstrap", timer),
+            stack::Timer::Change(timer) => ("view change", timer),
+            stack::Timer::Lock(timer) => ("lock", timer),
+            stack::Timer::Jobs(timer) => ("jobs", timer),
+            stack::Timer::Order(timer) => ("order", timer),
+            stack::Timer::Gossip(timer) => ("gossip", timer),
+            other => ("stack", other),
         };
         format!("{protocol} {}", lower(&timer))
     }
 
     /// Describes a command of the application.
-    pub(crate) fn command(self, command: &node::Command) -> String {
+    pub(crate) fn command(self, command: &stack::Command) -> String {
         match command {
-            node::Command::Start => "start the group".into(),
-            node::Command::StartWithout(absent) => {
+            stack::Command::Start => "start the group".into(),
+            stack::Command::StartWithout(absent) => {
                 format!("start the group without {}", names(absent))
             }
-            node::Command::AllowAbsent => "agree to starts without absent members".into(),
-            node::Command::Jobs(command) => jobs::command(command),
-            node::Command::Holders(question) => format!("ask who holds {}", question.lock),
-            node::Command::Leave => "leave".into(),
-            node::Command::Force(dead) => {
+            stack::Command::AllowAbsent => "agree to starts without absent members".into(),
+            stack::Command::Jobs(command) => jobs::command(command),
+            stack::Command::Holders(question) => format!("ask who holds {}", question.lock),
+            stack::Command::Leave => "leave".into(),
+            stack::Command::Force(dead) => {
                 format!("continue without a quorum, without {}", names(dead))
             }
-            node::Command::Lock(tokenring::Command::Lock { lock, ticket, access, wait }) => {
+            stack::Command::Lock(tokenring::Command::Lock { lock, ticket, access, wait }) => {
                 let verb = if *wait == Wait::Queue { "lock" } else { "try" };
                 format!("{verb} {lock}{} #{ticket}", access_text(*access))
             }
-            node::Command::Lock(tokenring::Command::Unlock { lock, ticket }) => {
+            stack::Command::Lock(tokenring::Command::Unlock { lock, ticket }) => {
                 format!("unlock {lock} #{ticket}")
             }
-            node::Command::Lock(tokenring::Command::Relock { lock, ticket, next, access }) => {
+            stack::Command::Lock(tokenring::Command::Relock { lock, ticket, next, access }) => {
                 format!("unlock {lock} #{ticket}, lock it{} #{next}", access_text(*access))
             }
-            node::Command::Order(multicast::Command::Send { ticket, payload }) => {
+            stack::Command::Order(multicast::Command::Send { ticket, payload }) => {
                 format!("send #{ticket} {}", quoted(payload))
             }
-            node::Command::Order(multicast::Command::Read { bytes }) => format!("read {bytes} B"),
-            node::Command::Order(multicast::Command::Snapshot { position, state }) => {
+            stack::Command::Order(multicast::Command::Read { bytes }) => format!("read {bytes} B"),
+            stack::Command::Order(multicast::Command::Snapshot { position, state }) => {
                 let state = state.as_ref().map_or("none".into(), quoted);
                 format!("take the snapshot at position {position}: {state}")
             }
-            node::Command::Gossip(gossip::Command::Publish { ticket, topic, payload }) => {
+            stack::Command::Gossip(gossip::Command::Publish { ticket, topic, payload }) => {
                 format!("publish #{ticket} {}", rumor_text(topic, payload))
             }
-            node::Command::Gossip(gossip::Command::InOrder(wanted)) => {
+            stack::Command::Gossip(gossip::Command::InOrder(wanted)) => {
                 format!("deliver rumors in order: {wanted}")
             }
-            node::Command::Gossip(gossip::Command::Absent(peer)) => {
+            stack::Command::Gossip(gossip::Command::Absent(peer)) => {
                 format!("note that {} has ended", self.names.name(*peer))
             }
-            node::Command::Gossip(gossip::Command::Forget(peer)) => {
+            stack::Command::Gossip(gossip::Command::Forget(peer)) => {
                 format!("forget the dead node {}", self.names.name(*peer))
             }
-            node::Command::Gossip(gossip::Command::Follow { sequence }) => {
+            stack::Command::Gossip(gossip::Command::Follow { sequence }) => {
                 format!("track the delivery of rumor {sequence}")
             }
-            node::Command::Lock(other) => lower(other),
-            node::Command::Order(other) => lower(other),
-            node::Command::Gossip(other) => lower(other),
+            stack::Command::Lock(other) => lower(other),
+            stack::Command::Order(other) => lower(other),
+            stack::Command::Gossip(other) => lower(other),
+            other => format!("{other:?}"),
         }
     }
 

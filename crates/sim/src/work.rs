@@ -5,7 +5,7 @@ use bytes::Bytes;
 use core::time::Duration;
 use roundelay_core::{
     detector, gossip, multicast,
-    node::{Command, Event},
+    stack::{Command, Event},
     time::Time,
     tokenring::{self, Access, LockName, Wait},
 };

@@ -4,14 +4,14 @@ use core::time::Duration;
 use roundelay_core::{
     NodeId, change, detector,
     multicast::{self, Body},
-    node::{Event, Message, Node},
     protocol::Input,
+    stack::{Event, Message, Stack},
     time::Time,
     tokenring::{self, Access, LockName, Mode, Wait},
 };
 use roundelay_sim::{
     Scenario, Step, attempt,
-    scenario::{Bandwidth, FaultPlan, Outage, Protocols, Selection, Versions},
+    scenario::{Bandwidth, FaultPlan, Outage, Protocols, Selection},
     work::{Plan, Task},
 };
 
@@ -38,8 +38,7 @@ fn groups(nodes: usize, history_messages_max: usize) -> impl Iterator<Item = Sce
         it.group_can_start() && it.protocols == protocols && it.mode == Mode::Rest && !it.all_leave
     };
 
-    all.filter(suits).take(SEEDS as usize).map(move |scenario| {
-        let mut scenario = scenario.with_versions(Versions::Current);
+    all.filter(suits).take(SEEDS as usize).map(move |mut scenario| {
         scenario.fault_time = secs(100);
         scenario.fault_plan = FaultPlan::default();
         scenario.fault_plan.latency = (ONE_WAY, ONE_WAY);
@@ -92,14 +91,14 @@ fn crash(scenario: &mut Scenario, node: usize, at: Duration, span: Duration) -> 
     node
 }
 
-fn run(scenario: &Scenario, mut watch: impl FnMut(&Step<'_, Node>)) {
+fn run(scenario: &Scenario, mut watch: impl FnMut(&Step<'_, Stack>)) {
     if let Err(failure) = attempt(scenario, &mut watch) {
         panic!("seed {}: {failure}", scenario.seed);
     }
 }
 
 /// Returns the bytes of ordered messages that arrive in this step.
-fn arriving_bytes(step: &Step<'_, Node>) -> usize {
+fn arriving_bytes(step: &Step<'_, Stack>) -> usize {
     let Input::Message { message: Message::Order(message), .. } = &step.input else { return 0 };
     match &message.body {
         Body::Data { payload, .. } | Body::Fetched { payload, .. } => payload.len(),

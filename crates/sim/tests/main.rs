@@ -19,4 +19,5 @@ mod operator;
 mod random_runs;
 mod replay;
 mod restart;
+mod rules;
 mod shrink;

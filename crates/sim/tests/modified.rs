@@ -4,9 +4,9 @@
 
 use rand_core::SeedableRng as _;
 use roundelay_core::{
-    node::{self, Node},
     protocol::{Context, Effect, EffectOf, Input, InputOf, Protocol, Rng},
     recording::{Header, Recorder},
+    stack::{self, Stack},
     tokenring::{Access, Command, Event},
 };
 use roundelay_sim::{
@@ -19,7 +19,7 @@ use std::{
 };
 
 /// Changes the effects of an input.
-pub(crate) type Change = fn(&InputOf<Node>, &mut Vec<EffectOf<Node>>);
+pub(crate) type Change = fn(&InputOf<Stack>, &mut Vec<EffectOf<Stack>>);
 
 /// The bytes of one recording.
 type File = Rc<RefCell<Vec<u8>>>;
@@ -48,19 +48,19 @@ pub(crate) fn run(scenario: &Scenario, change: Change) -> Recorded {
     Recorded { failure, files: FILES.take().iter().map(|file| file.take()).collect(), steps }
 }
 
-pub(crate) fn unchanged(_: &InputOf<Node>, _: &mut Vec<EffectOf<Node>>) {}
+pub(crate) fn unchanged(_: &InputOf<Stack>, _: &mut Vec<EffectOf<Stack>>) {}
 
 /// Grants every requested lock at once.
-pub(crate) fn grant_all(input: &InputOf<Node>, effects: &mut Vec<EffectOf<Node>>) {
-    if let Input::Command(node::Command::Lock(Command::Lock { lock, ticket, .. })) = input {
+pub(crate) fn grant_all(input: &InputOf<Stack>, effects: &mut Vec<EffectOf<Stack>>) {
+    if let Input::Command(stack::Command::Lock(Command::Lock { lock, ticket, .. })) = input {
         let (lock, ticket, access) = (lock.clone(), *ticket, Access::Exclusive);
         let granted = Event::Granted { lock, ticket, fence: 1, access, slot: 0 };
-        effects.insert(0, Effect::Emit(node::Event::Lock(granted)));
+        effects.insert(0, Effect::Emit(stack::Event::Lock(granted)));
     }
 }
 
 pub(crate) struct Modified {
-    node: Node,
+    node: Stack,
     /// Its seed depends only on the instance, so that a replay draws the same numbers.
     rng: Rng,
     recorder: Recorder,
@@ -68,32 +68,36 @@ pub(crate) struct Modified {
 }
 
 impl Protocol for Modified {
-    type Message = node::Message;
-    type Timer = node::Timer;
-    type Command = node::Command;
-    type Event = node::Event;
+    type Message = stack::Message;
+    type Timer = stack::Timer;
+    type Command = stack::Command;
+    type Event = stack::Event;
 
     fn handle(&mut self, input: InputOf<Self>, cx: &mut Context<'_, Self>) {
         let (mut file, mut effects) = (self.file.borrow_mut(), Vec::new());
-        self.recorder.input(cx.now(), &input, &mut file).unwrap();
+        self.recorder.write_input(cx.now(), &input, &mut file).unwrap();
         self.node.handle(input.clone(), &mut Context::new(cx.now(), &mut self.rng, &mut effects));
         CHANGE.get()(&input, &mut effects);
-        self.recorder.effects(&effects, &mut file);
+        self.recorder.write_effects(&effects, &mut file);
         cx.extend(effects);
     }
 }
 
 impl SystemUnderTest for Modified {
-    fn new(config: node::Config) -> Self {
+    fn new(config: stack::Config) -> Self {
         let (file, mut seed) = (File::default(), [0; 32]);
         FILES.with_borrow_mut(|files| files.push(Rc::clone(&file)));
         seed[..16].copy_from_slice(&config.life.0.to_le_bytes());
         let header = Header { version: "test".into(), config, seed, started: 0 };
         let recorder = Recorder::new(&header, &mut file.borrow_mut()).unwrap();
-        Self { node: Node::new(header.config), rng: Rng::from_seed(seed), recorder, file }
+        Self { node: Stack::new(header.config), rng: Rng::from_seed(seed), recorder, file }
     }
 
-    fn node(&self) -> &Node {
+    fn for_replay(header: &Header) -> Self {
+        Self::new(header.config.clone())
+    }
+
+    fn node(&self) -> &Stack {
         &self.node
     }
 }

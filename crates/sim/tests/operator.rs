@@ -5,7 +5,7 @@
 use roundelay_core::{mutation::Mutation, tokenring::Mode};
 use roundelay_sim::{
     Scenario, attempt,
-    scenario::{Protocols, Selection, Versions},
+    scenario::{Protocols, Selection},
     trace,
 };
 use std::env;
@@ -19,7 +19,7 @@ fn scenario(seed: u64, forces: bool, restores: bool) -> Option<Scenario> {
     }
     (scenario.fault_plan.forces, scenario.fault_plan.restores) = (forces, restores);
     let suits = scenario.protocols.lock && scenario.mode == Mode::Rest;
-    suits.then(|| scenario.with_versions(Versions::Current))
+    suits.then_some(scenario)
 }
 
 #[test]

@@ -7,9 +7,9 @@ use rand_core::SeedableRng as _;
 use roundelay_core::{
     gossip::Command::Publish,
     id::InstanceId,
-    node::{Command, Node},
     protocol::{Context, Input, InputOf, Protocol, Rng},
     recording::{self, Header, Recorder},
+    stack::{Command, Stack},
 };
 use roundelay_sim::{
     Scenario, SystemUnderTest,
@@ -72,7 +72,7 @@ fn assert_effects_differ(failure: &Failure) {
 fn every_run_replays_as_one_history() {
     for seed in 0..100 {
         let Recorded { files, steps, .. } = record(Scenario::new(seed), unchanged);
-        let outcome = replayed::<Node>(&files);
+        let outcome = replayed::<Stack>(&files);
         assert!(outcome.failure.is_none(), "seed {seed}: {outcome:?}");
         assert_eq!((outcome.inputs, outcome.unmatched), (steps, 0), "seed {seed}: {outcome:?}");
         assert_eq!((outcome.gap, outcome.checked), (None, invariant_count()));
@@ -89,11 +89,11 @@ fn missing_recording_is_no_violation() {
         let (_, start) = recording::header(&files[torn]).unwrap().unwrap();
         let entries = files[torn].len() - start;
         files[torn].truncate(start + entries * (seed as usize % 7) / 7);
-        let outcome = replayed::<Node>(&files);
+        let outcome = replayed::<Stack>(&files);
         assert!(outcome.failure.is_none(), "seed {seed}, torn: {outcome:?}");
         files.remove(torn);
         gaps += u64::from(outcome.gap.is_some());
-        let outcome = replayed::<Node>(&files);
+        let outcome = replayed::<Stack>(&files);
         assert!(outcome.failure.is_none(), "seed {seed}, missing: {outcome:?}");
         if outcome.gap.is_some() {
             assert!(outcome.checked > 0 && outcome.checked < invariant_count(), "{outcome:?}");
@@ -115,7 +115,7 @@ fn modified_node_is_detected() {
         let expected = ["exclusion", "fences", "active_majority", "answers"];
         assert!(expected.contains(&violation.invariant), "{violation:?}");
         // A correct node does not repeat that grant.
-        assert_effects_differ(&replayed::<Node>(&files).failure.unwrap());
+        assert_effects_differ(&replayed::<Stack>(&files).failure.unwrap());
         found += 1;
     }
     assert!(found > 5, "{found} of 30");
@@ -123,13 +123,13 @@ fn modified_node_is_detected() {
 
 /// Returns a recording with each entry changed by `change`. It has correct hashes of the inputs,
 /// and the original hashes of the effects.
-fn forged(file: &[u8], change: impl Fn(u64, &mut Header, &mut InputOf<Node>)) -> Vec<u8> {
+fn forged(file: &[u8], change: impl Fn(u64, &mut Header, &mut InputOf<Stack>)) -> Vec<u8> {
     let mut reader = Reader::new(file).unwrap();
     let mut header = reader.header().clone();
     change(0, &mut header, &mut Input::Start(None));
     let mut bytes = Vec::new();
     let mut recorder = Recorder::new(&header, &mut bytes).unwrap();
-    let mut node = Node::new(reader.header().config.clone());
+    let mut node = Stack::new(reader.header().config.clone());
     let mut rng = Rng::from_seed(reader.header().seed);
     let mut number = 0;
     while let Some(mut entry) = reader.next_entry().unwrap() {
@@ -138,8 +138,8 @@ fn forged(file: &[u8], change: impl Fn(u64, &mut Header, &mut InputOf<Node>)) ->
         let input = entry.input.clone();
         node.handle(input, &mut Context::new(entry.time, &mut rng, &mut effects));
         change(number, &mut header, &mut entry.input);
-        recorder.input(entry.time, &entry.input, &mut bytes).unwrap();
-        recorder.effects(&effects, &mut bytes);
+        recorder.write_input(entry.time, &entry.input, &mut bytes).unwrap();
+        recorder.write_effects(&effects, &mut bytes);
     }
     bytes
 }
@@ -162,7 +162,7 @@ fn changed_input_or_seed_is_detected() {
     let (file, at) = publisher();
     let same = forged(&file, |_, _, _| ());
     assert_eq!(same, file);
-    let outcome = replayed::<Node>(&[same]);
+    let outcome = replayed::<Stack>(&[same]);
     assert!(outcome.failure.is_none(), "{outcome:?}");
 
     let other_text = forged(&file, |number, _, input| {
@@ -172,12 +172,12 @@ fn changed_input_or_seed_is_detected() {
             *payload = Bytes::from_static(b"something else");
         }
     });
-    let failure = replayed::<Node>(&[other_text]).failure.unwrap();
+    let failure = replayed::<Stack>(&[other_text]).failure.unwrap();
     assert_effects_differ(&failure);
     assert_eq!(failure.number, at);
 
     let other_seed = forged(&file, |_, header, _| header.seed[0] ^= 1);
-    assert_effects_differ(&replayed::<Node>(&[other_seed]).failure.unwrap());
+    assert_effects_differ(&replayed::<Stack>(&[other_seed]).failure.unwrap());
 }
 
 #[test]
@@ -194,7 +194,7 @@ fn two_runs_do_not_make_one_history() {
     let second = record(scenario, unchanged).files;
     first.truncate(1);
     first.extend(second.into_iter().skip(1));
-    let failure = replayed::<Node>(&first).failure.unwrap();
+    let failure = replayed::<Stack>(&first).failure.unwrap();
     let Problem::Violated(violation) = failure.problem else { panic!("{failure:?}") };
     assert!(["one_group", "one_chain"].contains(&violation.invariant), "{violation:?}");
 }

@@ -3,14 +3,14 @@
 use core::time::Duration;
 use roundelay_core::{
     NodeId,
-    node::{Command, Event},
     protocol::Input,
+    stack::{Command, Event},
     time::Time,
     tokenring::{self, Access, LockName, Mode, Wait},
 };
 use roundelay_sim::{
     Scenario, attempt,
-    scenario::{FaultPlan, Outage, Protocols, Selection, Versions},
+    scenario::{FaultPlan, Outage, Protocols, Selection},
     work::Task,
 };
 use std::collections::BTreeMap;
@@ -23,7 +23,7 @@ const LEAVE: Duration = Duration::from_secs(6);
 
 /// Returns a group of three. Its last node restarts every `period`, and the others request a new
 /// lock every 500 ms.
-fn crash_loop(seed: u64, versions: Versions) -> Option<Scenario> {
+fn crash_loop(seed: u64) -> Option<Scenario> {
     let protocols = Protocols { lock: true, order: false, gossip: false };
     let mut scenario = Scenario::with(seed, Selection { protocols, nodes: Some(3) });
     if !scenario.group_can_start() || scenario.mode == Mode::Circulate {
@@ -32,7 +32,6 @@ fn crash_loop(seed: u64, versions: Versions) -> Option<Scenario> {
     let faults = "skew,lateness,bandwidth,loss,duplication,straggling,bursts,blackout,partition,jam,\
                   slowness,pause,outage,power,force,restore";
     scenario = scenario.without(&scenario.find(faults).expect("these are all faults"));
-    scenario = scenario.with_versions(versions);
     scenario.fault_time = FAULT_TIME;
     let restarted = scenario.nodes[2].id();
     let period = Duration::from_millis(500 + seed * 7500 / SEEDS);
@@ -58,8 +57,8 @@ fn crash_loop(seed: u64, versions: Versions) -> Option<Scenario> {
 }
 
 /// Returns the longest wait for an unused lock, and the lease.
-fn longest_wait(seed: u64, versions: Versions) -> Option<(Duration, Duration)> {
-    let scenario = crash_loop(seed, versions)?;
+fn longest_wait(seed: u64) -> Option<(Duration, Duration)> {
+    let scenario = crash_loop(seed)?;
     let lease = scenario.nodes[0].config.group.as_ref()?.founding.lease;
     let mut waiting: BTreeMap<(NodeId, u64), Time> = BTreeMap::new();
     let mut longest = Duration::ZERO;
@@ -85,19 +84,16 @@ fn longest_wait(seed: u64, versions: Versions) -> Option<(Duration, Duration)> {
 
 #[test]
 fn crash_loop_does_not_block_new_locks() {
-    let (mut runs, mut exceeded) = (0, 0);
+    let mut runs = 0;
     for seed in 0..SEEDS {
-        let Some((longest, lease)) = longest_wait(seed, Versions::Current) else { continue };
+        let Some((longest, lease)) = longest_wait(seed) else { continue };
         // Only the first loss may affect all locks, because the member was the home of some until
         // then.
         let bound = lease * 5 / 4 + VIEW_CHANGE;
         assert!(longest <= bound, "seed {seed}: {longest:?}, with a lease of {lease:?}");
-        let (without, _) = longest_wait(seed, Versions::Earlier).expect("it is the same group");
         runs += 1;
-        exceeded += u64::from(without > bound);
-        println!("seed {seed}: lease {lease:?}: {longest:?}, without the rule {without:?}");
     }
-    assert!(runs >= 5 && exceeded >= runs / 4, "{exceeded} of {runs} exceed it without the rule");
+    assert!(runs >= 5, "only {runs} seeds draw a suitable group");
 }
 
 /// Returns a group whose members leave and restart at once, one after the other. Their links follow
@@ -108,7 +104,7 @@ fn rolling_restart(seed: u64) -> Option<Scenario> {
     if !scenario.group_can_start() || !scenario.protocols.gossip || scenario.all_leave {
         return None;
     }
-    scenario = scenario.with_versions(Versions::Current).with_joined_links();
+    scenario = scenario.with_joined_links();
     (scenario.fault_plan, scenario.fault_time) = (FaultPlan::default(), LEAVE * 2);
     for node in &mut scenario.nodes {
         node.plan.from_start.retain(|(_, task)| *task == Task::Start);

@@ -16,8 +16,10 @@ mod paths;
 
 use paths::{PATHS, Path};
 use roundelay_core::{
-    node::Node,
+    gossip::Gossip,
     protocol::{Context, EffectOf, Protocol as _, Rng},
+    rules,
+    stack::Stack,
 };
 use std::{
     collections::BTreeMap,
@@ -127,7 +129,9 @@ fn count(path: &Path) -> u64 {
 fn execute(path: &Path) {
     let work = (path.work)();
     let (mut node, mut rng) = (work.node, rand_core::SeedableRng::seed_from_u64(1));
-    let mut effects: Vec<EffectOf<Node>> = Vec::with_capacity(1024);
+    let mut effects: Vec<EffectOf<Stack>> = Vec::with_capacity(1024);
+    assert_current_rules(&node);
+
     let mut inputs = 0;
     for (now, input) in work.inputs {
         if path.filter.is_none_or(|filter| filter(&input)) {
@@ -142,13 +146,22 @@ fn execute(path: &Path) {
     println!("{}", if path.filter.is_none() { work.operations } else { inputs });
 }
 
+/// The counts are those of real nodes only if the node and its peers know the current rules.
+fn assert_current_rules(node: &Stack) {
+    let in_view = node.view().into_iter().flat_map(|view| view.members.iter());
+    let in_network = node.gossip().into_iter().flat_map(Gossip::members);
+    let peers = in_view.map(|member| member.life).chain(in_network.map(|member| member.life));
+
+    assert_eq!(rules::known_to_all(peers.chain([node.instance()])), rules::CURRENT);
+}
+
 /// Handles an input of the operation. Valgrind counts only the instructions in this function.
 #[inline(never)]
 fn counted_input(
-    node: &mut Node,
+    node: &mut Stack,
     (now, input): network::Arrival,
     rng: &mut Rng,
-    effects: &mut Vec<EffectOf<Node>>,
+    effects: &mut Vec<EffectOf<Stack>>,
 ) {
     node.handle(input, &mut Context::new(now, rng, effects));
     black_box("counted");

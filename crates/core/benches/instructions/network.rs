@@ -5,8 +5,8 @@ use roundelay_core::{
     gossip::{self, Neighbors, Strategy},
     id::{InstanceId, Name},
     multicast,
-    node::{self, Command, Event, Node, Timer},
     protocol::{Context, Effect, EffectOf, Input, InputOf, Protocol as _, Rng},
+    stack::{self, Command, Event, Stack, Timer},
     time::Time,
     tokenring::{self, Mode},
 };
@@ -16,7 +16,7 @@ use std::{
 };
 
 /// An input of a node, and its time.
-pub(crate) type Arrival = (Time, InputOf<Node>);
+pub(crate) type Arrival = (Time, InputOf<Stack>);
 
 /// The application at each node, which may answer an event with a command.
 pub(crate) type Application = fn(&Event) -> Option<Command>;
@@ -26,11 +26,11 @@ const STEP: Duration = Duration::from_micros(5);
 
 /// A group of nodes, and the inputs on their way.
 pub(crate) struct Network {
-    pub(crate) nodes: Vec<Node>,
+    pub(crate) nodes: Vec<Stack>,
     now: Time,
     rng: Rng,
     application: Application,
-    queue: VecDeque<(usize, InputOf<Node>)>,
+    queue: VecDeque<(usize, InputOf<Stack>)>,
     /// When each timer fires. None means at the end of the batch.
     timers: BTreeMap<(usize, Timer), Option<Time>>,
     /// The inputs of the first node.
@@ -39,9 +39,9 @@ pub(crate) struct Network {
 
 impl Network {
     /// Nodes with links to each other that have created their group.
-    pub(crate) fn new(configs: Vec<node::Config>, application: Application) -> Self {
+    pub(crate) fn new(configs: Vec<stack::Config>, application: Application) -> Self {
         let mut network = Self {
-            nodes: configs.into_iter().map(Node::new).collect(),
+            nodes: configs.into_iter().map(Stack::new).collect(),
             now: Time::ZERO,
             rng: rand_core::SeedableRng::seed_from_u64(1),
             application,
@@ -49,7 +49,7 @@ impl Network {
             timers: BTreeMap::new(),
             recorded: Vec::new(),
         };
-        let ids: Vec<_> = network.nodes.iter().map(Node::id).collect();
+        let ids: Vec<_> = network.nodes.iter().map(Stack::id).collect();
         for node in 0..ids.len() {
             network.queue.push_back((node, Input::Start(None)));
             let peers = ids.iter().filter(|id| **id != ids[node]);
@@ -103,7 +103,7 @@ impl Network {
         self.settle();
     }
 
-    fn perform(&mut self, node: usize, effect: EffectOf<Node>) {
+    fn perform(&mut self, node: usize, effect: EffectOf<Stack>) {
         match effect {
             Effect::Send { to, message } => {
                 let from = self.nodes[node].id();
@@ -139,12 +139,12 @@ pub(crate) enum Part {
 }
 
 /// The settings of a group of `n` nodes, as the programs use them.
-pub(crate) fn configs(n: usize, part: Part) -> Vec<node::Config> {
+pub(crate) fn configs(n: usize, part: Part) -> Vec<stack::Config> {
     let name = |i: usize| Name::new(&format!("p{}", i + 1)).expect("the name is valid");
     let list: Vec<Name> = (0..n).map(name).collect();
     let config = |(i, name): (usize, &Name)| {
         let life = InstanceId(i as u128 + 1);
-        let group = || node::GroupConfig {
+        let group = || stack::GroupConfig {
             founding: bootstrap::Config {
                 name: name.clone(),
                 life,
@@ -168,7 +168,7 @@ pub(crate) fn configs(n: usize, part: Part) -> Vec<node::Config> {
             lock: (part == Part::Lock).then(|| lock(name)),
             order: (part == Part::Order).then(|| order(name)),
         };
-        node::Config {
+        stack::Config {
             name: name.clone(),
             life,
             detector: detector::Config {

@@ -8,8 +8,9 @@ use roundelay_core::{
     gossip::{self, Neighbors},
     id::{InstanceId, Name},
     multicast,
-    node::{Command, Event, Message, Node, Timer},
     protocol::{Context, Effect, Input, InputOf, Protocol as _},
+    rules,
+    stack::{Command, Event, Message, Stack, Timer},
     time::Time,
     tokenring::{self, Access, LockName, Ticket, Wait},
 };
@@ -38,11 +39,11 @@ pub(crate) struct Path {
     pub(crate) filter: Option<Filter>,
 }
 
-type Filter = fn(&InputOf<Node>) -> bool;
+type Filter = fn(&InputOf<Stack>) -> bool;
 
 /// A warmed-up node, and its next inputs.
 pub(crate) struct Work {
-    pub(crate) node: Node,
+    pub(crate) node: Stack,
     pub(crate) inputs: Vec<Arrival>,
     /// The number of operations that all inputs together perform.
     pub(crate) operations: usize,
@@ -152,9 +153,9 @@ fn large_network() -> Work {
     let (address, in_group, known) = (String::new(), false, Vec::new());
     let gossip = config.gossip.as_mut().expect("gossip is enabled");
     gossip.neighbors = Neighbors::Joined { address, in_group, known };
-    let (mut node, mut rng) = (Node::new(config), SeedableRng::seed_from_u64(1));
+    let (mut node, mut rng) = (Stack::new(config), SeedableRng::seed_from_u64(1));
     let mut now = Time::ZERO;
-    let mut handle = |node: &mut Node, input: InputOf<Node>| {
+    let mut handle = |node: &mut Stack, input: InputOf<Stack>| {
         now = now + Duration::from_millis(1);
         let mut effects = Vec::new();
         node.handle(input, &mut Context::new(now, &mut rng, &mut effects));
@@ -195,7 +196,8 @@ const LAST_LEVEL: u8 = 32;
 
 fn member(n: usize) -> gossip::Member {
     let name = Name::new(&format!("machine-{n}")).expect("the name is valid");
-    let (life, address) = (InstanceId(1), format!("10.0.{}.{}:7464", n >> 8, n & 255));
+    let life = rules::instance(InstanceId(1));
+    let address = format!("10.0.{}.{}:7464", n >> 8, n & 255);
     let state = gossip::MemberState::Alive;
     gossip::Member { name, life, address, incarnation: 0, state, in_group: false }
 }
@@ -215,59 +217,59 @@ fn heartbeats() -> Work {
 
 // ---- Filters ----
 
-fn is_relock(input: &InputOf<Node>) -> bool {
+fn is_relock(input: &InputOf<Stack>) -> bool {
     matches!(input, Input::Command(Command::Lock(tokenring::Command::Relock { .. })))
 }
 
-fn is_pass(input: &InputOf<Node>) -> bool {
+fn is_pass(input: &InputOf<Stack>) -> bool {
     let Input::Message { message: Message::Lock(message), .. } = input else { return false };
     matches!(message.body, tokenring::Body::Pass { .. })
 }
 
-fn is_send(input: &InputOf<Node>) -> bool {
+fn is_send(input: &InputOf<Stack>) -> bool {
     matches!(input, Input::Command(Command::Order(multicast::Command::Send { .. })))
 }
 
-fn is_data(input: &InputOf<Node>) -> bool {
+fn is_data(input: &InputOf<Stack>) -> bool {
     let Input::Message { message: Message::Order(message), .. } = input else { return false };
     matches!(message.body, multicast::Body::Data { .. })
 }
 
-fn is_clock(input: &InputOf<Node>) -> bool {
+fn is_clock(input: &InputOf<Stack>) -> bool {
     let Input::Message { message: Message::Order(message), .. } = input else { return false };
     matches!(message.body, multicast::Body::Clock { .. })
 }
 
-fn is_flush(input: &InputOf<Node>) -> bool {
+fn is_flush(input: &InputOf<Stack>) -> bool {
     matches!(input, Input::Timer(Timer::Order(multicast::Timer::Flush)))
 }
 
-fn is_publish(input: &InputOf<Node>) -> bool {
+fn is_publish(input: &InputOf<Stack>) -> bool {
     matches!(input, Input::Command(Command::Gossip(gossip::Command::Publish { .. })))
 }
 
-fn gossip_message(input: &InputOf<Node>) -> Option<&gossip::Message> {
+fn gossip_message(input: &InputOf<Stack>) -> Option<&gossip::Message> {
     let Input::Message { message: Message::Gossip(message), .. } = input else { return None };
     Some(message)
 }
 
-fn is_rumor(input: &InputOf<Node>) -> bool {
+fn is_rumor(input: &InputOf<Stack>) -> bool {
     matches!(gossip_message(input), Some(gossip::Message::Rumor(_)))
 }
 
-fn is_members(input: &InputOf<Node>) -> bool {
+fn is_members(input: &InputOf<Stack>) -> bool {
     matches!(gossip_message(input), Some(gossip::Message::Members { .. }))
 }
 
-fn is_delegated(input: &InputOf<Node>) -> bool {
+fn is_delegated(input: &InputOf<Stack>) -> bool {
     matches!(gossip_message(input), Some(gossip::Message::Delegated { .. }))
 }
 
-fn is_table(input: &InputOf<Node>) -> bool {
+fn is_table(input: &InputOf<Stack>) -> bool {
     matches!(gossip_message(input), Some(gossip::Message::Table { .. }))
 }
 
-fn is_heartbeat(input: &InputOf<Node>) -> bool {
+fn is_heartbeat(input: &InputOf<Stack>) -> bool {
     let Input::Message { message, .. } = input else { return false };
     matches!(message, Message::Detector(detector::Message::Heartbeat(_)))
 }

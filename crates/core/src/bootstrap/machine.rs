@@ -8,6 +8,7 @@ use crate::{
     id::{InstanceId, Name, NodeId, hash64},
     mutation::Mutation,
     protocol::{Input, InputOf, Protocol},
+    rules,
     view::positions::{all, each},
     view::{MEMBERS_MAX, Record, Value, View, instances_of},
 };
@@ -29,6 +30,11 @@ impl Bootstrap {
     /// If the list is longer than [`MEMBERS_MAX`], has a name twice, or lacks this node or its next, or if a list of
     /// several nodes begins with a later view. Callers check the list.
     pub fn new(config: Config) -> Self {
+        Self::with_marked_id(Config { life: rules::mark(config.life, rules::NODE), ..config })
+    }
+
+    /// Like [`Self::new`], for a stack that has marked the id of the instance with its own rules.
+    pub(crate) fn with_marked_id(config: Config) -> Self {
         let ids: Vec<NodeId> = config.list.iter().map(Name::id).collect();
         assert!(ids.len() <= MEMBERS_MAX, "at most {MEMBERS_MAX} members");
         let distinct: BTreeSet<NodeId> = ids.iter().copied().collect();

@@ -6,7 +6,7 @@ use super::*;
 use crate::{
     id::hash64,
     protocol::Input,
-    testing::{Driver, Faults, Group, MS, id, messages, name, view},
+    testing::{Driver, Faults, Group, MS, id, instance_id, messages, name, view},
 };
 use alloc::{boxed::Box, collections::BTreeSet, vec};
 
@@ -17,7 +17,7 @@ const RING: &[usize] = &[1, 2, 0];
 pub(crate) fn config(i: usize, n: usize, next: usize) -> Config {
     Config {
         name: name(i),
-        life: InstanceId(i as u128 + 100),
+        life: instance_id(i as u128 + 100),
         list: (0..n).map(name).collect(),
         next: Some(name(next)),
         trigger: Trigger::Command,
@@ -46,7 +46,7 @@ fn started(next: &[usize], leader: usize, seed: u64) -> Group<Bootstrap> {
 
 /// Returns another instance of node `i` in a ring of `n`.
 fn instance(i: usize, n: usize, number: u128) -> Bootstrap {
-    Bootstrap::new(Config { life: InstanceId(number), ..config(i, n, (i + 1) % n) })
+    Bootstrap::new(Config { life: instance_id(number), ..config(i, n, (i + 1) % n) })
 }
 
 fn phase(group: &Group<Bootstrap>, i: usize) -> Phase {
@@ -55,7 +55,7 @@ fn phase(group: &Group<Bootstrap>, i: usize) -> Phase {
 
 /// Returns the walk of p1 in a ring of three, as it arrives at p3. `first` is the instance of p1.
 fn walk_to_p3(run: u64, first: u128) -> Message {
-    let step = |p: u16| Step { position: p, life: InstanceId(first + u128::from(p)), next: p + 1 };
+    let step = |p: u16| Step { position: p, life: instance_id(first + u128::from(p)), next: p + 1 };
     let (start, digest) = (Start { index: 0, run }, hash64(b"p1,p2,p3,"));
     Message::Walk { start, digest, path: vec![step(0), step(1)] }
 }
@@ -91,7 +91,7 @@ fn start_creates_same_view_everywhere() {
     for (view, leader) in &installed {
         assert_eq!((view.number, *leader), (1, 1));
         assert_eq!(*view.ring, [0, 2, 1]);
-        assert_eq!(view.members[2].life, InstanceId(102));
+        assert_eq!(view.members[2].life, instance_id(102));
         assert_eq!(view.mode, Mode::Circulate);
     }
 }
@@ -225,7 +225,7 @@ fn refused_starter_learns_of_group() {
 fn impossible_walks_are_ignored() {
     let mut group = group(RING, 1);
     let digest = hash64(b"p1,p2,p3,");
-    let step = |position, next| Step { position, life: InstanceId(1), next };
+    let step = |position, next| Step { position, life: instance_id(1), next };
     for path in [vec![], vec![step(7, 1)], vec![step(0, 1), step(0, 1)], vec![step(0, 9)]] {
         let message = Message::Walk { start: Start { index: 0, run: 5 }, digest, path };
         group.input(1, Input::Message { from: id(0), message });

@@ -9,7 +9,6 @@ use super::{
 use crate::{
     id::NodeId,
     mutation::Mutation,
-    rules,
     time::Time,
     view::positions::{contains, each},
     view::{Record, Value, is_successor},
@@ -214,7 +213,7 @@ impl ViewChange {
         }
         // The requests so far may have been lost in a partition, or have been for another cut.
         let waited = cx.now().since(*member.ending.missing_since.get_or_insert(cx.now()));
-        if waited < node.config.patience && rules::known_to(node.config.life) >= rules::LAST_FETCH {
+        if waited < node.config.patience {
             return;
         }
         self.cancel_force(cx);

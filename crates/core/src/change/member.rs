@@ -12,7 +12,6 @@ use super::{
 use crate::{
     id::NodeId,
     mutation::Mutation,
-    rules,
     time::Time,
     view::{MEMBERS_MAX, POSITIONS_AHEAD, Record, Value, View, positions::all},
 };
@@ -33,7 +32,7 @@ impl MemberState {
             peers,
             mute: false,
             ceiling: installed.order.position + POSITIONS_AHEAD,
-            silent: rules::known_to(view.members[me].life) >= 1 && installed.order.position == 0,
+            silent: installed.order.position == 0,
             stopped: None,
             catch_up_until: now + patience * CATCH_UP_WAIT,
             paxos: Paxos::default(),

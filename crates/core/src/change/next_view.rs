@@ -89,15 +89,14 @@ impl NextView<'_> {
     /// Adds the history of the branch. It forks if the decision needs an operator, or a restarted
     /// member, which may have forgotten that it has decided another value (V12).
     fn with_history(&self, mut value: Value, cx: &Cx<'_>) -> Value {
-        if rules::known_to(self.instance) >= rules::BRANCHES {
-            let old = &self.installed.view;
-            let running = select(all(old.len()), |p| self.report(p).is_some());
-            let is_forced = value.lineage.is_some();
-            let forks = is_forced || !old.is_quorum(running);
-            let mark = forks.then(|| branch::mark(self.instance, cx.now(), is_forced));
-            let branch = Branch::of(self.cluster, self.installed);
-            value.later = branch.next(self.number, value.order.position, mark).encode();
-        }
+        let old = &self.installed.view;
+        let running = select(all(old.len()), |p| self.report(p).is_some());
+        let is_forced = value.lineage.is_some();
+        let forks = is_forced || !old.is_quorum(running);
+        let mark = forks.then(|| branch::mark(self.instance, cx.now(), is_forced));
+
+        let branch = Branch::of(self.cluster, self.installed);
+        value.later = branch.next(self.number, value.order.position, mark).encode();
         value
     }
 

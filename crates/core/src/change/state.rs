@@ -11,6 +11,7 @@ use crate::{
     id::{InstanceId, NodeId},
     multicast,
     protocol::Context,
+    rules,
     tally::Tally,
     time::Time,
     view::{Record, Value, instances_of},
@@ -164,6 +165,11 @@ pub(super) struct Outside {
 impl ViewChange {
     /// A node without a group.
     pub fn new(config: Config) -> Self {
+        Self::with_marked_id(Config { life: rules::mark(config.life, rules::NODE), ..config })
+    }
+
+    /// Like [`Self::new`], for a stack that has marked the id of the instance with its own rules.
+    pub(crate) fn with_marked_id(config: Config) -> Self {
         let node = Local {
             id: config.name.id(),
             config,

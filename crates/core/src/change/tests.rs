@@ -9,11 +9,11 @@ mod restart;
 
 use super::*;
 use crate::{
-    id::{InstanceId, NodeId},
+    id::NodeId,
     multicast::{self, Cut, Pace},
     mutation::Mutation,
     protocol::{Context, Effect, EffectOf, Input, InputOf, Protocol},
-    testing::{Driver, Group, MS, id, member, messages, name, view, view_of},
+    testing::{Driver, Group, MS, id, instance_id, member, messages, name, view, view_of},
     tokenring::{self, Received},
     view::{Ballot, POSITIONS_AHEAD, Value, View},
 };
@@ -73,7 +73,7 @@ impl Protocol for Idle {
 fn idle_report(members: usize, instance: usize) -> Report {
     let received = vec![Received::default(); members];
     Report {
-        life: Some(InstanceId(instance as u128)),
+        life: Some(instance_id(instance as u128)),
         leaves: false,
         order: Some(multicast::Report { received: vec![0; members], clock: 0 }),
         lock: Some(tokenring::Report { received, ..tokenring::Report::default() }),
@@ -84,7 +84,7 @@ fn idle_report(members: usize, instance: usize) -> Report {
 pub(crate) fn config(i: usize, instance: u128) -> Config {
     Config {
         name: name(i),
-        life: InstanceId(instance),
+        life: instance_id(instance),
         next: None,
         grace: 100 * MS,
         patience: 3000 * MS,

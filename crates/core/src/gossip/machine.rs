@@ -26,6 +26,7 @@ use super::{
 use crate::{
     id::NodeId,
     protocol::{Context, Input, InputOf, Protocol},
+    rules,
     tally::Tally,
     time::Time,
 };
@@ -82,6 +83,11 @@ struct ChunkedPublish {
 impl Gossip {
     /// Creates a node that has not started.
     pub fn new(config: Config) -> Self {
+        Self::with_marked_id(Config { life: rules::mark(config.life, rules::NODE), ..config })
+    }
+
+    /// Like [`Self::new`], for a stack that has marked the id of the instance with its own rules.
+    pub(crate) fn with_marked_id(config: Config) -> Self {
         assert!(config.piece_bytes >= PIECE_BYTES_MIN, "chunks are too small");
         let own = Origin { node: config.name.id(), life: config.life };
         let members = match &config.neighbors {

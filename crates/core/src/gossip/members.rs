@@ -19,7 +19,6 @@ use super::{
 };
 use crate::{
     id::{InstanceId, Name, NodeId},
-    rules,
     time::Time,
 };
 use alloc::{collections::BTreeSet, string::String, sync::Arc, vec::Vec};
@@ -323,8 +322,8 @@ impl Members {
         links.extend(self.links.wanted.iter().copied().filter(is_kept));
         links.extend(self.links.probes.iter().filter(|id| self.get(**id).is_some()));
         // A member that restarts may be back in the view before it has refuted its departure, so its
-        // links stay open. Version 0.1 closed them, and its recordings must still replay.
-        if self.own().in_group && rules::known_to(self.own().life) > 0 {
+        // links stay open.
+        if self.own().in_group {
             links.extend(self.departed_of_group.latest_first().take(GROUP_PROBES));
         }
         links.extend(self.contact.id());
@@ -420,15 +419,15 @@ impl Members {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{id, name};
+    use crate::testing::{id, instance_id, name};
     use MemberState::{Alive, Dead, Left};
 
     fn member(number: usize, incarnation: u64, state: MemberState) -> Member {
-        Member { incarnation, state, ..Member::alive(name(number), InstanceId(1), "h:1".into()) }
+        Member { incarnation, state, ..Member::alive(name(number), instance_id(1), "h:1".into()) }
     }
 
     fn own() -> Member {
-        Member::alive(Name::new("me").unwrap(), rules::instance(InstanceId(2)), "h:2".into())
+        Member::alive(Name::new("me").unwrap(), instance_id(2), "h:2".into())
     }
 
     #[test]

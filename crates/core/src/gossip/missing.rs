@@ -475,11 +475,12 @@ impl Estimate {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::id::InstanceId;
+
+    use crate::testing::instance_id;
 
     #[test]
     fn number_of_ranges_is_bounded() {
-        let origin = Origin { node: NodeId::from_name("p1"), life: InstanceId(1) };
+        let origin = Origin { node: NodeId::from_name("p1"), life: instance_id(1) };
         let now = Time::ZERO;
         let mut missing = MissingRanges::new(false);
         missing.add(origin, (1, 1_000_000), false, now);

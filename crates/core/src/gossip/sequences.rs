@@ -146,11 +146,12 @@ impl SequenceSet {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::id::{InstanceId, NodeId, mix64};
+    use crate::id::{NodeId, mix64};
+    use crate::testing::instance_id;
     use alloc::{collections::BTreeSet, vec};
 
     fn have(up_to: u64, beyond: Vec<(u64, u64)>) -> Have {
-        let origin = Origin { node: NodeId::from_raw(1), life: InstanceId(1) };
+        let origin = Origin { node: NodeId::from_raw(1), life: instance_id(1) };
         Have { origin, up_to, beyond }
     }
 

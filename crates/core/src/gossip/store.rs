@@ -8,7 +8,6 @@ use super::{
 };
 use crate::{
     id::{InstanceId, Name, NodeId, hash_words},
-    rules,
     time::Time,
 };
 use alloc::{
@@ -323,14 +322,14 @@ impl Store {
 
     /// Drops rumors that are too old or exceed the size limit, oldest first.
     pub(super) fn expire(&mut self, now: Time) {
-        if self.memory(self.retained, self.retained_bytes) <= self.bytes_max
+        if Self::memory(self.retained, self.retained_bytes) <= self.bytes_max
             && now < self.expires_at
         {
             return;
         }
         self.expires_at = Time::ZERO;
         while let Some((origin, sequence)) = self.droppable.front().copied() {
-            let fits = self.memory(self.retained, self.retained_bytes) <= self.bytes_max;
+            let fits = Self::memory(self.retained, self.retained_bytes) <= self.bytes_max;
             let stream = self.streams.get_mut(&origin).expect("its stream is known");
             let retained = stream.retained.get(&sequence).expect("droppable rumors are retained");
             if fits && now.since(retained.arrived) < self.age_max {
@@ -345,10 +344,8 @@ impl Store {
     }
 
     /// The memory of this number of rumors, which cost `bytes` together.
-    fn memory(&self, rumors: usize, bytes: usize) -> usize {
-        // Version 0.1 did not count the index, and its recordings keep their results.
-        let is_counted = rumors > INDEXED_FREE && rules::known_to(self.own.life) > 0;
-        if is_counted { bytes + (rumors - INDEXED_FREE) * INDEX_BYTES } else { bytes }
+    fn memory(rumors: usize, bytes: usize) -> usize {
+        bytes + rumors.saturating_sub(INDEXED_FREE) * INDEX_BYTES
     }
 
     /// Marks rumors that no neighbour retains as known, if there is room.
@@ -454,7 +451,7 @@ impl Store {
     pub(super) fn needs_confirmation(&self, is_sending_chunks: bool) -> bool {
         let quarter = self.bytes_max / 4;
         let limit = if is_sending_chunks { quarter.min(AHEAD_BYTES / 2) } else { quarter };
-        self.memory(self.unconfirmed.len(), self.unconfirmed_bytes) >= limit
+        Self::memory(self.unconfirmed.len(), self.unconfirmed_bytes) >= limit
             && !self.unconfirmed.is_empty()
     }
 

@@ -17,9 +17,9 @@ mod tracking;
 
 use super::{prefix::LEVELS, *};
 use crate::{
-    id::{InstanceId, Name, NodeId},
+    id::{Name, NodeId},
     protocol::{Effect, EffectOf, Input, InputOf, Rng, To},
-    testing::{Due, MS, Scheduler, effects_of, id as peer, messages, name},
+    testing::{Due, MS, Scheduler, effects_of, id as peer, instance_id, messages, name},
     time::Time,
 };
 use alloc::{
@@ -147,7 +147,7 @@ impl TestNode {
 pub(crate) fn tree() -> Config {
     Config {
         name: name(0),
-        life: InstanceId(1),
+        life: instance_id(1),
         neighbors: Neighbors::AllLinks,
         strategy: Strategy::Tree,
         rumor_bytes_max: 1 << 16,
@@ -167,11 +167,11 @@ fn joined(name: Name) -> Config {
 }
 
 fn origin(n: usize) -> Origin {
-    Origin { node: peer(n), life: InstanceId(1) }
+    Origin { node: peer(n), life: instance_id(1) }
 }
 
 fn member(n: usize) -> Member {
-    Member::alive(name(n), InstanceId(1), name(n).to_string())
+    Member::alive(name(n), instance_id(1), name(n).to_string())
 }
 
 // ---- Commands and messages ----

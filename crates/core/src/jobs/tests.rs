@@ -2,10 +2,8 @@
 
 use super::*;
 use crate::{
-    rules,
-    testing::{Faults, Group, id, member, name, view_of},
+    testing::{Faults, Group, id, member, name, of_first_release, view_of},
     tokenring::LockName,
-    view::Member,
 };
 use alloc::{boxed::Box, format, vec};
 use core::time::Duration;
@@ -14,7 +12,7 @@ const MINUTE: u64 = 60_000;
 const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
 
-/// Nodes that take turns with a daily job. The first three are in view 1. Node 4 runs version 0.1.
+/// Nodes that take turns with a daily job. The first three are in view 1. Node 4 runs version 0.1.0.
 struct Cron {
     group: Group<Jobs>,
     lock: LockName,
@@ -35,10 +33,7 @@ impl Cron {
     }
 
     fn install(&mut self, number: u64, indexes: &[usize]) {
-        let member = |&at: &usize| match member(at) {
-            old if at == 4 => old,
-            new => Member { life: rules::instance(new.life), ..new },
-        };
+        let member = |&at: &usize| if at == 4 { of_first_release(&member(at)) } else { member(at) };
         let view = view_of(number, indexes.iter().map(member));
         for at in indexes {
             self.group.command(*at, Command::Install(view.clone()));

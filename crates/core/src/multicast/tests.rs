@@ -12,7 +12,6 @@ mod views;
 
 use super::*;
 use crate::{
-    id::InstanceId,
     protocol::{Effect, EffectOf, Input, To},
     testing::{self, id, messages, name, view, view_with},
     time::Time,

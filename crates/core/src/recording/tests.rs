@@ -5,8 +5,8 @@ use crate::{
     bootstrap, detector, gossip,
     id::{InstanceId, Name, NodeId},
     multicast,
-    node::{Command, Message, Timer},
     protocol::{Effect, Input, To},
+    stack::{Command, Message, Timer},
     testing::{member, name, view_of},
     tokenring::{self, LockName},
     view::{self, Ballot, Member, Record, View},
@@ -34,8 +34,8 @@ fn messages(n: u64, life: InstanceId, payload: Bytes) -> [Message; 5] {
     let origin = gossip::Origin { node: NodeId::from_raw(n), life };
     let content = gossip::Content::User { topic, payload };
     [
-        Message::Founding(bootstrap::Message::Walk { start, digest: n, path }),
-        Message::Founding(announce),
+        Message::Bootstrap(bootstrap::Message::Walk { start, digest: n, path }),
+        Message::Bootstrap(announce),
         Message::Lock(tokenring::Message { view: 1, body }),
         Message::Gossip(gossip::Message::Rumor(gossip::Rumor {
             origin,
@@ -54,7 +54,7 @@ fn view(number: u64, life: InstanceId) -> View {
 }
 
 /// Returns inputs of each kind.
-fn inputs(n: u64, life: InstanceId, payload: Bytes, message: Message) -> [InputOf<Node>; 9] {
+fn inputs(n: u64, life: InstanceId, payload: Bytes, message: Message) -> [InputOf<Stack>; 9] {
     let (peer, installed) = (NodeId::from_raw(n), view::Value::first(view(n, life), 0));
     let record = Record {
         promised: Some(Ballot { round: 3, by: 1 }),
@@ -75,7 +75,7 @@ fn inputs(n: u64, life: InstanceId, payload: Bytes, message: Message) -> [InputO
 }
 
 /// The inputs of one instance, with their times and effects.
-type Run = Vec<(Time, InputOf<Node>, Vec<EffectOf<Node>>)>;
+type Run = Vec<(Time, InputOf<Stack>, Vec<EffectOf<Stack>>)>;
 
 fn run(entries_min: usize) -> impl Strategy<Value = Run> {
     let step = any::<(u64, u128, Vec<u8>, [Index; 3])>().prop_map(|(n, life, payload, choices)| {
@@ -93,7 +93,7 @@ fn some_header() -> Header {
     let neighbors = gossip::Neighbors::Listed([name(2).id()].into());
     let (strategy, origins_max) = (gossip::Strategy::Rumor { k: 3 }, usize::MAX);
     let gossip = Some(gossip::Config { neighbors, strategy, origins_max, ..gossip::tests::tree() });
-    let config = node::Config { gossip, ..node::tests::config(0, 2, u128::MAX - 5, true) };
+    let config = stack::Config { gossip, ..stack::tests::config(0, 2, u128::MAX - 5, true) };
     Header { version: "1.2.3".to_string(), config, seed: [7; 32], started: u64::MAX }
 }
 
@@ -103,19 +103,19 @@ fn record(run: &Run) -> (Vec<u8>, Vec<usize>, u64) {
     let mut recorder = Recorder::new(&some_header(), &mut bytes).unwrap();
     let mut ends = vec![bytes.len()];
     for (time, input, effects) in run {
-        recorder.input(*time, input, &mut bytes).unwrap();
-        recorder.effects(effects, &mut bytes);
+        recorder.write_input(*time, input, &mut bytes).unwrap();
+        recorder.write_effects(effects, &mut bytes);
         ends.push(bytes.len());
     }
     (bytes, ends, recorder.hash())
 }
 
 /// Reads as many entries as possible, and returns them with their length.
-fn read(bytes: &[u8]) -> Result<(Vec<Entry>, usize), Error> {
+fn read(bytes: &[u8]) -> Result<(Vec<StackEntry>, usize), Error> {
     let mut entries = Vec::new();
     let Some((read, mut at)) = header(bytes)? else { return Ok((entries, 0)) };
     assert_eq!(read, some_header());
-    while let Some((next, length)) = entry(&bytes[at..], true)? {
+    while let Some((next, length)) = read_entry(&bytes[at..], true)? {
         entries.push(next);
         at += length;
     }
@@ -123,11 +123,12 @@ fn read(bytes: &[u8]) -> Result<(Vec<Entry>, usize), Error> {
 }
 
 /// Whether the trace hashes of these entries, with these effects, are the recorded ones.
-fn has_recorded_hashes(entries: &[Entry], run: &Run) -> bool {
-    let mut trace = TraceHasher::default();
+fn has_recorded_hashes(entries: &[StackEntry], run: &Run) -> bool {
+    let mut hash = 0;
     entries.iter().zip(run).all(|(entry, (_, _, effects))| {
-        entry.arrived == arrive(&mut trace, entry.time, &entry.input)
-            && entry.handled.is_none_or(|hash| hash == handle(&mut trace, effects))
+        let follows = entry.follows(hash);
+        hash = entry.hash_after(effects);
+        follows && entry.handled.is_none_or(|recorded| recorded == hash)
     })
 }
 
@@ -221,7 +222,7 @@ fn excessive_length_is_refused() {
     let huge = [FIRST_LINE, &u32::MAX.to_le_bytes()].concat();
     let too_long = |max| Error::TooLong { bytes: u32::MAX as usize, max };
     assert_eq!(header(&huge), Err(too_long(HEADER_BYTES_MAX)));
-    assert_eq!(entry(&u32::MAX.to_le_bytes(), false), Err(too_long(INPUT_BYTES_MAX)));
+    assert_eq!(read_entry(&u32::MAX.to_le_bytes(), false), Err(too_long(INPUT_BYTES_MAX)));
 }
 
 #[test]

@@ -23,7 +23,8 @@ pub(super) struct Homes {
 
 impl Homes {
     pub(super) fn new(view: &View) -> Self {
-        let are_older_half = rules::known_to_all(view.members.iter().map(|it| it.life)) >= 2;
+        let are_older_half =
+            rules::known_to_all(view.members.iter().map(|it| it.life)) >= rules::OLDER_HOMES;
         let mut by_age: Vec<usize> = (0..view.len()).collect();
         if are_older_half {
             by_age.sort_by_key(|position| view.members[*position].incarnation);

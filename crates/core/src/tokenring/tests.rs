@@ -16,8 +16,7 @@ use crate::{
     id::{InstanceId, NodeId},
     mutation::Mutation,
     protocol::{Effect, EffectOf, Input, InputOf, Rng, To},
-    rules,
-    testing::{Driver, effects_of, id, member, seconds, view_of},
+    testing::{Driver, effects_of, id, member, of_first_release, seconds, view_of},
     time::Time,
     view::{Member, Value, View},
 };
@@ -41,15 +40,17 @@ fn name(text: &str) -> LockName {
     LockName::new(text).unwrap()
 }
 
-/// Returns view 1, with members of version 0.1.
+/// Returns view 1.
 fn view(n: usize, mode: Mode) -> View {
     View { mode, ..view_of(1, (0..n).map(member)) }
 }
 
-/// Returns the same view with instances that know the current rules.
-fn with_current_rules(view: View) -> View {
-    let member = |member: &Member| Member { life: rules::instance(member.life), ..member.clone() };
-    View { members: view.members.iter().map(member).collect(), ..view }
+/// Returns the same view, in which the last member runs version 0.1.0. All members are homes then.
+fn with_old_member(view: View) -> View {
+    let mut members = view.members.to_vec();
+    let last = members.last_mut().unwrap();
+    *last = of_first_release(last);
+    View { members: members.into(), ..view }
 }
 
 /// Installs view 1 with a lease that does not end. The bootstrap leader is at position 0.

@@ -8,12 +8,16 @@ use super::{replay, stdout::Stdout};
 use crate::{INTERRUPTED, args::sim::Export};
 use roundelay_core::{
     id::NodeId,
-    node::{Message, Node},
     protocol::{Effect, Input},
+    stack::{Message, Stack},
     trace::TraceHasher,
 };
 use roundelay_program::{Shutdown, args::Format};
-use roundelay_sim::{NodeNames, Step, trace};
+use roundelay_sim::{
+    NodeNames, Step,
+    replay::{Effects, RecordedNames},
+    trace,
+};
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
     hash::{Hash as _, Hasher as _},
@@ -27,32 +31,84 @@ const FORMAT: &str = r"(?<event>.*)\n(?<host>\S*) (?<clock>\{.*\})";
 /// Exports the joint history of several recordings.
 pub(super) fn run(args: &Export, stop: &Shutdown) -> anyhow::Result<ExitCode> {
     let (names, mut history) = replay::open_all(&args.files)?;
-    let mut out = Stdout::new(Format::Human);
-    out.line(FORMAT);
-    out.line("");
-    let mut clocks = Clocks::default();
-    let finished = replay::run_to_end(&mut history, stop, &mut |step| {
-        // An event has two lines: its description, then its node and clock.
-        let Some(clock) = clocks.tick(step) else { return };
-        let clock: BTreeMap<_, _> = clock.iter().map(|(node, n)| (names.name(*node), n)).collect();
+    let has_other_rules = history.instances().iter().any(replay::is_of_other_version);
+    let mut log = Log::begin(&names);
+
+    loop {
+        let advanced = if has_other_rules {
+            history.advance_despite_changes(&mut |step, effects| log.write(step, effects))
+        } else {
+            history.advance(&mut |step| log.write(step, Effects::Recorded))
+        };
+        match advanced {
+            Ok(true) if stop.is_requested() => return Ok(ExitCode::from(INTERRUPTED)),
+            Ok(true) => {}
+            Ok(false) => break,
+            Err(failure) => anyhow::bail!(
+                "cannot replay {} beyond input {}; the events before it are written, and \
+                 `roundelay sim replay` shows what is wrong",
+                args.files[failure.recording].display(),
+                failure.number
+            ),
+        }
+    }
+
+    if log.unknown > 0 {
+        tracing::warn!(
+            "the rules have changed since these recordings were made, so the log shows {} of {} \
+             inputs without their effects; the version that recorded them exports those, too",
+            log.unknown,
+            history.inputs()
+        );
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// The log on stdout.
+struct Log<'a> {
+    out: Stdout,
+    names: &'a RecordedNames,
+    clocks: Clocks,
+    /// The number of steps with unknown effects.
+    unknown: u64,
+}
+
+impl<'a> Log<'a> {
+    fn begin(names: &'a RecordedNames) -> Self {
+        let mut out = Stdout::new(Format::Human);
+        out.line(FORMAT);
+        out.line("");
+        Self { out, names, clocks: Clocks::default(), unknown: 0 }
+    }
+
+    /// Writes a step as an event of two lines: its description, then its node and clock.
+    fn write(&mut self, step: &Step<'_, Stack>, effects: Effects) {
+        let description = describe(self.names, step);
+        match effects {
+            Effects::Recorded if is_internal(step) => return,
+            Effects::Recorded => self.out.line(description),
+            Effects::Unknown => {
+                self.unknown += 1;
+                self.out.line(format_args!("{description} → effects unknown"));
+            }
+        }
+
+        let clock = self.clocks.tick(step).iter();
+        let clock: BTreeMap<_, _> = clock.map(|(node, n)| (self.names.name(*node), n)).collect();
         let clock = serde_json::to_string(&clock).expect("plain data is JSON");
-        out.line(describe(&names, step));
-        out.line(format_args!("{} {clock}", names.name(step.node)));
-    });
-    match finished {
-        Ok(true) => Ok(ExitCode::SUCCESS),
-        Ok(false) => Ok(ExitCode::from(INTERRUPTED)),
-        Err(failure) => anyhow::bail!(
-            "cannot replay {} beyond input {}; the events before it are written, and \
-             `roundelay sim replay` shows what is wrong",
-            args.files[failure.recording].display(),
-            failure.number
-        ),
+        self.out.line(format_args!("{} {clock}", self.names.name(step.node)));
     }
 }
 
+/// Whether a node neither receives, sends nor emits anything in this step.
+fn is_internal(step: &Step<'_, Stack>) -> bool {
+    let is_visible =
+        |effect: &Effect<_, _, _>| matches!(effect, Effect::Send { .. } | Effect::Emit(_));
+    !matches!(step.input, Input::Message { .. }) && !step.effects.iter().any(is_visible)
+}
+
 /// Describes the input of a step and its effects in one line.
-pub(super) fn describe(names: &dyn NodeNames, step: &Step<'_, Node>) -> String {
+pub(super) fn describe(names: &dyn NodeNames, step: &Step<'_, Stack>) -> String {
     let step = trace::describe(names, step);
     let arrow = if step.effects.is_empty() { "" } else { " → " };
     format!("{}{arrow}{}", step.input, step.effects.join(" · "))
@@ -70,13 +126,10 @@ struct Clocks {
 }
 
 impl Clocks {
-    /// Advances the clock of a node if it sends or receives in this step.
-    fn tick(&mut self, step: &Step<'_, Node>) -> Option<&Clock> {
-        let is_visible =
-            |effect: &Effect<_, _, _>| matches!(effect, Effect::Send { .. } | Effect::Emit(_));
+    /// Advances the clock of a node by one event.
+    fn tick(&mut self, step: &Step<'_, Stack>) -> &Clock {
         let received = match &step.input {
             Input::Message { from, message } => self.take(*from, step.node, message),
-            _ if !step.effects.iter().any(is_visible) => return None,
             _ => Clock::new(),
         };
         let own = self.nodes.entry(step.node).or_default();
@@ -92,7 +145,7 @@ impl Clocks {
                 sent.push_back(own.clone());
             }
         }
-        Some(own)
+        own
     }
 
     /// The clock of a message, or an empty one if its sender was not recorded.

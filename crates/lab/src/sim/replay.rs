@@ -2,12 +2,12 @@
 
 use super::stdout::Stdout;
 use crate::{INTERRUPTED, args::sim::Replay, json::Object};
-use roundelay_core::node::Node;
+use roundelay_core::stack::Stack;
 use roundelay_program::{Shutdown, Usage};
 use roundelay_sim::{
     NodeNames as _, Step,
     invariant::Violation,
-    replay::{Failure, History, Problem, Reader, RecordedInstance, RecordedNames},
+    replay::{Divergence, Failure, History, Problem, Reader, RecordedInstance, RecordedNames},
     sim::Reading,
     trace,
 };
@@ -47,10 +47,10 @@ pub(super) fn run(args: &Replay, stop: &Shutdown) -> anyhow::Result<ExitCode> {
 }
 
 /// Replays all inputs. Returns false after an interrupt.
-pub(super) fn run_to_end(
-    history: &mut History<Node, File>,
+fn run_to_end(
+    history: &mut History<Stack, File>,
     stop: &Shutdown,
-    on_step: &mut impl FnMut(&Step<'_, Node>),
+    on_step: &mut impl FnMut(&Step<'_, Stack>),
 ) -> Result<bool, Box<Failure>> {
     while history.advance(on_step)? {
         if stop.is_requested() {
@@ -60,8 +60,13 @@ pub(super) fn run_to_end(
     Ok(true)
 }
 
+/// Whether another version made this recording, so that its node may have followed other rules.
+pub(super) fn is_of_other_version(instance: &RecordedInstance<Stack, File>) -> bool {
+    instance.reader().header().version != VERSION
+}
+
 /// Opens recordings and returns their nodes and their joint history.
-pub(super) fn open_all(files: &[PathBuf]) -> Result<(RecordedNames, History<Node, File>), Usage> {
+pub(super) fn open_all(files: &[PathBuf]) -> Result<(RecordedNames, History<Stack, File>), Usage> {
     let readers = files.iter().map(|path| open(path)).collect::<Result<Vec<_>, _>>()?;
     let names = RecordedNames::of(readers.iter().map(Reader::header));
     let history = History::new(readers).map_err(|(first, second)| {
@@ -80,7 +85,7 @@ fn open(path: &Path) -> Result<Reader<File>, Usage> {
 }
 
 /// Reports an instance whose effects match its recording.
-fn print_instance(instance: &RecordedInstance<Node, File>, path: &Path, out: &mut Stdout) {
+fn print_instance(instance: &RecordedInstance<Stack, File>, path: &Path, out: &mut Stdout) {
     let (inputs, hash) = (instance.replay().inputs(), format!("{:016x}", instance.replay().hash()));
     let (file, torn) = (path.display().to_string(), instance.reader().is_torn());
     let node = instance.reader().header().config.name.as_str();
@@ -93,7 +98,7 @@ fn print_instance(instance: &RecordedInstance<Node, File>, path: &Path, out: &mu
 }
 
 /// Reports a history without violations.
-fn print_history(history: &mut History<Node, File>, names: &RecordedNames, out: &mut Stdout) {
+fn print_history(history: &mut History<Stack, File>, names: &RecordedNames, out: &mut Stdout) {
     let (nodes, inputs, unmatched) =
         (history.instances().len(), history.inputs(), history.unmatched());
     let (gap, checked) = (history.gap(), history.checked());
@@ -118,7 +123,7 @@ fn print_history(history: &mut History<Node, File>, names: &RecordedNames, out: 
 /// Reports a divergence or a violation. An unreadable recording is an error instead.
 fn print_failure(
     Failure { number: input, step, problem, .. }: Failure,
-    instance: &RecordedInstance<Node, File>,
+    instance: &RecordedInstance<Stack, File>,
     path: &Path,
     names: &RecordedNames,
     out: &mut Stdout,
@@ -134,17 +139,23 @@ fn print_failure(
     });
     let event =
         |kind| Object::event(kind).with("file", &file).with("node", node).with("input", input);
+    let rules_changed = |how| how != Divergence::Input && is_of_other_version(instance);
+
     match problem {
         Problem::Unreadable(error) => {
             return Err(Usage(format!("cannot read {file} after input {}: {error}", input - 1)));
         }
         Problem::Diverged(how) if out.is_json => {
-            out.line(event("diverged").with("what", how.to_string()).with("lines", &lines));
+            let event = event("diverged").with("what", how.to_string()).with("lines", &lines);
+            out.line(event.with("recorded_by", version).with("rules_changed", rules_changed(how)));
         }
         Problem::Diverged(how) => {
             out.line(format!("{file}: input {input} of {node}: {how}"));
-            if version != VERSION {
-                out.line(format!("  recorded by version {version}, replayed by version {VERSION}"));
+            if rules_changed(how) {
+                out.line(format!(
+                    "  the rules have changed since version {version} made this recording; replay \
+                     it with that version, or read it with `roundelay trace export`"
+                ));
             }
         }
         Problem::Violated(Violation { invariant, source, what, .. }) if out.is_json => {

@@ -1,7 +1,7 @@
 //! The output of the simulator: lines of text or JSON on a buffered stdout.
 
 use crate::json::Object;
-use roundelay_core::{node::Node, time::Time};
+use roundelay_core::{stack::Stack, time::Time};
 use roundelay_program::{args::Format, output::note_failure};
 use roundelay_sim::{NodeNames, Step, trace};
 use std::{
@@ -36,7 +36,7 @@ impl Stdout {
     }
 
     /// Writes the input of a node and its effects.
-    pub(super) fn step(&mut self, names: &dyn NodeNames, step: &Step<'_, Node>) {
+    pub(super) fn step(&mut self, names: &dyn NodeNames, step: &Step<'_, Stack>) {
         let step = trace::describe(names, step);
         if !self.is_json {
             return self.line(step);

@@ -1,7 +1,7 @@
 //! Replaces `driver/recording.rs` without the feature `recording`.
 
 use crate::{clock::Clock, error::StartError};
-use roundelay_core::{EffectOf, InputOf, Time, node};
+use roundelay_core::{EffectOf, InputOf, Time, stack};
 use std::{
     convert::Infallible,
     io,
@@ -16,18 +16,18 @@ pub(crate) struct Recording {
 impl Recording {
     pub(crate) fn begin(
         _: &Path,
-        _: node::Config,
+        _: stack::Config,
         _: [u8; 32],
         _: Clock,
     ) -> Result<Self, StartError> {
         unreachable!("the builder offers no recording")
     }
 
-    pub(super) fn input(&mut self, _: Time, _: &InputOf<node::Node>) -> io::Result<()> {
+    pub(super) fn input(&mut self, _: Time, _: &InputOf<stack::Stack>) -> io::Result<()> {
         match self.never {}
     }
 
-    pub(super) fn effects(&mut self, _: &[EffectOf<node::Node>]) -> io::Result<()> {
+    pub(super) fn effects(&mut self, _: &[EffectOf<stack::Stack>]) -> io::Result<()> {
         match self.never {}
     }
 

@@ -4,7 +4,7 @@ use super::{Driver, recording::Recording};
 use crate::{error::Loss, event::Event, storage::StorageError};
 use roundelay_core::{
     Context, Effect, EffectOf, Input, InputOf, Protocol as _, Time,
-    node::{self, Command},
+    stack::{self, Command},
     tokenring,
     view::Record,
 };
@@ -16,7 +16,7 @@ impl Driver {
     }
 
     /// Handles one input, and performs all of its effects before the next one.
-    pub(super) fn input(&mut self, input: InputOf<node::Node>) {
+    pub(super) fn input(&mut self, input: InputOf<stack::Stack>) {
         if self.data_dir.has_failed {
             return;
         }
@@ -45,7 +45,7 @@ impl Driver {
 
     /// Publishes the lease before any caller gets a guard that depends on it. Lost guards are
     /// marked first, because a renewal must not make them valid again (H7).
-    fn renew_lease(&mut self, effects: &[EffectOf<node::Node>]) {
+    fn renew_lease(&mut self, effects: &[EffectOf<stack::Stack>]) {
         let Some(lock) = self.node.lock() else { return };
         // A node that is a quorum by itself has an endless lease.
         let until = lock.lease_until(Time::MAX);
@@ -53,7 +53,7 @@ impl Driver {
             return;
         }
         for effect in effects {
-            if let Effect::Emit(node::Event::Lock(tokenring::Event::Lost {
+            if let Effect::Emit(stack::Event::Lock(tokenring::Event::Lost {
                 ticket, reason, ..
             })) = effect
             {

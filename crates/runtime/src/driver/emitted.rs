@@ -11,30 +11,32 @@ use crate::{
 use roundelay_core::{
     NodeId, bootstrap, change, detector, gossip, jobs,
     multicast::{self, DELIVERY_OVERHEAD},
-    node, tokenring,
+    stack, tokenring,
 };
 use std::sync::Arc;
 
 impl Driver {
-    pub(super) fn on_event(&mut self, event: node::Event) {
+    #[deny(clippy::wildcard_enum_match_arm, reason = "a new kind of event needs an arm")]
+    pub(super) fn on_event(&mut self, event: stack::Event) {
         match event {
-            node::Event::Peer { peer, state } => self.on_peer_state(peer, state),
-            node::Event::Founding(event) => self.on_bootstrap(event),
-            node::Event::Change(event) => self.on_change(event),
-            node::Event::View { view, joins, loss, position } => {
+            stack::Event::Peer { peer, state } => self.on_peer_state(peer, state),
+            stack::Event::Bootstrap(event) => self.on_bootstrap(event),
+            stack::Event::Change(event) => self.on_change(event),
+            stack::Event::View { view, joins, loss, position } => {
                 self.on_view(Installed { view, joins, loss, position });
             }
-            node::Event::Out { left, slow } => self.on_out(left, slow),
-            node::Event::Lock(event) => self.on_lock(event),
-            node::Event::Jobs(event) => self.on_jobs(event),
-            node::Event::Holders(member, clients) => {
+            stack::Event::Out { left, slow } => self.on_out(left, slow),
+            stack::Event::Lock(event) => self.on_lock(event),
+            stack::Event::Jobs(event) => self.on_jobs(event),
+            stack::Event::Holders(member, clients) => {
                 if let Some(replies) = self.replies.holders.get(&clients.ticket) {
                     let _ = replies.try_send((member, clients));
                 }
             }
-            node::Event::Order(event) => self.on_order(event),
-            node::Event::Gossip(event) => self.on_gossip(event),
-            node::Event::LeaveDone => self.phase = super::Phase::Stopped,
+            stack::Event::Order(event) => self.on_order(event),
+            stack::Event::Gossip(event) => self.on_gossip(event),
+            stack::Event::LeaveDone => self.phase = super::Phase::Stopped,
+            _ => unreachable!("the core has the same version, so all its events are listed"),
         }
     }
 

@@ -1,6 +1,7 @@
 //! A node without sockets, threads and clock, for applications with a network of their own.
 //!
-//! It runs the same core as [`Driver`](super::Driver), and sends the same bytes.
+//! It sends the same bytes as [`Driver`](super::Driver). Its interface shows the types of the core, so it
+//! runs a [`Node`], whose enums never grow.
 
 use super::{start, timers::Timers};
 use crate::{
@@ -12,7 +13,8 @@ use bytes::{Bytes, BytesMut};
 use rand_core::SeedableRng as _;
 use roundelay_core::{
     Context, Effect, EffectOf, Input, NodeId, Protocol as _, Rng, Time,
-    node::{self, Command, Event, Message, Node, Timer},
+    node::{Command, Event, Message, Node, Timer},
+    stack,
 };
 use std::collections::BTreeMap;
 
@@ -85,7 +87,7 @@ impl Engine {
         self.node.handle(input, &mut Context::new(now, &mut self.rng, &mut effects));
         for effect in effects.drain(..) {
             match effect {
-                Effect::Send { to, message } => self.send(to.peers(), &message),
+                Effect::Send { to, message } => self.send(to.peers(), &message.into()),
                 Effect::SetTimer { timer, after } => self.timers.set(timer, now, after),
                 Effect::CancelTimer(timer) => self.timers.cancel(timer),
                 // The engine has no disk.
@@ -104,7 +106,12 @@ impl Engine {
     pub fn receive(&mut self, now: Time, from: NodeId, frame: Bytes) -> Result<(), FrameError> {
         for bytes in wire::messages(frame) {
             let join = |part| self.parts.entry(from).or_default().add(part);
-            if let Decoded::Message(message) = wire::decode(bytes?, &mut self.cache, join)? {
+            let decoded = wire::decode(bytes?, &mut self.cache, join)?;
+
+            // A node ignores the protocols that only a stack has.
+            if let Decoded::Message(message) = decoded
+                && let Ok(message) = Message::try_from(message)
+            {
                 self.input(now, Input::Message { from, message });
             }
         }
@@ -134,11 +141,11 @@ impl Engine {
     }
 
     /// Returns the events since the last call, in order.
-    pub fn events(&mut self) -> Vec<node::Event> {
+    pub fn events(&mut self) -> Vec<Event> {
         std::mem::take(&mut self.events)
     }
 
-    fn send(&mut self, to: &[NodeId], message: &Message) {
+    fn send(&mut self, to: &[NodeId], message: &stack::Message) {
         let encoded = wire::encode_in_parts(message, &mut self.encoded);
         for peer in to {
             let frame = self.frames.entry(*peer).or_default();

@@ -18,7 +18,7 @@ use bytes::{Bytes, BytesMut};
 use roundelay_core::{
     InstanceId, Name, NodeId,
     link::{Lane, Subject},
-    node::Message,
+    stack::Message,
 };
 use std::{collections::BTreeMap, ops::Range, sync::Arc, task::Poll, time::Duration};
 use tokio::sync::watch;

@@ -9,7 +9,7 @@ use roundelay_core::{
     Name, NodeId,
     gossip::{self, MemberState},
     multicast::{self, Body},
-    node::Message,
+    stack::Message,
     stray::JoinCheck,
     view::Saved,
 };

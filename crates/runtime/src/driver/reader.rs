@@ -3,7 +3,7 @@
 use super::Driver;
 use crate::delivered::{Delivered, Items, SnapshotRequest};
 use bytes::Bytes;
-use roundelay_core::{multicast, node::Command};
+use roundelay_core::{multicast, stack::Command};
 use std::{
     pin::Pin,
     task::{Context, Poll, ready},

@@ -6,8 +6,9 @@
 
 use crate::{clock::Clock, error::StartError, file};
 use roundelay_core::{
-    EffectOf, InputOf, Time, node,
+    EffectOf, InputOf, Time,
     recording::{Header, Recorder},
+    stack,
 };
 use std::{
     fs::File,
@@ -29,7 +30,7 @@ pub(crate) struct Recording {
 impl Recording {
     pub(crate) fn begin(
         path: &Path,
-        config: node::Config,
+        config: stack::Config,
         seed: [u8; 32],
         clock: Clock,
     ) -> Result<Self, StartError> {
@@ -48,13 +49,13 @@ impl Recording {
     }
 
     /// Records an input before it is handled.
-    pub(super) fn input(&mut self, now: Time, input: &InputOf<node::Node>) -> io::Result<()> {
-        self.recorder.input(now, input, &mut self.buffer).map_err(io::Error::other)
+    pub(super) fn input(&mut self, now: Time, input: &InputOf<stack::Stack>) -> io::Result<()> {
+        self.recorder.write_input(now, input, &mut self.buffer).map_err(io::Error::other)
     }
 
     /// Records the effects of the last input.
-    pub(super) fn effects(&mut self, effects: &[EffectOf<node::Node>]) -> io::Result<()> {
-        self.recorder.effects(effects, &mut self.buffer);
+    pub(super) fn effects(&mut self, effects: &[EffectOf<stack::Stack>]) -> io::Result<()> {
+        self.recorder.write_effects(effects, &mut self.buffer);
         if self.buffer.len() >= FLUSH_BYTES { self.flush() } else { Ok(()) }
     }
 
@@ -77,15 +78,15 @@ mod tests {
     use super::*;
     use roundelay_core::{
         Input, InstanceId, Name, NodeId, detector,
-        recording::{entry, header},
+        recording::{header, read_entry},
     };
     use std::time::Duration;
 
-    fn config() -> node::Config {
+    fn config() -> stack::Config {
         let (name, life) = (Name::new("p1").unwrap(), InstanceId(1));
         let (heartbeat, suspect_min) = (Duration::from_secs(1), Duration::from_secs(3));
         let detector = detector::Config { heartbeat, suspect_min };
-        node::Config { name, life, detector, group: None, gossip: None }
+        stack::Config { name, life, detector, group: None, gossip: None }
     }
 
     #[test]
@@ -103,7 +104,7 @@ mod tests {
         let (header, mut at) = header(&bytes).unwrap().unwrap();
         assert_eq!((header.config, header.seed), (config(), [7; 32]));
         let mut next = || {
-            let (entry, length) = entry(&bytes[at..], true).unwrap().unwrap();
+            let (entry, length) = read_entry(&bytes[at..], true).unwrap().unwrap();
             at += length;
             (entry.input, entry.handled.is_some())
         };

@@ -8,7 +8,7 @@ use crate::{
 };
 use roundelay_core::{
     Name, gossip, jobs, multicast,
-    node::Command,
+    stack::Command,
     tokenring::{self, Wait},
 };
 

@@ -22,7 +22,7 @@ use crate::{
     },
 };
 use rand_core::SeedableRng as _;
-use roundelay_core::{InstanceId, Rng, Time, node, rules, stray::JoinCheck};
+use roundelay_core::{InstanceId, Rng, Time, rules, stack, stray::JoinCheck};
 use std::{io, net::SocketAddr, sync::Arc, thread, time::SystemTime};
 use tokio::{
     net::{TcpListener, lookup_host},
@@ -121,7 +121,7 @@ pub(super) async fn prepare(plan: Plan) -> Result<(Node, Task), StartError> {
     let me = Identity { name, instance, listen: advertised, admission, tls };
     let (links, link_events, shutdown) = connect(&plan, me, listener, &shared);
     let driver = Driver {
-        node: node::Node::new(config),
+        node: stack::Stack::new(config),
         rng: Rng::from_seed(seed),
         clock,
         pauses: Pauses::default(),

@@ -5,7 +5,7 @@ use crate::{
     error::Failure,
     transport::{LinkEvent, inbound::FromPeer},
 };
-use roundelay_core::{Input, node::Command, tokenring};
+use roundelay_core::{Input, stack::Command, tokenring};
 use std::{future::poll_fn, time::Duration};
 use tokio::time::timeout;
 

@@ -20,7 +20,7 @@ use crate::{
 };
 use bytes::Bytes;
 use prost::Message as _;
-use roundelay_core::{InstanceId, detector, node::Message};
+use roundelay_core::{InstanceId, detector, stack::Message};
 use std::time::Duration;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},

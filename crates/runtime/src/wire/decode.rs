@@ -24,7 +24,7 @@ use roundelay_core::{
     detector::{self, Beat},
     gossip::{self, MemberState},
     multicast,
-    node::Message,
+    stack::Message,
     tokenring::{self, LockName},
     view::MEMBERS_MAX,
 };
@@ -81,7 +81,7 @@ pub(super) fn from_generated(message: v1::Message, cache: &mut DecodeCache) -> I
     let Some(kind) = message.kind else { return Ok(None) };
     Ok(match kind {
         Kind::Detector(message) => to_detector(message).map(Message::Detector),
-        Kind::Founding(message) => to_bootstrap(message)?.map(Message::Founding),
+        Kind::Founding(message) => to_bootstrap(message)?.map(Message::Bootstrap),
         Kind::Change(message) => to_change(message)?.map(Message::Change),
         Kind::Lock(message) => to_lock(message)?.map(Message::Lock),
         Kind::Jobs(message) => Some(Message::Jobs(jobs::to_jobs(message)?)),

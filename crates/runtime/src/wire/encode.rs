@@ -16,7 +16,7 @@ use roundelay_core::{
     detector::{self, Beat},
     gossip::{self, MemberState, Topic},
     multicast,
-    node::Message,
+    stack::Message,
     tokenring,
 };
 use std::ops::Range;
@@ -66,17 +66,19 @@ pub(crate) fn encode_names(names: &[Name], frame: &mut BytesMut) -> Encoded {
     Encoded::Whole(append(v1::message::Kind::Names(names), frame))
 }
 
+#[deny(clippy::wildcard_enum_match_arm, reason = "a new kind of message needs an arm")]
 pub(super) fn from_message(message: &Message) -> v1::message::Kind {
     use v1::message::Kind;
     match message {
         Message::Detector(message) => Kind::Detector(from_detector(*message)),
-        Message::Founding(message) => Kind::Founding(from_bootstrap(message)),
+        Message::Bootstrap(message) => Kind::Founding(from_bootstrap(message)),
         Message::Change(message) => Kind::Change(from_change(message)),
         Message::Lock(message) => Kind::Lock(from_lock(message)),
         Message::Jobs(message) => Kind::Jobs(jobs::from_jobs(message)),
         Message::Holders(message) => jobs::from_holders(message),
         Message::Order(message) => Kind::Order(from_order(message)),
         Message::Gossip(message) => Kind::Gossip(from_gossip(message)),
+        _ => unreachable!("the core has the same version, so all its messages are listed"),
     }
 }
 

@@ -11,7 +11,7 @@ use super::{
 use bytes::{Buf as _, Bytes, BytesMut};
 use roundelay_core::{
     InstanceId, NodeId, gossip, multicast,
-    node::Message,
+    stack::Message,
     tokenring::{self, LockName, Token},
     view::MEMBERS_MAX,
 };

@@ -14,7 +14,7 @@ use roundelay_core::{
     InstanceId, Member, Name, NodeId, View,
     bootstrap::{self, GroupId},
     detector, gossip, multicast,
-    node::Message,
+    stack::Message,
     stray::Stance,
     tokenring::{self, Kind, LockName, Mode, PERMITS_MAX, Taken},
     view::MEMBERS_MAX,

@@ -11,10 +11,11 @@ use roundelay_core::{
         self, Command, Config, Content, Event, Gossip, Have, Heard, MEMBERS_MAX, Member,
         MemberState, Message, Neighbors, Roster, Rumor, Topic,
     },
+    rules,
 };
 
 /// No node restarts.
-const INSTANCE: InstanceId = InstanceId(1);
+const INSTANCE: InstanceId = rules::instance(InstanceId(1));
 /// Replaces [`TABLES_MAX`] if nodes die silently. So many member tables take gigabytes.
 const SILENT_TABLES_MAX: u32 = 20_000;
 /// A rumor begins with its number.
@@ -136,4 +137,20 @@ fn have_bytes(have: &Have) -> usize {
 
 fn member_bytes(member: &Member) -> usize {
     member.name.as_str().len() + 16 + member.address.len() + 8 + 1
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The simulation runs gossip without a stack, so it would miss rules that only a stack follows.
+    #[test]
+    fn nodes_run_the_rules_of_a_real_node() {
+        let node = Gossip::new(config(name(0), Strategy::Tree));
+
+        let own = node.members().next().unwrap();
+
+        assert_eq!(own.life, member(&name(0)).life, "its peers know it by another id");
+        assert_eq!(rules::known_to(own.life), rules::CURRENT);
+    }
 }

@@ -6,9 +6,8 @@ use roundelay_core::{
     change,
     id::NodeId,
     multicast::{self, Body},
-    node,
     protocol::Input,
-    tokenring,
+    stack, tokenring,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,9 +40,11 @@ impl Invariant for ActiveMajority {
             Seen::Input(Input::Message {
                 from,
                 message:
-                    node::Message::Founding(Message::Active { run, .. } | Message::Announce { run, .. }),
+                    stack::Message::Bootstrap(
+                        Message::Active { run, .. } | Message::Announce { run, .. },
+                    ),
             }) => _ = self.heard.entry(who).or_default().insert((*run, *from)),
-            Seen::Input(Input::Message { message: node::Message::Change(message), .. })
+            Seen::Input(Input::Message { message: stack::Message::Change(message), .. })
                 if message.view > 1
                     || matches!(
                         message.body,
@@ -62,13 +63,13 @@ impl Invariant for ActiveMajority {
             Seen::Sent(_, message) if self.needs_view(who, message) => {
                 ensure!(facts.views.of(who).is_some(), "has {message:?} without using a view");
             }
-            Seen::Emitted(event @ node::Event::Lock(tokenring::Event::Granted { .. })) => {
+            Seen::Emitted(event @ stack::Event::Lock(tokenring::Event::Granted { .. })) => {
                 ensure!(facts.views.of(who).is_some(), "has {event:?} without using a view");
             }
-            Seen::Emitted(node::Event::View { view, .. }) if view.number == 1 => {
+            Seen::Emitted(stack::Event::View { view, .. }) if view.number == 1 => {
                 self.on_first_view(who, view.majority())?;
             }
-            Seen::Emitted(node::Event::Out { .. }) => _ = self.out.insert(who),
+            Seen::Emitted(stack::Event::Out { .. }) => _ = self.out.insert(who),
             _ => {}
         }
         Ok(())
@@ -86,9 +87,9 @@ impl ActiveMajority {
     }
 
     /// Whether only the members of a view may send this message.
-    fn needs_view(&self, who: Instance, message: &node::Message) -> bool {
-        let node::Message::Order(multicast::Message { body, .. }) = message else {
-            return matches!(message, node::Message::Lock(_));
+    fn needs_view(&self, who: Instance, message: &stack::Message) -> bool {
+        let stack::Message::Order(multicast::Message { body, .. }) = message else {
+            return matches!(message, stack::Message::Lock(_));
         };
         match body {
             // A restarted member keeps the messages of a cut for others (V6).
@@ -106,7 +107,7 @@ mod tests {
     use super::{super::testing::*, *};
 
     fn hears_active(run: u64) -> (u64, Line) {
-        (1, receives(2, node::Message::Founding(Message::Active { run, answer: false })))
+        (1, receives(2, stack::Message::Bootstrap(Message::Active { run, answer: false })))
     }
 
     #[test]

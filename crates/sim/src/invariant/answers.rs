@@ -1,7 +1,7 @@
 //! Answers: every request gets at most one answer, and no answer comes without a request.
 
 use super::{Checked, Facts, Instance, Invariant, Seen};
-use roundelay_core::{gossip, multicast, node, protocol::Input, tokenring};
+use roundelay_core::{gossip, multicast, protocol::Input, stack, tokenring};
 use std::collections::BTreeMap;
 
 /// Each ticket gets one answer. A lock is granted or refused; after a grant, it is released or lost
@@ -49,34 +49,34 @@ impl Invariant for Answers {
     }
 }
 
-fn request(command: &node::Command) -> Option<Request> {
+fn request(command: &stack::Command) -> Option<Request> {
     use tokenring::Command::{Lock, Relock};
     Some(match *command {
-        node::Command::Lock(Lock { ticket, .. } | Relock { next: ticket, .. }) => {
+        stack::Command::Lock(Lock { ticket, .. } | Relock { next: ticket, .. }) => {
             Request::Lock(ticket)
         }
-        node::Command::Order(multicast::Command::Send { ticket, .. }) => Request::Order(ticket),
-        node::Command::Gossip(gossip::Command::Publish { ticket, .. }) => Request::Gossip(ticket),
+        stack::Command::Order(multicast::Command::Send { ticket, .. }) => Request::Order(ticket),
+        stack::Command::Gossip(gossip::Command::Publish { ticket, .. }) => Request::Gossip(ticket),
         _ => return None,
     })
 }
 
 /// Returns the request that an event answers, with its stages before and after the answer.
-fn answer(event: &node::Event) -> Option<(Request, Stage, Stage)> {
+fn answer(event: &stack::Event) -> Option<(Request, Stage, Stage)> {
     use Stage::{Asked, Done, Granted};
     use tokenring::Event as E;
     Some(match *event {
-        node::Event::Lock(E::Granted { ticket, .. }) => (Request::Lock(ticket), Asked, Granted),
-        node::Event::Lock(E::Released { ticket, .. } | E::Lost { ticket, .. }) => {
+        stack::Event::Lock(E::Granted { ticket, .. }) => (Request::Lock(ticket), Asked, Granted),
+        stack::Event::Lock(E::Released { ticket, .. } | E::Lost { ticket, .. }) => {
             (Request::Lock(ticket), Granted, Done)
         }
         // This answers an attempt to release a lock that is not held, not the request for it.
-        node::Event::Lock(E::Refused { reason: tokenring::Refusal::NotHeld, .. }) => return None,
-        node::Event::Lock(E::Refused { ticket, .. }) => (Request::Lock(ticket), Asked, Done),
-        node::Event::Order(
+        stack::Event::Lock(E::Refused { reason: tokenring::Refusal::NotHeld, .. }) => return None,
+        stack::Event::Lock(E::Refused { ticket, .. }) => (Request::Lock(ticket), Asked, Done),
+        stack::Event::Order(
             multicast::Event::Sent { ticket, .. } | multicast::Event::Refused { ticket, .. },
         ) => (Request::Order(ticket), Asked, Done),
-        node::Event::Gossip(
+        stack::Event::Gossip(
             gossip::Event::Published { ticket, .. } | gossip::Event::Refused { ticket, .. },
         ) => (Request::Gossip(ticket), Asked, Done),
         _ => return None,

@@ -7,8 +7,8 @@ use super::{
 use roundelay_core::{
     change,
     multicast::{Body, Event},
-    node,
     protocol::Input,
+    stack,
     view::{self, View},
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,7 +55,7 @@ struct Chunks {
 impl Arrivals {
     pub(super) fn see(&mut self, who: Instance, seen: Seen<'_>, views: &Views) {
         match seen {
-            Seen::Input(Input::Message { from, message: node::Message::Order(message) }) => {
+            Seen::Input(Input::Message { from, message: stack::Message::Order(message) }) => {
                 if let Body::Data { sequence, index, count, .. } = message.body
                     && let Some(sender) = views.get(message.view).and_then(|it| it.position(*from))
                     && let Some(member) = self.member(who, message.view).filter(|it| it.listens)
@@ -63,14 +63,14 @@ impl Arrivals {
                     member.streams[sender].insert(sequence, index, count);
                 }
             }
-            Seen::Sent(_, node::Message::Order(message)) => {
+            Seen::Sent(_, stack::Message::Order(message)) => {
                 if let Body::Data { sequence, .. } = message.body
                     && let Some(member) = self.member(who, message.view)
                 {
                     member.sent = member.sent.max(sequence);
                 }
             }
-            Seen::Sent(_, node::Message::Change(message)) => {
+            Seen::Sent(_, stack::Message::Change(message)) => {
                 use change::Body::{Accepted, Prepare, Promise};
                 if let Promise { .. } | Prepare { .. } | Accepted { .. } = message.body
                     && let Some(member) = self.member(who, message.view)
@@ -83,8 +83,8 @@ impl Arrivals {
                 let begins = &value.order.begins;
                 self.begins.entry(value.view.number).or_insert_with(|| begins.clone());
             }
-            Seen::Emitted(node::Event::View { view, .. }) => self.on_view(who, view),
-            Seen::Emitted(node::Event::Order(Event::Delivered(delivery))) => {
+            Seen::Emitted(stack::Event::View { view, .. }) => self.on_view(who, view),
+            Seen::Emitted(stack::Event::Order(Event::Delivered(delivery))) => {
                 let stream = (delivery.sender, delivery.incarnation);
                 let last = self.ordered.entry(stream).or_default();
                 *last = (*last).max(delivery.sequence);

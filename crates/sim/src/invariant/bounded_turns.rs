@@ -5,8 +5,8 @@ use super::{
     reach::{Passes, circulates, ring_from},
 };
 use roundelay_core::{
-    node,
     protocol::To,
+    stack,
     tokenring::{Access, Body, Event, LockName, Message},
     view::View,
 };
@@ -51,8 +51,8 @@ impl Invariant for BoundedTurns {
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
         match seen {
-            Seen::Sent(to, node::Message::Lock(message)) => self.on_send(who, to, message, facts),
-            Seen::Emitted(node::Event::Lock(Event::Granted { lock, access, .. }))
+            Seen::Sent(to, stack::Message::Lock(message)) => self.on_send(who, to, message, facts),
+            Seen::Emitted(stack::Event::Lock(Event::Granted { lock, access, .. }))
                 if *access != Access::Shared =>
             {
                 self.on_grant(who, lock, facts)?;

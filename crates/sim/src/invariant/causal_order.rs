@@ -6,7 +6,7 @@ use super::{
 };
 use roundelay_core::{
     multicast::{Body, Delivery, Event},
-    node,
+    stack,
 };
 use std::collections::BTreeMap;
 
@@ -47,13 +47,13 @@ impl Invariant for CausalOrder {
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
         match seen {
             Seen::Input(_) => self.pending = None,
-            Seen::Sent(_, node::Message::Order(message)) => {
+            Seen::Sent(_, stack::Message::Order(message)) => {
                 self.on_send(who, message.view, &message.body, &facts.views);
             }
-            Seen::Emitted(node::Event::Order(Event::Delivered(delivery))) => {
+            Seen::Emitted(stack::Event::Order(Event::Delivered(delivery))) => {
                 self.on_delivered(who, delivery, &facts.views)?;
             }
-            Seen::Emitted(node::Event::View { position, joins, .. }) => {
+            Seen::Emitted(stack::Event::View { position, joins, .. }) => {
                 let past = self.past.entry(who).or_default();
                 past.acknowledged.clear();
                 // Messages that were lost before are sent again as new ones.

@@ -3,7 +3,7 @@
 use super::{Checked, Facts, Instance, Invariant, Seen};
 use roundelay_core::{
     id::NodeId,
-    node,
+    stack,
     tokenring::{Event, Mode},
 };
 use std::collections::BTreeMap;
@@ -25,7 +25,7 @@ impl Invariant for Circulation {
 
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
-        let Seen::Emitted(&node::Event::Lock(Event::Token { view, hop, from })) = seen else {
+        let Seen::Emitted(&stack::Event::Lock(Event::Token { view, hop, from })) = seen else {
             return Ok(());
         };
         let current = facts.views.of(who).map(|view| (view.number, view.mode));

@@ -4,8 +4,8 @@ use super::{Checked, Facts, Instance, Invariant, Seen};
 use roundelay_core::{
     bootstrap::{Message, Start, Step},
     id::NodeId,
-    node,
     protocol::{Input, InputOf},
+    stack,
     view::Record,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,7 +41,7 @@ impl Invariant for Consent {
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         match seen {
             Seen::Input(input) => self.on_input(who, input),
-            Seen::Sent(_, node::Message::Founding(message)) => match message {
+            Seen::Sent(_, stack::Message::Bootstrap(message)) => match message {
                 Message::Walk { start, path, .. } => self.on_consent(who, *start, path)?,
                 Message::Withdraw { run } => self.voter(who).give_up(*run),
                 _ => {}
@@ -58,7 +58,7 @@ impl Consent {
         self.voters.entry(who).or_default()
     }
 
-    fn on_input(&mut self, who: Instance, input: &InputOf<node::Node>) {
+    fn on_input(&mut self, who: Instance, input: &InputOf<stack::Stack>) {
         match input {
             Input::LinkUp(peer) => _ = self.voter(who).links.insert(*peer),
             Input::LinkDown(peer) => {
@@ -70,7 +70,7 @@ impl Consent {
             }
             Input::Message {
                 from,
-                message: node::Message::Founding(Message::Withdraw { run }),
+                message: stack::Message::Bootstrap(Message::Withdraw { run }),
             } => {
                 let withdraws = self.starter(who) == Some(*from);
                 let voter = self.voter(who);
@@ -78,7 +78,7 @@ impl Consent {
                     voter.give_up_current();
                 }
             }
-            Input::Command(node::Command::Leave) => self.voter(who).give_up_current(),
+            Input::Command(stack::Command::Leave) => self.voter(who).give_up_current(),
             _ => {}
         }
     }
@@ -175,7 +175,7 @@ mod tests {
     #[test]
     fn consent_is_given_up_for_good() {
         let withdraws =
-            |from| receives(from, node::Message::Founding(Message::Withdraw { run: 1 }));
+            |from| receives(from, stack::Message::Bootstrap(Message::Withdraw { run: 1 }));
         let agreed = start().allows(&[yes(1, FIRST), (3, link_up(1)), yes(3, FIRST)]);
         for end in [link_down(1), withdraws(1)] {
             let given_up = agreed.allows(&[(3, end)]);

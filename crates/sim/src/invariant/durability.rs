@@ -5,8 +5,8 @@ use roundelay_core::{
     change,
     id::NodeId,
     multicast::{self, Body, LogEntry, Message},
-    node,
     protocol::Input,
+    stack,
     view::Ballot,
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -65,7 +65,7 @@ impl Invariant for Durability {
             Seen::Sent(_, message) => {
                 return self.logs.get_mut(&who).map_or(Ok(()), |log| log.on_send(message));
             }
-            Seen::Emitted(node::Event::View { view, loss: true, .. })
+            Seen::Emitted(stack::Event::View { view, loss: true, .. })
                 if !self.has_lost_disk && self.members.is_subset(&self.logged) =>
             {
                 return Err(format!("view {} begins with a loss", view.number));
@@ -103,11 +103,11 @@ impl Log {
         }
     }
 
-    fn on_send(&mut self, message: &node::Message) -> Checked {
+    fn on_send(&mut self, message: &stack::Message) -> Checked {
         let kept = &self.kept;
         let is_durable = |received: &[u64]| received.iter().zip(kept).all(|(it, kept)| it <= kept);
         match message {
-            node::Message::Order(Message { view, body }) if *view == self.view => match body {
+            stack::Message::Order(Message { view, body }) if *view == self.view => match body {
                 Body::Clock { received, .. } if !is_durable(received) => {
                     return Err(format!("acknowledges {received:?} with only {kept:?} on disk"));
                 }
@@ -117,7 +117,7 @@ impl Log {
                 }
                 _ => {}
             },
-            node::Message::Change(change::Message { view, body, .. }) => match body {
+            stack::Message::Change(change::Message { view, body, .. }) => match body {
                 change::Body::Promise { report, .. } if *view == self.view => {
                     let order = &report.order;
                     let is_safe = order.as_ref().is_none_or(|order| is_durable(&order.received));
@@ -150,7 +150,7 @@ mod tests {
         let logs = |n| [(n, active()), appends(n, 1, multicast::Line::Unlogged)];
         let start = History::of(Durability::default()).allows(&logs(1)).allows(&logs(2));
         let view = view_of(2, &[], &[1, 2, 3]);
-        let loss = (1, emits(node::Event::View { view, joins: true, loss: true, position: 9 }));
+        let loss = (1, emits(stack::Event::View { view, joins: true, loss: true, position: 9 }));
         let restarts = Line::Input(Input::Start(Some(Box::new(record().into()))));
         start.allows(&[(2, Line::Input(Input::Start(None))), loss.clone()]);
         start.allows(&[(3, active()), loss.clone()]);

@@ -2,7 +2,7 @@
 
 use super::{Checked, End, Facts, Instance, Invariant, Seen};
 use roundelay_core::{
-    node,
+    stack,
     time::Time,
     tokenring::{Access, Event, LockName, Ticket},
 };
@@ -53,7 +53,7 @@ impl Invariant for Exclusion {
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         match seen {
-            Seen::Emitted(node::Event::Lock(event)) => self.on_event(who, event),
+            Seen::Emitted(stack::Event::Lock(event)) => self.on_event(who, event),
             Seen::End(end) => self.on_end(who, end),
             _ => Ok(()),
         }

@@ -2,7 +2,7 @@
 
 use super::{Checked, Facts, Instance, Invariant, Seen};
 use roundelay_core::{
-    node,
+    stack,
     tokenring::{Event, LockName},
 };
 use std::collections::BTreeMap;
@@ -24,7 +24,7 @@ impl Invariant for Fences {
 
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
-        let Seen::Emitted(node::Event::Lock(Event::Granted { lock, fence, .. })) = seen else {
+        let Seen::Emitted(stack::Event::Lock(Event::Granted { lock, fence, .. })) = seen else {
             return Ok(());
         };
         let view = facts.views.number(who);

@@ -4,8 +4,8 @@ use super::{Checked, Facts, Instance, Invariant, Seen, views::Views};
 use bytes::Bytes;
 use roundelay_core::{
     multicast::{Command, Delivery, Event, Refusal, Ticket},
-    node,
     protocol::Input,
+    stack,
 };
 use std::collections::BTreeMap;
 
@@ -39,7 +39,7 @@ impl Invariant for Integrity {
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
         match seen {
-            Seen::Input(Input::Command(node::Command::Order(Command::Send {
+            Seen::Input(Input::Command(stack::Command::Order(Command::Send {
                 ticket,
                 payload,
             }))) => {
@@ -47,7 +47,7 @@ impl Invariant for Integrity {
                 let sent = Sent { ticket, payload, position: None, reported: false, refused: None };
                 self.sent.entry(who).or_default().push(sent);
             }
-            Seen::Emitted(node::Event::Order(event)) => match event {
+            Seen::Emitted(stack::Event::Order(event)) => match event {
                 Event::Delivered(delivery) => self.on_delivered(delivery, &facts.views)?,
                 Event::Refused { ticket, reason } => self.on_refused(who, *ticket, *reason)?,
                 Event::Sent { ticket, position } => self.on_sent(who, *ticket, *position)?,

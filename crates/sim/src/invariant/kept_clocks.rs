@@ -1,7 +1,7 @@
 //! Kept clocks: a clock is a promise about the sender's later messages.
 
 use super::{Checked, Facts, Instance, Invariant, Seen};
-use roundelay_core::{multicast::Body, node, view::View};
+use roundelay_core::{multicast::Body, stack, view::View};
 use std::collections::BTreeMap;
 
 /// If a member has announced that all messages after sequence *s* will be later than *T*, it sends
@@ -31,7 +31,7 @@ impl Invariant for KeptClocks {
 
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
-        let Seen::Sent(_, node::Message::Order(message)) = seen else {
+        let Seen::Sent(_, stack::Message::Order(message)) = seen else {
             return Ok(());
         };
         match message.body {

@@ -6,8 +6,8 @@ use super::{
 };
 use roundelay_core::{
     gossip::{Message, Origin, Range},
-    node,
     protocol::Input,
+    stack,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,7 +30,7 @@ impl Invariant for KeptRumors {
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         match seen {
-            Seen::Input(Input::Message { message: node::Message::Gossip(message), .. }) => {
+            Seen::Input(Input::Message { message: stack::Message::Gossip(message), .. }) => {
                 if let Some(Range { origin, first, last }) = rumors_in(message) {
                     self.arrived.entry(origin).or_default().insert(first, last);
                 }
@@ -38,7 +38,7 @@ impl Invariant for KeptRumors {
             Seen::Saved(record) if record.installed.view.len() == 1 => {
                 self.alone.insert(who.origin());
             }
-            Seen::Sent(_, node::Message::Gossip(Message::Forgotten(ranges))) => {
+            Seen::Sent(_, stack::Message::Gossip(Message::Forgotten(ranges))) => {
                 for range @ Range { origin, first, last } in ranges {
                     ensure!(*first > 0, "dropped the record of {origin:?}");
                     let arrived = self.arrived.get(origin);

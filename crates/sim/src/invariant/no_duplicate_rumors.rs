@@ -4,8 +4,8 @@ use super::{Checked, Facts, Instance, Invariant, Seen, numbers::chunks_max};
 use bytes::Bytes;
 use roundelay_core::{
     gossip::{Command, Event, Heard, Origin, Topic},
-    node,
     protocol::Input,
+    stack,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,14 +28,14 @@ impl Invariant for NoDuplicateRumors {
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         let own = who.origin();
         match seen {
-            Seen::Input(Input::Command(node::Command::Gossip(Command::Publish {
+            Seen::Input(Input::Command(stack::Command::Gossip(Command::Publish {
                 ticket,
                 topic,
                 payload,
             }))) => {
                 self.asked.insert((own, *ticket), content(topic, payload));
             }
-            Seen::Emitted(node::Event::Gossip(event)) => match event {
+            Seen::Emitted(stack::Event::Gossip(event)) => match event {
                 Event::Heard(heard) => self.on_heard(who, heard)?,
                 Event::Refused { ticket, .. } => {
                     let asked = self.asked.remove(&(own, *ticket));

@@ -4,9 +4,8 @@ use super::{Checked, Facts, Instance, Invariant, Seen};
 use roundelay_core::{
     NodeId,
     jobs::{Answer, Call, Command, Event, Run},
-    node,
     protocol::Input,
-    rules,
+    rules, stack,
     tokenring::{LockName, Ticket},
     view::{Member, View},
 };
@@ -45,19 +44,19 @@ impl Invariant for OncePerPeriod {
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         match seen {
-            Seen::Input(Input::Command(node::Command::Jobs(command))) => {
+            Seen::Input(Input::Command(stack::Command::Jobs(command))) => {
                 self.on_command(who, command);
             }
-            Seen::Input(Input::Message { message: node::Message::Jobs(message), .. }) => {
+            Seen::Input(Input::Message { message: stack::Message::Jobs(message), .. }) => {
                 for record in &message.records {
                     let newest = self.received.entry((who.node, record.lock.clone())).or_default();
                     *newest = record.success.as_ref().map_or(0, |run| run.number).max(*newest);
                 }
             }
-            Seen::Emitted(node::Event::View { view, .. }) => {
+            Seen::Emitted(stack::Event::View { view, .. }) => {
                 self.views.insert(who, view.clone());
             }
-            Seen::Emitted(node::Event::Jobs(Event::Answered { ticket, answer })) => {
+            Seen::Emitted(stack::Event::Jobs(Event::Answered { ticket, answer })) => {
                 return self.on_answer(who, *ticket, answer);
             }
             _ => {}

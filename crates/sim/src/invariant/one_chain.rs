@@ -4,8 +4,8 @@ use super::{Checked, Facts, Instance, Invariant, Seen};
 use roundelay_core::{
     change::{Body, Message},
     id::InstanceId,
-    node,
     protocol::Input,
+    stack,
     view::{Ballot, Member, Record, Saved, Value, View},
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,7 +48,7 @@ impl Invariant for OneChain {
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         match seen {
-            Seen::Emitted(node::Event::View { view, joins, loss, position }) => {
+            Seen::Emitted(stack::Event::View { view, joins, loss, position }) => {
                 self.on_view(who, (view.clone(), *position, *loss), *joins)?;
             }
             // The next instance with this disk must keep the promises of the previous one.
@@ -64,8 +64,8 @@ impl Invariant for OneChain {
             Seen::Saved(record) => self.on_save(who, record)?,
             // After a power cut, the record alone may show that the node was a member.
             Seen::Appended(_) => _ = self.logged.insert(who.id),
-            Seen::Sent(_, node::Message::Change(message)) => self.on_send(message)?,
-            Seen::Sent(_, node::Message::Order(_)) => self.has_order = true,
+            Seen::Sent(_, stack::Message::Change(message)) => self.on_send(message)?,
+            Seen::Sent(_, stack::Message::Order(_)) => self.has_order = true,
             _ => {}
         }
         Ok(())

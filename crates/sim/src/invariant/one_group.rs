@@ -2,7 +2,7 @@
 
 use super::{Checked, Facts, Instance, Invariant, Seen};
 use roundelay_core::{
-    node::Event,
+    stack::Event,
     view::{Record, Recovery, View},
 };
 use std::collections::BTreeMap;

@@ -4,7 +4,7 @@ use super::{Checked, Facts, Instance, Invariant, Seen};
 use roundelay_core::{
     id::NodeId,
     multicast::{Delivery, Event},
-    node,
+    stack,
 };
 use std::collections::BTreeMap;
 
@@ -32,27 +32,27 @@ impl Invariant for OneOrder {
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
         match seen {
-            Seen::Emitted(node::Event::View { view, joins: false, position, .. })
+            Seen::Emitted(stack::Event::View { view, joins: false, position, .. })
                 if view.number == 1 =>
             {
                 self.delivered.insert(who, *position);
             }
-            Seen::Emitted(node::Event::Order(Event::Delivered(delivery))) => {
+            Seen::Emitted(stack::Event::Order(Event::Delivered(delivery))) => {
                 self.on_delivered(who, delivery, facts.views.number(who))?;
             }
-            Seen::Emitted(node::Event::Order(Event::Missed { from, to })) => {
+            Seen::Emitted(stack::Event::Order(Event::Missed { from, to })) => {
                 let next = self.delivered.insert(who, *to).map(|last| last + 1);
                 let follows = next.is_none_or(|next| next == *from) && from <= to;
                 ensure!(follows, "has missed {from} to {to}, but the next is {next:?}");
             }
-            Seen::Emitted(node::Event::Order(Event::Restored { position, .. })) => {
+            Seen::Emitted(stack::Event::Order(Event::Restored { position, .. })) => {
                 let last = self.delivered.insert(who, *position);
                 ensure!(
                     last < Some(*position),
                     "is given the state at {position}, but has {last:?}"
                 );
             }
-            Seen::Emitted(node::Event::Order(Event::Sent { position, ticket })) => {
+            Seen::Emitted(stack::Event::Order(Event::Sent { position, ticket })) => {
                 // `Sent` means that a majority has the message, so its position must be known.
                 let known = self.delivered.get(&who).is_some_and(|last| position <= last);
                 let there = self.order.get(position).filter(|_| known);

@@ -3,8 +3,8 @@
 use super::{Checked, Facts, Instance, Invariant, Seen};
 use roundelay_core::{
     id::NodeId,
-    node,
     protocol::{Input, InputOf},
+    stack,
     tokenring::{Body, LockName},
 };
 use std::collections::BTreeMap;
@@ -51,7 +51,7 @@ impl Invariant for OneToken {
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
         match seen {
             Seen::Input(input) => self.arrived = arrival(who.node, input),
-            Seen::Sent(to, node::Message::Lock(message)) => {
+            Seen::Sent(to, stack::Message::Lock(message)) => {
                 let Body::Pass { number, lock, token } = &message.body else { return Ok(()) };
                 for to in to.peers() {
                     let pass =
@@ -121,8 +121,10 @@ impl OneToken {
     }
 }
 
-fn arrival(to: NodeId, input: &InputOf<node::Node>) -> Option<Pass> {
-    let Input::Message { from, message: node::Message::Lock(message) } = input else { return None };
+fn arrival(to: NodeId, input: &InputOf<stack::Stack>) -> Option<Pass> {
+    let Input::Message { from, message: stack::Message::Lock(message) } = input else {
+        return None;
+    };
     let Body::Pass { number, .. } = &message.body else { return None };
     Some(Pass { view: message.view, from: *from, to, number: *number })
 }

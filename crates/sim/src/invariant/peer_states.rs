@@ -4,8 +4,8 @@ use super::{Checked, Facts, Instance, Invariant, Seen};
 use roundelay_core::{
     detector::{Message, State},
     id::NodeId,
-    node,
     protocol::{Input, InputOf},
+    stack,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -44,21 +44,21 @@ impl Invariant for PeerStates {
                 self.on_input(who, input);
                 Ok(())
             }
-            Seen::Emitted(node::Event::Peer { peer, state }) => self.on_change(who, *peer, *state),
+            Seen::Emitted(stack::Event::Peer { peer, state }) => self.on_change(who, *peer, *state),
             _ => Ok(()),
         }
     }
 }
 
 impl PeerStates {
-    fn on_input(&mut self, who: Instance, input: &InputOf<node::Node>) {
+    fn on_input(&mut self, who: Instance, input: &InputOf<stack::Stack>) {
         match input {
             Input::LinkUp(peer) => {
                 let peer = self.peers.entry((who, *peer)).or_default();
                 (peer.link, peer.goodbye) = (true, false);
             }
             Input::LinkDown(peer) => self.peers.entry((who, *peer)).or_default().link = false,
-            Input::Message { from, message: node::Message::Detector(Message::Goodbye) } => {
+            Input::Message { from, message: stack::Message::Detector(Message::Goodbye) } => {
                 let peer = self.peers.entry((who, *from)).or_default();
                 (peer.link, peer.goodbye) = (false, true);
             }
@@ -93,7 +93,7 @@ mod tests {
     use roundelay_core::detector::Beat;
 
     fn hears(message: Message) -> (u64, Line) {
-        (1, receives(2, node::Message::Detector(message)))
+        (1, receives(2, stack::Message::Detector(message)))
     }
 
     fn reports(state: State) -> (u64, Line) {

@@ -5,8 +5,8 @@ use roundelay_core::{
     bootstrap::Message::{Active, Announce},
     detector::State,
     id::NodeId,
-    node,
     protocol::Input,
+    stack,
     tokenring::{LockName, Mode},
     view::View,
 };
@@ -34,13 +34,13 @@ impl Reach {
             Seen::Input(Input::LinkDown(peer)) => _ = self.of(who).links.remove(peer),
             Seen::Input(Input::Message {
                 from,
-                message: node::Message::Founding(Active { run, .. } | Announce { run, .. }),
+                message: stack::Message::Bootstrap(Active { run, .. } | Announce { run, .. }),
             }) => _ = self.of(who).links.entry(*from).and_modify(|active| *active = Some(*run)),
             Seen::Saved(record) => self.of(who).cluster = Some(record.cluster),
-            Seen::Emitted(node::Event::Peer { peer, state: State::Up }) => {
+            Seen::Emitted(stack::Event::Peer { peer, state: State::Up }) => {
                 self.of(who).up.insert(*peer);
             }
-            Seen::Emitted(node::Event::Peer { peer, .. }) => _ = self.of(who).up.remove(peer),
+            Seen::Emitted(stack::Event::Peer { peer, .. }) => _ = self.of(who).up.remove(peer),
             _ => {}
         }
     }

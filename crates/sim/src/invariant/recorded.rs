@@ -2,8 +2,8 @@
 
 use super::{Checked, End, Facts, Instance, Invariant, Seen, reach::Passes};
 use roundelay_core::{
-    node,
     protocol::To,
+    stack,
     tokenring::{Body, LockName, Token},
     view::View,
 };
@@ -34,7 +34,7 @@ impl Invariant for Recorded {
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
         match seen {
-            Seen::Sent(to, node::Message::Lock(message))
+            Seen::Sent(to, stack::Message::Lock(message))
                 if let Some(view) = facts.views.of(who) =>
             {
                 self.on_send(who, view, to, &message.body)?;

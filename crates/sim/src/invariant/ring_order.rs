@@ -6,8 +6,8 @@ use super::{
 };
 use roundelay_core::{
     id::NodeId,
-    node,
     protocol::{Input, InputOf},
+    stack,
     tokenring::{Body, LockName, Timer, Token, home},
 };
 
@@ -34,9 +34,9 @@ impl Invariant for RingOrder {
         match seen {
             Seen::Input(input) => {
                 self.tried = try_request(input);
-                self.is_idle_check = matches!(input, Input::Timer(node::Timer::Lock(Timer::Idle)));
+                self.is_idle_check = matches!(input, Input::Timer(stack::Timer::Lock(Timer::Idle)));
             }
-            Seen::Sent(to, node::Message::Lock(message)) => {
+            Seen::Sent(to, stack::Message::Lock(message)) => {
                 let Body::Pass { number, lock, token } = &message.body else { return Ok(()) };
                 for to in to.peers() {
                     if self.passes.insert(message.view, who, *to, *number) {
@@ -83,8 +83,8 @@ impl RingOrder {
     }
 }
 
-fn try_request(input: &InputOf<node::Node>) -> Option<(LockName, usize)> {
-    let Input::Message { message: node::Message::Lock(message), .. } = input else { return None };
+fn try_request(input: &InputOf<stack::Stack>) -> Option<(LockName, usize)> {
+    let Input::Message { message: stack::Message::Lock(message), .. } = input else { return None };
     let Body::Try { lock, requester, .. } = &message.body else { return None };
     Some((lock.clone(), usize::from(*requester)))
 }
@@ -104,7 +104,7 @@ mod tests {
 
     #[test]
     fn idle_token_goes_home() {
-        let timer = Line::Input(Input::Timer(node::Timer::Lock(Timer::Idle)));
+        let timer = Line::Input(Input::Timer(stack::Timer::Lock(Timer::Idle)));
         let idle = start(Mode::Rest).allows(&[(1, timer)]);
         let to_node_2 = |at: usize, wanted| {
             let mut names = (0..99).map(|k| format!("l{k}"));

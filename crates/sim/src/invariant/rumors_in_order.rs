@@ -4,7 +4,7 @@
 use super::{Checked, Facts, Instance, Invariant, Seen, numbers::chunks_max};
 use roundelay_core::{
     gossip::{Event, Heard, Origin},
-    node,
+    stack,
 };
 use std::collections::BTreeMap;
 
@@ -23,7 +23,7 @@ impl Invariant for RumorsInOrder {
 
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
-        let Seen::Emitted(node::Event::Gossip(Event::InOrder { missed, heard })) = seen else {
+        let Seen::Emitted(stack::Event::Gossip(Event::InOrder { missed, heard })) = seen else {
             return Ok(());
         };
         let Heard { origin, sequence, payload, .. } = heard;

@@ -6,8 +6,9 @@ use core::time::Duration;
 use roundelay_core::{
     bootstrap, change, detector, gossip,
     id::{InstanceId, Name, NodeId},
-    multicast, node,
+    multicast,
     protocol::{EffectOf, Input, InputOf, To},
+    rules, stack,
     time::Time,
     tokenring::{self, Access, Kind, LockName, Mode, Token},
     view::{Ballot, Member, Record, Value},
@@ -53,7 +54,7 @@ impl<I: Invariant + Clone> History<I> {
     pub(super) fn connected(&self, mode: Mode) -> Self {
         let view = installs_view(View { mode, ..first_view(3) }, false, 0);
         let is_active =
-            || node::Message::Founding(bootstrap::Message::Active { run: 1, answer: false });
+            || stack::Message::Bootstrap(bootstrap::Message::Active { run: 1, answer: false });
         let reach = |n| [link_up(n), peer(n, detector::State::Up), receives(n, is_active())];
         let lines = [active(), view].into_iter().chain(reach(2)).chain(reach(3));
         self.allows(&lines.map(|line| (1, line)).collect::<Vec<_>>())
@@ -79,8 +80,8 @@ impl<I: Invariant + Clone> History<I> {
 /// An owned [`Seen`]. A history pairs each line with the number of its node.
 #[derive(Clone, Debug)]
 pub(super) enum Line {
-    Input(InputOf<node::Node>),
-    Effect(EffectOf<node::Node>),
+    Input(InputOf<stack::Stack>),
+    Effect(EffectOf<stack::Stack>),
     End { tokens: Vec<LockName>, time: u64, lease_until: u64, crashed: bool },
 }
 
@@ -94,7 +95,7 @@ pub(super) fn id(n: u64) -> NodeId {
 
 /// Returns the first instance of node `n`.
 pub(crate) fn who(n: u64) -> Instance {
-    Instance { node: id(n), id: InstanceId(1) }
+    Instance { node: id(n), id: rules::instance(InstanceId(1)) }
 }
 
 pub(super) fn origin(n: u64) -> gossip::Origin {
@@ -105,11 +106,11 @@ pub(super) fn lock(name: &str) -> LockName {
     LockName::new(name).unwrap()
 }
 
-pub(super) fn command(command: node::Command) -> Line {
+pub(super) fn command(command: stack::Command) -> Line {
     Line::Input(Input::Command(command))
 }
 
-pub(super) fn receives(from: u64, message: node::Message) -> Line {
+pub(super) fn receives(from: u64, message: stack::Message) -> Line {
     Line::Input(Input::Message { from: id(from), message })
 }
 
@@ -127,11 +128,11 @@ pub(super) fn link_down(peer: u64) -> Line {
     Line::Input(Input::LinkDown(id(peer)))
 }
 
-pub(super) fn emits(event: node::Event) -> Line {
+pub(super) fn emits(event: stack::Event) -> Line {
     Line::Effect(Effect::Emit(event))
 }
 
-fn sends_to(to: u64, message: node::Message) -> Line {
+fn sends_to(to: u64, message: stack::Message) -> Line {
     Line::Effect(Effect::Send { to: To::One(id(to)), message })
 }
 
@@ -164,7 +165,7 @@ pub(super) fn first_view(size: u64) -> View {
 
 /// Installs this view, which begins after this position.
 pub(super) fn installs_view(view: View, joins: bool, position: u64) -> Line {
-    emits(node::Event::View { view, joins, loss: false, position })
+    emits(stack::Event::View { view, joins, loss: false, position })
 }
 
 /// Installs the first view of nodes 1 to `size`.
@@ -183,7 +184,7 @@ pub(super) fn joins_next(old: &[u64], new: &[u64], position: u64) -> Line {
 }
 
 pub(super) fn is_removed() -> Line {
-    emits(node::Event::Out { left: false, slow: false })
+    emits(stack::Event::Out { left: false, slow: false })
 }
 
 pub(super) fn value_of(view: View) -> Value {
@@ -193,7 +194,7 @@ pub(super) fn value_of(view: View) -> Value {
 
 /// Returns the record of a member of group 1, in a first view of three.
 pub(crate) fn record() -> Record {
-    Record::of(1, [InstanceId(1)].into(), value_of(first_view(3)))
+    Record::of(1, [rules::instance(InstanceId(1))].into(), value_of(first_view(3)))
 }
 
 pub(super) fn saves(record: Record) -> Line {
@@ -206,11 +207,11 @@ pub(super) fn active() -> Line {
 }
 
 pub(super) fn sends_bootstrap(to: u64, message: bootstrap::Message) -> Line {
-    sends_to(to, node::Message::Founding(message))
+    sends_to(to, stack::Message::Bootstrap(message))
 }
 
 pub(super) fn sends_change(body: change::Body) -> Line {
-    sends_to(9, node::Message::Change(change::Message { cluster: 1, view: 1, body }))
+    sends_to(9, stack::Message::Change(change::Message { cluster: 1, view: 1, body }))
 }
 
 /// Promises to end view 1.
@@ -221,13 +222,13 @@ pub(super) fn promises() -> Line {
 
 /// Reports the state of node `peer`.
 pub(super) fn peer(peer: u64, state: detector::State) -> Line {
-    emits(node::Event::Peer { peer: id(peer), state })
+    emits(stack::Event::Peer { peer: id(peer), state })
 }
 
 // The lock.
 
 pub(super) fn lock_event(event: tokenring::Event) -> Line {
-    emits(node::Event::Lock(event))
+    emits(stack::Event::Lock(event))
 }
 
 pub(super) fn granted(name: &str, ticket: u64, fence: u64) -> Line {
@@ -248,7 +249,7 @@ pub(super) fn lost(name: &str, ticket: u64, fence: u64) -> Line {
 }
 
 pub(super) fn sends_lock(to: u64, body: tokenring::Body) -> Line {
-    sends_to(to, node::Message::Lock(tokenring::Message { view: 1, body }))
+    sends_to(to, stack::Message::Lock(tokenring::Message { view: 1, body }))
 }
 
 pub(super) fn requests_lock(to: u64) -> Line {
@@ -265,12 +266,12 @@ pub(super) fn sends_token(to: u64, name: &str, wanted: [u64; 3], served: [u64; 3
 // The total order.
 
 pub(super) fn order_event(event: multicast::Event) -> Line {
-    emits(node::Event::Order(event))
+    emits(stack::Event::Order(event))
 }
 
 /// Changes the view of an ordered message.
 pub(super) fn in_view(view: u64, mut line: Line) -> Line {
-    if let Line::Effect(Effect::Send { message: node::Message::Order(message), .. }) = &mut line {
+    if let Line::Effect(Effect::Send { message: stack::Message::Order(message), .. }) = &mut line {
         message.view = view;
     }
     line
@@ -278,11 +279,11 @@ pub(super) fn in_view(view: u64, mut line: Line) -> Line {
 
 /// Requests to send an ordered message.
 pub(super) fn sends(ticket: u64, text: &'static str) -> Line {
-    command(node::Command::Order(multicast::Command::Send { ticket, payload: text.into() }))
+    command(stack::Command::Order(multicast::Command::Send { ticket, payload: text.into() }))
 }
 
 fn sends_order(body: multicast::Body) -> Line {
-    sends_to(9, node::Message::Order(multicast::Message { view: 1, body }))
+    sends_to(9, stack::Message::Order(multicast::Message { view: 1, body }))
 }
 
 /// Sends a message that fits into one chunk.
@@ -324,12 +325,12 @@ pub(super) fn delivers(
 // Gossip.
 
 pub(super) fn gossip_event(event: gossip::Event) -> Line {
-    emits(node::Event::Gossip(event))
+    emits(stack::Event::Gossip(event))
 }
 
 pub(super) fn publishes(ticket: u64, text: &'static str) -> Line {
     let (topic, payload) = (gossip::Topic::default(), text.into());
-    command(node::Command::Gossip(gossip::Command::Publish { ticket, topic, payload }))
+    command(stack::Command::Gossip(gossip::Command::Publish { ticket, topic, payload }))
 }
 
 pub(super) fn heard(of: u64, sequence: u64, hops: u32, payload: Bytes) -> gossip::Heard {
@@ -347,9 +348,9 @@ pub(super) fn rumor(of: u64, sequence: u64, hops: u32) -> gossip::Message {
 }
 
 pub(super) fn sends_gossip(to: u64, message: gossip::Message) -> Line {
-    sends_to(to, node::Message::Gossip(message))
+    sends_to(to, stack::Message::Gossip(message))
 }
 
 pub(super) fn receives_gossip(from: u64, message: gossip::Message) -> Line {
-    receives(from, node::Message::Gossip(message))
+    receives(from, stack::Message::Gossip(message))
 }

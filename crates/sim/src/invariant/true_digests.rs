@@ -6,8 +6,8 @@ use super::{
 };
 use roundelay_core::{
     gossip::{Command, Event, Have, Message, Origin, Range},
-    node,
     protocol::Input,
+    stack,
 };
 use std::collections::BTreeMap;
 
@@ -32,7 +32,7 @@ impl Invariant for TrueDigests {
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         match seen {
-            Seen::Input(Input::Command(node::Command::Gossip(Command::Publish {
+            Seen::Input(Input::Command(stack::Command::Gossip(Command::Publish {
                 ticket,
                 payload,
                 ..
@@ -41,17 +41,17 @@ impl Invariant for TrueDigests {
                 self.asked.insert((who, *ticket), chunks);
                 *self.own.entry(who).or_default() += chunks;
             }
-            Seen::Emitted(node::Event::Gossip(Event::Refused { ticket, .. })) => {
+            Seen::Emitted(stack::Event::Gossip(Event::Refused { ticket, .. })) => {
                 let refused = self.asked.remove(&(who, *ticket)).unwrap_or_default();
                 *self.own.entry(who).or_default() -= refused;
             }
-            Seen::Emitted(node::Event::Gossip(Event::Published { ticket, .. })) => {
+            Seen::Emitted(stack::Event::Gossip(Event::Published { ticket, .. })) => {
                 self.asked.remove(&(who, *ticket));
             }
-            Seen::Input(Input::Message { message: node::Message::Gossip(message), .. }) => {
+            Seen::Input(Input::Message { message: stack::Message::Gossip(message), .. }) => {
                 self.on_receive(who, message);
             }
-            Seen::Sent(_, node::Message::Gossip(message)) => self.on_send(who, message)?,
+            Seen::Sent(_, stack::Message::Gossip(message)) => self.on_send(who, message)?,
             _ => {}
         }
         Ok(())

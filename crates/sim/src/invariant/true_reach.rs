@@ -4,7 +4,7 @@ use super::{Checked, Facts, Instance, Invariant, Seen};
 use roundelay_core::{
     gossip::{Event, Heard, Origin},
     id::NodeId,
-    node,
+    stack,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +22,7 @@ impl Invariant for TrueReach {
 
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
-        let Seen::Emitted(node::Event::Gossip(event)) = seen else { return Ok(()) };
+        let Seen::Emitted(stack::Event::Gossip(event)) = seen else { return Ok(()) };
         match event {
             Event::Heard(Heard { origin, sequence, .. }) => {
                 self.heard.entry((*origin, *sequence)).or_default().insert(who.node);

@@ -1,7 +1,7 @@
 //! True receipts: members acknowledge only messages that they have received.
 
 use super::{Checked, Facts, Instance, Invariant, Seen};
-use roundelay_core::{multicast::Body, node};
+use roundelay_core::{multicast::Body, stack};
 
 /// A member acknowledges messages only if they have arrived in the view completely and without
 /// gaps, or were ordered before it. It announces only a last message that it has sent. A member
@@ -16,7 +16,7 @@ impl Invariant for TrueReceipts {
 
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
-        let Seen::Sent(_, node::Message::Order(message)) = seen else { return Ok(()) };
+        let Seen::Sent(_, stack::Message::Order(message)) = seen else { return Ok(()) };
         let Facts { views, arrivals, .. } = facts;
         let (Body::Clock { received, .. } | Body::Clocks { after: received, .. }) = &message.body
         else {

@@ -3,7 +3,7 @@
 use super::{Checked, Facts, Instance, Invariant, Seen};
 use roundelay_core::{
     multicast::{Delivery, Event},
-    node,
+    stack,
 };
 use std::collections::BTreeMap;
 
@@ -29,10 +29,10 @@ impl Invariant for Uniformity {
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
         match seen {
             Seen::Input(_) => self.pending = None,
-            Seen::Emitted(node::Event::Order(Event::Delivered(delivery))) => {
+            Seen::Emitted(stack::Event::Order(Event::Delivered(delivery))) => {
                 self.on_delivered(who, delivery, facts);
             }
-            Seen::Emitted(node::Event::View { position, .. }) => {
+            Seen::Emitted(stack::Event::View { position, .. }) => {
                 self.pending.take_if(|(delivered, _)| *delivered <= *position);
             }
             // The cut is unknown if the instance ends before it installs the next view.

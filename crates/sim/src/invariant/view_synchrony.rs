@@ -3,7 +3,7 @@
 use super::{Checked, Facts, Instance, Invariant, Seen};
 use roundelay_core::{
     multicast::{Delivery, Event},
-    node,
+    stack,
 };
 use std::collections::BTreeMap;
 
@@ -31,10 +31,10 @@ impl Invariant for ViewSynchrony {
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, facts: &Facts) -> Checked {
         match seen {
-            Seen::Emitted(&node::Event::View { ref view, joins, loss, position }) => {
+            Seen::Emitted(&stack::Event::View { ref view, joins, loss, position }) => {
                 self.on_view(who, view.number, position, joins, loss)?;
             }
-            Seen::Emitted(node::Event::Order(event)) => {
+            Seen::Emitted(stack::Event::Order(event)) => {
                 self.has_order = true;
                 match *event {
                     Event::Delivered(Delivery { position, .. }) => {

@@ -1,7 +1,7 @@
 //! The installed views, and the current view of each instance.
 
 use super::{Instance, Seen};
-use roundelay_core::{id::NodeId, node, view::View};
+use roundelay_core::{id::NodeId, stack, view::View};
 use std::collections::BTreeMap;
 
 /// The messages of one member, identified by its node and its incarnation.
@@ -19,12 +19,12 @@ pub(super) struct Views {
 impl Views {
     pub(super) fn see(&mut self, who: Instance, seen: Seen<'_>) {
         match seen {
-            Seen::Emitted(node::Event::View { view, position, .. }) => {
+            Seen::Emitted(stack::Event::View { view, position, .. }) => {
                 self.bases.entry(view.number).or_insert(*position);
                 self.installed.entry(view.number).or_insert_with(|| view.clone());
                 self.current.insert(who, view.number);
             }
-            Seen::Emitted(node::Event::Out { .. }) => {
+            Seen::Emitted(stack::Event::Out { .. }) => {
                 self.current.remove(&who);
             }
             _ => {}

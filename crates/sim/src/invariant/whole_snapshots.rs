@@ -4,8 +4,8 @@ use super::{Checked, Facts, Instance, Invariant, Seen};
 use bytes::Bytes;
 use roundelay_core::{
     multicast::{Command, Event},
-    node,
     protocol::Input,
+    stack,
 };
 use std::collections::BTreeMap;
 
@@ -28,13 +28,13 @@ impl Invariant for WholeSnapshots {
     #[inline]
     fn check(&mut self, who: Instance, seen: Seen<'_>, _: &Facts) -> Checked {
         match seen {
-            Seen::Input(Input::Command(node::Command::Order(Command::Snapshot {
+            Seen::Input(Input::Command(stack::Command::Order(Command::Snapshot {
                 position,
                 state: Some(state),
             }))) => {
                 self.given.entry(*position).or_default().push(state.clone());
             }
-            Seen::Emitted(node::Event::Order(event)) => self.on_event(who, event)?,
+            Seen::Emitted(stack::Event::Order(event)) => self.on_event(who, event)?,
             _ => {}
         }
         Ok(())
@@ -78,7 +78,7 @@ mod tests {
     fn restored_state_was_given_there() {
         let gives = |n, state: &'static str| {
             let snapshot = Command::Snapshot { position: 1, state: Some(state.into()) };
-            (n, command(node::Command::Order(snapshot)))
+            (n, command(stack::Command::Order(snapshot)))
         };
         let restored = |position, state: &'static str| {
             [(3, order_event(Event::Restored { position, state: state.into() }))]

@@ -9,7 +9,7 @@ use roundelay_core::{
     id::NodeId,
     link::{Lane, Subject, Underway},
     multicast::Body,
-    node::Message,
+    stack::Message,
     time::Time,
 };
 use std::collections::{BTreeMap, VecDeque};

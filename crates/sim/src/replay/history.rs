@@ -11,9 +11,9 @@ use core::hash::{BuildHasher as _, BuildHasherDefault, Hash};
 use roundelay_core::{
     id::{Name, NodeId},
     multicast::{Line, LogEntry},
-    node::{self, Node},
     protocol::{Effect, EffectOf, Input, InputOf},
-    recording::Entry,
+    recording::StackEntry,
+    stack::{self, Stack},
     time::Time,
     trace::TraceHasher,
 };
@@ -35,6 +35,8 @@ use std::{
 pub struct History<P: SystemUnderTest, R> {
     instances: Vec<RecordedInstance<P, R>>,
     recorded: BTreeSet<NodeId>,
+    /// The nodes with unknown effects. They may have sent any message, so none waits for them.
+    diverged: BTreeSet<NodeId>,
     invariants: Invariants,
     /// Messages that were sent and not received yet: hashes of the sender, the receiver and the
     /// content, with their number.
@@ -44,6 +46,15 @@ pub struct History<P: SystemUnderTest, R> {
     inputs: u64,
     unmatched: u64,
     gap: Option<Gap>,
+}
+
+/// Whether a replayed step has the effects of the recorded one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effects {
+    /// The hash in the recording confirms the effects of the step.
+    Recorded,
+    /// The recorded node had other effects. A recording contains only their hash.
+    Unknown,
 }
 
 /// The data that a node has written.
@@ -83,7 +94,7 @@ pub struct RecordedInstance<P: SystemUnderTest, R> {
 /// The next input of an instance.
 #[derive(Debug)]
 struct Next {
-    entry: Entry,
+    entry: StackEntry,
     time: Time,
     /// If the input is a message, its sender and its hash in [`History::sent`].
     message: Option<(NodeId, u64)>,
@@ -98,7 +109,7 @@ pub struct Failure {
     pub number: u64,
     /// The time in the history, the input, and the effects in the replay. It is `None` if the input
     /// cannot be read.
-    pub step: Option<(Time, InputOf<Node>, Vec<EffectOf<Node>>)>,
+    pub step: Option<(Time, InputOf<Stack>, Vec<EffectOf<Stack>>)>,
     /// The problem.
     pub problem: Problem,
 }
@@ -126,7 +137,7 @@ impl<P: SystemUnderTest, R: Read> History<P, R> {
                 return Err((first, at));
             }
         }
-        let configs: Vec<&node::Config> = readers.iter().map(|r| &r.header().config).collect();
+        let configs: Vec<&stack::Config> = readers.iter().map(|r| &r.header().config).collect();
         let invariants = invariants(&configs);
         let started = readers.iter().map(|r| r.header().started).min().unwrap_or_default();
         let instance = |(reader, who): (Reader<R>, Instance)| RecordedInstance {
@@ -139,6 +150,7 @@ impl<P: SystemUnderTest, R: Read> History<P, R> {
         Ok(Self {
             recorded: ids.iter().map(|who| who.node).collect(),
             instances: readers.into_iter().zip(ids).map(instance).collect(),
+            diverged: BTreeSet::new(),
             invariants,
             sent: HashMap::new(),
             disks: BTreeMap::new(),
@@ -151,37 +163,72 @@ impl<P: SystemUnderTest, R: Read> History<P, R> {
     /// Replays the next input of the history. Returns false if there is none. `watch` receives the
     /// step.
     pub fn advance(&mut self, watch: &mut dyn FnMut(&Step<'_, P>)) -> Result<bool, Box<Failure>> {
+        let Some((at, Next { entry, time, .. })) = self.take_next()? else { return Ok(false) };
+        let compared = self.instances[at].replay.step(&entry);
+
+        let instance = &self.instances[at];
+        let step = instance.step(time, entry);
+        if !matches!(compared, Err(Divergence::Panic | Divergence::Input)) {
+            watch(&step);
+        }
+        let checked = match compared {
+            Err(divergence) => Err(Problem::Diverged(divergence)),
+            Ok(()) => self.invariants.check(instance.who, &step).map_err(Problem::Violated),
+        };
+        if let Err(problem) = checked {
+            return Err(self.failure(at, Some((time, step.input)), problem));
+        }
+
+        self.inputs += 1;
+        self.note_effects(at);
+        Ok(true)
+    }
+
+    /// Like [`Self::advance`], for recordings whose rules have changed since. No invariant is
+    /// checked. If a node reacts differently, the recorded effects are unknown: `watch` then
+    /// receives a step without effects, and the replay goes on.
+    pub fn advance_despite_changes(
+        &mut self,
+        watch: &mut dyn FnMut(&Step<'_, P>, Effects),
+    ) -> Result<bool, Box<Failure>> {
+        let Some((at, Next { entry, time, .. })) = self.take_next()? else { return Ok(false) };
+        let compared = self.instances[at].replay.step(&entry);
+        let is_torn = entry.handled.is_none();
+
+        let instance = &self.instances[at];
+        let step = instance.step(time, entry);
+        match compared {
+            Err(damage @ Divergence::Input) => {
+                return Err(self.failure(at, Some((time, step.input)), Problem::Diverged(damage)));
+            }
+            Ok(()) if !is_torn => {
+                watch(&step, Effects::Recorded);
+                self.note_effects(at);
+            }
+            Ok(()) | Err(Divergence::Effects | Divergence::Panic) => {
+                watch(&Step { effects: &[], ..step }, Effects::Unknown);
+                self.diverged.insert(instance.who.node);
+            }
+        }
+
+        self.inputs += 1;
+        Ok(true)
+    }
+
+    /// Takes the next input of the history, with the index of its instance.
+    fn take_next(&mut self) -> Result<Option<(usize, Next)>, Box<Failure>> {
         for at in 0..self.instances.len() {
             let read = self.instances[at].read_next();
             read.map_err(|error| self.failure(at, None, Problem::Unreadable(error)))?;
         }
-        let Some(at) = self.choose() else { return Ok(false) };
-        let Next { entry, time, message } = self.instances[at].next.take().expect("it was chosen");
-        if let Some((from, hash)) = message {
-            self.match_send(at, time, from, hash);
+
+        let Some(at) = self.choose() else { return Ok(None) };
+        let next = self.instances[at].next.take().expect("it was chosen");
+        if let Some((from, hash)) = next.message {
+            self.match_send(at, next.time, from, hash);
         }
-        self.match_disk(at, time, &entry.input);
-        let diverged = self.instances[at].replay.step(&entry);
-        let RecordedInstance { replay, who, .. } = &self.instances[at];
-        let (node, effects) = (who.node, replay.effects());
-        let (input, machine) = (entry.input, replay.machine());
-        // Recordings contain the time of each clock, but not its rate.
-        let clock = Reading { shows: entry.time, slow_ppm: 0 };
-        let step = Step { time, node, clock, input, effects, machine, ended: None };
-        if !matches!(diverged, Err(Divergence::Panic | Divergence::Input)) {
-            watch(&step);
-        }
-        let checked = match diverged {
-            Err(divergence) => Err(Problem::Diverged(divergence)),
-            Ok(()) => self.invariants.check(*who, &step).map_err(Problem::Violated),
-        };
-        let input = step.input;
-        if let Err(problem) = checked {
-            return Err(self.failure(at, Some((time, input)), problem));
-        }
-        self.inputs += 1;
-        self.note_effects(at);
-        Ok(true)
+        self.match_disk(at, next.time, &next.entry.input);
+        Ok(Some((at, next)))
     }
 
     /// Chooses the instance with the earliest input that need not wait, or else the earliest of
@@ -194,7 +241,9 @@ impl<P: SystemUnderTest, R: Read> History<P, R> {
     }
 
     fn is_ready(&self, at: usize, next: &Next) -> bool {
-        let is_sent = next.message.is_none_or(|(_, hash)| self.sent.contains_key(&hash));
+        let is_sent = next.message.is_none_or(|(from, hash)| {
+            self.sent.contains_key(&hash) || self.diverged.contains(&from)
+        });
         let has_restarts = self.instances.len() > self.recorded.len();
         is_sent && !(has_restarts && self.is_other_instance_due(at, next.time))
     }
@@ -220,7 +269,7 @@ impl<P: SystemUnderTest, R: Read> History<P, R> {
     }
 
     /// Notes a gap if an instance starts with data that no earlier one is known to have written.
-    fn match_disk(&mut self, at: usize, time: Time, input: &InputOf<Node>) {
+    fn match_disk(&mut self, at: usize, time: Time, input: &InputOf<Stack>) {
         let node = self.instances[at].who.node;
         let Input::Start(Some(saved)) = input else { return };
         let last = saved.log.last().map_or(0, |entry| entry.number);
@@ -260,7 +309,7 @@ impl<P: SystemUnderTest, R: Read> History<P, R> {
     fn failure(
         &self,
         at: usize,
-        step: Option<(Time, InputOf<Node>)>,
+        step: Option<(Time, InputOf<Stack>)>,
         problem: Problem,
     ) -> Box<Failure> {
         let replay = &self.instances[at].replay;
@@ -309,6 +358,20 @@ impl<P: SystemUnderTest, R: Read> RecordedInstance<P, R> {
         &self.reader
     }
 
+    /// Returns the step of the entry that the node has just handled.
+    fn step(&self, time: Time, entry: StackEntry) -> Step<'_, P> {
+        Step {
+            time,
+            node: self.who.node,
+            // Recordings contain the time of each clock, but not its rate.
+            clock: Reading { shows: entry.time, slow_ppm: 0 },
+            input: entry.input,
+            effects: self.replay.effects(),
+            machine: self.replay.machine(),
+            ended: None,
+        }
+    }
+
     /// Reads the next input, if there is one.
     fn read_next(&mut self) -> Result<(), ReadError> {
         if self.next.is_some() {
@@ -331,8 +394,8 @@ fn hash(what: &impl Hash) -> u64 {
 }
 
 /// Creates the invariants for nodes with these settings.
-fn invariants(configs: &[&node::Config]) -> Invariants {
-    let turn = |config: &&node::Config| Some(config.group.as_ref()?.lock.as_ref()?.turn);
+fn invariants(configs: &[&stack::Config]) -> Invariants {
+    let turn = |config: &&stack::Config| Some(config.group.as_ref()?.lock.as_ref()?.turn);
     let turn = configs.iter().filter_map(turn).max().unwrap_or(1);
     match pointers(configs) {
         Some(next) => Invariants::new(closed_ring(&next), turn),
@@ -341,7 +404,7 @@ fn invariants(configs: &[&node::Config]) -> Invariants {
 }
 
 /// Returns the next pointers of all members as positions in the list, if all are known.
-fn pointers(configs: &[&node::Config]) -> Option<Vec<usize>> {
+fn pointers(configs: &[&stack::Config]) -> Option<Vec<usize>> {
     let groups: Vec<_> =
         configs.iter().filter_map(|c| c.group.as_ref().map(|group| &group.founding)).collect();
     let list = &groups.first()?.list;

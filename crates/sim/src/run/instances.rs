@@ -9,7 +9,7 @@ use crate::{
     work::{Application, Plan},
 };
 use roundelay_core::{
-    gossip::Neighbors, id::NodeId, node, protocol::Input, time::Time, view::View,
+    gossip::Neighbors, id::NodeId, protocol::Input, stack, time::Time, view::View,
 };
 
 impl<P: SystemUnderTest> Run<'_, P> {
@@ -19,7 +19,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
             Control::Leave(who) => {
                 if self.is_alive(who) && self.may_leave(who) {
                     self.leavers.insert(who);
-                    self.sim.command(who.node, node::Command::Leave);
+                    self.sim.command(who.node, stack::Command::Leave);
                 }
             }
             // The instance may have crashed in the meantime.

@@ -12,8 +12,8 @@ use core::time::Duration;
 use roundelay_core::{
     gossip::{self, Command, Event, Strategy, Topic},
     id::NodeId,
-    node,
     protocol::{Input, To},
+    stack,
     time::Time,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,8 +49,8 @@ pub(super) struct Links {
 }
 
 impl Links {
-    pub(super) fn count_copies(&mut self, to: &To, message: &node::Message) {
-        if let node::Message::Gossip(gossip::Message::Delegated { .. }) = message {
+    pub(super) fn count_copies(&mut self, to: &To, message: &stack::Message) {
+        if let stack::Message::Gossip(gossip::Message::Delegated { .. }) = message {
             self.copies += to.peers().len();
         }
     }
@@ -82,7 +82,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
     fn join_through(&mut self, node: NodeId, contact: NodeId) {
         let name = self.scenario.node(contact).config.name.clone();
         let command = Command::Join { address: name.to_string(), name };
-        self.sim.command(node, node::Command::Gossip(command));
+        self.sim.command(node, stack::Command::Gossip(command));
         if self.scenario.is_open() && self.links.searching.insert(node) {
             // The run does not wait for the search, because it may repeat forever.
             self.controls.push(self.sim.now() + CONTACT_TIMEOUT, Control::Search { node, contact });
@@ -142,7 +142,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         if !self.sim.runs(to) || self.is_cut(from, to) {
             if !self.sim.runs(to) && self.dice_of(from).chance(500) {
                 // The process has ended, but its machine still answers.
-                self.sim.command(from, node::Command::Gossip(Command::Absent(to)));
+                self.sim.command(from, stack::Command::Gossip(Command::Absent(to)));
             }
             return self.dial_in(REDIAL, from, to);
         }
@@ -248,7 +248,7 @@ impl<P: SystemUnderTest> Run<'_, P> {
         let publisher = running[self.scenario.seed as usize % running.len()].node;
         let (topic, payload) = (Topic::default(), b"the last word"[..].into());
         let publish = Command::Publish { ticket: u64::MAX, topic, payload };
-        self.sim.command(publisher, node::Command::Gossip(publish));
+        self.sim.command(publisher, stack::Command::Gossip(publish));
         self.links.copies = 0;
         self.advance(self.sim.now() + LAST_RUMOR)?;
         let copies = self.links.copies;

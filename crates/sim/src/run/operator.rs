@@ -23,8 +23,8 @@ use roundelay_core::{
     change::{self, ForceError},
     id::{Name, NodeId},
     multicast,
-    node::{Command, Event},
     protocol::Input,
+    stack::{Command, Event},
     time::Time,
     tokenring::{self, Access, LockName, Refusal, Wait},
 };

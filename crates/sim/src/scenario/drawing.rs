@@ -3,7 +3,7 @@
 //! Some features have a random stream of their own, so that they do not change the rest of a run.
 
 use super::{
-    FaultPlan, NodePlan, Scenario, Selection, Versions, settings,
+    FaultPlan, NodePlan, Scenario, Selection, settings,
     shape::{GroupShape, JOINED},
     workload::{WorkPeriod, draw_lock_names},
 };
@@ -81,7 +81,6 @@ impl Scenario {
             joined: shape.joined,
             edges,
             fault_plan,
-            versions: Versions::Mixed,
             settings: settings::simulator(&mut dice),
             all_leave,
             fault_time,
@@ -115,7 +114,7 @@ impl Scenario {
         self
     }
 
-    /// Adds an operator to some runs with locks. Only the current version survives one (V12).
+    /// Adds an operator to some runs with locks.
     fn draw_operator(mut self) -> Self {
         let mut dice = Dice::new(self.seed ^ OPERATOR);
         if !self.protocols.lock || self.mode != Mode::Rest || !dice.chance(100) {
@@ -123,7 +122,7 @@ impl Scenario {
         }
         (self.fault_plan.forces, self.fault_plan.restores) =
             dice.pick(&[(true, false), (false, true), (true, true)]);
-        self.with_versions(Versions::Current)
+        self
     }
 }
 

@@ -6,7 +6,7 @@ use crate::{
     sim::CrashPoint,
 };
 use core::time::Duration;
-use roundelay_core::{id::NodeId, node::Message, time::Time};
+use roundelay_core::{id::NodeId, stack::Message, time::Time};
 
 /// The faults of a run.
 #[derive(Clone, Debug, Default)]

@@ -1,6 +1,6 @@
 //! Draws the settings of the nodes in a scenario.
 
-use super::{NodePlan, shape::GroupShape, versions::draw_instance};
+use super::{NodePlan, instances::draw_instance, shape::GroupShape};
 use crate::{
     dice::{Dice, ms},
     sim::Settings,
@@ -11,7 +11,7 @@ use roundelay_core::{
     gossip::{self, Neighbors, Strategy},
     id::{InstanceId, Name},
     multicast,
-    node::{Config, GroupConfig},
+    stack::{Config, GroupConfig},
     time::Time,
     tokenring,
 };

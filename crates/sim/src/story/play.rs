@@ -22,8 +22,9 @@ use roundelay_core::{
     bootstrap, change, detector, gossip,
     id::{InstanceId, Name, NodeId},
     multicast,
-    node::{self, Node},
     protocol::Input,
+    rules,
+    stack::{self, Stack},
     time::Time,
     tokenring,
 };
@@ -63,11 +64,11 @@ enum Stop {
 struct Play<'a> {
     script: &'a Script,
     watch: &'a mut dyn FnMut(Moment<'_>),
-    sim: Simulator<Node>,
+    sim: Simulator<Stack>,
     invariants: Invariants,
     instances: BTreeMap<NodeId, Instance>,
     /// The messages that are not lost, in the order of their sending.
-    delivered: Rc<RefCell<Vec<(NodeId, node::Message)>>>,
+    delivered: Rc<RefCell<Vec<(NodeId, stack::Message)>>>,
     /// The last ticket of each node for each lock.
     tickets: BTreeMap<(NodeId, tokenring::LockName), u64>,
     last_ticket: u64,
@@ -109,9 +110,9 @@ impl<'a> Play<'a> {
         };
         play.prepare_network();
         for (index, name) in script.nodes.iter().enumerate() {
-            let config = config(script, index, InstanceId(index as u128 + 1));
+            let config = config(script, index, rules::instance(InstanceId(index as u128 + 1)));
             play.instances.insert(name.id(), Instance::with(&config));
-            play.sim.add(name.id(), Node::new(config), Clock::default(), Time::ZERO);
+            play.sim.add(name.id(), Stack::new(config), Clock::default(), Time::ZERO);
         }
         for name in &script.nodes {
             for peer in play.others(name.id()) {
@@ -119,7 +120,7 @@ impl<'a> Play<'a> {
             }
         }
         if let Some(starter) = script.starter {
-            play.sim.command(starter, node::Command::Start);
+            play.sim.command(starter, stack::Command::Start);
         }
         play
     }
@@ -133,7 +134,7 @@ impl<'a> Play<'a> {
             }
         }
         network.add([Rule::new(None, move |packet, _| {
-            delivered.borrow_mut().push((packet.to, node::Message::clone(packet.message)));
+            delivered.borrow_mut().push((packet.to, stack::Message::clone(packet.message)));
             Verdict::Pass
         })]);
     }
@@ -181,9 +182,9 @@ impl<'a> Play<'a> {
             Stop::Violated(Box::new(Failure::Violation { violation, name }))
         })?;
         for event in step.events().cloned().collect::<Vec<_>>() {
-            if event == node::Event::LeaveDone {
+            if event == stack::Event::LeaveDone {
                 self.leaving.insert(node, self.sim.now() + LINGER);
-            } else if let node::Event::Lock(tokenring::Event::Granted { lock, ticket, .. }) = event
+            } else if let stack::Event::Lock(tokenring::Event::Granted { lock, ticket, .. }) = event
                 && let Some(span) = self.keeps.remove(&ticket)
             {
                 self.sim.command_at(self.sim.now() + span, node, unlock(lock, ticket));
@@ -234,12 +235,12 @@ impl<'a> Play<'a> {
         };
     }
 
-    fn command(&mut self, node: NodeId, command: &Command) -> Result<node::Command, Stop> {
+    fn command(&mut self, node: NodeId, command: &Command) -> Result<stack::Command, Stop> {
         self.last_ticket += 1;
         let ticket = self.last_ticket;
         Ok(match command {
-            Command::Start => node::Command::Start,
-            Command::Leave => node::Command::Leave,
+            Command::Start => stack::Command::Start,
+            Command::Leave => stack::Command::Leave,
             Command::Lock(lock, access, wait, keep) => {
                 self.tickets.insert((node, lock.clone()), ticket);
                 self.keeps.extend(keep.map(|span| (ticket, span)));
@@ -251,13 +252,13 @@ impl<'a> Play<'a> {
             }
             Command::Send(text) => {
                 let payload = text.clone().into();
-                node::Command::Order(multicast::Command::Send { ticket, payload })
+                stack::Command::Order(multicast::Command::Send { ticket, payload })
             }
             Command::Publish(text) => {
                 let (topic, payload) = (gossip::Topic::default(), text.clone().into());
-                node::Command::Gossip(gossip::Command::Publish { ticket, topic, payload })
+                stack::Command::Gossip(gossip::Command::Publish { ticket, topic, payload })
             }
-            Command::Force(dead) => node::Command::Force(dead.clone()),
+            Command::Force(dead) => stack::Command::Force(dead.clone()),
             Command::Status => unreachable!("the story prints a status without asking the node"),
         })
     }
@@ -277,7 +278,7 @@ impl<'a> Play<'a> {
         let config = config(self.script, index.expect("a node of the script"), instance);
         self.instances.insert(node, Instance::with(&config));
         self.gone.remove(&node);
-        self.sim.restart(node, Node::new(config), keeps_disk);
+        self.sim.restart(node, Stack::new(config), keeps_disk);
         for peer in self.others(node) {
             self.sim.input(peer, Input::LinkUp(node));
             self.sim.input(node, Input::LinkUp(peer));
@@ -295,7 +296,7 @@ impl<'a> Play<'a> {
     }
 }
 
-fn config(script: &Script, index: usize, life: InstanceId) -> node::Config {
+fn config(script: &Script, index: usize, life: InstanceId) -> stack::Config {
     let name = script.nodes[index].clone();
     let has = |part| script.parts.contains(part);
     let neighbors = script.neighbors.as_ref().map_or(gossip::Neighbors::AllLinks, |pairs| {
@@ -322,7 +323,7 @@ fn config(script: &Script, index: usize, life: InstanceId) -> node::Config {
         repeat: ms(200),
         evict_slow: None,
     };
-    let group = node::GroupConfig {
+    let group = stack::GroupConfig {
         founding: bootstrap,
         change,
         lock: has("lock").then(|| lock_config(name.id())),
@@ -343,10 +344,10 @@ fn config(script: &Script, index: usize, life: InstanceId) -> node::Config {
     };
     let detector = detector::Config { heartbeat: ms(500), suspect_min: ms(1500) };
     let (group, gossip) = (Some(group), has("gossip").then_some(gossip));
-    node::Config { name, life, detector, group, gossip }
+    stack::Config { name, life, detector, group, gossip }
 }
 
-fn add_rule(network: &mut Network<node::Message>, fault: &NetworkFault, since: Time, until: Time) {
+fn add_rule(network: &mut Network<stack::Message>, fault: &NetworkFault, since: Time, until: Time) {
     let path = |from, to| Path { from: Some(from), to: Some(to) };
     let rule = match *fault {
         NetworkFault::Cut(from, to) => Rule::cut(Cut { from, to, since, until }),

@@ -7,10 +7,12 @@ use crate::{
 };
 use core::fmt::{self, Write as _};
 use roundelay_core::{
+    InstanceId,
     gossip::Origin,
     id::{Name, NodeId},
-    node::{self, Node},
     protocol::Effect,
+    rules,
+    stack::{self, Stack},
     time::Time,
 };
 
@@ -21,7 +23,7 @@ pub(super) struct Transcript {
     lines: usize,
     pub(super) arrows: Vec<Arrow>,
     /// Messages that have not arrived yet, with the indices of their arrows.
-    in_flight: Vec<(usize, node::Message)>,
+    in_flight: Vec<(usize, stack::Message)>,
 }
 
 impl fmt::Write for Transcript {
@@ -34,9 +36,9 @@ impl fmt::Write for Transcript {
 
 impl Transcript {
     /// Notes the arrival of a message, which ends its arrow.
-    pub(super) fn arrive(&mut self, from: NodeId, to: NodeId, message: &node::Message, at: Time) {
+    pub(super) fn arrive(&mut self, from: NodeId, to: NodeId, message: &stack::Message, at: Time) {
         let arrows = &mut self.arrows;
-        let is_same = |(arrow, sent): &(usize, node::Message)| {
+        let is_same = |(arrow, sent): &(usize, stack::Message)| {
             (arrows[*arrow].from, arrows[*arrow].to) == (from, to) && sent == message
         };
         if let Some(index) = self.in_flight.iter().position(is_same) {
@@ -58,7 +60,7 @@ impl NodeNames for Vec<Name> {
     }
 
     fn is_later_instance(&self, origin: Origin) -> bool {
-        origin.life.0 > self.len() as u128
+        origin.life > rules::instance(InstanceId(self.len() as u128))
     }
 
     fn width(&self) -> usize {
@@ -69,10 +71,10 @@ impl NodeNames for Vec<Name> {
 /// Writes down one step.
 pub(super) struct TranscriptWriter<'a> {
     script: &'a Script,
-    step: &'a Step<'a, Node>,
+    step: &'a Step<'a, Stack>,
     wording: Wording<'a>,
     /// The copies of the step's messages that were not lost.
-    delivered: Vec<(NodeId, node::Message)>,
+    delivered: Vec<(NodeId, stack::Message)>,
     /// The messages that are not written yet.
     sent: Vec<Sent>,
 }
@@ -80,7 +82,7 @@ pub(super) struct TranscriptWriter<'a> {
 /// Messages of one step with the same text.
 struct Sent {
     text: String,
-    message: node::Message,
+    message: stack::Message,
     is_lost: bool,
     peers: Vec<NodeId>,
 }
@@ -88,8 +90,8 @@ struct Sent {
 impl<'a> TranscriptWriter<'a> {
     pub(super) fn new(
         script: &'a Script,
-        step: &'a Step<'a, Node>,
-        delivered: Vec<(NodeId, node::Message)>,
+        step: &'a Step<'a, Stack>,
+        delivered: Vec<(NodeId, stack::Message)>,
     ) -> Self {
         let wording = Wording { names: &script.nodes, view: step.machine.view() };
         Self { script, step, wording, delivered, sent: Vec::new() }
@@ -106,7 +108,7 @@ impl<'a> TranscriptWriter<'a> {
                     }
                 }
                 // The reports of the failure detector are left out.
-                Effect::Emit(node::Event::Peer { .. }) => {}
+                Effect::Emit(stack::Event::Peer { .. }) => {}
                 Effect::Emit(event) => {
                     self.write_sent(&prefix, transcript);
                     let _ = writeln!(transcript, "{prefix} ! {}", self.wording.event(event));
@@ -118,8 +120,8 @@ impl<'a> TranscriptWriter<'a> {
     }
 
     /// Messages to several peers with the same text become one line.
-    fn on_send(&mut self, peer: NodeId, message: &node::Message) {
-        let is_copy = |(to, copy): &mut (NodeId, node::Message)| *to == peer && copy == message;
+    fn on_send(&mut self, peer: NodeId, message: &stack::Message) {
+        let is_copy = |(to, copy): &mut (NodeId, stack::Message)| *to == peer && copy == message;
         let copies = self.delivered.extract_if(.., is_copy).count();
         let text = self.wording.message(message);
         if !self.is_shown(protocol(message), kind(&text)) {
@@ -159,7 +161,7 @@ impl<'a> TranscriptWriter<'a> {
 }
 
 /// Describes the locks and the message queue of a node.
-pub(super) fn status(script: &Script, status: &node::Status) -> Vec<String> {
+pub(super) fn status(script: &Script, status: &stack::Status) -> Vec<String> {
     let wording = Wording { names: &script.nodes, view: None };
     let mut lines = Vec::new();
     for known in status.lock.iter().flat_map(|lock| &lock.locks) {

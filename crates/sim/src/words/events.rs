@@ -5,12 +5,12 @@ use roundelay_core::{
     bootstrap::{self, StartError},
     change,
     gossip::{self, Heard},
-    multicast, node, tokenring,
+    multicast, stack, tokenring,
 };
 
 /// Returns the ticket of the request that an event answers.
-pub(crate) fn ticket(event: &node::Event) -> Option<u64> {
-    use node::Event as E;
+pub(crate) fn ticket(event: &stack::Event) -> Option<u64> {
+    use stack::Event as E;
     match event {
         E::Lock(
             tokenring::Event::Granted { ticket, .. }
@@ -30,13 +30,13 @@ pub(crate) fn ticket(event: &node::Event) -> Option<u64> {
 
 impl Wording<'_> {
     /// Describes an event for the application.
-    pub(crate) fn event(self, event: &node::Event) -> String {
+    pub(crate) fn event(self, event: &stack::Event) -> String {
         match event {
-            node::Event::Peer { peer, state } => {
+            stack::Event::Peer { peer, state } => {
                 format!("{} is {}", self.names.name(*peer), lower(state))
             }
-            node::Event::Founding(event) => self.bootstrap_event(event),
-            node::Event::View { view, joins, loss, position } => {
+            stack::Event::Bootstrap(event) => self.bootstrap_event(event),
+            stack::Event::View { view, joins, loss, position } => {
                 let ring = self.nodes(view.ring.iter().map(|at| view.members[usize::from(*at)].id));
                 let after = (*position > 0).then(|| format!(", after message {position}"));
                 let after = after.unwrap_or_default();
@@ -44,18 +44,19 @@ impl Wording<'_> {
                 let loss = if *loss { ", messages may be lost" } else { "" };
                 format!("installed {}, ring {ring}{after}{joins}{loss}", self.view(view))
             }
-            node::Event::Out { left: true, .. } => "left the group".into(),
-            node::Event::Out { slow: true, .. } => "was removed because it was too slow".into(),
-            node::Event::Out { .. } => "is not a member of the group".into(),
-            node::Event::Change(event) => self.change_event(event),
-            node::Event::Lock(event) => self.lock_event(event),
-            node::Event::Order(event) => self.order_event(event),
-            node::Event::Gossip(event) => self.gossip_event(event),
-            node::Event::Jobs(event) => super::jobs::event(event),
-            node::Event::Holders(_, clients) => {
+            stack::Event::Out { left: true, .. } => "left the group".into(),
+            stack::Event::Out { slow: true, .. } => "was removed because it was too slow".into(),
+            stack::Event::Out { .. } => "is not a member of the group".into(),
+            stack::Event::Change(event) => self.change_event(event),
+            stack::Event::Lock(event) => self.lock_event(event),
+            stack::Event::Order(event) => self.order_event(event),
+            stack::Event::Gossip(event) => self.gossip_event(event),
+            stack::Event::Jobs(event) => super::jobs::event(event),
+            stack::Event::Holders(_, clients) => {
                 format!("learned of {} holders", clients.holders.len())
             }
-            node::Event::LeaveDone => "finished leaving".into(),
+            stack::Event::LeaveDone => "finished leaving".into(),
+            other => format!("{other:?}"),
         }
     }
 

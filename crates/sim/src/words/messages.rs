@@ -5,19 +5,20 @@ use core::fmt::Write as _;
 use roundelay_core::{
     bootstrap, change, detector,
     gossip::{self, Content, Inquiry},
-    multicast, node, tokenring,
+    multicast, stack, tokenring,
     view::Ballot,
 };
 
 /// Returns the name of the protocol that a message belongs to.
-pub(crate) fn protocol(message: &node::Message) -> &'static str {
+pub(crate) fn protocol(message: &stack::Message) -> &'static str {
     match message {
-        node::Message::Detector(_) => "detector",
-        node::Message::Founding(_) => "bootstrap",
-        node::Message::Change(_) => "change",
-        node::Message::Lock(_) | node::Message::Jobs(_) | node::Message::Holders(_) => "lock",
-        node::Message::Order(_) => "order",
-        node::Message::Gossip(_) => "gossip",
+        stack::Message::Detector(_) => "detector",
+        stack::Message::Bootstrap(_) => "bootstrap",
+        stack::Message::Change(_) => "change",
+        stack::Message::Lock(_) | stack::Message::Jobs(_) | stack::Message::Holders(_) => "lock",
+        stack::Message::Order(_) => "order",
+        stack::Message::Gossip(_) => "gossip",
+        _ => "other",
     }
 }
 
@@ -28,17 +29,18 @@ pub(crate) fn kind(text: &str) -> &str {
 
 impl Wording<'_> {
     /// Describes a message.
-    pub(crate) fn message(self, message: &node::Message) -> String {
+    pub(crate) fn message(self, message: &stack::Message) -> String {
         match message {
-            node::Message::Detector(detector::Message::Heartbeat(_)) => "heartbeat".into(),
-            node::Message::Detector(detector::Message::Goodbye) => "goodbye".into(),
-            node::Message::Founding(message) => self.bootstrap_message(message),
-            node::Message::Change(message) => self.change_message(message),
-            node::Message::Lock(message) => self.lock_message(message),
-            node::Message::Jobs(message) => super::jobs::message(message),
-            node::Message::Holders(_) => "holders".into(),
-            node::Message::Order(message) => self.order_message(message),
-            node::Message::Gossip(message) => self.gossip_message(message),
+            stack::Message::Detector(detector::Message::Heartbeat(_)) => "heartbeat".into(),
+            stack::Message::Detector(detector::Message::Goodbye) => "goodbye".into(),
+            stack::Message::Bootstrap(message) => self.bootstrap_message(message),
+            stack::Message::Change(message) => self.change_message(message),
+            stack::Message::Lock(message) => self.lock_message(message),
+            stack::Message::Jobs(message) => super::jobs::message(message),
+            stack::Message::Holders(_) => "holders".into(),
+            stack::Message::Order(message) => self.order_message(message),
+            stack::Message::Gossip(message) => self.gossip_message(message),
+            other => format!("{other:?}"),
         }
     }
 

@@ -40,8 +40,8 @@ use roundelay_core::{
     id::{InstanceId, Name, NodeId},
     multicast,
     mutation::Mutation,
-    node::{Command, Config, GroupConfig, Message, Node, Timer},
     protocol::{Effect, EffectOf, Input, InputOf},
+    stack::{Command, Config, GroupConfig, Message, Stack, Timer},
     time::Time,
     tokenring::{self, LockName, Mode, Ticket},
     trace::TraceHasher,
@@ -163,19 +163,19 @@ pub(crate) enum Action {
     /// This node restarts.
     Restart(usize),
     /// A step before the exploration, or within a restart.
-    Prepare(usize, InputOf<Node>),
+    Prepare(usize, InputOf<Stack>),
 }
 
 /// The result of a node's step, which does not depend on the other nodes.
 pub(crate) struct Outcome {
     member: Shared<Member>,
-    input: InputOf<Node>,
-    effects: Vec<EffectOf<Node>>,
+    input: InputOf<Stack>,
+    effects: Vec<EffectOf<Stack>>,
     packets: Vec<Shared<Packet>>,
 }
 
 impl Outcome {
-    pub(crate) fn step(&self) -> Step<'_, Node> {
+    pub(crate) fn step(&self) -> Step<'_, Stack> {
         let (input, effects, machine) = (self.input.clone(), &self.effects, &self.member.machine);
         let clock = Reading { shows: NOW, slow_ppm: 0 };
         Step { time: NOW, node: machine.id(), clock, input, effects, machine, ended: None }
@@ -230,7 +230,7 @@ impl SmallGroup {
         Outcome { member: before.with(member), input, effects, packets }
     }
 
-    fn packets(&self, from: usize, effects: &[EffectOf<Node>]) -> Vec<Shared<Packet>> {
+    fn packets(&self, from: usize, effects: &[EffectOf<Stack>]) -> Vec<Shared<Packet>> {
         let mut packets = Vec::new();
         for effect in effects {
             let Effect::Send { to, message } = effect else { continue };
@@ -251,7 +251,7 @@ impl SmallGroup {
         let key = [state.invariants.digest(), state.members[node].digest(), digest(action)];
         cached(&self.verdicts, key, || {
             let mut invariants = Invariants::clone(&state.invariants);
-            let who = Instance { node: self.ids[node], id: outcome.member.instance };
+            let who = Instance { node: self.ids[node], id: outcome.member.machine.instance() };
             invariants.check(who, &outcome.step()).map_err(Arc::new)?;
             Ok(state.invariants.with(invariants))
         })
@@ -348,12 +348,12 @@ impl SmallGroup {
 
     fn deliver_routine(&self, mut state: State) -> State {
         let is_due =
-            |message: &Message| matches!(message, Message::Founding(_)) || is_routine(message);
+            |message: &Message| matches!(message, Message::Bootstrap(_)) || is_routine(message);
         let mut arrived = BTreeSet::new();
         loop {
             let is_next =
                 |it: &&Shared<Packet>| is_due(&it.message) && !arrived.contains(&it.digest());
-            let timer = Timer::Founding(bootstrap::Timer::Repeat);
+            let timer = Timer::Bootstrap(bootstrap::Timer::Repeat);
             let action = if let Some(packet) = state.network.iter().find(is_next) {
                 arrived.insert(packet.digest());
                 Action::Arrive(packet.clone())

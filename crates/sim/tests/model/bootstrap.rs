@@ -5,7 +5,7 @@ use super::{
     check::explore,
     lock::lock,
 };
-use roundelay_core::{node::Command, tokenring::Mode};
+use roundelay_core::{stack::Command, tokenring::Mode};
 
 const ONE_GAVE_WAY: Goal =
     ("a starter gave way", |_, state| state.counts().any(|it| it.starts_refused > 0));

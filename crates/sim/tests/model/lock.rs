@@ -6,7 +6,7 @@ use super::{
 };
 use roundelay_core::{
     change,
-    node::{Command, Message, Timer},
+    stack::{Command, Message, Timer},
     tokenring::{self, Access, Body, LockName, Mode, Ticket, Wait},
 };
 

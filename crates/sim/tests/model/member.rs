@@ -3,11 +3,9 @@
 use super::adapter::{NOW, Setup};
 use rand_core::SeedableRng as _;
 use roundelay_core::{
-    bootstrap,
-    id::InstanceId,
-    multicast,
-    node::{self, Node, Timer},
+    bootstrap, multicast,
     protocol::{Context, Effect, EffectOf, Input, InputOf, Protocol, Rng},
+    stack::{self, Stack, Timer},
     tokenring::{self, LockName, Ticket},
     view::Record,
 };
@@ -16,8 +14,7 @@ use std::collections::BTreeSet;
 /// One node with the state of its driver and its application.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Member {
-    pub(crate) machine: Node,
-    pub(crate) instance: InstanceId,
+    pub(crate) machine: Stack,
     pub(crate) restarts: u8,
     /// The saved record.
     pub(crate) saved: Option<Box<Record>>,
@@ -53,10 +50,9 @@ pub(crate) struct Counts {
 
 impl Member {
     /// Creates a member that has not started.
-    pub(crate) fn new(config: node::Config) -> Self {
+    pub(crate) fn new(config: stack::Config) -> Self {
         Self {
-            instance: config.life,
-            machine: Node::new(config),
+            machine: Stack::new(config),
             restarts: 0,
             saved: None,
             timers: BTreeSet::new(),
@@ -69,16 +65,17 @@ impl Member {
     }
 
     /// Processes an input, and performs all effects except sending.
-    pub(crate) fn handle(&mut self, input: InputOf<Node>, setup: &Setup) -> Vec<EffectOf<Node>> {
+    pub(crate) fn handle(&mut self, input: InputOf<Stack>, setup: &Setup) -> Vec<EffectOf<Stack>> {
         if let Input::Timer(timer) = &input {
             self.timers.remove(timer);
         }
         // Random numbers depend only on the state.
         let mut rng = Rng::seed_from_u64(self.machine.id().raw() ^ self.draws);
         let mut effects = Vec::new();
-        let cx = Context::new(NOW, &mut rng, &mut effects);
+        let cx = Context::new(NOW, &mut rng, &mut effects).with_checks();
         #[expect(clippy::disallowed_methods, reason = "modelled nodes can leave out a rule")]
         self.machine.handle(input, &mut cx.with_mutation(setup.mutation));
+        crate::rules::assert_current(&self.machine);
         if rng.get_word_pos() > 0 {
             self.draws += 1;
         }
@@ -97,24 +94,24 @@ impl Member {
         effects
     }
 
-    fn count(&mut self, event: &node::Event) {
+    fn count(&mut self, event: &stack::Event) {
         let counts = &mut self.counts;
         match event {
-            node::Event::View { view, .. } => counts.views = counts.views.max(view.number as u8),
-            node::Event::Founding(bootstrap::Event::Refused(_)) => counts.starts_refused += 1,
-            node::Event::Lock(tokenring::Event::Granted { lock, ticket, .. }) => {
+            stack::Event::View { view, .. } => counts.views = counts.views.max(view.number as u8),
+            stack::Event::Bootstrap(bootstrap::Event::Refused(_)) => counts.starts_refused += 1,
+            stack::Event::Lock(tokenring::Event::Granted { lock, ticket, .. }) => {
                 counts.granted += 1;
                 self.held.push((lock.clone(), *ticket));
             }
-            node::Event::Lock(tokenring::Event::Released { lock, ticket, .. }) => {
+            stack::Event::Lock(tokenring::Event::Released { lock, ticket, .. }) => {
                 counts.released += 1;
                 self.held.retain(|held| *held != (lock.clone(), *ticket));
             }
-            node::Event::Lock(tokenring::Event::Refused { .. })
-            | node::Event::Order(multicast::Event::Refused { .. }) => counts.refused += 1,
-            node::Event::Order(multicast::Event::Delivered(_)) => counts.delivered += 1,
-            node::Event::Order(multicast::Event::Sent { .. }) => counts.sent += 1,
-            node::Event::LeaveDone => counts.left = true,
+            stack::Event::Lock(tokenring::Event::Refused { .. })
+            | stack::Event::Order(multicast::Event::Refused { .. }) => counts.refused += 1,
+            stack::Event::Order(multicast::Event::Delivered(_)) => counts.delivered += 1,
+            stack::Event::Order(multicast::Event::Sent { .. }) => counts.sent += 1,
+            stack::Event::LeaveDone => counts.left = true,
             _ => {}
         }
     }

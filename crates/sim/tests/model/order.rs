@@ -11,7 +11,7 @@ use bytes::Bytes;
 use roundelay_core::{
     change,
     multicast::{Command as Order, Ticket, Timer as OrderTimer},
-    node::{Command, Timer},
+    stack::{Command, Timer},
 };
 
 pub(crate) fn send(ticket: Ticket, text: &'static str) -> Command {

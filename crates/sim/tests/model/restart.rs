@@ -19,7 +19,7 @@ impl SmallGroup {
     /// order.
     pub(crate) fn restarted(&self, mut state: State, node: usize) -> State {
         let before = &state.members[node];
-        let instance = InstanceId(before.instance.0 + INSTANCE_STEP);
+        let instance = InstanceId(before.machine.instance().0 + INSTANCE_STEP);
         let next = Member {
             restarts: before.restarts + 1,
             saved: before.saved.clone(),

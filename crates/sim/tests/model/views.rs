@@ -10,7 +10,7 @@ use super::{
 use roundelay_core::{
     change,
     multicast::Timer as OrderTimer,
-    node::{Command, Timer},
+    stack::{Command, Timer},
     tokenring::Mode,
 };
 
@@ -19,7 +19,7 @@ const SECOND_VIEW: Goal = ("view 2 is in use", |_, state| state.counts().any(|it
 const RESTARTED_ACCEPTS: Goal = ("a restarted member has accepted the next view", |_, state| {
     state.members.iter().filter(|member| member.restarts > 0).any(|member| {
         let saved = member.saved.as_ref().filter(|saved| saved.accepted.is_some());
-        saved.is_some_and(|saved| saved.lives.last() == Some(&member.instance))
+        saved.is_some_and(|saved| saved.lives.last() == Some(&member.machine.instance()))
     })
 });
 

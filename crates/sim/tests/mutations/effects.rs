@@ -3,8 +3,8 @@
 use crate::modified::{self, Change, grant_all, unchanged};
 use roundelay_core::{
     gossip::Message,
-    node::{self, Node},
     protocol::{Effect, EffectOf},
+    stack::{self, Stack},
 };
 use roundelay_sim::{Scenario, run::Failure};
 
@@ -24,9 +24,9 @@ fn misses(goal: &str, change: Change) {
     assert!(joined.take(20).any(is_missed), "no run misses {goal}");
 }
 
-fn drop_gossip(effects: &mut Vec<EffectOf<Node>>, is_dropped: fn(&Message) -> bool) {
+fn drop_gossip(effects: &mut Vec<EffectOf<Stack>>, is_dropped: fn(&Message) -> bool) {
     effects.retain(|effect| match effect {
-        Effect::Send { message: node::Message::Gossip(message), .. } => !is_dropped(message),
+        Effect::Send { message: stack::Message::Gossip(message), .. } => !is_dropped(message),
         _ => true,
     });
 }

@@ -8,7 +8,7 @@ use crate::{
     harness::{Dir, PROGRAM},
     replay::entries,
 };
-
+use roundelay_core::Input;
 use serde::{Deserialize, de::DeserializeOwned};
 use std::{
     collections::BTreeMap,
@@ -101,36 +101,63 @@ fn multicast_continues() {
     check_sample("multicast");
 }
 
-/// Histories whose protocol was changed on purpose after their release, with the reason. They are
-/// parsed, not replayed.
-const CHANGED: &[(&str, &str)] = &[
-    ("5321107/multicast", "a restarted member asks the others whether the group has gone on (V6)"),
-    (
-        "5321107/tokenring",
-        "fences and the wait for a lost holder's lease are computed differently (H5, H10)",
-    ),
-];
+/// The releases whose recordings may diverge, with the reason.
+const CHANGED: &[(&str, &str)] = &[("5321107", "its nodes followed none of the numbered rules")];
 
-/// Every input is read, and has the effects that it had when it was recorded.
+/// For each history, the number of inputs in each of its files.
+type Histories = BTreeMap<String, BTreeMap<String, usize>>;
+
+/// Every input has the effects that it had when it was recorded, unless the rules have changed.
 #[test]
 fn recordings_replay() {
-    // By directory: the inputs of each file.
-    type Inputs = BTreeMap<String, BTreeMap<String, usize>>;
-    for (path, histories, dir) in open::<Inputs>("recordings") {
-        let shown = path.display();
+    let mut diverged = 0;
+    for (path, histories, dir) in open::<Histories>("recordings") {
+        let has_changed = CHANGED.iter().any(|(it, _)| path.parent().unwrap().ends_with(it));
         for (history, files) in histories {
-            let mut line = "sim replay".to_owned();
-            for (file, count) in files {
-                let bytes = fs::read(dir.join(&history).join(&file)).unwrap();
-                assert_eq!(entries(&bytes).len(), count, "{shown}: inputs in {history}/{file}");
-                line = format!("{line} {history}/{file}");
-            }
-            if !CHANGED.iter().any(|(changed, _)| path.with_file_name(&history).ends_with(changed))
-            {
-                dir.run(&line).ok();
+            let ended = dir.run(&format!("sim replay {}", paths(&history, &files)));
+
+            if has_changed && ended.code != Some(0) {
+                ended.prints(1, "the rules have changed since version 0.1.0 made this recording");
+                diverged += 1;
+            } else {
+                ended.ok();
             }
         }
     }
+    assert!(diverged > 0, "no recording diverges, so `CHANGED` is out of date");
+}
+
+/// Every input is read, and the export has every received message, whatever the rules were.
+#[test]
+fn recordings_are_exported_whole() {
+    for (path, histories, dir) in open::<Histories>("recordings") {
+        for (history, files) in histories {
+            let shown = format!("{}: {history}", path.display());
+            let mut messages = 0;
+            for (file, count) in &files {
+                let entries = entries(&fs::read(dir.join(&history).join(file)).unwrap());
+                assert_eq!(entries.len(), *count, "{shown}/{file}");
+                let inputs = entries.iter().map(|(_, entry)| &entry.input);
+                messages += inputs.filter(|input| matches!(input, Input::Message { .. })).count();
+            }
+
+            let ended = dir.run(&format!("trace export {}", paths(&history, &files)));
+
+            let has_warned = ended.stderr.contains("the rules have changed");
+            let log = ended.ok();
+            assert_eq!(
+                log.lines().filter(|line| line.starts_with('←')).count(),
+                messages,
+                "{shown}"
+            );
+            assert_eq!(log.contains("effects unknown"), has_warned, "{shown}");
+        }
+    }
+}
+
+/// The files of a history, as arguments of a command.
+fn paths(history: &str, files: &BTreeMap<String, usize>) -> String {
+    files.keys().map(|file| format!("{history}/{file}")).collect::<Vec<_>>().join(" ")
 }
 
 #[test]

@@ -16,7 +16,7 @@ fn crashed_member_is_removed_and_readmitted() {
     let view = group.common_view().unwrap();
     assert_eq!((view.number, group.chain().len()), (3, 3));
     assert_eq!(names(group.chain()[&3]), ["p2", "p3", "p1"], "V4: survivors come first");
-    assert_eq!(view.members[2].life, InstanceId(100));
+    assert_eq!(view.members[2].life, instance_id(100));
     assert_eq!((view.members[0].incarnation, view.members[2].incarnation), (1, 3));
 }
 

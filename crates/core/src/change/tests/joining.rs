@@ -9,7 +9,7 @@ fn immediate_restart_is_admitted() {
     group.machines.remove(&2);
     group.join(2, machine(2, 100));
     group.run_secs(5);
-    assert_eq!(group.common_view().unwrap().members[2].life, InstanceId(100));
+    assert_eq!(group.common_view().unwrap().members[2].life, instance_id(100));
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn refusal_names_the_missing_link() {
 #[test]
 fn suspected_joiner_is_forgotten() {
     let hears = (0..5).map(id).collect();
-    let join = Body::Join { name: name(6), life: InstanceId(7), next: None, hears, shares: true };
+    let join = Body::Join { name: name(6), life: instance_id(7), next: None, hears, shares: true };
     let (join, heartbeat) = (message(6, join), Input::Command(Command::Beat));
     let has_joiner =
         |body: &Body| matches!(body, Body::Beat { joiners, .. } if !joiners.is_empty());
@@ -87,7 +87,7 @@ fn departed_joiner_is_not_proposed() {
     let members_after = |inputs: &[InputOf<Idle>]| {
         let mut p1 = Driver::of(ViewChange::new(config(0, 0)));
         p1.command(bootstrap(1));
-        let (life, hears) = (InstanceId(7), vec![id(0)]);
+        let (life, hears) = (instance_id(7), vec![id(0)]);
         p1.handle(message(1, Body::Join { name: name(1), life, next: None, hears, shares: true }));
         let Report { order, lock, .. } = idle_report(1, 0);
         p1.command(Command::Report { order, lock: lock.map(Into::into) });

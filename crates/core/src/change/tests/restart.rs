@@ -6,7 +6,7 @@ use crate::view::{Record, Saved};
 
 /// The record of instance 0 of p1, in a view of five.
 fn record() -> Record {
-    Record::of(CLUSTER, [InstanceId(0)].into(), first(5))
+    Record::of(CLUSTER, [instance_id(0)].into(), first(5))
 }
 
 /// Instance 100 of p1, started with this record.
@@ -39,9 +39,11 @@ fn stored_votes_bind_the_next_instance() {
 /// instance 7 waits for the current one.
 #[test]
 fn view_may_list_any_earlier_instance() {
-    let record = Record::of(CLUSTER, [0, 7, 8].map(InstanceId).into(), first(3));
+    let record = Record::of(CLUSTER, [0, 7, 8].map(instance_id).into(), first(3));
+    // Instance 0 has acknowledged messages, which this one does not remember.
+    let record = Record { ceiling: 1, ..record };
     let mut value = Value::first(view_with(2, &[(0, 2), (1, 1), (2, 1)]), 0);
-    alloc::sync::Arc::make_mut(&mut value.view.members)[0].life = InstanceId(7);
+    alloc::sync::Arc::make_mut(&mut value.view.members)[0].life = instance_id(7);
     (value.order.ends, value.order.stable) = (vec![0; 3], vec![0; 3]);
     let decided = message(1, Body::Decided { value: value.clone().into() });
     let effects = restarted(None, record).handle(decided);
@@ -89,7 +91,7 @@ fn new_value_needs_all_its_messages() {
 /// p1 cannot get the messages of a decided cut. They may be at p3, which is unreachable at first.
 #[test]
 fn member_keeps_memory_until_holders_had_time() {
-    let instance = crate::rules::instance(InstanceId(0));
+    let instance = instance_id(0);
     let mut installed = first(3);
     alloc::sync::Arc::make_mut(&mut installed.view.members)[0].life = instance;
     let mut next = installed.clone();

@@ -15,9 +15,15 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 const ALERT_INTERVAL: Duration = Duration::from_millis(200);
 
 impl Gossip {
+    /// The former name of [`Self::monitors`].
+    #[deprecated(note = "use `monitors`")]
+    pub fn hears_of_silence(&self, peer: NodeId) -> bool {
+        self.monitors(peer)
+    }
+
     /// Whether gossip detects a failure of this peer, so that the two need no heartbeats. That
     /// holds in a joined network, unless one of them is in the group.
-    pub fn hears_of_silence(&self, peer: NodeId) -> bool {
+    pub fn monitors(&self, peer: NodeId) -> bool {
         let Some(members) = &self.members else { return false };
         let in_group = |id| members.get(id).is_none_or(|member| member.in_group);
         !in_group(self.own.node) && !in_group(peer) && self.has_joined(peer)

@@ -40,14 +40,15 @@ impl Identity {
 mod tests {
     use super::*;
     use crate::id::Name;
+    use crate::testing::instance_id;
 
     /// How many answers of another process it takes until a node of instance 5 gives up its name.
     fn answers_until_giving_up(other: u128, raises_incarnation: bool) -> Option<u64> {
         let mut identity = Identity::default();
-        let mut own = Member::alive(Name::new("a").unwrap(), InstanceId(5), "h:1".into());
+        let mut own = Member::alive(Name::new("a").unwrap(), instance_id(5), "h:1".into());
         (1..100).find(|_| {
             let incarnation = own.incarnation + u64::from(raises_incarnation);
-            let claim = Member { life: InstanceId(other), incarnation, ..own.clone() };
+            let claim = Member { life: instance_id(other), incarnation, ..own.clone() };
             let gives_up = identity.yields_to(&claim, &own);
             own.incarnation = incarnation + 1;
             gives_up

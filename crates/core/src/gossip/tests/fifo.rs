@@ -83,7 +83,7 @@ fn full_buffer_skips_gaps() {
 fn instances_are_ordered_separately() {
     let mut node = fifo_node(tree());
     assert_eq!(receive(&mut node, 2), []);
-    let restarted = Origin { life: InstanceId(2), ..origin(9) };
+    let restarted = Origin { life: instance_id(2), ..origin(9) };
     node.receive(1, rumor_with(restarted, 0, 1, Content::Record { name: name(9) }));
     assert_eq!(ordered(node.receive(1, rumor_with(restarted, 1, 1, user(HELLO)))), [(0, 1)]);
     assert_eq!(receive(&mut node, 1), [(0, 1), (0, 2)]);

@@ -6,7 +6,7 @@ use super::*;
 fn latecomer() -> TestNode {
     let neighbors =
         Neighbors::Joined { address: name(0).to_string(), in_group: true, known: vec![] };
-    TestNode::new(Config { life: InstanceId(5), neighbors, ..tree() }, &[])
+    TestNode::new(Config { life: instance_id(5), neighbors, ..tree() }, &[])
 }
 
 /// Lets node 1 refuse a connection. Returns whether the node then asks for another contact.

@@ -31,15 +31,16 @@ fn refused_rumor_is_repaired_later() {
 
 #[test]
 fn retention_counts_the_index() {
-    let retained = |life| {
-        let mut node = TestNode::new(Config { life, retention_bytes: 1 << 20, ..tree() }, &[]);
-        node.link_up(1);
-        node.receive(1, record(1, 1));
-        (1..=8000).for_each(|sequence| _ = node.receive(1, rumor(1, sequence, 1)));
-        node.status().retained
-    };
-    assert!((5000..7000).contains(&retained(crate::rules::instance(InstanceId(1)))));
-    assert_eq!(retained(InstanceId(1)), 8000, "recordings of version 0.1 keep their results");
+    let mut node = TestNode::new(Config { retention_bytes: 1 << 20, ..tree() }, &[]);
+    node.link_up(1);
+    node.receive(1, record(1, 1));
+
+    for sequence in 1..=8000 {
+        node.receive(1, rumor(1, sequence, 1));
+    }
+
+    // Without the index, all of them would fit.
+    assert!((5000..7000).contains(&node.status().retained));
 }
 
 /// Forgetting streams requires a search through all retained rumors.

@@ -1,6 +1,7 @@
 //! The durable log (T9).
 
 use super::*;
+use crate::testing::instance_id;
 use crate::view::{Record, Saved, Value};
 
 fn durable_config(position: usize) -> Config {
@@ -29,7 +30,7 @@ fn message(sender: u16, sequence: u64, time: u64, payload: &'static str) -> Line
 /// A new instance that represents an earlier one in `view`, and its first effects.
 fn restore(position: usize, view: &View, cut: &Cut, log: Vec<LogEntry>) -> (Driver, Vec<Out>) {
     let mut driver = Driver::outside(durable_config(position));
-    let record = Record::of(1, vec![InstanceId(9)], Value::first(view.clone(), 0));
+    let record = Record::of(1, vec![instance_id(9)], Value::first(view.clone(), 0));
     let mut effects = driver.handle(Input::Start(Some(Box::new(Saved { record, log }))));
     effects.extend(driver.command(Command::Restore { view: view.clone(), cut: cut.clone() }));
     (driver, effects)
@@ -145,7 +146,7 @@ fn catch_up_pauses_for_slow_disk() {
 #[test]
 fn voter_in_view_1_keeps_delivered_messages() {
     let mut b = Driver::outside(durable_config(1));
-    let record = Record::of_lives(1, &crate::testing::name(1), vec![InstanceId(9)]);
+    let record = Record::of_lives(1, &crate::testing::name(1), vec![instance_id(9)]);
     let log = (1..=2).map(|number| LogEntry { number, line: Line::Learned(delivery(number)) });
     b.handle(Input::Start(Some(Box::new(Saved { record, log: log.collect() }))));
     b.command(Command::Restore { view: view(1, 3), cut: Cut::bootstrap(3) });
@@ -169,7 +170,7 @@ fn order_of_another_group_is_ignored() {
 #[test]
 fn log_without_record_has_no_memory() {
     let mut b = Driver::outside(durable_config(1));
-    let record = Record::of_lives(1, &name(1), vec![InstanceId(9)]);
+    let record = Record::of_lives(1, &name(1), vec![instance_id(9)]);
     let log = vec![LogEntry { number: 1, line: Line::Learned(delivery(1)) }];
     b.handle(Input::Start(Some(Box::new(Saved { record, log }))));
     assert_eq!(b.status().position, 1);

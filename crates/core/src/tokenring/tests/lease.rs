@@ -1,13 +1,13 @@
 //! Lease, guards, embargo and view changes at one member, effect by effect.
 
 use super::*;
-use crate::testing;
+use crate::testing::{self, instance_id};
 
 impl Single {
-    /// Like [`Self::leased`], in a group whose instances all know the current rules.
-    fn with_current_rules(me: usize) -> Self {
+    /// Like [`Self::leased`], in a group with a member of version 0.1.0.
+    fn beside_old_member(me: usize) -> Self {
         let mut node = Self::new(me, 3);
-        node.install_view(with_current_rules(view(3, Mode::Rest)), Placement::default());
+        node.install_view(with_old_member(view(3, Mode::Rest)), Placement::default());
         node.renew();
         node
     }
@@ -343,7 +343,7 @@ fn fence_contains_view() {
 fn views_of_same_number_have_different_fences() {
     let fence = |instance| {
         let mut node = Single::leased(0);
-        let third = Member { life: InstanceId(instance), ..member(2) };
+        let third = Member { life: instance_id(instance), ..member(2) };
         node.install_view(view_of(2, [member(0), member(1), third]), placed(0, false));
         node.granted(1).expect("it has a lease")
     };
@@ -400,8 +400,8 @@ fn new_member_waits_for_embargo() {
 }
 
 #[test]
-fn second_loss_prolongs_embargo_by_old_rules() {
-    let mut node = Single::leased(0);
+fn second_loss_prolongs_embargo_beside_old_member() {
+    let mut node = Single::beside_old_member(0);
     node.next_view(placed(0, true));
     node.now = seconds(12);
     node.install(3, placed(0, true));
@@ -412,9 +412,9 @@ fn second_loss_prolongs_embargo_by_old_rules() {
 }
 
 #[test]
-fn unknown_lock_waits_by_old_rules() {
-    let me = home(&view(3, Mode::Rest), &name("a"));
-    let mut node = Single::leased(me);
+fn unknown_lock_waits_beside_old_member() {
+    let me = home(&with_old_member(view(3, Mode::Rest)), &name("a"));
+    let mut node = Single::beside_old_member(me);
     node.next_view(Placement { lost: true, unknown_fresh: true, tokens: vec![] });
     assert_eq!(node.granted(1), None);
     assert!(node.has_token());
@@ -422,9 +422,9 @@ fn unknown_lock_waits_by_old_rules() {
 
 #[test]
 fn unknown_lock_waits_only_after_loss_of_home() {
-    let me = home(&with_current_rules(view(3, Mode::Rest)), &name("a"));
+    let me = home(&view(3, Mode::Rest), &name("a"));
     for unknown_fresh in [false, true] {
-        let mut node = Single::with_current_rules(me);
+        let mut node = Single::leased(me);
         node.next_view(Placement { lost: true, unknown_fresh, tokens: vec![] });
         assert_eq!(node.granted(1).is_none(), unknown_fresh);
         // The next loss does not concern the lock.
@@ -437,8 +437,8 @@ fn unknown_lock_waits_only_after_loss_of_home() {
 /// A member of version 0.1 joins for a while. Its view may forget locks that are under embargo.
 #[test]
 fn wait_outlasts_view_with_earlier_version() {
-    let me = home(&with_current_rules(view(3, Mode::Rest)), &name("a"));
-    let mut node = Single::with_current_rules(me);
+    let me = home(&view(3, Mode::Rest), &name("a"));
+    let mut node = Single::leased(me);
     node.next_view(Placement { lost: true, ..Placement::default() });
     node.next_view(Placement { unknown_fresh: true, ..Placement::default() });
     node.next_view(Placement::default());
@@ -447,7 +447,7 @@ fn wait_outlasts_view_with_earlier_version() {
 
 #[test]
 fn later_loss_does_not_prolong_wait() {
-    let mut node = Single::with_current_rules(0);
+    let mut node = Single::leased(0);
     node.next_view(placed(0, true));
     node.now = seconds(12);
     node.next_view(placed(0, true));
@@ -460,7 +460,7 @@ fn later_loss_does_not_prolong_wait() {
 /// The lost member may still have a permit of the lock.
 #[test]
 fn loss_of_permit_holder_restarts_wait() {
-    let mut node = Single::with_current_rules(0);
+    let mut node = Single::leased(0);
     let mut placement = placed(0, true);
     placement.tokens[0].taken = vec![Taken { at: 2, fence: 1, slots: vec![0] }];
     node.next_view(placement);
@@ -472,7 +472,7 @@ fn loss_of_permit_holder_restarts_wait() {
 #[test]
 fn token_is_fresh_until_its_wait_ends() {
     for (now, is_fresh) in [(seconds(12), true), (seconds(10) + EMBARGO, false)] {
-        let mut node = Single::with_current_rules(0);
+        let mut node = Single::leased(0);
         node.next_view(placed(0, true));
         node.now = now;
         node.echo(1, 12);

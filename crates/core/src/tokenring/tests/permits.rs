@@ -1,6 +1,7 @@
 //! Shared and counted locks: how permits are granted and recalled.
 
 use super::*;
+use crate::testing::instance_id;
 use Access::{Counted, Exclusive, Shared};
 
 /// The lock of these tests, whose home is member 0.
@@ -189,7 +190,7 @@ fn try_is_refused_when_token_leaves() {
 #[test]
 fn sharing_waits_for_stamp_of_new_member() {
     let mut net = Stepper::new(3, Mode::Rest);
-    let restarted = Member { life: InstanceId(9), incarnation: 2, ..member(2) };
+    let restarted = Member { life: instance_id(9), incarnation: 2, ..member(2) };
     let next = view_of(2, [member(0), member(1), restarted]);
     let install = Command::Install { view: next, placement: Placement::default(), joins: false };
     net.input(0, Input::Command(install));

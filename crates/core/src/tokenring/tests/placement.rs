@@ -1,6 +1,7 @@
 //! Where tokens are placed, depending on the reports.
 
 use super::*;
+use crate::testing::instance_id;
 
 /// A change of a view with three members, whose reports are empty at first.
 struct Change {
@@ -88,25 +89,29 @@ fn token_stays_with_surviving_member() {
 
 #[test]
 fn pass_is_in_flight_if_receiver_reports_so() {
-    let (mut change, lock) = (change(), lock_with_home(3, 2));
-    change.has_sent(0, 1, 3, lock.as_str(), 5);
-    assert_eq!(change.place().tokens, [placed(lock.as_str(), 1)]);
+    let mut change = change();
+    let lock = lock_with_home(3, 1);
+    change.has_sent(0, 2, 3, lock.as_str(), 5);
+    assert_eq!(change.place().tokens, [placed(lock.as_str(), 2)]);
+
     // H1: the token has arrived, and has gone on to a member that is lost.
-    change.lose(2);
+    change.lose(1);
     for received in [Received { up_to: 3, also: vec![] }, Received { up_to: 1, also: vec![3] }] {
-        change.report(1).received[0] = received;
+        change.report(2).received[0] = received;
         assert_eq!(change.place().tokens, [change.regenerated(lock.as_str())]);
     }
+
     // A malformed report proves nothing.
-    change.report(1).received.clear();
+    change.report(2).received.clear();
     assert_eq!(change.place().tokens, [change.regenerated(lock.as_str())]);
 }
 
 #[test]
 fn token_passed_to_lost_member_is_lost() {
-    let (mut change, lock) = (change(), lock_with_home(3, 2));
-    change.has_sent(0, 2, 3, lock.as_str(), 5);
-    change.lose(2);
+    let mut change = change();
+    let lock = lock_with_home(3, 1);
+    change.has_sent(0, 1, 3, lock.as_str(), 5);
+    change.lose(1);
     assert_eq!(change.place().tokens, [change.regenerated(lock.as_str())]);
 }
 
@@ -130,7 +135,7 @@ fn leaving_member_hands_tokens_to_successor() {
     // A member that has a guard, or does not leave, is lost.
     let regenerated = vec![change.regenerated("a"), change.regenerated("b")];
     change.report(0).guards.push(name("c"));
-    let lost = Placement { tokens: regenerated, lost: true, unknown_fresh: true };
+    let lost = Placement { tokens: regenerated, lost: true, unknown_fresh: false };
     assert_eq!(change.place(), lost);
     change.report(0).guards.clear();
     change.leavers.clear();
@@ -177,8 +182,9 @@ fn circulating_token_is_always_placed() {
 }
 
 #[test]
-fn unknown_locks_stay_fresh_by_old_rules() {
+fn unknown_locks_stay_fresh_beside_old_member() {
     let mut change = change();
+    change.old = with_old_member(change.old);
     assert_eq!(change.place(), Placement::default());
     change.placement.unknown_fresh = true;
     assert_eq!(change.place(), Placement { unknown_fresh: true, ..Placement::default() });
@@ -193,7 +199,7 @@ fn member_without_memory_counts_as_lost() {
     // Another instance or incarnation with the same name is another member.
     let change = self::change();
     for other in
-        [Member { life: InstanceId(99), ..member(2) }, Member { incarnation: 2, ..member(2) }]
+        [Member { life: instance_id(99), ..member(2) }, Member { incarnation: 2, ..member(2) }]
     {
         let members = [member(0), member(1), other].into();
         assert!(change.place_in(&View { members, ..change.next() }).lost);
@@ -202,11 +208,13 @@ fn member_without_memory_counts_as_lost() {
 
 #[test]
 fn few_homes_move_with_members() {
-    let (old, next) = (view(5, Mode::Rest), view(4, Mode::Rest));
+    // The older half are homes: five in the old view, and four in the next one.
+    let old = view(9, Mode::Rest);
+    let next = view(8, Mode::Rest);
     let mut moved = 0;
     for lock in (0..1_000).map(|k| name(&format!("l{k}"))) {
         let (before, after) = (home(&old, &lock), home(&next, &lock));
-        assert!(before == after || before == 4, "only homes at the removed member move");
+        assert!(before == after || before == 4, "only the locks of the former home move");
         moved += usize::from(before == 4);
     }
     assert!((150..250).contains(&moved), "{moved}");
@@ -253,18 +261,15 @@ fn older_half_of_members_are_homes() {
         (0..200).map(|k| home(view, &name(&format!("l{k}")))).collect()
     };
     let members = (0..5).map(|i| Member { incarnation: [4, 1, 3, 1, 2][i], ..member(i) });
-    let view = with_current_rules(view_of(1, members));
+    let view = view_of(1, members);
     assert_eq!(homes(&view), [1, 3, 4].into());
-    // With one member of version 0.1, all members are homes.
-    let mixed = view_of(1, view.members[..4].iter().cloned().chain([member(4)]));
-    assert_eq!(homes(&mixed), (0..5).collect());
+    assert_eq!(homes(&with_old_member(view)), (0..5).collect());
 }
 
 #[test]
 fn unknown_locks_are_fresh_only_after_loss_of_home() {
     for (lost, unknown_fresh) in [(2, false), (1, true)] {
         let mut change = change();
-        change.old = with_current_rules(change.old);
         change.report(0).home.push(name("a"));
         change.lose(lost);
         let tokens = vec![change.regenerated("a")];
@@ -272,13 +277,12 @@ fn unknown_locks_are_fresh_only_after_loss_of_home() {
     }
 }
 
-/// A member of version 0.1 does not remember when the last home was lost.
+/// A member of version 0.1.0 does not remember when the last home was lost.
 #[test]
 fn unknown_locks_are_fresh_when_old_member_joins() {
-    let mut change = change();
-    change.old = with_current_rules(change.old);
+    let change = change();
     let mut next = change.next();
-    let joiner = Member { incarnation: 2, ..member(3) };
+    let joiner = Member { incarnation: 2, ..of_first_release(&member(3)) };
     next.members = next.members.iter().cloned().chain([joiner]).collect();
     assert_eq!(change.place_in(&next), Placement { unknown_fresh: true, ..Placement::default() });
 }

@@ -7,6 +7,7 @@
 use super::*;
 use crate::{
     id::mix64,
+    testing::instance_id,
     tokenring::lock::Grant,
     view::positions::{all, select},
 };
@@ -86,10 +87,10 @@ fn guards(machine: &TokenRing) -> impl Iterator<Item = (&LockName, &Grant)> {
     machine.locks.iter().flat_map(|(name, lock)| lock.guards().map(move |grant| (name, grant)))
 }
 
-/// Returns an instance. Depending on the seed, none, some or all of them know the current rules.
+/// Returns an instance. With a quarter of the seeds, some members run version 0.1.0.
 fn instance(seed: u64, number: u128) -> InstanceId {
-    let knows_rules = [false, !number.is_multiple_of(4), true, true][(seed / 4 % 4) as usize];
-    if knows_rules { rules::instance(InstanceId(number)) } else { InstanceId(number) }
+    let is_old = (seed / 4).is_multiple_of(4) && number.is_multiple_of(2);
+    if is_old { InstanceId(number) } else { instance_id(number) }
 }
 
 impl Walk {

@@ -5,8 +5,8 @@ use roundelay_core::{
     change, gossip,
     id::{Name, NodeId},
     multicast,
-    node::{self, Node},
     protocol::Input,
+    stack::{self, Stack},
     time::Time,
 };
 use roundelay_sim::{
@@ -108,7 +108,7 @@ impl Recorder<'_> {
         }
     }
 
-    fn record_step(&mut self, step: &Step<'_, Node>) {
+    fn record_step(&mut self, step: &Step<'_, Stack>) {
         self.steps += 1;
         self.now = millis(step.time);
         if step.effects.is_empty() && matches!(step.input, Input::Timer(_)) {
@@ -135,10 +135,10 @@ impl Recorder<'_> {
         }
     }
 
-    fn add_event(&self, event: &node::Event, machine: &Node, update: &mut Update) {
+    fn add_event(&self, event: &stack::Event, machine: &Stack, update: &mut Update) {
         let Update { delivered, rumors, happened, .. } = update;
         match event {
-            node::Event::Order(multicast::Event::Delivered(delivery)) => {
+            stack::Event::Order(multicast::Event::Delivered(delivery)) => {
                 delivered.push(Delivered {
                     position: delivery.position.to_string(),
                     time: delivery.time.to_string(),
@@ -147,7 +147,7 @@ impl Recorder<'_> {
                     text: text(&delivery.payload),
                 });
             }
-            node::Event::Gossip(gossip::Event::Heard(heard)) => {
+            stack::Event::Gossip(gossip::Event::Heard(heard)) => {
                 let gossip::Heard { origin, name, sequence, hops, topic, payload } = heard;
                 let from = machine.gossip().and_then(|it| it.brought_by(*origin, *sequence));
                 rumors.push(Rumor {
@@ -160,19 +160,19 @@ impl Recorder<'_> {
                     text: text(payload),
                 });
             }
-            node::Event::Order(multicast::Event::Missed { from, to }) => {
+            stack::Event::Order(multicast::Event::Missed { from, to }) => {
                 happened.push(Happened::Missed { from: from.to_string(), to: to.to_string() });
             }
-            node::Event::View { loss: true, position, .. } => {
+            stack::Event::View { loss: true, position, .. } => {
                 happened.push(Happened::Loss { after: position.to_string() });
             }
-            node::Event::Peer { peer, state } => {
+            stack::Event::Peer { peer, state } => {
                 happened.push(Happened::Peer { name: self.name(*peer), state: (*state).into() });
             }
-            node::Event::Change(change::Event::Quorum { regained }) => {
+            stack::Event::Change(change::Event::Quorum { regained }) => {
                 happened.push(Happened::Quorum { regained: *regained });
             }
-            node::Event::Lock(event) => happened.extend(Happened::to_lock(event)),
+            stack::Event::Lock(event) => happened.extend(Happened::to_lock(event)),
             _ => {}
         }
     }

@@ -11,8 +11,8 @@ use crate::{
 };
 use roundelay_core::{
     id::Name,
-    node::Node,
     protocol::{Effect, Input},
+    stack::Stack,
     time::Time,
 };
 use roundelay_program::output::grouped;
@@ -47,7 +47,7 @@ impl<'a> Recorder<'a> {
         Self { scenario, faults, lines, arrows, in_flight }
     }
 
-    pub(super) fn record(&mut self, step: &Step<'_, Node>) {
+    pub(super) fn record(&mut self, step: &Step<'_, Stack>) {
         while let Some((time, text)) = self.faults.pop_if(|(time, _)| *time <= step.time) {
             self.lines.push(format!("{} ~ {text}", clock(time)));
         }

@@ -11,7 +11,7 @@ impl Random {
         let view = self.number();
         match self.below(8) {
             0 => Message::Detector(self.detector()),
-            1 => Message::Founding(self.bootstrap()),
+            1 => Message::Bootstrap(self.bootstrap()),
             2 => Message::Change(self.change()),
             3 => Message::Lock(tokenring::Message { view, body: self.lock() }),
             4 => Message::Order(multicast::Message { view, body: self.order() }),

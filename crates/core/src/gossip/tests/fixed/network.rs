@@ -1,6 +1,6 @@
 //! A small network of fixed neighbours with seeded faults, which checks every delivery.
 
-use crate::{gossip::tests::*, testing::Faults};
+use crate::{gossip::tests::*, testing::Faults, testing::instance_id};
 
 const NANOSECOND: Duration = Duration::from_nanos(1);
 
@@ -88,7 +88,7 @@ impl Network {
     }
 
     fn start(&mut self, node: usize) {
-        let life = InstanceId(self.scheduler.rng.next_u64().into());
+        let life = instance_id(self.scheduler.rng.next_u64().into());
         let neighbors = Neighbors::Listed(self.listed[node].clone());
         let gossip = Gossip::new(Config { name: name(node), life, neighbors, ..self.config });
         let origin = Origin { node: peer(node), life };

@@ -99,7 +99,7 @@ impl Network {
     /// Starts a new instance of a node, which joins through `contact` unless that is itself.
     pub(super) fn restart(&mut self, node: usize, contact: usize) {
         self.stop(node);
-        let life = InstanceId(self.scheduler.rng.next_u64().into());
+        let life = instance_id(self.scheduler.rng.next_u64().into());
         let Config { strategy, origins_max, .. } = self.config;
         let gossip = Gossip::new(Config { life, strategy, origins_max, ..joined(name(node)) });
         self.hosts[node] = Host { gossip: Some(gossip), ..Host::default() };

@@ -5,7 +5,7 @@ use super::*;
 const ALLOWED: Duration = Duration::from_secs(2);
 
 /// Returns a group whose last member does not read its deliveries.
-fn group(n: usize, evict_slow: Option<Duration>) -> Group<Node> {
+fn group(n: usize, evict_slow: Option<Duration>) -> Group<Stack> {
     group_of(n, 1, |i| {
         let mut config = config(i, n, i as u128, false);
         let group = config.group.as_mut().unwrap();

@@ -14,8 +14,8 @@ fn unlisted(i: usize, instance: u128, starts: bool) -> Config {
 }
 
 /// Returns `n` such nodes, of which the first `starters` create a group.
-fn nodes(n: usize, starters: usize) -> Group<Node> {
-    Group::new(n, 1, |i| Node::new(unlisted(i, 10 + i as u128, i < starters)))
+fn nodes(n: usize, starters: usize) -> Group<Stack> {
+    Group::new(n, 1, |i| Stack::new(unlisted(i, 10 + i as u128, i < starters)))
 }
 
 #[test]
@@ -46,7 +46,7 @@ fn unlisted_nodes_join_open_group() {
 #[test]
 fn former_joiner_starts_no_group() {
     // The node was first started to join, and then to create a group.
-    let record = Record::of_lives(7, &name(0), [InstanceId(1)].into());
+    let record = Record::of_lives(7, &name(0), [instance_id(1)].into());
     let mut group = nodes(0, 0);
     group.records.insert(0, record);
     group.restart(unlisted(0, 2, true));
@@ -80,7 +80,7 @@ fn node_joins_the_group_of_its_contact() {
 fn join_needs_a_link() {
     let mut group = nodes(1, 1);
     group.start();
-    let (life, hears) = (InstanceId(7), vec![id(0)]);
+    let (life, hears) = (instance_id(7), vec![id(0)]);
     let body = change::Body::Join { name: name(1), life, next: None, hears, shares: true };
     let cluster = group.records[&0].cluster;
     let message = Message::Change(change::Message { cluster, view: 0, body });

@@ -3,7 +3,7 @@
 use super::*;
 
 /// Whether the remaining members can lock and send.
-fn works(group: &mut Group<Node>, i: usize) -> bool {
+fn works(group: &mut Group<Stack>, i: usize) -> bool {
     let (granted, delivered_before) = (group.fences(i).len(), group.delivered(i).len());
     group.lock(i, 1000);
     group.send(i, 1000);

@@ -4,7 +4,7 @@ use super::*;
 use crate::{bootstrap::Kin, change::ForceError};
 
 /// The reason for the last refused recovery at a node.
-fn refusal(group: &Group<Node>, i: usize) -> Option<ForceError> {
+fn refusal(group: &Group<Stack>, i: usize) -> Option<ForceError> {
     let error = |event: &Event| match event {
         Event::Change(change::Event::ForceRefused(error)) => Some(error.clone()),
         _ => None,
@@ -13,12 +13,12 @@ fn refusal(group: &Group<Node>, i: usize) -> Option<ForceError> {
 }
 
 /// The view number and the members of a node's view.
-fn view(group: &Group<Node>, i: usize) -> Option<(u64, Vec<usize>)> {
+fn view(group: &Group<Stack>, i: usize) -> Option<(u64, Vec<usize>)> {
     Some((group.view_number(i)?, group.members(i)))
 }
 
 /// Five members, of which p3, p4 and p5 die at once after some work.
-fn two_of_five(seed: u64, durable: bool) -> Group<Node> {
+fn two_of_five(seed: u64, durable: bool) -> Group<Stack> {
     let mut group = group_with(5, seed, durable);
     for ticket in 1..=5 {
         group.send(ticket as usize % 5, ticket);
@@ -56,9 +56,9 @@ fn recovery_raises_fences_and_positions() {
 }
 
 /// Returns the peers that a node has reported as members of another group of this kind.
-fn outsiders(group: &Group<Node>, i: usize, kind: Kin) -> Vec<usize> {
+fn outsiders(group: &Group<Stack>, i: usize, kind: Kin) -> Vec<usize> {
     let reports = |peer: NodeId, event: &Event| match event {
-        Event::Founding(bootstrap::Event::OtherGroup { peer: it, kin, .. }) => {
+        Event::Bootstrap(bootstrap::Event::OtherGroup { peer: it, kin, .. }) => {
             (*it, *kin) == (peer, kind)
         }
         _ => false,
@@ -69,7 +69,7 @@ fn outsiders(group: &Group<Node>, i: usize, kind: Kin) -> Vec<usize> {
 #[test]
 fn unjustified_recovery_is_refused() {
     let mut group = group(5, 1);
-    let refused = |group: &mut Group<Node>, i: usize, dead: &[usize]| {
+    let refused = |group: &mut Group<Stack>, i: usize, dead: &[usize]| {
         group.events.clear();
         group.force(i, dead);
         group.run(200 * MS);
@@ -139,14 +139,14 @@ fn dead_member_rejoins_only_without_disk() {
 /// group that the other member has recovered tells it that it must not continue.
 #[test]
 fn dead_member_grants_no_lock() {
-    let mut group = current_group(2);
+    let mut group = group(2, 1);
     group.kill(0);
     group.run(3000 * MS);
     group.force(1, &[0]);
     group.run(3000 * MS);
     assert_eq!(view(&group, 1), Some((EPOCH_VIEWS, vec![1])));
 
-    group.restart(config(0, 2, current(100), false));
+    group.restart(config(0, 2, 100, false));
     group.run(500 * MS);
     // An operator cannot make it continue.
     group.force(0, &[1]);
@@ -160,9 +160,9 @@ fn dead_member_grants_no_lock() {
 }
 
 /// Five members are split in two halves, with a dead one between them. Each half is told that the
-/// other one is dead. There are two groups from then on, even after the halves are connected again.
+/// other one is dead. When the halves are connected again, one of them gives way (V12).
 #[test]
-fn two_recoveries_stay_apart() {
+fn one_of_two_recoveries_gives_way() {
     let mut group = group(5, 3);
     group.kill(2);
     let pairs = || [0, 1].into_iter().flat_map(|a| [(a, 3), (a, 4)]);
@@ -171,19 +171,20 @@ fn two_recoveries_stay_apart() {
     group.force(0, &[2, 3, 4]);
     group.force(4, &[0, 1, 2]);
     group.run(5000 * MS);
-    pairs().for_each(|(a, b)| group.set_link(a, b, true));
-    group.send(0, 1);
-    group.send(3, 2);
-    group.run(10_000 * MS);
-    for (side, other) in [([0, 1], [3, 4]), ([3, 4], [0, 1])] {
-        for i in side {
-            assert_eq!(view(&group, i), Some((EPOCH_VIEWS, side.into())), "p{}", i + 1);
-            assert_eq!(group.delivered(i).len(), 1, "p{}", i + 1);
-            assert_eq!(outsiders(&group, i, Kin::Apart), other, "p{}", i + 1);
-        }
+    for side in [[0, 1], [3, 4]] {
+        assert_eq!(view(&group, side[0]), Some((EPOCH_VIEWS, side.into())));
     }
-    let is_report = |it: &Event| matches!(it, Event::Founding(bootstrap::Event::OtherGroup { .. }));
-    assert_eq!(group.events.iter().filter(|(_, it)| is_report(it)).count(), 8, "one per pair");
+
+    pairs().for_each(|(a, b)| group.set_link(a, b, true));
+    group.run(10_000 * MS);
+
+    let gave_way = |event: &Event| matches!(event, Event::Change(change::Event::GaveWay { .. }));
+    let (losers, winners): (Vec<_>, Vec<_>) =
+        [0, 1, 3, 4].into_iter().partition(|i| group.events_at(*i).any(gave_way));
+    assert!(losers == [0, 1] || losers == [3, 4], "{losers:?}");
+    for i in &winners {
+        assert_eq!(view(&group, *i).map(|(_, members)| members).as_ref(), Some(&winners));
+    }
 }
 
 /// All members of the new group restart with their disks and form the same group again. With their
@@ -243,6 +244,8 @@ fn member_that_agreed_joins_recovery_late() {
 #[test]
 fn stuck_majority_can_recover() {
     let mut group = group(5, 6);
+    group.send(0, 1);
+    group.run(1000 * MS);
     group.power_cut(5, 3, false);
     group.run(10_000 * MS);
     assert!((0..3).all(|i| view(&group, i).is_none()));
@@ -296,7 +299,7 @@ fn random_run(seed: u64) -> bool {
             if !outsiders(&group, i, Kin::Newer).is_empty() {
                 count += 1;
                 group.remove(i);
-                group.events.retain(|(at, it)| *at != i || !matches!(it, Event::Founding(_)));
+                group.events.retain(|(at, it)| *at != i || !matches!(it, Event::Bootstrap(_)));
                 group.replace(config(i, n, u128::from(count), false));
             }
         }
@@ -315,7 +318,7 @@ fn random_run(seed: u64) -> bool {
 
 /// Members die one after the other while the others work and restart.
 fn kill_gradually(
-    group: &mut Group<Node>,
+    group: &mut Group<Stack>,
     n: usize,
     durable: bool,
     dead: &[usize],
@@ -346,14 +349,14 @@ fn kill_gradually(
 }
 
 /// Returns whether these nodes are in the same view, which has no other members.
-fn is_one_view(group: &Group<Node>, nodes: &[usize]) -> bool {
+fn is_one_view(group: &Group<Stack>, nodes: &[usize]) -> bool {
     let members = group.members(nodes[0]);
     let agrees = |i: &usize| members.contains(i) && view(group, *i) == view(group, nodes[0]);
     members.len() == nodes.len() && nodes.iter().all(agrees)
 }
 
 /// Checks that fences only increase.
-fn check_fences(group: &Group<Node>, seed: u64) {
+fn check_fences(group: &Group<Stack>, seed: u64) {
     let mut last = 0;
     for (_, event) in &group.events {
         if let Event::Lock(tokenring::Event::Granted { fence, .. }) = event {

@@ -7,9 +7,9 @@ use crate::{
     id::NodeId,
     multicast,
     mutation::Mutation,
-    node::{Cx, Event, rivals::Local},
     protocol::Input,
-    rules, tokenring,
+    stack::{Cx, Event, rivals::Local},
+    tokenring,
     view::{Record, Value, View},
 };
 use alloc::{collections::BTreeSet, vec};
@@ -18,22 +18,19 @@ use core::ops::ControlFlow;
 impl Group {
     /// Sends the claim as the first message of a link, so that the peer has it before it trusts
     /// this node.
-    pub(in crate::node) fn introduce(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
+    pub(in crate::stack) fn introduce(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
         self.rivals.forget(peer);
         self.send_claim([peer], cx);
     }
 
     /// Handles the claim of a peer in this group. Breaks if this instance has given way.
-    pub(in crate::node) fn on_claim(
+    pub(in crate::stack) fn on_claim(
         &mut self,
         from: NodeId,
         cluster: u64,
         claim: Claim,
         cx: &mut Cx<'_>,
     ) -> ControlFlow<()> {
-        if !self.supports_branches() {
-            return ControlFlow::Continue(());
-        }
         self.rivals.on_claim(from, cluster, claim);
         self.update_branch(cx);
         let local = self.local(cx);
@@ -79,9 +76,7 @@ impl Group {
 
     /// Puts this node on the branch of a value that it has installed or restored.
     pub(super) fn enter_branch(&mut self, value: &Value) {
-        if self.supports_branches() {
-            self.rivals.enter(Branch::of(self.change.machine.cluster(), value), self.position());
-        }
+        self.rivals.enter(Branch::of(self.change.machine.cluster(), value), self.position());
     }
 
     /// Updates the branch of this node. A joiner follows the members of one branch, catches up with
@@ -102,7 +97,7 @@ impl Group {
     /// Returns the branch of the decided value in a message, if the message is from this group.
     pub(super) fn decided_branch(&self, message: &change::Message) -> Option<Branch> {
         let Body::Decided { value } = &message.body else { return None };
-        let counts = self.supports_branches() && message.cluster == self.change.machine.cluster();
+        let counts = message.cluster == self.change.machine.cluster();
         counts.then(|| Branch::of(message.cluster, value))
     }
 
@@ -117,10 +112,6 @@ impl Group {
             is_listed: change.is_listed(),
             works: change.reaches_quorum() && change.view().is_some_and(has_lease),
         }
-    }
-
-    fn supports_branches(&self) -> bool {
-        rules::known_to(self.change.machine.config().life) >= rules::BRANCHES
     }
 
     fn send_claim(&self, peers: impl IntoIterator<Item = NodeId>, cx: &mut Cx<'_>) {

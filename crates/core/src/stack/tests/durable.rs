@@ -86,7 +86,8 @@ fn restart_during_bootstrap_loses_nothing() {
     for durable in [true, false] {
         let n = 5;
         let mut group = starting(n, 1, |i| config(i, n, i as u128, durable));
-        let active = |group: &Group<Node>| group.records.values().filter(|r| !r.is_blank()).count();
+        let active =
+            |group: &Group<Stack>| group.records.values().filter(|r| !r.is_blank()).count();
         group.run_until(|group| active(group) > 0);
         assert!(active(&group) < n / 2, "only a minority knows the view");
         group.power_cut(n, n, durable);
@@ -100,15 +101,15 @@ fn restart_during_bootstrap_loses_nothing() {
 
 /// Three members without durable logs lose power, and the last one does not return. `sends` has
 /// the sender and size of each earlier message. Returns the group, and whether the others can lock.
-fn lose_third_member(sends: &[(usize, usize)], instance: fn(u128) -> u128) -> (Group<Node>, bool) {
-    let mut group = group_of(3, 1, |i| config(i, 3, instance(i as u128), false));
+fn lose_third_member(sends: &[(usize, usize)]) -> (Group<Stack>, bool) {
+    let mut group = group(3, 1);
     for (ticket, (sender, size)) in (1..).zip(sends) {
         let send = multicast::Command::Send { ticket, payload: vec![0; *size].into() };
         group.command(*sender, Command::Order(send));
         group.run(100 * MS);
     }
     (0..3).for_each(|i| group.remove(i));
-    (0..2).for_each(|i| group.restart(config(i, 3, instance(100 + i as u128), false)));
+    (0..2).for_each(|i| group.restart(config(i, 3, 100 + i as u128, false)));
     group.run(10_000 * MS);
     group.lock(1, 1);
     group.run(10_000 * MS);
@@ -120,19 +121,18 @@ fn lose_third_member(sends: &[(usize, usize)], instance: fn(u128) -> u128) -> (G
 /// have further ones.
 #[test]
 fn silent_group_restarts_with_a_quorum() {
-    let (mut group, granted) = lose_third_member(&[], current);
+    let (mut group, granted) = lose_third_member(&[]);
     assert!(granted && group.losses() == 0);
     group.send(0, 10);
     group.run(1000 * MS);
     assert_eq!(group.delivered(1).last().map(|last| last.0), Some(1));
-    assert!(!lose_third_member(&[], core::convert::identity).1, "version 0.1 lacks this rule");
     for sender in [0, 2] {
-        assert!(!lose_third_member(&[(sender, 1)], current).1, "sender {sender}");
+        assert!(!lose_third_member(&[(sender, 1)]).1, "sender {sender}");
     }
 }
 
 #[test]
 fn refused_message_keeps_the_group_silent() {
     let too_large = 101;
-    assert!(lose_third_member(&[(0, too_large)], current).1);
+    assert!(lose_third_member(&[(0, too_large)]).1);
 }

@@ -72,12 +72,12 @@ fn random_run(seed: u64) -> u64 {
 }
 
 /// Whether all nodes are members that have caught up, and no view change has begun.
-fn is_complete(group: &Group<Node>, n: usize) -> bool {
+fn is_complete(group: &Group<Stack>, n: usize) -> bool {
     let is_active = |i| group.change(i).complete && !group.change(i).wedged;
     (0..n).all(|i| group.members(i).len() == n && is_active(i))
 }
 
-fn reconnect(group: &mut Group<Node>) {
+fn reconnect(group: &mut Group<Stack>) {
     while let Some((a, b)) = group.cut.pop_first() {
         group.set_link(a, b, true);
     }

@@ -2,29 +2,29 @@
 
 use super::*;
 
-/// Returns a number for an instance of this version that starts now.
-fn instance(group: &Group<Node>, i: usize) -> u128 {
-    current(u128::from(group.scheduler.now.as_nanos() / 1_000_000) << 80 | i as u128)
+/// Returns a number for an instance that starts now.
+fn instance(group: &Group<Stack>, i: usize) -> u128 {
+    u128::from(group.scheduler.now.as_nanos() / 1_000_000) << 80 | i as u128
 }
 
-fn reboot(group: &mut Group<Node>, i: usize, n: usize) {
+fn reboot(group: &mut Group<Stack>, i: usize, n: usize) {
     group.kill(i);
     group.restart(config(i, n, instance(group, i), false));
     group.run(8000 * MS);
 }
 
-fn isolate(group: &mut Group<Node>, i: usize, n: usize) {
+fn isolate(group: &mut Group<Stack>, i: usize, n: usize) {
     group.cut.extend((0..n).flat_map(|peer| [(i, peer), (peer, i)]));
     group.run(6000 * MS);
 }
 
-fn force(group: &mut Group<Node>, i: usize, dead: &[usize]) {
+fn force(group: &mut Group<Stack>, i: usize, dead: &[usize]) {
     group.force(i, dead);
     group.run(1000 * MS);
 }
 
 /// Acquires the lock, and returns the fence.
-fn hold(group: &mut Group<Node>, i: usize) -> u64 {
+fn hold(group: &mut Group<Stack>, i: usize) -> u64 {
     group.events.clear();
     group.lock(i, 1);
     group.run(2 * LEASE);
@@ -32,20 +32,20 @@ fn hold(group: &mut Group<Node>, i: usize) -> u64 {
 }
 
 /// Heals the network, and returns the nodes that give way.
-fn meet(group: &mut Group<Node>) -> Vec<usize> {
+fn meet(group: &mut Group<Stack>) -> Vec<usize> {
     group.cut.clear();
     group.run(8000 * MS);
     let gave_way = |event: &Event| matches!(event, Event::Change(change::Event::GaveWay { .. }));
     group.events.iter().filter(|(_, event)| gave_way(event)).map(|(node, _)| *node).collect()
 }
 
-fn view(group: &Group<Node>, i: usize) -> &View {
+fn view(group: &Group<Stack>, i: usize) -> &View {
     group.node(i).view().expect("a member")
 }
 
 #[test]
 fn mistaken_force_gives_way_to_the_majority() {
-    let mut group = current_group(3);
+    let mut group = group(3, 1);
     isolate(&mut group, 2, 3);
     force(&mut group, 2, &[0, 1]);
     let forced = hold(&mut group, 2);
@@ -59,7 +59,7 @@ fn mistaken_force_gives_way_to_the_majority() {
 
 #[test]
 fn side_without_a_lease_gives_way() {
-    let mut group = current_group(2);
+    let mut group = group(2, 1);
     group.kill(0);
     group.run(3000 * MS);
     force(&mut group, 1, &[0]);
@@ -70,7 +70,7 @@ fn side_without_a_lease_gives_way() {
 
 #[test]
 fn force_from_the_earlier_view_gives_way() {
-    let mut group = current_group(3);
+    let mut group = group(3, 1);
     isolate(&mut group, 2, 3);
     group.kill(0);
     force(&mut group, 2, &[0, 1]);
@@ -82,7 +82,7 @@ fn force_from_the_earlier_view_gives_way() {
 
 #[test]
 fn old_copy_with_a_larger_view_gives_way() {
-    let mut group = current_group(2);
+    let mut group = group(2, 1);
     let backup = group.records[&0].clone();
     group.command(0, Command::Leave);
     group.run(3000 * MS);
@@ -97,8 +97,8 @@ fn old_copy_with_a_larger_view_gives_way() {
 }
 
 /// Leaves p1 cut off with a copy in which it is alone, while p2 and p3 are the real group.
-fn group_beside_old_copy() -> Group<Node> {
-    let mut group = current_group(3);
+fn group_beside_old_copy() -> Group<Stack> {
+    let mut group = group(3, 1);
     for i in [2, 1] {
         group.kill(i);
         group.run(3000 * MS);
@@ -112,7 +112,7 @@ fn group_beside_old_copy() -> Group<Node> {
     group
 }
 
-fn reports_split(group: &Group<Node>, i: usize) -> bool {
+fn reports_split(group: &Group<Stack>, i: usize) -> bool {
     group.events.contains(&(i, Event::Change(change::Event::Split { from: id(0) })))
 }
 
@@ -141,7 +141,7 @@ fn old_copy_does_not_win_by_a_crash_loop() {
 
 #[test]
 fn node_that_gave_way_creates_no_group() {
-    let mut group = current_group(2);
+    let mut group = group(2, 1);
     isolate(&mut group, 1, 2);
     force(&mut group, 1, &[0]);
     assert_eq!(meet(&mut group), [1]);

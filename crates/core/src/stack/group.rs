@@ -14,7 +14,6 @@ use crate::{
     jobs::{self, Jobs},
     multicast::{self, Multicast},
     protocol::{Input, InputOf},
-    rules,
     tokenring::{self, TokenRing},
     view::{Record, Saved, Value, View},
 };
@@ -57,8 +56,8 @@ enum Leaving {
 impl Group {
     pub(super) fn new(me: NodeId, config: GroupConfig) -> Self {
         Self {
-            bootstrap: Child::new(Bootstrap::new(config.founding)),
-            change: Child::new(ViewChange::new(config.change)),
+            bootstrap: Child::new(Bootstrap::with_marked_id(config.founding)),
+            change: Child::new(ViewChange::with_marked_id(config.change)),
             lock: config.lock.map(TokenRing::new).map(Child::new),
             order: config.order.map(Multicast::new).map(Child::new),
             jobs: Child::new(Jobs::new(me)),
@@ -69,6 +68,12 @@ impl Group {
             is_silent: false,
             has_sent: false,
         }
+    }
+
+    /// Panics if the state between two inputs is inconsistent.
+    pub(super) fn check_invariants(&self) {
+        assert!(!self.has_events(), "each input handles the events that it causes");
+        assert!(self.trusted.is_subset(&self.up), "only peers that are up are trusted");
     }
 
     // ---- Inputs ----
@@ -297,10 +302,8 @@ impl Group {
     /// Returns whether a message shows that another member takes part in a view of this group, if
     /// only as a voter. That member may need this node for a quorum (V8, rule 4).
     fn shows_view_in_use(&self, message: &change::Message) -> bool {
-        let rules = rules::known_to(self.change.machine.config().life);
         let is_proof = match message.body {
-            change::Body::Decided { .. } => true,
-            change::Body::Beat { .. } if rules >= rules::FIRST_BEAT => true,
+            change::Body::Decided { .. } | change::Body::Beat { .. } => true,
             _ => message.view > 1,
         };
         is_proof && self.bootstrap.machine.run() == Some(message.cluster)

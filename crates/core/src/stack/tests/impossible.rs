@@ -3,7 +3,7 @@
 use super::*;
 
 /// Changes one number of a value, as a defective peer might.
-fn corrupt(group: &mut Group<Node>, value: &mut Value) {
+fn corrupt(group: &mut Group<Stack>, value: &mut Value) {
     let kind = group.dice(9);
     let at = group.dice(value.view.len());
     let by = [u64::MAX, 1, 1, 2, 7][group.dice(5)];
@@ -35,7 +35,7 @@ fn admits_anybody(view: &View) -> bool {
 }
 
 /// Tells a member that another one's installed value, with a few wrong numbers, was decided.
-fn announce_corrupted(group: &mut Group<Node>, to: usize, n: usize) {
+fn announce_corrupted(group: &mut Group<Stack>, to: usize, n: usize) {
     let from = (to + 1 + group.dice(n - 1)) % n;
     let Some(record) = group.records.get(&from).cloned() else { return };
     let mut value = record.installed.clone();
@@ -50,7 +50,7 @@ fn announce_corrupted(group: &mut Group<Node>, to: usize, n: usize) {
 }
 
 /// A group with durable logs that has ordered some messages.
-fn working_group(n: usize, seed: u64) -> Group<Node> {
+fn working_group(n: usize, seed: u64) -> Group<Stack> {
     let mut group = group_with(n, seed, true);
     for ticket in 0..10 + group.dice(20) as u64 {
         group.send(ticket as usize % n, ticket);
@@ -69,7 +69,7 @@ fn decision_with_wrong_view_is_ignored() {
     group.restart(config(2, 3, 100, true));
     let mut value = group.records[&0].installed.clone();
     let mut members = value.view.members.to_vec();
-    (members[2].life, members[2].incarnation) = (InstanceId(100), 2);
+    (members[2].life, members[2].incarnation) = (instance_id(100), 2);
     (value.view.members, value.view.number) = (members.into(), 3);
     (value.order.ends, value.order.stable) = (vec![50; 3], vec![0; 3]);
     let before = group.change(2).ignored;

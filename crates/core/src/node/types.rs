@@ -1,0 +1,150 @@
+//! The enums of a [`Node`](super::Node). Programs match them exhaustively, so they never change.
+
+use crate::{
+    bootstrap, change, detector, gossip, holders,
+    id::{Name, NodeId},
+    jobs, multicast, tokenring,
+    view::View,
+};
+use alloc::vec::Vec;
+
+/// A message between nodes.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub enum Message {
+    /// A message of the failure detector.
+    Detector(detector::Message),
+    /// A message of the bootstrap.
+    Founding(bootstrap::Message),
+    /// A message of the view change.
+    Change(change::Message),
+    /// A message of the lock.
+    Lock(tokenring::Message),
+    /// A message of the total order.
+    Order(multicast::Message),
+    /// A message of gossip.
+    Gossip(gossip::Message),
+    /// Records of jobs.
+    Jobs(jobs::Message),
+    /// A question about the holders of a lock, or its answer.
+    Holders(holders::Message),
+}
+
+/// The timers of a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub enum Timer {
+    /// A timer of the failure detector.
+    Detector(detector::Timer),
+    /// A timer of the bootstrap.
+    Founding(bootstrap::Timer),
+    /// A timer of the view change.
+    Change(change::Timer),
+    /// A timer of the lock.
+    Lock(tokenring::Timer),
+    /// A timer of the total order.
+    Order(multicast::Timer),
+    /// A timer of gossip.
+    Gossip(gossip::Timer),
+    /// The timer of jobs.
+    Jobs(jobs::Timer),
+}
+
+/// A command of the application.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub enum Command {
+    /// Start the bootstrap from this node.
+    Start,
+    /// A command for the lock.
+    Lock(tokenring::Command),
+    /// A command for the total order.
+    Order(multicast::Command),
+    /// A command for gossip.
+    Gossip(gossip::Command),
+    /// Leave the group and the network gracefully, answered by [`Event::LeaveDone`].
+    Leave,
+    /// Recover without a quorum, as a new group. The named members can never return (V9).
+    Force(Vec<Name>),
+    /// Start the group without these members, which are not running (V8, rule 9).
+    StartWithout(Vec<Name>),
+    /// Agree when another node starts the group with [`Command::StartWithout`].
+    AllowAbsent,
+    /// A request about a job.
+    Jobs(jobs::Command),
+    /// Ask who holds a lock, answered by one [`Event::Holders`] for each member that responds.
+    Holders(holders::Question),
+}
+
+/// An event for the application.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+pub enum Event {
+    /// A peer's state changed.
+    Peer {
+        /// The peer.
+        peer: NodeId,
+        /// Its new state.
+        state: detector::State,
+    },
+    /// An event of the bootstrap.
+    Founding(bootstrap::Event),
+    /// A view begins. All events of the previous view have been emitted.
+    View {
+        /// The view.
+        view: View,
+        /// Whether this view admits this instance. False for the first view of a group.
+        joins: bool,
+        /// Whether messages after `position` may be lost (V5).
+        loss: bool,
+        /// The position of the last ordered message before this view.
+        position: u64,
+    },
+    /// The group continues without this instance, which tries to rejoin unless it has left.
+    Out {
+        /// Whether this instance asked to leave.
+        left: bool,
+        /// Whether it was removed for delaying the total order. It is admitted again later (V11).
+        slow: bool,
+    },
+    /// An event of the view change.
+    Change(change::Event),
+    /// An event of the lock.
+    Lock(tokenring::Event),
+    /// An event of the total order.
+    Order(multicast::Event),
+    /// An event of gossip.
+    Gossip(gossip::Event),
+    /// The node has left and handed everything over, so the process may stop.
+    LeaveDone,
+    /// An event of jobs.
+    Jobs(jobs::Event),
+    /// A member's answer to [`Command::Holders`].
+    Holders(NodeId, holders::Clients),
+}
+
+/// Wraps types of a protocol in a variant of the node's types of the same name.
+macro_rules! impl_from {
+    ($module:ident as $variant:ident: $($kind:ident),*) => {$(
+        impl From<$module::$kind> for $kind {
+            fn from(inner: $module::$kind) -> Self {
+                Self::$variant(inner)
+            }
+        }
+    )*};
+}
+
+impl_from!(detector as Detector: Message, Timer);
+impl_from!(bootstrap as Founding: Message, Timer, Event);
+impl_from!(change as Change: Message, Timer, Event);
+impl_from!(tokenring as Lock: Message, Timer, Event);
+impl_from!(multicast as Order: Message, Timer, Event);
+impl_from!(gossip as Gossip: Message, Timer, Event);
+impl_from!(jobs as Jobs: Message, Timer, Event);
+
+impl From<detector::Event> for Event {
+    fn from(event: detector::Event) -> Self {
+        let detector::Event::Changed { peer, state } = event;
+        Self::Peer { peer, state }
+    }
+}

@@ -1,0 +1,484 @@
+//! The stack: all protocols of one process, composed into a single [`Protocol`].
+//!
+//! Each protocol is a child of the stack. The stack forwards most events of a child to the
+//! application, and handles the others itself. For example, it passes a decided view to the lock
+//! and the total order (`stack/group.rs`).
+//!
+//! Real nodes, the simulator and the model checker all run a [`Stack`]. Later versions add
+//! protocols to it, so its enums are `#[non_exhaustive]`.
+
+mod group;
+mod rivals;
+#[cfg(test)]
+pub(crate) mod tests;
+mod types;
+
+pub use types::{Command, Config, Event, GroupConfig, Message, Status, Timer};
+
+use crate::{
+    bootstrap,
+    branch::Branch,
+    change,
+    detector::{self, Detector},
+    gossip::{self, Gossip},
+    holders,
+    id::{InstanceId, NodeId},
+    jobs::{self, Jobs},
+    multicast::{self, Multicast},
+    protocol::{Context, EffectOf, Input, InputOf, Protocol},
+    rules,
+    tokenring::{self, TokenRing},
+    view::{Saved, View},
+};
+use alloc::{boxed::Box, vec::Vec};
+use core::time::Duration;
+use group::Group;
+
+type Cx<'a> = Context<'a, Stack>;
+
+/// One protocol of the node, with a reusable buffer for its effects.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+struct Child<C: Protocol> {
+    machine: C,
+    scratch: Vec<EffectOf<C>>,
+    /// The events that the node has yet to handle.
+    events: Vec<C::Event>,
+}
+
+/// An event of a child. Forwarded events keep their place among the other effects. For example, the
+/// application learns that a lock is released before the token is sent.
+trait ChildEvent: Into<Event> {
+    /// Returns whether the node handles the event instead of forwarding it.
+    fn is_internal(&self) -> bool {
+        false
+    }
+}
+
+impl<C: Protocol> Child<C>
+where
+    Message: From<C::Message>,
+    Timer: From<C::Timer>,
+    C::Event: ChildEvent,
+{
+    fn new(machine: C) -> Self {
+        Self { machine, scratch: Vec::new(), events: Vec::new() }
+    }
+
+    fn handle(&mut self, input: InputOf<C>, cx: &mut Cx<'_>) {
+        cx.drive(&mut self.machine, input, &mut self.scratch, |event| {
+            if event.is_internal() {
+                self.events.push(event);
+                return None;
+            }
+            Some(event.into())
+        });
+    }
+
+    fn command(&mut self, command: C::Command, cx: &mut Cx<'_>) {
+        self.handle(Input::Command(command), cx);
+    }
+}
+
+/// All protocols of one process.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Stack {
+    id: NodeId,
+    instance: InstanceId,
+    detector: Child<Detector>,
+    group: Option<Group>,
+    gossip: Option<Child<Gossip>>,
+    leaving: bool,
+}
+
+impl Stack {
+    /// Creates a stack, which waits for [`Input::Start`]. It marks the id of its instance with the
+    /// [current rules](rules::CURRENT).
+    pub fn new(config: Config) -> Self {
+        Self::with_marked_id(config.marked(rules::CURRENT))
+    }
+
+    /// Creates the stack for the replay of a recording. It keeps the recorded id, which the
+    /// recorded messages refer to.
+    #[cfg(feature = "recording")]
+    pub fn for_replay(header: &crate::recording::Header) -> Self {
+        Self::with_marked_id(header.config.clone())
+    }
+
+    pub(crate) fn with_marked_id(config: Config) -> Self {
+        let id = config.name.id();
+        Self {
+            id,
+            instance: config.life,
+            detector: Child::new(Detector::new(config.detector)),
+            group: config.group.map(|group| Group::new(id, group)),
+            gossip: config.gossip.map(Gossip::with_marked_id).map(Child::new),
+            leaving: false,
+        }
+    }
+
+    /// Returns the id of this node.
+    pub fn id(&self) -> NodeId {
+        self.id
+    }
+
+    /// Returns the id of this instance, as its peers see it.
+    pub fn instance(&self) -> InstanceId {
+        self.instance
+    }
+
+    /// Returns the state for status reports.
+    pub fn status(&self) -> Status {
+        let group = self.group.as_ref();
+        let mut peers = self.detector.machine.peers();
+        for (id, state) in &mut peers {
+            let is_silent =
+                || self.gossip().is_some_and(|it| it.monitors(*id) && it.is_silent(*id));
+            *state = match *state {
+                detector::State::Down if !self.is_expected(*id) => detector::State::Left,
+                detector::State::Up if is_silent() => detector::State::Suspect,
+                state => state,
+            };
+        }
+        let is_silent = |state| matches!(state, detector::State::Suspect | detector::State::Down);
+        let silent = peers.iter().filter(|(_, state)| is_silent(*state));
+        let last_heard = |(id, _): &(NodeId, _)| Some((*id, self.detector.machine.heard(*id)?));
+        let silent = silent.filter_map(last_heard).collect();
+        let change = group.map(|group| group.change.machine.status());
+        let mut order = self.order().map(Multicast::status);
+        if let Some(order) = &mut order
+            && !change.as_ref().is_some_and(|change| change.complete)
+        {
+            // The total order assumes that all members have the messages of earlier views.
+            order.stable = 0;
+        }
+        Status {
+            peers,
+            silent,
+            founding: group.map(|group| group.bootstrap.machine.status()),
+            change,
+            lock: self.lock().map(TokenRing::status),
+            order,
+            gossip: self.gossip().map(Gossip::status),
+        }
+    }
+
+    /// Returns the shortest recent round-trip time to a connected peer.
+    pub fn round_trip(&self, id: NodeId) -> Option<Duration> {
+        self.detector.machine.round_trip(id)
+    }
+
+    /// Returns whether a peer counts as failed when it is down. That applies to members of the
+    /// view, and to those that gossip still misses. Other peers have left or were forgotten.
+    fn is_expected(&self, id: NodeId) -> bool {
+        let in_view = self.view().is_some_and(|view| view.position(id).is_some());
+        in_view || self.gossip().is_none_or(|gossip| gossip.misses(id))
+    }
+
+    /// Returns the current view, if this instance is a member.
+    pub fn view(&self) -> Option<&View> {
+        self.group.as_ref()?.change.machine.view()
+    }
+
+    /// Returns the group of this node, if other nodes can join it.
+    pub fn open_group(&self) -> Option<bootstrap::GroupId> {
+        self.group.as_ref()?.bootstrap.machine.open_group()
+    }
+
+    /// Returns the branch of the group that this node is on (V12).
+    pub fn branch(&self) -> Option<&Branch> {
+        self.group.as_ref()?.rivals.branch.as_ref()
+    }
+
+    /// Returns the total order, if it is enabled.
+    pub fn order(&self) -> Option<&Multicast> {
+        Some(&self.group.as_ref()?.order.as_ref()?.machine)
+    }
+
+    /// Returns the lock protocol, if it is enabled.
+    pub fn lock(&self) -> Option<&TokenRing> {
+        Some(&self.group.as_ref()?.lock.as_ref()?.machine)
+    }
+
+    /// Returns the records of jobs.
+    pub fn jobs(&self) -> Option<&Jobs> {
+        Some(&self.group.as_ref()?.jobs.machine)
+    }
+
+    /// Returns the gossip protocol, if it is enabled.
+    pub fn gossip(&self) -> Option<&Gossip> {
+        self.gossip.as_ref().map(|child| &child.machine)
+    }
+
+    /// Returns whether the total order accepts another message. This is the back-pressure on the
+    /// application: if it is false, keep the message and ask again after the next input.
+    pub fn accepts_sends(&self) -> bool {
+        let is_postponed = |group: &Group| group.change.machine.is_postponed();
+        self.order().is_none_or(Multicast::accepts_sends)
+            && !self.group.as_ref().is_some_and(is_postponed)
+    }
+
+    /// Returns whether ordered messages are arriving slowly at some member. The view cannot change
+    /// until they have arrived (V10), so a node that is leaving has to stay.
+    pub fn has_slow_transfers(&self) -> bool {
+        self.group.as_ref().is_some_and(|group| group.change.machine.has_transfers())
+    }
+
+    /// Returns whether gossip accepts another rumor.
+    pub fn accepts_rumors(&self) -> bool {
+        self.gossip().is_none_or(Gossip::accepts_rumors) || self.keeps_rumors_for_nobody()
+    }
+
+    /// Returns whether unconfirmed rumors fill their share of the memory, although this node is its
+    /// whole network. A node without a view may still be waiting to join others.
+    fn keeps_rumors_for_nobody(&self) -> bool {
+        self.view().is_some_and(|view| view.len() == 1)
+            && self.gossip().is_some_and(Gossip::is_full_and_alone)
+    }
+}
+
+impl Protocol for Stack {
+    type Message = Message;
+    type Timer = Timer;
+    type Command = Command;
+    type Event = Event;
+
+    fn handle(&mut self, input: InputOf<Self>, cx: &mut Cx<'_>) {
+        match input {
+            Input::Start(saved) => self.on_start(saved, cx),
+            Input::Message { from, message } => self.on_message(from, message, cx),
+            Input::Timer(timer) => self.on_timer(timer, cx),
+            Input::Command(command) => self.on_command(command, cx),
+            Input::LinkUp(peer) => self.on_link(peer, true, cx),
+            Input::LinkDown(peer) => self.on_link(peer, false, cx),
+            Input::Appended(number) if let Some(group) = &mut self.group => {
+                group.drive_order(Input::Appended(number), cx);
+            }
+            Input::Appended(_) => {}
+        }
+        let group = self.group.as_mut().filter(|group| group.has_events());
+        let has_left = group.is_some_and(|group| group.on_events(cx));
+        if has_left {
+            self.finish_leave(cx);
+        }
+
+        if cx.checks_invariants()
+            && let Some(group) = &self.group
+        {
+            group.check_invariants();
+        }
+    }
+}
+
+impl Stack {
+    fn on_start(&mut self, saved: Option<Box<Saved>>, cx: &mut Cx<'_>) {
+        self.detector.handle(Input::Start(None), cx);
+        if let Some(group) = &mut self.group {
+            group.on_start(saved, cx);
+        }
+        self.drive_gossip(Input::Start(None), cx);
+    }
+
+    fn on_message(&mut self, from: NodeId, message: Message, cx: &mut Cx<'_>) {
+        // A suspected peer that says goodbye changes to `Left` without being `Up` first.
+        let is_goodbye = matches!(message, Message::Detector(detector::Message::Goodbye));
+        if !is_goodbye && !self.detector.machine.hear_if_up(from, cx.now()) {
+            self.detector.command(detector::Command::Heard(from), cx);
+            self.update_peer(from, cx);
+        }
+        match message {
+            Message::Detector(message) => {
+                self.detector.handle(Input::Message { from, message }, cx);
+                if is_goodbye {
+                    self.update_peer(from, cx);
+                }
+            }
+            Message::Gossip(message) => self.drive_gossip(Input::Message { from, message }, cx),
+            Message::Holders(holders::Message::Ask { ticket, lock }) => {
+                let clients = holders::Clients::of(self.lock(), &lock, ticket, cx.now());
+                cx.send(from, Message::Holders(holders::Message::Answer(clients)));
+            }
+            Message::Holders(holders::Message::Answer(clients)) => {
+                cx.emit(Event::Holders(from, clients));
+            }
+            Message::Change(change::Message {
+                cluster, body: change::Body::Claim(claim), ..
+            }) => {
+                // An instance that has given way takes no further part in a group.
+                self.group.take_if(|group| group.on_claim(from, cluster, *claim, cx).is_break());
+            }
+            Message::Bootstrap(message) if let Some(group) = &mut self.group => {
+                group.on_bootstrap_message(from, message, cx);
+                self.update_peer(from, cx);
+            }
+            Message::Change(message) if let Some(group) = &mut self.group => {
+                group.on_change_message(from, message, cx);
+            }
+            Message::Lock(message) if let Some(group) = &mut self.group => {
+                group.on_lock_message(from, message, cx);
+            }
+            Message::Order(message) if let Some(group) = &mut self.group => {
+                group.on_order_message(from, message, cx);
+            }
+            Message::Jobs(message) if let Some(group) = &mut self.group => {
+                group.on_jobs_message(from, message, cx);
+            }
+            // This node is in no group.
+            _ => {}
+        }
+    }
+
+    fn on_timer(&mut self, timer: Timer, cx: &mut Cx<'_>) {
+        match (timer, &mut self.group) {
+            (Timer::Detector(detector::Timer::Tick), _) => self.on_tick(cx),
+            (Timer::Gossip(timer), _) => self.drive_gossip(Input::Timer(timer), cx),
+            (_, None) => {}
+            (Timer::Bootstrap(timer), Some(group)) => {
+                group.bootstrap.handle(Input::Timer(timer), cx);
+            }
+            (Timer::Change(timer), Some(group)) => group.change.handle(Input::Timer(timer), cx),
+            (Timer::Lock(timer), Some(group)) => group.drive_lock(Input::Timer(timer), cx),
+            (Timer::Order(timer), Some(group)) => group.on_order_timer(timer, cx),
+            (Timer::Jobs(timer), Some(group)) => group.jobs.handle(Input::Timer(timer), cx),
+        }
+    }
+
+    /// Sends heartbeats, and runs the periodic work of the other protocols with them.
+    fn on_tick(&mut self, cx: &mut Cx<'_>) {
+        if let Some(Child { machine: gossip, .. }) = &self.gossip {
+            // A peer needs no heartbeats if gossip reports its failure. The listed members of a
+            // group always monitor each other directly.
+            let group = self.group.as_ref();
+            let is_listed = |peer| group.is_some_and(|group| group.bootstrap.machine.lists(peer));
+            self.detector.machine.rest(|peer| gossip.monitors(peer) && !is_listed(peer));
+        }
+        self.detector.handle(Input::Timer(detector::Timer::Tick), cx);
+        for (peer, _) in self.detector.machine.peers() {
+            self.update_peer(peer, cx);
+        }
+        if let Some(latency) = self.detector.machine.latency() {
+            self.drive_gossip(Input::Command(gossip::Command::Latency(latency)), cx);
+        }
+        if let Some(group) = &mut self.group {
+            group.on_beat(cx);
+        }
+    }
+
+    fn on_command(&mut self, command: Command, cx: &mut Cx<'_>) {
+        match (command, &mut self.group) {
+            (Command::Leave, _) => self.on_leave(cx),
+            (Command::Gossip(command), group) => {
+                if let (gossip::Command::Join { name, .. }, Some(group)) = (&command, group) {
+                    group.bootstrap.command(bootstrap::Command::Follow(name.id()), cx);
+                }
+                self.drive_gossip(Input::Command(command), cx);
+            }
+            (Command::Holders(holders::Question { ticket, lock, members }), _) => {
+                let own = holders::Clients::of(self.lock(), &lock, ticket, cx.now());
+                cx.emit(Event::Holders(self.id, own));
+                let question = Message::Holders(holders::Message::Ask { ticket, lock });
+                cx.send_many(&members.into(), question);
+            }
+            (command, Some(group)) => group.on_command(command, cx),
+            (Command::Start | Command::StartWithout(_), None) => {
+                cx.emit(bootstrap::Event::Refused(bootstrap::StartError::NoGroup).into());
+            }
+            (Command::Force(_), None) => {
+                cx.emit(change::Event::ForceRefused(change::ForceError::NotAMember).into());
+            }
+            (
+                Command::Lock(_) | Command::Order(_) | Command::Jobs(_) | Command::AllowAbsent,
+                None,
+            ) => {}
+        }
+    }
+
+    fn on_link(&mut self, peer: NodeId, is_up: bool, cx: &mut Cx<'_>) {
+        self.detector.handle(link_input(peer, is_up), cx);
+        if let Some(group) = &mut self.group {
+            if is_up {
+                group.introduce(peer, cx);
+            }
+            group.bootstrap.handle(link_input(peer, is_up), cx);
+        }
+        self.drive_gossip(link_input(peer, is_up), cx);
+        self.update_peer(peer, cx);
+    }
+
+    /// Passes the detector's state of a peer to the group.
+    fn update_peer(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
+        if let Some(group) = &mut self.group {
+            group.update_peer(peer, self.detector.machine.state(peer), cx);
+        }
+    }
+
+    fn on_leave(&mut self, cx: &mut Cx<'_>) {
+        if core::mem::replace(&mut self.leaving, true) {
+            return;
+        }
+        match &mut self.group {
+            Some(group) => group.on_leave(cx),
+            None => self.finish_leave(cx),
+        }
+    }
+
+    fn finish_leave(&mut self, cx: &mut Cx<'_>) {
+        self.drive_gossip(Input::Command(gossip::Command::Leave), cx);
+        self.detector.command(detector::Command::Leave, cx);
+        cx.emit(Event::LeaveDone);
+    }
+
+    fn drive_gossip(&mut self, input: InputOf<Gossip>, cx: &mut Cx<'_>) {
+        // Room is made only for a new rumor, so that a neighbour that comes first gets all of them.
+        let is_publishing = matches!(input, Input::Command(gossip::Command::Publish { .. }));
+        let needs_room = is_publishing && self.keeps_rumors_for_nobody();
+
+        if let Some(gossip) = &mut self.gossip {
+            if needs_room {
+                gossip.machine.stop_keeping_own();
+            }
+            gossip.handle(input, cx);
+        }
+    }
+}
+
+fn link_input<M, T, C>(peer: NodeId, is_up: bool) -> Input<M, T, C> {
+    if is_up { Input::LinkUp(peer) } else { Input::LinkDown(peer) }
+}
+
+impl ChildEvent for detector::Event {}
+
+impl ChildEvent for bootstrap::Event {
+    fn is_internal(&self) -> bool {
+        matches!(self, Self::Installed { .. } | Self::Outside { .. })
+    }
+}
+
+impl ChildEvent for change::Event {
+    fn is_internal(&self) -> bool {
+        !matches!(self, Self::Quorum { .. } | Self::JoinRefused(_) | Self::ForceRefused(_))
+    }
+}
+
+impl ChildEvent for tokenring::Event {
+    fn is_internal(&self) -> bool {
+        matches!(self, Self::FencesUsedUp)
+    }
+}
+
+impl ChildEvent for multicast::Event {
+    fn is_internal(&self) -> bool {
+        matches!(
+            self,
+            Self::Gathered
+                | Self::Lacking
+                | Self::Learned
+                | Self::Drained
+                | Self::CaughtUp
+                | Self::Advanced { .. }
+        )
+    }
+}
+
+impl ChildEvent for gossip::Event {}
+
+impl ChildEvent for jobs::Event {}
