@@ -10,10 +10,9 @@ BEFORE ?= $(notdir $(wildcard crates/cli/tests/released/*))
 SKIP ?=
 LONGEST = one_of_three_wants_it_again all_three_want_it one_sends_and_another_leaves \
   a_reader_is_left_out a_sender_is_restarted two_suspect one_suspects_and_two_send two_of_four_start
-# CI uses the test build for the simulator and the demo: its protocols are optimized, and a release build takes minutes.
+
 TARGET_DIR = $(or $(CARGO_TARGET_DIR),target)
 DEBUG_PROGRAM = $(TARGET_DIR)/debug/roundelay
-TESTED = ROUNDELAY='$(DEBUG_PROGRAM)'
 # `make before` puts the sources and the program of each commit into a directory below this one.
 BEFORE_DIR = $(abspath $(TARGET_DIR))/before
 
@@ -34,45 +33,30 @@ with_modules = $(PYTHON) -c 'import $(1)' 2>/dev/null || \
 TEST_MODULES = grpc, google.protobuf, hatchling, pytest_timeout
 LINT_MODULES = mypy, ruff
 
-.PHONY: help test suite model ci fix fmt clippy doc deny proto demo sim chaos fuzz upgrade released before instructions
-.PHONY: compiled test-programs test-dashboard test-protocols test-simulator test-python lint-python test-packages
+.PHONY: help test model ci fix fmt clippy doc deny proto demo sim chaos fuzz upgrade released before instructions
+.PHONY: debug-program test-rust test-dashboard test-python lint-python test-packages
 .PHONY: test-slow-links program wheel deb image crates
 
 help:                                ## this list
 	@sed -n 's/^\([a-z-]*\):.*##/  \1\t/p' $(MAKEFILE_LIST) | expand -t 16
 
-# Most tests wait for processes, so several run at once. The Python and browser tests run beside them, one at a time.
-# CPU-bound tests run at the lowest priority. Background jobs ignore Ctrl-C, so the recipe passes it on.
+test: test-rust test-dashboard test-python ## all tests
+
+# Most tests wait for processes, so more of them run at once than a small machine has cores.
 THREADS ?= 4
-COMPUTING = test-protocols test-simulator
-PROGRAMS = --workspace --exclude roundelay-core --exclude roundelay-sim --locked
 
-# Incremental builds and line tables pay off for single tests. Here they only cost time and disk.
-test: export CARGO_INCREMENTAL = 0
-test: export CARGO_PROFILE_TEST_DEBUG = false
-test: compiled                       ## all tests
-	nice -n 19 $(MAKE) $(COMPUTING) $(TESTED) & computing=$$!; \
-	  $(MAKE) test-python test-dashboard PROGRAM='$(DEBUG_PROGRAM)' & clients=$$!; \
-	  trap 'kill 0' INT; $(MAKE) test-programs; status=$$?; \
-	  wait $$clients && [ $$status = 0 ] && wait $$computing || { kill $$computing 2>/dev/null; exit 1; }
+test-rust:                           ## the protocols, the simulator, the library, the agent and the commands
+	RUST_TEST_THREADS=$(THREADS) $(CARGO) test --workspace --locked -- --skip dashboard::
 
-compiled:
-	$(CARGO) test $(PROGRAMS) --no-run
+test-dashboard:                      ## the dashboard, in one browser at a time
+	RUST_TEST_THREADS=1 $(CARGO) test --workspace --locked --tests -- dashboard::
 
-test-programs:                       ## the tests of the library, the agent and the commands
-	RUST_TEST_THREADS=$(THREADS) $(CARGO) test $(PROGRAMS) -- --skip dashboard::
-
-test-dashboard:                      ## the tests of the dashboard, with a browser
-	RUST_TEST_THREADS=1 $(CARGO) test $(PROGRAMS) --tests -- dashboard::
-
-test-protocols:                      ## the unit tests of the protocols and of the simulator
-	$(CARGO) test -p roundelay-core -p roundelay-sim --locked --lib
-
-test-simulator:                      ## transcripts, mutations, short models and 1,000 simulated runs
-	$(CARGO) test --workspace --locked --test simulator
-
-test-python: $(if $(PROGRAM),,compiled) ## the Python client, the wheel and the Debian package, with the debug program
+test-python: debug-program           ## the Python client, the wheel and the Debian package
 	@$(call with_modules,$(TEST_MODULES)) PROGRAM='$(or $(PROGRAM),$(DEBUG_PROGRAM))' $(PYTEST) -m 'not slow'
+
+# The program as the tests use it: with debug assertions, and with optimized protocols.
+debug-program:
+	$(CARGO) test --workspace --locked --test it --no-run
 
 test-packages: program               ## installs and uses every package, and runs the samples in all languages
 	PROGRAM='$(DIST)/roundelay' $(PYTEST)
@@ -80,15 +64,14 @@ test-packages: program               ## installs and uses every package, and run
 test-slow-links:                     ## the largest messages on 10 Mbit/s links with delay and loss (as root, 25 minutes)
 	$(CARGO) test --workspace --locked --test it -- --ignored --nocapture --test-threads 1 links::busy
 
-suite: test-programs test-dashboard test-protocols test-simulator ## the Rust tests alone
-
 model:                               ## all states of small groups, with their counts
 	$(CARGO) test --workspace --locked --test simulator -- model --include-ignored --nocapture \
 	  $(SKIP:%=--skip %)
 
-ci: fmt clippy doc deny lint-python before ## all checks of CI
-	$(MAKE) test COMPUTING='$(COMPUTING) model instructions sim' SKIP='$(LONGEST)'
-	$(MAKE) demo $(TESTED)
+# The simulator and the demo use the debug program, because a release build takes minutes.
+ci: fmt clippy doc deny lint-python before test instructions ## all checks of CI
+	$(MAKE) model SKIP='$(LONGEST)'
+	$(MAKE) sim demo ROUNDELAY='$(DEBUG_PROGRAM)'
 
 fix:                                 ## formats the code and applies the suggestions of the linters
 	$(CARGO) fmt --all
