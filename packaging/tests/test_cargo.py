@@ -85,8 +85,8 @@ def test_cargo_installs_the_program(source: str, clone: Path, tmp_path: Path) ->
 def test_crates_build_from_their_packages(clone: Path, tmp_path: Path) -> None:
     run("make", "crates", f"DIST={tmp_path}", cwd=clone, MAKEFLAGS="")
     crates = list(tmp_path.glob("*.crate"))
-    published = [path for path in clone.glob("crates/*/Cargo.toml") if "publish = false" not in path.read_text()]
-    assert len(crates) == len(published)
+    manifests = [path.read_text() for path in clone.glob("crates/*/Cargo.toml")]
+    assert len(crates) == sum("publish = false" not in manifest for manifest in manifests)
     for crate in crates:
         with tarfile.open(crate) as archive:
             for name in ("README.md", "LICENSE-MIT", "LICENSE-APACHE"):

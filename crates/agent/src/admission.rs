@@ -110,6 +110,7 @@ impl Admission {
             Some(_) => "its socket",
             None => "127.0.0.1",
         };
+
         if !self.has_key {
             return format!("the agent serves only the programs of its own machine, at {local}");
         }
@@ -134,6 +135,7 @@ impl Admission {
         if slots.len() >= UNAUTHENTICATED_MAX {
             slots.pop_front();
         }
+
         slots.push_back(slot);
         evicted
     }
@@ -187,12 +189,15 @@ mod tests {
         let admission = Admission::new(&Security::default(), None);
         let mut all: Vec<_> =
             (0..UNAUTHENTICATED_MAX).map(|_| admission.admit_unauthenticated()).collect();
+
         drop(all.remove(1));
         all.push(admission.admit_unauthenticated());
         let is_served = |evicted: &mut oneshot::Receiver<()>| {
             evicted.try_recv() == Err(oneshot::error::TryRecvError::Empty)
         };
+
         assert!(all.iter_mut().all(is_served), "a closed connection frees its slot");
+
         all.push(admission.admit_unauthenticated());
         assert!(!is_served(&mut all[0]) && all[1..].iter_mut().all(is_served));
     }

@@ -139,20 +139,26 @@ pub(crate) fn is_file(target: &str) -> bool {
 }
 
 fn expected(text: &str) -> Result<usize, String> {
-    let count = text.parse().ok().filter(|count| (1..=MEMBERS_MAX).contains(count));
-    count.ok_or_else(|| format!("{text:?} is not a number of agents from 1 to {MEMBERS_MAX}"))
+    match text.parse() {
+        Ok(count @ 1..=MEMBERS_MAX) => Ok(count),
+        _ => Err(format!("{text:?} is not a number of agents from 1 to {MEMBERS_MAX}")),
+    }
 }
 
 fn mode(text: &str) -> Result<u32, String> {
     // TOML writes octal numbers with this prefix.
-    let mode = u32::from_str_radix(text.strip_prefix("0o").unwrap_or(text), 8).ok();
-    // Without access for its owner, the agent could not tell that its old socket is unused.
-    let mode = mode.filter(|mode| (0o600..=0o777).contains(mode));
-    mode.ok_or_else(|| format!("{text:?} is not a mode for the socket; use 600, 660 or 666"))
+    let digits = text.strip_prefix("0o").unwrap_or(text);
+    match u32::from_str_radix(digits, 8) {
+        // Without access for its owner, the agent could not tell that its old socket is unused.
+        Ok(mode @ 0o600..=0o777) => Ok(mode),
+        _ => Err(format!("{text:?} is not a mode for the socket; use 600, 660 or 666")),
+    }
 }
 
 fn fence_above(text: &str) -> Result<u64, String> {
     let max = Group::FENCES_ABOVE_MAX;
-    let fence = text.parse().ok().filter(|fence| *fence <= max);
-    fence.ok_or_else(|| format!("{text:?} is not a fencing token from 0 to {max}"))
+    match text.parse() {
+        Ok(fence) if fence <= max => Ok(fence),
+        _ => Err(format!("{text:?} is not a fencing token from 0 to {max}")),
+    }
 }

@@ -77,24 +77,32 @@ pub fn show(all: &Command, config: Option<PathBuf>) -> Result<Settings, Usage> {
     let ([agent, _], known) = all_settings(all);
     let file = File::find(config, true)?;
     check_keys(all, &file)?;
+
     let mut chosen = choose(agent, &[], [from_environment(&known)?, from_file(&known, &file)?])?;
     if !chosen.iter().any(|entry| name(entry.arg) == "agent") {
         chosen.extend(only_socket(&known, &file)?);
     }
+
     let settings = known.iter().map(|arg| {
         let entry = chosen.iter().find(|entry| name(entry.arg) == name(arg));
-        let default =
-            arg.get_default_values().iter().map(|value| value.to_string_lossy().into_owned());
-        let default = default.reduce(|all, value| format!("{all},{value}"));
-        let default = default.filter(|_| !is_switch(arg));
         Setting {
             name: name(arg).to_owned(),
-            value: entry.map(|entry| entry.values.join(",")).or(default),
+            value: entry.map(|entry| entry.values.join(",")).or_else(|| default_value(arg)),
             origin: entry.map(|entry| entry.origin.clone()),
         }
     });
     let file = file.path.map(|path| path.display().to_string());
     Ok(Settings { file, list: settings.collect(), flaw: first_flaw(&chosen) })
+}
+
+/// The default of a flag, unless it has none or is a switch.
+fn default_value(arg: &Arg) -> Option<String> {
+    let values: Vec<_> =
+        arg.get_default_values().iter().map(|value| value.to_string_lossy()).collect();
+    if is_switch(arg) || values.is_empty() {
+        return None;
+    }
+    Some(values.join(","))
 }
 
 /// Finds the settings for the running command, except those typed on its command line.
@@ -104,6 +112,7 @@ fn find(all: &Command) -> Result<Vec<Entry<'_>>, Usage> {
     let Some(command) = words.next().and_then(|word| all.find_subcommand(word)) else {
         return Ok(Vec::new());
     };
+
     let is_agent = command.get_name() == "agent";
     let known = if is_agent { agent_settings(command) } else { client_settings(command) };
     let words: Vec<&str> = words.collect();
@@ -111,11 +120,13 @@ fn find(all: &Command) -> Result<Vec<Entry<'_>>, Usage> {
     if known.is_empty() || wants_help {
         return Ok(Vec::new());
     }
-    let named = value_of(&words, "config").filter(|_| is_agent);
+
+    let named = if is_agent { value_of(&words, "config") } else { None };
     let file = File::find(named.map(PathBuf::from), is_agent)?;
     if is_agent {
         check_keys(all, &file)?;
     }
+
     let typed = known.iter().copied().filter(|arg| {
         let aliases = arg.get_all_aliases().unwrap_or_default();
         aliases.into_iter().chain([name(arg)]).any(|name| is_typed(&words, name))
@@ -127,7 +138,11 @@ fn find(all: &Command) -> Result<Vec<Entry<'_>>, Usage> {
     if !set.any(|arg| name(arg) == "agent") {
         chosen.extend(only_socket(&known, &file)?);
     }
-    first_flaw(&chosen).map_or(Ok(chosen), Err)
+
+    match first_flaw(&chosen) {
+        Some(flaw) => Err(flaw),
+        None => Ok(chosen),
+    }
 }
 
 /// The setting `agent`, if the agent of this machine serves commands only at its socket.
@@ -140,10 +155,11 @@ fn only_socket<'a>(known: &[&'a Arg], file: &File) -> Result<Option<Entry<'a>>, 
 
     let setting = |wanted| found.iter().find(|entry| name(entry.arg) == wanted);
     let is_only = setting("socket-only").is_some_and(|entry| !entry.is_off());
-    Ok(setting("socket").filter(|_| is_only).map(|socket| {
+    if is_only && let Some(socket) = setting("socket") {
         let values = vec![socket_address(Path::new(&socket.values[0]))];
-        Entry { arg, values, origin: socket.origin.clone(), flaw: None }
-    }))
+        return Ok(Some(Entry { arg, values, origin: socket.origin.clone(), flaw: None }));
+    }
+    Ok(None)
 }
 
 /// Writes a path so that `--agent` does not take it for a host.
@@ -171,13 +187,16 @@ fn choose<'a>(
             // A switch that is off conflicts with nothing.
             let excludes_flag = |arg: &Arg| !entry.is_off() && conflict(command, entry.arg, arg);
             let excludes = |other: &Entry<'_>| !other.is_off() && excludes_flag(other.arg);
-            if typed.iter().any(|arg| is_same(arg) || excludes_flag(arg))
-                || earlier.iter().any(|other| is_same(other.arg) || excludes(other))
-            {
+
+            let is_overridden = typed.iter().any(|arg| is_same(arg) || excludes_flag(arg))
+                || earlier.iter().any(|other| is_same(other.arg) || excludes(other));
+            if is_overridden {
                 continue;
             }
+
             if let Some(other) = same_source.iter().find(|other| excludes(other)) {
-                let (own, others) = (name(entry.arg), name(other.arg));
+                let own = name(entry.arg);
+                let others = name(other.arg);
                 let reason = format!("{own} cannot be combined with {others} ({})", other.origin);
                 return Err(Usage(format!("{}: {reason}", entry.origin)));
             }
@@ -251,6 +270,7 @@ fn check_keys(all: &Command, file: &File) -> Result<(), Usage> {
     let Some(line) = file.lines.iter().find(|line| !known.contains(&line.key.as_str())) else {
         return Ok(());
     };
+
     let mut guesses = commands.into_iter().filter_map(|command| suggested_flag(&line.key, command));
     let hint = match guesses.find(|name| known.contains(&name.as_str())) {
         Some(name) => format!("did you mean {name}?"),
@@ -286,22 +306,26 @@ fn from_file<'a>(known: &[&'a Arg], file: &File) -> Result<Vec<Entry<'a>>, Usage
     let mut found = Vec::new();
     for line in &file.lines {
         let Some(arg) = known.iter().find(|arg| name(arg) == line.key) else { continue };
-        let mut values = line.values.clone();
-        let is_path = arg.get_value_hint() == ValueHint::AnyPath;
-        for value in
-            values.iter_mut().filter(|value| is_path || name(arg) == "join" && is_file(value))
-        {
-            *value = file.dir().join(&*value).display().to_string();
-        }
-        for value in values.iter_mut().filter(|_| name(arg) == "agent") {
-            if let Some(path) = socket_path(value) {
-                *value = socket_address(&file.dir().join(path));
-            }
-        }
+        let values = line.values.iter().map(|value| resolve_path(arg, value, file.dir())).collect();
         let place = format!("{}: {}", line.value_at, line.key);
         found.push(Entry::new(arg, values, &line.key_at, &place)?);
     }
     Ok(found)
+}
+
+/// Makes a value relative to `dir` if it is a path. Other values stay as they are.
+fn resolve_path(arg: &Arg, value: &str, dir: &Path) -> String {
+    let is_list_of_members = name(arg) == "join" && is_file(value);
+    if arg.get_value_hint() == ValueHint::AnyPath || is_list_of_members {
+        return dir.join(value).display().to_string();
+    }
+
+    if name(arg) == "agent"
+        && let Some(path) = socket_path(value)
+    {
+        return socket_address(&dir.join(path));
+    }
+    value.to_owned()
 }
 
 impl<'a> Entry<'a> {
@@ -311,6 +335,7 @@ impl<'a> Entry<'a> {
         if values.len() != 1 && !matches!(arg.get_action(), ArgAction::Append) {
             return Err(Usage(locate("this setting takes one value, not a list".into())));
         }
+
         values.iter().try_for_each(|value| parse(arg, value)).map_err(|why| Usage(locate(why)))?;
         let flaw = values.iter().find_map(|value| check(name(arg), value).err()).map(locate);
         Ok(Self { arg, values, origin: origin.into(), flaw })
@@ -337,12 +362,14 @@ fn parse(arg: &Arg, value: &str) -> Result<(), String> {
         let invalid = |_| format!("{value:?} is invalid; use true or false");
         return value.parse::<bool>().map(drop).map_err(invalid);
     }
+
     // A value parser can only run as part of a command-line parser.
     let alone = Arg::new("value").long("value").value_parser(arg.get_value_parser().clone());
     let probe = Command::new("probe").no_binary_name(true).arg(alone);
     let Err(error) = probe.try_get_matches_from([format!("--value={value}")]) else {
         return Ok(());
     };
+
     Err(match (error.source(), error.get(ContextKind::ValidValue)) {
         (Some(why), _) => why.to_string(),
         (None, Some(possible)) => format!("{value:?} is invalid; use one of {possible}"),
@@ -392,6 +419,7 @@ mod tests {
         let flags = |sources| -> Vec<OsString> {
             choose(&AGENT, &[], sources).unwrap().iter().flat_map(Entry::flags).collect()
         };
+
         assert_eq!(flags([vec![insecure("false")], vec![key()]]), ["--group-key=k"]);
         assert_eq!(flags([vec![], vec![insecure("false"), key()]]), ["--group-key=k"]);
         assert_eq!(flags([vec![insecure("true")], vec![key()]]), ["--insecure"]);
@@ -402,12 +430,14 @@ mod tests {
     fn values_are_checked_like_flags() {
         assert!(entry("lease", &["5s"]).is_ok() && entry("insecure", &["true"]).is_ok());
         assert!(entry("join", &["a", "b"]).is_ok());
+
         let flaw = |name, values: &[&str]| entry(name, values).unwrap().flaw.unwrap_or_default();
         assert_eq!(flaw("join", &["dns:web", "10.0.0.4:1", "machines.txt"]), "");
         assert_eq!(flaw("log", &["warn,roundelay=debug"]), "");
         assert!(flaw("name", &["web 1"]).contains("cannot contain ' '"));
         assert!(flaw("log", &["loud"]).contains("is not a log level"));
         assert!(flaw("join", &["a", "web 2"]).contains("neither an address"));
+
         assert!(entry("lease", &["soon"]).unwrap_err().contains("is not a time"));
         assert!(entry("name", &["a", "b"]).unwrap_err().contains("one value"));
         assert!(entry("insecure", &["yes"]).unwrap_err().contains("true or false"));

@@ -63,7 +63,9 @@ impl GroupState {
 
     pub(crate) fn note_view(&self, view: &View) {
         let left = longest_elsewhere(view.lease);
-        let (at, clock) = (Instant::now() + left, SystemTime::now() + left);
+        let at = Instant::now() + left;
+        let clock = SystemTime::now() + left;
+
         if self.is_stateless && view.number == 1 {
             self.created_until.get_or_init(|| at);
         }
@@ -121,7 +123,8 @@ impl GroupState {
         let Some(change) = self.node.status().await.change else { return false };
         let number = change.view.map_or(0, |view| view.number);
         let is_healthy = change.member && change.quorum && change.unheard.is_empty();
-        let has_passed = |it: LeasesEnd| it.view == number && it.at <= Instant::now();
+
+        let has_passed = |end: LeasesEnd| end.view == number && end.at <= Instant::now();
         is_healthy && !change.wedged && self.leases_end.borrow().is_some_and(has_passed)
     }
 

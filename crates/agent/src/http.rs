@@ -91,6 +91,7 @@ async fn guard(Extension(origin): Extension<Origin>, request: Request, next: Nex
         None => next.run(request).await,
         Some(why) => (StatusCode::FORBIDDEN, format!("{why}\n")).into_response(),
     };
+
     for (name, value) in HEADERS {
         answer.headers_mut().insert(name, value.parse().expect("it is plain text"));
     }
@@ -100,15 +101,16 @@ async fn guard(Extension(origin): Extension<Origin>, request: Request, next: Nex
 /// The reason to refuse this request, if there is one.
 fn refusal(origin: Origin, request: &Request) -> Option<&'static str> {
     let path = request.uri().path();
-    // The host header reveals a site that resolves its name to this machine (DNS rebinding).
-    let host = host(request);
     if matches!(path, "/livez" | "/readyz") {
         return None;
     }
+
+    // The host header reveals a site that resolves its name to this machine (DNS rebinding).
+    let local_host = host(request).filter(|host| is_local_host(host.host()));
     if path == "/metrics" {
         // Scrapers may use any name for the machine, and so may everybody at its network address.
-        let is_foreign = !host.is_some_and(|host| is_local_host(host.host()));
-        let is_refused = origin.is_at_local_address && is_foreign && is_from_browser(request);
+        let is_refused =
+            origin.is_at_local_address && local_host.is_none() && is_from_browser(request);
         return is_refused.then_some(USE_LOCALHOST);
     }
 
@@ -124,17 +126,23 @@ fn refusal(origin: Origin, request: &Request) -> Option<&'static str> {
         );
     }
 
-    let headers = request.headers();
-    if !host.as_ref().is_some_and(|host| is_local_host(host.host())) {
-        return Some(USE_LOCALHOST);
+    let Some(host) = local_host else { return Some(USE_LOCALHOST) };
+    if is_from_other_site(request, &host) {
+        return Some("requests from the pages of other sites are not allowed");
     }
-    let text = |name| headers.get(name).map(|value| value.to_str().unwrap_or_default());
-    let own = host.as_ref().map(|host| format!("http://{host}"));
-    let foreign = text(header::ORIGIN).is_some_and(|origin| Some(origin) != own.as_deref())
-        || path.starts_with("/api/")
-            && text(HeaderName::from_static("sec-fetch-site"))
-                .is_some_and(|site| !matches!(site, "same-origin" | "none"));
-    foreign.then_some("requests from the pages of other sites are not allowed")
+    None
+}
+
+/// Whether the browser says that a page of another site than `host` has made the request.
+fn is_from_other_site(request: &Request, host: &Authority) -> bool {
+    let text = |name| request.headers().get(name).map(|value| value.to_str().unwrap_or_default());
+    if text(header::ORIGIN).is_some_and(|origin| origin != format!("http://{host}")) {
+        return true;
+    }
+
+    let site = text(HeaderName::from_static("sec-fetch-site"));
+    let is_api = request.uri().path().starts_with("/api/");
+    is_api && site.is_some_and(|site| !matches!(site, "same-origin" | "none"))
 }
 
 fn host(request: &Request) -> Option<Authority> {
@@ -152,8 +160,9 @@ fn is_local_host(host: &str) -> bool {
 /// A page can change these headers of its requests, but cannot remove the language.
 fn is_from_browser(request: &Request) -> bool {
     let headers = request.headers();
+    let user_agent = headers.get(header::USER_AGENT);
     headers.contains_key(header::ACCEPT_LANGUAGE)
-        || headers.get(header::USER_AGENT).is_some_and(|it| it.as_bytes().starts_with(b"Mozilla/"))
+        || user_agent.is_some_and(|name| name.as_bytes().starts_with(b"Mozilla/"))
 }
 
 async fn livez(State(front): State<Arc<FrontEnd>>) -> Response {
@@ -196,6 +205,7 @@ fn watch(front: &FrontEnd, feed: impl Stream<Item = String> + Send + 'static) ->
     let Some(permit) = front.feed.watch() else {
         return unavailable("too many open dashboards; close one and reload this page");
     };
+
     let feed = front.left.end_stream(feed).map(move |text| {
         let _owned_by_the_stream = &permit;
         Ok::<_, Infallible>(Event::default().data(text))
@@ -242,6 +252,7 @@ mod tests {
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
+
         let origin = Origin { caller, is_at_local_address: caller == Caller::Local };
         refusal(origin, &request.body(Body::empty()).unwrap()).is_none()
     }
@@ -252,6 +263,7 @@ mod tests {
         for path in ["/livez", "/readyz", "/metrics"] {
             assert!(is_allowed(Caller::Unauthenticated, path, &[("host", "web1:7464")]), "{path}");
         }
+
         for path in ["/", "/api/group", "/api/send", "/api/feed"] {
             assert!(!is_allowed(Caller::Unauthenticated, path, &host), "{path}");
             assert_eq!(is_allowed(Caller::Trusted, path, &host), path == "/api/feed", "{path}");
@@ -266,16 +278,19 @@ mod tests {
             assert!(local(&[("host", host)]), "{host}");
             assert!(local(&[("host", host), ("origin", &format!("http://{host}"))]), "{host}");
         }
+
         for host in ["evil.example", "evil.example:7464", "127.0.0.1.evil.example", "10.0.0.4", ""]
         {
             assert!(!local(&[("host", host)]), "{host}");
         }
         assert!(!local(&[]));
+
         let host = ("host", "localhost:7464");
         for origin in ["null", "http://localhost", "https://localhost:7464", "http://evil.example"]
         {
             assert!(!local(&[host, ("origin", origin)]), "{origin}");
         }
+
         assert!(!local(&[host, ("sec-fetch-site", "cross-site")]));
         assert!(local(&[host, ("sec-fetch-site", "same-origin")]));
     }

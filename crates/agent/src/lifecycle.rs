@@ -51,11 +51,13 @@ pub async fn run(
 ) -> anyhow::Result<()> {
     let reload = Reload::new(command, level)?;
     server::raise_file_limit();
+
     let mut entrance = Entrance::open(&args)?;
     let Some(mut plan) = Plan::make(&args, &context, &mut entrance).await? else {
         entrance.server.close().await;
         return Ok(());
     };
+
     let (node, events, rumors) = plan.start(&args, entrance.guests.clone()).await?;
     let deliveries = node.deliveries();
 
@@ -64,6 +66,7 @@ pub async fn run(
     let state = Arc::new(state);
     let serving = tokio::spawn(Arc::clone(&state).serve_with(entrance.server.clone()));
     tokio::spawn(Arc::clone(&state.calls.drain).supervise(args.drain, context.output.clone()));
+
     context.ready(&node, &plan.peers, &args.security).await;
     entrance.announce(&context.output).await;
     systemd::notify(&[NotifyState::Ready, NotifyState::Status("not in a group yet")]);
@@ -73,7 +76,8 @@ pub async fn run(
     let monitor = Monitor::new(&node, &plan.peers, &context.output).with_group(FORCE);
     // An observer copies the ordered messages from a member for as long as it runs.
     let upstream = state.calls.upstream.clone();
-    let following = OptionFuture::from(upstream.as_ref().map(|it| it.follow(&context.output)));
+    let following =
+        OptionFuture::from(upstream.as_ref().map(|upstream| upstream.follow(&context.output)));
     let group = Arc::clone(&state.group);
     let mut daemon = Daemon {
         context: &context,
@@ -91,16 +95,21 @@ pub async fn run(
         Some(()) = following => Ok(()),
         () = group.stray.report(&context.output) => Ok(()),
     };
+
     let exit = daemon.leave(ran).await;
     watchdog.abort();
     let _ = serving.await;
     // A restart replaces the process, and would leave the socket behind.
     drop(entrance);
+
     let Some(exit) = exit? else { return Ok(()) };
     if let Some(dir) = &args.data_dir {
         exit.clear(dir, &plan.name, &context).await?;
     }
-    exit.conclude(&context).await?.map_or(Ok(()), |addresses| rejoin::restart(&addresses))
+    match exit.conclude(&context).await? {
+        Some(addresses) => rejoin::restart(&addresses),
+        None => Ok(()),
+    }
 }
 
 /// The addresses of the other branch, if the node has given way to it (V12).
@@ -192,8 +201,9 @@ impl Exit {
                 addresses
             }
         };
+
         // The next instance would not know that the agent was asked to stop.
-        Ok((!shutdown.is_requested()).then_some(addresses))
+        if shutdown.is_requested() { Ok(None) } else { Ok(Some(addresses)) }
     }
 }
 
@@ -268,9 +278,11 @@ impl Program for Daemon<'_> {
     async fn on_absence(&mut self) {
         let status = self.node.status().await;
         let Some(bootstrap) = status.founding else { return };
+
         // The monitor does not know the peers from the data directory.
         let is_any_up = status.peers.iter().any(|(_, state)| *state == PeerState::Up);
         let age = self.node.now().since(Time::ZERO);
+
         if !bootstrap.absent.is_empty() {
             self.monitor.show_waiting(&bootstrap.absent).await;
         } else if self.monitor.first_view.is_running() {
@@ -304,6 +316,7 @@ impl Daemon<'_> {
         let is_new =
             self.monitor.view.as_ref().is_none_or(|view| view.number == first && view.len() == 1);
         let Ok(address) = Address::parse(address) else { return };
+
         if self.state.group.alone_until.is_some() && is_new && self.state.give_up() {
             let text = "is still in the previous group of this agent, which now rejoins it";
             self.context.output.line(format!("{name} {text}")).await;
@@ -314,11 +327,13 @@ impl Daemon<'_> {
     async fn on_view(&mut self, installed: &Installed) {
         let view = &installed.view;
         self.state.note_view(view);
+
         let shown = self.monitor.describe_change(view).unwrap_or_else(|| {
             format!("in the group; view {}: {}", view.number, member_names(view).join(" "))
         });
         self.monitor.book.retain_for(view);
         systemd::set_status(self.state.group.stray.problem().as_ref().unwrap_or(&shown));
+
         let before = self.monitor.show_view(view, shown).await;
         if before.is_none() && self.fence_above > 0 {
             self.check_fences(installed).await;
@@ -327,7 +342,8 @@ impl Daemon<'_> {
 
     /// Fencing tokens can start above a number only when a group is created.
     async fn check_fences(&mut self, installed: &Installed) {
-        let (number, above) = (installed.view.number, self.fence_above);
+        let number = installed.view.number;
+        let above = self.fence_above;
         if number < first_view_above(above) {
             let text = "the group already exists and its fencing tokens are lower; omit the flag to join it";
             self.exit = Some(Exit::FencesTooLow(Usage(format!("--fence-above {above}: {text}"))));
@@ -347,6 +363,7 @@ impl Daemon<'_> {
         let restarts = rejoins && !context.shutdown.is_requested();
         systemd::notify(&[if restarts { NotifyState::Reloading } else { NotifyState::Stopping }]);
         context.output.hurry();
+
         let are_released = end_locks(&state, &mut deliveries).await;
         // A node that has given way has no locks left that a late client could rely on.
         if !are_released && winning_branch(&node).is_none() {
@@ -357,10 +374,12 @@ impl Daemon<'_> {
             context.output.flush().await;
             std::process::exit(1);
         }
+
         // A timeout means that no other node is reachable.
         let _ = timeout(RUMOR_FLUSH_TIMEOUT, flush_rumors(&node)).await;
         let ended = context.leave(&node).await;
         state.close();
+
         // The node may also give way while it leaves.
         if let (Some(addresses), Err(reason)) = (winning_branch(&node), &ended) {
             return Ok(Some(Exit::GaveWay { addresses, reason: reason.to_string() }));
@@ -379,9 +398,11 @@ mod tests {
         let (output, printed) = Output::captured();
         let context = Context { output, shutdown: Shutdown::new() };
         let exit = || Exit::GaveWay { addresses: vec!["web2".into()], reason: "gave way".into() };
+
         assert_eq!(exit().conclude(&context).await, Ok(Some(vec!["web2".into()])));
         context.shutdown.request();
         assert_eq!(exit().conclude(&context).await, Ok(None));
+
         let printed: Vec<String> = printed.try_iter().collect();
         assert_eq!(printed, ["error: gave way; restarting…", "error: gave way"]);
     }

@@ -92,6 +92,7 @@ impl Messages {
         payload: Bytes,
     ) -> Result<impl Future<Output = Result<u64, PublishError>> + use<>, PublishError> {
         let receipt = self.node.enqueue_rumor(topic, self.rumor_payloads.detach(payload)).await?;
+
         // Counted now, because the rumor is published even if the client does not wait.
         self.published.fetch_add(1, Ordering::Relaxed);
         let this = Arc::clone(self);
@@ -143,10 +144,13 @@ impl Messages {
                 () = self.shutdown.requested() => return Err(SendError::Leaving),
             }
         }
+
         // Counted first, because the message is sent even if the client does not wait.
         self.sent.fetch_add(1, Ordering::SeqCst);
         let sent = if *self.is_given_up.borrow() { Err(SendError::Leaving) } else { send.await };
-        self.sent.fetch_sub(u64::from(sent.is_err()), Ordering::SeqCst);
+        if sent.is_err() {
+            self.sent.fetch_sub(1, Ordering::SeqCst);
+        }
         sent
     }
 
@@ -160,31 +164,40 @@ impl Messages {
         let until = within_ms.and_then(|ms| Instant::now().checked_add(Duration::from_millis(ms)));
         // An agent that has just started does not know all members yet.
         let knows_all = nodes > 0 || before(until, self.wait_members_known()).await.is_some();
+
         let busy = "the message is published, but too many callers wait for delivery reports";
         let tracking = timeout(TRACKING_TIMEOUT, self.node.spread(sequence)).await;
         let tracking = tracking.map_err(|_| refused(Code::ResourceExhausted, busy))?;
         let mut tracking = tracking.ok_or_else(|| unknown(PublishError::Stopped))?;
+
         let is_enough = |reach: &Reach| match nodes {
             0 => reach.lacking == 0 && knows_all,
             nodes => reach.heard as u64 >= nodes,
         };
         before(until, tracking.until(is_enough)).await.transpose().map_err(unknown)?;
+
         let reach = tracking.reach();
-        let (enough, heard, lacking) =
-            (is_enough(&reach), reach.heard as u64, reach.lacking as u64);
-        Ok(v1::Reach { heard, lacking, missing: reach.missing, enough })
+        Ok(v1::Reach {
+            enough: is_enough(&reach),
+            heard: reach.heard as u64,
+            lacking: reach.lacking as u64,
+            missing: reach.missing,
+        })
     }
 
     /// Waits until this agent knows all members of its group, and all nodes that they know.
     async fn wait_members_known(&self) {
         if let Some(upstream) = &self.upstream {
-            return upstream.connected().await;
+            upstream.connected().await;
+            return;
         }
+
         self.group.joined().await;
         loop {
             let gossip = self.node.status().await.gossip.unwrap_or_default();
             let known: BTreeSet<NodeId> =
-                gossip.group.iter().chain(&gossip.gone).map(|it| it.name.id()).collect();
+                gossip.group.iter().chain(&gossip.gone).map(|node| node.name.id()).collect();
+
             let view = self.node.view();
             let mut members = view.iter().flat_map(|view| view.members.iter());
             if known.is_empty() || members.all(|member| known.contains(&member.id)) {

@@ -23,6 +23,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::{
     error::Error,
     io,
+    net::IpAddr,
     pin::pin,
     sync::{Arc, atomic::Ordering},
     time::Duration,
@@ -80,6 +81,7 @@ impl Server {
             permits: Arc::new(Semaphore::new(CONNECTIONS_MAX as usize)),
             closing: Shutdown::new(),
         };
+
         tokio::spawn(server.clone().accept(guests, socket));
         server
     }
@@ -117,16 +119,18 @@ impl Server {
 
     async fn serve_guest(&self, guest: Guest) {
         let admission = &self.admission;
-        let (from, to) = match guest.remote().and_then(|from| Ok((from.ip(), guest.local()?.ip())))
-        {
+        let (from, to) = match addresses(&guest) {
             Ok(addresses) => addresses,
             Err(error) => return log_early_end(&error),
         };
         let origin = admission.origin(from, to, guest.is_trusted());
-        let _permit = match (origin.caller != Caller::Local).then(|| admission.admit()) {
-            Some(None) => return admission.crowded.add("too many connections from other machines"),
-            permit => permit,
-        };
+
+        let is_remote = origin.caller != Caller::Local;
+        let permit = if is_remote { admission.admit() } else { None };
+        if is_remote && permit.is_none() {
+            admission.crowded.add("too many connections from other machines");
+            return;
+        }
 
         let stream = match timeout(HANDSHAKE_TIMEOUT, guest.open()).await {
             Ok(Ok(stream)) => stream,
@@ -156,6 +160,7 @@ impl Server {
         let router = self.router(origin);
         let closed_by_agent = Arc::clone(&router.closed_by_agent);
         let mut connection = pin!(serve_http(stream, router, true));
+
         let ended = tokio::select! {
             ended = &mut connection => ended,
             () = self.closing.requested() => {
@@ -182,6 +187,11 @@ impl Server {
     }
 }
 
+/// The IP address of a client, and the one that it has called.
+fn addresses(guest: &Guest) -> io::Result<(IpAddr, IpAddr)> {
+    Ok((guest.remote()?.ip(), guest.local()?.ip()))
+}
+
 fn log_early_end(error: &io::Error) {
     tracing::debug!(target: TARGET, %error, "a client disconnected early");
 }
@@ -202,6 +212,7 @@ fn serve_http<S: AsyncRead + AsyncWrite + Unpin + 'static>(
         .timer(TokioTimer::new())
         .max_concurrent_streams(CALLS_MAX)
         .max_header_list_size(HEADER_BYTES_MAX);
+
     if router.origin.caller == Caller::Unauthenticated {
         builder
             .http2()
@@ -212,5 +223,6 @@ fn serve_http<S: AsyncRead + AsyncWrite + Unpin + 'static>(
         // Only one request at a time.
         builder = builder.http1_only();
     }
+
     builder.serve_connection(TokioIo::new(stream), TowerToHyperService::new(router)).into_owned()
 }

@@ -49,11 +49,13 @@ impl AgentState {
         shutdown: &Shutdown,
         rumors: Rumors,
     ) -> Self {
-        let (keys, data_dir) = (options.security.keys.clone(), options.data_dir.clone());
-        let (grants, log) = (Arc::new(Grants::new()), Arc::<MessageLog>::default());
         let group = Arc::new(GroupState::new(node.clone(), &options));
-        let upstream = || Arc::new(Upstream::new(node.clone(), options.joins.clone(), log.clone()));
-        let upstream = options.is_observer.then(upstream);
+        let log = Arc::<MessageLog>::default();
+        let upstream = options
+            .is_observer
+            .then(|| Arc::new(Upstream::new(node.clone(), options.joins.clone(), log.clone())));
+
+        let grants = Arc::new(Grants::new());
         let drain = Arc::new(Drain::new(grants.clone(), shutdown.clone()));
         let table = Arc::new(LockTable {
             node: node.clone(),
@@ -67,6 +69,7 @@ impl AgentState {
             table: table.clone(),
             upstream: upstream.clone(),
         };
+
         let status = Arc::new(StatusSource {
             node: node.clone(),
             listed: options.listed.iter().map(|peer| peer.name.id()).collect(),
@@ -77,6 +80,13 @@ impl AgentState {
             shutdown: shutdown.clone(),
         });
         let feed = Arc::new(Source::new(node.clone(), log.clone(), group.clone(), &options));
+        let examiner = Examiner {
+            node: node.clone(),
+            group: group.clone(),
+            data_dir: options.data_dir.clone(),
+            keys: options.security.keys.clone(),
+        };
+
         let messages =
             Messages::new(node.clone(), group.clone(), upstream.clone(), shutdown.clone());
         let calls = Calls {
@@ -84,7 +94,7 @@ impl AgentState {
             sessions: LockSessions::new(acquirer, grants.clone(), drain.clone()),
             messages: Arc::new(messages),
             rumors: RumorLog::new(node.clone(), rumors),
-            examiner: Examiner { node: node.clone(), group: group.clone(), data_dir, keys },
+            examiner,
             shutdown: shutdown.clone(),
             left: Shutdown::new(),
             grants,
@@ -106,7 +116,8 @@ impl AgentState {
     /// Takes over a server that may have clients already.
     pub(crate) async fn serve_with(self: Arc<Self>, server: Server) {
         let pages = http::routes(self.front_end(server.admission.clone()));
-        let (calls, tools) = (self.calls.clone(), discovery::routes(self.calls.status.clone()));
+        let calls = self.calls.clone();
+        let tools = discovery::routes(self.calls.status.clone());
         server.enter(Stage::Running(Services { calls: calls.clone(), pages, tools }));
         let filling = tokio::spawn(async move { calls.rumors.fill().await });
 
@@ -127,8 +138,14 @@ impl AgentState {
             admission,
             data_dir: self.options.data_dir.clone(),
         };
-        let (status, feed) = (status.clone(), self.feed.clone());
-        FrontEnd { status, metrics, feed, messages: messages.clone(), left: left.clone() }
+
+        FrontEnd {
+            status: status.clone(),
+            metrics,
+            feed: self.feed.clone(),
+            messages: messages.clone(),
+            left: left.clone(),
+        }
     }
 
     /// Notes that a view has begun.

@@ -38,16 +38,19 @@ impl StatusSource {
         let node = &self.node;
         let status = node.status().await;
         let view = node.view();
-        // Before the group exists, the agent waits for the members in the file.
-        let listed = self.listed.iter().filter(|_| view.is_none());
-        let mut known: BTreeMap<NodeId, PeerState> =
-            listed.map(|id| (*id, PeerState::Down)).collect();
+
+        let mut known: BTreeMap<NodeId, PeerState> = BTreeMap::new();
+        if view.is_none() {
+            // Before the group exists, the agent waits for the members in the file.
+            known.extend(self.listed.iter().map(|id| (*id, PeerState::Down)));
+        }
         let is_connected = status.peers.iter().any(|(_, state)| *state == PeerState::Up);
         known.extend(status.peers);
         for member in view.iter().flat_map(|view| view.members.iter()) {
             known.entry(member.id).or_insert(PeerState::Down);
         }
         known.insert(node.name().id(), PeerState::Up);
+
         let mut addresses = BTreeMap::new();
         for member in node.members().await.into_iter().chain(node.former_members().await) {
             let id = member.name.id();
@@ -58,20 +61,25 @@ impl StatusSource {
                 MemberState::Alive if is_connected => _ = known.insert(id, PeerState::Up),
                 MemberState::Alive => _ = known.insert(id, PeerState::Suspect),
                 MemberState::Dead => _ = known.insert(id, PeerState::Down),
-                MemberState::Left => _ = known.entry(id).and_modify(|it| *it = PeerState::Left),
+                MemberState::Left => {
+                    _ = known.entry(id).and_modify(|state| *state = PeerState::Left);
+                }
             }
             addresses.insert(id, (member.address, !member.in_group));
         }
+
         let mut members: Vec<v1::Member> = known
             .into_iter()
             .map(|(id, state)| {
                 let (address, observer) = addresses.remove(&id).unwrap_or_default();
                 let member = view.as_ref().is_some_and(|view| view.position(id).is_some());
-                let (name, state) = (node.name_of(id), to_api(state).into());
+                let name = node.name_of(id);
+                let state = to_api(state).into();
                 v1::Member { name, member, state, address, observer }
             })
             .collect();
         members.sort_by(|a, b| a.name.cmp(&b.name));
+
         let view = view.map_or(0, |view| view.number);
         v1::MembersResponse { view, members }
     }
@@ -83,18 +91,16 @@ impl StatusSource {
         let (view, quorum) = self.view(&status);
         let missing = missing(node, &status);
         let group = status.founding.as_ref().and_then(|bootstrap| bootstrap.run);
-        let absent = status.founding.map(|bootstrap| bootstrap.absent);
         let changing = view > 0 && status.change.as_ref().is_some_and(|change| change.wedged);
-        // A previous group may need all of its members.
-        let unreachable = status.change.map(|change| change.unheard);
-        let absent = absent.filter(|it| !it.is_empty()).or(unreachable).filter(|_| view == 0);
+        let awaited = if view == 0 { awaited(&status) } else { &[] };
+
         let own = v1::StatusResponse {
             node: node.name().to_string(),
             listen: node.listen_addr().to_string(),
             version: env!("CARGO_PKG_VERSION").into(),
             view,
             quorum,
-            waiting_for: absent.iter().flatten().map(|id| node.name_of(*id)).collect(),
+            waiting_for: awaited.iter().map(|id| node.name_of(*id)).collect(),
             position: self.log.reached(),
             group: group.unwrap_or_default(),
             origin: node.origin(),
@@ -108,8 +114,11 @@ impl StatusSource {
             joins_other: self.group.stray.other_group(),
             strays: self.group.stray.callers(),
         };
+
         // An observer reports the state of the group as its member sees it.
-        let Some(member) = self.upstream.as_ref().and_then(|it| it.current()) else { return own };
+        let Some(member) = self.upstream.as_ref().and_then(|upstream| upstream.current()) else {
+            return own;
+        };
         let member = member.status;
         v1::StatusResponse {
             through: member.node,
@@ -128,8 +137,11 @@ impl StatusSource {
     /// The view number, and whether there is a quorum. An observer reports those of its member.
     pub(crate) fn view(&self, status: &node::Status) -> (u64, bool) {
         if let Some(upstream) = &self.upstream {
-            return upstream.current().map_or((0, false), |it| (it.status.view, it.status.quorum));
+            return upstream
+                .current()
+                .map_or((0, false), |member| (member.status.view, member.status.quorum));
         }
+
         let quorum = status.change.as_ref().is_some_and(|change| change.quorum);
         self.node.view().map_or((0, false), |view| (view.number, quorum))
     }
@@ -152,14 +164,17 @@ impl StatusSource {
         if self.drain.is_active() {
             return Err("draining: leaving the group when the running commands have ended".into());
         }
+
         let Ok(status) = timeout(NODE_TIMEOUT, self.node.status()).await else {
             return Err("the node does not respond".into());
         };
+
         if let Some(upstream) = &self.upstream {
             let member = upstream.current().ok_or("cannot reach any member of the group")?;
             let Some(other) = member.status.joins_other else { return Ok(()) };
             return Err(OtherGroup::from(other).stops(&member.status.node));
         }
+
         if let Some(problem) = self.group.stray.problem() {
             return Err(problem);
         }
@@ -172,15 +187,27 @@ impl StatusSource {
                 format!("the group starts when these members are running: {}", names.join(", "))
             });
         }
+
         if !status.change.is_some_and(|change| change.quorum) {
             return Err("cannot reach a majority of the group".into());
         }
         if self.node.standing() == Standing::Checking {
             return Err("checking that --join leads to the group of this agent".into());
         }
+
         // An agent that is alone has a majority. But if members refuse it, its group is elsewhere.
         let Some(link) = self.group.refusing_members().next() else { return Ok(()) };
         Err(format!("alone in a group, because it cannot join {}: {}", link.address, link.reason))
+    }
+}
+
+/// The members that an agent without a view waits for.
+fn awaited(status: &node::Status) -> &[NodeId] {
+    match (&status.founding, &status.change) {
+        (Some(bootstrap), _) if !bootstrap.absent.is_empty() => &bootstrap.absent,
+        // A previous group may need all of its members.
+        (_, Some(change)) => &change.unheard,
+        (_, None) => &[],
     }
 }
 
@@ -197,6 +224,7 @@ fn missing(node: &Node, status: &node::Status) -> Vec<v1::MissingMember> {
     let ids = update::missing(status, view.as_ref());
     let last_heard: BTreeMap<NodeId, Time> = status.silent.iter().copied().collect();
     let silent = |id| Some(node.now().since(*last_heard.get(&id)?).as_millis() as u64);
+
     let missing = ids.into_iter().map(|id| v1::MissingMember {
         name: node.name_of(id),
         member: view.as_ref().is_some_and(|view| view.position(id).is_some()),

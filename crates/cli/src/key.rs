@@ -20,6 +20,7 @@ pub(crate) fn run(KeyCommand::Generate { file }: &KeyCommand) -> anyhow::Result<
         )),
         _ => Usage(format!("cannot write {}: {error}", file.display())),
     })?;
+
     let text = "copy it to every machine and start all nodes with \
                 --group-key. Keep it secret: any node with this key can join";
     writeln!(io::stderr(), "wrote {}; {text}", file.display()).context("cannot write to stderr")?;

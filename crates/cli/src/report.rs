@@ -172,6 +172,7 @@ fn describe_reach(Reach { heard, lacking, missing }: &Reach) -> String {
     if *lacking == 0 {
         return format!("; received by all {heard} nodes");
     }
+
     let more = lacking.saturating_sub(missing.len() as u64);
     let more = if more > 0 { format!(" and {more} more") } else { String::new() };
     format!("; received by {heard} of {} nodes, not by {}{more}", heard + lacking, names(missing))
@@ -183,8 +184,10 @@ fn describe_handled(handled: &Handled) -> String {
         (Some(code), _) => format!("exited with code {code}"),
         (None, signal) => format!("died of signal {}", signal.unwrap_or_default()),
     };
+
     let retry = handled.retry_ms.map(|ms| format!("; trying again in {} s", ms / 1000));
-    let (subject, ms) = (escape(&handled.subject), handled.took_ms);
+    let subject = escape(&handled.subject);
+    let ms = handled.took_ms;
     format!("{subject}: the handler {end} after {ms} ms{}", retry.unwrap_or_default())
 }
 

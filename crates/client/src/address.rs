@@ -40,6 +40,7 @@ impl Address {
         if port.is_none() && parse_port(host).is_ok() {
             return Err(format!("{text:?} is a port without an address; write 127.0.0.1:{text}"));
         }
+
         let port = port.map_or(Ok(default_port), parse_port)?;
         Ok(Self { host: Host::parse(host)?, port })
     }
@@ -76,6 +77,7 @@ fn split(text: &str) -> Result<(&str, Option<&str>), String> {
     } else {
         text.find(':').unwrap_or(text.len())
     };
+
     let (host, rest) = text.split_at(host_end);
     match rest.strip_prefix(':') {
         None if !rest.is_empty() => {
@@ -106,11 +108,13 @@ impl Host {
                 .map(|ip| Self::Ip(ip.into()))
                 .ok_or_else(|| format!("{text:?} is not an IPv6 address in brackets"));
         }
+
         if text.contains(':') {
             return Err(format!(
                 "{text:?} looks like an IPv6 address, which needs brackets: [{text}]"
             ));
         }
+
         if let Ok(ip) = text.parse::<Ipv4Addr>() {
             return Ok(Self::Ip(ip.into()));
         }
@@ -130,21 +134,25 @@ fn dns(text: &str) -> Result<String, String> {
             "{text:?} is not a host name; write international names in their xn--… form"
         ));
     }
+
     let name = text.strip_suffix('.').unwrap_or(text).to_ascii_lowercase();
-    // Underscores are not in the RFC, but in the names of containers.
-    let letter = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
-    let label = |label: &str| {
-        let edge = label.starts_with('-') || label.ends_with('-');
-        (1..=63).contains(&label.len()) && label.bytes().all(letter) && !edge
-    };
-    if name.len() > 253 || !name.split('.').all(label) {
+    if name.len() > 253 || !name.split('.').all(is_label) {
         return Err(format!("{text:?} is neither an address nor a DNS name"));
     }
+
     let last = name.rsplit('.').next().unwrap_or(&name);
     if last.bytes().all(|b| b.is_ascii_digit()) {
         return Err(format!("{text:?} is not an IPv4 address"));
     }
     Ok(name)
+}
+
+/// Whether this is a valid part of a DNS name.
+fn is_label(label: &str) -> bool {
+    // Underscores are not in the RFC, but in the names of containers.
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
+    let has_outer_hyphen = label.starts_with('-') || label.ends_with('-');
+    (1..=63).contains(&label.len()) && label.bytes().all(is_allowed) && !has_outer_hyphen
 }
 
 impl fmt::Display for Address {

@@ -103,6 +103,7 @@ impl Agent {
         let Some(credentials) = credentials else { return Ok(plain) };
         let Some(refusal) = plain.refusal().await? else { return Ok(plain) };
         let (stream, ip) = connect(&address).await?;
+
         match Self::over_tcp(address, stream, ip, Some(&credentials)).await {
             // The refusal names the socket, which is the better way in.
             Err(_) if is_localhost(ip) => Err(plain.explain(&refusal)),
@@ -143,9 +144,11 @@ impl Agent {
         ip: IpAddr,
         credentials: Option<&Credentials>,
     ) -> anyhow::Result<Self> {
-        let (address, is_here) = (Endpoint::Tcp(address), is_loopback(ip));
+        let address = Endpoint::Tcp(address);
+        let is_here = is_loopback(ip);
         let socket = SockRef::from(&stream).try_clone()?;
         stream.set_nodelay(true)?;
+
         let Some(credentials) = credentials else {
             let text = "requires the key of its group; add --group-key FILE";
             anyhow::ensure!(
@@ -162,6 +165,7 @@ impl Agent {
         {
             return Err(Misconfigured(error.to_string()).into());
         }
+
         let refused = |error| NoAgent(format!("cannot connect to the agent at {address}: {error}"));
         let keep_alive = (!is_here).then_some(PING_INTERVAL);
         let calls = handshake(secured.map_err(refused)?, keep_alive).await.map_err(refused)?;
@@ -252,6 +256,7 @@ async fn handshake(
         .keep_alive_timeout(PING_TIMEOUT)
         .initial_stream_window_size(UNREAD_BYTES)
         .initial_connection_window_size(ALL_UNREAD_BYTES);
+
     let (calls, connection) =
         builder.handshake(TokioIo::new(io)).await.map_err(io::Error::other)?;
     tokio::spawn(async move {
@@ -259,6 +264,7 @@ async fn handshake(
             tracing::debug!(target: TARGET, %error, "the connection to the agent failed");
         }
     });
+
     Ok(AgentClient::with_origin(Connection { calls }, Uri::from_static("http://agent"))
         .max_decoding_message_size(ANSWER_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX))

@@ -46,11 +46,13 @@ pub async fn introduction(address: &str) -> io::Result<Introduction> {
 /// Parses the metrics.
 fn parse(text: &str) -> Option<Introduction> {
     let samples = |name: &'static str| text.lines().filter_map(move |line| line.strip_prefix(name));
+
     let agent = samples("roundelay_agent_info{").next()?;
     let view = samples("roundelay_view_number ").next()?.trim().parse().ok()?;
     let time = samples("roundelay_time_seconds ").next()?.trim().parse().ok()?;
     let time = UNIX_EPOCH.checked_add(Duration::try_from_secs_f64(time).ok()?)?;
     let links = samples("roundelay_link_up{").filter(|link| link.trim_end().ends_with("} 1"));
+
     Some(Introduction {
         name: label(agent, "node")?,
         version: label(agent, "version")?,
@@ -104,6 +106,7 @@ async fn request(
         http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
     // The task ends when the response is dropped.
     tokio::spawn(connection);
+
     // The agent accepts only local host names.
     let request = Request::get(path).header(header::HOST, "localhost").body(Empty::<Bytes>::new());
     let request = request.expect("the path is valid");
@@ -119,10 +122,12 @@ mod tests {
         let text = "# HELP x y\nroundelay_agent_info{node=\"web1\",version=\"0.1.0\"} 1\n\
                     roundelay_view_number 3\nroundelay_time_seconds 12.5\nroundelay_link_up{peer=\"web2\"} 1\n\
                     roundelay_link_up{peer=\"web3\"} 0\n";
+
         let agent = parse(text).unwrap();
         assert_eq!((agent.name.as_str(), agent.version.as_str(), agent.view), ("web1", "0.1.0", 3));
         assert_eq!(agent.connected, ["web2"]);
         assert_eq!(agent.time, UNIX_EPOCH + Duration::from_millis(12_500));
+
         assert_eq!(parse(&text.replace("12.5", "-1e300")), None);
         assert_eq!(parse("up 1\n"), None);
     }

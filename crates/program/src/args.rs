@@ -53,22 +53,26 @@ pub fn period(text: &str) -> Result<Duration, String> {
     if text.parse::<u64>().is_ok() {
         return Err(format!("a period needs a unit, such as {text}m, {text}h or {text}d"));
     }
-    let period = Duration::try_from_secs_f64(seconds(text)?).ok();
-    period
-        .filter(|period| PERIODS.contains(period))
-        .ok_or_else(|| "a period must be between 1s and 366d".into())
+
+    match Duration::try_from_secs_f64(seconds(text)?) {
+        Ok(period) if PERIODS.contains(&period) => Ok(period),
+        _ => Err("a period must be between 1s and 366d".into()),
+    }
 }
 
 /// Adds up the parts of a time. Units must decrease, so `1h30` and `1m30m` are invalid.
 fn seconds(text: &str) -> Result<f64, String> {
     let wrong = || format!("{text:?} is not a time; write it like 500ms, 1.5s, 2m, 1h30m or 7d");
     let is_numeric = |c: char| c.is_ascii_digit() || c == '.';
-    let (mut rest, mut sum, mut larger) = (text.trim(), 0.0, f64::INFINITY);
+
+    let mut rest = text.trim();
+    let mut sum_ms = 0.0;
+    let mut previous_unit_ms = f64::INFINITY;
     loop {
         let (number, tail) = rest.split_at(rest.find(|c| !is_numeric(c)).unwrap_or(rest.len()));
         let (unit, tail) = tail.split_at(tail.find(is_numeric).unwrap_or(tail.len()));
         let unit_ms = match unit.trim() {
-            "" if larger.is_infinite() && tail.is_empty() => 1e3,
+            "" if previous_unit_ms.is_infinite() && tail.is_empty() => 1e3,
             "ms" => 1.0,
             "s" => 1e3,
             "m" | "min" => 60e3,
@@ -77,19 +81,29 @@ fn seconds(text: &str) -> Result<f64, String> {
             "w" => 604_800e3,
             _ => return Err(wrong()),
         };
-        sum += number.parse::<f64>().ok().filter(|_| unit_ms < larger).ok_or_else(wrong)? * unit_ms;
-        if tail.is_empty() {
-            return Ok(sum / 1000.0);
+        if unit_ms >= previous_unit_ms {
+            return Err(wrong());
         }
-        (rest, larger) = (tail, unit_ms);
+
+        sum_ms += number.parse::<f64>().map_err(|_| wrong())? * unit_ms;
+        if tail.is_empty() {
+            return Ok(sum_ms / 1000.0);
+        }
+        rest = tail;
+        previous_unit_ms = unit_ms;
     }
 }
 
 /// Parses the lease of a group.
 pub fn lease(text: &str) -> Result<Duration, String> {
-    let reason =
-        "a lease must be at least 1s, so that a short pause does not cost the holder its lock";
-    Some(duration(text)?).filter(|lease| *lease >= LEASE_MIN).ok_or_else(|| reason.into())
+    let lease = duration(text)?;
+    if lease < LEASE_MIN {
+        return Err(
+            "a lease must be at least 1s, so that a short pause does not cost the holder its lock"
+                .into(),
+        );
+    }
+    Ok(lease)
 }
 
 #[cfg(test)]
@@ -107,8 +121,10 @@ mod tests {
         for text in ["1h30m", "1h 30m", "1 h 30 min", "1.5h", "89m59s1000ms"] {
             assert_eq!(duration(text), Ok(Duration::from_mins(90)), "{text}");
         }
+
         assert_eq!(period("52w1d"), Ok(Duration::from_hours(365 * 24)));
         assert!(period("24").is_err());
+
         for text in ["1h30", "1m30m", "30m1h", "1 5ms", "31d"] {
             assert!(duration(text).is_err(), "{text}");
         }

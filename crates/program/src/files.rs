@@ -63,6 +63,7 @@ impl Peers {
                 "{file} does not exist; create it, {example}, or name another file"
             )));
         }
+
         Ok(Self { list: read(path, |text| parse(text, own))?, file })
     }
 
@@ -92,7 +93,8 @@ impl Peers {
 
     /// Refuses a list that is too long for a group.
     pub fn check_group(&self) -> Result<(), Usage> {
-        let (file, count) = (&self.file, self.list.len());
+        let file = &self.file;
+        let count = self.list.len();
         if count <= MEMBERS_MAX {
             return Ok(());
         }
@@ -106,13 +108,14 @@ impl Peers {
 fn parse(text: &str, own: Option<&str>) -> Result<Vec<Peer>, ParseError> {
     let mut lines = text.lines().filter(|line| !is_comment(line)).map(str::trim_start);
     let start = lines.find(|line| !line.is_empty()).unwrap_or_default();
-    let is_ipv6 = start.strip_prefix('[').and_then(|rest| rest.split(']').next());
-    let is_ipv6 = is_ipv6.is_some_and(|inner| inner.parse::<Ipv6Addr>().is_ok());
-    if start.starts_with(['{', '[']) && !is_ipv6 && !lines::is_legacy_node(start) {
-        json::parse(text)
-    } else {
-        lines::parse(text, own)
-    }
+    if is_json(start) { json::parse(text) } else { lines::parse(text, own) }
+}
+
+/// Whether a text with this first line is JSON. An IPv6 address also begins with a bracket.
+fn is_json(start: &str) -> bool {
+    let in_brackets = start.strip_prefix('[').and_then(|rest| rest.split(']').next());
+    let is_ipv6 = in_brackets.is_some_and(|inner| inner.parse::<Ipv6Addr>().is_ok());
+    start.starts_with(['{', '[']) && !is_ipv6 && !lines::is_legacy_node(start)
 }
 
 /// Whether a line is a comment, or a code fence that was copied from a page.
@@ -155,6 +158,7 @@ fn text(bytes: &[u8]) -> Result<Cow<'_, str>, ParseError> {
     if bytes.len() > FILE_BYTES_MAX {
         return Err(refused(format!("the file is larger than {FILE_BYTES_MAX} bytes")));
     }
+
     let utf16: Option<fn([u8; 2]) -> u16> = match bytes {
         [0xff, 0xfe, ..] => Some(u16::from_le_bytes),
         [0xfe, 0xff, ..] => Some(u16::from_be_bytes),
@@ -166,6 +170,7 @@ fn text(bytes: &[u8]) -> Result<Cow<'_, str>, ParseError> {
         let damaged = |_| refused("the file is damaged UTF-16; save it as UTF-8".into());
         return text.map(Cow::Owned).map_err(damaged);
     }
+
     let text = std::str::from_utf8(bytes).map_err(|error| {
         let valid = String::from_utf8_lossy(&bytes[..error.valid_up_to()]);
         ParseError::at(&valid, valid.len(), "this is not UTF-8; save the file as UTF-8")
@@ -203,14 +208,17 @@ impl<'a> Mistake<'a> {
 fn without_duplicates(entries: Vec<Entry<'_>>) -> Parsed<'_, Vec<Peer>> {
     let mut peers: Vec<Peer> = Vec::new();
     for Entry { peer: Peer { name, address }, name_at, address_at } in entries {
-        let Some(other) = peers.iter().find(|it| it.name == name || it.address == address) else {
+        let clashes = |other: &&Peer| other.name == name || other.address == address;
+        let Some(other) = peers.iter().find(clashes) else {
             peers.push(Peer { name, address });
             continue;
         };
+
         if other.name == name {
             let reason = format!("the name {name} is used twice; every node needs its own");
             return Err(Mistake::new(name_at, reason));
         }
+
         let mut reason = format!("{address} is already the address of {}", other.name);
         if address.port == DEFAULT_PORT {
             let hint = format!("write {name} {} 7002", address.host);

@@ -57,9 +57,11 @@ impl Generator {
             return std::future::pending().await;
         };
         sleep_until(due).await;
+
         // Counts from the due time, not from now: otherwise every delay would lower the rate.
         let earliest = Instant::now().checked_sub(LAG_MAX).unwrap_or(due);
         self.running = Some((rate, due.max(earliest) + self.gap(rate)));
+
         self.texts.choose(|bound| ((u64::from(self.rng.next_u32()) * bound as u64) >> 32) as usize)
     }
 
@@ -80,6 +82,7 @@ mod tests {
         let mut generator = Generator::seeded(7, None, Texts::Plain);
         let count = 20_000;
         let gaps: Vec<f64> = (0..count).map(|_| generator.gap(50.0).as_secs_f64()).collect();
+
         let count = f64::from(count);
         let mean = gaps.iter().sum::<f64>() / count;
         let variance = gaps.iter().map(|gap| (gap - mean).powi(2)).sum::<f64>() / count;
@@ -98,7 +101,9 @@ mod tests {
             assert_eq!(generator.next().await.split(' ').count(), 3);
             count += 1;
         }
+
         assert!((9_500..10_500).contains(&count), "{count}");
+
         assert!(generator.stop());
         assert!(!generator.stop());
         let wait = Duration::from_mins(1);

@@ -56,16 +56,20 @@ pub struct Context {
 impl Context {
     /// Reports that a node is ready, with warnings about its address.
     pub async fn ready(&self, node: &Node, peers: &Peers, security: &Security) {
-        let (name, address) = (node.name().as_str(), node.listen_addr());
+        let name = node.name().as_str();
+        let address = node.listen_addr();
         if security.insecure && !is_loopback(address.ip()) {
             let warning = "warning: --insecure: anyone who can connect to";
             self.output.stderr_line(format!("{warning} {address} can join the group")).await;
         }
+
         let ready = Report::Ready { node: name.into(), listen: address.to_string() };
         self.output.report(ready).await;
+
         if is_loopback(address.ip()) {
-            let others = peers.list.iter().filter(|peer| peer.name != *node.name()).cloned();
-            let (name, others) = (name.to_owned(), others.collect::<Vec<_>>());
+            let others: Vec<Peer> =
+                peers.list.iter().filter(|peer| peer.name != *node.name()).cloned().collect();
+            let name = name.to_owned();
             let output = self.output.clone();
             tokio::spawn(async move {
                 if let Some(warning) = unreachable_warning(&name, &others).await {
@@ -100,7 +104,8 @@ impl Context {
         while Instant::now() < deadline {
             if timeout_at(deadline, node.has_slow_transfers()).await == Ok(true) {
                 deadline = Instant::now() + LEAVE_TIMEOUT;
-                if !std::mem::replace(&mut is_explained, true) {
+                if !is_explained {
+                    is_explained = true;
                     self.output.note("waiting for ordered messages on a slow link").await;
                 }
             }
@@ -123,7 +128,9 @@ pub async fn launch(
         builder = builder.peer(peer.name.as_str(), peer.address.to_string());
     }
     let mut builder = configure(builder);
-    let (events, rumors) = (builder.events(), builder.subscribe_all());
+
+    let events = builder.events();
+    let rumors = builder.subscribe_all();
     let node = builder.start().await.map_err(|error| start_error(error, name, &listen))?;
     Ok((node, events, rumors))
 }
@@ -203,6 +210,7 @@ async fn unreachable_warning(name: &str, others: &[Peer]) -> Option<String> {
         let Ok(Ok(found)) = timeout(RESOLVE_TIMEOUT, lookup_host(address.to_string())).await else {
             continue;
         };
+
         let ips: Vec<IpAddr> = found.map(|found| found.ip().to_canonical()).collect();
         if !ips.is_empty() && !ips.iter().any(IpAddr::is_loopback) {
             return Some(format!(
@@ -224,6 +232,7 @@ mod tests {
         let address = "10.0.0.4:7001".parse().unwrap();
         let failed = |kind: io::ErrorKind| StartError::Listen { address, source: kind.into() };
         let elsewhere = "p1 on the machine that has it, or add --listen";
+
         for (error, remedy) in [
             (StartError::NotLoopback(address), "--insecure"),
             (failed(io::ErrorKind::AddrInUse), "is p1 running already"),
@@ -233,6 +242,7 @@ mod tests {
             let error = start_error(error, "p1", &listen);
             assert!(error.is::<Usage>() && error.to_string().contains(remedy), "{error}");
         }
+
         let system = StartError::System(io::ErrorKind::OutOfMemory.into());
         assert!(!start_error(system, "p1", &listen).is::<Usage>());
     }
@@ -241,6 +251,7 @@ mod tests {
     async fn loopback_with_remote_peers_warns() {
         let others = Peers::parse("p2 127.0.0.1\np3 [::1]\n").unwrap().list;
         assert_eq!(unreachable_warning("p1", &others).await, None);
+
         // An address for documentation (RFC 5737): nothing is sent to it.
         let others = Peers::parse("p2 127.0.0.1\np3 192.0.2.1\n").unwrap().list;
         let warning = unreachable_warning("p1", &others).await.unwrap();

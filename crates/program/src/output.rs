@@ -94,6 +94,7 @@ impl Output {
         let (lines, mut queue) = mpsc::channel(QUEUE_MAX);
         let hurried = Arc::<AtomicBool>::default();
         let ending = Arc::clone(&hurried);
+
         thread::Builder::new()
             .name("output".into())
             .spawn(move || {
@@ -108,6 +109,7 @@ impl Output {
                 }
             })
             .expect("the system can start a thread");
+
         Self { format, lines, hurried }
     }
 
@@ -143,6 +145,7 @@ impl Output {
                 (_, line) => lines.push(line),
             }
         }
+
         for line in lines {
             self.send(line).await;
         }
@@ -199,6 +202,7 @@ impl Output {
     pub async fn flush(&self) {
         let (done, written) = oneshot::channel();
         self.send(Line::Flush(done)).await;
+
         if self.hurried.load(Ordering::Relaxed) {
             let _ = timeout(EXIT_TIMEOUT, written).await;
         } else {
@@ -248,6 +252,7 @@ pub fn print_line(text: &str) -> io::Result<()> {
 fn write(queue: &mut mpsc::Receiver<Line>) -> io::Result<()> {
     let mut stdout = io::stdout().lock();
     let mut batch = String::new();
+
     while let Some(line) = queue.blocking_recv() {
         let mut next = Some(line);
         while let Some(line) = next {
@@ -267,6 +272,7 @@ fn write(queue: &mut mpsc::Receiver<Line>) -> io::Result<()> {
                     let _ = done.send(());
                 }
             }
+
             next = if batch.len() < BATCH_BYTES { queue.try_recv().ok() } else { None };
         }
         flush(&mut stdout, &mut batch)?;
@@ -335,8 +341,10 @@ mod tests {
         let (lines, mut queue) = mpsc::channel(4);
         let output = Output { format: Format::Human, lines, hurried: Arc::default() };
         let mut log = output.log_writers()();
+
         log.write_all(b"one\nt").unwrap();
         log.write_all(b"wo\n").unwrap();
+
         for expected in ["one", "two"] {
             assert!(matches!(queue.recv().await, Some(Line::Err(text)) if text == expected));
         }

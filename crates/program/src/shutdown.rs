@@ -32,7 +32,7 @@ impl Shutdown {
 
     /// Waits for the request.
     pub async fn requested(&self) {
-        let requested = self.requested.subscribe().wait_for(|it| *it).await.is_ok();
+        let requested = self.requested.subscribe().wait_for(|is_set| *is_set).await.is_ok();
         assert!(requested, "`self` holds a sender");
     }
 
@@ -52,12 +52,15 @@ impl Shutdown {
     pub fn on_signals(terminal: bool) -> std::io::Result<Self> {
         let this = Self::new();
         let hangup = terminal.then(SignalKind::hangup);
+
         for kind in [SignalKind::interrupt(), SignalKind::terminate()].into_iter().chain(hangup) {
             let mut signals = signal(kind)?;
             let shutdown = this.clone();
             tokio::spawn(async move {
                 while signals.recv().await.is_some() {
-                    if kind != SignalKind::terminate() || shutdown.sigterm.send(()).is_err() {
+                    let is_intercepted =
+                        kind == SignalKind::terminate() && shutdown.sigterm.send(()).is_ok();
+                    if !is_intercepted {
                         shutdown.request();
                     }
                 }

@@ -27,6 +27,7 @@ pub fn to_json(value: &impl Serialize) -> String {
     if !json.chars().any(is_unsafe) {
         return json;
     }
+
     // Such characters occur only in strings, where an escape sequence has the same meaning.
     let mut safe = String::with_capacity(json.len() + 16);
     for c in json.chars() {

@@ -47,7 +47,9 @@ impl File {
         if let Some(path) = named {
             return Self::read(path);
         }
-        for path in [LOCAL_FILE, SYSTEM_FILE].iter().skip(usize::from(!is_agent)).map(Path::new) {
+
+        let defaults: &[&str] = if is_agent { &[LOCAL_FILE, SYSTEM_FILE] } else { &[SYSTEM_FILE] };
+        for path in defaults.iter().map(Path::new) {
             match path.metadata() {
                 Ok(_) => return Self::read(path.into()),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -78,19 +80,23 @@ fn parse(text: &str, name: &str) -> Result<Vec<Line>, ParseError> {
         let at = error.span().map_or(0, |span| span.start);
         ParseError::at(text, at, error.message().replace('\n', "; "))
     })?;
+
     let mut lines = BTreeMap::new();
     for (key, value) in table.get_ref() {
         let place = |at: usize| {
             let ParseError { line, column, .. } = ParseError::at(text, at, "");
             format!("{name}:{line}:{column}")
         };
-        let (key_at, value_at) = (key.span().start, value.span().start);
+
+        let key_at = key.span().start;
+        let value_at = value.span().start;
         let key = key.get_ref().to_string();
         let Some(values) = values(value.get_ref()) else {
             let kinds = "a string, a whole number, true, false, or a list of strings";
             let reason = format!("the value of {key} must be {kinds}");
             return Err(ParseError::at(text, value_at, reason));
         };
+
         let line = Line { key, values, key_at: place(key_at), value_at: place(value_at) };
         lines.insert(key_at, line);
     }

@@ -70,11 +70,10 @@ impl Upstream {
         if status.draining.is_none() {
             return Some(target);
         }
+
         let mut members = self.members().await;
-        Some(MemberTarget {
-            address: members.swap_remove(turn.checked_rem(members.len())?),
-            ..target
-        })
+        let index = turn.checked_rem(members.len())?;
+        Some(MemberTarget { address: members.swap_remove(index), ..target })
     }
 
     /// A client for the current member.
@@ -94,9 +93,11 @@ impl Upstream {
 
     /// Copies the ordered messages from a member, and switches to another one when it fails.
     pub(crate) async fn follow(&self, output: &Output) {
-        let (mut failures, mut group) = (0, GroupId { run: 0, lineage: 0 });
+        let mut failures = 0;
+        let mut group = GroupId { run: 0, lineage: 0 };
         // Observers start at different members.
         let mut turn = self.node.name().id().raw() as usize;
+
         loop {
             let members = self.members().await;
             failures += 1;
@@ -105,6 +106,7 @@ impl Upstream {
                 let address = members[turn % members.len()].clone();
                 let target = MemberTarget::new(&self.node, address);
                 let ended = Box::pin(self.follow_member(&target, &mut group, output)).await;
+
                 self.node.observe_group(None);
                 if self.current.send_replace(None).is_some() {
                     failures = 0;
@@ -113,6 +115,7 @@ impl Upstream {
                     tracing::debug!(target: TARGET, %error, member = %target.address, "cannot follow the ordered messages of this member");
                 }
             }
+
             if failures == REPORT_AFTER_FAILURES {
                 output.line("cannot reach any member of the group; locks and ordered messages wait for one").await;
             }
@@ -130,30 +133,21 @@ impl Upstream {
         let Agent { mut calls, .. } =
             timeout(ANSWER_TIMEOUT, Agent::reach_member(target)).await??;
         let status = usable_status(&mut calls).await?;
-        // Members of an older version do not report their group.
-        let now = GroupId { run: status.group, lineage: status.view / EPOCH_VIEWS };
-        if now.run != 0 {
-            let is_wrong = now.run != group.run && self.joins_other_group(&status).await;
-            anyhow::ensure!(!is_wrong, "it is in another group than the nodes of --join");
-
-            self.node.observe_group(Some((now, status.origin)));
-            let before = std::mem::replace(group, now);
-            let is_another = before.run != 0 && before.run != now.run;
-            if is_another && before.lineage >= now.lineage {
-                self.log.start_over();
-            }
-        }
+        self.adopt_group(&status, group).await?;
         self.log.note_joined(status.position);
+
         let from = self.log.last() + 1;
         let mut messages = timeout(ANSWER_TIMEOUT, Agent::reach_member(target)).await??.calls;
         let order = messages.deliveries(v1::DeliveriesRequest { from });
         let mut order = timeout(ANSWER_TIMEOUT, order).await??.into_inner();
         output.line(format!("observing the group through {}", status.node)).await;
+
         let member = |calls: &Client, status| {
             let (calls, messages) = (calls.clone(), messages.clone());
             Some(UpstreamMember { target: target.clone(), calls, messages, status })
         };
         self.current.send_replace(member(&calls, status));
+
         let mut pause = Box::pin(sleep(STATUS_INTERVAL));
         loop {
             tokio::select! {
@@ -170,6 +164,31 @@ impl Upstream {
                 }
             }
         }
+    }
+
+    /// Observes the group of this member from now on, unless `--join` leads to another one.
+    async fn adopt_group(
+        &self,
+        member: &v1::StatusResponse,
+        group: &mut GroupId,
+    ) -> anyhow::Result<()> {
+        // Members of an older version do not report their group.
+        if member.group == 0 {
+            return Ok(());
+        }
+
+        let is_wrong = member.group != group.run && self.joins_other_group(member).await;
+        anyhow::ensure!(!is_wrong, "it is in another group than the nodes of --join");
+
+        let now = GroupId { run: member.group, lineage: member.view / EPOCH_VIEWS };
+        self.node.observe_group(Some((now, member.origin)));
+
+        let before = std::mem::replace(group, now);
+        let is_another = before.run != 0 && before.run != now.run;
+        if is_another && before.lineage >= now.lineage {
+            self.log.start_over();
+        }
+        Ok(())
     }
 
     /// Whether `--join` leads only to other groups than that of this member. Gossip lists the members

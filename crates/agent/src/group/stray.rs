@@ -51,13 +51,16 @@ impl StrayGate {
     /// Waits for the first result of the check, and fails if this agent is a stray.
     pub(crate) async fn pass(&self) -> Result<(), Status> {
         self.node.wait_standing(|standing| *standing != Standing::Checking).await;
-        self.problem().map_or(Ok(()), |problem| Err(refusal(problem)))
+        match self.problem() {
+            Some(problem) => Err(refusal(problem)),
+            None => Ok(()),
+        }
     }
 
     /// Asks the agent to give up its group.
     pub(crate) async fn request_join(&self) -> Result<(), Status> {
-        let other = match self.node.wait_standing(|standing| *standing != Standing::Checking).await
-        {
+        let standing = self.node.wait_standing(|standing| *standing != Standing::Checking).await;
+        let other = match standing {
             Standing::Stray(other) => Some(other),
             // The machine at its join address may have left this group for the other one.
             _ => self.node.find_other_group().await,

@@ -77,15 +77,18 @@ struct Feed {
 
 /// The feed of this member, which begins with the last messages.
 pub(crate) fn updates(source: Arc<Source>) -> impl Stream<Item = String> + Send {
-    let (events, rumors) = (source.node.events(), source.node.subscribe_all());
+    let events = source.node.events();
+    let rumors = source.node.subscribe_all();
     let next = source.log.cursor(source.log.last().saturating_sub(HISTORY) + 1);
     let feed = Feed { source, events, rumors, next, shown: None, pause: Duration::ZERO };
+
     stream::unfold(feed, |mut feed| async {
         loop {
             sleep(feed.pause).await;
             let since = Instant::now();
             let update = feed.poll().await;
             feed.pause = POLL.max(since.elapsed() * PAUSE_FACTOR);
+
             if let Some(update) = update {
                 return Some((serde_json::to_string(&update).expect("all keys are strings"), feed));
             }
@@ -102,6 +105,7 @@ impl Feed {
         while let Some(Some(event)) = self.events.next().now_or_never() {
             new.happened.extend(happened(event));
         }
+
         let state = self.state().await;
         if self.shown.as_ref() != Some(&state) {
             self.shown = Some(state.clone());
@@ -115,13 +119,16 @@ impl Feed {
         if log.is_stale(self.next) {
             self.next = log.cursor(1);
         }
+
         let last = log.last();
         let kept = if self.shown.is_none() { HISTORY } else { ITEMS_MAX as u64 };
         self.next.position = (last + 1).saturating_sub(kept).max(self.next.position);
+
         while self.next.position <= last {
             let name = |delivery: &roundelay::Delivery| node.name_of(delivery.sender);
             let Some((kind, next)) = log.read(self.next, name).await else { return };
             self.next = next;
+
             match kind {
                 Kind::Message(message) => new.delivered.push(Delivered {
                     position: message.position.to_string(),
@@ -155,6 +162,7 @@ impl Feed {
         if rumors.is_empty() {
             return;
         }
+
         let from = self.source.node.brought_by(&rumors).await;
         new.rumors.extend(rumors.into_iter().zip(from).map(|(rumor, from)| Rumor {
             origin: rumor.origin,
@@ -171,6 +179,7 @@ impl Feed {
         let node = &self.source.node;
         let view = node.view();
         let mut state = State::new(node.status().await, view.as_ref(), |id| node.name_of(*id));
+
         if let Some((_, until)) = self.source.group.leases_end() {
             state.note_leases(until);
         }

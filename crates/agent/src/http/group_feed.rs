@@ -26,6 +26,7 @@ pub(super) fn updates(source: Arc<Source>) -> impl Stream<Item = String> + Send 
     let (sender, mut receiver) = mpsc::channel(QUEUE_MAX);
     // The first update names the member that serves the page.
     let first = serde_json::json!({ "self": source.node.name().as_str() }).to_string();
+
     let mut tasks = JoinSet::new();
     tasks.spawn(follow_others(source, sender.clone()));
     tasks.spawn(async move {
@@ -34,6 +35,7 @@ pub(super) fn updates(source: Arc<Source>) -> impl Stream<Item = String> + Send 
             && sender.send(update).await.is_ok()
         {}
     });
+
     stream::iter([first]).chain(stream::poll_fn(move |cx| {
         let _owned_by_the_stream = &tasks;
         receiver.poll_recv(cx)
@@ -45,19 +47,17 @@ async fn follow_others(source: Arc<Source>, updates: mpsc::Sender<String>) {
     let mut followed: BTreeMap<Name, (String, AbortHandle)> = BTreeMap::new();
     let mut tasks = JoinSet::new();
     loop {
-        let group = source.node.status().await.gossip.into_iter().flat_map(|gossip| gossip.group);
-        let group = group.filter(|member| member.state != MemberState::Left);
-        let group = group.map(|member| (member.name, member.address));
-        let listed = source.listed.iter().map(|peer| (peer.name.clone(), peer.address.to_string()));
-        let addresses: BTreeMap<Name, String> = listed.chain(group).collect();
+        let addresses = addresses(&source).await;
         for (_, (_, task)) in followed.extract_if(.., |name, _| !addresses.contains_key(name)) {
             task.abort();
         }
+
         for (name, address) in addresses {
             let known = followed.get(&name).is_some_and(|(known, _)| *known == address);
             if known || name == *source.node.name() {
                 continue;
             }
+
             let task =
                 forward(name.clone(), address.clone(), source.node.credentials(), updates.clone());
             let task = tasks.spawn(task);
@@ -65,9 +65,18 @@ async fn follow_others(source: Arc<Source>, updates: mpsc::Sender<String>) {
                 replaced.abort();
             }
         }
+
         while tasks.try_join_next().is_some() {}
         sleep(RETRY_DELAY).await;
     }
+}
+
+/// The addresses of all members. Those from gossip take precedence over those in the file.
+async fn addresses(source: &Source) -> BTreeMap<Name, String> {
+    let listed = source.listed.iter().map(|peer| (peer.name.clone(), peer.address.to_string()));
+    let known = source.node.status().await.gossip.into_iter().flat_map(|gossip| gossip.group);
+    let present = known.filter(|member| member.state != MemberState::Left);
+    listed.chain(present.map(|member| (member.name, member.address))).collect()
 }
 
 /// Forwards the updates of a member, and reconnects when its feed ends.
@@ -78,9 +87,12 @@ async fn forward(
     updates: mpsc::Sender<String>,
 ) {
     loop {
-        let ended = read_feed(&address, keys.as_ref(), &updates).await;
-        let unseen = ended.err().map_or("it closed the connection".into(), |it| it.to_string());
-        let unseen = serde_json::json!({ "node": name.as_str(), "unseen": unseen });
+        let reason = match read_feed(&address, keys.as_ref(), &updates).await {
+            Ok(()) => "it closed the connection".to_owned(),
+            Err(error) => error.to_string(),
+        };
+
+        let unseen = serde_json::json!({ "node": name.as_str(), "unseen": reason });
         if updates.send(unseen.to_string()).await.is_err() {
             return;
         }
@@ -99,6 +111,7 @@ async fn read_feed(
         let text = format!("it does not allow other machines to watch it ({})", answer.status());
         return Err(io::Error::other(text));
     }
+
     let mut body = Body::new(answer.into_body()).into_data_stream();
     let mut line = Vec::new();
     while let Some(bytes) = next(&mut body).await? {
@@ -110,6 +123,7 @@ async fn read_feed(
             if !part.ends_with(b"\n") {
                 continue;
             }
+
             // Each update is one line of JSON. All other lines only keep the connection alive.
             let text = String::from_utf8_lossy(&line);
             if let Some(data) = text.trim_end().strip_prefix("data: ")

@@ -47,6 +47,7 @@ impl Metrics {
     pub(crate) async fn text(&self) -> String {
         let status = self.node.status().await;
         let registry = &mut Registry::with_prefix("roundelay");
+
         self.group(registry, &status);
         self.lock(registry, &status);
         jobs::register(registry, &self.node.jobs().await);
@@ -55,6 +56,7 @@ impl Metrics {
         self.links(registry, self.node.links().await);
         sent(registry, self.node.traffic());
         self.refused(registry, &status);
+
         if let Some(free) = free_bytes(self.data_dir.clone()).await {
             let help = "Free space in the file system of the data directory";
             let free = ConstGauge::new(clamped(free));
@@ -66,18 +68,21 @@ impl Metrics {
     fn group(&self, registry: &mut Registry, status: &Status) {
         let (view, quorum) = self.status.view(status);
         let members = self.node.view().map_or(0, |view| view.members.len());
+
         agent(registry, self.node.name(), view);
         gauge(registry, "members", "Members in the current view", members);
         let help = "1 if the agent can reach a majority of the members, else 0";
         gauge(registry, "quorum", help, quorum);
         let help = "1 while the agent waits for commands to end before it leaves, else 0";
         gauge(registry, "draining", help, self.drain.is_active());
+
         let links = Labeled::<Gauge>::default();
         // A peer that has left properly is not missing.
         for (peer, state) in status.peers.iter().filter(|(_, state)| *state != PeerState::Left) {
             links.get_or_create(&self.label(*peer)).set(i64::from(*state == PeerState::Up));
         }
         registry.register("link_up", "1 if this peer is connected and responds, else 0", links);
+
         gauge(registry, "watchers", "Open dashboard connections", self.feed.watching());
     }
 
@@ -85,10 +90,13 @@ impl Metrics {
         let Grants { wait_times, hold_times, release_times, .. } = &*self.grants;
         let help = "Time that clients of this agent waited for a lock before they acquired it";
         registry.register_with_unit("lock_wait", help, Unit::Seconds, wait_times.clone());
+
         let help = "Time that clients of this agent held a lock";
         registry.register_with_unit("lock_hold", help, Unit::Seconds, hold_times.clone());
+
         let help = "Time from the release of a lock until the next local client had it or the token was sent to another member";
         registry.register_with_unit("lock_release", help, Unit::Seconds, release_times.clone());
+
         let Some(lock) = &status.lock else { return };
         let held = lock.locks.iter().filter(|lock| lock.fence.is_some()).count();
         let waiters: usize = lock.locks.iter().map(|lock| lock.waiters).sum();
@@ -100,24 +108,29 @@ impl Metrics {
     fn order(&self, registry: &mut Registry, status: &Status) {
         let help = "Ordered messages delivered at this member";
         counter(registry, "order_delivered_messages", help, self.log.count());
+
         let Some(order) = &status.order else { return };
         let help = "Position of the last ordered message delivered at this member";
         gauge(registry, "order_position", help, order.position);
         gauge(registry, "order_clock", "Lamport clock of this member", order.clock);
+
         let help = "Ordered messages received but not yet delivered";
         gauge(registry, "order_queue_messages", help, order.queue.len());
         let help = "Bytes sent by this member that not all members have yet";
         gauge(registry, "order_unstable_bytes", help, order.unstable_bytes);
+
         let lag = Labeled::<Gauge>::default();
         for (peer, clock) in &order.clocks {
             lag.get_or_create(&self.label(*peer)).set(clamped(order.clock.saturating_sub(*clock)));
         }
         let help = "How far the last known Lamport clock of this peer is behind, which is what it has not acknowledged";
         registry.register("order_clock_lag", help, lag);
+
         let waited = order.head.as_ref().map(|head| self.node.now().since(head.since));
         let waited = ConstGauge::new(waited.unwrap_or_default().as_secs_f64());
         let help = "Time that the next ordered message has waited for delivery";
         registry.register_with_unit("order_wait", help, Unit::Seconds, waited);
+
         counter(registry, "order_resent_messages", "Ordered messages sent again", order.resent);
     }
 
@@ -130,6 +143,7 @@ impl Metrics {
                 round_trips.get_or_create(&self.label(peer)).set(round_trip.as_secs_f64());
             }
         }
+
         let help = "Bytes waiting to be sent to this peer";
         registry.register_with_unit("link_queue", help, Unit::Bytes, waiting);
         let help = "Shortest recent round trip to this peer";
@@ -147,6 +161,7 @@ impl Metrics {
             ("garbage", garbage),
         ];
         by_kind(registry, "refused_calls", "Connections refused, by reason", &calls);
+
         let order = status.order.as_ref().map_or(0, |order| order.ignored);
         let gossip = status.gossip.as_ref().map_or(0, |gossip| gossip.ignored);
         let help = "Invalid messages received from peers";
@@ -169,6 +184,7 @@ fn agent(registry: &mut Registry, node: &Name, view: u64) {
     let labels = [("node", node.to_string()), ("version", env!("CARGO_PKG_VERSION").into())];
     registry.register("agent", "Name and version of the agent", Info::new(labels));
     gauge(registry, "view_number", "Number of the current view, or 0 outside a group", view);
+
     let time = ConstGauge::new(UNIX_EPOCH.elapsed().unwrap_or_default().as_secs_f64());
     registry.register_with_unit("time", "Wall clock of the machine", Unit::Seconds, time);
 }
@@ -176,12 +192,14 @@ fn agent(registry: &mut Registry, node: &Name, view: u64) {
 fn gossip(registry: &mut Registry, status: &Status) {
     let Some(gossip) = &status.gossip else { return };
     gauge(registry, "gossip_neighbors", "Connected gossip neighbors", gossip.neighbors.len());
+
     let help = "Published messages kept for nodes that missed them";
     gauge(registry, "gossip_retained_rumors", help, gossip.retained);
     let help = "Bytes of the published messages kept for nodes that missed them";
     gauge(registry, "gossip_retained_bytes", help, gossip.retained_bytes);
     let help = "Published messages that a neighbor has and this node still lacks";
     gauge(registry, "gossip_missing_rumors", help, gossip.missing);
+
     let help = "Published messages received for the first time";
     counter(registry, "gossip_received_rumors", help, gossip.received);
     let help = "Published messages received again";

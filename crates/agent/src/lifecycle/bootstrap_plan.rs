@@ -52,6 +52,7 @@ impl Plan {
                         with --fence-above and without --join, then let the others join it";
             return Err(Usage(text.into()).into());
         }
+
         let mut plan = if let Some(file) = file {
             Self::from_file(args, file)?
         } else {
@@ -67,6 +68,7 @@ impl Plan {
                 Self::from_addresses(args, own)?
             }
         };
+
         plan.advertise = args.advertise.clone().or(plan.advertise);
         if let Some(addresses) = rejoin::addresses() {
             plan.contacts.retain(|contact| !addresses.contains(contact));
@@ -88,6 +90,7 @@ impl Plan {
             .open(true)
             .lease(args.lease)
             .fences_above(args.fence_above.unwrap_or(0));
+
         let listener = self.listener.take();
         let join_addresses = self.join_addresses(args);
         let configure = |mut builder: Builder| {
@@ -100,10 +103,12 @@ impl Plan {
             if let Some(address) = &self.advertise {
                 builder = builder.advertise(address.to_string());
             }
+
             let builder = builder.check_join(join_addresses);
             let builder = builder.gossip(Gossip::join(self.contacts.clone())).guests(guests);
             with_data_dir(builder.durable(args.durable), args.data_dir.clone())
         };
+
         launch(&self.peers, self.name.as_str(), args.listen.as_deref(), &args.security, configure)
             .await
     }
@@ -141,6 +146,7 @@ impl Plan {
             let text = format!("--join: {file} already lists all members; remove the other values");
             return Err(Usage(text));
         }
+
         let peers = Peers::read(Path::new(file), Some(&args.name))?;
         peers.check_group()?;
         let Peer { name, address } = peers.named(&args.name)?.clone();
@@ -152,9 +158,11 @@ impl Plan {
         let Found { group_exists, mut others, own_address } = found;
         if group_exists {
             // The names may resolve to more agents later.
-            let contacts: Vec<_> = others.into_iter().map(|it| it.address).chain(names).collect();
+            let contacts: Vec<_> =
+                others.into_iter().map(|peer| peer.address).chain(names).collect();
             return Self { advertise: own_address, ..Self::single(own, &contacts, false) };
         }
+
         let name = own.name.clone();
         others.push(own);
         // All agents need the same list.
@@ -172,6 +180,7 @@ impl Plan {
                 "--observer needs a key to use members on other machines; add --group-key FILE";
             return Err(Usage(text.into()));
         }
+
         targets.iter().try_for_each(|target| check(target, reached))?;
         let creates_alone = targets.is_empty() && !knows_group(args, &own.name)?;
         Ok(Self::single(own, &targets, creates_alone))
@@ -190,7 +199,8 @@ impl Plan {
     }
 
     fn single(own: Peer, contacts: &[Address], creates_alone: bool) -> Self {
-        let (name, peers) = (own.name.clone(), Peers::of(vec![own]));
+        let name = own.name.clone();
+        let peers = Peers::of(vec![own]);
         let contacts = contacts.iter().map(ToString::to_string).collect();
         Self {
             name,
@@ -210,12 +220,16 @@ fn dns_bootstrap(args: &Agent, own: &Peer) -> Result<Option<DnsBootstrap>, Usage
     if dns_names == 0 || args.observer {
         return Ok(None);
     }
-    let Some(expected) = args.expect.filter(|_| dns_names == args.join.len()) else {
+
+    let has_only_dns_names = dns_names == args.join.len();
+    let (Some(expected), true) = (args.expect, has_only_dns_names) else {
         let text = "--join dns:NAME also needs --expect N, the number of agents that create the group, and accepts \
                     only other dns: names beside it";
         return Err(Usage(text.into()));
     };
-    let (names, knows_group) = (join_targets(args)?, knows_group(args, &own.name)?);
+
+    let names = join_targets(args)?;
+    let knows_group = knows_group(args, &own.name)?;
     // Other agents cannot dial a wildcard address.
     let is_wildcard = own.address.ip().is_some_and(|ip| ip.is_unspecified());
     let needs_own_address = is_wildcard && args.advertise.is_none();
@@ -248,6 +262,7 @@ fn check(target: &Address, own: &Address) -> Result<(), Usage> {
              a group; a second agent on this machine needs its own port: --listen 127.0.0.1:7465"
         )));
     }
+
     if own.ip().is_some_and(is_loopback) && target.ip().is_some_and(|ip| !is_loopback(ip)) {
         return Err(Usage(format!(
             "{target} cannot reach this agent at {own}; add --listen with an address of this machine that \

@@ -73,14 +73,16 @@ impl DnsBootstrap {
     ) -> anyhow::Result<Option<Found>> {
         // The node would refuse them only after the wait, when the others count on this agent.
         let credentials = args.security.keys.credentials();
-        if let Some(Err(error)) = credentials.as_ref().map(|it| it.validity(&own.name)) {
-            return Err(
-                Usage(format!("cannot use the credentials of {}: {error}", own.name)).into()
-            );
+        if let Some(credentials) = &credentials
+            && let Err(error) = credentials.validity(&own.name)
+        {
+            let reason = format!("cannot use the credentials of {}: {error}", own.name);
+            return Err(Usage(reason).into());
         }
 
         let listen = listener.local_addr()?;
         entrance.listen_locally(listen).await?;
+
         let reason = watch::Sender::new("looking for the other agents".to_owned());
         entrance.server.enter(Stage::Waiting(Arc::new(Waiting {
             name: own.name.clone(),
@@ -107,7 +109,9 @@ impl DnsBootstrap {
         loop {
             let mut found = ask_all(own, &self.names).await;
             found.group_exists |= self.knows_group;
-            let (count, expected) = (found.others.len() + 1, self.expected);
+
+            let count = found.others.len() + 1;
+            let expected = self.expected;
             let text = if self.needs_own_address && found.own_address.is_none() {
                 "waiting for DNS to list the address of this agent".to_owned()
             } else if found.group_exists || count == expected {
@@ -119,6 +123,7 @@ impl DnsBootstrap {
                     "{count} agents are running, but --expect is {expected}; correct --expect, or stop the extra agents"
                 )
             };
+
             if reason.send_replace(text.clone()) != text {
                 systemd::set_status(&text);
                 context.output.line(&text).await;
@@ -141,6 +146,7 @@ async fn bind(address: &str) -> io::Result<TcpListener> {
     if address.is_ipv6() {
         set_ipv6_v6only(&socket, false)?;
     }
+
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;
     socket.listen(BACKLOG)
@@ -152,13 +158,8 @@ async fn ask_all(own: &Peer, names: &[Address]) -> Found {
     let mut addresses: Vec<SocketAddr> = looked_up.into_iter().flatten().flatten().collect();
     addresses.sort_unstable();
     addresses.dedup();
-    let asked = join_all(addresses.into_iter().map(|socket| async move {
-        let info =
-            timeout(ANSWER_TIMEOUT, web::introduction(&socket.to_string())).await.ok()?.ok()?;
-        let address = Address { host: Host::Ip(socket.ip()), port: socket.port() };
-        Some((Name::new(&info.name).ok()?, address, info.view))
-    }))
-    .await;
+    let asked = join_all(addresses.into_iter().map(ask)).await;
+
     let mut found = Found::default();
     let mut others: BTreeMap<Name, Address> = BTreeMap::new();
     for (name, address, view) in asked.into_iter().flatten() {
@@ -169,6 +170,14 @@ async fn ask_all(own: &Peer, names: &[Address]) -> Found {
         found.group_exists |= view > 0;
         others.entry(name).or_insert(address);
     }
+
     found.others = others.into_iter().map(|(name, address)| Peer { name, address }).collect();
     found
+}
+
+/// The name, the address and the view number of the agent at this address, if one answers.
+async fn ask(socket: SocketAddr) -> Option<(Name, Address, u64)> {
+    let agent = timeout(ANSWER_TIMEOUT, web::introduction(&socket.to_string())).await.ok()?.ok()?;
+    let address = Address { host: Host::Ip(socket.ip()), port: socket.port() };
+    Some((Name::new(&agent.name).ok()?, address, agent.view))
 }

@@ -25,8 +25,8 @@ pub(super) struct Reload {
 
 impl Reload {
     pub(super) fn new(command: Command, level: Level) -> anyhow::Result<Self> {
-        let hangup = || signal(SignalKind::hangup());
-        let signals = (!io::stdin().is_terminal()).then(hangup).transpose()?;
+        let signals =
+            if io::stdin().is_terminal() { None } else { Some(signal(SignalKind::hangup())?) };
         Ok(Self { signals, settings: config::values(&command)?, command, level })
     }
 
@@ -50,6 +50,7 @@ impl Reload {
             format!("cannot reload the settings: {error}; the agent keeps its current ones")
         };
         let now = config::values(&self.command).map_err(failed)?;
+
         let mut results = Vec::new();
         if self.settings.get(LOG) != now.get(LOG) {
             let level = now.get(LOG).map(String::as_str);
@@ -58,6 +59,7 @@ impl Reload {
             self.settings.extend(level.map(|level| (LOG.into(), level.into())));
             results.push(format!("log level is now {}", level.unwrap_or("the default")));
         }
+
         // The other settings keep their old values, so the next reload lists them again.
         let names: BTreeSet<&String> = self.settings.keys().chain(now.keys()).collect();
         let changed = names.into_iter().filter(|name| self.settings.get(*name) != now.get(*name));
@@ -65,6 +67,7 @@ impl Reload {
         if !changed.is_empty() {
             results.push(format!("restart the agent to apply {}", changed.join(", ")));
         }
+
         if results.is_empty() {
             results.push("no changes".into());
         }

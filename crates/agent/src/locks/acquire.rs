@@ -73,6 +73,7 @@ impl Grant {
             Self::Own(guard, job) => (guard, job),
             Self::Relayed(lock) => return Box::pin(lock.release(exit_code)).await,
         };
+
         let recorded = match job.zip(exit_code) {
             Some((job, code)) => Box::pin(guard.finish_job(job, code)).await.map_err(unknown),
             None => Ok(()),
@@ -96,7 +97,8 @@ impl Acquirer {
     pub(crate) async fn acquire(&self, call: &LockCall) -> Result<Grant, NotGranted> {
         match (&self.upstream, &call.request.job) {
             (Some(upstream), _) => {
-                Ok(Grant::Relayed(Box::new(Box::pin(RelayedLock::acquire(upstream, call)).await?)))
+                let lock = Box::pin(RelayedLock::acquire(upstream, call)).await?;
+                Ok(Grant::Relayed(Box::new(lock)))
             }
             (None, Some(job)) => Box::pin(self.begin_job(call, job)).await,
             (None, None) => Ok(Grant::Own(self.lock(call).await?, None)),
@@ -121,29 +123,32 @@ impl Acquirer {
     pub(crate) async fn forget_job(&self, lock: String) -> Result<(), Status> {
         let request = v1::LockRequest { lock, ..Default::default() };
         let (call, _) = LockCall::new(request, &self.node, Arc::default())?;
+
         if jobs::record(&call.lock, &self.node).await.is_none() {
             let reason = "there is no such job; `roundelay jobs` lists them";
             return Err(refused(Code::NotFound, reason));
         }
+
         self.try_lock(&call).await?.forget_job().await.map_err(unknown)
     }
 
     /// Skips a job if this member knows of a recent success, which needs no lock to confirm it.
     pub(crate) async fn check_due(&self, call: &LockCall) -> Result<(), NotGranted> {
-        if let Some(job) = &call.request.job
-            && let Ok(job_call) = jobs::call(job, &self.node)
-            && let Some(success) =
-                jobs::record(&call.lock, &self.node).await.and_then(|it| it.success)
-            && !job_call.is_due_after(success.call.time_ms)
-        {
-            return Err(NotGranted::Skipped(jobs::skipped(success, job).into()));
+        let Some(job) = &call.request.job else { return Ok(()) };
+        let Ok(job_call) = jobs::call(job, &self.node) else { return Ok(()) };
+
+        match jobs::record(&call.lock, &self.node).await.and_then(|record| record.success) {
+            Some(success) if !job_call.is_due_after(success.call.time_ms) => {
+                Err(NotGranted::Skipped(jobs::skipped(success, job).into()))
+            }
+            _ => Ok(()),
         }
-        Ok(())
     }
 
     async fn begin_job(&self, call: &LockCall, job: &v1::Job) -> Result<Grant, NotGranted> {
         let job_call = jobs::call(job, &self.node)?;
         self.check_due(call).await?;
+
         let guard = self.lock(call).await?;
         match guard.begin_job(job_call).await.map_err(jobs::explain)? {
             Turn::Due(job) => Ok(Grant::Own(guard, Some(job))),
@@ -158,6 +163,7 @@ impl Acquirer {
             self.group.embargo_ended().await;
             self.node.lock_as(call.lock.clone(), call.access).await
         };
+
         let granted = match call.wait() {
             None => request.await,
             Some(Duration::ZERO) => return Box::pin(self.try_lock(call)).await,
@@ -169,6 +175,7 @@ impl Acquirer {
                 Err(_) => Err(LockError::NotAvailable),
             },
         };
+
         match granted {
             Ok(guard) => Ok(guard),
             Err(error) => Err(Box::pin(self.explain(&error, &call.lock)).await),
@@ -179,13 +186,16 @@ impl Acquirer {
     /// that is unknown for a while. Then this tries again until it gets the lock or finds a holder.
     async fn try_lock(&self, call: &LockCall) -> Result<Guard, Status> {
         let lease = self.lease();
-        let (started, limit) = (Instant::now(), 2 * lease + STOP_GRACE);
+        let started = Instant::now();
+        let limit = 2 * lease + STOP_GRACE;
         let mut is_announced = false;
+
         loop {
             if self.node.view().is_some() && self.group.is_embargoed() {
                 call.announce_delay(limit + lease);
                 self.group.embargo_ended().await;
             }
+
             let asked = Instant::now();
             let error = match self.node.try_lock_as(call.lock.clone(), call.access).await {
                 // The first view has brought both the lock and an embargo.
@@ -196,20 +206,31 @@ impl Acquirer {
                 Ok(guard) => return Ok(guard),
                 Err(error) => error,
             };
-            if error != LockError::NotAvailable
-                || asked.elapsed() < HOLDER_TIMEOUT && self.group.is_stable().await
-                || self.is_taken(call).await
-            {
+
+            if self.is_final(&error, call, asked).await {
                 return Err(self.explain(&error, &call.lock).await);
             }
-            if started.elapsed() >= if self.group.is_cut_off() { QUORUM_WAIT } else { limit } {
+            let wait_max = if self.group.is_cut_off() { QUORUM_WAIT } else { limit };
+            if started.elapsed() >= wait_max {
                 return Err(self.cannot_know());
             }
-            if !std::mem::replace(&mut is_announced, true) {
+
+            if !is_announced {
+                is_announced = true;
                 call.announce_delay(limit);
             }
             sleep(RETRY_DELAY).await;
         }
+    }
+
+    /// Whether the refusal of a try, which began at `asked`, is a definite answer.
+    async fn is_final(&self, error: &LockError, call: &LockCall, asked: Instant) -> bool {
+        if *error != LockError::NotAvailable {
+            return true;
+        }
+
+        let is_from_holder = asked.elapsed() < HOLDER_TIMEOUT && self.group.is_stable().await;
+        is_from_holder || self.is_taken(call).await
     }
 
     /// The lease of the group. A node without a view holds no lock, or has just lost it.
@@ -238,6 +259,7 @@ impl Acquirer {
             LockError::TooMany | LockError::FencesUsedUp => Code::ResourceExhausted,
             LockError::Leaving | LockError::Stopped => Code::Unavailable,
         };
+
         let holders = match error {
             LockError::NotAvailable | LockError::OtherKind { .. } => {
                 self.table.holders(lock).await.ok()

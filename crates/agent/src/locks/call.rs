@@ -55,6 +55,7 @@ impl LockCall {
     ) -> Result<(Self, LockEvents), Status> {
         let lock = lock_name(&request.lock).map_err(invalid)?;
         jobs::complete(&mut request, node)?;
+
         let access = match (request.shared, u16::try_from(request.permits)) {
             (false, Ok(0)) => Access::Exclusive,
             (true, Ok(0)) => Access::Shared,
@@ -64,6 +65,7 @@ impl LockCall {
                 return Err(invalid("a lock cannot be shared and have permits at the same time"));
             }
         };
+
         let (events, stream) = mpsc::channel(EVENTS_MAX);
         Ok((Self { request, lock, access, events, closed_by_agent }, LockEvents(stream)))
     }

@@ -38,7 +38,9 @@ impl Drain {
 
     /// Starts to drain, or changes the time limit.
     pub(crate) fn start(self: &Arc<Self>, limit: Duration) {
-        if self.deadline.send_replace(Some(Instant::now() + limit.min(LIMIT_MAX))).is_none() {
+        let deadline = Instant::now() + limit.min(LIMIT_MAX);
+        let was_active = self.deadline.send_replace(Some(deadline)).is_some();
+        if !was_active {
             tokio::spawn(Arc::clone(self).leave_when_done());
         }
     }
@@ -64,11 +66,13 @@ impl Drain {
         stream::unfold((self, None), |(drain, reported)| async move {
             drain.started().await;
             loop {
-                let (status, deadline) = (drain.status()?, (*drain.deadline.borrow())?);
+                let status = drain.status()?;
+                let deadline = (*drain.deadline.borrow())?;
                 let now = Some((status.locks.clone(), deadline, status.left_ms == 0));
                 if now != reported && !status.locks.is_empty() {
                     return Some((status, (drain, now)));
                 }
+
                 match status.left_ms {
                     0 => sleep(POLL).await,
                     _ => sleep_until(deadline.min(Instant::now() + POLL)).await,
@@ -82,23 +86,25 @@ impl Drain {
     pub(crate) async fn supervise(self: Arc<Self>, limit: Option<Duration>, output: Output) {
         let mut signals = limit.map(|_| self.shutdown.intercept_sigterm());
         let mut changes = pin!(Arc::clone(&self).changes());
+
         loop {
             let status = tokio::select! {
-                Some(_) = OptionFuture::from(signals.as_mut().map(watch::Receiver::changed)) => {
-                    if let Some(limit) = limit.filter(|_| !self.is_active()) {
-                        self.start(limit);
-                    }
-                    self.status().unwrap_or_default()
-                }
-                Some(status) = changes.next() => {
-                    // A drain that was requested in another way survives SIGTERM, too.
-                    signals.get_or_insert_with(|| self.shutdown.intercept_sigterm());
-                    let line = DrainLine::from(status.clone());
-                    systemd::set_status(&line.to_string());
-                    output.report(Report::Draining(line)).await;
-                    status
-                }
-            };
+                            Some(_) = OptionFuture::from(signals.as_mut().map(watch::Receiver::changed)) => {
+            if let Some(limit) = limit && !self.is_active() {
+            self.start(limit);
+            }
+                                self.status().unwrap_or_default()
+                            }
+                            Some(status) = changes.next() => {
+                                // A drain that was requested in another way survives SIGTERM, too.
+                                signals.get_or_insert_with(|| self.shutdown.intercept_sigterm());
+
+                                let line = DrainLine::from(status.clone());
+                                systemd::set_status(&line.to_string());
+                                output.report(Report::Draining(line)).await;
+                                status
+                            }
+                        };
             extend_stop_timeout(Duration::from_millis(status.left_ms));
         }
     }
@@ -113,6 +119,7 @@ impl Drain {
                 _ = deadline.changed() => {}
             }
         }
+
         self.shutdown.request();
     }
 }

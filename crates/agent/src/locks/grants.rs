@@ -47,6 +47,7 @@ impl Grants {
         let first_ticket = UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
         // From 0.1 ms, a hand-over, to half an hour, a backup.
         let buckets = || Histogram::new(exponential_buckets(0.0001, 4.0, 13));
+
         Self {
             held: watch::Sender::default(),
             first_ticket,
@@ -68,6 +69,7 @@ impl Grants {
     ) -> (u64, mpsc::Receiver<Release>) {
         let ticket = self.next_ticket.fetch_add(1, Ordering::Relaxed);
         let (release, releases) = mpsc::channel(1);
+
         let held = Held { lock, fence, since, stop_time, release };
         self.held.send_modify(|all| drop(all.insert(ticket, held)));
         (ticket, releases)

@@ -21,13 +21,16 @@ pub(crate) fn complete(request: &mut v1::LockRequest, node: &Node) -> Result<(),
     if !PERIODS.contains(&period) {
         return Err(invalid("a period must be between 1 second and 366 days"));
     }
-    if request.shared || request.permits > 0 || request.wait_ms == Some(0) && !request.relayed {
+    let is_try = request.wait_ms == Some(0) && !request.relayed;
+    if request.shared || request.permits > 0 || is_try {
         return Err(invalid("a job has to wait for its lock, and hold it exclusively"));
     }
+
     job.called_ms.get_or_insert(node.job_call(period).time_ms);
     if !request.relayed {
         job.machine = node.name().to_string();
     }
+
     let longest = longest_wait(period).as_millis() as u64;
     request.wait_ms = Some(request.wait_ms.map_or(longest, |wait| wait.min(longest)));
     Ok(())
@@ -38,6 +41,7 @@ pub(crate) fn call(job: &v1::Job, node: &Node) -> Result<Call, Status> {
     if let Some(old) = node.view().as_ref().and_then(Jobs::old_member) {
         return Err(explain(JobError::OldMember(old.name.clone())));
     }
+
     let machine = Name::new(&job.machine).map_err(invalid)?;
     Ok(Call { machine, time_ms: job.called_ms(), period_ms: job.period_ms })
 }
@@ -101,32 +105,38 @@ pub(crate) fn register(registry: &mut Registry, records: &[Record]) {
         Duration::from_millis(ms).as_secs_f64()
     }
     let metrics: [(&str, &str, Value); 6] = [
-        ("job_last_run_timestamp_seconds", "Time of the call that started the last run", |it| {
-            Some(seconds(it.last.as_ref()?.call.time_ms))
+        ("job_last_run_timestamp_seconds", "Time of the call that started the last run", |job| {
+            Some(seconds(job.last.as_ref()?.call.time_ms))
         }),
-        ("job_period_seconds", "Period of the job", |it| {
-            Some(seconds(it.last.as_ref()?.call.period_ms))
+        ("job_period_seconds", "Period of the job", |job| {
+            Some(seconds(job.last.as_ref()?.call.period_ms))
         }),
-        ("job_duration_seconds", "Duration of the last run, once it has ended", |it| {
-            Some(seconds(it.last.as_ref()?.outcome?.duration_ms))
+        ("job_duration_seconds", "Duration of the last run, once it has ended", |job| {
+            Some(seconds(job.last.as_ref()?.outcome?.duration_ms))
         }),
-        ("job_exit_code", "Exit code of the last run, once it has ended", |it| {
-            Some(it.last.as_ref()?.outcome?.exit_code.into())
+        ("job_exit_code", "Exit code of the last run, once it has ended", |job| {
+            Some(job.last.as_ref()?.outcome?.exit_code.into())
         }),
-        ("job_last_success_timestamp_seconds", "Time of the last call that succeeded", |it| {
-            Some(seconds(it.success.as_ref()?.call.time_ms))
+        ("job_last_success_timestamp_seconds", "Time of the last call that succeeded", |job| {
+            Some(seconds(job.success.as_ref()?.call.time_ms))
         }),
-        ("job_next_due_timestamp_seconds", "Time from which a call runs the job again", |it| {
-            Some(seconds(it.success.as_ref()?.call.next_due_ms()))
+        ("job_next_due_timestamp_seconds", "Time from which a call runs the job again", |job| {
+            Some(seconds(job.success.as_ref()?.call.next_due_ms()))
         }),
     ];
+
     for (index, (name, help, value)) in metrics.into_iter().enumerate() {
         let family = Family::<Vec<(&str, String)>, Gauge<f64, AtomicU64>>::default();
-        for (record, value) in records.iter().filter_map(|record| Some((record, value(record)?))) {
+        for record in records {
+            let Some(value) = value(record) else { continue };
+
             let mut labels = vec![("lock", record.lock.to_string())];
             // Only the first metric names the machine, so that the series of the others continue.
-            let last = record.last.as_ref().filter(|_| index == 0);
-            labels.extend(last.map(|run| ("machine", run.call.machine.to_string())));
+            if index == 0
+                && let Some(run) = &record.last
+            {
+                labels.push(("machine", run.call.machine.to_string()));
+            }
             family.get_or_create(&labels).set(value);
         }
         registry.register(name, help, family);

@@ -48,12 +48,14 @@ struct Validity {
 impl RelayedLock {
     /// Asks one member after the other, for as long as the client waits.
     pub(super) async fn acquire(upstream: &Upstream, call: &LockCall) -> Result<Self, NotGranted> {
-        let (started, wait) = (Instant::now(), call.wait());
+        let started = Instant::now();
+        let wait = call.wait();
         if wait.is_some() {
             call.announce_delay(SLOW_TIMEOUT);
         }
         let end =
             wait.and_then(|wait| started.checked_add((wait + ANSWER_TIMEOUT).max(SLOW_TIMEOUT)));
+
         let attempts = async {
             let mut turn = 0;
             loop {
@@ -61,6 +63,7 @@ impl RelayedLock {
                 let left = wait.map(|wait| wait.saturating_sub(started.elapsed()));
                 let wait_ms = left.map(|left| u64::try_from(left.as_millis()).unwrap_or(u64::MAX));
                 let request = v1::LockRequest { wait_ms, relayed: true, ..call.request.clone() };
+
                 match Self::attempt(upstream.member_for_locks(turn).await, request).await {
                     // The member has granted nothing, and another one may be available.
                     Err(NotGranted::Failed(error)) if !error.metadata().contains_key(OUTCOME) => {
@@ -71,6 +74,7 @@ impl RelayedLock {
                 sleep(RETRY_DELAY).await;
             }
         };
+
         let lock = match end {
             Some(end) => timeout_at(end, attempts)
                 .await
@@ -88,7 +92,9 @@ impl RelayedLock {
         let member = member.ok_or_else(|| Status::unavailable("no member is reachable"))?;
         // Each lock has its own connection, because a shared one would run out of streams.
         let reached = Agent::reach_member(&member).await;
-        let Agent { mut calls, .. } = reached.map_err(|it| Status::unavailable(it.to_string()))?;
+        let Agent { mut calls, .. } =
+            reached.map_err(|error| Status::unavailable(error.to_string()))?;
+
         // The member accepts the call at once, and reports the grant later.
         let mut events = answer(calls.lock(request)).await?;
         let mut due = None;
@@ -108,6 +114,7 @@ impl RelayedLock {
                 _ => {}
             }
         };
+
         let deadline = to_local_time(&mut calls, granted.deadline_ns).await?;
         let (updates, validity) = watch::channel(Validity { deadline, lost: None });
         tokio::spawn(follow_renewals(events, calls.clone(), updates));
@@ -123,9 +130,9 @@ impl RelayedLock {
     pub(super) async fn lost(&mut self) -> String {
         while !self.valid_for().is_zero() {
             let left = self.valid_for().min(boot::POLL);
-            let lost = self.validity.wait_for(|it| it.lost.is_some());
+            let lost = self.validity.wait_for(|validity| validity.lost.is_some());
             if let Ok(lost) = timeout(left, lost).await {
-                return lost.ok().and_then(|it| it.lost.clone()).unwrap_or_default();
+                return lost.ok().and_then(|validity| validity.lost.clone()).unwrap_or_default();
             }
         }
         "the member that granted the lock does not renew it".into()
@@ -140,8 +147,9 @@ impl RelayedLock {
             Ok(Err(error)) => relay_error(error),
             Err(_) => unknown("the member that granted the lock does not respond"),
         };
+
         tracing::debug!(target: TARGET, "the lock becomes available when its deadline has passed");
-        exit_code.map_or(Ok(()), |_| Err(error))
+        if exit_code.is_some() { Err(error) } else { Ok(()) }
     }
 }
 
@@ -164,12 +172,14 @@ async fn follow_renewals(
                 break "the connection to the member that granted the lock is gone".into();
             }
         };
+
         // If this fails, the next message fails, too.
         if let Ok(deadline) = to_local_time(&mut calls, renewed.deadline_ns).await {
-            validity.send_modify(|it| it.deadline = it.deadline.max(deadline));
+            validity.send_modify(|validity| validity.deadline = validity.deadline.max(deadline));
         }
     };
-    validity.send_modify(|it| it.lost = Some(lost));
+
+    validity.send_modify(|validity| validity.lost = Some(lost));
 }
 
 /// Converts a time on the clock of a member to the local clock. The result is never too late.

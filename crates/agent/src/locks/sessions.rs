@@ -64,15 +64,18 @@ impl LockSessions {
     /// Thousands of calls may wait, so the futures that waiting does not need are boxed.
     pub(crate) async fn serve(&self, call: &LockCall) {
         // An agent that does not know the lease yet checks this after the grant.
-        if let Some(Err(error)) =
-            self.acquirer.node.view().map(|view| check_grace(call, view.lease))
+        if let Some(view) = self.acquirer.node.view()
+            && let Err(error) = check_grace(call, view.lease)
         {
-            return Box::pin(call.send(Err(error))).await;
-        }
-        if call.request.wait_ms != Some(0) && !call.try_send(Kind::Waiting(v1::Waiting::default()))
-        {
+            Box::pin(call.send(Err(error))).await;
             return;
         }
+
+        let waits = call.request.wait_ms != Some(0);
+        if waits && !call.try_send(Kind::Waiting(v1::Waiting::default())) {
+            return;
+        }
+
         let started = Instant::now();
         let acquire = async {
             tokio::select! {
@@ -90,6 +93,7 @@ impl LockSessions {
             () = call.closed() => return,
             () = self.leaving.requested() => Err(unavailable(LEAVING).into()),
         };
+
         match acquired {
             Ok(grant) => Box::pin(self.hold(call, grant)).await,
             Err(NotGranted::Skipped(success)) => _ = call.try_send(Kind::Skipped(*success)),
@@ -105,6 +109,7 @@ impl LockSessions {
             // An error without an outcome makes the observer ask another member.
             return Status::unavailable(DRAINING).into();
         }
+
         loop {
             if let Err(skipped) = self.acquirer.check_due(call).await {
                 return skipped;
@@ -118,30 +123,38 @@ impl LockSessions {
 
     /// Holds a granted lock, and releases it at the end.
     async fn hold(&self, call: &LockCall, mut grant: Grant) {
-        let (grants, granted) = (&self.grants, self.acquirer.granted(call, &grant));
+        let grants = &self.grants;
+        let granted = self.acquirer.granted(call, &grant);
         grants.wait_times.observe(grant.waited().as_secs_f64());
         let since = Instant::now();
+
         // `end_all` does not wait for a lock that is granted after it has begun.
         if self.leaving.is_requested() {
-            return call.send(Err(unavailable(LEAVING))).await;
+            call.send(Err(unavailable(LEAVING))).await;
+            return;
         }
         if let Err(error) = check_grace(call, Duration::from_millis(granted.lease_ms)) {
             // Only the result of a job can fail to be recorded.
             let _ = grant.release(None).await;
-            return call.send(Err(error)).await;
+            call.send(Err(error)).await;
+            return;
         }
 
         let (ticket, mut releases) =
             grants.add(call.lock.clone(), granted.fence, since, stop_time(call));
         let granted = v1::Granted { ticket, ..granted };
         let release = self.renew_until_done(call, &mut grant, granted, &mut releases).await;
+
         let released = Instant::now();
-        let recorded = grant.release(release.as_ref().and_then(|it| it.exit_code)).await;
+        let recorded = grant.release(release.as_ref().and_then(|release| release.exit_code)).await;
         grants.release_times.observe(released.elapsed().as_secs_f64());
         grants.hold_times.observe(since.elapsed().as_secs_f64());
         grants.remove(ticket);
-        // An error means that the `Unlock` call has ended.
-        release.map(|release| release.done.send(recorded));
+
+        if let Some(release) = release {
+            // An error means that the `Unlock` call has ended.
+            let _ = release.done.send(recorded);
+        }
     }
 
     /// Reports the grant and extends its deadline. Returns when the lock may be released, with the
@@ -156,10 +169,12 @@ impl LockSessions {
         let lease = Duration::from_millis(granted.lease_ms);
         let mut deadline = extended(Duration::ZERO, grant, lease);
         granted.deadline_ns = nanos(deadline);
+
         // If the client is gone, the loop below notices it.
-        for kind in grant.due().map(Kind::Due).into_iter().chain([Kind::Granted(granted)]) {
-            call.try_send(kind);
+        if let Some(due) = grant.due() {
+            call.try_send(Kind::Due(due));
         }
+        call.try_send(Kind::Granted(granted));
 
         let per_lease =
             if call.request.grace_ms > 0 { RENEWALS_WITH_GRACE } else { RENEWALS_PER_LEASE };

@@ -41,40 +41,16 @@ pub(crate) struct LockTable {
 impl LockTable {
     /// The requested locks, as far as this member knows them.
     pub(crate) async fn own(&self, request: &v1::LocksRequest) -> v1::LocksResponse {
-        let node = &self.node;
-        let name = |text: &Option<String>| text.as_deref().map(LockName::new);
-        let (from, limit) = match (name(&request.lock), name(&request.after)) {
-            (Some(Some(lock)), _) => (Bound::Included(lock), 1),
-            (_, Some(Some(after))) => (Bound::Excluded(after), PAGE_LOCKS),
-            _ if request.after.as_deref() == Some("") => (Bound::Unbounded, PAGE_LOCKS),
-            _ => (Bound::Unbounded, usize::MAX),
-        };
-        let known = node.known_locks(from, limit).await;
-        let (more, ages) = (limit == PAGE_LOCKS && known.len() == limit, self.grants.ages());
+        let (from, limit) = range(request);
+        let known = self.node.known_locks(from, limit).await;
+        let more = limit == PAGE_LOCKS && known.len() == limit;
+
+        let ages = self.grants.ages();
         let lease_ms = self.group.leases_end().map(|(left, _)| left.as_millis() as u64);
-        let info = |lock: LockStatus| {
-            let holders = lock.holders.iter().map(|holder| v1::LockHolder {
-                member: node.name_of(holder.member),
-                fence: holder.fence,
-                slot: slot(lock.access, holder.slot),
-                held_ms: ages.get(&(lock.lock.clone(), holder.fence)).copied(),
-            });
-            let at = if lock.token { Some(node.name().id()) } else { lock.passed_to };
-            v1::LockInfo {
-                lease_ms: lease_ms.filter(|_| waits_for_lease(&lock)),
-                lock: lock.lock.to_string(),
-                at: at.map(|id| node.name_of(id)).unwrap_or_default(),
-                fence: lock.fence,
-                waiting: lock.waiters as u64,
-                wanted_by: lock.wanted_by.iter().map(|id| node.name_of(*id)).collect(),
-                shared: lock.access == Access::Shared,
-                permits: if let Access::Counted(count) = lock.access { count.into() } else { 0 },
-                holders: holders.collect(),
-            }
-        };
-        let locks = known.into_iter().map(info).collect();
+        let locks = known.iter().map(|lock| self.info(lock, &ages, lease_ms)).collect();
+
         let draining =
-            self.drain.is_active().then(|| node.name().to_string()).into_iter().collect();
+            if self.drain.is_active() { vec![self.node.name().to_string()] } else { Vec::new() };
         selected(v1::LocksResponse { locks, silent: Vec::new(), more, draining }, request)
     }
 
@@ -86,6 +62,7 @@ impl LockTable {
         let alive = known.filter(|member| member.state == MemberState::Alive);
         let addresses: BTreeMap<String, String> =
             alive.map(|member| (member.name.to_string(), member.address)).collect();
+
         let view = node.view();
         let members = view.iter().flat_map(|view| view.members.iter());
         let others = members.map(|member| member.name.to_string()).filter(|name| *name != me);
@@ -94,7 +71,9 @@ impl LockTable {
             (name, timeout(ANSWER_TIMEOUT, ask(target, request)).await.ok().flatten())
         }));
         let (own, asked) = tokio::join!(self.own(request), asked);
-        let (mut pages, mut silent) = (vec![(me, own)], Vec::new());
+
+        let mut pages = vec![(me, own)];
+        let mut silent = Vec::new();
         for (name, answer) in asked {
             match answer {
                 Some(locks) => pages.push((name, locks)),
@@ -113,6 +92,7 @@ impl LockTable {
             slot: None,
             held_ms: Some(holder.held_for.as_millis() as u64),
         });
+
         let silent = silent.iter().map(ToString::to_string).collect();
         Ok(v1::HoldersResponse { holders: holders.collect(), waiting, silent })
     }
@@ -123,22 +103,69 @@ impl LockTable {
         let started = Instant::now();
         let request = v1::LocksRequest { lock: Some(lock.to_string()), ..Default::default() };
         let v1::LocksResponse { locks, silent, .. } = self.of_group(&request).await;
-        let excludes = |info: v1::LockInfo| {
-            let is_used = info.fence.is_some() || !info.holders.is_empty();
-            let is_compatible = match access {
-                Access::Exclusive => false,
-                Access::Shared => info.shared,
-                Access::Counted(permits) => {
-                    let permits = u32::from(permits);
-                    info.permits == permits && info.holders.len() < permits as usize
-                }
-            };
-            info.waiting > 0 || is_used && !is_compatible
-        };
-        let is_taken = locks.into_iter().any(excludes);
+
+        let is_taken = locks.iter().any(|info| excludes(info, access));
         let is_known = is_taken || silent.is_empty() || started.elapsed() >= ANSWER_TIMEOUT;
         is_known.then_some(is_taken)
     }
+
+    /// Describes a lock for a client. `lease_ms` is the time until the leases of lost members end.
+    fn info(
+        &self,
+        lock: &LockStatus,
+        ages: &BTreeMap<(LockName, u64), u64>,
+        lease_ms: Option<u64>,
+    ) -> v1::LockInfo {
+        let node = &self.node;
+        let holders = lock.holders.iter().map(|holder| v1::LockHolder {
+            member: node.name_of(holder.member),
+            fence: holder.fence,
+            slot: slot(lock.access, holder.slot),
+            held_ms: ages.get(&(lock.lock.clone(), holder.fence)).copied(),
+        });
+        let at = if lock.token { Some(node.name().id()) } else { lock.passed_to };
+
+        v1::LockInfo {
+            lease_ms: if waits_for_lease(lock) { lease_ms } else { None },
+            lock: lock.lock.to_string(),
+            at: at.map(|id| node.name_of(id)).unwrap_or_default(),
+            fence: lock.fence,
+            waiting: lock.waiters as u64,
+            wanted_by: lock.wanted_by.iter().map(|id| node.name_of(*id)).collect(),
+            shared: lock.access == Access::Shared,
+            permits: if let Access::Counted(count) = lock.access { count.into() } else { 0 },
+            holders: holders.collect(),
+        }
+    }
+}
+
+/// The name from which the node lists its locks for this request, and how many it lists.
+fn range(request: &v1::LocksRequest) -> (Bound<LockName>, usize) {
+    if let Some(lock) = request.lock.as_deref().and_then(LockName::new) {
+        return (Bound::Included(lock), 1);
+    }
+
+    match request.after.as_deref() {
+        Some(after) if let Some(after) = LockName::new(after) => {
+            (Bound::Excluded(after), PAGE_LOCKS)
+        }
+        Some("") => (Bound::Unbounded, PAGE_LOCKS),
+        _ => (Bound::Unbounded, usize::MAX),
+    }
+}
+
+/// Whether the holders of a lock, or the clients that wait for it, keep out a new `access`.
+fn excludes(info: &v1::LockInfo, access: Access) -> bool {
+    let is_used = info.fence.is_some() || !info.holders.is_empty();
+    let is_compatible = match access {
+        Access::Exclusive => false,
+        Access::Shared => info.shared,
+        Access::Counted(permits) => {
+            let permits = u32::from(permits);
+            info.permits == permits && info.holders.len() < permits as usize
+        }
+    };
+    info.waiting > 0 || is_used && !is_compatible
 }
 
 /// Reduces an answer to the requested locks. Members of version 0.1 always send all.
@@ -157,6 +184,7 @@ fn join_pages(pages: Vec<(String, v1::LocksResponse)>) -> v1::LocksResponse {
     let unfinished = pages.iter().filter(|(_, page)| page.more);
     let end = unfinished.filter_map(|(_, page)| Some(page.locks.last()?.lock.clone())).min();
     let draining = pages.iter().flat_map(|(_, page)| page.draining.clone()).collect();
+
     let mut locks = merge_locks(pages.into_iter().map(|(name, page)| (name, page.locks)).collect());
     locks.retain(|info| end.as_ref().is_none_or(|end| info.lock <= *end));
     v1::LocksResponse { locks, silent: Vec::new(), more: end.is_some(), draining }
@@ -166,6 +194,7 @@ fn join_pages(pages: Vec<(String, v1::LocksResponse)>) -> v1::LocksResponse {
 fn keep_page(answer: &mut v1::LocksResponse, after: &str) {
     answer.locks.retain(|info| info.lock.as_str() > after);
     answer.locks.sort_by(|a, b| a.lock.cmp(&b.lock));
+
     let mut bytes = 0;
     let mut fits = |info: &v1::LockInfo| {
         bytes += info.encoded_len() + FIELD_BYTES;
@@ -173,6 +202,7 @@ fn keep_page(answer: &mut v1::LocksResponse, after: &str) {
     };
     // A page is never empty while there are more locks.
     let kept = answer.locks.iter().take_while(|info| fits(info)).count().max(1);
+
     answer.more |= kept < answer.locks.len();
     answer.locks.truncate(kept);
 }
@@ -191,33 +221,21 @@ fn merge_locks(pages: Vec<(String, Vec<v1::LockInfo>)>) -> Vec<v1::LockInfo> {
     let answered: Vec<String> = pages.iter().map(|(name, _)| name.clone()).collect();
     let mut all: BTreeMap<String, v1::LockInfo> = BTreeMap::new();
     let mut waiting = BTreeSet::new();
+
     for (name, locks) in pages {
         for mut lock in locks {
             if lock.waiting > 0 {
                 waiting.insert((lock.lock.clone(), name.clone()));
             }
-            lock.holders.retain(|it| it.member == name || !answered.contains(&it.member));
-            let known = all
-                .entry(lock.lock.clone())
-                .or_insert_with(|| v1::LockInfo { lock: lock.lock, ..Default::default() });
-            known.waiting += lock.waiting;
-            known.shared |= lock.shared;
-            known.permits = known.permits.max(lock.permits);
-            for holder in lock.holders {
-                let is_same =
-                    |it: &v1::LockHolder| (&it.member, it.slot) == (&holder.member, holder.slot);
-                // A member lists all of its own holders, even if several share the lock.
-                if holder.member == name || !known.holders.iter().any(is_same) {
-                    known.holders.push(holder);
-                }
-            }
-            // The member with the token knows the waiting members.
-            if lock.at == name || known.at.is_empty() {
-                (known.at, known.fence) = (lock.at, lock.fence);
-                (known.wanted_by, known.lease_ms) = (lock.wanted_by, lock.lease_ms);
-            }
+
+            lock.holders
+                .retain(|holder| holder.member == name || !answered.contains(&holder.member));
+            let new = || v1::LockInfo { lock: lock.lock.clone(), ..Default::default() };
+            let known = all.entry(lock.lock.clone()).or_insert_with(new);
+            merge_lock(known, lock, &name);
         }
     }
+
     // The token may still list readers that have released the lock, and members that no longer
     // wait.
     for lock in all.values_mut() {
@@ -226,6 +244,30 @@ fn merge_locks(pages: Vec<(String, Vec<v1::LockInfo>)>) -> Vec<v1::LockInfo> {
         lock.wanted_by.retain(|name| !answered.contains(name) || waits(name));
     }
     all.into_values().collect()
+}
+
+/// Adds what `member` says about a lock to what is known about it.
+fn merge_lock(known: &mut v1::LockInfo, lock: v1::LockInfo, member: &str) {
+    known.waiting += lock.waiting;
+    known.shared |= lock.shared;
+    known.permits = known.permits.max(lock.permits);
+
+    for holder in lock.holders {
+        let is_same =
+            |other: &v1::LockHolder| other.member == holder.member && other.slot == holder.slot;
+        // A member lists all of its own holders, even if several share the lock.
+        if holder.member == member || !known.holders.iter().any(is_same) {
+            known.holders.push(holder);
+        }
+    }
+
+    // The member with the token knows the waiting members.
+    if lock.at == member || known.at.is_empty() {
+        known.at = lock.at;
+        known.fence = lock.fence;
+        known.wanted_by = lock.wanted_by;
+        known.lease_ms = lock.lease_ms;
+    }
 }
 
 #[cfg(test)]
@@ -254,7 +296,9 @@ mod tests {
         let locks: Vec<_> = (0..20_000).rev().map(lock).collect();
         let all = v1::LocksResponse { locks, ..Default::default() };
         assert!(all.encoded_len() > 4 << 20);
-        let (mut after, mut read) = (String::new(), Vec::new());
+
+        let mut after = String::new();
+        let mut read = Vec::new();
         loop {
             let mut page = all.clone();
             keep_page(&mut page, &after);
@@ -265,6 +309,7 @@ mod tests {
             }
             after = read.last().unwrap().clone();
         }
+
         let mut names: Vec<_> = all.locks.into_iter().map(|info| info.lock).collect();
         names.sort();
         assert!(read == names, "{} of {}", read.len(), names.len());
@@ -272,7 +317,10 @@ mod tests {
 
     #[test]
     fn token_holder_has_precedence() {
-        let (stale, here, later) = (info("b", None, 2), info("c", Some(7), 0), info("a", None, 1));
+        let stale = info("b", None, 2);
+        let here = info("c", Some(7), 0);
+        let later = info("a", None, 1);
+
         for turn in 0..3 {
             let mut pages = vec![
                 answer_of("a", stale.clone()),
@@ -290,12 +338,15 @@ mod tests {
         let mut lock = info("a", Some(5), 0);
         lock.holders.push(holder("b", 6));
         lock.shared = true;
+
         let alone = merge_locks(vec![answer_of("a", lock.clone())]);
         assert_eq!(alone[0].holders.len(), 2);
+
         // Member b answers that it has released the lock.
         let both =
             merge_locks(vec![answer_of("a", lock.clone()), answer_of("b", info("a", None, 0))]);
         assert_eq!(both[0].holders.len(), 1);
+
         // The other holders have released the lock, too.
         lock.holders.remove(0);
         let free = merge_locks(vec![answer_of("a", lock), answer_of("b", info("a", None, 0))]);

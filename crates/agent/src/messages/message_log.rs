@@ -150,7 +150,8 @@ impl MessageLog {
     /// Clears the log, because a new group has replaced the old one.
     pub(crate) fn start_over(&self) {
         let mut stored = self.stored();
-        (stored.entries, stored.bytes) = (VecDeque::new(), 0);
+        stored.entries = VecDeque::new();
+        stored.bytes = 0;
         self.end.send_modify(|end| *end = End { generation: end.generation + 1, ..End::default() });
     }
 
@@ -167,6 +168,7 @@ impl MessageLog {
             }
             self.note_joined(installed.position);
         }
+
         let after = self.last();
         match delivered {
             Delivered::Message(delivery) => self.push(Entry::Message(delivery)),
@@ -191,31 +193,21 @@ impl MessageLog {
         if let Kind::Message(v1::Message { payload, .. }) = &mut kind {
             *payload = self.relayed.detach(std::mem::take(payload));
         }
+
         let entry = Entry::Api(kind);
         let (first, last) = entry.positions();
         // Ignores positions that the log already has.
         if first <= self.last() || last < first {
             return None;
         }
+
         self.push(entry);
         loss
     }
 
     fn push(&self, entry: Entry) {
         let last = entry.last();
-        let mut stored = self.stored();
-        stored.bytes += entry.bytes();
-        stored.count += u64::from(entry.payload().is_some());
-        stored.entries.push_back(entry);
-        let bookmarks = stored.bookmarks.iter().filter_map(Weak::upgrade);
-        let unread = bookmarks.map(|it| it.load(Ordering::Relaxed)).min().unwrap_or(u64::MAX);
-        while stored.bytes > BYTES_MAX
-            || stored.entries.len() > ENTRIES_MAX && stored.entries[0].last() < unread
-        {
-            let oldest = stored.entries.pop_front().expect("the log exceeds a limit");
-            stored.bytes -= oldest.bytes();
-        }
-        drop(stored);
+        self.stored().push(entry);
         self.end.send_modify(|end| end.last = last);
     }
 
@@ -237,6 +229,7 @@ impl MessageLog {
         if !is_ready(&self.end.borrow()) {
             drop(self.end.subscribe().wait_for(is_ready).await.expect("`self` holds the sender"));
         }
+
         let entry = {
             let stored = self.stored();
             // `start_over` holds this lock, too.
@@ -247,11 +240,13 @@ impl MessageLog {
             let at = stored.entries.partition_point(|entry| entry.last() < position);
             stored.entries.get(at)?.clone()
         };
+
         let (first, last) = entry.positions();
         if first > position {
             let missed = Kind::Missed(v1::Missed { from: position, to: first - 1 });
             return Some((missed, Cursor { generation, position: first }));
         }
+
         let next = Cursor { generation, position: last + 1 };
         let kind = match entry {
             Entry::Message(delivery) => Kind::Message(v1::Message {
@@ -277,6 +272,7 @@ impl MessageLog {
         // The start is fixed now, so that the client receives all that it sends after this call.
         let start = if from == 0 { self.next() } else { Some(self.cursor(from)) };
         let first = start.map_or(0, |start| start.position);
+
         let reader = (self.bookmark(first), self, node, start);
         let entries = stream::unfold(Some(reader), |reader| async move {
             let (bookmark, log, node, cursor) = reader?;
@@ -284,11 +280,17 @@ impl MessageLog {
                 Some(cursor) => cursor,
                 None => log.begin().await?,
             };
-            let Some((kind, next)) = log.read(cursor, |it| node.name_of(it.sender)).await else {
+
+            let name = |delivery: &Delivery| node.name_of(delivery.sender);
+            let Some((kind, next)) = log.read(cursor, name).await else {
+                if !log.is_stale(cursor) {
+                    return None;
+                }
                 let reason =
                     "a new group has replaced the old one, and its positions start at 1 again";
-                return log.is_stale(cursor).then(|| (Err(refused(Code::Aborted, reason)), None));
+                return Some((Err(refused(Code::Aborted, reason)), None));
             };
+
             bookmark.store(next.position, Ordering::Relaxed);
             Some((Ok(v1::Delivery { kind: Some(kind) }), Some((bookmark, log, node, Some(next)))))
         });
@@ -298,6 +300,29 @@ impl MessageLog {
     fn stored(&self) -> MutexGuard<'_, Stored> {
         // No change can panic halfway, so the state behind a poisoned lock is valid.
         self.stored.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Stored {
+    /// Adds an entry, and drops the oldest ones beyond the limits.
+    fn push(&mut self, entry: Entry) {
+        self.bytes += entry.bytes();
+        self.count += u64::from(entry.payload().is_some());
+        self.entries.push_back(entry);
+
+        let unread = self.first_unread();
+        while self.bytes > BYTES_MAX
+            || self.entries.len() > ENTRIES_MAX && self.entries[0].last() < unread
+        {
+            let oldest = self.entries.pop_front().expect("the log exceeds a limit");
+            self.bytes -= oldest.bytes();
+        }
+    }
+
+    /// The first position that a connected reader still needs.
+    fn first_unread(&self) -> u64 {
+        let bookmarks = self.bookmarks.iter().filter_map(Weak::upgrade);
+        bookmarks.map(|bookmark| bookmark.load(Ordering::Relaxed)).min().unwrap_or(u64::MAX)
     }
 }
 
@@ -323,6 +348,7 @@ mod tests {
         let bookmark = log.bookmark(5);
         (1..20_000).for_each(|position| _ = log.add(message(position)));
         assert_eq!(log.stored().entries[0].positions(), (5, 5));
+
         drop(bookmark);
         log.add(message(20_000));
         assert_eq!(log.stored().entries.len(), ENTRIES_MAX);
@@ -335,6 +361,7 @@ mod tests {
             let read = log.read(log.cursor(position), |_| "a".into()).await;
             read.map(|(kind, next)| (kind, next.position))
         };
+
         log.add(message(1));
         log.add(Delivered::Missed { from: 2, to: 4 });
         log.add(message(5));
@@ -353,6 +380,7 @@ mod tests {
             log.add(message(next));
         });
         assert!(matches!(waited, Some((Kind::Message(_), _))));
+
         log.close();
         assert_eq!(read(next + 1).await, None);
     }
@@ -362,6 +390,7 @@ mod tests {
         let log = MessageLog::default();
         log.add(message(1));
         let cursor = log.cursor(2);
+
         let (read, ()) = tokio::join!(log.read(cursor, |_| "a".into()), async {
             tokio::task::yield_now().await;
             log.start_over();
@@ -370,6 +399,7 @@ mod tests {
         });
         assert!(read.is_none() && log.is_stale(cursor));
         assert_eq!(log.next(), None, "the agent has not joined yet");
+
         log.note_joined(1);
         assert_eq!(log.begin().await, Some(log.cursor(2)));
         assert_eq!(log.next(), Some(log.cursor(3)));

@@ -38,7 +38,8 @@ mod tests {
 
     #[test]
     fn copy_does_not_keep_the_buffer() {
-        let (payloads, buffer) = (Payloads::default(), Bytes::from(vec![7; 8192]));
+        let payloads = Payloads::default();
+        let buffer = Bytes::from(vec![7; 8192]);
         for length in [5, 100, 5000] {
             let copy = payloads.detach(buffer.slice(..length));
             assert!(copy == buffer[..length] && buffer.is_unique());

@@ -99,6 +99,7 @@ impl RumorLog {
         let (rumors, requests) = &mut *self.inputs.lock().await;
         let mut tick = interval(SETTLE_INTERVAL);
         tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
         loop {
             tokio::select! {
                 rumor = rumors.next() => {
@@ -119,6 +120,7 @@ impl RumorLog {
                 }
             }
         }
+
         self.stored.send_modify(|stored| stored.has_ended = true);
         requests.close();
         while requests.recv().await.is_some() {}
@@ -165,7 +167,9 @@ impl Stored {
         &self,
         number: u64,
     ) -> impl DoubleEndedIterator<Item = (u64, &Entry)> {
-        let reserve = self.reserve.range(self.reserve.partition_point(|(it, _)| *it < number)..);
+        let start = self.reserve.partition_point(|(reserved, _)| *reserved < number);
+        let reserve = self.reserve.range(start..);
+
         let numbers = number.max(self.first)..self.end();
         let entries = numbers.map(|number| (number, &self.entries[(number - self.first) as usize]));
         reserve.map(|(number, entry)| (*number, entry)).chain(entries)
@@ -177,15 +181,17 @@ impl Stored {
     }
 
     pub(crate) fn add(&mut self, rumor: Rumor, arrived_ms: u64) {
-        let Rumor { origin, life, sequence, hops, topic, payload } = rumor;
-        let stream = self.stream(life, || origin.clone());
+        let Rumor { origin, life: instance, sequence, hops, topic, payload } = rumor;
+        let stream = self.stream(instance, || origin.clone());
         if stream.origin.name != origin {
             // The name was not known when the first rumors were given up.
-            stream.origin = Arc::new(Origin { name: origin, instance: life });
+            stream.origin = Arc::new(Origin { name: origin, instance });
         }
+
         let origin = Arc::clone(&stream.origin);
         let entry = Entry { origin, topic, arrived_ms, sequence, hops, payload };
         stream.known.insert(entry.sequences());
+
         self.bytes += entry.bytes();
         *self.topic_bytes.entry(entry.topic.clone()).or_default() += entry.bytes();
         self.entries.push_back(entry);
@@ -209,6 +215,7 @@ impl Stored {
     /// Drops the oldest entries beyond the limits.
     pub(crate) fn expire(&mut self, now_ms: u64) {
         let oldest = now_ms.saturating_sub(AGE_MAX.as_millis() as u64);
+
         while let Some(entry) =
             self.entries.pop_front_if(|entry| self.bytes > BYTES_MAX || entry.arrived_ms < oldest)
         {
@@ -223,10 +230,10 @@ impl Stored {
             }
             self.first += 1;
         }
-        while let Some((_, entry)) = self
-            .reserve
-            .pop_front_if(|(_, it)| self.reserve_bytes > RESERVE_BYTES || it.arrived_ms < oldest)
-        {
+
+        while let Some((_, entry)) = self.reserve.pop_front_if(|(_, entry)| {
+            self.reserve_bytes > RESERVE_BYTES || entry.arrived_ms < oldest
+        }) {
             self.reserve_bytes -= entry.bytes();
             self.discard(&entry);
         }
@@ -234,11 +241,13 @@ impl Stored {
 
     fn discard(&mut self, entry: &Entry) {
         self.dropped += 1;
+
         let bytes = self.topic_bytes.get_mut(&entry.topic).expect("each entry is counted");
         *bytes -= entry.bytes();
         if *bytes == 0 {
             self.topic_bytes.remove(&entry.topic);
         }
+
         if let Some(stream) = self.streams.get_mut(&entry.origin.instance) {
             stream.gone.insert(entry.sequences());
         }
@@ -248,6 +257,7 @@ impl Stored {
         if self.streams.len() >= STREAMS_MAX && !self.streams.contains_key(&instance) {
             self.streams.extract_if(.., |_, stream| stream.is_expired()).next();
         }
+
         self.streams.entry(instance).or_insert_with(|| Stream {
             origin: Arc::new(Origin { name: name(), instance }),
             known: RangeSet::new(),

@@ -76,6 +76,7 @@ async fn relay_batch(
 ) -> Result<(), Status> {
     let mut member = upstream.member_for_messages()?;
     let batch = v1::SendBatch { payloads: payloads.clone() };
+
     match member.send_stream(stream::iter([batch])).boxed().await {
         Err(error) if error.code() == Code::Unimplemented => {
             for payload in payloads {
@@ -116,13 +117,28 @@ where
             },
         }
     });
+
     let results = stream::poll_fn(move |cx| pending.poll_recv(cx));
-    results.then(|receipt| async { receipt?.await }).ready_chunks(WINDOW).flat_map(|results| {
-        let mut numbers = Vec::with_capacity(results.len());
-        let ended = results.into_iter().try_for_each(|it| it.map(|number| numbers.push(number)));
-        let numbers = (!numbers.is_empty()).then_some(Ok(numbers));
-        stream::iter(numbers.into_iter().chain(ended.err().map(Err)))
-    })
+    let chunks = results.then(|receipt| async { receipt?.await }).ready_chunks(WINDOW);
+    chunks.flat_map(|results| stream::iter(batched(results)))
+}
+
+/// Combines the numbers up to the first error into one answer, which that error follows.
+fn batched(results: Vec<Result<u64, Status>>) -> impl Iterator<Item = Result<Vec<u64>, Status>> {
+    let mut numbers = Vec::with_capacity(results.len());
+    let mut failure = None;
+    for result in results {
+        match result {
+            Ok(number) => numbers.push(number),
+            Err(error) => {
+                failure = Some(Err(error));
+                break;
+            }
+        }
+    }
+
+    let answer = if numbers.is_empty() { None } else { Some(Ok(numbers)) };
+    answer.into_iter().chain(failure)
 }
 
 async fn push<R>(receipts: &Receipts<R>, receipt: R) -> Result<(), Status> {

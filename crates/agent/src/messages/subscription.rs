@@ -39,6 +39,7 @@ pub(crate) async fn listen(
     if is_new {
         subscription.shorten_cursor(&log.borrow(), now_ms());
     }
+
     let first = v1::ListenEvent { cursor: subscription.cursor.encode(), ..Default::default() };
     let events = stream::unfold((subscription, log), |(mut subscription, mut log)| async {
         loop {
@@ -67,15 +68,18 @@ pub(crate) fn subscribe(
         Some(topic) => node.subscribe(topic),
         None => node.subscribe_all(),
     };
+
     Ok(stream::unfold(rumors, |mut rumors| async {
         let mut missed = 0;
-        let roundelay::Rumor { origin, life, sequence, hops, topic, payload } = loop {
+        let roundelay::Rumor { origin, life: instance, sequence, hops, topic, payload } = loop {
             match rumors.next().await? {
                 Ok(rumor) => break rumor,
                 Err(lagged) => missed += lagged.0,
             }
         };
-        let (topic, instance) = (topic.to_string(), instance_bytes(life));
+
+        let topic = topic.to_string();
+        let instance = instance_bytes(instance);
         Some((v1::Rumor { origin, sequence, hops, payload, missed, topic, instance }, rumors))
     }))
 }
@@ -117,6 +121,7 @@ impl Subscription {
         if let Some(topics) = &topics {
             topic(topics.text()).map_err(invalid)?;
         }
+
         let (cursor, next) = match start {
             Some(Start::Cursor(bytes)) => {
                 let reason = "the cursor is invalid; pass the cursor of an event unchanged";
@@ -134,20 +139,29 @@ impl Subscription {
             }
             Some(Start::Last(0)) | None => before(log, log.end()),
         };
-        let (batch, started_ms, reported_ms) = (batch.max(1) as usize, now_ms, now_ms);
-        Ok(Self { topics, is_fifo, batch, cursor, next, reported_ms, started_ms, ..<_>::default() })
+
+        Ok(Self {
+            topics,
+            is_fifo,
+            batch: batch.max(1) as usize,
+            cursor,
+            next,
+            reported_ms: now_ms,
+            started_ms: now_ms,
+            ..Self::default()
+        })
     }
 
     /// Examines further entries. Returns an event if there is something to report.
     fn step(&mut self, log: &Stored, now_ms: u64) -> Option<v1::ListenEvent> {
-        if self.losses != Some(log.losses) || self.next < log.first && self.dropped != log.dropped {
+        let has_lost_more = self.losses != Some(log.losses);
+        let has_fallen_behind = self.next < log.first && self.dropped != log.dropped;
+        if has_lost_more || has_fallen_behind {
             self.find_gaps(log);
         }
-        let mut entries = log.starting_at(self.next).enumerate();
-        let rest = entries.find(|(count, (number, entry))| {
-            *count == STEP_ENTRIES || !self.examine(*number, entry, log)
-        });
-        self.next = rest.map_or(log.end(), |(_, (number, _))| number);
+
+        self.next = self.examine_entries(log);
+
         let mut waiting = std::mem::take(&mut self.waiting);
         waiting.retain(|instance, waiting| {
             self.release(*instance, waiting, log, now_ms);
@@ -159,20 +173,36 @@ impl Subscription {
         if self.event.rumors.is_empty() && self.event.gaps.is_empty() && !is_due {
             return None;
         }
+
         self.shorten_cursor(log, now_ms);
-        (self.has_moved, self.reported_ms, self.bytes) = (false, now_ms, 0);
+        self.has_moved = false;
+        self.reported_ms = now_ms;
+        self.bytes = 0;
         Some(v1::ListenEvent { cursor: self.cursor.encode(), ..std::mem::take(&mut self.event) })
+    }
+
+    /// Handles the entries of one step. Returns the number of the first one that is left.
+    fn examine_entries(&mut self, log: &Stored) -> u64 {
+        for (count, (number, entry)) in log.starting_at(self.next).enumerate() {
+            if count == STEP_ENTRIES || !self.examine(number, entry, log) {
+                return number;
+            }
+        }
+        log.end()
     }
 
     /// Handles the next entry. Returns false if it has to wait for the next event.
     fn examine(&mut self, number: u64, entry: &Entry, log: &Stored) -> bool {
-        let (instance, sequences) = (entry.origin.instance, entry.sequences());
+        let instance = entry.origin.instance;
+        let sequences = entry.sequences();
         let is_wanted = is_wanted(self.topics.as_ref(), entry);
         let is_fifo = self.is_fifo;
+
         let passed = self.passed(instance, log);
         if passed.contains(&(sequences.end - 1)) {
             return true;
         }
+
         if !is_wanted {
             passed.insert(sequences);
             self.has_moved = true;
@@ -204,9 +234,11 @@ impl Subscription {
                 self.find_gaps(log);
                 continue;
             };
+
             if let Some(missing) = self.passed(instance, log).gaps(&(1..sequence)).next() {
                 if waiting.missing != missing.start {
-                    (waiting.missing, waiting.since_ms) = (missing.start, now_ms);
+                    waiting.missing = missing.start;
+                    waiting.since_ms = now_ms;
                 }
                 // The missing rumor may be among the entries that were not examined yet.
                 if now_ms < waiting.since_ms + FIFO_MS || self.next < log.end() {
@@ -214,6 +246,7 @@ impl Subscription {
                 }
                 self.skip(instance, 1..sequence, log);
             }
+
             if !self.deliver(entry, log) {
                 return;
             }
@@ -223,7 +256,9 @@ impl Subscription {
 
     /// Reports the rumors that are gone and that the subscriber has not passed.
     fn find_gaps(&mut self, log: &Stored) {
-        (self.losses, self.dropped) = (Some(log.losses), log.dropped);
+        self.losses = Some(log.losses);
+        self.dropped = log.dropped;
+
         for (instance, stream) in &log.streams {
             for gone in stream.gone.iter() {
                 self.skip(*instance, gone.clone(), log);
@@ -236,7 +271,11 @@ impl Subscription {
         let passed = self.passed(instance, log);
         let count: u64 = passed.gaps(&sequences).map(|gap| gap.end - gap.start).sum();
         passed.insert(sequences);
-        let Some(stream) = log.streams.get(&instance).filter(|_| count > 0) else { return };
+        if count == 0 {
+            return;
+        }
+
+        let Some(stream) = log.streams.get(&instance) else { return };
         let origin = &stream.origin.name;
         match self.event.gaps.last_mut() {
             Some(gap) if gap.origin == *origin => gap.count += count,
@@ -246,9 +285,9 @@ impl Subscription {
 
     fn passed(&mut self, instance: InstanceId, log: &Stored) -> &mut RangeSet<u64> {
         let was_omitted = Some(instance) <= self.cursor.horizon;
-        self.cursor.passed.entry(instance).or_insert_with(|| {
-            let stream = log.streams.get(&instance).filter(|_| was_omitted);
-            stream.map(|stream| stream.gone.clone()).unwrap_or_default()
+        self.cursor.passed.entry(instance).or_insert_with(|| match log.streams.get(&instance) {
+            Some(stream) if was_omitted => stream.gone.clone(),
+            _ => RangeSet::new(),
         })
     }
 
@@ -257,6 +296,7 @@ impl Subscription {
         let Cursor { passed, horizon } = &mut self.cursor;
         let excess = passed.len().saturating_sub(INSTANCES_MAX);
         let has_caught_up = now_ms >= self.started_ms + CATCH_UP_MS;
+
         let expired = passed.extract_if(.., |instance, passed| match log.streams.get(instance) {
             Some(stream) => stream.is_expired() && stream.gone == *passed,
             None => has_caught_up,

@@ -27,6 +27,7 @@ pub(crate) fn routes(status: Arc<StatusSource>) -> Router {
     let reflection = builder().build_v1().expect(valid);
     // Some tools still use the older version of the protocol.
     let old_reflection = builder().build_v1alpha().expect(valid);
+
     Router::new()
         .route_service("/grpc.health.v1.Health/{call}", HealthServer::new(Health(status)))
         .route_service("/grpc.reflection.v1.ServerReflection/{call}", reflection)

@@ -43,9 +43,11 @@ impl Entrance {
         let listening = args.socket.as_ref().map(|path| socket::listen(path, args.socket_mode));
         let (listener, file) = listening.transpose()?.unzip();
         // Clients have other working directories.
-        let path = args.socket.as_ref().map(|it| path::absolute(it).unwrap_or_else(|_| it.clone()));
+        let path =
+            args.socket.as_ref().map(|path| path::absolute(path).unwrap_or_else(|_| path.clone()));
 
-        let admission = Admission::new(&args.security, path.clone().filter(|_| args.socket_only));
+        let only_socket = if args.socket_only { path.clone() } else { None };
+        let admission = Admission::new(&args.security, only_socket);
         let (guests, callers) = mpsc::channel(GUESTS);
         let server = Server::start(admission, callers, listener);
         let socket = path.zip(file);
@@ -67,9 +69,10 @@ impl Entrance {
 
     /// Tells the user how to reach the agent.
     pub(crate) async fn announce(&self, output: &Output) {
-        let local = self.local.filter(|_| !self.is_socket_only);
+        let local = if self.is_socket_only { None } else { self.local };
         let socket = self.socket.as_ref().map(|(path, _)| path.display().to_string());
         let addresses: Vec<String> = local.iter().map(ToString::to_string).chain(socket).collect();
+
         output.note(format!("local commands connect to {}", addresses.join(" or "))).await;
         if let Some(local) = local {
             output.note(format!("dashboard: http://{local}/")).await;
@@ -82,6 +85,7 @@ impl Entrance {
 pub async fn accept(listen: SocketAddr, guests: mpsc::Sender<Guest>) -> io::Result<SocketAddr> {
     let ip = listen.ip().to_canonical();
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, listen.port()));
+
     let mut listening = Ok(address);
     if ip != Ipv4Addr::LOCALHOST && !ip.is_unspecified() {
         match TcpListener::bind(address).await {
@@ -89,6 +93,7 @@ pub async fn accept(listen: SocketAddr, guests: mpsc::Sender<Guest>) -> io::Resu
             Err(error) => listening = Err(error),
         }
     }
+
     // This address may be in use or not exist. Programs use the other one.
     if ip != Ipv6Addr::LOCALHOST
         && listen.ip() != Ipv6Addr::UNSPECIFIED

@@ -64,7 +64,8 @@ impl tower::Service<Request<Incoming>> for ConnectionRouter {
     }
 
     fn call(&mut self, request: Request<Incoming>) -> Self::Future {
-        let (router, request) = (self.clone(), request.map(Body::new));
+        let router = self.clone();
+        let request = request.map(Body::new);
         if is_grpc(&request) {
             router.answer_call(request).map(Ok).boxed()
         } else {
@@ -100,6 +101,7 @@ impl ConnectionRouter {
             let Ok(answer) = tools.call(request).await;
             return answer.map(Body::new);
         }
+
         let mut agent = AgentServer::new(Service { calls, closed_by_agent: self.closed_by_agent })
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(ANSWER_BYTES_MAX);
@@ -136,7 +138,10 @@ impl Stage {
     }
 
     fn after_start(&self) -> Option<Self> {
-        (!matches!(self, Self::Starting)).then(|| self.clone())
+        match self {
+            Self::Starting => None,
+            started => Some(started.clone()),
+        }
     }
 }
 

@@ -81,7 +81,9 @@ impl v1::agent_server::Agent for Service {
         if let Some(upstream) = &self.calls.upstream {
             return relayed_in_time(upstream.member()?.locks(request)).await;
         }
-        let (request, table) = (request.get_ref(), &self.calls.table);
+
+        let request = request.get_ref();
+        let table = &self.calls.table;
         let locks =
             if request.own { table.own(request).await } else { table.of_group(request).await };
         Ok(Response::new(locks))
@@ -91,6 +93,7 @@ impl v1::agent_server::Agent for Service {
         if let Some(upstream) = &self.calls.upstream {
             return relayed_in_time(upstream.member()?.holders(request)).await;
         }
+
         let lock = lock_name(&request.get_ref().lock).map_err(invalid)?;
         self.calls.table.holders(&lock).await.map(Response::new).map_err(unavailable)
     }
@@ -109,6 +112,7 @@ impl v1::agent_server::Agent for Service {
         if let Some(upstream) = &self.calls.upstream {
             return upstream.member()?.forget_job(request).await.map_err(relay_error);
         }
+
         self.calls.messages.stray().pass().await?;
         self.calls.sessions.acquirer.forget_job(request.into_inner().lock).await?;
         Ok(Response::new(v1::ForgetJobResponse {}))
@@ -139,6 +143,7 @@ impl v1::agent_server::Agent for Service {
         let v1::PublishRequest { topic, payload, audience } = request.into_inner();
         let messages = &self.calls.messages;
         messages.stray().pass().await?;
+
         let sequence = messages.publish(to_topic(&topic)?, payload).await.map_err(publish_error)?;
         let reach = match audience {
             Some(audience) => Some(messages.wait_delivered(sequence, audience).await?),
@@ -172,6 +177,7 @@ impl v1::agent_server::Agent for Service {
         if let Some(upstream) = &self.calls.upstream {
             return upstream.member_for_messages()?.send(request).await.map_err(relay_error);
         }
+
         self.calls.messages.stray().pass().await?;
         let sent = self.calls.messages.send(request.into_inner().payload).await;
         Ok(Response::new(v1::SendResponse { position: sent.map_err(send_error)? }))
@@ -195,6 +201,7 @@ impl v1::agent_server::Agent for Service {
     ) -> Reply<Self::DeliveriesStream> {
         let Calls { log, node, .. } = &*self.calls;
         let (first, deliveries) = Arc::clone(log).follow(request.into_inner().from, node.clone());
+
         let mut response = Response::new(deliveries.boxed());
         response.metadata_mut().insert(FROM, first.into());
         Ok(response)
@@ -204,8 +211,9 @@ impl v1::agent_server::Agent for Service {
         let v1::ForceRequest { dead, anyway } = request.into_inner();
         let dead: Result<Vec<_>, _> = dead.iter().map(|name| Name::new(name)).collect();
         let dead = dead.map_err(invalid)?;
-        if let Some(FailedLink { address, reason, .. }) =
-            refusing_link(&self.calls.node, &dead).filter(|_| !anyway)
+
+        if !anyway
+            && let Some(FailedLink { address, reason, .. }) = refusing_link(&self.calls.node, &dead)
         {
             let reason = format!(
                 "a member to be declared dead may be alive: something answers at {address}, but {reason}; fix that \
@@ -213,6 +221,7 @@ impl v1::agent_server::Agent for Service {
             );
             return Err(refused(Code::FailedPrecondition, reason));
         }
+
         let forced = self.calls.node.force(dead).await;
         let view = forced.map_err(|error| refused(Code::FailedPrecondition, error))?;
         Ok(Response::new(v1::ForceResponse { view: view.number }))
@@ -222,6 +231,7 @@ impl v1::agent_server::Agent for Service {
         if let Some(upstream) = &self.calls.upstream {
             return relayed_in_time(upstream.member()?.forget(request)).await;
         }
+
         let member = Name::new(&request.into_inner().member).map_err(invalid)?;
         match self.calls.node.forget(member).await {
             Ok(()) => Ok(Response::new(v1::ForgetResponse {})),

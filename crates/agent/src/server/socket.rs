@@ -62,6 +62,7 @@ fn create(path: &Path, mode: u32) -> io::Result<(UnixListener, SocketFile)> {
     fs::set_permissions(&staged, Permissions::from_mode(mode))?;
     socket.listen(BACKLOG)?;
     socket.set_nonblocking(true)?;
+
     let inode = fs::symlink_metadata(&staged)?.ino();
     fs::rename(&staged, path)?;
 
@@ -95,6 +96,7 @@ fn lock(path: &Path) -> io::Result<File> {
     // Anybody who can open the file could take the lock, and so keep the agent from starting.
     options.write(true).create(true).mode(0o600);
     options.custom_flags(OFlags::NOFOLLOW.bits().cast_signed());
+
     let named =
         |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", path.display()));
     let file = options.open(path).map_err(named)?;

@@ -54,6 +54,7 @@ impl Waiting {
     pub(crate) fn pages(&self) -> Router {
         let introduction = metrics::introduction(&self.name);
         let not_ready = (StatusCode::SERVICE_UNAVAILABLE, format!("{}\n", self.explanation()));
+
         let pages = Router::new()
             .route("/livez", get(async || "alive\n"))
             .route("/metrics", get(async move || introduction))
@@ -106,6 +107,7 @@ impl Waiting {
 
         let limit = lock.wait_ms.map_or(Duration::MAX, Duration::from_millis);
         timeout(limit, started).await.map_err(|_| self.unavailable())?;
+
         // Without any time left, the request would turn into a try.
         let waited_ms = since.elapsed().as_millis() as u64;
         lock.wait_ms = lock.wait_ms.map(|limit| limit.saturating_sub(waited_ms).max(limit.min(1)));
@@ -133,9 +135,12 @@ impl Waiting {
     }
 
     async fn examine(&self) -> v1::ExamineResponse {
-        let (address, reason) = (self.join.clone(), self.reason.borrow().clone());
+        let address = self.join.clone();
+        let reason = self.reason.borrow().clone();
         let failed_links = vec![v1::FailedLink { peer: String::new(), address, reason }];
-        let (name, dir) = (self.name.clone(), self.data_dir.clone());
+
+        let name = self.name.clone();
+        let dir = self.data_dir.clone();
         let credentials = self.credentials.clone();
         let examined = spawn_blocking(move || v1::ExamineResponse {
             disk: dir.map(|dir| examine::unused_disk(&dir)),

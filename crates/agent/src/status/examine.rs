@@ -37,13 +37,15 @@ impl Examiner {
             reason,
         };
         let failed_links = failed.chain(self.group.refusing_members()).map(convert).collect();
-        let (node, dir) = (self.node.clone(), self.data_dir.clone());
+
+        let node = self.node.clone();
+        let dir = self.data_dir.clone();
         let credentials = self.keys.credentials();
         // A disk may be slow, and this thread serves all clients.
         let examined = spawn_blocking(move || v1::ExamineResponse {
             disk: dir.map(|dir| disk(&dir, node.check_data_dir().map_err(cause))),
             certificate: credentials.map(|files| v1::Certificate {
-                in_use: node.credentials().map(|it| Box::new(certificate(&it, node.name()))),
+                in_use: node.credentials().map(|used| Box::new(certificate(&used, node.name()))),
                 ..certificate(&files, node.name())
             }),
             failed_links,
@@ -94,6 +96,7 @@ fn probe(dir: &Path) -> io::Result<(Duration, u64)> {
     let mut file = File::create(&path)?;
     let written = file.write_all(&[0; 4096]).and_then(|()| file.sync_all());
     let took = started.elapsed();
+
     let removed = fs::remove_file(&path);
     written.and(removed)?;
     Ok((took, free(dir)?))

@@ -153,12 +153,14 @@ fn ring_status(status: &RingStatus) -> String {
     if !status.started {
         return "the ring has not started; type start at any one node".into();
     }
+
     let mut lines = vec![match (status.fence, &status.passed_to) {
         (Some(fence), _) => format!("you have the lock (fence {fence})"),
         _ if status.token => format!("this node has the token (hop {})", status.hop),
         (_, Some(name)) => format!("this node passed the token on to {}", escape(name)),
         (_, None) => "this node has not had the token yet".into(),
     }];
+
     if status.waiting {
         lines.push("you are waiting for the lock".into());
     }
@@ -200,13 +202,17 @@ fn describe_clock(clock: &Clock) -> String {
 }
 
 fn describe_queue(queue: &Queue) -> String {
-    let queued =
-        |it: &Queued| format!("time {}  {}: {}", it.time, escape(&it.sender), escape(&it.text));
+    let queued = |message: &Queued| {
+        format!("time {}  {}: {}", message.time, escape(&message.sender), escape(&message.text))
+    };
     let mut lines = vec![list(&queue.messages, "the queue is empty", queued)];
+
     if let (Some(name), Some(ms)) = (&queue.waiting_for, queue.waited_ms) {
-        let (name, waited) = (escape(name), waited(ms));
+        let name = escape(name);
+        let waited = waited(ms);
         lines.push(format!("the first message has been waiting for {name} for {waited}"));
     }
+
     if let Some(head) = &queue.head {
         let missing = [("clocks", &head.clocks), ("acknowledgements", &head.receipts)];
         let missing = missing.iter().filter(|(_, of)| !of.is_empty());
@@ -224,6 +230,7 @@ fn list<T>(items: &[T], none: &str, describe: impl Fn(&T) -> String) -> String {
     if items.is_empty() {
         return none.into();
     }
+
     let left_out = items.len().saturating_sub(LIST_MAX);
     let earlier = (left_out > 0).then(|| format!("… {left_out} earlier"));
     earlier.into_iter().chain(items[left_out..].iter().map(describe)).collect::<Vec<_>>().join("\n")

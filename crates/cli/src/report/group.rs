@@ -98,6 +98,7 @@ impl From<v1::Member> for MemberLine {
             (false, true) => Role::Observer,
             (false, false) => Role::Outside,
         };
+
         let address = Some(line.address).filter(|address| !address.is_empty());
         Self { name: line.name, address, role, state }
     }
@@ -112,7 +113,7 @@ impl From<v1::MissingMember> for MissingLine {
 impl From<v1::StatusResponse> for AgentStatus {
     fn from(status: v1::StatusResponse) -> Self {
         let wait =
-            |it: v1::OrderWait| WaitLine { member: it.member, waited_ms: Some(it.waited_ms) };
+            |wait: v1::OrderWait| WaitLine { member: wait.member, waited_ms: Some(wait.waited_ms) };
         Self {
             node: status.node,
             listen: status.listen,
@@ -150,8 +151,10 @@ fn describe_member(member: &MemberLine) -> String {
 
 pub(super) fn agent_status(status: &AgentStatus) -> String {
     let AgentStatus { view, position, waiting_for, .. } = status;
-    let [node, listen, version] =
-        [&status.node, &status.listen, &status.version].map(|it| escape(it));
+    let node = escape(&status.node);
+    let listen = escape(&status.listen);
+    let version = escape(&status.version);
+
     let mut lines = vec![format!("{node} at {listen}, version {version}")];
     lines.push(match (view, &status.through) {
         (Some(view), None) => format!("member of the group: view {view}, position {position}"),
@@ -163,7 +166,8 @@ pub(super) fn agent_status(status: &AgentStatus) -> String {
     lines.extend(status.stray_problem());
     lines.extend(status.strays.iter().map(OtherGroup::calls));
     lines.extend(status.draining.as_ref().map(ToString::to_string));
-    let (unheard, gone): (Vec<_>, Vec<_>) = status.missing.iter().partition(|it| it.member);
+
+    let (unheard, gone): (Vec<_>, Vec<_>) = status.missing.iter().partition(|node| node.member);
     if !unheard.is_empty() {
         let effect = match (status.quorum, status.changing) {
             (true, false) => "the others are a majority and continue",
@@ -179,6 +183,7 @@ pub(super) fn agent_status(status: &AgentStatus) -> String {
     if !gone.is_empty() {
         lines.push(format!("down: {}; the group continues without them", describe_missing(&gone)));
     }
+
     if let Some(WaitLine { member, waited_ms }) = &status.order_wait {
         let waited = waited_ms.map(|ms| format!(", {ms} ms")).unwrap_or_default();
         lines.push(format!("message delivery is waiting for {}{waited}", escape(member)));

@@ -30,8 +30,11 @@ impl RunLine {
     /// Says why a call was skipped after this success.
     pub(super) fn skipped(&self, lock: &str) -> String {
         let Self { machine, called_ms, duration_ms, next_due_ms, .. } = self;
-        let (took, due) = (took(*duration_ms), due(*next_due_ms));
-        let (lock, machine, when) = (escape(lock), escape(machine), ago(*called_ms));
+        let lock = escape(lock);
+        let machine = escape(machine);
+        let when = ago(*called_ms);
+        let took = took(*duration_ms);
+        let due = due(*next_due_ms);
         format!(
             "skipped {lock}: {machine} ran it {when} (exit code 0 after {took}); it is due again {due}"
         )
@@ -39,14 +42,17 @@ impl RunLine {
 
     /// Says why a job runs again after this run.
     pub(super) fn unfinished(&self, lock: &str) -> String {
-        let (lock, machine, when) = (escape(lock), escape(&self.machine), ago(self.called_ms));
+        let lock = escape(lock);
+        let machine = escape(&self.machine);
+        let when = ago(self.called_ms);
         format!("running {lock} again: the run on {machine} {when} did not report back")
     }
 }
 
 impl From<v1::JobInfo> for JobLine {
     fn from(v1::JobInfo { lock, last, success, running }: v1::JobInfo) -> Self {
-        let (last, success) = (last.unwrap_or_default().into(), success.map(RunLine::from));
+        let last = last.unwrap_or_default().into();
+        let success = success.map(RunLine::from);
         Self { lock, running, last, success }
     }
 }
@@ -81,7 +87,9 @@ fn row(JobLine { lock, running, last, success }: &JobLine) -> [String; 7] {
         }
         _ => due(success.as_ref().and_then(|run| run.next_due_ms)),
     };
-    let (every, when) = (as_flag_value(last.period_ms), ago(last.called_ms));
+
+    let every = as_flag_value(last.period_ms);
+    let when = ago(last.called_ms);
     [escape(lock), every, when, escape(&last.machine), took(last.duration_ms), result, due]
 }
 

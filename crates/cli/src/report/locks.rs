@@ -113,11 +113,13 @@ pub(super) fn describe_locks(locks: &[LockLine], silent: &[String], draining: &[
     if locks.len() > LIST_MAX {
         sorted.sort_by_key(|lock| !is_idle(lock));
     }
+
     let mut lines: Vec<String> =
         sorted.into_iter().map(|lock| describe_lock(lock, silent)).collect();
     if lines.is_empty() {
         lines.push("no locks are in use".into());
     }
+
     let drains = |name: &String| {
         format!("{} is draining: it leaves when its locks are released", escape(name))
     };
@@ -140,6 +142,7 @@ fn describe_lock(lock: &LockLine, silent: &[String]) -> String {
     let alone = holders.iter().find(|holder| Some(holder.fence) == *fence);
     let since = alone.map(held_for).unwrap_or_default();
     let holders = holders.iter().map(holder).collect::<Vec<_>>().join(", ");
+
     let place = match (permits, at, fence) {
         // `--watch` does not count down.
         _ if *lease_ms == Some(0) => "waiting until the lease of a lost member ends".into(),
@@ -154,6 +157,7 @@ fn describe_lock(lock: &LockLine, silent: &[String]) -> String {
         (None, Some(at), None) => format!("free, last held by {}", escape(at)),
         (None, None, _) => "free".into(),
     };
+
     let mut parts = vec![format!("{}: {place}", escape(lock))];
     if *waiting > 0 {
         parts.push(format!("{waiting} waiting"));

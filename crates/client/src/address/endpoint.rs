@@ -43,7 +43,7 @@ pub fn socket_path(address: &str) -> Option<&Path> {
     }
 
     let path = Path::new(address);
-    let is_path = address.contains('/') || path.extension().is_some_and(|it| it == "sock");
+    let is_path = address.contains('/') || path.extension().is_some_and(|ending| ending == "sock");
     (is_path && !address.contains("://")).then_some(path)
 }
 

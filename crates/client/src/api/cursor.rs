@@ -47,13 +47,7 @@ impl Cursor {
     /// None if these bytes are not a cursor.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let encoded = Encoded::decode(bytes.strip_prefix(&[VERSION])?).ok()?;
-        let stream = |stream: EncodedStream| {
-            let (ranges, rest) = stream.bounds.as_chunks();
-            let is_valid = rest.is_empty() && stream.bounds.is_sorted_by(|a, b| a < b);
-            let ranges = is_valid.then(|| ranges.iter().map(|&[start, end]| start..end).collect());
-            to_instance(&stream.instance).zip(ranges)
-        };
-        let passed = encoded.streams.into_iter().map(stream).collect::<Option<_>>()?;
+        let passed = encoded.streams.iter().map(EncodedStream::passed).collect::<Option<_>>()?;
         Some(Self { passed, horizon: to_instance(&encoded.horizon) })
     }
 
@@ -63,6 +57,7 @@ impl Cursor {
             bounds: ranges.iter().flat_map(|range| [range.start, range.end]).collect(),
         });
         let horizon = self.horizon.map(instance_bytes).unwrap_or_default();
+
         let mut bytes = vec![VERSION];
         Encoded { streams: streams.collect(), horizon }
             .encode(&mut bytes)
@@ -111,6 +106,19 @@ struct EncodedStream {
     bounds: Vec<u64>,
 }
 
+impl EncodedStream {
+    /// The instance with its ranges. None unless the bounds come in pairs and ascend.
+    fn passed(&self) -> Option<(InstanceId, RangeSet<u64>)> {
+        let (pairs, rest) = self.bounds.as_chunks();
+        if !rest.is_empty() || !self.bounds.is_sorted_by(|a, b| a < b) {
+            return None;
+        }
+
+        let ranges = pairs.iter().map(|&[start, end]| start..end).collect();
+        Some((to_instance(&self.instance)?, ranges))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -144,7 +152,8 @@ mod tests {
     fn fuzz_rewinding_removes_only_its_rumor() {
         check(2_000, |random| {
             let mut cursor = cursor(random);
-            let (instance, probe) = (InstanceId(7), random.number());
+            let instance = InstanceId(7);
+            let probe = random.number();
             let rumor =
                 RumorId { instance, sequences: sequences(random.number(), random.below(1 << 20)) };
             let has_probe = |cursor: &Cursor| {

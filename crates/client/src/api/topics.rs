@@ -23,8 +23,16 @@ fn matches(pattern: &str, topic: &str) -> bool {
     let (Some(first), Some(last)) = (parts.next(), parts.next_back()) else {
         return pattern == topic;
     };
-    let middle = topic.strip_prefix(first).and_then(|rest| rest.strip_suffix(last));
-    middle.and_then(|rest| parts.try_fold(rest, |rest, it| Some(rest.split_once(it)?.1))).is_some()
+
+    let Some(mut middle) = topic.strip_prefix(first).and_then(|rest| rest.strip_suffix(last))
+    else {
+        return false;
+    };
+    for part in parts {
+        let Some((_, after)) = middle.split_once(part) else { return false };
+        middle = after;
+    }
+    true
 }
 
 #[cfg(test)]

@@ -19,10 +19,12 @@ fn fuzz_parts_of_a_time_add_up() {
         ("ms", 1),
     ];
     check(2_000, |random| {
-        let (mut text, mut sum) = (String::new(), Duration::ZERO);
+        let mut text = String::new();
+        let mut sum = Duration::ZERO;
         for (unit, unit_ms) in units {
             if random.below(3) == 0 {
-                let (count, blank) = (random.below(100) as u32, random.pick(&["", " "]));
+                let count = random.below(100) as u32;
+                let blank = random.pick(&["", " "]);
                 text = format!("{text}{count}{blank}{unit}{blank}");
                 sum += count * Duration::from_millis(unit_ms);
             }

@@ -38,16 +38,20 @@ impl Columns {
         let find = |wanted: &[&str]| {
             wanted.iter().find_map(|wanted| labels.iter().position(|label| label == wanted))
         };
-        let (mut name, mut address) = (find(&NAMES), find(&ADDRESSES));
+
+        let mut name = find(&NAMES);
+        let mut address = find(&ADDRESSES);
         if name.is_none()
             && let Some(host) = find(&HOSTS)
         {
             let others: Vec<&str> =
                 ADDRESSES.into_iter().filter(|label| *label != labels[host]).collect();
             if let Some(other) = find(&others) {
-                (name, address) = (Some(host), Some(other));
+                name = Some(host);
+                address = Some(other);
             }
         }
+
         Self { name, address, port: find(&["port", "portnumber", "tcpport", "porta", "puerto"]) }
     }
 }

@@ -56,6 +56,7 @@ fn peers(json: &str) -> Parsed<'_, Vec<Peer>> {
         Shape::Object(fields) => fields.into_iter().map(map_entry).collect(),
         _ => Err(wrong(list, format!("this is not a list of nodes; {SHAPES}"))),
     };
+
     let peers = without_duplicates(entries?)?;
     if peers.is_empty() {
         return Err(wrong(whole, format!("the file lists no nodes; {SHAPES}")));
@@ -66,6 +67,7 @@ fn peers(json: &str) -> Parsed<'_, Vec<Peer>> {
 /// The value that lists the nodes: the whole document, or one of its fields.
 fn find_list(whole: &RawValue) -> Parsed<'_, &RawValue> {
     let Shape::Object(fields) = shape(whole)? else { return Ok(whole) };
+
     let mut lists = Vec::new();
     for (key, value) in fields {
         if is_address(value)? {
@@ -76,6 +78,7 @@ fn find_list(whole: &RawValue) -> Parsed<'_, &RawValue> {
             lists.push((decode::<String>(key, "text")?.to_lowercase(), value));
         }
     }
+
     match (lists.iter().find(|(key, _)| LISTS.contains(&key.as_str())), &*lists) {
         (Some((_, list)), _) | (None, [(_, list)]) => Ok(list),
         (None, []) => Ok(whole),
@@ -133,11 +136,13 @@ fn list_entry(item: &RawValue) -> Parsed<'_, Entry<'_>> {
             return Err(wrong(item, format!("{reason}; {SHAPES}")));
         }
     };
+
     let address = parse_address(item, host, port)?;
-    let (name_at, address_at) = (name.unwrap_or(host).get(), host.get());
+    let name_at = name.unwrap_or(host).get();
+    let address_at = host.get();
     let name = match name {
         Some(name) => parse_name(name)?,
-        None => Name::new(&address.to_string()).map_err(|it| wrong(host, it.to_string()))?,
+        None => Name::new(&address.to_string()).map_err(|error| wrong(host, error.to_string()))?,
     };
     Ok(Entry { peer: Peer { name, address }, name_at, address_at })
 }
@@ -158,6 +163,7 @@ fn map_entry((key, value): Field<'_>) -> Parsed<'_, Entry<'_>> {
             return Err(wrong(value, reason));
         }
     };
+
     let peer = Peer { name, address: parse_address(value, host, port)? };
     Ok(Entry { peer, name_at: key.get(), address_at: value.get() })
 }
@@ -181,6 +187,7 @@ fn parts<'a>(fields: &[Field<'a>]) -> Parsed<'a, Parts<'a>> {
         }
         labels.push(label);
     }
+
     let Columns { name, address, port } = Columns::find(labels.iter().map(String::as_str));
     let value = |column: Option<usize>| column.map(|column| fields[column].1);
     Ok(Parts { name: value(name), host: value(address), port: value(port) })
@@ -197,9 +204,10 @@ fn parse_name(value: &RawValue) -> Parsed<'_, Name> {
     } else {
         string(value, "the name")?
     };
+
     Name::new(&text).map_err(|error| {
         let fixed = text.split([' ', ',']).collect::<Vec<_>>().join("-");
-        let hint = Name::new(&fixed).map(|it| format!("; write \"{it}\"")).unwrap_or_default();
+        let hint = Name::new(&fixed).map(|name| format!("; write \"{name}\"")).unwrap_or_default();
         wrong(value, format!("{error}{hint}"))
     })
 }
@@ -222,9 +230,11 @@ fn parse_address<'a>(
         }
         return Address::parse(place).map_err(|error| wrong(host, error));
     };
+
     if !place.starts_with('[') && Address::has_port(place) {
         return Err(wrong(host, format!("{text:?} contains a port; move it to \"port\"")));
     }
+
     let host = Host::parse_column(place).map_err(|error| wrong(host, error))?;
     let hint = "use a number from 1 to 65535, such as \"port\": 7001";
     let invalid = |_| wrong(port, format!("{} is not a port; {hint}", port.get()));
@@ -254,10 +264,12 @@ fn syntax<'a>(json: &'a str, error: &serde_json::Error) -> Mistake<'a> {
     let text = error.to_string();
     // `ParseError` prints the position itself.
     let reason = text.split(" at line ").next().unwrap_or(&text);
+
     let before = json.split_inclusive('\n').take(error.line().saturating_sub(1));
     let start: usize = before.map(str::len).sum();
     let line = json[start..].lines().next().unwrap_or_default();
     let rest = &json[start + line.floor_char_boundary(error.column().saturating_sub(1))..];
+
     if rest.starts_with(QUOTES) {
         return Mistake::new(rest, "the closing quote is missing in this line");
     }

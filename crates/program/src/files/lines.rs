@@ -29,12 +29,14 @@ pub(super) fn parse(text: &str, own: Option<&str>) -> Result<Vec<Peer>, ParseErr
         !words(line).is_empty() && (!is_other || is_legacy_node(line))
     };
     let lines: Vec<&str> = lines.filter(is_node).collect();
+
     let (header, lines) = split_header(&lines[caption_lines(&lines)..], own);
     if lines.is_empty() {
         let reason = "the file lists no nodes; write one \"name host port\" per line, such as \
                       p1 127.0.0.1 7001";
         return Err(ParseError::at(text, 0, reason));
     }
+
     let is_legacy = keeps_legacy_names(lines, own);
     let entries = lines.iter().map(|line| match &header {
         Some(header) => header.read(line, is_legacy),
@@ -73,11 +75,14 @@ fn split_header<'a>(
     let separator = first.chars().find(|c| [';', '\t', ','].contains(c));
     let labels = cells(first, separator);
     let columns = Columns::find(labels.iter().copied());
+
     let is_labeled = columns.address.is_some() && (columns.name.or(columns.port)).is_some();
-    let is_reserved = |word: &&str| ["name", "port"].iter().any(|it| word.eq_ignore_ascii_case(it));
+    let is_reserved =
+        |word: &&str| ["name", "port"].iter().any(|label| word.eq_ignore_ascii_case(label));
     let is_node = read_legacy(first).is_some_and(|node| {
         others.is_empty() || own == Some(node.peer.name.as_str()) || !labels.iter().any(is_reserved)
     });
+
     if is_labeled && !has_value(&labels) && !is_node {
         return (Some(Header { separator, labels, columns }), others);
     }
@@ -88,11 +93,14 @@ impl Header<'_> {
     /// Reads a line by the columns of the header.
     fn read<'a>(&self, line: &'a str, is_legacy: bool) -> Parsed<'a, Entry<'a>> {
         let cells = cells(line, self.separator);
-        let cell = |column: Option<usize>| cells.get(column?).copied().filter(|it| !it.is_empty());
+        let cell =
+            |column: Option<usize>| cells.get(column?).copied().filter(|text| !text.is_empty());
+
         let Some(host) = cell(self.columns.address) else { return read(line, is_legacy) };
-        if let (Some(_), None) = (self.columns.name, cell(self.columns.name)) {
+        if self.columns.name.is_some() && cell(self.columns.name).is_none() {
             return Err(Mistake::new(host, format!("the name of {host} is missing")));
         }
+
         let port = match self.columns.port {
             None if !Address::has_port(without_scheme(host)) => self.find_port(&cells)?,
             column => cell(column),
@@ -109,6 +117,7 @@ impl Header<'_> {
             if is_name || Some(column) == self.columns.address || port(cell).is_err() {
                 continue;
             }
+
             let mut words = label.split(|c: char| !c.is_alphanumeric());
             if label.is_empty() || words.any(|word| word.eq_ignore_ascii_case("port")) {
                 return Ok(Some(cell));
@@ -122,9 +131,10 @@ impl Header<'_> {
 
 /// Reads a line without a header. It begins with the name, or with the address as in `/etc/hosts`.
 fn read(line: &str, is_legacy: bool) -> Parsed<'_, Entry<'_>> {
-    if let Some(entry) = read_legacy(line).filter(|_| is_legacy) {
+    if is_legacy && let Some(entry) = read_legacy(line) {
         return Ok(entry);
     }
+
     let words = words(line);
     let (&first, rest) = words.split_first().expect("lines without words were left out");
     match rest.iter().position(|word| is_address(word)) {
@@ -143,8 +153,8 @@ fn read(line: &str, is_legacy: bool) -> Parsed<'_, Entry<'_>> {
         }
         Some(at @ 1..) => {
             let (name, rest) = words.split_at(at + 1);
-            let (name, hint) =
-                (name.join(" "), format!("write {} {}", name.join("-"), rest.join(" ")));
+            let hint = format!("write {} {}", name.join("-"), rest.join(" "));
+            let name = name.join(" ");
             let reason = format!("a name cannot contain blanks, and {name:?} does; {hint}");
             Err(Mistake::new(first, reason))
         }
@@ -170,10 +180,13 @@ pub(super) fn is_legacy_node(line: &str) -> bool {
 /// characters are the exception, because they are never intended.
 fn read_legacy(line: &str) -> Option<Entry<'_>> {
     let mut words = line.split_whitespace();
-    let (name, host, port) = (words.next()?, words.next()?, words.next());
+    let name = words.next()?;
+    let host = words.next()?;
+    let port = words.next();
     if name.contains(INVISIBLE) {
         return None;
     }
+
     let address = match port {
         None => Address::parse(host).ok()?,
         Some(_) if words.next().is_some() || Address::has_port(host) => return None,
@@ -197,7 +210,9 @@ fn named<'a>(name: &'a str, rest: &[&'a str]) -> Parsed<'a, Entry<'a>> {
         };
         return Err(Mistake::new(word, reason));
     }
-    entry(Some(name), host, rest.get(1).filter(|_| !has_port).copied())
+
+    let port_word = if has_port { None } else { rest.get(1).copied() };
+    entry(Some(name), host, port_word)
 }
 
 /// Builds an entry. Without a name, the address is the name.
@@ -206,8 +221,10 @@ fn entry<'a>(
     host: &'a str,
     port_word: Option<&'a str>,
 ) -> Parsed<'a, Entry<'a>> {
-    let (example, place) = (name.unwrap_or_default(), without_scheme(host));
+    let example = name.unwrap_or_default();
+    let place = without_scheme(host);
     let wrong_host = |reason| Mistake::new(host, reason);
+
     let address = match port_word {
         None if place != host && !Address::has_port(place) => {
             return Err(wrong_host(format!("{host:?} has no port; write {example} {place}:7001")));
@@ -224,6 +241,7 @@ fn entry<'a>(
             })?,
         },
     };
+
     let name_at = name.unwrap_or(host);
     let name = Name::new(name.unwrap_or(&address.to_string()));
     let name = name.map_err(|error| Mistake::new(name_at, error.to_string()))?;
@@ -252,11 +270,13 @@ fn words(line: &str) -> Vec<&str> {
     let mut words = cells(line, None);
     // "p1=127.0.0.1:7001" and "p1:127.0.0.1:7001"
     if let Some(&first) = words.first() {
-        let at_colon = first.split_once(':').filter(|it| !first.contains("::") && is_address(it.1));
+        let at_colon =
+            first.split_once(':').filter(|(_, host)| !first.contains("::") && is_address(host));
         if let Some((name, host)) = first.split_once('=').or(at_colon) {
             words.splice(..1, [name, host].map(bare));
         }
     }
+
     words.retain(|word| !word.is_empty());
     words
 }

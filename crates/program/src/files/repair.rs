@@ -8,8 +8,11 @@ pub(super) const QUOTES: [char; 9] = ['\'', '`', '“', '”', '„', '‟', '�
 pub(super) fn repaired(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
-    // The offset of the last token if it is a comma, and whether that token ends a value.
-    let (mut comma, mut value_ends) = (None, false);
+    // The offset of the last token, if that is a comma.
+    let mut comma = None;
+    // Whether the last token ends a value.
+    let mut value_ends = false;
+
     while let Some(c) = rest.chars().next() {
         let is_string = c == '"' || QUOTES.contains(&c);
         let length = match c {
@@ -23,12 +26,14 @@ pub(super) fn repaired(text: &str) -> String {
         };
         let (token, after) = rest.split_at(length);
         rest = after;
+
         let is_comment = matches!(c, '#' | '/') || token.starts_with("```");
         if is_comment || c.is_whitespace() || c == '\u{feff}' {
             let blanks = token.bytes().map(|byte| if byte == b'\n' { '\n' } else { ' ' });
             out.extend(blanks);
             continue;
         }
+
         if matches!(c, ']' | '}')
             && let Some(comma) = comma.take()
         {
@@ -38,6 +43,7 @@ pub(super) fn repaired(text: &str) -> String {
             out.pop();
             out.push(',');
         }
+
         comma = (c == ',').then_some(out.len());
         value_ends = is_string || matches!(c, ']' | '}') || c.is_ascii_alphanumeric();
         if is_string && c != '"' && length > c.len_utf8() {
@@ -56,6 +62,7 @@ fn string_length(text: &str, open: char) -> Option<usize> {
         '“' | '”' | '„' | '‟' => ['"', '“', '”', '‟'].contains(&c),
         _ => ['\'', '‘', '’'].contains(&c),
     };
+
     let mut is_escaped = false;
     for (at, c) in text.char_indices().skip(1) {
         match c {
@@ -80,6 +87,7 @@ fn straighten(token: &str, out: &mut String) {
     let open = token.chars().next().map_or(0, char::len_utf8);
     let close = token.chars().next_back().map_or(0, char::len_utf8);
     let inner = &token[open..token.len() - close];
+
     out.push_str(&" ".repeat(open - 1));
     out.push('"');
     out.push_str(&inner.replace('"', "'"));

@@ -47,14 +47,10 @@ impl Texts {
     pub fn parse(text: &str) -> Result<Self, ParseError> {
         let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
         let mut texts: Vec<String> = lines.map(str::to_owned).collect();
-        let is_number = |text: &String| text.parse::<usize>().is_ok();
-        let is_count = texts.split_first().is_some_and(|(first, others)| {
-            let counts = first.parse() == Ok(others.len()) || !others.iter().any(is_number);
-            is_number(first) && !others.is_empty() && counts
-        });
-        if is_count {
+        if begins_with_count(&texts) {
             texts.remove(0);
         }
+
         if texts.is_empty() {
             return Err(ParseError::at(text, 0, "the file has no texts; write one per line"));
         }
@@ -71,6 +67,14 @@ impl Texts {
             Self::Listed(texts) => texts[random(texts.len())].clone(),
         }
     }
+}
+
+/// Whether the first line counts the others. A wrong count still is one, unless all are numbers.
+fn begins_with_count(lines: &[String]) -> bool {
+    let Some((first, others)) = lines.split_first() else { return false };
+    let Ok(count) = first.parse::<usize>() else { return false };
+    let has_other_numbers = others.iter().any(|text| text.parse::<usize>().is_ok());
+    !others.is_empty() && (count == others.len() || !has_other_numbers)
 }
 
 #[cfg(test)]

@@ -53,6 +53,7 @@ where
         if !is_json() {
             return self.0.format_event(context, writer, event);
         }
+
         let mut parts = Parts::default();
         event.record(&mut parts);
         let metadata = event.metadata();
@@ -76,6 +77,7 @@ fn object(level: Level, target: &str, message: &str, fields: &Map<String, Value>
         #[serde(skip_serializing_if = "Map::is_empty")]
         fields: &'a Map<String, Value>,
     }
+
     let mut time = String::new();
     // Writing to a string cannot fail.
     let _ = SystemTime.format_time(&mut Writer::new(&mut time));
@@ -137,8 +139,10 @@ mod tests {
         let text = "a\x1b[2Jb\r\n\u{9b}31m\u{202e}\"x";
         let mut fields = Map::new();
         fields.insert("peer".into(), text.into());
+
         let line = object(Level::WARN, "roundelay::transport", text, &fields);
         assert!(line.is_ascii() && !line.contains(char::is_control), "{line:?}");
+
         let line: Value = serde_json::from_str(&line).unwrap();
         assert_eq!((&line["message"], &line["fields"]["peer"]), (&text.into(), &text.into()));
         assert_eq!([&line["level"], &line["target"]], ["warn", "roundelay::transport"]);

@@ -45,9 +45,12 @@ pub trait Program {
 
 async fn dispatch(program: &mut (impl Program + ?Sized), mut events: Events) -> anyhow::Result<()> {
     while !program.is_done().await {
+        // The timers are copied, because `next` borrows the whole program.
         let monitor = program.monitor();
-        let [mut first_view, mut absence, mut advice] =
-            [&monitor.first_view, &monitor.absence_timer, &monitor.advice_timer].map(Clone::clone);
+        let mut first_view = monitor.first_view.clone();
+        let mut absence = monitor.absence_timer.clone();
+        let mut advice = monitor.advice_timer.clone();
+
         tokio::select! {
             // Events come first, so that a token is shown before the grant that it causes.
             biased;

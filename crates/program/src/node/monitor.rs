@@ -121,6 +121,7 @@ impl Monitor {
     /// Shows why the group runs without this node, and allows time for joining it.
     pub async fn show_outside(&mut self, text: &str) {
         self.output.note(text).await;
+
         self.is_outside = true;
         self.advice_timer.stop();
         self.absence_timer.stop();
@@ -136,12 +137,15 @@ impl Monitor {
 
     /// Shows a view, which people read as `shown`, and returns the previous one.
     pub async fn show_view(&mut self, view: &View, shown: String) -> Option<View> {
-        let (number, members) = (view.number, member_names(view));
+        let number = view.number;
+        let members = member_names(view);
         self.output.report(Report::View { number, members, shown }).await;
+
         self.is_outside = false;
         self.advice_timer.stop();
         self.absence_timer.stop();
         self.first_view.stop();
+
         self.book.release(&self.output).await;
         self.view.replace(view.clone())
     }
@@ -184,6 +188,7 @@ impl Monitor {
         let state = if regained { QuorumState::Regained } else { QuorumState::Lost };
         let unheard: Vec<String> = unreachable.iter().map(|id| self.name(*id)).collect();
         let names: Vec<Name> = unheard.iter().filter_map(|name| Name::new(name).ok()).collect();
+
         let force = if refusing_link(&self.node, &names).is_some() { "" } else { self.force };
         self.output.report(Report::Quorum { state, unheard, force }).await;
     }
@@ -260,8 +265,10 @@ mod tests {
     #[tokio::test]
     async fn restarted_node_delays_advice_to_force() {
         let node = Node::builder("p1").listen("127.0.0.1:0").start().await.unwrap();
-        let (peers, (output, printed)) = (Peers::parse("p1 a\np2 b").unwrap(), Output::captured());
+        let peers = Peers::parse("p1 a\np2 b").unwrap();
+        let (output, printed) = Output::captured();
         let mut monitor = Monitor::new(&node, &peers, &output).with_group("force");
+
         for mute in [false, true] {
             let unheard = vec![NodeId::from_name("p2")];
             monitor.on_quorum(false, &change::Status { mute, unheard, ..<_>::default() }).await;
@@ -277,6 +284,7 @@ mod tests {
         let both =
             "p4 belongs to a different group (00000000000000ab) than this node (00000000000000cd)";
         assert!([Kin::Newer, Kin::Older, Kin::Apart].map(text).iter().all(|t| t.starts_with(both)));
+
         let remedy = "stop this process, move its data directory away, and start it again";
         assert!(text(Kin::Newer).ends_with(remedy));
         assert!(text(Kin::Older).contains("to keep the group of this node, stop p4"));

@@ -93,9 +93,11 @@ impl PeerBook {
         if !entry.is_needed() && !self.members.contains(&id) {
             self.peers.remove(&id);
         }
+
         if before == Some(state) {
             return;
         }
+
         let report = Report::Peer { name: name.to_owned(), state };
         match &mut self.held {
             Some(held) => held.push(report),
@@ -128,6 +130,7 @@ impl PeerBook {
                 Some(_) => {}
             }
         }
+
         changes.push(format!("view {}: {}", view.number, member_names(view).join(" ")));
         changes.join("; ")
     }
@@ -152,16 +155,20 @@ impl PeerBook {
 
     /// Whether any peer with a known address is connected.
     pub fn is_any_up(&self) -> bool {
-        self.peers.values().any(|it| it.address.is_some() && it.state == Some(PeerState::Up))
+        self.peers
+            .values()
+            .any(|entry| entry.address.is_some() && entry.state == Some(PeerState::Up))
     }
 
     /// The peers with a known address. `pushed` says whether gossip pushes rumors to a peer.
     pub fn lines(&self, pushed: impl Fn(NodeId) -> Option<bool>) -> Vec<PeerLine> {
         let line = |(id, entry): (&NodeId, &Entry)| {
-            let (name, address) = (entry.name.clone(), entry.address.clone()?);
+            let name = entry.name.clone();
+            let address = entry.address.clone()?;
             let state = entry.state.unwrap_or(PeerState::Down);
             Some(PeerLine { name, address, state, pushed: pushed(*id) })
         };
+
         let mut lines: Vec<PeerLine> = self.peers.iter().filter_map(line).collect();
         lines.sort_by(|a, b| a.name.cmp(&b.name));
         lines
@@ -189,22 +196,25 @@ mod tests {
             let name = Name::new(name).unwrap();
             Member { id: name.id(), name, life: InstanceId(1), incarnation }
         };
-        let (ring, members) =
-            ((0..members.len() as u16).collect(), members.iter().map(member).collect());
+        let ring = (0..members.len() as u16).collect();
+        let members = members.iter().map(member).collect();
         View { number, members, ring, mode: Mode::Rest, lease: Duration::from_secs(5) }
     }
 
     #[tokio::test]
     async fn peer_change_is_reported_once() {
         let (mut book, output, printed) = setup("p1 a\np2 b\n");
-        let (p2, p9) = (NodeId::from_name("p2"), NodeId::from_name("p9"));
+        let p2 = NodeId::from_name("p2");
+        let p9 = NodeId::from_name("p9");
         assert!(!book.is_any_up());
+
         for state in [PeerState::Up, PeerState::Up, PeerState::Down, PeerState::Left] {
             book.note(p2, "p2", state, &output).await;
         }
         book.note(p9, "p9", PeerState::Up, &output).await;
         assert!(!book.is_any_up());
         assert_eq!(book.lines(|_| None)[0].state, PeerState::Left);
+
         output.flush().await;
         let printed: Vec<String> = printed.try_iter().collect();
         assert_eq!(printed, ["p2 is up", "p2 is down", "p2 has left", "p9 is up"]);
@@ -213,13 +223,17 @@ mod tests {
     #[tokio::test]
     async fn held_reports_follow_the_view() {
         let (book, output, printed) = setup("p1 a\np2 b\n");
-        let (mut book, p2) = (book.holding(), NodeId::from_name("p2"));
+        let mut book = book.holding();
+        let p2 = NodeId::from_name("p2");
+
         book.note(p2, "p2", PeerState::Up, &output).await;
         output.note("a view").await;
         assert!(book.is_any_up());
+
         book.release(&output).await;
         book.note(p2, "p2", PeerState::Down, &output).await;
         output.flush().await;
+
         let printed: Vec<String> = printed.try_iter().collect();
         assert_eq!(printed, ["a view", "p2 is up", "p2 is down"]);
     }
@@ -229,14 +243,17 @@ mod tests {
         let (mut book, output, _printed) = setup("p1 a\np2 b\np3 c\np4 d\n");
         book.note(NodeId::from_name("p4"), "p4", PeerState::Left, &output).await;
         book.note(NodeId::from_name("p2"), "p2", PeerState::Up, &output).await;
+
         let all = view(1, &[("p1", 1), ("p2", 1), ("p3", 1), ("p4", 1)]);
         let two = view(2, &[("p1", 1), ("p2", 1)]);
         let one = view(3, &[("p1", 1)]);
         assert_eq!(book.describe_change(&two, &one), "p2 is no longer a member; view 3: p1");
+
         let back = view(3, &[("p1", 1), ("p2", 3), ("p3", 3)]);
         assert_eq!(book.describe_change(&all, &two), "p3 is down; p4 has left; view 2: p1 p2");
         let rejoined = "p2 has rejoined; p3 has joined; view 3: p1 p2 p3";
         assert_eq!(book.describe_change(&two, &back), rejoined);
+
         // A node may announce that it leaves before the view without it arrives.
         let p2 = NodeId::from_name("p2");
         book.retain_for(&two);
@@ -245,6 +262,7 @@ mod tests {
         assert_eq!(book.describe_change(&two, &one), "p2 has left; view 3: p1");
         book.retain_for(&one);
         assert!(book.lines(|_| None).iter().all(|line| line.name != "p2"));
+
         // The node returns: its link comes up before its address is known.
         book.note(p2, "p2", PeerState::Up, &output).await;
         book.retain_for(&one);

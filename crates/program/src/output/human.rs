@@ -55,7 +55,9 @@ impl Rumor {
         let Self { origin, hops, topic, text, .. } = self;
         let subject =
             topic.as_ref().map(|topic| format!(" on {}", escape(topic))).unwrap_or_default();
-        let (origin, text) = (escape(origin), escape(text));
+        let origin = escape(origin);
+        let text = escape(text);
+
         match hops {
             0 => format!("{origin} (this node){subject}: {text}"),
             1 => format!("{origin} (1 hop){subject}: {text}"),
@@ -89,11 +91,13 @@ fn quorum(state: QuorumState, unheard: &[String], force: &str) -> String {
             format!("no majority without {missing}, so locks and messages wait")
         }
     };
+
     if force.is_empty() {
         return format!(
             "{what}. They are running, but refuse the connection: see \"no link to …\" above"
         );
     }
+
     let condition = "Only if they are switched off for good, or ran without --data-dir";
     format!(
         "{what}. Start them if they are not running. {condition}: `{force} {}`",
@@ -137,9 +141,11 @@ mod tests {
     #[test]
     fn remote_texts_are_escaped() {
         let text = "\x1b]0;gotcha\x07".to_owned();
-        let (origin, topic) = ("p\u{9b}".into(), Some("a\u{202e}b".into()));
+        let origin = "p\u{9b}".into();
+        let topic = Some("a\u{202e}b".into());
         let rumor = Rumor { origin, sequence: 1, hops: 2, topic, text: text.clone(), base64: None };
         let message = Message { position: 1, time: 1, sender: "a\x1b".into(), sequence: 1, text };
+
         for report in [
             Report::Rumor(rumor),
             Report::Delivered(message),

@@ -166,13 +166,14 @@ impl State {
         let bootstrap = status.founding.filter(|_| view.is_none());
         let members =
             view.iter().flat_map(|view| view.members.iter()).map(|member| name(&member.id));
+
         Self {
             version: env!("CARGO_PKG_VERSION"),
             listen: String::new(),
             members: members.collect(),
             quorum: view.is_some() && status.change.is_some_and(|change| change.quorum),
             view: view.map(|view| view.number.to_string()),
-            waiting_for: bootstrap.iter().flat_map(|it| &it.absent).map(&name).collect(),
+            waiting_for: bootstrap.iter().flat_map(|status| &status.absent).map(&name).collect(),
             missing: missing.iter().map(&name).collect(),
             peers: status.peers.iter().map(|(id, state)| (name(id), (*state).into())).collect(),
             locks: status.lock.map(|lock| locks(lock, &name)).unwrap_or_default(),
@@ -203,6 +204,7 @@ pub fn missing(status: &Status, view: Option<&View>) -> BTreeSet<NodeId> {
     if view.is_none() {
         return BTreeSet::new();
     }
+
     let down = status.peers.iter().filter(|(_, state)| *state == roundelay::PeerState::Down);
     let unheard = status.change.iter().flat_map(|change| &change.unheard);
     down.map(|(id, _)| id).chain(unheard).copied().collect()
@@ -229,12 +231,15 @@ fn order(status: &multicast::Status, name: impl Fn(&NodeId) -> String) -> Order 
 }
 
 fn locks(status: tokenring::Status, name: impl Fn(&NodeId) -> String) -> Vec<LockState> {
+    let is_idle = |lock: &tokenring::LockStatus| {
+        lock.fence.is_none() && lock.waiters == 0 && lock.wanted_by.is_empty()
+    };
     let mut locks = status.locks;
     // A stable sort, so that the same idle locks are shown each time.
-    locks
-        .sort_by_key(|lock| lock.fence.is_none() && lock.waiters == 0 && lock.wanted_by.is_empty());
+    locks.sort_by_key(is_idle);
     locks.truncate(LOCKS_MAX);
     locks.sort_by(|a, b| a.lock.cmp(&b.lock));
+
     let shown = |lock: tokenring::LockStatus| LockState {
         lock: lock.lock.to_string(),
         token: lock.token,

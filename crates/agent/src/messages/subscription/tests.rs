@@ -5,7 +5,8 @@ use roundelay::{RUMOR_BYTES_MAX, Rumor, Topic};
 const TWO_DAYS: u64 = 48 * 3_600_000;
 
 fn rumor(sequence: u64, topic: &str) -> Rumor {
-    let (topic, payload) = (Topic::new(topic).unwrap(), Bytes::new());
+    let topic = Topic::new(topic).unwrap();
+    let payload = Bytes::new();
     Rumor { origin: "web1".into(), life: InstanceId(1), sequence, hops: 1, topic, payload }
 }
 
@@ -42,6 +43,7 @@ fn cursor_survives_reordering() {
     let mut first = subscribe(&log, None, 0);
     log.add(rumor(3, "news"), 0);
     assert_eq!(read(&mut first, &log, 0), "3");
+
     let restarted = log_of(&[4, 3, 2, 1]);
     assert_eq!(read(&mut resume(&restarted, &first), &restarted, 0), "4 2");
 }
@@ -51,8 +53,10 @@ fn expired_and_lost_rumors_are_reported_once() {
     let away = subscribe(&log_of(&[1]), None, 0);
     let mut log = log_of(&[1, 2, 3]);
     log.add(rumor(4, "news"), TWO_DAYS);
+
     let mut back = resume(&log, &away);
     assert_eq!(read(&mut back, &log, 0), "(2 gone) 4");
+
     log.settle(InstanceId(1), 7, String::new);
     assert_eq!(read(&mut back, &log, 0), "(3 gone)");
     assert_eq!(read(&mut resume(&log, &back), &log, 0), "");
@@ -68,6 +72,7 @@ fn log_holds_two_of_the_largest_rumors() {
         log.add(Rumor { payload: payload.clone(), ..rumor(sequence, "news") }, 0);
     }
     log.settle(InstanceId(1), 3279, String::new);
+
     assert_eq!(read(&mut slow, &log, 0), "(1093 gone) 2186 3279");
 }
 
@@ -80,6 +85,7 @@ fn busy_topic_does_not_displace_a_quiet_one() {
         log.add(Rumor { payload: payload.clone(), ..rumor(sequence, "files") }, 0);
     }
     log.add(rumor(3282, "news"), 0);
+
     assert_eq!(read(&mut slow, &log, 0), "(1093 gone) 1 2 3282");
     assert_eq!(read(&mut subscribe(&log, Some(Start::Last(2)), 0), &log, 0), "2 3282");
 }
@@ -90,6 +96,7 @@ fn earlier_rumors_are_selected_by_age_or_count() {
     for (sequence, topic) in (1..).zip(["news", "news", "other", "news", "other"]) {
         log.add(rumor(sequence, topic), sequence * 100);
     }
+
     let from = |start| read(&mut subscribe(&log, Some(start), 500), &log, 500);
     assert_eq!([0, 2, u64::MAX].map(Start::Last).map(from), ["", "2 4", "1 2 4"]);
     assert_eq!([50, 300, u64::MAX].map(Start::SinceMs).map(from), ["", "2 4", "1 2 4"]);
@@ -101,9 +108,11 @@ fn fifo_waits_for_a_limited_time() {
     let mut log = log_of(&[4, 3, 1, 6]);
     assert_eq!(read(&mut fifo, &log, 0), "1");
     assert_eq!(read(&mut resume(&log, &fifo), &log, 0), "4 3 6");
+
     log.add(rumor(2, "other"), 0);
     assert_eq!(read(&mut fifo, &log, 0), "3 4");
     assert_eq!(read(&mut fifo, &log, FIFO_MS), "(1 gone) 6");
+
     log.add(rumor(5, "news"), 0);
     assert_eq!(read(&mut fifo, &log, FIFO_MS), "");
 }
@@ -114,10 +123,12 @@ fn cursor_omits_expired_instances() {
     for instance in 1..2000 {
         log.add(Rumor { life: InstanceId(instance), ..rumor(1, "news") }, 0);
     }
+
     let mut first = subscribe(&log, None, 0);
     log.add(Rumor { life: InstanceId(2000), ..rumor(1, "news") }, TWO_DAYS);
     assert_eq!(read(&mut first, &log, 0), "1");
     assert_eq!(first.cursor.passed.len(), INSTANCES_MAX);
+
     log.add(rumor(2, "news"), TWO_DAYS);
     assert_eq!(read(&mut resume(&log, &first), &log, 0), "2");
 }
