@@ -15,8 +15,8 @@ use std::{
 };
 use tracing::{Level as Severity, level_filters::LevelFilter};
 use tracing_subscriber::{
-    Registry,
-    filter::Targets,
+    EnvFilter, Registry,
+    filter::Directive,
     fmt::{self, writer::BoxMakeWriter},
     prelude::*,
     reload,
@@ -31,6 +31,7 @@ pub fn set_format(flag: Option<Format>) -> Result<(), Usage> {
             .map_err(|_| Usage(format!("{NAME}={value} is invalid; use human or json")))?,
         (None, None) => Format::Human,
     };
+
     json::choose(format == Format::Json);
     Ok(())
 }
@@ -59,7 +60,7 @@ pub type Writers = Box<dyn Fn() -> Box<dyn io::Write> + Send + Sync>;
 
 /// The log level, which can change while the program runs.
 #[derive(Debug)]
-pub struct Level(reload::Handle<Targets, Registry>);
+pub struct Level(reload::Handle<EnvFilter, Registry>);
 
 impl Level {
     /// Sets the level like `--log`. None restores the default.
@@ -75,10 +76,20 @@ pub fn start(wanted: Option<&str>, above: Option<Writers>) -> Result<Level, Usag
     let (filter, handle) = reload::Layer::new(filter(wanted)?);
     let is_colored = above.is_none() && io::stderr().is_terminal();
     let writer = above.map_or_else(|| BoxMakeWriter::new(io::stderr), BoxMakeWriter::new);
+
     let lines = fmt::layer().with_target(false).with_ansi(is_colored).with_writer(writer);
     let lines = lines.log_internal_errors(true).map_event_format(Lines);
     Registry::default().with(filter).with(lines).init();
     Ok(Level(handle))
+}
+
+/// Parses a level or a filter that is meant for Roundelay.
+pub fn parse_filter(value: &str) -> Result<EnvFilter, String> {
+    // An unknown word would count as a module name, and nothing would be logged.
+    if value.chars().all(char::is_alphanumeric) && value.parse::<LevelFilter>().is_err() {
+        return Err(format!("{value:?} is not a log level; use error, warn, info, debug or trace"));
+    }
+    parse_directives(value)
 }
 
 fn variable(name: &str) -> Option<String> {
@@ -86,47 +97,99 @@ fn variable(name: &str) -> Option<String> {
 }
 
 /// Parses the wanted level or filter, or else that of the environment.
-fn filter(wanted: Option<&str>) -> Result<Targets, Usage> {
+fn filter(wanted: Option<&str>) -> Result<EnvFilter, Usage> {
     let set = |name: &'static str| Some((name, variable(name)?));
     let wanted = wanted.map(|value| ("--log", value.to_owned()));
     let wanted = wanted.or_else(|| set("ROUNDELAY_LOG")).or_else(|| set("RUST_LOG"));
     let Some((name, value)) = wanted else {
-        return Ok(Targets::new().with_default(Severity::WARN));
+        return Ok(EnvFilter::default().add_directive(Severity::WARN.into()));
     };
+
     // Other programs may share `RUST_LOG`, and a single word may name one of their modules.
-    let parsed = if name == "RUST_LOG" { parse_targets(&value) } else { parse_filter(&value) };
+    let parsed = if name == "RUST_LOG" { parse_directives(&value) } else { parse_filter(&value) };
     parsed.map_err(|reason| Usage(format!("{name}: {reason}")))
 }
 
-/// Parses a level or a filter that is meant for Roundelay.
-pub fn parse_filter(value: &str) -> Result<Targets, String> {
-    // An unknown word would count as a module name, and nothing would be logged.
-    if value.chars().all(char::is_alphanumeric) && value.parse::<LevelFilter>().is_err() {
-        return Err(format!("{value:?} is not a log level; use error, warn, info, debug or trace"));
+/// Parses a list such as `info,roundelay::agent=debug,[{peer}]=trace`.
+fn parse_directives(list: &str) -> Result<EnvFilter, String> {
+    let texts: Vec<&str> = list.split(',').map(str::trim).filter(|text| !text.is_empty()).collect();
+    let has_brackets = |text: &str| text.contains(['[', ']']);
+
+    // Directives with brackets select only spans and fields, often those of another program.
+    let mut filter = EnvFilter::default();
+    if texts.iter().all(|text| has_brackets(text)) {
+        filter = filter.add_directive(Severity::WARN.into());
     }
-    parse_targets(value)
+
+    for text in texts {
+        match text.parse::<Directive>() {
+            Ok(directive) => filter = filter.add_directive(directive),
+            // A comma inside of brackets has cut the directive apart. Such filters must not keep a
+            // program from starting.
+            Err(_) if has_brackets(text) => {}
+            Err(error) => {
+                return Err(format!("{list:?} is not a log filter: {text}: {error}; try info"));
+            }
+        }
+    }
+    Ok(filter)
 }
 
-/// Parses a list such as `info,roundelay::agent=debug`.
-fn parse_targets(list: &str) -> Result<Targets, String> {
-    // Other programs may share `RUST_LOG` and select spans in brackets. Roundelay has no spans.
-    let is_relevant = |it: &&str| !it.is_empty() && !it.contains(['[', ']']);
-    // A module without a level means all levels.
-    let directives = list.split(',').map(|it| it.trim().trim_end_matches('=')).filter(is_relevant);
-    let directives: Vec<_> = directives.collect();
-    let is_start = |c: char| c.is_alphanumeric() || "-:_".contains(c);
-    let parsed = match directives.iter().find(|it| !it.starts_with(is_start)) {
-        Some(invalid) => Err(format!("{invalid} is neither a level nor a module")),
-        None => directives.join(",").parse::<Targets>().map_err(|error| error.to_string()),
-    };
-    parsed.map_err(|reason| format!("{list:?} is not a log filter: {reason}; try info"))
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::{Arc, Mutex};
+    use tracing::{Event, Subscriber, debug, warn};
+    use tracing_subscriber::layer::{Context, Layer};
 
-#[test]
-fn filter_accepts_levels_and_modules() {
-    let parsed = filter(Some("info, roundelay=,app[request{a=1,b=2}]=trace,")).unwrap();
-    assert_eq!(parsed.to_string(), "roundelay=trace,info");
-    for invalid in ["roundelay=loud", "loud", "\"debug\"", "*"] {
-        assert!(filter(Some(invalid)).is_err(), "{invalid}");
+    /// Collects the targets of events.
+    struct Seen(Arc<Mutex<Vec<&'static str>>>);
+
+    impl<S: Subscriber> Layer<S> for Seen {
+        fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
+            self.0.lock().unwrap().push(event.metadata().target());
+        }
+    }
+
+    /// The events that pass a filter, out of one warning and two debug lines.
+    fn passed(filter: &str) -> Vec<&'static str> {
+        let seen = Arc::default();
+        let filter = parse_filter(filter).unwrap();
+        let subscriber = Registry::default().with(filter).with(Seen(Arc::clone(&seen)));
+
+        tracing::subscriber::with_default(subscriber, || {
+            warn!(target: "roundelay::security", "a warning");
+            debug!(target: "roundelay::agent", "a detail");
+            debug!(target: "roundelay::transport", peer = "web2", "a detail about a peer");
+        });
+        seen.lock().unwrap().clone()
+    }
+
+    #[test]
+    fn filters_select_levels_modules_and_fields() {
+        let warning = "roundelay::security";
+        let detail = "roundelay::agent";
+        let about_peer = "roundelay::transport";
+
+        assert!(passed("error").is_empty());
+        assert_eq!(passed("warn, roundelay::agent=debug,"), [warning, detail]);
+        assert_eq!(passed("error,roundelay="), [warning, detail, about_peer]);
+        assert_eq!(passed("error,[{peer}]=debug"), [about_peer]);
+        assert_eq!(passed("roundelay[{peer}]=debug"), [warning, about_peer]);
+
+        // The spans of another program do not silence warnings.
+        assert_eq!(passed("app[request{id=1}]=trace"), [warning]);
+        assert_eq!(passed("app[request{a=1,b=2}]=trace"), [warning]);
+    }
+
+    #[test]
+    fn invalid_filters_are_refused() {
+        let reason = |text| parse_filter(text).unwrap_err();
+        assert!(reason("loud").starts_with("\"loud\" is not a log level; use error, warn"));
+        for invalid in ["roundelay=loud", "\"debug\"", "*"] {
+            assert!(reason(invalid).contains("is not a log filter"), "{invalid}");
+        }
+
+        assert!(parse_directives("loud").is_ok(), "in RUST_LOG, a word may name a module");
     }
 }
