@@ -4,11 +4,13 @@
 //! the program can still be stopped.
 
 mod agent;
+mod columns;
 mod human;
 mod report;
 
-pub use crate::text::{align, escape, grouped, join_with_and, lasting, to_json};
+pub use crate::text::{escape, grouped, join_with_and, lasting, to_json};
 pub use agent::{DrainLine, OtherGroup, describe_holders};
+pub use columns::{Columns, align};
 pub use human::NO_MAJORITY;
 pub use report::{Message, PeerLine, PeerState, QuorumState, Report, Rumor, text_and_base64};
 

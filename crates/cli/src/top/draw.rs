@@ -9,7 +9,7 @@ use crate::{
     },
 };
 use crossterm::style::Stylize as _;
-use roundelay_program::output::{PeerState, grouped};
+use roundelay_program::output::{Columns, PeerState, grouped};
 use unicode_width::UnicodeWidthStr as _;
 
 /// The headers of the tables. They are wide enough that usual changes move no column.
@@ -78,16 +78,16 @@ fn table(
     let (header, count) = (header.map(|name| name.to_owned().bold()), entries.len());
     let shown = if count < height { count } else { height.saturating_sub(2) };
     let cells: Vec<_> = [header].into_iter().chain(entries.take(shown)).collect();
-    let widest = |at: usize| cells.iter().map(|entry| entry[at].content().width()).max();
-    let mut widths = [0, 1, 2, 3, 4].map(|at| widest(at).unwrap_or(0));
-    // The widest columns shrink until all fit, with a space between them.
-    while widths.iter().sum::<usize>() > width.saturating_sub(widths.len() - 1) {
-        *widths.iter_mut().max().expect("there are columns") -= 1;
-    }
+
+    // A space follows each column.
+    let mut columns = Columns::measure(&cells, |cell: &Span| cell.content().width());
+    columns.shrink_to(width.saturating_sub(columns.widths().len() - 1));
+    let widths = || columns.widths().iter().copied();
+
     let cell =
         |(cell, width): (&Span, usize)| Span::new(*cell.style(), fit(cell.content(), width) + " ");
     let mut rows: Vec<Row> =
-        cells.iter().map(|it| it.iter().zip(widths).map(cell).collect()).collect();
+        cells.iter().map(|it| it.iter().zip(widths()).map(cell).collect()).collect();
     if shown < count {
         let hidden = grouped((count - shown) as u64);
         rows.push(vec![format!("… and {hidden} more; `roundelay top --once` lists all").dim()]);

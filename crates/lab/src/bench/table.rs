@@ -1,9 +1,9 @@
 //! The result of a benchmark for people: a table in the terminal, or a page.
 
 use crate::page::{Page, Span, spans};
-use roundelay_program::output::grouped;
+use roundelay_program::output::{Columns, grouped};
 use serde_json::{Map, Value};
-use std::fmt::Write as _;
+use std::iter;
 
 /// Rows with a label and times, aligned by column.
 pub(super) struct Table {
@@ -32,29 +32,22 @@ impl Table {
 
     /// The whole table, without a final line break.
     pub(super) fn text(&self) -> String {
-        let head = self.head.iter().map(|cell| (*cell).to_owned()).collect();
-        let mut rows: Vec<(&str, Vec<String>)> = vec![("", head)];
+        let head = self.head.iter().map(|&title| title.to_owned());
+        let mut rows = vec![row("", head)];
         for (label, times) in &self.rows {
-            rows.push((label, times.iter().copied().map(format_time).collect()));
+            rows.push(row(label, times.iter().copied().map(format_time)));
         }
-        let labels = rows.iter().map(|(label, _)| *label);
-        let labels = labels.chain(self.notes.iter().map(|(label, _)| *label));
-        let label_width = labels.map(str::len).max().unwrap_or(0);
-        let width = |column: usize| {
-            let cells = rows.iter().filter_map(|(_, cells)| cells.get(column));
-            cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
-        };
-        let widths: Vec<usize> = (0..self.head.len()).map(width).collect();
+
+        // Only the label of a note is in a column.
+        let labels: Vec<_> = self.notes.iter().map(|&(label, _)| vec![label.to_owned()]).collect();
+        let columns = Columns::of(&[rows.as_slice(), &labels].concat()).right_aligned_from(1);
+
         let mut lines = vec![self.title.clone()];
-        for (label, cells) in &rows {
-            let mut line = format!("  {label:label_width$}");
-            for (cell, width) in cells.iter().zip(&widths) {
-                let _ = write!(line, "  {cell:>width$}");
-            }
-            lines.push(line);
+        for row in &rows {
+            lines.push(format!("  {}", columns.line(row)));
         }
-        for (label, text) in &self.notes {
-            lines.push(format!("  {label:label_width$}  {text}"));
+        for (label, (_, text)) in labels.iter().zip(&self.notes) {
+            lines.push(format!("  {}  {text}", columns.line(label)));
         }
         lines.join("\n")
     }
@@ -66,6 +59,7 @@ impl Table {
         for what in violations {
             page.alarm(what);
         }
+
         let mut latencies = Vec::new();
         for (name, times) in &self.rows {
             // A time of zero was not measured.
@@ -77,6 +71,7 @@ impl Table {
         if !latencies.is_empty() {
             page.charts(&[spans("Latency", &latencies, |power| format_time(10_f64.powi(power)))]);
         }
+
         page.table(false, &[], self.notes.iter().map(|(label, text)| [*label, text]));
         page.heading("All figures (docs/performance.md defines the fields)");
         let text = |value: &Value| match value.as_f64() {
@@ -87,6 +82,10 @@ impl Table {
         page.table(false, &["field", "value"], rows);
         page
     }
+}
+
+fn row(label: &str, cells: impl Iterator<Item = String>) -> Vec<String> {
+    iter::once(label.to_owned()).chain(cells).collect()
 }
 
 /// Formats a time in microseconds with a suitable unit.
