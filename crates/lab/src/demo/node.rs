@@ -7,7 +7,7 @@ use crate::{STOPPED, args::demo::DemoNode};
 use anyhow::Context as _;
 use roundelay::{
     Builder, Delivered, Deliveries, Delivery, Event, Events, Gossip, Group, Guard, Guest, LockName,
-    Node, Rumors, core::bootstrap,
+    Node, Rumors, core::bootstrap, file::Staged,
 };
 use roundelay_agent::{AgentState, GUESTS, Options};
 use roundelay_program::{
@@ -246,8 +246,12 @@ impl Worker {
     /// Reads the counter, waits and writes it, which is correct only under a lock. Does not write
     /// if the lock is lost meanwhile.
     async fn increment(&self, guard: &Guard) -> anyhow::Result<Option<u64>> {
-        let (fence, path) = (guard.fence(), counter(&self.dir));
+        const UNWRITABLE: &str = "cannot write the counter";
+
+        let fence = guard.fence();
+        let path = counter(&self.dir);
         let before = std::fs::read_to_string(&path).context("cannot read the counter")?;
+
         let mut keep = self.keep.subscribe();
         tokio::select! {
             () = sleep(self.pace.hold) => {}
@@ -264,6 +268,7 @@ impl Worker {
             self.keep.send_replace(false);
             return Ok(None);
         }
+
         let Some((value, last)) = parse_counter(&before) else {
             let what = format!("the counter was {before:?}: another process was writing it");
             self.context.output.report(DemoReport::Violation { what }).await;
@@ -274,11 +279,16 @@ impl Worker {
                 format!("the fence {fence} is not above {last}, which wrote the counter before");
             self.context.output.report(DemoReport::Violation { what }).await;
         }
+
         // Replaces the file atomically, because this process may be killed at any moment.
-        let new = path.with_extension(self.node.name().as_str());
-        std::fs::write(&new, format!("{} {fence}", value + 1))
-            .and_then(|()| std::fs::rename(&new, &path))
-            .context("cannot write the counter")?;
+        let temporary = path.with_extension(self.node.name().as_str());
+        let content = format!("{} {fence}", value + 1);
+        let staged = Staged::shared(temporary, &path, content.as_bytes()).context(UNWRITABLE)?;
+        // A slow disk may have taken longer than the lease.
+        if !guard.is_valid() {
+            return Ok(None);
+        }
+        staged.commit().context(UNWRITABLE)?;
         Ok(Some(value + 1))
     }
 
