@@ -11,7 +11,7 @@ use crate::{args::tools::Chat, screen::Screen};
 use link::{Link, not_delivered};
 use page::Page;
 use roundelay_program::{
-    Shutdown,
+    Shutdown, log,
     output::{self, Output},
 };
 use std::{
@@ -31,7 +31,8 @@ pub(crate) async fn run(args: Chat) -> anyhow::Result<ExitCode> {
         let agent = client.target.reach().await?;
         return on_screen(Link::start(client.target, agent, 1), &shutdown).await;
     }
-    roundelay_program::log::start(None, None)?;
+
+    log::start(None, None)?;
     let output = Output::start(client.output.format, None, shutdown.clone());
     let ended = match client.target.reach().await {
         Ok(agent) => plain::run(Link::start(client.target, agent, 0), &output, &shutdown).await,
@@ -43,8 +44,9 @@ pub(crate) async fn run(args: Chat) -> anyhow::Result<ExitCode> {
 async fn on_screen(mut link: Link, shutdown: &Shutdown) -> anyhow::Result<ExitCode> {
     let mut page = Page::new(link.texts);
     let mut screen = Screen::open()?;
+
     loop {
-        screen.draw(|width, height| draw::draw(&mut page, width, height))?;
+        screen.draw(|frame| draw::draw(&mut page, frame))?;
         tokio::select! {
             events = screen.events() => {
                 // The chat ends when the terminal is closed.
@@ -58,12 +60,14 @@ async fn on_screen(mut link: Link, shutdown: &Shutdown) -> anyhow::Result<ExitCo
             },
             () = shutdown.requested() => break,
         }
+
         for _ in 0..UPDATES_MAX {
             let Ok(update) = link.updates.try_recv() else { break };
             page.on_update(update);
         }
     }
     drop(screen);
+
     let left = page.conversation.pending();
     if left > 0 {
         // A closed stderr is ignored.

@@ -1,26 +1,21 @@
 //! Full-screen programs: draws on the terminal and restores it at the end.
 
-pub(crate) mod frame;
+pub(crate) mod line;
 
 use crossterm::{
-    cursor::{Hide, MoveTo, MoveToColumn, Show},
+    cursor::Show,
     event::{self, DisableBracketedPaste, EnableBracketedPaste, Event},
-    execute, queue,
-    style::PrintStyledContent,
-    terminal::{
-        self, Clear, ClearType, DisableLineWrap, EnableLineWrap, EnterAlternateScreen,
-        LeaveAlternateScreen,
-    },
+    execute,
+    terminal::{self, DisableLineWrap, EnableLineWrap, EnterAlternateScreen, LeaveAlternateScreen},
 };
-use frame::{Frame, Row, Span, clip};
+use ratatui::{Frame, Terminal, backend::CrosstermBackend};
 use roundelay_program::{args::Format, output};
 use std::{
-    io::{self, IsTerminal, Write as _},
+    io::{self, IsTerminal, Stdout},
+    mem::ManuallyDrop,
     panic, thread,
 };
 use tokio::sync::mpsc::{Receiver, channel};
-use unicode_segmentation::UnicodeSegmentation as _;
-use unicode_width::UnicodeWidthStr as _;
 
 /// The number of keys that may wait while the screen is drawn.
 const EVENTS_MAX: usize = 1024;
@@ -29,9 +24,8 @@ const CHARS_MAX: usize = 4096;
 
 /// Full-screen mode. Dropping this value restores the terminal, also after a panic.
 pub(crate) struct Screen {
-    /// The columns and rows of the terminal when it was last drawn.
-    size: (u16, u16),
-    shown: Vec<Row>,
+    /// Dropping it would panic if the terminal was closed, so [`restore`] shows the cursor instead.
+    terminal: ManuallyDrop<Terminal<CrosstermBackend<Stdout>>>,
     events: Receiver<Event>,
 }
 
@@ -50,34 +44,14 @@ impl Screen {
             restore();
             report(panic);
         }));
+
         terminal::enable_raw_mode()?;
-        let entered =
-            execute!(io::stdout(), EnterAlternateScreen, DisableLineWrap, EnableBracketedPaste);
-        let events = entered.and_then(|()| read()).inspect_err(|_| restore())?;
-        Ok(Self { size: (0, 0), shown: Vec::new(), events })
+        Self::enter().inspect_err(|_| restore())
     }
 
-    /// Shows the frame that `render` makes for a width and a height. Only changed rows are written.
-    pub(crate) fn draw(&mut self, render: impl FnOnce(usize, usize) -> Frame) -> io::Result<()> {
-        let (width, height) = terminal::size()?;
-        if std::mem::replace(&mut self.size, (width, height)) != self.size {
-            self.shown.clear();
-        }
-        let Frame { rows, cursor } = render(width.into(), height.into());
-        let mut bytes = Vec::new();
-        queue!(bytes, Hide)?;
-        for (y, row) in (0..height).zip(&rows) {
-            if self.shown.get(usize::from(y)) != Some(row) {
-                queue!(bytes, MoveTo(0, y), Clear(ClearType::CurrentLine))?;
-                print(clip(row, width.into()), &mut bytes)?;
-            }
-        }
-        if let Some(column) = cursor {
-            queue!(bytes, MoveTo(column as u16, height.saturating_sub(1)), Show)?;
-        }
-        self.shown = rows;
-        io::stdout().write_all(&bytes)?;
-        io::stdout().flush()
+    /// Shows what `render` draws. Only the changes are written.
+    pub(crate) fn draw(&mut self, render: impl FnOnce(&mut Frame<'_>)) -> io::Result<()> {
+        self.terminal.draw(render).map(drop)
     }
 
     /// Waits for keys or a new size. Returns nothing if the terminal was closed.
@@ -86,18 +60,14 @@ impl Screen {
         self.events.recv_many(&mut events, EVENTS_MAX).await;
         events
     }
-}
 
-/// Places each word by itself, because terminals disagree about the width of emoji.
-fn print(row: impl Iterator<Item = Span>, bytes: &mut Vec<u8>) -> io::Result<()> {
-    let mut column = 0;
-    for span in row {
-        for word in span.content().split_word_bounds() {
-            queue!(bytes, MoveToColumn(column), PrintStyledContent(span.style().apply(word)))?;
-            column += word.width() as u16;
-        }
+    fn enter() -> io::Result<Self> {
+        // Terminals disagree about the width of emoji, so a full line could wrap.
+        execute!(io::stdout(), EnterAlternateScreen, DisableLineWrap, EnableBracketedPaste)?;
+
+        let terminal = ManuallyDrop::new(Terminal::new(CrosstermBackend::new(io::stdout()))?);
+        Ok(Self { terminal, events: read()? })
     }
-    Ok(())
 }
 
 /// Reads keys on a separate thread, because reading may never return after a terminal has
@@ -142,9 +112,25 @@ pub(crate) fn list<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
     names.into_iter().map(|name| sanitize(name)).collect::<Vec<_>>().join(", ")
 }
 
-/// The text of each row on a terminal of this width.
+/// Draws on a terminal of this size. Returns the text of each row, and the column of the cursor.
 #[cfg(test)]
-pub(crate) fn texts(rows: &[Row], width: usize) -> Vec<String> {
-    let text = |row| clip(row, width).map(|span| span.content().clone()).collect::<String>();
-    rows.iter().map(|row| text(row).trim_end().to_owned()).collect()
+pub(crate) fn drawn(
+    width: u16,
+    height: u16,
+    render: impl FnOnce(&mut Frame<'_>),
+) -> (Vec<String>, u16) {
+    use unicode_width::UnicodeWidthStr as _;
+
+    let mut terminal = Terminal::new(ratatui::backend::TestBackend::new(width, height)).unwrap();
+    let buffer = terminal.draw(render).unwrap().buffer.clone();
+
+    let text = |y| {
+        let mut text = String::new();
+        // A wide symbol covers the next cell.
+        while let Some(cell) = buffer.cell((text.width() as u16, y)) {
+            text.push_str(cell.symbol());
+        }
+        text.trim_end().to_owned()
+    };
+    ((0..height).map(text).collect(), terminal.get_cursor_position().unwrap().x)
 }

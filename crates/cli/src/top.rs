@@ -13,7 +13,7 @@ use anyhow::Context as _;
 use crossterm::event::{Event, KeyCode, KeyModifiers};
 use draw::Page;
 use roundelay_client::connection::Agent;
-use roundelay_program::{Shutdown, output::Output};
+use roundelay_program::{Shutdown, log, output::Output};
 use snapshot::Snapshot;
 use std::{process::ExitCode, time::Duration};
 use tokio::{sync::mpsc, time::sleep};
@@ -24,7 +24,7 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) async fn run(args: Top) -> anyhow::Result<ExitCode> {
     let Top { once, client } = args;
     if once || !Screen::is_wanted(client.output.format) {
-        roundelay_program::log::start(None, None)?;
+        log::start(None, None)?;
         return with_agent(&client, None, print_once).await;
     }
     // Log messages would destroy the screen, so there are none.
@@ -44,6 +44,7 @@ async fn on_screen(target: AgentTarget) -> anyhow::Result<ExitCode> {
     let shutdown = Shutdown::on_signals(true)?;
     let agent = target.reach().await?;
     let mut page = Page::new(Snapshot::take(&agent).await?);
+
     let (sender, mut snapshots) = mpsc::channel(1);
     // On a task of its own, so that the user can quit while the agent does not answer.
     tokio::spawn(async move {
@@ -53,9 +54,10 @@ async fn on_screen(target: AgentTarget) -> anyhow::Result<ExitCode> {
             let _ = sender.send(poll(&target, &mut agent).await).await;
         }
     });
+
     let mut screen = Screen::open()?;
     loop {
-        screen.draw(|width, height| draw::draw(&page, width, height))?;
+        screen.draw(|frame| draw::draw(&page, frame))?;
         tokio::select! {
             events = screen.events() => {
                 if events.is_empty() || events.iter().any(is_quit) {
@@ -75,7 +77,10 @@ async fn poll(target: &AgentTarget, connection: &mut Option<Agent>) -> anyhow::R
         Some(agent) => agent,
         None => target.reach().await?,
     };
-    Snapshot::take(&agent).await.inspect(|_| *connection = Some(agent))
+
+    let snapshot = Snapshot::take(&agent).await?;
+    *connection = Some(agent);
+    Ok(snapshot)
 }
 
 fn is_quit(event: &Event) -> bool {

@@ -4,7 +4,8 @@ use super::{
     item::{Item, Message, Tick, pending_rows},
     link::NEW_GROUP,
 };
-use crate::screen::{frame, sanitize};
+use crate::screen::sanitize;
+use ratatui::text::Line;
 use roundelay_client::api::v1::{self, delivery::Kind};
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -311,7 +312,7 @@ impl Conversation {
     }
 
     /// The visible rows, at most `height`.
-    pub(super) fn visible(&self, width: usize, height: usize) -> Vec<frame::Row> {
+    pub(super) fn visible(&self, width: usize, height: usize) -> Vec<Line<'static>> {
         // From the last row to the first.
         let mut rows = Vec::new();
         let mut bottom = self.bottom;
@@ -324,6 +325,7 @@ impl Conversation {
             }
             bottom = self.end().checked_sub(1).map(|item| Row { item, below: 0 });
         }
+
         if let Some(Row { item, mut below }) = bottom {
             for number in (self.first..=item.max(self.first)).rev() {
                 if rows.len() >= height {
@@ -335,15 +337,16 @@ impl Conversation {
                 below = 0;
             }
         }
+
         rows.truncate(height);
         rows.reverse();
         rows
     }
 
     /// The rows of an item, at least one.
-    fn rows(&self, number: u64, width: usize) -> Vec<frame::Row> {
+    fn rows(&self, number: u64, width: usize) -> Vec<Line<'static>> {
         let found = self.found == Some(number);
-        self.item(number).map_or_else(|| vec![Vec::new()], |item| item.rows(width, found))
+        self.item(number).map_or_else(|| vec![Line::default()], |item| item.rows(width, found))
     }
 }
 
@@ -361,7 +364,7 @@ pub(super) mod tests {
     /// The visible text for this height.
     fn shown(conversation: &Conversation, height: usize) -> Vec<String> {
         let rows = conversation.visible(WIDTH, height);
-        crate::screen::texts(&rows, usize::MAX)
+        rows.iter().map(|row| row.to_string().trim_end().to_owned()).collect()
     }
 
     fn with_messages(count: u64) -> Conversation {

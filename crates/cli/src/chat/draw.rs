@@ -1,35 +1,57 @@
 //! Draws a chat.
 
 use super::page::Page;
-use crate::screen::frame::{Frame, Row, fit};
-use crossterm::style::Stylize as _;
-use unicode_segmentation::UnicodeSegmentation as _;
-use unicode_width::UnicodeWidthStr as _;
+use crate::screen::line::title;
+use ratatui::{
+    Frame,
+    layout::{
+        Constraint::{Fill, Length},
+        Layout, Rect,
+    },
+    style::Stylize as _,
+    text::Line,
+    widgets::Paragraph,
+};
+use tui_input::Input;
 
 const PROMPT: &str = "> ";
-/// The title, the hint and the input.
-const FIXED_ROWS: usize = 3;
 
-pub(super) fn draw(page: &mut Page, width: usize, height: usize) -> Frame {
-    page.size = (width, height.saturating_sub(FIXED_ROWS));
-    let mut rows = vec![vec![fit(&page.presence(), width).reverse()]];
-    rows.extend(page.conversation.visible(width, page.size.1));
-    rows.resize(1 + page.size.1, Row::new());
+pub(super) fn draw(page: &mut Page, frame: &mut Frame<'_>) {
+    // A low terminal shows the input first, then the hint, then the title.
+    let [rest, input] = Layout::vertical([Fill(1), Length(1)]).areas(frame.area());
+    let [rest, hint] = Layout::vertical([Fill(1), Length(1)]).areas(rest);
+    let [top, conversation] = Layout::vertical([Length(1), Fill(1)]).areas(rest);
 
-    let (important, hint) = page.hint();
-    rows.push(vec![if important { hint.bold() } else { hint.dim() }]);
+    frame.render_widget(title(&page.presence(), top.width.into()), top);
+    draw_conversation(page, frame, conversation);
+    frame.render_widget(hint_line(page), hint);
+    draw_input(&page.input, frame, input);
+}
+
+fn draw_conversation(page: &mut Page, frame: &mut Frame<'_>, area: Rect) {
+    let width = usize::from(area.width);
+    let height = usize::from(area.height);
+
+    page.size = (width, height);
+    frame.render_widget(Paragraph::new(page.conversation.visible(width, height)), area);
+}
+
+fn hint_line(page: &Page) -> Line<'static> {
+    let (is_important, text) = page.hint();
+    let line = Line::from(text);
+    if is_important { line.bold() } else { line.dim() }
+}
+
+fn draw_input(input: &Input, frame: &mut Frame<'_>, area: Rect) {
+    let [prompt, typed] = Layout::horizontal([Length(PROMPT.len() as u16), Fill(1)]).areas(area);
+    frame.render_widget(PROMPT, prompt);
 
     // A long input scrolls sideways, so that the cursor stays visible.
-    let scroll = page.input.visual_scroll(width.saturating_sub(PROMPT.len() + 1));
-    let mut column = 0;
-    let visible = page.input.value().graphemes(true).skip_while(|symbol| {
-        column += symbol.width();
-        column <= scroll
-    });
-    rows.push(vec![[PROMPT].into_iter().chain(visible).collect::<String>().stylize()]);
-    let cursor = PROMPT.len() + page.input.visual_cursor().saturating_sub(scroll);
-    rows.drain(..rows.len() - height);
-    Frame { rows, cursor: Some(cursor) }
+    let scroll = input.visual_scroll(typed.width.saturating_sub(1).into());
+    frame.render_widget(Paragraph::new(input.value()).scroll((0, scroll as u16)), typed);
+
+    let column = input.visual_cursor().saturating_sub(scroll) as u16;
+    frame.set_cursor_position((typed.x + column, typed.y));
 }
 
 #[cfg(test)]
@@ -41,6 +63,7 @@ mod tests {
             link::{State, Update},
         },
         report::{MemberLine, Role},
+        screen,
     };
     use crossterm::event::{Event, KeyCode, KeyEvent, KeyModifiers};
     use roundelay_program::output::PeerState;
@@ -73,8 +96,8 @@ mod tests {
         assert!(page.on_event(Event::Paste(text.into())).is_continue());
     }
 
-    fn drawn(page: &mut Page, width: usize, height: usize) -> Vec<String> {
-        crate::screen::texts(&draw(page, width, height).rows, width)
+    fn drawn(page: &mut Page, width: u16, height: u16) -> Vec<String> {
+        screen::drawn(width, height, |frame| draw(page, frame)).0
     }
 
     fn member((name, state): (&str, PeerState)) -> MemberLine {
@@ -98,11 +121,12 @@ mod tests {
             press(&mut page, key);
         }
         type_in(&mut page, "o");
-        let (rows, cursor) = (drawn(&mut page, 80, 24), draw(&mut page, 80, 24).cursor);
+
+        let (rows, cursor) = screen::drawn(80, 24, |frame| draw(&mut page, frame));
         assert_eq!(rows[0], "web1 · online: web1, web2, web3");
         assert!(rows[1].starts_with("── you joined here ──"));
         assert_eq!(rows[2..4], ["    1   web2: hello", "    …   hi"]);
-        assert_eq!((rows[23].as_str(), cursor), ("> more", Some(4)));
+        assert_eq!((rows[23].as_str(), cursor), ("> more", 4));
     }
 
     #[test]
@@ -217,11 +241,29 @@ mod tests {
         page.on_update(Update::Delivered(message(1, "web2", &"long 世界 ".repeat(2000))));
         type_in(&mut page, &"wide 世界 ".repeat(20));
         for (width, height) in [(1, 1), (2, 2), (5, 3), (7, 4), (8, 5), (80, 24), (300, 100)] {
-            assert_eq!(drawn(&mut page, width, height).len(), height);
+            assert_eq!(drawn(&mut page, width, height).len(), usize::from(height));
             press(&mut page, KeyCode::PageUp);
             drawn(&mut page, width, height);
             press(&mut page, KeyCode::PageDown);
         }
         assert!(drawn(&mut page, 80, 24)[23].ends_with('界'));
+    }
+
+    #[test]
+    fn low_terminal_keeps_the_input() {
+        let (mut page, _sent) = page();
+        type_in(&mut page, "hi");
+
+        let hint = "/help lists commands and keys";
+        assert_eq!(drawn(&mut page, 40, 1), ["> hi"]);
+        assert_eq!(drawn(&mut page, 40, 2), [hint, "> hi"]);
+        assert_eq!(drawn(&mut page, 40, 3), ["web1", hint, "> hi"]);
+    }
+
+    #[test]
+    fn long_title_is_marked_as_cut() {
+        let (mut page, _sent) = page();
+        page.on_update(state(true, [PeerState::Up; 3]));
+        assert_eq!(drawn(&mut page, 20, 24)[0], "web1 · online: web1…");
     }
 }

@@ -1,17 +1,13 @@
 //! The items of a conversation, and their rows on the screen.
 
-use crate::screen::frame::Row;
-use crossterm::style::{Attribute, Color, Stylize as _};
+use ratatui::{
+    style::{Color, Modifier, Stylize as _},
+    text::{Line, Span},
+};
 
 /// The colors of names. No information is conveyed by color alone.
-const COLORS: [Color; 6] = [
-    Color::DarkCyan,
-    Color::DarkYellow,
-    Color::DarkMagenta,
-    Color::DarkBlue,
-    Color::Red,
-    Color::Cyan,
-];
+const COLORS: [Color; 6] =
+    [Color::Cyan, Color::Yellow, Color::Magenta, Color::Blue, Color::LightRed, Color::LightCyan];
 
 pub(super) enum Item {
     Message(Message),
@@ -40,7 +36,7 @@ pub(super) enum Tick {
 
 impl Item {
     /// The rows of the item, at least one. A message that a search has `found` is highlighted.
-    pub(super) fn rows(&self, width: usize, found: bool) -> Vec<Row> {
+    pub(super) fn rows(&self, width: usize, found: bool) -> Vec<Line<'static>> {
         match self {
             Self::Message(message) => {
                 let tick = match message.tick {
@@ -50,39 +46,48 @@ impl Item {
                 };
                 let margin = format!("{:>5}{tick:<2} ", message.position);
                 let rows = rows(&margin, &message.sender, &message.text, width);
-                if found { styled(rows, Attribute::Reverse) } else { rows }
+                if found { with_modifier(rows, Modifier::REVERSED) } else { rows }
             }
             Self::Joined => {
                 let text = "── you joined here ";
-                vec![vec![format!("{text:─<width$}").dim()]]
+                vec![Line::from(format!("{text:─<width$}")).dim()]
             }
-            Self::Note(text) => styled(rows("    -   ", "", text, width), Attribute::Italic),
+            Self::Note(text) => with_modifier(rows("    -   ", "", text, width), Modifier::ITALIC),
         }
     }
 }
 
 /// The rows of a text that has no position yet.
-pub(super) fn pending_rows(text: &str, width: usize) -> Vec<Row> {
-    styled(rows("    …   ", "", text, width), Attribute::Dim)
+pub(super) fn pending_rows(text: &str, width: usize) -> Vec<Line<'static>> {
+    with_modifier(rows("    …   ", "", text, width), Modifier::DIM)
 }
 
-fn styled(rows: Vec<Row>, attribute: Attribute) -> Vec<Row> {
-    let style = |row: Row| row.into_iter().map(|span| span.attribute(attribute)).collect();
-    rows.into_iter().map(style).collect()
+fn with_modifier(rows: Vec<Line<'static>>, modifier: Modifier) -> Vec<Line<'static>> {
+    rows.into_iter().map(|row| row.add_modifier(modifier)).collect()
 }
 
 /// Wraps a text behind a margin into at least one row.
-fn rows(margin: &str, name: &str, text: &str, width: usize) -> Vec<Row> {
+fn rows(margin: &str, name: &str, text: &str, width: usize) -> Vec<Line<'static>> {
     let line = if name.is_empty() { text.to_owned() } else { format!("{name}: {text}") };
     let indent = margin.chars().count();
     let wrapped = textwrap::wrap(&line, width.saturating_sub(indent).max(1));
+
     let mut texts = wrapped.iter();
     let first = texts.next().map_or("", |text| text.as_ref());
-    let (name, rest) = first.strip_prefix(name).map_or(("", first), |rest| (name, rest));
-    let name = name.to_owned().with(color(name)).bold();
-    let mut rows = vec![vec![margin.to_owned().dim(), name, rest.to_owned().stylize()]];
-    rows.extend(texts.map(|text| vec![format!("{:indent$}{text}", "").stylize()]));
+    let mut rows = vec![first_row(margin, name, first)];
+    rows.extend(texts.map(|text| Line::from(format!("{:indent$}{text}", ""))));
     rows
+}
+
+/// The margin and the start of a text. The name has its color, unless it is too long for the row.
+fn first_row(margin: &str, name: &str, text: &str) -> Line<'static> {
+    let (name, rest) = match text.strip_prefix(name) {
+        Some(rest) => (name, rest),
+        None => ("", text),
+    };
+
+    let name = name.to_owned().fg(color(name)).bold();
+    Line::from(vec![margin.to_owned().dim(), name, Span::raw(rest.to_owned())])
 }
 
 /// The color of a name, which is the same in every chat.

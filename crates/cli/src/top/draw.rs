@@ -4,13 +4,17 @@ use super::snapshot::{Rates, Snapshot};
 use crate::{
     report::{LockLine, Role},
     screen::{
-        frame::{Frame, Row, Span, fit},
+        line::{self, fit},
         list, sanitize,
     },
 };
-use crossterm::style::Stylize as _;
+use ratatui::{
+    Frame,
+    style::Stylize as _,
+    text::{Line, Span},
+    widgets::Paragraph,
+};
 use roundelay_program::output::{Columns, PeerState, grouped};
-use unicode_width::UnicodeWidthStr as _;
 
 /// The headers of the tables. They are wide enough that usual changes move no column.
 const MEMBERS: [&str; 5] = ["MEMBER  ", "STATE   ", "ROLE    ", "ADDRESS ", "LOCKS"];
@@ -40,24 +44,26 @@ impl Page {
     }
 }
 
-pub(super) fn draw(page: &Page, width: usize, height: usize) -> Frame {
+pub(super) fn draw(page: &Page, frame: &mut Frame<'_>) {
     let snapshot = &page.snapshot;
-    let (position, rate) =
-        (grouped(snapshot.status.position), rate(page.rates.deliveries.per_second));
-    let order = format!("ordered messages: {position}, {rate}/s");
-    let mut rows =
-        vec![vec![fit(&title(snapshot), width).reverse()], vec![order.stylize()], Row::new()];
+    let width = usize::from(frame.area().width);
+    let height = usize::from(frame.area().height);
+
+    let position = grouped(snapshot.status.position);
+    let rate = rate(page.rates.deliveries.per_second);
+    let order = Line::from(format!("ordered messages: {position}, {rate}/s"));
+    let mut rows = vec![line::title(&title(snapshot), width), order, Line::default()];
+
     let [members, locks] = heights(snapshot, height.saturating_sub(4));
     rows.extend(table(MEMBERS, member_cells(snapshot), width, members));
     rows.extend(table(LOCKS, lock_cells(&snapshot.locks, &page.rates), width, locks));
-    rows.resize(height, Row::new());
-    if let Some(last) = rows.last_mut() {
-        *last = vec![match &page.error {
-            Some(reason) => format!("reconnecting: {}", sanitize(reason)).bold(),
-            None => "press q to exit".to_owned().dim(),
-        }];
-    }
-    Frame { rows, cursor: None }
+
+    rows.resize(height.saturating_sub(1), Line::default());
+    rows.push(match &page.error {
+        Some(reason) => Line::from(format!("reconnecting: {}", sanitize(reason))).bold(),
+        None => Line::from("press q to exit").dim(),
+    });
+    frame.render_widget(Paragraph::new(rows), frame.area());
 }
 
 /// Divides the height between members and locks. If both lists are long, each gets half.
@@ -70,30 +76,33 @@ fn heights(snapshot: &Snapshot, all: usize) -> [usize; 2] {
 
 /// Returns exactly `height` rows: the header, the first entries, and the number of the others.
 fn table(
-    header: [&str; 5],
-    entries: impl ExactSizeIterator<Item = [Span; 5]>,
+    header: [&'static str; 5],
+    entries: impl ExactSizeIterator<Item = [Span<'static>; 5]>,
     width: usize,
     height: usize,
-) -> Vec<Row> {
-    let (header, count) = (header.map(|name| name.to_owned().bold()), entries.len());
+) -> Vec<Line<'static>> {
+    let count = entries.len();
     let shown = if count < height { count } else { height.saturating_sub(2) };
+    let header = header.map(|name| Span::from(name).bold());
     let cells: Vec<_> = [header].into_iter().chain(entries.take(shown)).collect();
 
-    // A space follows each column.
-    let mut columns = Columns::measure(&cells, |cell: &Span| cell.content().width());
+    // One space separates the columns.
+    let mut columns = Columns::measure(&cells, Span::width);
     columns.shrink_to(width.saturating_sub(columns.widths().len() - 1));
-    let widths = || columns.widths().iter().copied();
 
-    let cell =
-        |(cell, width): (&Span, usize)| Span::new(*cell.style(), fit(cell.content(), width) + " ");
-    let mut rows: Vec<Row> =
-        cells.iter().map(|it| it.iter().zip(widths()).map(cell).collect()).collect();
+    let mut rows: Vec<_> = cells.iter().map(|cells| table_row(cells, &columns)).collect();
     if shown < count {
         let hidden = grouped((count - shown) as u64);
-        rows.push(vec![format!("… and {hidden} more; `roundelay top --once` lists all").dim()]);
+        let text = format!("… and {hidden} more; `roundelay top --once` lists all");
+        rows.push(Line::from(text).dim());
     }
-    rows.resize(height, Row::new());
+    rows.resize(height, Line::default());
     rows
+}
+
+fn table_row(cells: &[Span<'_>], columns: &Columns) -> Line<'static> {
+    let fitted = cells.iter().zip(columns.widths());
+    fitted.map(|(cell, width)| Span::styled(fit(&cell.content, *width) + " ", cell.style)).collect()
 }
 
 fn title(snapshot: &Snapshot) -> String {
@@ -108,7 +117,7 @@ fn title(snapshot: &Snapshot) -> String {
         ),
         Some(view) if status.quorum && status.missing.is_empty() => format!("view {view}"),
         Some(view) if status.quorum => {
-            format!("view {view}, missing: {}", list(status.missing.iter().map(|it| &it.name)))
+            format!("view {view}, missing: {}", list(status.missing.iter().map(|node| &node.name)))
         }
         Some(view) => format!(
             "view {view}, NO MAJORITY: locks and messages wait until enough members respond"
@@ -118,33 +127,37 @@ fn title(snapshot: &Snapshot) -> String {
 }
 
 /// The members in ring order, each with the locks that it holds or held last.
-fn member_cells(snapshot: &Snapshot) -> impl ExactSizeIterator<Item = [Span; 5]> {
+fn member_cells(snapshot: &Snapshot) -> impl ExactSizeIterator<Item = [Span<'static>; 5]> {
     snapshot.members.iter().map(|line| {
         let held = snapshot.locks.iter().filter(|lock| lock.at.as_ref() == Some(&line.name));
         let locks = list(held.map(|lock| &lock.lock));
         let state = match line.state {
-            PeerState::Up => "up".to_owned().dark_green(),
-            PeerState::Suspect => "no reply".to_owned().dark_yellow(),
-            PeerState::Down => "down".to_owned().dark_red(),
-            PeerState::Left => "left".to_owned().dim(),
+            PeerState::Up => "up".green(),
+            PeerState::Suspect => "no reply".yellow(),
+            PeerState::Down => "down".red(),
+            PeerState::Left => "left".dim(),
         };
         let role = match line.role {
             Role::Member => "member",
             Role::Observer => "observer",
             Role::Outside => "outside",
         };
+
         let address = line.address.as_deref().map(sanitize).unwrap_or_default();
-        let name = sanitize(&line.name).stylize();
-        [name, state, role.to_owned().stylize(), address.stylize(), locks.stylize()]
+        let name = sanitize(&line.name);
+        [name.into(), state, role.into(), address.into(), locks.into()]
     })
 }
 
-fn lock_cells(locks: &[LockLine], rates: &Rates) -> impl ExactSizeIterator<Item = [Span; 5]> {
+fn lock_cells(
+    locks: &[LockLine],
+    rates: &Rates,
+) -> impl ExactSizeIterator<Item = [Span<'static>; 5]> {
     locks.iter().map(|line| {
         let at = line.at.as_deref().map(sanitize).unwrap_or_default();
         let fence = line.fence.map_or("-".into(), |fence| fence.to_string());
         let grants = rate(rates.grants.get(&line.lock).and_then(|rate| rate.per_second));
-        [sanitize(&line.lock), at, fence, grants, waiters(line)].map(String::stylize)
+        [sanitize(&line.lock), at, fence, grants, waiters(line)].map(Span::from)
     })
 }
 
@@ -168,7 +181,8 @@ mod tests {
     use std::time::{Duration, Instant};
 
     fn snapshot(at: Instant, position: u64, fence: u64) -> Snapshot {
-        let (node, listen) = ("web1".into(), "10.0.0.4:7464".into());
+        let node = "web1".into();
+        let listen = "10.0.0.4:7464".into();
         let status =
             v1::StatusResponse { node, listen, view: 3, quorum: true, position, ..<_>::default() };
         let known = [("web1", PeerState::Up), ("web2\u{1b}", PeerState::Suspect)];
@@ -189,8 +203,8 @@ mod tests {
     }
 
     /// The words of each row.
-    fn drawn(page: &Page, width: usize, height: usize) -> Vec<String> {
-        let rows = crate::screen::texts(&draw(page, width, height).rows, width);
+    fn drawn(page: &Page, width: u16, height: u16) -> Vec<String> {
+        let (rows, _) = crate::screen::drawn(width, height, |frame| draw(page, frame));
         rows.iter().map(|row| row.split_whitespace().collect::<Vec<_>>().join(" ")).collect()
     }
 
@@ -206,16 +220,18 @@ mod tests {
         assert_eq!(rows[4..6], ["web1 up member nightly", "web2\\u{1b} no reply member"]);
         assert_eq!(rows[8], "nightly web1 25 10.0 2 here, web2");
         assert_eq!(rows[23], "press q to exit");
+
         // Fences start again in a new view. After a failed request, the old values stay visible.
         page.update(Ok(snapshot(begin + Duration::from_secs(3), 1050, 3 << 40)));
         page.update(Err(anyhow::anyhow!("it has ended")));
         let rows = drawn(&page, 80, 24);
         assert_eq!(rows[8], format!("nightly web1 {} - 2 here, web2", 3_u64 << 40));
         assert_eq!(rows[23], "reconnecting: it has ended");
+
         page.snapshot.locks[0].lock = "long".repeat(30);
         assert!(drawn(&page, 80, 24)[8].ends_with(" - 2 here, web2"));
         for (width, height) in [(1, 1), (3, 2), (10, 5), (200, 60)] {
-            assert_eq!(drawn(&page, width, height).len(), height);
+            assert_eq!(drawn(&page, width, height).len(), usize::from(height));
         }
     }
 

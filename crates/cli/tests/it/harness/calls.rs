@@ -1,4 +1,5 @@
-//! Calls the API of an agent. Each client has its own HTTP/2 connection.
+//! Calls the API of an agent. Each client has its own HTTP/2 connection, without the limits of
+//! `roundelay_client`, so that tests can send what a client in another language could.
 
 use http::{Request, Response, Uri};
 use hyper::{body::Incoming, client::conn::http2};

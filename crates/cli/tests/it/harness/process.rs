@@ -333,15 +333,15 @@ impl Process {
 
     /// Waits for the exit and returns the unread output. Its events are added to [`Self::seen`].
     pub(crate) fn finish(&mut self) -> Ended {
-        let (code, deadline, mut stdout) = (self.exit_code(), Instant::now() + SOON, String::new());
+        let code = self.exit_code();
+        let deadline = Instant::now() + SOON;
+
+        let mut stdout = String::new();
         while let Some((at, line)) = self.next_line("the end of the output", deadline) {
             self.seen.extend(serde_json::from_str(&line).ok().map(|event| (at, event)));
             stdout.extend([&line, "\n"]);
         }
-        if let Some(reader) = self.stderr_reader.take() {
-            reader.join().unwrap();
-        }
-        Ended { name: self.name.clone(), code, stdout, stderr: self.stderr.lock().unwrap().clone() }
+        Ended { name: self.name.clone(), code, stdout, stderr: self.read_stderr() }
     }
 
     /// Writes this input, closes it, and waits for the exit.
@@ -367,6 +367,14 @@ impl Process {
         let event: Value = serde_json::from_str(&line).unwrap_or_default();
         assert!(event["event"].is_string(), "{}: {line:?} is not an event", self.name);
         &self.seen.push_mut((at, event)).1
+    }
+
+    /// Waits for the end of stderr, and returns all of it.
+    fn read_stderr(&mut self) -> String {
+        if let Some(reader) = self.stderr_reader.take() {
+            reader.join().unwrap();
+        }
+        self.stderr.lock().unwrap().clone()
     }
 
     /// A field of `/proc/PID/status`, without its unit.
