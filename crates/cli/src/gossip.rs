@@ -50,7 +50,8 @@ pub(crate) async fn run(args: Gossip, mut console: Console) -> anyhow::Result<()
     let configure = |builder: Builder| builder.gossip(gossip);
     let (node, events, rumors) = console.start(&peers, &name, &args.shared, configure).await?;
     console.hint(HINT).await;
-    let (publisher, shutdown) = (node.clone(), console.shutdown.clone());
+    let publisher = node.clone();
+    let shutdown = console.shutdown.clone();
     let generator = Generator::new(args.generate, texts);
     let outbox = Outbox::new("rumor", args.shared.stay, generator, move |text| {
         let publisher = publisher.clone();

@@ -165,7 +165,8 @@ async fn run_program(program: Program, terminal: &Terminal) -> anyhow::Result<Ex
         Program::Gossip(args) => gossip::run(args, console).await,
         Program::Multicast(args) => multicast::run(args, console).await,
         Program::DemoNode(args) => {
-            let (context, mut input) = (console.context(), console.input);
+            let context = console.context();
+            let mut input = console.input;
             let next = async || match input.command("quit", false).await {
                 input::Command::Line(line) => Some(line),
                 _ => None,

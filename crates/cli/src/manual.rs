@@ -91,7 +91,8 @@ fn page(command: &Command) -> io::Result<Vec<u8>> {
 /// Converts the text below the options for roff. Indented lines are examples and keep their line
 /// breaks, which `render_extra_section` would lose.
 fn notes(help: &str) -> String {
-    let (mut roff, mut is_example) = (String::from(".SH NOTES\n"), false);
+    let mut roff = String::from(".SH NOTES\n");
+    let mut is_example = false;
     for line in help.lines() {
         if line.starts_with(' ') != is_example {
             is_example = !is_example;

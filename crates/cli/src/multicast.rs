@@ -73,7 +73,8 @@ pub(crate) async fn run(args: Multicast, mut console: Console) -> anyhow::Result
     console.hint(HINT).await;
     let deliveries = node.deliveries();
     open_port(&node, guests, &console).await;
-    let (listed, security) = (peers.list.clone(), args.shared.security.clone());
+    let listed = peers.list.clone();
+    let security = args.shared.security.clone();
     let options = Options { listed, security, ..Options::default() };
     let state = Arc::new(AgentState::new(&node, options, &console.shutdown));
     let serving = tokio::spawn(Arc::clone(&state).serve(incoming));
@@ -234,7 +235,8 @@ impl Program for Order {
         if let Some(absent) = absent.filter(|absent| !absent.is_empty()) {
             self.monitor.show_waiting(&absent).await;
             let names: Vec<String> = absent.iter().map(|id| self.monitor.name(*id)).collect();
-            let (names, file) = (names.join(" and "), &self.file);
+            let names = names.join(" and ");
+            let file = &self.file;
             let text = format!(
                 "the group starts once all nodes are there; to start without {names}, remove them from {file} on \
                  every machine, and restart the programs"

@@ -46,7 +46,8 @@ impl Outbox {
         generator: Generator,
         send: impl Fn(String) -> F + 'static,
     ) -> Self {
-        let (send, queue) = (Box::new(move |text| send(text).boxed()), VecDeque::new());
+        let send = Box::new(move |text| send(text).boxed());
+        let queue = VecDeque::new();
         Self { accepted: 0, send, sending: None, queue, generator, noun, stay, ended: false }
     }
 
@@ -126,7 +127,8 @@ impl Outbox {
 
     /// Reports the texts that are lost because the program exits.
     pub(crate) async fn report_unsent(&self, output: &Output) {
-        let (lost, noun) = (self.waiting(), self.noun);
+        let lost = self.waiting();
+        let noun = self.noun;
         if lost > 0 {
             let text = format!("the program ended before {lost} of your {noun}s were sent");
             output.error(text).await;

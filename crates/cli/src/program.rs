@@ -67,7 +67,8 @@ impl Console {
 
     /// Reads the texts of `--words`. Without that flag, offers [`WORDS_FILE`] at a terminal.
     pub(crate) async fn ask_texts(&mut self, given: Option<&Path>) -> anyhow::Result<Texts> {
-        let (read, file) = (|path| files::read(path, Texts::parse), Path::new(WORDS_FILE));
+        let read = |path| files::read(path, Texts::parse);
+        let file = Path::new(WORDS_FILE);
         if let Some(path) = given {
             return Ok(read(path)?);
         }

@@ -300,8 +300,8 @@ impl Ring {
                 let fence = guard.fence();
                 let view = self.node.view().or_else(|| self.monitor.view.clone());
                 self.fence = (fence, describe_fence(view.as_ref(), fence));
-                let (lock, waited_ms) =
-                    (guard.lock().to_string(), since.elapsed().as_secs_f64() * 1e3);
+                let lock = guard.lock().to_string();
+                let waited_ms = since.elapsed().as_secs_f64() * 1e3;
                 self.report_fence(LockReport::Acquired { lock, fence, waited_ms }, fence).await;
                 self.announcements.announce(LockState::Holds);
                 Lock::Held(guard)
@@ -320,7 +320,8 @@ impl Ring {
             && !guard.is_valid()
         {
             let reason = guard.lost().now_or_never().unwrap_or(Loss::LeaseEnded).to_string();
-            let (lock, fence) = (guard.lock().to_string(), guard.fence());
+            let lock = guard.lock().to_string();
+            let fence = guard.fence();
             // The guard is dropped after the report.
             let _held = std::mem::replace(&mut self.lock, Lock::Free);
             self.announcements.announce(LockState::Idle);
@@ -352,13 +353,15 @@ impl Ring {
         if !output.is_human() {
             return output.report(report).await;
         }
-        let (plain, shown) = (format!("fence {fence}"), self.shown_fence(fence));
+        let plain = format!("fence {fence}");
+        let shown = self.shown_fence(fence);
         output.note(report.describe().replacen(&plain, &shown, 1)).await;
     }
 
     /// Prints the release before performing it, so that no node prints the next grant earlier.
     async fn release(&self, guard: Guard) {
-        let (lock, fence) = (guard.lock().to_string(), guard.fence());
+        let lock = guard.lock().to_string();
+        let fence = guard.fence();
         self.report_fence(LockReport::Released { lock, fence }, fence).await;
         self.console.output.flush().await;
         guard.release().await;

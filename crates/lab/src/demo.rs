@@ -359,7 +359,8 @@ impl Supervisor {
     }
 
     async fn progress(&mut self) {
-        let (seconds, violations) = (self.since.elapsed().as_secs(), self.violations);
+        let seconds = self.since.elapsed().as_secs();
+        let violations = self.violations;
         let [grants, rumors, messages] = self.counts();
         let report = DemoReport::Progress { seconds, grants, rumors, messages, violations };
         self.output.report(report).await;
@@ -388,7 +389,8 @@ impl Supervisor {
                 self.violation(what).await;
             }
         }
-        let (nodes, violations) = (self.nodes.len(), self.violations);
+        let nodes = self.nodes.len();
+        let violations = self.violations;
         let [grants, rumors, messages] = self.counts();
         self.output
             .report(DemoReport::Summary { nodes, grants, rumors, messages, violations })

@@ -45,7 +45,8 @@ pub(crate) struct Page(String);
 impl Page {
     /// Starts a page with a title, a description and the command line of this process.
     pub(crate) fn new(title: &str, about: &str) -> Self {
-        let (title, about) = (escape(title), escape(about));
+        let title = escape(title);
+        let about = escape(about);
         let mut page = Self(format!(
             "<!doctype html>\n<html lang=\"en\"><meta charset=\"utf-8\">\n\
              <meta name=\"viewport\" content=\"width=device-width\">\n<title>{title}</title>\n\
@@ -129,7 +130,8 @@ pub(crate) fn curves(title: &str, x_unit: &str, y_unit: &str, lines: &[Line<'_>]
     let mut svg = frame(title, HEIGHT + 60.0 + 16.0 * lines.len().div_ceil(4) as f64);
     for quarter in 0..=4 {
         let part = f64::from(quarter) / 4.0;
-        let (x, y) = (50.0 + part * WIDTH, 20.0 + HEIGHT * (1.0 - part));
+        let x = 50.0 + part * WIDTH;
+        let y = 20.0 + HEIGHT * (1.0 - part);
         let _ = writeln!(svg, "<path d=\"M50 {y:.0}h{WIDTH}\" stroke=\"#8884\"/>");
         svg += &label(44.0, y + 4.0, "end", &format!("{:.0}", part * y_max));
         svg += &label(x, 36.0 + HEIGHT, "middle", &format!("{:.0}", part * x_max));
@@ -139,7 +141,8 @@ pub(crate) fn curves(title: &str, x_unit: &str, y_unit: &str, lines: &[Line<'_>]
     for (at, line) in lines.iter().enumerate() {
         let mut path = String::new();
         for (x, y) in &line.points {
-            let (x, y) = (50.0 + x / x_max * WIDTH, 20.0 + HEIGHT * (1.0 - y / y_max));
+            let x = 50.0 + x / x_max * WIDTH;
+            let y = 20.0 + HEIGHT * (1.0 - y / y_max);
             let _ = write!(path, "{}{x:.1} {y:.1}", if path.is_empty() { 'M' } else { 'L' });
         }
         let color = color(at);
@@ -162,7 +165,8 @@ fn round_end(largest: f64) -> f64 {
 }
 
 fn legend(at: usize, name: &str) -> String {
-    let (x, y) = (50.0 + 130.0 * (at % 4) as f64, 57.0 + HEIGHT + 16.0 * (at / 4) as f64);
+    let x = 50.0 + 130.0 * (at % 4) as f64;
+    let y = 57.0 + HEIGHT + 16.0 * (at / 4) as f64;
     let color = color(at);
     format!("<rect x=\"{x}\" y=\"{y}\" width=\"10\" height=\"10\" fill=\"{color}\"/>")
         + &label(x + 14.0, y + 9.0, "start", name)
@@ -188,10 +192,13 @@ pub(crate) fn bars(title: &str, bars: &[Bar]) -> String {
     let scale = (WIDTH - LEFT - 30.0) / longest;
     let mut svg = frame(title, 24.0 + 26.0 * bars.len() as f64);
     for (at, bar) in bars.iter().enumerate() {
-        let (mut x, y, color) = (LEFT, 14.0 + 26.0 * at as f64, color(at));
+        let mut x = LEFT;
+        let y = 14.0 + 26.0 * at as f64;
+        let color = color(at);
         svg += &label(0.0, y + 13.0, "start", &bar.name);
         for (index, part) in bar.parts.iter().enumerate() {
-            let (width, opacity) = (part * scale, if index == 0 { "1" } else { ".4" });
+            let width = part * scale;
+            let opacity = if index == 0 { "1" } else { ".4" };
             let _ = write!(
                 svg,
                 "<rect x=\"{x:.1}\" y=\"{y}\" width=\"{width:.1}\" height=\"18\" fill=\"{color}\" \
@@ -225,7 +232,8 @@ pub(crate) fn spans(title: &str, spans: &[Span<'_>], unit: impl Fn(i32) -> Strin
         svg += &label(x, height + 14.0, "middle", &unit(power));
     }
     for (at, span) in spans.iter().enumerate() {
-        let (y, color) = (34.0 + 50.0 * at as f64, color(at));
+        let y = 34.0 + 50.0 * at as f64;
+        let color = color(at);
         svg += &label(0.0, y + 4.0, "start", span.name);
         if let (Some(first), Some(last)) = (span.points.first(), span.points.last()) {
             let (from, to) = (to_x(first.0.log10()), to_x(last.0.log10()));
@@ -236,7 +244,8 @@ pub(crate) fn spans(title: &str, spans: &[Span<'_>], unit: impl Fn(i32) -> Strin
         }
         for (index, (value, text)) in span.points.iter().enumerate() {
             // Labels alternate between above and below, since points may be close together.
-            let (x, offset) = (to_x(value.log10()), if index % 2 == 0 { -10.0 } else { 18.0 });
+            let x = to_x(value.log10());
+            let offset = if index % 2 == 0 { -10.0 } else { 18.0 };
             let _ = write!(svg, "<circle cx=\"{x:.1}\" cy=\"{y}\" r=\"5\" fill=\"{color}\"/>");
             svg += &label(x, y + offset, "middle", text);
         }
@@ -245,7 +254,8 @@ pub(crate) fn spans(title: &str, spans: &[Span<'_>], unit: impl Fn(i32) -> Strin
 }
 
 fn frame(title: &str, height: f64) -> String {
-    let (title, width) = (escape(title), WIDTH + 70.0);
+    let title = escape(title);
+    let width = WIDTH + 70.0;
     format!(
         "<figure><figcaption><b>{title}</b></figcaption>\
          <svg width=\"{width}\" height=\"{height}\" viewBox=\"0 0 {width} {height}\" role=\"img\" \
@@ -294,7 +304,8 @@ mod tests {
         page.heading(hostile);
         page.alarm(hostile);
         page.table(true, &[hostile], [[hostile]]);
-        let (name, text) = (hostile, hostile.to_owned());
+        let name = hostile;
+        let text = hostile.to_owned();
         page.charts(&[
             curves(hostile, "ms", "%", &[Line { name, points: vec![(0.0, 0.0), (2.0, 5.0)] }]),
             bars(hostile, &[Bar { name: text.clone(), parts: vec![1.0, 2.0], text: text.clone() }]),

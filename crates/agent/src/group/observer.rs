@@ -143,7 +143,8 @@ impl Upstream {
         output.line(format!("observing the group through {}", status.node)).await;
 
         let member = |calls: &Client, status| {
-            let (calls, messages) = (calls.clone(), messages.clone());
+            let calls = calls.clone();
+            let messages = messages.clone();
             Some(UpstreamMember { target: target.clone(), calls, messages, status })
         };
         self.current.send_replace(member(&calls, status));

@@ -221,11 +221,13 @@ fn dns_bootstrap(args: &Agent, own: &Peer) -> Result<Option<DnsBootstrap>, Usage
         return Ok(None);
     }
 
-    let has_only_dns_names = dns_names == args.join.len();
-    let (Some(expected), true) = (args.expect, has_only_dns_names) else {
-        let text = "--join dns:NAME also needs --expect N, the number of agents that create the group, and accepts \
-                    only other dns: names beside it";
-        return Err(Usage(text.into()));
+    let expected = match args.expect {
+        Some(expected) if dns_names == args.join.len() => expected,
+        _ => {
+            let text = "--join dns:NAME also needs --expect N, the number of agents that create the group, and \
+                        accepts only other dns: names beside it";
+            return Err(Usage(text.into()));
+        }
     };
 
     let names = join_targets(args)?;

@@ -103,7 +103,8 @@ impl Conversation {
     fn on_message(&mut self, message: v1::Message, node: &str) {
         let v1::Message { position, time, sender, payload, .. } = message;
         let text = sanitize(&String::from_utf8_lossy(&payload));
-        let (here, sender) = (sender == node, sanitize(&sender));
+        let here = sender == node;
+        let sender = sanitize(&sender);
         if position <= self.last {
             let Some(known) = self.message(position) else { return };
             if (known.time, &known.sender, &known.text) == (time, &sender, &text) {
@@ -357,7 +358,9 @@ pub(super) mod tests {
     const WIDTH: usize = 40;
 
     pub(crate) fn message(position: u64, sender: &str, text: &str) -> Kind {
-        let (sender, payload, time) = (sender.into(), text.to_owned().into(), position);
+        let sender = sender.into();
+        let payload = text.to_owned().into();
+        let time = position;
         Kind::Message(v1::Message { position, time, sender, sequence: position, payload })
     }
 

@@ -94,7 +94,8 @@ async fn stay_connected(
     loop {
         let Err(reason) = match connected {
             Ok(agent) => {
-                let (updates, last_sent) = (updates.clone(), watch::Sender::new(0));
+                let updates = updates.clone();
+                let last_sent = watch::Sender::new(0);
                 Session { agent, updates, last_sent }.run(from, &mut texts).await
             }
             Err(reason) => Err(reason),
@@ -167,7 +168,9 @@ impl Session {
             let status = calls::status(&self.agent).await?;
             let members = calls::members(&self.agent).await?.members;
             let members = members.into_iter().map(MemberLine::from).collect();
-            let (view, quorum, stable) = (status.view, status.quorum, status.stable);
+            let view = status.view;
+            let quorum = status.quorum;
+            let stable = status.stable;
             let state = State { view, quorum, stable, waiting_for: status.waiting_for, members };
             self.update(Update::State(state)).await;
             let pause =

@@ -147,7 +147,8 @@ impl Page {
 
     /// Completes the word before the cursor, a command or a name, as far as it is unambiguous.
     fn complete(&mut self) {
-        let (value, cursor) = (self.input.value(), self.input.cursor());
+        let value = self.input.value();
+        let cursor = self.input.cursor();
         let before: String = value.chars().take(cursor).collect();
         let word = before.rsplit(char::is_whitespace).next().unwrap_or_default().to_owned();
         if word.is_empty() {
@@ -178,7 +179,8 @@ impl Page {
         let text = text.replace('\t', " ");
         let is_safe = |c: &char| escape(c.encode_utf8(&mut [0; 4])).chars().eq([*c]);
         let text: String = text.chars().filter(is_safe).collect();
-        let (value, cursor) = (self.input.value(), self.input.cursor());
+        let value = self.input.value();
+        let cursor = self.input.cursor();
         if value.len() + text.len() > LINE_BYTES_MAX {
             let max = LINE_BYTES_MAX >> 10;
             self.feedback = Some(format!(

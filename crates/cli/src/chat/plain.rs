@@ -20,13 +20,18 @@ pub(super) async fn run(
 ) -> anyhow::Result<ExitCode> {
     // Without a line editor: a screen reader would read out every redrawn line.
     let mut input = Input::plain();
-    let (mut ended, mut failed) = (false, false);
+    let mut ended = false;
+    let mut failed = false;
     let mut fail = async |reason: &str| {
         failed = true;
         output.error(reason).await;
     };
-    // The number of unconfirmed texts, the last position to wait for, and the last one delivered.
-    let (mut pending, mut awaited, mut last) = (0_usize, 0, 0);
+    // The number of unconfirmed texts.
+    let mut pending = 0_usize;
+    // The last position to wait for, and the last one that was delivered.
+    let mut awaited = 0;
+    let mut last = 0;
+
     while !ended || pending > 0 || input.has_commands() || last < awaited {
         tokio::select! {
             command = input.command("/quit", pending > 0) => match command {

@@ -29,8 +29,10 @@ pub(super) async fn members(display: WatchArgs) -> anyhow::Result<ExitCode> {
 /// Shows one lock, or all of them, which it reads page by page.
 pub(super) async fn locks(Locks { name, display }: Locks) -> anyhow::Result<ExitCode> {
     show(&display, async |agent| {
-        let (mut calls, lock) = (agent.calls.clone(), name.as_ref().map(LockName::to_string));
-        let (mut locks, mut silent) = (Vec::<LockLine>::new(), BTreeSet::new());
+        let mut calls = agent.calls.clone();
+        let lock = name.as_ref().map(LockName::to_string);
+        let mut locks = Vec::<LockLine>::new();
+        let mut silent = BTreeSet::new();
         let draining = loop {
             let after = Some(locks.last().map(|last| last.lock.clone()).unwrap_or_default());
             let request = v1::LocksRequest { own: false, after, lock: lock.clone() };

@@ -89,7 +89,9 @@ pub(super) async fn long_call<T>(
     call: impl Future<Output = T>,
     on_delay: impl AsyncFnOnce(Option<&'static str>),
 ) -> Result<T, NoAgent> {
-    let (mut call, mut on_delay, mut pause) = (pin!(call), Some(on_delay), CHECK_DELAY);
+    let mut call = pin!(call);
+    let mut on_delay = Some(on_delay);
+    let mut pause = CHECK_DELAY;
     loop {
         let check = async {
             sleep(pause).await;

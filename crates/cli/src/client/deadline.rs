@@ -86,7 +86,8 @@ mod tests {
             let mut deadline = Deadline::new(NOW + lease, lease, None);
             deadline.end_by(NOW + STOP_GRACE);
 
-            let (kill, end) = (deadline.kill_at(NOW), NOW + lease.min(STOP_GRACE));
+            let kill = deadline.kill_at(NOW);
+            let end = NOW + lease.min(STOP_GRACE);
             assert!(end.saturating_sub(KILL_TIME) <= kill && kill < end, "{lease:?}");
         }
     }
@@ -94,7 +95,8 @@ mod tests {
     #[test]
     fn longest_grace_is_kept_in_full() {
         for lease in LEASES.map(Duration::from_secs) {
-            let (grace, margin) = (longest(lease), lease / MARGIN_DIVISOR);
+            let grace = longest(lease);
+            let margin = lease / MARGIN_DIVISOR;
             let new = || Deadline::new(NOW + lease, lease, Some(grace));
 
             let mut leaving = new();

@@ -79,7 +79,8 @@ pub(super) async fn check_all(agent: &Agent, output: &Output) -> anyhow::Result<
 }
 
 fn finding(check: Check, of: &str, verdict: Verdict) -> Finding {
-    let (ok, text) = (verdict.is_ok(), verdict.unwrap_or_else(without_codes));
+    let ok = verdict.is_ok();
+    let text = verdict.unwrap_or_else(without_codes);
     Finding { check, of: of.to_owned(), ok, text }
 }
 
@@ -96,8 +97,8 @@ fn group(status: &v1::StatusResponse, failed: &[v1::FailedLink], answers: &[&Pro
     } else if status.view == 0 && status.waiting_for.is_empty() {
         Err("not in a group; its log shows why".into())
     } else if status.view == 0 {
-        let (names, dead) =
-            (status.waiting_for.join(", "), dead_flag(&status.waiting_for.join(",")));
+        let names = status.waiting_for.join(", ");
+        let dead = dead_flag(&status.waiting_for.join(","));
         Err(format!(
             "waiting for {names}; start them. Only if this agent was in a group before, and they are switched off \
              for good: roundelay force {dead}"
@@ -110,12 +111,14 @@ fn group(status: &v1::StatusResponse, failed: &[v1::FailedLink], answers: &[&Pro
         if missing.is_empty() || is_observer || is_cut_off {
             return Err(problem.into());
         }
-        let (names, dead) = (missing.join(", "), dead_flag(&missing.join(",")));
+        let names = missing.join(", ");
+        let dead = dead_flag(&missing.join(","));
         Err(format!(
             "{problem}. Start {names}. Only if they are switched off for good: roundelay force {dead}"
         ))
     } else if status.changing && !missing.is_empty() {
-        let (names, dead) = (missing.join(", "), dead_flag(&missing.join(",")));
+        let names = missing.join(", ");
+        let dead = dead_flag(&missing.join(","));
         Err(format!(
             "locks and messages wait until the group has removed {names}. If this lasts, too many other members have \
              restarted: start {names}. Only if they are switched off for good: roundelay force {dead}"
@@ -146,7 +149,8 @@ async fn probe(member: &v1::Member, from: &str) -> Result<Probe, String> {
     if member.address.is_empty() {
         return Err("its address is unknown".into());
     }
-    let (started, clock) = (Instant::now(), SystemTime::now());
+    let started = Instant::now();
+    let clock = SystemTime::now();
     let answer = timeout(PROBE_TIMEOUT, web::introduction(&member.address)).await;
     let answer = answer.map_err(|_| format!("no answer within {PROBE_TIMEOUT:?}"))?;
     let web::Introduction { name, version, view, connected, time, drains } =
@@ -154,7 +158,8 @@ async fn probe(member: &v1::Member, from: &str) -> Result<Probe, String> {
     if name != member.name {
         return Err(format!("another agent answers there: {name}"));
     }
-    let (took, reaches_agent) = (started.elapsed(), connected.iter().any(|peer| peer == from));
+    let took = started.elapsed();
+    let reaches_agent = connected.iter().any(|peer| peer == from);
     let skew = skew(time, clock, took);
     Ok(Probe { name, took, version, reaches_agent, in_group: view > 0, drains, skew })
 }
@@ -257,7 +262,8 @@ fn shell_word(word: &str) -> String {
 }
 
 fn versions(status: &v1::StatusResponse, answers: &[&Probe]) -> Verdict {
-    let (node, version) = (&status.node, &status.version);
+    let node = &status.node;
+    let version = &status.version;
     let others = answers.iter().filter(|it| it.version != *version);
     let others: Vec<String> = others.map(|it| format!("{} {}", it.name, it.version)).collect();
     if others.is_empty() {
@@ -285,8 +291,8 @@ fn disk(disk: Option<&v1::Disk>) -> Verdict {
         return Ok("no --data-dir, so the agent does not remember its group after a restart".into());
     };
     let took = Duration::from_micros(*sync_us);
-    let (ms, free) =
-        (took.as_secs_f64() * 1000.0, format!("{} MB", grouped(free_bytes / 1_000_000)));
+    let ms = took.as_secs_f64() * 1000.0;
+    let free = format!("{} MB", grouped(free_bytes / 1_000_000));
     if !problem.is_empty() {
         Err(format!("cannot write to {directory}: {problem}"))
     } else if took > SYNC_MAX {
@@ -309,7 +315,8 @@ mod tests {
 
     #[test]
     fn uncertain_clock_difference_is_ignored() {
-        let (asked, took) = (at(1000), Duration::from_secs(2));
+        let asked = at(1000);
+        let took = Duration::from_secs(2);
         for (read, least) in [(995, 5), (1000, 0), (1002, 0), (1010, 8)] {
             assert_eq!(skew(at(read), asked, took), Duration::from_secs(least), "{read}");
         }
@@ -324,7 +331,8 @@ mod tests {
             version: version.into(),
             ..<_>::default()
         };
-        let (new, old) = (other("web2", "0.2.0"), other("web3", "0.1.0"));
+        let new = other("web2", "0.2.0");
+        let old = other("web3", "0.1.0");
         assert!(versions(&status, &[&new]).is_ok());
         let text = versions(&status, &[&new, &old]).unwrap_err();
         assert_eq!(text, "web1 runs 0.2.0, web3 0.1.0; complete the upgrade");
@@ -333,7 +341,8 @@ mod tests {
     #[test]
     fn slow_or_full_disk_is_named() {
         let is_ok = |problem: &str, sync_us, free_bytes| {
-            let (directory, problem) = ("data".into(), problem.into());
+            let directory = "data".into();
+            let problem = problem.into();
             disk(Some(&v1::Disk { directory, problem, sync_us, free_bytes })).is_ok()
         };
         assert!(is_ok("", 2000, 1 << 30) && disk(None).is_ok());

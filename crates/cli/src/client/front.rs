@@ -140,7 +140,9 @@ fn spawn_keeper(link: Pipe) -> io::Result<Pid> {
 fn send_arguments(mut link: &Pipe, line: &[OsString]) -> anyhow::Result<()> {
     let line = line.iter().map(|word| word.as_bytes()).collect::<Vec<_>>().join(&0);
     let length = u32::try_from(line.len())?.to_ne_bytes();
-    let (stdin, stdout, stderr) = (io::stdin(), io::stdout(), io::stderr());
+    let stdin = io::stdin();
+    let stdout = io::stdout();
+    let stderr = io::stderr();
     let streams = [stdin.as_fd(), stdout.as_fd(), stderr.as_fd()];
     send(link, &length, &streams)?;
     Ok(link.write_all(&line)?)
@@ -154,7 +156,8 @@ async fn serve_keeper(
     mut signals: BoxStream<'static, Signal>,
     output: &Output,
 ) -> anyhow::Result<Option<OwnedFd>> {
-    let (mut connection, mut messages) = (None, output.log_writers()());
+    let mut connection = None;
+    let mut messages = output.log_writers()();
     let mut bytes = [0; 4096];
     loop {
         let received = tokio::select! {

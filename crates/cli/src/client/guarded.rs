@@ -155,7 +155,9 @@ fn descendants(except: &[Pid]) -> Vec<Process> {
             children_of(parent).into_iter().filter_map(|id| Some(read_process(id)?.1)).collect()
         }
     };
-    let (mut found, mut next, mut parent) = (Vec::<Process>::new(), 0, getpid());
+    let mut found = Vec::<Process>::new();
+    let mut next = 0;
+    let mut parent = getpid();
     loop {
         found.extend(children(parent).into_iter().filter(|process| !except.contains(&process.id)));
         let Some(process) = found.get(next) else { return found };
@@ -250,7 +252,8 @@ mod tests {
     #[test]
     fn descendants_are_found() {
         let mut child = process::Command::new("sleep").arg("60").spawn().unwrap();
-        let (id, own) = (Pid::from_child(&child), getpid());
+        let id = Pid::from_child(&child);
+        let own = getpid();
         let all = all_processes().remove(&own.as_raw_pid()).unwrap_or_default();
         let ways = [children_of(own).contains(&id), all.iter().any(|process| process.id == id)];
         child.kill().unwrap();

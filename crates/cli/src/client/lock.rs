@@ -71,7 +71,8 @@ pub(crate) async fn run_keeper() -> anyhow::Result<ExitCode> {
         }
         Err(ref error) if let Some(Skipped(success)) = error.downcast_ref() => {
             if !args.quiet {
-                let (lock, success) = (args.name.to_string(), success.clone().into());
+                let lock = args.name.to_string();
+                let success = success.clone().into();
                 reporter.announce(&LockReport::Skipped { lock, success });
             }
             Ok(ExitCode::from(args.skipped_exit_code))
@@ -94,11 +95,13 @@ async fn run_locked(
     let Some(mut held) = acquire(front, args, reporter).await? else {
         return Ok(ExitCode::FAILURE);
     };
-    let (lock, fence) = (args.name.to_string(), held.granted.fence);
+    let lock = args.name.to_string();
+    let fence = held.granted.fence;
     guarded::adopt_orphans();
     // The front may have been stopped since the lock was granted.
     held.check_deadline().await;
-    let (mut ended, mut is_interrupted) = (None, false);
+    let mut ended = None;
+    let mut is_interrupted = false;
     if held.lost.is_none() {
         ended = Some(match start(&held, args, &streams) {
             Ok(mut child) => {
@@ -110,7 +113,8 @@ async fn run_locked(
             Err(error) => {
                 // The same exit codes as in a shell.
                 let code = if error.kind() == io::ErrorKind::NotFound { 127 } else { 126 };
-                let (program, reason) = (args.command[0].display(), error_text(&error.into()));
+                let program = args.command[0].display();
+                let reason = error_text(&error.into());
                 reporter.error(&format!("cannot run {program}: {reason}"));
                 code
             }
@@ -173,7 +177,8 @@ async fn acquire(
             ends_with_command: args.close,
             child_exits: signal(SignalKind::child())?,
         };
-        let (lock, fence) = (args.name.to_string(), held.granted.fence);
+        let lock = args.name.to_string();
+        let fence = held.granted.fence;
         let waited_ms = request.waited().as_secs_f64() * 1000.0;
         reporter.report(&LockReport::Acquired { lock: lock.clone(), fence, waited_ms });
         if let Some(run) = due.and_then(|due| due.previous).filter(|run| run.exit_code.is_none()) {
@@ -276,7 +281,8 @@ impl HeldLock {
         let mut stop_until: Option<Instant> = None;
         // Whether the front has received SIGTERM. A command may survive other signals by design.
         let mut is_terminated = false;
-        let (mut term_sent, mut explained) = (None::<Instant>, false);
+        let mut term_sent = None::<Instant>;
+        let mut explained = false;
         loop {
             if guarded::has_foreign_process() && !std::mem::replace(&mut explained, true) {
                 reporter.error(CANNOT_STOP);

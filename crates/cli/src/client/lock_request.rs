@@ -139,7 +139,8 @@ impl<'a> Request<'a> {
         let failed = |status| self.explain(agent, &status);
         let mut calls = agent.calls.clone();
         let mut events = calls.lock(self.message()).await.map_err(failed)?.into_inner();
-        let (mut granted, mut due) = (None::<v1::Granted>, None);
+        let mut granted = None::<v1::Granted>;
+        let mut due = None;
         while let Some(event) = events.message().await.map_err(failed)? {
             match event.kind {
                 Some(Kind::Granted(now)) if now.grace_ms < self.grace_ms() => {
@@ -261,7 +262,8 @@ impl<'a> Request<'a> {
     }
 
     async fn holders(&self, agent: &Agent) -> Option<String> {
-        let (mut calls, lock) = (agent.calls.clone(), self.args.name.to_string());
+        let mut calls = agent.calls.clone();
+        let lock = self.args.name.to_string();
         let mut holders = ask(agent, calls.holders(v1::HoldersRequest { lock })).await.ok()?;
         // One of them is this request.
         holders.waiting = holders.waiting.saturating_sub(1);

@@ -175,7 +175,8 @@ impl Sender<'_> {
             let next =
                 answers.next().map(|it| it.unwrap_or_else(|| Err(Status::aborted("no answer"))));
             let numbers = self.answer(next).await.map_err(|error| {
-                let (first, last) = (now.answered + 1, progress.borrow().sent);
+                let first = now.answered + 1;
+                let last = progress.borrow().sent;
                 let many = || format!("lines {first} to {last}");
                 error.context(if first == last { format!("line {first}") } else { many() })
             })?;
@@ -241,7 +242,9 @@ async fn feed(
 ) -> Result<(), Usage> {
     let mut changes = progress.subscribe();
     while let Some(first) = lines.next().await? {
-        let (mut bytes, mut batch, mut ended) = (first.len(), vec![first], Ok(()));
+        let mut bytes = first.len();
+        let mut batch = vec![first];
+        let mut ended = Ok(());
         while batch.len() < BATCH_LINES && bytes < BATCH_BYTES && ended.is_ok() {
             match lines.next().now_or_never() {
                 Some(Ok(Some(line))) => {

@@ -69,7 +69,8 @@ pub(crate) fn names_difference(own: &[String], theirs: &[String]) -> Option<Stri
         let missing = those.iter().filter(|name| !these.contains(name));
         missing.map(String::as_str).collect::<Vec<_>>().join(", ")
     };
-    let (here, there) = (missing(own, theirs), missing(theirs, own));
+    let here = missing(own, theirs);
+    let there = missing(theirs, own);
     Some(match (here.is_empty(), there.is_empty()) {
         (true, true) if own == theirs => return None,
         (true, true) => format!("it lists the names in another order: {}", theirs.join(", ")),
@@ -129,7 +130,8 @@ impl Listings {
 
 /// Publishes a rumor in the background. A failure is ignored: these rumors only serve as hints.
 pub(crate) fn publish_hint(node: &Node, topic: &str, text: String) {
-    let (node, topic) = (node.clone(), Topic::new(topic).expect("the topic is short"));
+    let node = node.clone();
+    let topic = Topic::new(topic).expect("the topic is short");
     tokio::spawn(async move { node.publish(topic, text).await });
 }
 

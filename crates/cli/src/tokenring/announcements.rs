@@ -54,7 +54,8 @@ impl Announcements {
     pub(super) fn new(node: &Node, rumors: Rumors, file: Listing) -> Self {
         // The names are sent separately, because older versions do not understand addresses.
         let waiting = [Announcement::File(file.names()), Announcement::Addresses(file.clone())];
-        let (node, waiting) = (node.clone(), waiting.into());
+        let node = node.clone();
+        let waiting = waiting.into();
         Self { node, rumors, file, locks: BTreeMap::new(), waiting, sending: None }
     }
 
@@ -114,7 +115,8 @@ impl Announcements {
             let nodes = self.locks.iter().filter(|(_, (_, lock))| *lock == wanted);
             nodes.map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", ")
         };
-        let (holder, waiting) = (nodes_in(LockState::Holds), nodes_in(LockState::Waits));
+        let holder = nodes_in(LockState::Holds);
+        let waiting = nodes_in(LockState::Waits);
         let holder = if holder.is_empty() { "nobody" } else { &holder };
         let separator = if waiting.is_empty() { "" } else { "; waiting for it: " };
         format!("{holder} has the lock{separator}{waiting}")

@@ -39,7 +39,8 @@ pub(super) async fn run(args: BenchAgent) -> anyhow::Result<ExitCode> {
     for index in 0..addresses.len() {
         agents.push(in_time("the start of an agent", Box::pin(start(&addresses, index))).await??);
     }
-    let (mut writer, mut reader) = (agents[0].1.clone(), agents[agents.len() - 1].1.clone());
+    let mut writer = agents[0].1.clone();
+    let mut reader = agents[agents.len() - 1].1.clone();
     let load = Load { count, size };
     // The first message of a new group is delayed, so it is not measured.
     let single = v1::SendRequest { payload: load.payload(0) };
@@ -83,7 +84,8 @@ pub(super) async fn run(args: BenchAgent) -> anyhow::Result<ExitCode> {
 
 /// Starts an agent without the settings of this machine, and waits until it is in the group.
 async fn start(addresses: &[String], index: usize) -> anyhow::Result<(Child, Client)> {
-    let (name, address) = (format!("p{}", index + 1), addresses[index].clone());
+    let name = format!("p{}", index + 1);
+    let address = addresses[index].clone();
     let mut command = Command::new(env::current_exe()?);
     command.args(["agent", "--config", "/dev/null", "--name", &name, "--listen", &address]);
     if index > 0 {
@@ -110,7 +112,8 @@ async fn send(writer: &mut Client, reader: &mut Client, load: Load) -> anyhow::R
         Some(v1::delivery::Kind::Message(message)) => Ok(vec![(message.position, message.payload)]),
         _ => bail!("some messages are missing"),
     });
-    let (started, arrived) = (Instant::now(), watch::Sender::new(0));
+    let started = Instant::now();
+    let arrived = watch::Sender::new(0);
     let batches = load.batches(arrived.subscribe()).map(|payloads| v1::SendBatch { payloads });
     let answers = writer.send_stream(batches).await?.into_inner();
     load.verify(answers.map(|it| Ok(it?.positions)), arrivals, &arrived).await?;
@@ -123,7 +126,8 @@ async fn publish(writer: &mut Client, reader: &mut Client, load: Load) -> anyhow
     let events = reader.listen(request).await?.into_inner();
     let arrivals =
         events.map(|it| Ok(it?.rumors.into_iter().map(|it| (it.sequence, it.payload)).collect()));
-    let (started, arrived) = (Instant::now(), watch::Sender::new(0));
+    let started = Instant::now();
+    let arrived = watch::Sender::new(0);
     let batch = |payloads| v1::PublishBatch { topic: "bench".into(), payloads };
     let answers = writer.publish_stream(load.batches(arrived.subscribe()).map(batch)).await?;
     load.verify(answers.into_inner().map(|it| Ok(it?.sequences)), arrivals, &arrived).await?;
@@ -150,7 +154,8 @@ async fn latency(
     count: u32,
     mut call: impl AsyncFnMut() -> anyhow::Result<u64>,
 ) -> anyhow::Result<[f64; 2]> {
-    let (mut times, mut last) = (histogram(), 0);
+    let mut times = histogram();
+    let mut last = 0;
     for _ in 0..count {
         let started = Instant::now();
         let result = in_time("an answer", call()).await??;
@@ -198,7 +203,8 @@ impl Load {
         arrived: &watch::Sender<u64>,
     ) -> anyhow::Result<()> {
         let read = async {
-            let (mut arrivals, mut numbers) = (pin!(arrivals), Vec::new());
+            let mut arrivals = pin!(arrivals);
+            let mut numbers = Vec::new();
             while (numbers.len() as u64) < self.count {
                 let next = in_time("the next message", arrivals.next()).await?;
                 for (number, payload) in next.context("the agent has stopped")?? {

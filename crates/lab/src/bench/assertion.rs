@@ -19,7 +19,8 @@ impl FromStr for Assertion {
         let invalid =
             || format!("{text:?} is not an assertion; write it like p50<40us or rate>100000");
         let at = text.find(['<', '>']).ok_or_else(invalid)?;
-        let (field, bound) = (text[..at].trim(), text[at + 1..].trim());
+        let field = text[..at].trim();
+        let bound = text[at + 1..].trim();
         let mut units = [("us", 1.0), ("ms", 1e3), ("s", 1e6)].into_iter();
         let scaled = units.find_map(|(unit, scale)| Some((bound.strip_suffix(unit)?, scale)));
         let (number, scale) = scaled.unwrap_or((bound, 1.0));

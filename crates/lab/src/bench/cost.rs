@@ -29,8 +29,8 @@ pub(super) struct Cost {
 impl Cost {
     /// Reads what these nodes of this process have used so far.
     pub(super) fn read(nodes: &[Node], devices: Devices) -> Self {
-        let (secs, cpu_us) =
-            (machine::now_ns() as f64 / 1e9, machine::cpu_time().as_micros() as u64);
+        let secs = machine::now_ns() as f64 / 1e9;
+        let cpu_us = machine::cpu_time().as_micros() as u64;
         let (bytes, packets) =
             devices.sent(&fs::read_to_string("/proc/self/net/dev").unwrap_or_default());
         let mut cost = Self { cpu_us, packets, bytes, secs, ..Self::default() };
@@ -90,7 +90,8 @@ impl Devices {
 
     /// The bytes and packets that these devices have sent, or zeros if the table lacks them.
     fn sent(self, table: &str) -> (u64, u64) {
-        let (mut bytes, mut packets) = (0, 0);
+        let mut bytes = 0;
+        let mut packets = 0;
         for (name, columns) in table.lines().filter_map(|line| line.split_once(':')) {
             if (name.trim() == "lo") == (self == Self::Loopback) {
                 // The first eight columns count received packets.

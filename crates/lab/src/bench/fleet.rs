@@ -108,7 +108,8 @@ async fn run_process<B: Benchmark>(
     let child = command.spawn().context("cannot start a process")?;
     let output = child.wait_with_output().await.context("cannot wait for a process")?;
     // The exit status is not checked: a member lists its violations in its figures.
-    let (name, line) = (node_name(index), String::from_utf8_lossy(&output.stdout));
+    let name = node_name(index);
+    let line = String::from_utf8_lossy(&output.stdout);
     if line.is_empty() {
         bail!("{name} ended without a result ({})", output.status);
     }

@@ -21,7 +21,9 @@ const DELIVERIES_MAX: usize = 16 << 20;
 
 pub(super) async fn run(args: BenchGossip) -> anyhow::Result<ExitCode> {
     let BenchGossip { size, window, .. } = args;
-    let (n, count, burst) = (usize::from(args.nodes), args.count as usize, args.burst as usize);
+    let n = usize::from(args.nodes);
+    let count = args.count as usize;
+    let burst = args.burst as usize;
     let neighbors = graph::neighbors(args.graph, n, args.degree.into(), args.seed)?;
     let loop_rumors = count..count + DELIVERIES_MAX / n;
     let tracker = Tracker::new(n, size as usize, loop_rumors.end + burst);
@@ -40,9 +42,11 @@ pub(super) async fn run(args: BenchGossip) -> anyhow::Result<ExitCode> {
     nodes.settle(0..rumors).await;
     drop(display);
 
-    let (all, (duplicates, wrong)) = (nodes.tracker.stats(0..rumors), nodes.tracker.faults());
+    let all = nodes.tracker.stats(0..rumors);
+    let (duplicates, wrong) = nodes.tracker.faults();
     let violations = violations(all.missing, duplicates, wrong);
-    let (threads, graph) = (nodes.threads, graph_name(args.graph));
+    let threads = nodes.threads;
+    let graph = graph_name(args.graph);
     let links = nodes.sum(|status| status.neighbors.len() as u64).await / 2;
     let result = result_of("gossip", n)
         .with("threads", threads)

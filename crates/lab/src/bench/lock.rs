@@ -83,11 +83,13 @@ impl Benchmark for Contended {
 
     async fn run(&self, member: &mut Member) -> anyhow::Result<Figures> {
         member.barrier().await?;
-        let (begin, before) = (now_ns(), member.cost());
+        let begin = now_ns();
+        let before = member.cost();
         let span = nanos(self.warmup + self.duration);
         let mut clients = JoinSet::new();
         for client in 0..self.clients {
-            let (node, progress) = (member.node.clone(), member.progress.clone());
+            let node = member.node.clone();
+            let progress = member.progress.clone();
             clients.spawn(lock_until(node, progress, client, self.hold, begin + span));
         }
         let mut own = Vec::new();
@@ -110,7 +112,9 @@ impl Benchmark for Contended {
         let (measured, mut history) = tokio::task::spawn_blocking(measure).await?;
         let bad = history.violations.len();
         history.violations.truncate(LISTED_MAX);
-        let (id, got, hash) = (member.index + 1, own.len() as u64, history.hash());
+        let id = member.index + 1;
+        let got = own.len() as u64;
+        let hash = history.hash();
         Ok(Figures { id, got, bad, hash, measured, cost, broken: history.violations })
     }
 
@@ -131,8 +135,11 @@ impl Benchmark for Contended {
     }
 
     fn combine(&self, all: &[Figures], in_process: bool) -> (Object, Table) {
-        let (n, measured, violations) = (all.len(), &all[0].measured, self.violations(all).len());
-        let (clients, secs) = (usize::from(self.clients) * n, self.duration.as_secs_f64());
+        let n = all.len();
+        let measured = &all[0].measured;
+        let violations = self.violations(all).len();
+        let clients = usize::from(self.clients) * n;
+        let secs = self.duration.as_secs_f64();
         let cost = Cost::total(in_process, all.iter().map(|one| one.cost));
         let Measured { all_grants, rate, fairness, handoffs_pct, .. } = *measured;
         let [messages, packets, cpu] =
@@ -213,7 +220,9 @@ async fn exchange(
     };
     let Member { deliveries, names, node, progress, .. } = member;
     let receive = async {
-        let (mut history, mut begins, mut done) = (History::default(), begin..=begin, 0);
+        let mut history = History::default();
+        let mut begins = begin..=begin;
+        let mut done = 0;
         while done < names.len() {
             let delivery = deliveries.next_message().await.context(STOPPED)?;
             let sender = node.name_of(delivery.sender);

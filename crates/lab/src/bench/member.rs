@@ -56,7 +56,8 @@ pub(super) async fn run<B: Benchmark>(
     let mut member = Member::join(members, index).await?;
     let (unit, total) = benchmark.goal();
     let display = show_progress.then(|| member.progress.show(unit, total));
-    let (node, progress) = (member.node.clone(), member.progress.clone());
+    let node = member.node.clone();
+    let progress = member.progress.clone();
     // On a task of its own, so that the check does not wake the work.
     let stalled = tokio::spawn(async move { progress.stalled().await });
     let figures = tokio::select! {

@@ -87,15 +87,20 @@ impl Benchmark for TotalOrder {
     }
 
     async fn run(&self, member: &mut Member) -> anyhow::Result<Figures> {
-        let (multicast, own_id) = (member.node.multicast(), member.node.name().id());
+        let multicast = member.node.multicast();
+        let own_id = member.node.name().id();
         let mut order = Order::new(&member.names, self.size as usize);
         let payload = order.payload(member.index);
         let mut unsent = if member.index < self.senders { self.count } else { 0 };
         member.barrier().await?;
 
         // The measurement begins with the delivery of number `first`.
-        let (first, total) = (self.uncounted().max(1), self.total());
-        let (mut times, mut before, mut began, mut now) = (histogram(), Cost::default(), 0, 0);
+        let first = self.uncounted().max(1);
+        let total = self.total();
+        let mut times = histogram();
+        let mut before = Cost::default();
+        let mut began = 0;
+        let mut now = 0;
         let mut in_flight = VecDeque::with_capacity(self.window as usize);
         while order.got < total {
             while unsent > 0 && in_flight.len() < self.window as usize {
@@ -117,7 +122,8 @@ impl Benchmark for TotalOrder {
             }
             member.progress.set(order.got);
         }
-        let (cost, secs) = (member.cost().since(before), (now - began) as f64 / 1e9);
+        let cost = member.cost().since(before);
+        let secs = (now - began) as f64 / 1e9;
         // No member may leave before all are done.
         member.barrier().await?;
         let rate = per(total - first, secs);
@@ -136,7 +142,8 @@ impl Benchmark for TotalOrder {
     }
 
     fn violations(&self, all: &[Figures]) -> Vec<String> {
-        let (mut found, total) = (Vec::new(), self.total());
+        let mut found = Vec::new();
+        let total = self.total();
         for &Figures { id, got, bad, .. } in all {
             let name = node_name(id - 1);
             if got != total {
@@ -147,7 +154,8 @@ impl Benchmark for TotalOrder {
             }
         }
         for one in all.iter().filter(|one| one.hash != all[0].hash) {
-            let (name, first) = (node_name(one.id - 1), node_name(0));
+            let name = node_name(one.id - 1);
+            let first = node_name(0);
             found.push(format!("{name} and {first} delivered messages in different orders"));
         }
         found
@@ -155,7 +163,8 @@ impl Benchmark for TotalOrder {
 
     fn combine(&self, all: &[Figures], in_process: bool) -> (Object, Table) {
         let Self { size, senders, window, .. } = *self;
-        let (n, counted) = (all.len(), (self.total() - self.uncounted()) as f64);
+        let n = all.len();
+        let counted = (self.total() - self.uncounted()) as f64;
         let rate = all.iter().map(|one| one.rate).fold(f64::INFINITY, f64::min);
         let megabytes = rate * f64::from(size) / 1e6;
         let latencies = all[..senders].iter().map(|one| one.latency.row());

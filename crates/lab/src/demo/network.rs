@@ -90,7 +90,8 @@ async fn serve(caller: TcpStream, target: String, mut gate: Gate) {
         // Waiting for more data would only add a delay.
         let _ = end.set_nodelay(true);
     }
-    let (from, to) = (caller.into_split(), target.into_split());
+    let from = caller.into_split();
+    let to = target.into_split();
     tokio::join!(copy(from.0, to.1, gate.clone()), copy(to.0, from.1, gate));
 }
 

@@ -83,7 +83,8 @@ pub async fn run(
         let builder = builder.group(Group::of(names).lease(lease)).gossip(gossip).guests(guests);
         with_record(builder, record.as_deref())
     };
-    let (routes, security) = (reach.as_ref().unwrap_or(&group), Security::default());
+    let routes = reach.as_ref().unwrap_or(&group);
+    let security = Security::default();
     let (node, events, rumors) = launch(routes, &name, None, &security, configure).await?;
     let streams = (events, rumors, node.deliveries());
     context.ready(&node, routes, &security).await;
@@ -204,7 +205,8 @@ impl Worker {
             }
             Event::View(installed) => {
                 self.state.note_view(&installed.view);
-                let (number, members) = (installed.view.number, member_names(&installed.view));
+                let number = installed.view.number;
+                let members = member_names(&installed.view);
                 Report::View { number, members, shown: String::new() }
             }
             Event::Founding(bootstrap::Event::Refused(error)) => {

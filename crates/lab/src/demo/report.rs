@@ -29,14 +29,14 @@ impl Printable for DemoReport {
         match self {
             Self::Progress { seconds, grants, rumors, messages, violations } => format!(
                 "{seconds:>4} s: {grants} lock grants, {rumors} rumors delivered to all, {messages} ordered \
-             messages, {violations} violations"
+                 messages, {violations} violations"
             ),
             Self::Violation { what } => format!("VIOLATION: {}", escape(what)),
             Self::Chapter { number, of, title, text } => chapter([*number, *of], title, text),
             Self::Seen { what } => seen(what),
             Self::Summary { nodes, grants, rumors, messages, violations } => format!(
                 "{nodes} processes: {grants} lock grants, {rumors} rumors delivered to all, {messages} \
-             ordered messages, {violations} violations"
+                 ordered messages, {violations} violations"
             ),
             Self::Rested { grants, rumors, messages } => {
                 format!("done: {grants} grants, {rumors} rumors, {messages} messages")

@@ -97,7 +97,8 @@ impl Tour<'_> {
         self.chapter("The group", text).await;
         self.until("three processes have held the lock", |demo| demo.grants.by_node.len() >= 3)
             .await?;
-        let (grants, fence) = (self.demo.grants.count, self.demo.grants.last_fence);
+        let grants = self.demo.grants.count;
+        let fence = self.demo.grants.last_fence;
         self.confirm(format!(
             "the lock was granted {grants} times, never to two processes at once; its last fencing token is {fence}"
         ))
@@ -175,7 +176,8 @@ impl Tour<'_> {
             minority.iter().all(|node| demo.nodes[*node].lost_quorum)
         })
         .await?;
-        let (others, fence) = (list(&majority), self.demo.grants.last_fence);
+        let others = list(&majority);
+        let fence = self.demo.grants.last_fence;
         self.confirm(format!("{others} continue, with the lock and its fencing token {fence}"))
             .await;
 

@@ -52,9 +52,13 @@ impl Consumer<'_> {
         handler: &Handler<'_>,
         parallel: usize,
     ) -> anyhow::Result<()> {
-        let (mut waiting, mut started) = (VecDeque::new(), BTreeMap::new());
+        let mut waiting = VecDeque::new();
+        let mut started = BTreeMap::new();
         let mut running = FuturesUnordered::new();
-        let (mut position, mut number, mut is_open, mut ended) = (None, 0_u64, true, Ok(()));
+        let mut position = None;
+        let mut number = 0_u64;
+        let mut is_open = true;
+        let mut ended = Ok(());
         loop {
             let has_room = running.len() < parallel && !self.stop.is_requested();
             let is_next =
@@ -146,7 +150,8 @@ impl Consumer<'_> {
                 (Some(payload), None) => output.bytes(payload.clone()).await,
                 (Some(payload), Some(dir)) => {
                     let path = files::save(dir, &item.id().unwrap_or_default(), payload)?;
-                    let (path, origin) = (path.display().to_string(), item.origin().to_owned());
+                    let path = path.display().to_string();
+                    let origin = item.origin().to_owned();
                     let bytes = payload.len();
                     let topic =
                         if let Item::Rumor(rumor) = item { Some(rumor.topic) } else { None };

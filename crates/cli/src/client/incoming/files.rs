@@ -19,7 +19,8 @@ pub(super) fn create_dir(dir: &Path) -> Result<(), Usage> {
 /// Saves a message, and returns its path. A file with other content is never replaced.
 /// Other programs read these files, so the umask decides their permissions, as with `> FILE`.
 pub(super) fn save(dir: &Path, name: &str, content: &[u8]) -> anyhow::Result<PathBuf> {
-    let (mut path, mut number) = (dir.join(name), 0);
+    let mut path = dir.join(name);
+    let mut number = 0;
     while path.exists() && !fs::read(&path).is_ok_and(|found| found == content) {
         number += 1;
         path = dir.join(format!("{name}.{number}"));

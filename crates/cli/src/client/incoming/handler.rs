@@ -67,11 +67,13 @@ impl<'a> Handler<'a> {
 
     /// Runs the program until it succeeds or has no retries left. Returns false if stopped earlier.
     pub(super) async fn handle(&self, item: &Item) -> anyhow::Result<bool> {
-        let (mut attempt, mut pause) = (1, RETRY_DELAY);
+        let mut attempt = 1;
+        let mut pause = RETRY_DELAY;
         loop {
             let started = Instant::now();
             let (status, timed_out) = self.run(item, attempt).await?;
-            let (ok, is_stopping) = (status.success() && !timed_out, self.stop.is_requested());
+            let ok = status.success() && !timed_out;
+            let is_stopping = self.stop.is_requested();
             let retries = !ok && !is_stopping && attempt <= self.args.retries.into();
             let handled = Handled {
                 origin: item.origin().to_owned(),

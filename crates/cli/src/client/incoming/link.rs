@@ -45,7 +45,8 @@ impl Link {
                 reached => break reached?,
             }
         };
-        let (target, output) = (target.clone(), output.clone());
+        let target = target.clone();
+        let output = output.clone();
         Ok(Self { agent, target, output, waits_forever, lost_at, is_final: false })
     }
 

@@ -53,7 +53,8 @@ fn changes(
     known: &mut Known,
     members: Vec<MemberLine>,
 ) -> impl Iterator<Item = MemberLine> + use<> {
-    let (mut before, mut changes) = (std::mem::take(known), Vec::new());
+    let mut before = std::mem::take(known);
+    let mut changes = Vec::new();
     for member in members.into_iter().filter(|member| member.state != PeerState::Left) {
         let old = before.remove(&member.name);
         let is_joining = member.state == PeerState::Up && member.role == Role::Outside;

@@ -104,7 +104,8 @@ impl Reader<'_> {
         items: &mut Vec<Item>,
         link: &mut Link,
     ) -> anyhow::Result<()> {
-        let (mut bytes, items_max) = (0, batch_max(&self.args.receive) as usize);
+        let mut bytes = 0;
+        let items_max = batch_max(&self.args.receive) as usize;
         let ready = std::iter::from_fn(|| order.message().now_or_never());
         for next in [first].into_iter().chain(ready) {
             if let Err(error) = &next

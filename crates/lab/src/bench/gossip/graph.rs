@@ -56,7 +56,8 @@ mod tests {
     use super::*;
 
     fn reached(neighbors: &[Vec<usize>]) -> usize {
-        let (mut seen, mut open) = (BTreeSet::from([0]), vec![0]);
+        let mut seen = BTreeSet::from([0]);
+        let mut open = vec![0];
         while let Some(node) = open.pop() {
             open.extend(neighbors[node].iter().filter(|next| seen.insert(**next)));
         }

@@ -42,11 +42,13 @@ impl Nodes {
         neighbors: &[Vec<usize>],
         tracker: Tracker,
     ) -> anyhow::Result<Self> {
-        let (count, joins) = (neighbors.len(), args.graph == Graph::Join);
+        let count = neighbors.len();
+        let joins = args.graph == Graph::Join;
         let threads = args.threads.map_or_else(machine::cores, usize::from).min(count);
         let (security, key) = args.tls.then(temporary_key).transpose()?.unzip();
         let security = security.unwrap_or_default();
-        let (tracker, progress) = (Arc::new(tracker), Progress::default());
+        let tracker = Arc::new(tracker);
+        let progress = Progress::default();
         let addresses = machine::free_addresses(count)?;
         let mut runtimes = (1..threads).map(start_runtime).collect::<io::Result<Vec<_>>>()?;
         runtimes.insert(0, Handle::current());
@@ -62,7 +64,8 @@ impl Nodes {
                 builder = builder.peer(node_name(neighbor), &addresses[neighbor]);
             }
             let mut builder = security.apply(builder.gossip(gossip));
-            let (rumors, runtime) = (builder.subscribe_all(), &runtimes[index % threads]);
+            let rumors = builder.subscribe_all();
+            let runtime = &runtimes[index % threads];
             handles.push(runtime.spawn(builder.spawn()).await??);
             runtime.spawn(receive(index, rumors, Arc::clone(&tracker), progress.clone()));
         }
@@ -110,7 +113,8 @@ impl Nodes {
 
     /// Waits until all nodes have received these rumors, or deliveries have stopped.
     pub(super) async fn settle(&self, rumors: Range<usize>) {
-        let (mut last, mut since) = (0, Instant::now());
+        let mut last = 0;
+        let mut since = Instant::now();
         loop {
             let deliveries = self.tracker.deliveries(rumors.clone());
             if deliveries == rumors.len() * self.count() || since.elapsed() > LOSS_TIMEOUT {

@@ -30,7 +30,8 @@ pub(super) fn rss_kb() -> u64 {
 pub(super) async fn idle(nodes: &Nodes, span: Duration, rss_before: u64) -> (Phase, Cost) {
     let before = nodes.cost();
     sleep(span).await;
-    let (used, n) = (nodes.cost().since(before), nodes.count() as f64);
+    let used = nodes.cost().since(before);
+    let n = nodes.count() as f64;
     let [packets, bytes, cpu] =
         [used.packets, used.bytes, used.cpu_us].map(|it| per(it, used.secs * n));
     let rss = per(rss_kb().saturating_sub(rss_before), n);
@@ -53,7 +54,8 @@ pub(super) async fn sequential(
     gap: Duration,
     idle: Cost,
 ) -> anyhow::Result<(Phase, Stats)> {
-    let (before, n) = (nodes.cost(), nodes.count());
+    let before = nodes.cost();
+    let n = nodes.count();
     let mut due = interval(gap);
     due.set_missed_tick_behavior(MissedTickBehavior::Delay);
     for number in 0..count {
@@ -62,14 +64,17 @@ pub(super) async fn sequential(
         nodes.publish(number, number * 7 % n).await?;
     }
     nodes.settle(0..count).await;
-    let (used, stats) = (nodes.cost().since(before), nodes.tracker.stats(0..count));
+    let used = nodes.cost().since(before);
+    let stats = nodes.tracker.stats(0..count);
     let deliveries = (count * (n - 1)) as f64;
     // Subtracts what idle nodes would have sent in the same time.
     let net = |amount: u64, while_idle: u64| {
         (amount as f64 - per(while_idle, idle.secs) * used.secs).max(0.0) / deliveries
     };
-    let (packets, bytes) = (net(used.packets, idle.packets), net(used.bytes, idle.bytes));
-    let (copies, control) = (per(used.copies, deliveries), per(used.control, deliveries));
+    let packets = net(used.packets, idle.packets);
+    let bytes = net(used.bytes, idle.bytes);
+    let copies = per(used.copies, deliveries);
+    let control = per(used.control, deliveries);
     let fields = Object::default()
         .with_fields(Latency::of(&stats.to_all))
         .with("maxus", micros(&stats.to_all, 1.0))
@@ -95,8 +100,12 @@ pub(super) async fn closed_loop(
     window: usize,
     span: Duration,
 ) -> anyhow::Result<(Phase, usize)> {
-    let (tracker, before, started) = (&nodes.tracker, nodes.cost(), Instant::now());
-    let (mut oldest, mut next, mut advanced) = (rumors.start, rumors.start, started);
+    let tracker = &nodes.tracker;
+    let before = nodes.cost();
+    let started = Instant::now();
+    let mut oldest = rumors.start;
+    let mut next = rumors.start;
+    let mut advanced = started;
     // Each node publishes one rumor after the other, independently of the other nodes.
     let mut publishing = FuturesUnordered::new();
     while started.elapsed() < span && next < rumors.end {
@@ -120,14 +129,16 @@ pub(super) async fn closed_loop(
     }
     let used = nodes.cost().since(before);
     publishing.try_collect::<()>().await?;
-    let (published, receivers) = (rumors.start..next, nodes.count() - 1);
+    let published = rumors.start..next;
+    let receivers = nodes.count() - 1;
     let complete = published.clone().filter(|number| tracker.is_complete(*number)).count();
     let deliveries = (complete * receivers) as f64;
     // Rumors that complete too late for the rate still cause messages.
     let all_deliveries = (published.len() * receivers) as f64;
     nodes.settle(published).await;
     let settled = nodes.cost().since(before);
-    let (rate, delivery_rate) = (complete as f64 / used.secs, deliveries / used.secs);
+    let rate = complete as f64 / used.secs;
+    let delivery_rate = deliveries / used.secs;
     let cpu = per(used.cpu_us, deliveries);
     let fields = Object::default()
         .with("rate", rate)
@@ -149,7 +160,8 @@ pub(super) async fn burst(nodes: &Nodes, rumors: Range<usize>) -> anyhow::Result
     let publishing = stream::iter(rumors.clone()).map(|number| nodes.publish(number, 0));
     publishing.buffer_unordered(BURST_CONCURRENCY).try_collect::<()>().await?;
     nodes.settle(rumors.clone()).await;
-    let (count, to_all) = (rumors.len(), nodes.tracker.stats(rumors.clone()).to_all);
+    let count = rumors.len();
+    let to_all = nodes.tracker.stats(rumors.clone()).to_all;
     let complete = per(100 * to_all.len(), count as f64);
     let rate = per(to_all.len(), nodes.tracker.seconds(rumors));
     let fields = Object::default()

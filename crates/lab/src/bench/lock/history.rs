@@ -70,7 +70,8 @@ impl History {
         for grant in grants {
             let client = (node, grant.client);
             if let Some((other, _)) = self.grants.insert(grant.fence, (client, grant)) {
-                let (node, other) = (node_name(node), node_name(other.0));
+                let node = node_name(node);
+                let other = node_name(other.0);
                 let fence = grant.fence;
                 self.violations.push(format!("{node} and {other} both got the fence {fence}"));
             }
@@ -79,7 +80,8 @@ impl History {
 
     /// Checks all grants, and measures those of the given span.
     pub(super) fn measure(&mut self, counted: &Range<u64>) -> Measured {
-        let (mut waits, mut handoffs) = (histogram(), histogram());
+        let mut waits = histogram();
+        let mut handoffs = histogram();
         let mut counts: BTreeMap<Client, u64> = BTreeMap::new();
         let mut last: Option<(Client, Grant)> = None;
         for (client, grant) in self.grants.values() {
@@ -92,7 +94,9 @@ impl History {
             if let Some(((holder, _), _)) = last
                 && grant.granted < free_since
             {
-                let (node, holder, fence) = (node_name(client.0), node_name(holder), grant.fence);
+                let node = node_name(client.0);
+                let holder = node_name(holder);
+                let fence = grant.fence;
                 let text =
                     format!("{node} got the lock (fence {fence}) before {holder} released it");
                 self.violations.push(text);

@@ -46,7 +46,8 @@ impl Benchmark for Uncontended {
     type Figures = Figures;
 
     fn flags(&self) -> String {
-        let (warmup, duration) = (self.warmup.as_secs_f64(), self.duration.as_secs_f64());
+        let warmup = self.warmup.as_secs_f64();
+        let duration = self.duration.as_secs_f64();
         format!("lock --relock --warmup {warmup}s --for {duration}s")
     }
 
@@ -105,9 +106,11 @@ impl Benchmark for Uncontended {
 
     fn combine(&self, all: &[Figures], _: bool) -> (Object, Table) {
         let Figures { got, rate, latency, cost, .. } = all[0];
-        let (n, secs) = (all.len(), self.duration.as_secs_f64());
+        let n = all.len();
+        let secs = self.duration.as_secs_f64();
         let lock_messages: u64 = all.iter().map(|one| one.cost.lock_messages).sum();
-        let (cpu, violations) = (per(cost.cpu_us, got as f64), self.violations(all).len());
+        let cpu = per(cost.cpu_us, got as f64);
+        let violations = self.violations(all).len();
         let result = result_of("relock", n)
             .with("secs", secs)
             .with("pairs", got)
@@ -145,7 +148,8 @@ async fn relock(
     fence: &mut u64,
     gaps: &mut u64,
 ) -> anyhow::Result<Histogram<u64>> {
-    let (mut times, mut since) = (histogram(), now_ns());
+    let mut times = histogram();
+    let mut since = now_ns();
     let end = since + super::nanos(span);
     while since < end {
         let guard = member.node.lock(LockName::default_lock()).await?;

@@ -40,7 +40,8 @@ impl Order {
         sequence: u64,
         text: &str,
     ) -> Result<()> {
-        let (name, before) = (node_name(node), self.at(node));
+        let name = node_name(node);
+        let before = self.at(node);
         ensure!(position == before + 1, "{name} delivered position {position} after {before}");
         self.at[node] = Some(position);
         let delivered = Delivered { sender: sender.into(), sequence, text: text.into() };

@@ -48,7 +48,8 @@ impl Rumors {
         hops: u32,
         text: &str,
     ) -> Result<()> {
-        let (name, id) = (node_name(node), format!("rumor {sequence} of {origin}"));
+        let name = node_name(node);
+        let id = format!("rumor {sequence} of {origin}");
         let stream = self.streams.entry(origin.to_owned()).or_default();
         ensure!(sequence > stream.up_to, "{name} received {id} twice");
         let new = || Rumor { text: text.to_owned(), receivers: BTreeSet::new() };
@@ -81,7 +82,8 @@ impl Rumors {
     /// Lists incomplete and invented rumors. `published` has the number of rumors of each node, or
     /// `None` for a killed node, whose rumors count up to the last one that any node received.
     pub(crate) fn finish(&self, published: &[Option<u64>]) -> Vec<String> {
-        let (empty, mut found) = (Stream::default(), Vec::new());
+        let empty = Stream::default();
+        let mut found = Vec::new();
         for (node, published) in published.iter().enumerate() {
             let origin = node_name(node);
             let Stream { up_to, later } = self.streams.get(&origin).unwrap_or(&empty);
