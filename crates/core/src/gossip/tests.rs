@@ -13,6 +13,7 @@ mod joined;
 mod membership;
 mod repair;
 mod retention;
+mod settling;
 mod tracking;
 
 use super::{prefix::LEVELS, *};

@@ -8,6 +8,7 @@ mod losses;
 mod slow;
 mod snapshot;
 mod steps;
+mod unavailable;
 mod views;
 
 use super::*;

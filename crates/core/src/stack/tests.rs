@@ -5,6 +5,7 @@ mod durable;
 mod endings;
 mod force;
 mod impossible;
+mod joiners;
 mod joining;
 mod order;
 mod slow;

@@ -6,6 +6,7 @@
 mod acks;
 mod idle;
 mod lease;
+mod newcomers;
 mod permits;
 mod placement;
 mod steps;
