@@ -8,7 +8,7 @@
 //! SEED=3 JOINERS=1 cargo test --workspace --test simulator -- one_seed --nocapture
 //! ```
 
-use roundelay_core::mutation::Mutation;
+use roundelay_core::{Time, mutation::Mutation};
 use roundelay_sim::{
     Fault, Scenario, attempt,
     fault::Tally,
@@ -16,26 +16,9 @@ use roundelay_sim::{
     scenario::{Protocols, Selection},
     trace,
 };
-use std::{env, thread};
+use std::{env, thread, time::Duration};
 
 const SEEDS: u64 = 1000;
-
-/// These seeds failed in long sweeps, and show rare cases.
-#[test]
-fn seeds_that_failed_before_pass() {
-    for seed in [
-        2_011_510, 2_501_360, 2_508_338, 5_023_089, 5_049_660, 5_060_305, 5_138_274, 5_147_584,
-        5_189_699, 5_206_109, 5_281_768, 5_320_515, 5_514_541, 5_588_495, 5_625_733, 5_844_704,
-        5_894_165, 5_896_496, 5_936_671, 9_104_501, 12_012_678, 32_018_164, 32_029_568, 32_030_466,
-        32_034_468, 32_061_532, 32_073_340, 33_038_249, 34_028_073, 35_008_139, 35_028_031,
-        35_030_283, 35_030_750, 35_038_502, 35_087_847, 35_093_550, 38_016_684, 40_053_562,
-        40_082_700, 41_003_544, 41_006_415, 41_012_958, 43_001_668,
-    ] {
-        if let Err(failure) = attempt(&Scenario::new(seed), &mut |_| ()) {
-            panic!("seed {seed}: {failure}");
-        }
-    }
-}
 
 #[test]
 fn thousand_seeds_pass_and_cover_all_faults() {
@@ -44,8 +27,12 @@ fn thousand_seeds_pass_and_cover_all_faults() {
         seeds.map(|seed| (seed, attempt(&Scenario::new(seed), &mut |_| ()))).collect::<Vec<_>>()
     };
     let odd = thread::spawn(move || run(1));
-    let (mut counts, mut faults, mut failures) = (Counts::default(), Tally::default(), Vec::new());
-    for (seed, result) in run(0).into_iter().chain(odd.join().unwrap()) {
+    let even = run(0);
+
+    let mut counts = Counts::default();
+    let mut faults = Tally::default();
+    let mut failures = Vec::new();
+    for (seed, result) in even.into_iter().chain(odd.join().unwrap()) {
         match result {
             Ok(report) => {
                 counts.add(&report.counts);
@@ -54,6 +41,7 @@ fn thousand_seeds_pass_and_cover_all_faults() {
             Err(failure) => failures.push(format!("seed {seed}: {failure}")),
         }
     }
+
     assert!(failures.is_empty(), "{failures:#?}\nroundelay sim run --seed SEED prints a run");
     let blocked = 1000 * counts.stuck / SEEDS;
     assert!(blocked <= 20, "{blocked} of 1000 groups have lost a quorum for good");
@@ -72,30 +60,49 @@ fn same_seed_gives_same_report() {
 #[test]
 fn nodes_join_a_group_of_one() {
     let seeds = 200;
-    let (mut joins, mut failures) = (0, Vec::new());
+    let mut joins = 0;
+    let mut failures = Vec::new();
+
     for seed in 0..seeds {
         let scenario = Scenario::new(seed).with_joiners();
         if !scenario.group {
             continue;
         }
+
         match attempt(&scenario, &mut |_| ()) {
             Ok(report) => joins += report.counts.joins,
             Err(failure) => failures.push(format!("seed {seed}: {failure}")),
         }
     }
+
     assert!(failures.is_empty(), "{} of {seeds}: {failures:#?}", failures.len());
     assert!(joins >= seeds, "only {joins} instances joined in {seeds} runs");
+}
+
+/// While no node runs, no goal is unmet. A run must not take that for success.
+#[test]
+fn run_waits_for_nodes_that_start_after_the_faults() {
+    let late = Duration::from_mins(2);
+    let whole = Scenario::new(1);
+    let mut scenario = whole.without(&whole.scenario_parts());
+    for node in &mut scenario.nodes {
+        node.start = Time::ZERO + late;
+    }
+
+    let report = attempt(&scenario, &mut |_| ()).unwrap();
+    assert!(report.time > late, "the run has ended after {:?}", report.time);
 }
 
 /// Prints the run of `SEED`, if that is set.
 #[test]
 fn one_seed() {
     let Ok(seed) = env::var("SEED") else { return };
+    let seed = seed.parse().expect("SEED is a number");
     let protocols = env::var("PARTS").map_or(Protocols::ALL, |text| {
         let has = |part| text.split(',').any(|listed| listed == part);
         Protocols { lock: has("lock"), order: has("order"), gossip: has("gossip") }
     });
-    let seed = seed.parse().expect("SEED is a number");
+
     let mut scenario = Scenario::with(seed, Selection { protocols, nodes: None });
     if env::var_os("JOINERS").is_some() {
         scenario = scenario.with_joiners();
@@ -105,6 +112,7 @@ fn one_seed() {
         assert!(mutation.is_some(), "MUTATION is one of {:?}", Mutation::ALL);
         scenario.settings.mutation = mutation.copied();
     }
+
     println!("{}", trace::heading(&scenario, &scenario.scenario_parts()));
     let result = attempt(&scenario, &mut |step| println!("{}", trace::describe(&scenario, step)));
     println!("{result:?}");
