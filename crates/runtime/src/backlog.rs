@@ -44,7 +44,10 @@ enum Caller {
 
 impl Caller {
     fn current() -> Self {
-        task::try_id().map_or_else(|| Self::Thread(thread::current().id()), Self::Task)
+        match task::try_id() {
+            Some(id) => Self::Task(id),
+            None => Self::Thread(thread::current().id()),
+        }
     }
 }
 
@@ -75,8 +78,10 @@ impl Backlog {
         let mut state = lock(&self.state);
         let repaid = bytes.min(state.overdraft);
         state.overdraft -= repaid;
-        state.counted = state.counted.saturating_sub(bytes - repaid);
-        bytes - repaid + mem::take(&mut state.unreported)
+
+        let newly_read = bytes - repaid;
+        state.counted = state.counted.saturating_sub(newly_read);
+        newly_read + mem::take(&mut state.unreported)
     }
 
     /// Returns whether the core has stopped delivering.
@@ -98,6 +103,7 @@ impl Backlog {
         if state.overdraft > self.bytes_max.saturating_mul(OVERDRAFT_FACTOR) {
             return false;
         }
+
         let bytes = mem::take(&mut state.counted);
         state.overdraft += bytes;
         state.unreported += bytes;
@@ -115,6 +121,7 @@ mod tests {
         backlog.add(150);
         assert!(backlog.is_full() && backlog.overdraw() && !backlog.is_full());
         assert_eq!(backlog.remove(0), 150);
+
         backlog.add(40);
         assert_eq!(backlog.remove(100), 0);
         assert_eq!(backlog.remove(90), 40);

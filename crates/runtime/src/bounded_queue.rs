@@ -68,6 +68,7 @@ pub(crate) fn bounded_queue<T>(
         items_max: items_max / 2,
         bytes_max: bytes_max / 2,
     });
+
     (Sender { shared: Arc::clone(&shared) }, Receiver { shared, taken: VecDeque::new() })
 }
 
@@ -78,6 +79,7 @@ impl<T> Sender<T> {
             // Created before the attempt, so that no notification is missed.
             let room = self.shared.room.notified();
             let Some(refused) = self.try_push(item, bytes)? else { return Ok(()) };
+
             item = refused;
             room.await;
         }
@@ -89,17 +91,18 @@ impl<T> Sender<T> {
         if state.closed {
             return Err(Stopped);
         }
-        let full = state.items.len() >= self.shared.items_max
-            || state.bytes + bytes > self.shared.bytes_max;
-        if full && !state.items.is_empty() {
+
+        if !self.shared.has_room(&state, bytes) {
             state.has_blocked_sender = true;
             return Ok(Some(item));
         }
-        let first = state.items.is_empty();
+
+        let is_first = state.items.is_empty();
         state.bytes += bytes;
         state.items.push_back(item);
         drop(state);
-        if first {
+
+        if is_first {
             self.shared.has_items.store(true, Ordering::Release);
             self.shared.driver.wake();
         }
@@ -111,15 +114,7 @@ impl<T> Receiver<T> {
     /// Returns the next item, if there is one. The queue wakes the driver when it gets items later.
     pub(crate) fn next(&mut self) -> Option<T> {
         if self.taken.is_empty() && self.shared.has_items.load(Ordering::Acquire) {
-            self.shared.has_items.store(false, Ordering::Release);
-            let mut state = lock(&self.shared.state);
-            mem::swap(&mut self.taken, &mut state.items);
-            state.bytes = 0;
-            let has_blocked_sender = mem::take(&mut state.has_blocked_sender);
-            drop(state);
-            if has_blocked_sender {
-                self.shared.room.notify_waiters();
-            }
+            self.take_batch();
         }
         self.taken.pop_front()
     }
@@ -133,6 +128,21 @@ impl<T> Receiver<T> {
         lock(&self.shared.state).closed = true;
         self.shared.room.notify_waiters();
     }
+
+    /// Takes all waiting items, which makes room for the senders.
+    fn take_batch(&mut self) {
+        self.shared.has_items.store(false, Ordering::Release);
+
+        let mut state = lock(&self.shared.state);
+        mem::swap(&mut self.taken, &mut state.items);
+        state.bytes = 0;
+        let has_blocked_sender = mem::take(&mut state.has_blocked_sender);
+        drop(state);
+
+        if has_blocked_sender {
+            self.shared.room.notify_waiters();
+        }
+    }
 }
 
 impl<T> Drop for Receiver<T> {
@@ -140,6 +150,15 @@ impl<T> Drop for Receiver<T> {
         self.close();
         // Dropping an item tells its sender that there is no answer.
         lock(&self.shared.state).items.clear();
+    }
+}
+
+impl<T> Shared<T> {
+    /// Returns whether an item of this size fits. Any item fits into an empty queue.
+    fn has_room(&self, state: &State<T>, bytes: usize) -> bool {
+        let is_within_limits =
+            state.items.len() < self.items_max && state.bytes + bytes <= self.bytes_max;
+        is_within_limits || state.items.is_empty()
     }
 }
 
@@ -153,8 +172,10 @@ mod tests {
         let (sender, mut receiver) = bounded_queue(4, 100, &DriverWaker::default());
         assert_eq!(sender.push('a', 1).now_or_never(), Some(Ok(())));
         assert_eq!(sender.push('b', 1).now_or_never(), Some(Ok(())));
+
         let mut waiting = Box::pin(sender.push('c', 1));
         assert_eq!(waiting.as_mut().now_or_never(), None);
+
         assert_eq!(receiver.next(), Some('a'));
         assert_eq!(waiting.as_mut().now_or_never(), Some(Ok(())));
         assert_eq!([(); 3].map(|()| receiver.next()), [Some('b'), Some('c'), None]);
@@ -165,6 +186,7 @@ mod tests {
         let (sender, mut receiver) = bounded_queue(18, 20, &DriverWaker::default());
         assert_eq!(sender.push('a', 99).now_or_never(), Some(Ok(())));
         assert_eq!(sender.push('b', 1).now_or_never(), None);
+
         assert_eq!(receiver.next(), Some('a'));
         assert_eq!(sender.push('b', 9).now_or_never(), Some(Ok(())));
         assert_eq!(sender.push('c', 2).now_or_never(), None);
@@ -176,6 +198,7 @@ mod tests {
         assert_eq!(sender.push('a', 1).now_or_never(), Some(Ok(())));
         let mut waiting = Box::pin(sender.push('b', 1));
         assert_eq!(waiting.as_mut().now_or_never(), None);
+
         receiver.close();
         assert_eq!(waiting.as_mut().now_or_never(), Some(Err(Stopped)));
         assert!(!receiver.is_empty());

@@ -49,10 +49,13 @@ mod tests {
     #[test]
     fn instant_is_never_too_early() {
         let clock = Clock::new();
-        let (copy, before) = (clock, Instant::now());
+        let copy = clock;
+        let before = Instant::now();
+
         let time = clock.now() + Duration::from_millis(2);
         let instant = clock.instant(time);
         assert!(instant >= before + Duration::from_millis(2));
+
         std::thread::sleep(instant.saturating_duration_since(Instant::now()));
         assert!(copy.now() >= time);
     }

@@ -93,6 +93,7 @@ impl SnapshotRequest {
         if state.len() > SNAPSHOT_BYTES_MAX {
             return Err(SnapshotError::TooLarge { bytes: state.len() });
         }
+
         // The send fails if the state is no longer needed.
         let _ = self.reply.send(state);
         Ok(())
@@ -142,6 +143,7 @@ impl Unread {
     /// Moves a batch of items into the queue, and wakes the reader.
     pub(crate) fn append(&self, items: &mut Items) {
         self.backlog.add(items.iter().map(|(_, bytes)| bytes).sum());
+
         let mut queue = lock(&self.queue);
         if queue.items.is_empty() {
             mem::swap(&mut queue.items, items);
@@ -149,6 +151,7 @@ impl Unread {
             queue.items.append(items);
         }
         drop(queue);
+
         self.reader.wake();
     }
 
@@ -173,6 +176,7 @@ impl Unread {
         taken.append(&mut queue.items);
         mem::swap(&mut queue.items, taken);
         drop(queue);
+
         // Without a reader, deliveries count as read. Otherwise senders would have to wait.
         self.readers.fetch_sub(1, Ordering::AcqRel);
         self.wake_driver();
@@ -194,9 +198,15 @@ impl Unread {
 
     /// Returns how many bytes were read since the last call, or `None` if nothing has changed.
     pub(crate) fn take_read(&self) -> Option<usize> {
-        let changed =
+        // The load avoids a write while nothing changes.
+        let has_changed =
             self.changed.load(Ordering::Acquire) && self.changed.swap(false, Ordering::AcqRel);
-        changed.then(|| self.backlog.remove(self.read.swap(0, Ordering::AcqRel)))
+        if !has_changed {
+            return None;
+        }
+
+        let read = self.read.swap(0, Ordering::AcqRel);
+        Some(self.backlog.remove(read))
     }
 
     /// Ends the stream after the remaining items.
@@ -208,18 +218,35 @@ impl Unread {
     /// Moves all items into the empty `taken`, which stays empty after the end of the stream.
     pub(crate) fn poll_all(&self, taken: &mut Items, cx: &mut Context<'_>) -> Poll<()> {
         self.backlog.note_reader();
+
         let mut queue = lock(&self.queue);
         if queue.items.is_empty() && !queue.closed {
             // Registered under the mutex, so that no item can arrive unnoticed.
             self.reader.register(cx.waker());
             return Poll::Pending;
         }
+
         mem::swap(&mut queue.items, taken);
         Poll::Ready(())
     }
 
-    /// Notes that the application has read an item. `last` is true for the last item of a batch.
-    pub(crate) fn note_read(&self, delivered: &Delivered, bytes: usize, last: bool) {
+    /// Notes that the application has read an item. `is_last` is true for the last item of a batch.
+    pub(crate) fn note_read(&self, delivered: &Delivered, bytes: usize, is_last: bool) {
+        self.advance_past(delivered);
+
+        let read = self.read.fetch_add(bytes, Ordering::AcqRel) + bytes;
+        if read > 0 && (read >= self.report_after || is_last) {
+            self.wake_driver();
+        }
+    }
+
+    pub(crate) fn wake_driver(&self) {
+        self.changed.store(true, Ordering::Release);
+        self.driver.wake();
+    }
+
+    /// Moves the place where the next reader continues.
+    fn advance_past(&self, delivered: &Delivered) {
         match delivered {
             Delivered::Message(Delivery { position, .. })
             | Delivered::Missed { to: position, .. }
@@ -234,14 +261,5 @@ impl Unread {
             }
             Delivered::Snapshot(_) => {}
         }
-        let read = self.read.fetch_add(bytes, Ordering::AcqRel) + bytes;
-        if read > 0 && (read >= self.report_after || last) {
-            self.wake_driver();
-        }
-    }
-
-    pub(crate) fn wake_driver(&self) {
-        self.changed.store(true, Ordering::Release);
-        self.driver.wake();
     }
 }

@@ -124,7 +124,11 @@ impl Stream for Events {
     type Item = Event;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Event>> {
-        let next = ready!(self.mailbox.poll(cx));
-        Poll::Ready(next.map(|event| event.unwrap_or_else(|Lagged(count)| Event::Missed(count))))
+        let next = match ready!(self.mailbox.poll(cx)) {
+            Some(Ok(event)) => Some(event),
+            Some(Err(Lagged(count))) => Some(Event::Missed(count)),
+            None => None,
+        };
+        Poll::Ready(next)
     }
 }

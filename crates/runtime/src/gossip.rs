@@ -34,7 +34,8 @@ impl Node {
         topic: Topic,
         payload: impl Into<Bytes>,
     ) -> Result<u64, PublishError> {
-        self.enqueue_rumor(topic, payload.into()).await?.await
+        let published = self.enqueue_rumor(topic, payload.into()).await?;
+        published.await
     }
 
     /// Like [`Node::publish`], with the name of the topic.
@@ -47,7 +48,8 @@ impl Node {
         topic: &str,
         payload: impl Into<Bytes>,
     ) -> Result<u64, TopicError> {
-        Ok(self.publish(Topic::new(topic).ok_or(TopicError::BadName)?, payload).await?)
+        let topic = Topic::new(topic).ok_or(TopicError::BadName)?;
+        Ok(self.publish(topic, payload).await?)
     }
 
     /// Queues a rumor, and returns a future for the result of [`Node::publish`]. Rumors are
@@ -64,13 +66,17 @@ impl Node {
         if !self.shared().services.gossip {
             return Err(PublishError::NoGossip);
         }
-        let (bytes, limit) = (payload.len(), self.shared().limits.rumor_bytes_max);
+
+        let bytes = payload.len();
+        let limit = self.shared().limits.rumor_bytes_max;
         if bytes > limit {
             return Err(PublishError::TooLarge { limit });
         }
+
         let (reply, answer) = oneshot::channel();
         let queued = self.requests().publications.push(Publish { topic, payload, reply }, bytes);
         queued.await.map_err(|Stopped| PublishError::Stopped)?;
+
         Ok(async { answer.await.unwrap_or(Err(PublishError::Stopped)) })
     }
 
@@ -91,10 +97,12 @@ impl Node {
     /// ```
     pub async fn spread(&self, sequence: u64) -> Option<Spread> {
         let permit = Arc::clone(&self.requests().followers).acquire_owned().await.ok()?;
+
         // Created first, so that the tracking also ends if the caller gives up.
         let tracking = Tracking { sequence, node: self.clone(), _permit: permit };
         let (sender, reach) = watch::channel(None);
         let mut spread = Spread { reach, _tracking: tracking };
+
         self.requests().send(Request::Follow { sequence, reach: sender }).await.ok()?;
         spread.reach.wait_for(Option::is_some).await.ok()?;
         Some(spread)
@@ -146,7 +154,8 @@ impl Node {
     /// # }
     /// ```
     pub fn subscribe_to(&self, topic: &str) -> Result<Rumors, TopicError> {
-        Ok(self.subscribe(Topic::new(topic).ok_or(TopicError::BadName)?))
+        let topic = Topic::new(topic).ok_or(TopicError::BadName)?;
+        Ok(self.subscribe(topic))
     }
 
     /// Subscribes to the rumors of all topics from now on.
@@ -168,14 +177,17 @@ impl Node {
     /// Returns the name of the neighbor that forwarded each of these rumors. The entry is `None`
     /// for rumors of this node, and for those whose path is no longer known.
     pub async fn brought_by(&self, rumors: &[Rumor]) -> Vec<Option<String>> {
-        let origin = |it: &Rumor| Origin { node: NodeId::from_name(&it.origin), life: it.life };
-        let ids: Vec<_> = rumors.iter().map(|rumor| (origin(rumor), rumor.sequence)).collect();
-        let neighbors = self.inspect(|core| {
-            let neighbor = |(origin, sequence)| core.gossip()?.brought_by(origin, sequence);
-            ids.into_iter().map(neighbor).collect::<Vec<_>>()
-        });
-        let mut neighbors = neighbors.await.into_iter();
-        rumors.iter().map(|_| Some(self.name_of(neighbors.next()??))).collect()
+        let ids: Vec<_> = rumors.iter().map(|rumor| (origin_of(rumor), rumor.sequence)).collect();
+        let mut neighbors: Vec<Option<NodeId>> = self
+            .inspect(|core| {
+                let neighbor = |(origin, sequence)| core.gossip()?.brought_by(origin, sequence);
+                ids.into_iter().map(neighbor).collect()
+            })
+            .await;
+
+        // A node that has stopped returns no entries.
+        neighbors.resize(rumors.len(), None);
+        neighbors.into_iter().map(|neighbor| neighbor.map(|id| self.name_of(id))).collect()
     }
 }
 
@@ -230,9 +242,7 @@ pub struct Rumors {
 
 impl Rumors {
     fn new(topic: Option<Topic>, subscribers: &Subscribers<RumorItem>) -> Self {
-        let wanted = topic.map(|topic| -> Wanted<RumorItem> {
-            Box::new(move |item| item.as_ref().map_or(true, |rumor| rumor.topic == topic))
-        });
+        let wanted = topic.map(only_topic);
         Self { mailbox: subscribers.subscribe(UNREAD_RUMORS_MAX, UNREAD_RUMOR_BYTES_MAX, wanted) }
     }
 
@@ -248,4 +258,16 @@ impl Stream for Rumors {
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         self.mailbox.poll(cx).map(|next| next.map(Result::flatten))
     }
+}
+
+/// Selects the rumors of a topic, and all notices of missed rumors.
+fn only_topic(topic: Topic) -> Wanted<RumorItem> {
+    Box::new(move |item| match item {
+        Ok(rumor) => rumor.topic == topic,
+        Err(Lagged(_)) => true,
+    })
+}
+
+fn origin_of(rumor: &Rumor) -> Origin {
+    Origin { node: NodeId::from_name(&rumor.origin), life: rumor.life }
 }

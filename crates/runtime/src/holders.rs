@@ -11,8 +11,8 @@ use futures_util::{
     stream::{self, BoxStream},
 };
 use roundelay_core::{
-    Member, Name,
-    holders::Question,
+    Member, Name, NodeId, View,
+    holders::{Clients, Question},
     rules,
     tokenring::{LockName, LockStatus},
 };
@@ -64,6 +64,20 @@ impl Holders {
     pub fn newest(&self) -> Option<&Holder> {
         self.holders.last()
     }
+
+    /// Adds the answer of a member.
+    fn add(&mut self, member: &Name, clients: Clients) {
+        self.waiting = self.waiting.saturating_add(clients.waiting);
+
+        for (fence, held_ms) in clients.holders {
+            let held_for = Duration::from_millis(held_ms);
+            self.holders.push(Holder { member: member.clone(), fence, held_for });
+        }
+    }
+
+    fn fences(&self) -> Vec<u64> {
+        self.holders.iter().map(|holder| holder.fence).collect()
+    }
 }
 
 impl Node {
@@ -82,33 +96,22 @@ impl Node {
         let has_stopped = *self.shared().stopped.borrow();
         let error = if has_stopped { LockError::Stopped } else { LockError::NotStarted };
         let view = self.view().ok_or(error)?;
-        let can_answer = |member: &&Member| rules::known_to(member.life) >= rules::JOBS;
-        let mut silent: Vec<&Member> = view.members.iter().collect();
-        let asked = view.members.iter().filter(can_answer).map(|member| member.id);
-        let members = asked.filter(|id| *id != self.name().id()).collect();
+
+        let members = view
+            .members
+            .iter()
+            .filter(|member| can_answer(member) && member.id != self.name().id())
+            .map(|member| member.id)
+            .collect();
         let ticket = self.shared().ticket();
-        let _open = OpenQuery(self.requests(), ticket);
-        let (replies, mut answers) = mpsc::channel(view.len());
-        let request =
-            Request::Holders { question: Box::new(Question { ticket, lock, members }), replies };
+        let question = Box::new(Question { ticket, lock, members });
+
+        let _open = OpenQuery::new(self.requests(), ticket);
+        let (replies, answers) = mpsc::channel(view.len());
+        let request = Request::Holders { question, replies };
         self.requests().send(request).await.map_err(|_| LockError::Stopped)?;
-        let (mut all, end) = (Holders::default(), Instant::now() + ANSWER_TIMEOUT);
-        while silent.iter().any(can_answer)
-            && let Ok(Some((id, clients))) = timeout_at(end, answers.recv()).await
-        {
-            let Some(member) = silent.extract_if(.., |member| member.id == id).next() else {
-                continue;
-            };
-            all.waiting = all.waiting.saturating_add(clients.waiting);
-            all.holders.extend(clients.holders.into_iter().map(|(fence, held_ms)| Holder {
-                member: member.name.clone(),
-                fence,
-                held_for: Duration::from_millis(held_ms),
-            }));
-        }
-        all.holders.sort_by_key(|holder| holder.fence);
-        all.silent = silent.iter().map(|member| member.name.clone()).collect();
-        Ok(all)
+
+        Ok(collect_answers(&view, answers).await)
     }
 
     /// Returns the holders of a lock, first the current ones and then after each change.
@@ -135,23 +138,13 @@ impl Node {
     where
         N: TryInto<LockName, Error: Into<LockError>>,
     {
-        let start = (self.clone(), lock.try_into().map_err(Into::into)?, None);
-        let changes =
-            stream::unfold(start, |(node, lock, known): (Self, LockName, _)| async move {
-                loop {
-                    if known.is_some() {
-                        sleep(POLL_INTERVAL).await;
-                    }
-                    let now = match node.holders(lock.clone()).await {
-                        Err(LockError::Stopped) => return None,
-                        now => now.unwrap_or_default(),
-                    };
-                    let fences: Vec<u64> = now.holders.iter().map(|holder| holder.fence).collect();
-                    if known.as_ref() != Some(&fences) {
-                        return Some((now, (node, lock, Some(fences))));
-                    }
-                }
-            });
+        let lock = lock.try_into().map_err(Into::into)?;
+        let watcher = Watcher { node: self.clone(), lock, fences: None };
+
+        let changes = stream::unfold(watcher, |mut watcher| async move {
+            let holders = watcher.next_change().await?;
+            Some((holders, watcher))
+        });
         Ok(HolderChanges(changes.fuse().boxed()))
     }
 
@@ -186,4 +179,60 @@ impl fmt::Debug for HolderChanges {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("HolderChanges").finish_non_exhaustive()
     }
+}
+
+/// Asks for the holders of a lock again and again.
+struct Watcher {
+    node: Node,
+    lock: LockName,
+    /// The fencing tokens of the holders that were reported last.
+    fences: Option<Vec<u64>>,
+}
+
+impl Watcher {
+    /// Waits until the holders differ from those reported last. Returns `None` after the node has stopped.
+    async fn next_change(&mut self) -> Option<Holders> {
+        loop {
+            if self.fences.is_some() {
+                sleep(POLL_INTERVAL).await;
+            }
+
+            let holders = match self.node.holders(self.lock.clone()).await {
+                Ok(holders) => holders,
+                Err(LockError::Stopped) => return None,
+                Err(_) => Holders::default(),
+            };
+
+            let fences = Some(holders.fences());
+            if fences != self.fences {
+                self.fences = fences;
+                return Some(holders);
+            }
+        }
+    }
+}
+
+/// Returns whether a member runs a version that understands the question.
+fn can_answer(member: &Member) -> bool {
+    rules::known_to(member.life) >= rules::JOBS
+}
+
+/// Waits until all members that can answer have done so, or until the time is up.
+async fn collect_answers(view: &View, mut answers: mpsc::Receiver<(NodeId, Clients)>) -> Holders {
+    let deadline = Instant::now() + ANSWER_TIMEOUT;
+    let mut silent: Vec<&Member> = view.members.iter().collect();
+    let mut all = Holders::default();
+
+    while silent.iter().any(|member| can_answer(member))
+        && let Ok(Some((id, clients))) = timeout_at(deadline, answers.recv()).await
+    {
+        if let Some(index) = silent.iter().position(|member| member.id == id) {
+            let member = silent.remove(index);
+            all.add(&member.name, clients);
+        }
+    }
+
+    all.holders.sort_by_key(|holder| holder.fence);
+    all.silent = silent.iter().map(|member| member.name.clone()).collect();
+    all
 }

@@ -107,13 +107,13 @@ impl Guard {
     ///
     /// See [`JobError`]. Do not run the job then.
     pub async fn begin_job(&self, call: Call) -> Result<Turn, JobError> {
-        // The call may be older than the request for the lock. Only the clock that made it can tell.
-        let now = self.node().job_call(Duration::ZERO);
-        let age =
-            if now.machine == call.machine { now.time_ms.saturating_sub(call.time_ms) } else { 0 };
-        let waited = self.waited().max(Duration::from_millis(age));
-        let (fence, call) = (self.fence(), Box::new(call));
-        match self.ask(|ticket, lock| Command::Begin { ticket, lock, fence, call, waited }).await? {
+        // The call may be older than the request for the lock.
+        let waited = self.waited().max(self.age_of(&call));
+        let fence = self.fence();
+        let call = Box::new(call);
+
+        let begin = |ticket, lock| Command::Begin { ticket, lock, fence, call, waited };
+        match self.ask(begin).await? {
             Answer::Started { run, previous } => {
                 Ok(Turn::Due(Running { run, previous, since: Instant::now() }))
             }
@@ -130,7 +130,9 @@ impl Guard {
     pub async fn finish_job(&self, job: Running, exit_code: u32) -> Result<(), JobError> {
         let Running { mut run, since, .. } = job;
         run.outcome = Some(Outcome { duration_ms: millis(since.elapsed()), exit_code });
-        self.ask(|ticket, lock| Command::Finish { ticket, lock, run }).await.map(drop)
+
+        self.ask(|ticket, lock| Command::Finish { ticket, lock, run }).await?;
+        Ok(())
     }
 
     /// Removes the record of this lock's job. The next call runs it.
@@ -140,7 +142,19 @@ impl Guard {
     /// [`JobError::Lost`]: the record may still be there.
     pub async fn forget_job(&self) -> Result<(), JobError> {
         let fence = self.fence();
-        self.ask(|ticket, lock| Command::Forget { ticket, lock, fence }).await.map(drop)
+        self.ask(|ticket, lock| Command::Forget { ticket, lock, fence }).await?;
+        Ok(())
+    }
+
+    /// Returns how long ago a call was made. Only the clock that made it can tell, so the call of another machine
+    /// counts as new.
+    fn age_of(&self, call: &Call) -> Duration {
+        let now = self.node().job_call(Duration::ZERO);
+        if now.machine != call.machine {
+            return Duration::ZERO;
+        }
+
+        Duration::from_millis(now.time_ms.saturating_sub(call.time_ms))
     }
 
     /// Sends a command to the core. The answer only counts if the lock was held throughout.
@@ -151,21 +165,28 @@ impl Guard {
         if self.access() != Access::Exclusive {
             return Err(JobError::NotExclusive);
         }
+
         let node = self.node();
         let ticket = node.shared().ticket();
-        let _open = OpenQuery(node.requests(), ticket);
+        let _open = OpenQuery::new(node.requests(), ticket);
         let command = Box::new(command(ticket, self.lock().clone()));
+
         let answer = tokio::select! {
             biased;
             _ = self.lost() => None,
             answer = node.ask(|reply| Request::Job { ticket, command, reply }) => answer.ok(),
         };
-        match answer.filter(|_| self.is_valid()) {
-            None | Some(Answer::Refused(Refusal::Outside)) => Err(JobError::Lost),
-            Some(Answer::Refused(Refusal::OldMember(name))) => Err(JobError::OldMember(name)),
-            Some(Answer::Refused(Refusal::TooLate)) => Err(JobError::TooLate),
-            Some(Answer::Refused(Refusal::TooMany)) => Err(JobError::TooMany),
-            Some(answer) => Ok(answer),
+        let Some(answer) = answer else { return Err(JobError::Lost) };
+        if !self.is_valid() {
+            return Err(JobError::Lost);
+        }
+
+        match answer {
+            Answer::Refused(Refusal::Outside) => Err(JobError::Lost),
+            Answer::Refused(Refusal::OldMember(name)) => Err(JobError::OldMember(name)),
+            Answer::Refused(Refusal::TooLate) => Err(JobError::TooLate),
+            Answer::Refused(Refusal::TooMany) => Err(JobError::TooMany),
+            answer => Ok(answer),
         }
     }
 }

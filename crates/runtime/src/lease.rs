@@ -24,7 +24,7 @@ pub(crate) struct Grant {
 
 /// The lease of a node, and the guards that are lost. Guards are identified by the ticket of their request.
 pub(crate) struct Lease {
-    pub(crate) clock: Clock,
+    clock: Clock,
     /// The end of the lease, in nanoseconds on the clock of the node.
     until: AtomicU64,
     /// Guards that are lost and have not been released.
@@ -47,6 +47,11 @@ impl Lease {
         }
     }
 
+    /// Reads the clock of the node.
+    pub(crate) fn now(&self) -> Time {
+        self.clock.now()
+    }
+
     /// Renews the lease. Report lost guards before this call, and hand out new guards after it.
     pub(crate) fn set(&self, until: Time) {
         self.until.store(until.as_nanos(), Ordering::Release);
@@ -57,6 +62,7 @@ impl Lease {
         lost.insert(ticket, why);
         self.lost_count.store(lost.len(), Ordering::Release);
         drop(lost);
+
         self.changed.send_replace(());
     }
 
@@ -77,18 +83,21 @@ impl Lease {
     }
 
     pub(crate) fn left(&self) -> Duration {
-        Time::from_nanos(self.until.load(Ordering::Acquire)).since(self.clock.now())
+        self.until().since(self.now())
     }
 
     /// Returns whether a guard is valid.
     pub(crate) fn holds(&self, ticket: u64) -> bool {
         // The lease is read first, so a renewal is never seen without the losses before it.
-        let until = Time::from_nanos(self.until.load(Ordering::Acquire));
-        let some_lost = self.lost_count.load(Ordering::Acquire) > 0;
-        let stopped = self.stopped.load(Ordering::Acquire);
-        !stopped
-            && self.clock.now() < until
-            && !(some_lost && lock(&self.lost).contains_key(&ticket))
+        let until = self.until();
+        let has_losses = self.lost_count.load(Ordering::Acquire) > 0;
+        let has_stopped = self.stopped.load(Ordering::Acquire);
+        if has_stopped || self.now() >= until {
+            return false;
+        }
+
+        let is_lost = has_losses && lock(&self.lost).contains_key(&ticket);
+        !is_lost
     }
 
     /// Waits until a guard is lost. `is_lost` says whether the guard has reported that already.
@@ -106,6 +115,11 @@ impl Lease {
         .await
     }
 
+    fn until(&self) -> Time {
+        Time::from_nanos(self.until.load(Ordering::Acquire))
+    }
+
+    /// Waits until the driver reports the loss of a guard, or stops.
     async fn reported(&self, ticket: u64) -> Loss {
         let mut changed = self.changed.subscribe();
         loop {
@@ -115,6 +129,7 @@ impl Lease {
             if self.stopped.load(Ordering::Acquire) {
                 return Loss::Stopped;
             }
+
             changed.changed().await.expect("this keeps the sender");
         }
     }
@@ -128,27 +143,34 @@ mod tests {
     #[test]
     fn guard_is_valid_until_it_is_lost() {
         let clock = Clock::new();
-        let (lease, not_lost) = (Lease::new(clock), AtomicBool::new(false));
+        let lease = Lease::new(clock);
+        let not_lost = AtomicBool::new(false);
         assert!(!lease.holds(1), "no lease yet");
+
         lease.set(clock.now() + Duration::from_mins(1));
         assert!(lease.holds(1) && lease.holds(2));
         assert!((Duration::from_secs(50)..=Duration::from_mins(1)).contains(&lease.left()));
         assert_eq!(lease.lost_by(1, &not_lost).now_or_never(), None);
+
         let reported = AtomicBool::new(true);
         let lost = lease.lost_by(1, &reported).now_or_never();
         assert_eq!(lost, Some(Loss::LeaseEnded), "the guard has been invalid once");
+
         lease.lose(1, Loss::LeaseEnded);
         // A renewed lease makes only new guards valid.
         lease.set(clock.now() + Duration::from_mins(2));
         assert!(!lease.holds(1) && lease.holds(2));
         assert_eq!(lease.lost_by(1, &not_lost).now_or_never(), Some(Loss::LeaseEnded));
         assert_eq!(lease.lost_by(2, &not_lost).now_or_never(), None);
+
         lease.forget(1);
         assert!(lock(&lease.lost).is_empty());
+
         lease.set(clock.now());
         assert!(!lease.holds(2), "the lease has just expired");
         let lost = lease.lost_by(2, &not_lost).now_or_never();
         assert_eq!(lost, Some(Loss::LeaseEnded), "no event has reported that");
+
         lease.set(Time::MAX);
         lease.stop();
         assert!(!lease.holds(2) && lease.left().is_zero());

@@ -160,11 +160,11 @@ impl Guard {
     /// The lock may be lost directly after this check. To protect a resource, use the [fencing token](Self::fence).
     pub fn is_valid(&self) -> bool {
         // Compares the lease with the clock, because a timer may be late (§4).
-        let valid = !self.lost.load(Ordering::Acquire) && self.lease().holds(self.claim.ticket);
-        if !valid {
+        let is_valid = !self.lost.load(Ordering::Acquire) && self.lease().holds(self.claim.ticket);
+        if !is_valid {
             self.lost.store(true, Ordering::Release);
         }
-        valid
+        is_valid
     }
 
     /// Returns how long the lock stays valid if the lease is not renewed. Zero once the lock is lost.
@@ -211,15 +211,27 @@ struct Claim {
 }
 
 impl Claim {
+    fn new(node: &Node, lock: &LockName, access: Access) -> Self {
+        let ticket = node.shared().ticket();
+        Self { node: node.clone(), lock: lock.clone(), access, ticket, is_sent: false }
+    }
+
     async fn wait(&mut self, wait: Wait) -> Result<Grant, LockError> {
         let (reply, answer) = oneshot::channel();
-        let (lock, ticket, access) = (self.lock.clone(), self.ticket, self.access);
-        let request = Request::Lock { lock, ticket, access, wait, reply };
+        let request = Request::Lock {
+            lock: self.lock.clone(),
+            ticket: self.ticket,
+            access: self.access,
+            wait,
+            reply,
+        };
         self.node.requests().send(request).await.map_err(|_| LockError::Stopped)?;
         self.is_sent = true;
+
         let answer = answer.await.map_err(|_| LockError::Stopped)?;
+        // The driver forgets a request that it has refused.
         self.is_sent = answer.is_ok();
-        answer.map_err(|refusal| LockError::from_refusal(refusal, access))
+        answer.map_err(|refusal| LockError::from_refusal(refusal, self.access))
     }
 
     fn release(&mut self, done: Option<oneshot::Sender<()>>) {
@@ -246,14 +258,13 @@ async fn acquire(
     if !node.shared().services.lock {
         return Err(LockError::NoLock);
     }
+
     let since = Instant::now();
     loop {
-        let ticket = node.shared().ticket();
-        let mut claim =
-            Claim { node: node.clone(), lock: lock.clone(), access, ticket, is_sent: false };
+        let mut claim = Claim::new(&node, &lock, access);
         let grant = claim.wait(wait).await?;
-        let (waited, lost) = (since.elapsed(), AtomicBool::new(false));
-        let guard = Guard { claim, grant, waited, lost };
+        let guard = Guard { claim, grant, waited: since.elapsed(), lost: AtomicBool::new(false) };
+
         // The lease may have expired since the grant, if this task was delayed (§4).
         if guard.is_valid() {
             return Ok(guard);

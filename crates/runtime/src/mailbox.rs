@@ -42,8 +42,13 @@ impl<T> Mailbox<T> {
     /// Creates a mailbox for at most `items_max` items of `bytes_max` bytes together.
     pub(crate) fn new(items_max: usize, bytes_max: usize) -> Self {
         let state = State { items: VecDeque::new(), bytes: 0, missed: 0, closed: false };
-        let (state, reader) = (Mutex::new(state), AtomicWaker::new());
-        Self { state, reader, items_max, bytes_max, load: None }
+        Self {
+            state: Mutex::new(state),
+            reader: AtomicWaker::new(),
+            items_max,
+            bytes_max,
+            load: None,
+        }
     }
 
     /// Adds an item, and drops the oldest ones if there are too many. Does not wake the reader.
@@ -52,11 +57,13 @@ impl<T> Mailbox<T> {
         if state.closed {
             return;
         }
+
         state.items.push_back((item, bytes));
         state.bytes = state.bytes.saturating_add(bytes);
         if let Some(load) = &self.load {
             load.fetch_add(bytes, Ordering::Relaxed);
         }
+
         while self.is_overfull(&state) {
             self.pop(&mut state);
             state.missed += 1;
@@ -65,14 +72,23 @@ impl<T> Mailbox<T> {
 
     /// Returns whether the oldest item has to be dropped. The newest one always fits.
     fn is_overfull(&self, state: &State<T>) -> bool {
-        let (items, bytes) = (state.items.len(), state.bytes);
-        let exceeds_share = |load: &Arc<AtomicUsize>| {
-            (items > RESERVED_ITEMS || bytes > RESERVED_BYTES)
-                && bytes > LOAD_MAX / Arc::strong_count(load)
-                && load.load(Ordering::Relaxed) > LOAD_MAX
-        };
-        let is_too_large = bytes > self.bytes_max || self.load.as_ref().is_some_and(exceeds_share);
-        items > self.items_max || (items > 1 && is_too_large)
+        let items = state.items.len();
+        if items > self.items_max {
+            return true;
+        }
+
+        items > 1 && (state.bytes > self.bytes_max || self.exceeds_share(state))
+    }
+
+    /// Returns whether all mailboxes together are too large, and this one has more than its share.
+    fn exceeds_share(&self, state: &State<T>) -> bool {
+        let Some(load) = &self.load else { return false };
+        if state.items.len() <= RESERVED_ITEMS && state.bytes <= RESERVED_BYTES {
+            return false;
+        }
+
+        let share = LOAD_MAX / Arc::strong_count(load);
+        state.bytes > share && load.load(Ordering::Relaxed) > LOAD_MAX
     }
 
     fn pop(&self, state: &mut State<T>) -> Option<T> {
@@ -94,15 +110,18 @@ impl<T> Mailbox<T> {
     pub(crate) fn poll(&self, cx: &mut Context<'_>) -> Poll<Option<Result<T, Lagged>>> {
         let mut state = lock(&self.state);
         if state.missed > 0 {
-            return Poll::Ready(Some(Err(Lagged(std::mem::take(&mut state.missed)))));
+            let missed = std::mem::take(&mut state.missed);
+            return Poll::Ready(Some(Err(Lagged(missed))));
         }
+
         match self.pop(&mut state) {
-            None if !state.closed => {
+            Some(item) => Poll::Ready(Some(Ok(item))),
+            None if state.closed => Poll::Ready(None),
+            None => {
                 // Registered under the mutex, so that no item can arrive unnoticed.
                 self.reader.register(cx.waker());
                 Poll::Pending
             }
-            item => Poll::Ready(item.map(Ok)),
         }
     }
 }
@@ -142,6 +161,16 @@ struct Reader<T> {
     wanted: Option<Wanted<T>>,
 }
 
+impl<T> Reader<T> {
+    fn wants(&self, item: &T) -> bool {
+        self.wanted.as_ref().is_none_or(|wanted| wanted(item))
+    }
+
+    fn is_dropped(&self) -> bool {
+        self.mailbox.strong_count() == 0
+    }
+}
+
 impl<T: Clone> Subscribers<T> {
     pub(crate) fn new() -> Self {
         let mailboxes = Mutex::new(Mailboxes { open: Vec::new(), closed: false });
@@ -157,6 +186,7 @@ impl<T: Clone> Subscribers<T> {
     ) -> Arc<Mailbox<T>> {
         let mut mailbox = Mailbox::new(items_max, bytes_max);
         mailbox.load = Some(Arc::clone(&self.load));
+
         let mailbox = Arc::new(mailbox);
         self.adopt(&mailbox, wanted);
         mailbox
@@ -166,11 +196,13 @@ impl<T: Clone> Subscribers<T> {
     pub(crate) fn adopt(&self, mailbox: &Arc<Mailbox<T>>, wanted: Option<Wanted<T>>) {
         let mut mailboxes = lock(&self.mailboxes);
         if mailboxes.closed {
-            return mailbox.close();
+            mailbox.close();
+            return;
         }
+
         if mailboxes.open.len() == mailboxes.open.capacity() {
             // `push` also removes dropped mailboxes, but may never be called.
-            mailboxes.open.retain(|reader| reader.mailbox.strong_count() > 0);
+            mailboxes.open.retain(|reader| !reader.is_dropped());
         }
         mailboxes.open.push(Reader { mailbox: Arc::downgrade(mailbox), wanted });
     }
@@ -178,12 +210,13 @@ impl<T: Clone> Subscribers<T> {
     /// Adds an item to all mailboxes that want it. They share its size.
     pub(crate) fn push(&self, item: &T, bytes: usize) {
         let mut mailboxes = lock(&self.mailboxes);
-        let wants = |reader: &Reader<T>| reader.wanted.as_ref().is_none_or(|wanted| wanted(item));
-        let readers = mailboxes.open.iter().filter(|reader| wants(reader)).count();
+        let readers = mailboxes.open.iter().filter(|reader| reader.wants(item)).count();
         let bytes = ITEM_BYTES + bytes / readers.max(1);
+
+        // The same pass removes the mailboxes that were dropped.
         mailboxes.open.retain(|reader| {
             let Some(mailbox) = reader.mailbox.upgrade() else { return false };
-            if wants(reader) {
+            if reader.wants(item) {
                 mailbox.push(item.clone(), bytes);
             }
             true
@@ -191,21 +224,24 @@ impl<T: Clone> Subscribers<T> {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        lock(&self.mailboxes).open.iter().all(|reader| reader.mailbox.strong_count() == 0)
+        lock(&self.mailboxes).open.iter().all(Reader::is_dropped)
     }
 
     pub(crate) fn wake(&self) {
         let mailboxes = lock(&self.mailboxes);
-        let open = mailboxes.open.iter().filter_map(|reader| reader.mailbox.upgrade());
-        open.for_each(|mailbox| mailbox.reader.wake());
+        for mailbox in mailboxes.open.iter().filter_map(|reader| reader.mailbox.upgrade()) {
+            mailbox.reader.wake();
+        }
     }
 
     /// Ends all streams after their remaining items.
     pub(crate) fn close(&self) {
         let mut mailboxes = lock(&self.mailboxes);
         mailboxes.closed = true;
-        let open = mailboxes.open.drain(..).filter_map(|reader| reader.mailbox.upgrade());
-        open.for_each(|mailbox| mailbox.close());
+
+        for mailbox in mailboxes.open.drain(..).filter_map(|reader| reader.mailbox.upgrade()) {
+            mailbox.close();
+        }
     }
 }
 
@@ -238,6 +274,7 @@ mod tests {
         mailbox.push('a', 6);
         mailbox.push('b', 6);
         assert_eq!(take(&mailbox), Poll::Ready(Some(Err(Lagged(1)))));
+
         mailbox.push('c', 60);
         assert_eq!(drain(&mailbox), [Err(Lagged(1)), Ok('c')]);
     }
@@ -246,6 +283,7 @@ mod tests {
     fn subscriber_gets_only_wanted_items() {
         let subscribers = Subscribers::new();
         let even = subscribers.subscribe(1, 1000, Some(Box::new(|n| n % 2 == 0)));
+
         // An unwanted item takes no space.
         (2..4).for_each(|n| subscribers.push(&n, 1));
         assert_eq!(lock(&even.state).bytes, ITEM_BYTES + 1);
@@ -267,14 +305,17 @@ mod tests {
             subscribers.subscribe(1000, usize::MAX, Some(Box::new(move |n| n % 4 == kind)))
         };
         let mailboxes = [0, 1, 2, 3].map(subscribe);
+
         // The last subscriber gets little, and loses nothing although the others do not read.
         let items = (0..800).filter(|n| n % 4 < 3 || *n < 80);
         items.for_each(|n| subscribers.push(&n, LOAD_MAX / 200));
+
         let unread = |mailbox: &Mailbox<usize>| lock(&mailbox.state).items.len();
         let [first, second, third, last] = mailboxes.each_ref().map(|mailbox| unread(mailbox));
         assert!([first, second, third].iter().all(|unread| (RESERVED_ITEMS..=90).contains(unread)));
         assert_eq!(last, 20);
         assert!(drain(&mailboxes[0])[0].is_err());
+
         drop(mailboxes);
         assert_eq!(subscribers.load.load(Ordering::Relaxed), 0);
     }
@@ -283,9 +324,11 @@ mod tests {
     fn closed_stream_delivers_the_rest() {
         let subscribers = Subscribers::new();
         let mailbox = subscribers.subscribe(10, 1000, None);
+
         subscribers.push(&1, 1);
         subscribers.close();
         subscribers.push(&2, 1);
+
         assert_eq!(drain(&mailbox), [Ok(1)]);
         assert_eq!(take(&mailbox), Poll::Ready(None));
         assert_eq!(take(&subscribers.subscribe(10, 100, None)), Poll::Ready(None));

@@ -117,6 +117,7 @@ impl Multicast {
     ) -> Result<impl Future<Output = Result<u64, SendError>> + use<>, SendError> {
         let (reply, answer) = oneshot::channel();
         self.push(payload, Some(reply)).await?;
+
         let this = self.clone();
         Ok(async move { this.position(answer).await })
     }
@@ -125,8 +126,11 @@ impl Multicast {
         &self,
         answer: oneshot::Receiver<Result<u64, SendError>>,
     ) -> Result<u64, SendError> {
-        let answer = self.unless_deadlocked(answer).await.ok_or(SendError::Unknown)?;
-        answer.unwrap_or(Err(SendError::Stopped))
+        match self.unless_deadlocked(answer).await {
+            Some(Ok(result)) => result,
+            Some(Err(_)) => Err(SendError::Stopped),
+            None => Err(SendError::Unknown),
+        }
     }
 
     async fn push(
@@ -138,13 +142,19 @@ impl Multicast {
         if !shared.services.order {
             return Err(SendError::NoOrder);
         }
-        let (bytes, limit) = (payload.len(), shared.limits.message_bytes_max);
+
+        let bytes = payload.len();
+        let limit = shared.limits.message_bytes_max;
         if bytes > limit {
             return Err(SendError::TooLarge { limit });
         }
+
         let queued = self.node.requests().sends.push(Submit { payload, reply }, bytes);
-        let queued = self.unless_deadlocked(queued).await;
-        queued.ok_or(SendError::WindowFull)?.map_err(|Stopped| SendError::Stopped)
+        match self.unless_deadlocked(queued).await {
+            Some(Ok(())) => Ok(()),
+            Some(Err(Stopped)) => Err(SendError::Stopped),
+            None => Err(SendError::WindowFull),
+        }
     }
 
     /// Waits for a step of a send. Returns `None` if the step cannot complete until the current task reads.
@@ -165,6 +175,7 @@ impl Multicast {
             if !self.is_reader_stalled(STALL).await {
                 continue;
             }
+
             if unread.backlog.overdraw() {
                 unread.wake_driver();
             } else if self.is_reader_stalled(DEADLOCK).await {
@@ -175,15 +186,20 @@ impl Multicast {
                 return;
             }
         }
+
+        // Only a send of the reading task can block itself.
         std::future::pending::<()>().await;
     }
 
     /// Waits for this time, and returns whether the current task has left the backlog full and untouched.
     async fn is_reader_stalled(&self, time: Duration) -> bool {
         let shared = self.node.shared();
-        let (unread, before) = (&shared.unread, shared.unread.next());
+        let unread = &shared.unread;
+        let before = unread.next();
+
         // Boxed, because few sends get here.
         Box::pin(shared.sleep(time)).await;
+
         unread.next() == before && unread.backlog.is_full() && unread.backlog.is_reader()
     }
 }
@@ -219,6 +235,7 @@ impl Stream for Deliveries {
         if taken.is_empty() {
             ready!(shared.unread.poll_all(taken, cx));
         }
+
         let Some((delivered, bytes)) = taken.pop_front() else { return Poll::Ready(None) };
         shared.unread.note_read(&delivered, bytes, taken.is_empty());
         Poll::Ready(Some(delivered))

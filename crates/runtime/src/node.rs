@@ -128,7 +128,9 @@ impl Node {
     pub async fn force(&self, dead: impl IntoIterator<Item = Name>) -> Result<View, ForceError> {
         let dead = dead.into_iter().collect();
         let answer = self.ask(|reply| Request::Force { dead, reply }).await;
-        answer.map_err(|Stopped| ForceError::Stopped)?.map_err(ForceError::Refused)
+
+        let outcome = answer.map_err(|Stopped| ForceError::Stopped)?;
+        outcome.map_err(ForceError::Refused)
     }
 
     /// Removes a dead member from the member list of every node. If the member returns, the group admits it again.
@@ -192,7 +194,7 @@ impl Node {
 
     /// Reads the clock of this node. The times in [`Node::status`] refer to this clock.
     pub fn now(&self) -> Time {
-        self.shared().lease.clock.now()
+        self.shared().lease.now()
     }
 
     /// Returns how many messages this node has sent.
@@ -229,6 +231,7 @@ impl Node {
     /// locks as soon as the guards are dropped, and otherwise when the lease expires.
     pub async fn leave(&self) {
         self.requests().send_now(Request::Leave);
+
         let mut stopped = self.shared().stopped.subscribe();
         stopped.wait_for(|stopped| *stopped).await.expect("this handle keeps the sender");
     }
@@ -242,6 +245,7 @@ impl Node {
         if self.shared().joins.is_some() {
             return Err(bootstrap::StartError::NoGroup);
         }
+
         let answer = self.ask(|reply| Request::Start { absent, reply }).await;
         answer.unwrap_or(Err(bootstrap::StartError::NoGroup))
     }
@@ -259,9 +263,10 @@ impl Node {
         &self,
         read: impl FnOnce(&stack::Stack) -> T + Send + 'static,
     ) -> T {
-        let answer =
-            self.ask(|reply| Request::Inspect(Box::new(|core| drop(reply.send(read(core))))));
-        answer.await.unwrap_or_default()
+        let request = |reply: oneshot::Sender<T>| {
+            Request::Inspect(Box::new(|core| drop(reply.send(read(core)))))
+        };
+        self.ask(request).await.unwrap_or_default()
     }
 
     /// Sends a request, and waits for its answer.
@@ -277,7 +282,9 @@ impl Node {
 
 impl fmt::Debug for Node {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (name, listen) = (self.name(), self.listen_addr());
-        f.debug_struct("Node").field("name", name).field("listen", &listen).finish_non_exhaustive()
+        f.debug_struct("Node")
+            .field("name", self.name())
+            .field("listen", &self.listen_addr())
+            .finish_non_exhaustive()
     }
 }

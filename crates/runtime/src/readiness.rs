@@ -47,6 +47,7 @@ impl Node {
             _ = stopped.wait_for(|stopped| *stopped) => return Err(NotReady::Stopped),
             () = self.shared().sleep(timeout) => {}
         }
+
         let reason = self.why_not_ready().await;
         self.view().ok_or(reason)
     }
@@ -57,14 +58,18 @@ impl Node {
         if let Some(link) = self.failed_links().into_iter().next() {
             return NotReady::Link(link);
         }
+
         // After a restart, the node also waits for the members that its data directory lists.
         let down = status.peers.iter().filter(|(_, state)| *state != State::Up).map(|(id, _)| id);
         let mut absent: Vec<_> =
             down.chain(&bootstrap.absent).map(|id| self.name_of(*id)).collect();
         absent.sort();
         absent.dedup();
+        if !absent.is_empty() {
+            return NotReady::WaitingFor(absent);
+        }
+
         match &self.shared().joins {
-            _ if !absent.is_empty() => NotReady::WaitingFor(absent),
             Some(addresses) => NotReady::Joining(addresses.clone()),
             None => NotReady::NotAgreed,
         }

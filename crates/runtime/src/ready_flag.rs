@@ -31,11 +31,10 @@ impl ReadyFlag {
 
     /// Polls the source if the flag is set. The driver has to register its waker first.
     pub(crate) fn poll<T>(&self, poll: impl FnOnce(&mut Context<'_>) -> Poll<T>) -> Poll<T> {
-        let is_set = &self.state.is_set;
-        // The load avoids a write for most sources.
-        if !(is_set.load(Ordering::Relaxed) && is_set.swap(false, Ordering::AcqRel)) {
+        if !self.take() {
             return Poll::Pending;
         }
+
         let polled = poll(&mut Context::from_waker(&self.waker));
         if polled.is_ready() {
             // There may be more.
@@ -46,6 +45,13 @@ impl ReadyFlag {
 
     pub(crate) fn set(&self) {
         self.state.is_set.store(true, Ordering::Release);
+    }
+
+    /// Clears the flag, and returns whether it was set.
+    fn take(&self) -> bool {
+        let is_set = &self.state.is_set;
+        // The load avoids a write for most sources.
+        is_set.load(Ordering::Relaxed) && is_set.swap(false, Ordering::AcqRel)
     }
 }
 

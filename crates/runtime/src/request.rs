@@ -70,11 +70,20 @@ pub(crate) enum Request {
 }
 
 /// Sends [`Request::EndQuery`] with this ticket when it is dropped.
-pub(crate) struct OpenQuery<'a>(pub(crate) &'a Requests, pub(crate) u64);
+pub(crate) struct OpenQuery<'a> {
+    requests: &'a Requests,
+    ticket: u64,
+}
+
+impl<'a> OpenQuery<'a> {
+    pub(crate) fn new(requests: &'a Requests, ticket: u64) -> Self {
+        Self { requests, ticket }
+    }
+}
 
 impl Drop for OpenQuery<'_> {
     fn drop(&mut self) {
-        self.0.send_now(Request::EndQuery(self.1));
+        self.requests.send_now(Request::EndQuery(self.ticket));
     }
 }
 
@@ -119,10 +128,12 @@ impl Requests {
         let (queue, requests) = mpsc::unbounded_channel();
         let (sends, to_send) = bounded_queue(REQUESTS_MAX, PAYLOAD_BYTES_MAX, driver);
         let (publications, to_publish) = bounded_queue(REQUESTS_MAX, PAYLOAD_BYTES_MAX, driver);
-        let permits = Arc::new(Semaphore::new(REQUESTS_MAX));
-        let followers = Arc::new(Semaphore::new(FOLLOWED_MAX));
+
         let is_ready = ReadyFlag::new(driver);
         let incoming = Incoming { requests, is_ready, sends: to_send, publications: to_publish };
+
+        let permits = Arc::new(Semaphore::new(REQUESTS_MAX));
+        let followers = Arc::new(Semaphore::new(FOLLOWED_MAX));
         (Self { queue, permits, followers, sends, publications }, incoming)
     }
 
@@ -149,6 +160,7 @@ impl Incoming {
 
     /// Returns the next request, if there is one now.
     pub(crate) fn next_request(&mut self) -> Option<Request> {
-        Some(self.requests.try_recv().ok()?.0)
+        let (request, _permit) = self.requests.try_recv().ok()?;
+        Some(request)
     }
 }

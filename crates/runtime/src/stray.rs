@@ -3,12 +3,11 @@
 
 use crate::{node::Node, request::Request, storage::addresses::AddressFile, sync::lock};
 use roundelay_core::{
-    Name,
+    Name, View,
     bootstrap::GroupId,
     stray::{Contact, JoinCheck, Stance, Standing},
 };
 use std::{
-    mem::replace,
     sync::{Mutex, atomic::Ordering},
     time::{Duration, Instant},
 };
@@ -23,10 +22,26 @@ pub(crate) struct Strays {
     /// `None` if the node checks nothing, or has stopped.
     check: Mutex<Option<(JoinCheck, Option<AddressFile>)>>,
     standing: watch::Sender<Standing>,
-    /// The callers from other groups, each with the time of its last call.
-    callers: Mutex<Vec<(Contact, Instant)>>,
+    callers: Mutex<Vec<Caller>>,
     /// The group that the application uses, if this node is not a member itself, and its origin.
     observed: Mutex<Option<(GroupId, u64)>>,
+}
+
+/// A node of another group that has tried to join through this one.
+struct Caller {
+    contact: Contact,
+    last_call: Instant,
+}
+
+impl Caller {
+    fn is_recent(&self) -> bool {
+        self.last_call.elapsed() < CALLER_TIME
+    }
+
+    fn has_joined(&self, view: Option<&View>) -> bool {
+        let Some(view) = view else { return false };
+        self.contact.name.as_ref().is_some_and(|name| view.position(name.id()).is_some())
+    }
 }
 
 impl Default for Strays {
@@ -60,8 +75,13 @@ impl Strays {
         if let Some(file) = file {
             file.save(check.memory());
         }
+
         let standing = check.standing();
-        self.standing.send_if_modified(|before| replace(before, standing.clone()) != standing);
+        self.standing.send_if_modified(|current| {
+            let has_changed = *current != standing;
+            *current = standing;
+            has_changed
+        });
     }
 
     pub(crate) fn joins(&self) -> Vec<String> {
@@ -87,12 +107,11 @@ impl Strays {
     /// Notes a caller from another group that wants to join.
     pub(crate) fn note_caller(&self, name: &Name, address: &str) {
         let mut callers = lock(&self.callers);
-        callers.retain(|(caller, at)| {
-            caller.name.as_ref() != Some(name) && at.elapsed() < CALLER_TIME
-        });
+        callers.retain(|caller| caller.contact.name.as_ref() != Some(name) && caller.is_recent());
 
         if callers.len() < CALLERS_MAX {
-            callers.push((Contact::new(address, Some(name.clone())), Instant::now()));
+            let contact = Contact::new(address, Some(name.clone()));
+            callers.push(Caller { contact, last_call: Instant::now() });
         }
     }
 }
@@ -119,15 +138,13 @@ impl Node {
     /// sorted by name.
     pub fn strays(&self) -> Vec<Contact> {
         let view = self.view();
-        let has_joined = |caller: &Contact| {
-            let id = caller.name.as_ref().map(Name::id);
-            view.as_ref().zip(id).is_some_and(|(view, id)| view.position(id).is_some())
-        };
-
         let callers = lock(&self.shared().strays.callers);
-        let recent =
-            callers.iter().filter(|(caller, at)| at.elapsed() < CALLER_TIME && !has_joined(caller));
-        let mut strays: Vec<Contact> = recent.map(|(caller, _)| caller.clone()).collect();
+
+        let mut strays: Vec<Contact> = callers
+            .iter()
+            .filter(|caller| caller.is_recent() && !caller.has_joined(view.as_ref()))
+            .map(|caller| caller.contact.clone())
+            .collect();
         strays.sort_by(|a, b| a.name.cmp(&b.name));
         strays
     }

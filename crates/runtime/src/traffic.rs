@@ -80,7 +80,13 @@ impl Counters {
     }
 
     pub(crate) fn count(&self, message: &Message, recipients: u64) {
-        let counter = match message {
+        let counter = self.counter_of(message);
+        // Only the driver writes, so this needs no atomic addition.
+        counter.store(counter.load(Relaxed) + recipients, Relaxed);
+    }
+
+    fn counter_of(&self, message: &Message) -> &AtomicU64 {
+        match message {
             Message::Detector(_) => &self.detector,
             Message::Bootstrap(_) => &self.bootstrap,
             Message::Change(_) => &self.change,
@@ -96,18 +102,20 @@ impl Counters {
                 }
                 _ => &self.order_control,
             },
-            Message::Gossip(
-                gossip::Message::Rumor(gossip::Rumor {
-                    content: gossip::Content::User { .. } | gossip::Content::Piece { .. },
-                    ..
-                })
-                | gossip::Message::Delegated { .. }
-                | gossip::Message::Rumors { .. },
-            ) => &self.rumors,
+            Message::Gossip(message) if carries_rumors(message) => &self.rumors,
             Message::Gossip(_) => &self.gossip_control,
             _ => unreachable!("the core has the same version, so all its messages are listed"),
-        };
-        // Only the driver writes, so this needs no atomic addition.
-        counter.store(counter.load(Relaxed) + recipients, Relaxed);
+        }
+    }
+}
+
+/// Returns whether a message counts as a copy of rumors, and not as control traffic.
+fn carries_rumors(message: &gossip::Message) -> bool {
+    match message {
+        gossip::Message::Rumor(rumor) => {
+            matches!(rumor.content, gossip::Content::User { .. } | gossip::Content::Piece { .. })
+        }
+        gossip::Message::Delegated { .. } | gossip::Message::Rumors { .. } => true,
+        _ => false,
     }
 }
