@@ -3,62 +3,116 @@
 //! One task does all the work. It polls a fixed list of sources, passes each input to the core, and performs the
 //! effects in order. The driver also reads the connections of the peers itself, so a message crosses no channel and no
 //! other task.
+//!
+//! # Parts
+//!
+//! Each part owns its state, and calls only parts that are further down in this table.
+//!
+//! | module | job |
+//! | --- | --- |
+//! | `start` | builds the parts, and runs the driver on a thread or as a task |
+//! | this one | waits for the next piece of work, ends batches, and shuts down |
+//! | `requests` | turns the requests of the application into commands |
+//! | `departure` | takes the steps of leaving the group |
+//! | `peers` | turns link events and frames into inputs |
+//! | `executor` | passes an input to the core, and hands each effect to one of the parts below |
+//! | `machine` | the core, with its random numbers and its `recording` |
+//! | `lease_keeper` | publishes the lease on which the guards depend |
+//! | `application` | answers callers, and passes on events, rumors and deliveries |
+//! | `sockets` | opens and closes the sockets of the node |
+//! | `links` | one link per peer and direction, and the messages of this batch |
+//! | `members` | the names and addresses of members |
+//! | `data_dir` | the saved record and the durable log |
+//! | `timers` | the timers of the core, and the alarm that wakes the loop |
+//!
+//! A new protocol needs an arm for each request in `requests`, and one for its events in `executor`. Its callers
+//! wait for their answers in `application/replies.rs`.
+//!
+//! `engine` is a separate driver, without I/O.
 
+mod application;
 mod data_dir;
-mod effects;
-mod emitted;
+mod departure;
 pub(crate) mod engine;
-mod frames;
+mod executor;
 mod giving_way;
+mod lease_keeper;
 mod links;
 mod log_limiter;
+mod machine;
 mod members;
-mod pauses;
-mod reader;
+mod peers;
 #[cfg_attr(not(feature = "recording"), path = "disabled/recording.rs")]
 mod recording;
-mod replies;
 mod requests;
+mod sockets;
 pub(crate) mod start;
-mod stopping;
 mod timers;
 
 use crate::{
     clock::Clock,
-    event::{Event, Installed},
-    ready_flag::ReadyFlag,
-    request::{Incoming, Publish, Request, Submit},
+    request::{Publish, Request, Submit},
     shared::Shared,
-    storage::{StorageError, jobs::JobFile},
+    storage::StorageError,
     transport::{LinkEvent, inbound::FromPeer},
-    wire,
 };
 use bytes::Bytes;
-use data_dir::DataDir;
-use links::{LinkChange, Links};
-use log_limiter::LogLimiter;
-use pauses::Pauses;
-use reader::ReaderState;
-use recording::Recording;
-use replies::Replies;
-use roundelay_core::{
-    EffectOf, Input, NodeId, Rng, Time, gossip, jobs, multicast,
-    stack::{Command, Stack, Timer},
-};
+use executor::Executor;
+use peers::Peers;
+use requests::RequestHandler;
+use roundelay_core::{Input, multicast, stack::Command};
+use sockets::Sockets;
 use std::{
     future::poll_fn,
-    sync::{Arc, atomic::Ordering},
+    sync::Arc,
     task::{self, Poll},
+    time::Duration,
 };
-use timers::{Alarm, Timers};
+use timers::Alarm;
 use tokio::{
     runtime::{Handle, RuntimeFlavor},
-    sync::{mpsc, watch},
-    task::JoinHandle,
+    time::timeout,
 };
 
-/// The number of inputs after which a batch ends, even if more are waiting.
-const BATCH: usize = 256;
+/// How long the links may take to send what is queued when the node stops.
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The event loop of a node.
+struct Driver {
+    peers: Peers,
+    requests: RequestHandler,
+    /// Dropped after the queues above, because closing its files may have to wait for the disk.
+    executor: Executor,
+    clock: Clock,
+    alarm: Alarm,
+    /// The index of the source that is polled first. It rotates, so that no source starves.
+    first_source: usize,
+    shared: Arc<Shared>,
+}
+
+/// A place where work for the driver arrives.
+#[derive(Clone, Copy)]
+enum Source {
+    Requests,
+    LinkEvents,
+    Frames,
+    Sends,
+    Publications,
+    Reader,
+    DataDir,
+    Snapshot,
+}
+
+const SOURCES: [Source; 8] = [
+    Source::Requests,
+    Source::LinkEvents,
+    Source::Frames,
+    Source::Sends,
+    Source::Publications,
+    Source::Reader,
+    Source::DataDir,
+    Source::Snapshot,
+];
 
 /// The next piece of work for the driver.
 enum Wakeup {
@@ -76,287 +130,181 @@ enum Wakeup {
     Timer,
 }
 
-/// The number of sources in [`Driver::poll_source`].
-const SOURCES: usize = 8;
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Phase {
-    Running,
-    /// The node completes earlier requests of the application. It was asked to leave at this time.
-    Finishing(Time),
-    /// The node hands over its tokens. It was asked to leave at this time.
-    Leaving(Time),
-    /// The node handles no more inputs.
-    Stopped,
-}
-
-/// The handles that close the sockets of a node, in the order of their use.
-struct Shutdown {
-    /// Dropped to stop accepting connections.
-    listen: watch::Sender<()>,
-    listener: JoinHandle<()>,
-    /// Dropped to end incoming connections.
-    connect: watch::Sender<()>,
-    /// Closed when all sockets are closed.
-    all_closed: mpsc::Receiver<()>,
-}
-
-/// The core of a node, with its clock, links, disk and queues.
-struct Driver {
-    node: Stack,
-    rng: Rng,
-    clock: Clock,
-    pauses: Pauses,
-    now: Time,
-    effects: Vec<EffectOf<Stack>>,
-    timers: Timers<Timer>,
-    links: Links,
-    link_events: (ReadyFlag, mpsc::Receiver<LinkEvent>),
-    incoming: Incoming,
-    replies: Replies,
-    job_file: Option<JobFile>,
-    shared: Arc<Shared>,
-    phase: Phase,
-    /// The current view, while this node is a member of it.
-    installed: Option<Arc<Installed>>,
-    /// The end of the lease, as it was last published to the guards.
-    lease: Time,
-    /// The number of inputs in this batch.
-    inputs: usize,
-    /// The source that is polled first. It rotates, so that no source starves.
-    turn: usize,
-    alarm: Alarm,
-    reader: ReaderState,
-    wakeups: PendingWakeups,
-    /// Whether the core also emits rumors in FIFO order.
-    wants_fifo: bool,
-    log_limiter: LogLimiter,
-    data_dir: DataDir,
-    recording: Option<Recording>,
-    cache: wire::DecodeCache,
-    /// The number of skipped messages, which only a newer version understands.
-    unknown: u64,
-}
-
-/// The kinds of subscribers that have unread items and were not woken yet.
-#[derive(Default)]
-struct PendingWakeups {
-    events: bool,
-    rumors: bool,
-}
-
 impl Driver {
-    async fn run(mut self, shutdown: Shutdown) {
-        let found = self.data_dir.found.take();
-        if let Some(saved) = &found {
-            self.learn_saved(saved);
-        }
-        self.input(Input::Start(found.map(Box::new)));
-        let records = self.job_file.as_ref().map(JobFile::load).unwrap_or_default();
-        if !records.is_empty() {
-            self.command(Command::Jobs(jobs::Command::Restore(records)));
-        }
-        self.note_group();
+    fn new(
+        peers: Peers,
+        requests: RequestHandler,
+        executor: Executor,
+        clock: Clock,
+        shared: Arc<Shared>,
+    ) -> Self {
+        let alarm = Alarm::new(clock, &shared.driver);
+        Self { peers, requests, executor, clock, alarm, first_source: 0, shared }
+    }
+
+    async fn run(mut self, sockets: Sockets) {
+        self.executor.start();
         let is_single_threaded = Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread;
-        while self.phase != Phase::Stopped {
-            self.fire_due();
-            match poll_fn(|cx| Poll::Ready(self.poll_wakeup(cx))).await {
-                Poll::Ready(wakeup) => {
-                    self.now = self.clock.now();
-                    self.on_wakeup(wakeup);
-                    self.report_unclaimed();
-                    if self.inputs >= BATCH {
-                        self.end_batch();
-                        // Lets the tasks of the links run.
-                        tokio::task::yield_now().await;
-                    }
+
+        while !self.executor.has_stopped() {
+            self.executor.fire_due();
+            self.requests.advance_departure(&mut self.executor);
+
+            let polled = poll_fn(|cx| Poll::Ready(self.poll_wakeup(cx))).await;
+            if let Poll::Ready(wakeup) = polled {
+                self.on_wakeup(wakeup);
+                if self.executor.is_batch_full() {
+                    self.executor.end_batch();
+                    // Lets the tasks of the links run.
+                    tokio::task::yield_now().await;
                 }
-                Poll::Pending if self.wake_application() => {
-                    run_ready_tasks().await;
-                    if is_single_threaded && self.shared.unread.has_untaken() {
-                        // The reader is the main task of the runtime, which runs after all other tasks.
-                        tokio::task::yield_now().await;
-                    }
+            } else if self.executor.wake_application() {
+                run_ready_tasks().await;
+                if is_single_threaded && self.shared.unread.has_untaken() {
+                    // The reader is the main task of the runtime, which runs after all other tasks.
+                    tokio::task::yield_now().await;
                 }
+            } else {
                 // No input is waiting, so the batch ends here.
-                Poll::Pending => {
-                    let has_timers = self.timers.has_end_of_batch();
-                    self.end_batch();
-                    // Timers may have made room for messages that could not be accepted before.
-                    if !has_timers && self.phase != Phase::Stopped {
-                        self.set_alarm();
-                        self.sleep().await;
-                    }
+                let has_timers = self.executor.has_end_of_batch_timers();
+                self.executor.end_batch();
+
+                // Timers may have made room for messages that could not be accepted before.
+                if !has_timers && !self.executor.has_stopped() {
+                    self.set_alarm();
+                    self.sleep().await;
                 }
             }
         }
-        self.end_batch();
-        // Boxed, because this large future is needed only once.
-        Box::pin(self.close(shutdown)).await;
-    }
 
-    /// Sleeps until the alarm fires or a source wakes this task. Poll all sources first.
-    async fn sleep(&mut self) {
-        let mut woken = false;
-        poll_fn(|_| match self.alarm.poll() {
-            Poll::Pending if !std::mem::replace(&mut woken, true) => Poll::Pending,
-            _ => Poll::Ready(()),
-        })
-        .await;
-        self.now = self.clock.now();
+        self.executor.end_batch();
+        // Boxed, because this large future is needed only once.
+        Box::pin(self.close(sockets)).await;
     }
 
     /// Returns the next wake-up, or registers this task to be woken.
     fn poll_wakeup(&mut self, cx: &mut task::Context<'_>) -> Poll<Wakeup> {
         // Registered first, so that no change during this round is missed.
         self.shared.driver.register(cx.waker());
-        self.turn = (self.turn + 1) % SOURCES;
-        let turn = self.turn;
-        let mut sources = (0..SOURCES).map(|source| (turn + source) % SOURCES);
-        if let Some(wakeup) = sources.find_map(|source| self.poll_source(source, cx)) {
-            return Poll::Ready(wakeup);
+
+        self.first_source = (self.first_source + 1) % SOURCES.len();
+        for offset in 0..SOURCES.len() {
+            let source = SOURCES[(self.first_source + offset) % SOURCES.len()];
+            if let Some(wakeup) = self.poll_source(source, cx) {
+                return Poll::Ready(wakeup);
+            }
         }
+
         self.alarm.poll().map(|()| Wakeup::Timer)
     }
 
-    fn poll_source(&mut self, source: usize, cx: &mut task::Context<'_>) -> Option<Wakeup> {
+    fn poll_source(&mut self, source: Source, cx: &mut task::Context<'_>) -> Option<Wakeup> {
+        let executor = &mut self.executor;
         match source {
-            0 => if_ready(self.incoming.poll_request()).map(Wakeup::Request),
-            1 => {
-                let (is_ready, events) = &mut self.link_events;
-                if_ready(is_ready.poll(|cx| events.poll_recv(cx)))?.map(Wakeup::Link)
+            Source::Requests => if_ready(self.requests.poll_request()).map(Wakeup::Request),
+            Source::LinkEvents => if_ready(self.peers.poll_link_event())?.map(Wakeup::Link),
+            Source::Frames => if_ready(executor.links().poll_inbound()).map(Wakeup::Peer),
+            Source::Sends => self.requests.next_send(executor).map(Wakeup::Submit),
+            Source::Publications => self.requests.next_publication(executor).map(Wakeup::Publish),
+            Source::Reader => self.shared.unread.take_read().map(Wakeup::Read),
+            Source::DataDir => {
+                if_ready(executor.data_dir().poll_appended(cx)).map(Wakeup::Appended)
             }
-            2 => if_ready(self.links.poll_inbound()).map(Wakeup::Peer),
-            3 if self.accepts_sends() => self.incoming.sends.next().map(Wakeup::Submit),
-            4 if self.node.accepts_rumors() => {
-                self.incoming.publications.next().map(Wakeup::Publish)
+            Source::Snapshot => {
+                let (position, state) = if_ready(executor.application().poll_snapshot(cx))?;
+                Some(Wakeup::Snapshot(position, state))
             }
-            5 => self.shared.unread.take_read().map(Wakeup::Read),
-            6 => if_ready(self.data_dir.poll_appended(cx)).map(Wakeup::Appended),
-            7 => if_ready(self.poll_snapshot(cx)).map(|(at, state)| Wakeup::Snapshot(at, state)),
-            _ => None,
         }
-    }
-
-    /// Returns whether to take messages from the application. They wait in their queue until this
-    /// node is a member, and its window has room.
-    fn accepts_sends(&self) -> bool {
-        match self.phase {
-            Phase::Running | Phase::Finishing(_) => self.is_member() && self.node.accepts_sends(),
-            // The messages are taken in order to refuse them.
-            Phase::Leaving(_) | Phase::Stopped => true,
-        }
-    }
-
-    fn is_member(&self) -> bool {
-        self.installed.is_some()
     }
 
     fn on_wakeup(&mut self, wakeup: Wakeup) {
-        if !self.wants_fifo && self.shared.wants_fifo.load(Ordering::SeqCst) {
-            self.set_fifo(true);
-        }
+        let executor = &mut self.executor;
+        executor.set_time(self.clock.now());
+        executor.begin_fifo_if_wanted();
+
         match wakeup {
-            Wakeup::Request(request) => self.on_requests(request),
-            Wakeup::Link(event) => self.on_link(event),
-            Wakeup::Peer(from_peer) => self.on_peer(from_peer),
-            Wakeup::Submit(submit) => self.on_sends(submit),
-            Wakeup::Publish(publish) => self.on_publish(publish),
-            Wakeup::Read(bytes) => self.on_read(bytes),
-            Wakeup::Appended(Ok(number)) => self.input(Input::Appended(number)),
-            Wakeup::Appended(Err(error)) => self.on_storage_error(error),
+            Wakeup::Request(request) => self.requests.on_requests(request, executor),
+            Wakeup::Link(event) => self.peers.on_link_event(event, executor),
+            Wakeup::Peer(from_peer) => self.peers.on_received(from_peer, executor),
+            Wakeup::Submit(submit) => self.requests.on_sends(submit, executor),
+            Wakeup::Publish(publish) => self.requests.on_publish(publish, executor),
+            Wakeup::Read(bytes) => executor.on_read(bytes),
+            Wakeup::Appended(Ok(number)) => executor.input(Input::Appended(number)),
+            Wakeup::Appended(Err(error)) => executor.on_storage_error(error),
             Wakeup::Snapshot(position, state) => {
-                self.command(Command::Order(multicast::Command::Snapshot { position, state }));
+                executor.command(Command::Order(multicast::Command::Snapshot { position, state }));
             }
             // The loop fires all timers that are due.
             Wakeup::Timer => {}
         }
+
+        executor.report_unclaimed();
     }
 
-    /// Sets whether the core also emits rumors in FIFO order.
-    fn set_fifo(&mut self, wanted: bool) {
-        self.wants_fifo = wanted;
-        self.command(Command::Gossip(gossip::Command::InOrder(wanted)));
+    /// Sets the alarm for the next deadline.
+    fn set_alarm(&mut self) {
+        let deadlines = [self.executor.deadline(), self.requests.departure_deadline()];
+        if let Some(next) = deadlines.into_iter().flatten().min() {
+            self.alarm.set(next);
+        }
     }
 
-    fn on_link(&mut self, event: LinkEvent) {
-        self.flush_recording();
-        match event {
-            LinkEvent::Up { peer, instance, outbox } => {
-                let change = self.links.on_up(peer, instance, outbox);
-                self.on_linked(peer, change);
+    /// Sleeps until the alarm fires or a source wakes this task. Poll all sources first.
+    async fn sleep(&mut self) {
+        let mut has_slept = false;
+        poll_fn(|_| {
+            if self.alarm.poll().is_ready() || has_slept {
+                return Poll::Ready(());
             }
-            LinkEvent::Reverse(reverse) => {
-                let peer = reverse.peer;
-                let change = self.links.on_reverse(*reverse);
-                self.on_linked(peer, change);
-            }
-            LinkEvent::Down { peer, outbox } => {
-                if self.links.on_down(peer, &outbox) {
-                    self.input(Input::LinkDown(peer));
+            has_slept = true;
+            Poll::Pending
+        })
+        .await;
+
+        self.executor.set_time(self.clock.now());
+    }
+
+    /// Sends what is queued, then closes the links, the files, and all other connections.
+    async fn close(mut self, sockets: Sockets) {
+        self.executor.end_recording();
+
+        // The listener closes first, while no peer has a reason to connect. The kernel resets connections that are not
+        // accepted by then.
+        let connections = sockets.stop_listening().await;
+
+        self.executor.links().close_outgoing();
+        if timeout(DRAIN_TIMEOUT, self.drain()).await.is_err() {
+            tracing::debug!("some connections to peers did not close in time");
+        }
+
+        self.executor.close_files().await;
+
+        let dropped = self.executor.links().dropped();
+        let unknown = self.peers.unknown_messages();
+        tracing::debug!(dropped, unknown, "the node stops");
+
+        // Dropping the driver closes the incoming links. Then the remaining connections end.
+        drop(self);
+        if connections.close().await.is_err() {
+            tracing::debug!("some incoming connections did not close in time");
+        }
+    }
+
+    /// Waits until the outgoing links have ended.
+    async fn drain(&mut self) {
+        while self.executor.links().has_outgoing() {
+            match poll_fn(|cx| self.poll_wakeup(cx)).await {
+                Wakeup::Link(LinkEvent::Down { peer, outbox }) => {
+                    self.executor.links().on_down(peer, &outbox);
                 }
-            }
-            LinkEvent::Absent(peer) => self.command(Command::Gossip(gossip::Command::Absent(peer))),
-            LinkEvent::Inbound(arrival) => {
-                self.shared.learn(&arrival.name);
-                if let Some(line) = self.links.on_arrival(*arrival) {
-                    self.log(line);
+                // Two nodes that stop together wait for the end of each other's streams.
+                Wakeup::Peer(FromPeer { peer, link, frame: Ok(None) }) => {
+                    self.executor.links().on_end(peer, link);
                 }
+                Wakeup::Appended(Err(error)) => self.executor.on_storage_error(error),
+                _ => {}
             }
-            LinkEvent::Found { name, address, link } => {
-                // Gossip may choose the node while it handles this command, and then uses the link.
-                self.links.offered = link.map(|link| (name.id(), link));
-                self.command(Command::Gossip(gossip::Command::Join { name, address }));
-                self.links.offered = None;
-            }
-            LinkEvent::MistakenForMember { name, address } => {
-                self.emit(&Event::MissedBy { name: name.to_string(), address });
-            }
-            LinkEvent::Log(line) => self.log(line),
         }
-    }
-
-    /// Tells the core about a new link, unless it only replaces one to the same instance.
-    fn on_linked(&mut self, peer: NodeId, change: LinkChange) {
-        if change == LinkChange::Restarted {
-            self.input(Input::LinkDown(peer));
-        }
-        if change != LinkChange::Unchanged {
-            self.input(Input::LinkUp(peer));
-        }
-    }
-
-    /// Fires the timers that wait for the end of the batch, then flushes all output.
-    fn end_batch(&mut self) {
-        for timer in self.timers.take_end_of_batch() {
-            self.input(Input::Timer(timer));
-        }
-        self.inputs = 0;
-        self.flush_recording();
-        self.data_dir.flush(self.now);
-        self.links.flush();
-        self.wake_application();
-    }
-
-    /// Wakes the tasks of the application that have something to read. Returns whether there were
-    /// any: they may respond at once, and their requests then join this batch.
-    fn wake_application(&mut self) -> bool {
-        let wakeups = std::mem::take(&mut self.wakeups);
-        if wakeups.events {
-            self.shared.events.wake();
-        }
-        if wakeups.rumors {
-            self.shared.rumors.wake();
-            self.shared.fifo_rumors.wake();
-        }
-        if wakeups.rumors && self.wants_fifo && !self.shared.has_fifo_subscribers() {
-            self.set_fifo(false);
-        }
-        let delivered = !self.reader.delivered.is_empty();
-        if delivered {
-            self.shared.unread.append(&mut self.reader.delivered);
-        }
-        std::mem::take(&mut self.replies.has_answered) || wakeups.rumors || delivered
     }
 }
 
@@ -369,11 +317,13 @@ fn if_ready<T>(poll: Poll<T>) -> Option<T> {
 /// On a runtime that is shared with the application, a task that has just got an answer often sends its next request.
 /// The request for a lock then travels with the token, and the messages of a window travel together.
 async fn run_ready_tasks() {
-    let mut yielded = false;
+    let mut has_yielded = false;
     poll_fn(|cx| {
-        if std::mem::replace(&mut yielded, true) {
+        if has_yielded {
             return Poll::Ready(());
         }
+
+        has_yielded = true;
         // Unlike `yield_now`, this does not poll the system for I/O first.
         cx.waker().wake_by_ref();
         Poll::Pending

@@ -116,8 +116,14 @@ impl Shared {
             tickets: AtomicU64::new(1),
             names: RwLock::new(plan.names()),
         };
-        plan.options.event_mailboxes.iter().for_each(|mailbox| shared.events.adopt(mailbox, None));
-        plan.options.rumor_mailboxes.iter().for_each(|mailbox| shared.rumors.adopt(mailbox, None));
+
+        for mailbox in &plan.options.event_mailboxes {
+            shared.events.adopt(mailbox, None);
+        }
+        for mailbox in &plan.options.rumor_mailboxes {
+            shared.rumors.adopt(mailbox, None);
+        }
+
         shared
     }
 
@@ -136,17 +142,22 @@ impl Shared {
 
     /// Returns the name of a node, or its id in text form if the name is unknown.
     pub(crate) fn name_of(&self, id: NodeId) -> String {
-        self.find(id).map_or_else(|| id.to_string(), |name| name.to_string())
+        match self.find(id) {
+            Some(name) => name.to_string(),
+            None => id.to_string(),
+        }
     }
 
     /// Returns the name of a node, if it is known.
     pub(crate) fn find(&self, id: NodeId) -> Option<Name> {
         let names = self.names.read().unwrap_or_else(PoisonError::into_inner);
-        names.get(&id).cloned().or_else(|| {
-            let view = self.installed.borrow();
-            let view = view.as_ref()?;
-            Some(view.members[view.position(id)?].name.clone())
-        })
+        if let Some(name) = names.get(&id) {
+            return Some(name.clone());
+        }
+
+        let installed = self.installed.borrow();
+        let view = installed.as_ref()?;
+        Some(view.members[view.position(id)?].name.clone())
     }
 
     pub(crate) fn learn(&self, name: &Name) {
@@ -161,6 +172,7 @@ impl Shared {
     /// sets the flag again.
     pub(crate) fn has_fifo_subscribers(&self) -> bool {
         self.wants_fifo.store(false, Ordering::SeqCst);
+
         let is_wanted = !self.fifo_rumors.is_empty();
         if is_wanted {
             self.wants_fifo.store(true, Ordering::SeqCst);
@@ -168,14 +180,21 @@ impl Shared {
         is_wanted
     }
 
+    /// Notes why the node stops. Only the first failure is kept.
+    pub(crate) fn set_failure(&self, failure: Failure) {
+        let _ = self.failure.set(failure);
+    }
+
     /// Ends all streams, and releases all callers that wait.
     pub(crate) fn stop(&self) {
         self.lease.stop();
         self.installed.send_replace(None);
+
         self.events.close();
         self.rumors.close();
         self.fifo_rumors.close();
         self.unread.close();
+
         self.stopped.send_replace(true);
     }
 }

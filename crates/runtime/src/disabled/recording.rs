@@ -2,14 +2,9 @@
 
 use crate::{clock::Clock, error::StartError};
 use roundelay_core::{EffectOf, InputOf, Time, stack};
-use std::{
-    convert::Infallible,
-    io,
-    path::{Path, PathBuf},
-};
+use std::{convert::Infallible, io, path::Path};
 
 pub(crate) struct Recording {
-    pub(super) path: PathBuf,
     never: Infallible,
 }
 
@@ -21,6 +16,10 @@ impl Recording {
         _: Clock,
     ) -> Result<Self, StartError> {
         unreachable!("the builder offers no recording")
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        match self.never {}
     }
 
     pub(super) fn input(&mut self, _: Time, _: &InputOf<stack::Stack>) -> io::Result<()> {

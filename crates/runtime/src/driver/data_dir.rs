@@ -14,20 +14,20 @@ use crate::{
         Storage, StorageError,
         dir_check::DirCheck,
         log::{self, Batch, Log},
-        members::Members,
+        members::{Members, Roster},
         writer::{Writer, Written},
     },
 };
 use roundelay_core::{
-    Time,
+    Name, Time,
     multicast::LogEntry,
     view::{Record, Saved},
 };
 use std::{
     future::poll_fn,
-    io,
-    path::PathBuf,
-    task::{self, Poll},
+    io, mem,
+    path::{Path, PathBuf},
+    task::{self, Poll, ready},
     thread,
     time::Duration,
 };
@@ -42,14 +42,14 @@ const SECOND: Duration = Duration::from_secs(1);
 #[derive(Default)]
 pub(super) struct DataDir {
     // Declared before the storage, so that its last save ends while the directory is locked.
-    pub(super) members: Option<Members>,
+    members: Option<Members>,
     storage: Option<Storage>,
     /// The state that the previous instance has saved. The driver takes it when it starts.
-    pub(super) found: Option<Saved>,
+    saved: Option<Saved>,
     /// Whether writing has failed. The node has stopped then.
-    pub(super) has_failed: bool,
+    has_failed: bool,
     journal: Option<Journal>,
-    pub(super) dir_check: Option<DirCheck>,
+    dir_check: Option<DirCheck>,
     /// Receives the error if the directory is moved or deleted.
     lost: Option<oneshot::Receiver<StorageError>>,
 }
@@ -66,8 +66,8 @@ struct Journal {
 enum State {
     /// Nothing is being written. The batch is an empty spare.
     Idle(Log, Batch),
-    /// How many seconds the write has taken, and when the next second ends.
-    Writing(u32, Time),
+    /// A write has taken this many seconds. The next second ends at `next_tick`.
+    Writing { seconds: u32, next_tick: Time },
     /// A write has failed.
     Broken,
     /// The disk does not respond.
@@ -79,34 +79,70 @@ impl DataDir {
         let Some(dir) = &plan.options.data_dir else { return Ok(Self::default()) };
         let storage = Storage::open(dir, &plan.name)?;
         let record = storage.load()?;
-        let (mut journal, mut log) = (None, Vec::new());
-        if plan.options.durable {
-            let in_group = record.as_ref().filter(|record| !record.is_blank());
-            let (opened, entries) = Log::open(dir, in_group.is_some())?;
-            if let Some(record) = in_group {
-                log::check_record(record, &entries, &storage.path)?;
-            }
-            let state = State::Idle(opened.locked(storage.lock.clone()), Batch::default());
-            let writer = Writer::start(format!("roundelay-{}-log", plan.name));
-            let writer = writer.map_err(StartError::System)?;
-            let batch = Batch::default();
-            journal = Some(Journal { batch, state, writer, timeout_seconds: TIMEOUT_SECONDS });
-            log = entries;
+
+        let (journal, log) = if plan.options.durable {
+            let (journal, log) = Journal::open(dir, &plan.name, &storage, record.as_ref())?;
+            (Some(journal), log)
         } else if Log::is_in(dir)? {
             return Err(StorageError::HasLog { dir: dir.clone() }.into());
-        }
-        let found = record.map(|record| Saved { record, log });
+        } else {
+            (None, Vec::new())
+        };
+
         let dir_check = DirCheck::new(dir, plan.options.durable)?;
         let lost = dir_check.clone().watch(DriverWaker::clone(driver));
+
         Ok(Self {
             members: Some(Members::open(dir).map_err(StartError::System)?),
             storage: Some(storage),
-            found,
+            saved: record.map(|record| Saved { record, log }),
             has_failed: false,
             journal,
             dir_check: Some(dir_check),
             lost: Some(lost.map_err(StartError::System)?),
         })
+    }
+
+    pub(super) fn saved(&self) -> Option<&Saved> {
+        self.saved.as_ref()
+    }
+
+    pub(super) fn take_saved(&mut self) -> Option<Saved> {
+        self.saved.take()
+    }
+
+    pub(super) fn dir_check(&self) -> Option<&DirCheck> {
+        self.dir_check.as_ref()
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        self.has_failed
+    }
+
+    pub(super) fn mark_failed(&mut self) {
+        self.has_failed = true;
+    }
+
+    /// Returns the saved names and addresses of members, if the node has a data directory.
+    pub(super) fn roster(&self) -> Option<&Roster> {
+        self.members.as_ref().map(Members::known)
+    }
+
+    pub(super) fn save_roster(&mut self, roster: Roster) {
+        if let Some(members) = &mut self.members {
+            members.save(roster);
+        }
+    }
+
+    /// Replaces the record, and returns when it is on disk.
+    pub(super) fn save(&mut self, record: &Record) -> Result<(), StorageError> {
+        let Some(storage) = &self.storage else { return Ok(()) };
+        storage.save(record)
+    }
+
+    /// Copies the record and the log to a new subdirectory, and returns its path.
+    pub(super) fn set_aside(&self) -> Result<Option<PathBuf>, StorageError> {
+        self.storage.as_ref().map(Storage::set_aside).transpose()
     }
 
     pub(super) fn append(&mut self, entry: &LogEntry) {
@@ -123,13 +159,8 @@ impl DataDir {
 
     /// Starts to write the next batch, unless the last one is still being written.
     pub(super) fn flush(&mut self, now: Time) {
-        let Some(journal) = self.journal.as_mut().filter(|it| !it.batch.is_empty()) else { return };
-        match std::mem::replace(&mut journal.state, State::Writing(0, now + SECOND)) {
-            State::Idle(log, empty) => {
-                let batch = std::mem::replace(&mut journal.batch, empty);
-                journal.writer.write(log, batch);
-            }
-            state => journal.state = state,
+        if let Some(journal) = &mut self.journal {
+            journal.flush(now);
         }
     }
 
@@ -139,84 +170,136 @@ impl DataDir {
         &mut self,
         cx: &mut task::Context<'_>,
     ) -> Poll<Result<u64, StorageError>> {
-        if let Some(lost) = self.lost.as_mut().and_then(|lost| lost.try_recv().ok()) {
-            return Poll::Ready(Err(lost));
+        if let Some(lost) = &mut self.lost
+            && let Ok(error) = lost.try_recv()
+        {
+            return Poll::Ready(Err(error));
         }
-        let Some(journal) = &mut self.journal else { return Poll::Pending };
-        if matches!(journal.state, State::Broken | State::Hanging) {
-            return Poll::Pending;
+
+        match &mut self.journal {
+            Some(journal) => journal.poll_written(cx),
+            None => Poll::Pending,
         }
-        let failed = match journal.writer.poll(cx) {
-            Poll::Pending => return Poll::Pending,
-            Poll::Ready(Some(Written { log, batch, until: Ok(number) })) => {
-                journal.state = State::Idle(log, batch);
-                return Poll::Ready(Ok(number));
-            }
-            Poll::Ready(Some(Written { until: Err(error), .. })) => error,
-            Poll::Ready(None) => StorageError::Unwritten(io::Error::other("its thread panicked")),
-        };
-        // A failed write cannot be repeated, because the kernel may have dropped the data.
-        journal.state = State::Broken;
-        Poll::Ready(Err(failed))
     }
 
     /// Returns when [`Self::check`] has to be called next.
     pub(super) fn deadline(&self) -> Option<Time> {
         match self.journal.as_ref()?.state {
-            State::Writing(_, next) => Some(next),
+            State::Writing { next_tick, .. } => Some(next_tick),
             _ => None,
         }
     }
 
+    /// Fails if a write has taken too long.
     pub(super) fn check(&mut self, now: Time) -> Result<(), StorageError> {
         let Some(journal) = &mut self.journal else { return Ok(()) };
-        if let State::Writing(seconds, next) = &mut journal.state
-            && *next <= now
-        {
-            (*seconds, *next) = (*seconds + 1, now + SECOND);
-            if *seconds >= journal.timeout_seconds {
-                return Err(journal.hang());
-            }
-        }
-        Ok(())
+        journal.check(now)
     }
 
     /// Waits until all entries are on disk, so that the next instance finds a complete log.
     pub(super) async fn finish(&mut self, now: Time) -> Result<(), StorageError> {
         loop {
             self.flush(now);
-            let Some(journal) = &self.journal else { return Ok(()) };
-            let State::Writing(..) = journal.state else { return Ok(()) };
+            if !self.journal.as_ref().is_some_and(Journal::is_writing) {
+                return Ok(());
+            }
+
             let written = poll_fn(|cx| self.poll_appended(cx));
-            match timeout(TIMEOUT_SECONDS * SECOND, written).await {
-                Ok(written) => written?,
-                Err(_) => return self.journal.as_mut().map_or(Ok(()), |hung| Err(hung.hang())),
+            let Ok(written) = timeout(TIMEOUT_SECONDS * SECOND, written).await else {
+                let journal = self.journal.as_mut().expect("the journal is writing");
+                return Err(journal.give_up());
             };
+            written?;
         }
     }
 
     /// Closes the files. If the disk hangs, a thread does this, and the directory stays locked until then.
     pub(super) fn close(&mut self) {
         if let Some(Journal { state: State::Hanging, .. }) = self.journal {
-            let data_dir = std::mem::take(self);
+            let data_dir = mem::take(self);
             // If no thread can be started, the files are closed here.
             drop(thread::Builder::new().spawn(move || drop(data_dir)));
         }
     }
-
-    /// Copies the record and the log to a new subdirectory, and returns its path.
-    pub(super) fn set_aside(&self) -> Result<Option<PathBuf>, StorageError> {
-        self.storage.as_ref().map(Storage::set_aside).transpose()
-    }
-
-    pub(super) fn save(&mut self, record: &Record) -> Result<(), StorageError> {
-        self.storage.as_ref().map_or(Ok(()), |storage| storage.save(record))
-    }
 }
 
 impl Journal {
-    fn hang(&mut self) -> StorageError {
+    /// Opens the log that belongs to this record, and returns its entries as well.
+    fn open(
+        dir: &Path,
+        name: &Name,
+        storage: &Storage,
+        record: Option<&Record>,
+    ) -> Result<(Self, Vec<LogEntry>), StartError> {
+        let in_group = record.filter(|record| !record.is_blank());
+        let (log, entries) = Log::open(dir, in_group.is_some())?;
+        if let Some(record) = in_group {
+            log::check_record(record, &entries, &storage.path)?;
+        }
+
+        let state = State::Idle(log.locked(storage.lock.clone()), Batch::default());
+        let writer = Writer::start(format!("roundelay-{name}-log")).map_err(StartError::System)?;
+        let journal =
+            Self { batch: Batch::default(), state, writer, timeout_seconds: TIMEOUT_SECONDS };
+        Ok((journal, entries))
+    }
+
+    fn is_writing(&self) -> bool {
+        matches!(self.state, State::Writing { .. })
+    }
+
+    fn flush(&mut self, now: Time) {
+        if self.batch.is_empty() {
+            return;
+        }
+
+        let writing = State::Writing { seconds: 0, next_tick: now + SECOND };
+        match mem::replace(&mut self.state, writing) {
+            State::Idle(log, spare) => {
+                let batch = mem::replace(&mut self.batch, spare);
+                self.writer.write(log, batch);
+            }
+            not_idle => self.state = not_idle,
+        }
+    }
+
+    fn poll_written(&mut self, cx: &mut task::Context<'_>) -> Poll<Result<u64, StorageError>> {
+        if matches!(self.state, State::Broken | State::Hanging) {
+            return Poll::Pending;
+        }
+
+        let error = match ready!(self.writer.poll(cx)) {
+            Some(Written { log, batch, until: Ok(number) }) => {
+                self.state = State::Idle(log, batch);
+                return Poll::Ready(Ok(number));
+            }
+            Some(Written { until: Err(error), .. }) => error,
+            None => StorageError::Unwritten(io::Error::other("its thread panicked")),
+        };
+
+        // A failed write cannot be repeated, because the kernel may have dropped the data.
+        self.state = State::Broken;
+        Poll::Ready(Err(error))
+    }
+
+    fn check(&mut self, now: Time) -> Result<(), StorageError> {
+        let State::Writing { seconds, next_tick } = &mut self.state else { return Ok(()) };
+        if now < *next_tick {
+            return Ok(());
+        }
+
+        *seconds += 1;
+        *next_tick = now + SECOND;
+        if *seconds >= self.timeout_seconds {
+            return Err(self.give_up());
+        }
+        Ok(())
+    }
+
+    /// Stops waiting for a disk that does not respond, and returns the error.
+    fn give_up(&mut self) -> StorageError {
         self.state = State::Hanging;
+
         let reason = format!("the disk did not respond for {} s", self.timeout_seconds);
         StorageError::Unwritten(io::Error::new(io::ErrorKind::TimedOut, reason))
     }
@@ -246,7 +329,7 @@ mod tests {
     }
 
     fn journal(task: &mut Task) -> &mut Journal {
-        task.driver.data_dir.journal.as_mut().unwrap()
+        task.driver.executor.data_dir().journal.as_mut().unwrap()
     }
 
     /// Runs a group of one on a disk that fails after this number of writes. Returns the stopped
@@ -255,12 +338,14 @@ mod tests {
         let mut builder = builder();
         let mut events = builder.events();
         let (node, mut task) = prepare(builder.check().unwrap()).await.unwrap();
-        task.driver.data_dir.storage = Some(stored_until(Power::Until(writes)));
+        task.driver.executor.data_dir().storage = Some(stored_until(Power::Until(writes)));
         tokio::spawn(task.run());
+
         let mut has_view = false;
         while !has_view && let Some(event) = soon("an event", events.next()).await {
             has_view = matches!(event, Event::View(_));
         }
+
         soon("the node stops", node.leave()).await;
         (node, has_view)
     }
@@ -293,14 +378,20 @@ mod tests {
     #[tokio::test]
     async fn disk_wakes_the_driver() {
         let hour = Duration::from_hours(1);
-        let (heartbeat, multicast_heartbeat, suspect_min) = (hour, hour, 2 * hour);
-        let limits = Limits { multicast_heartbeat, heartbeat, suspect_min, ..Limits::default() };
+        let limits = Limits {
+            multicast_heartbeat: hour,
+            heartbeat: hour,
+            suspect_min: 2 * hour,
+            ..Limits::default()
+        };
         let group = Group::of(["p1"]).lease(10 * hour);
         let (_dir, node, task) = durable(builder().group(group).limits(limits)).await;
         let running = tokio::spawn(task.run());
+
         for text in ["x", "y"] {
             soon("the driver is woken", node.multicast().send(text)).await.unwrap();
         }
+
         drop(node);
         soon("the node stops", running).await.unwrap();
     }
@@ -311,6 +402,7 @@ mod tests {
         let (_dir, node, mut task) = durable(builder()).await;
         let State::Idle(log, _) = &mut journal(&mut task).state else { panic!("not idle") };
         log.fill();
+
         let failure = failure_of(node, task).await;
         assert!(failure.contains("order-") && failure.contains("free some space"), "{failure}");
     }
@@ -319,7 +411,9 @@ mod tests {
     async fn node_stops_when_its_disk_hangs() {
         let (_dir, node, mut task) = durable(builder()).await;
         let journal = journal(&mut task);
-        (journal.writer, journal.timeout_seconds) = (Writer::hanging(), 2);
+        journal.writer = Writer::hanging();
+        journal.timeout_seconds = 2;
+
         let failure = failure_of(node, task).await;
         assert!(failure.contains("the disk did not respond for 2 s"), "{failure}");
     }
@@ -328,8 +422,9 @@ mod tests {
     async fn stop_waits_30_s_for_a_hanging_disk() {
         let (_dir, _node, mut task) = durable(builder()).await;
         journal(&mut task).writer = Writer::hanging();
-        let data_dir = &mut task.driver.data_dir;
+        let data_dir = task.driver.executor.data_dir();
         data_dir.append(&entry(1));
+
         let failure = data_dir.finish(Time::ZERO).await.unwrap_err().to_string();
         assert!(failure.contains("the disk did not respond for 30 s"), "{failure}");
     }
@@ -338,9 +433,10 @@ mod tests {
     async fn suspension_counts_as_one_second() {
         let (_dir, _node, mut task) = durable(builder()).await;
         journal(&mut task).writer = Writer::hanging();
-        let data_dir = &mut task.driver.data_dir;
+        let data_dir = task.driver.executor.data_dir();
         data_dir.append(&entry(1));
         assert_eq!(data_dir.deadline(), None);
+
         data_dir.flush(Time::ZERO);
         for hour in 1..30 {
             let now = Time::ZERO + Duration::from_hours(hour);
@@ -348,19 +444,22 @@ mod tests {
             assert!(data_dir.check(now).is_ok());
             assert_eq!(data_dir.deadline(), Some(now + SECOND));
         }
+
         assert!(data_dir.check(Time::ZERO + Duration::from_hours(30)).is_err());
     }
 
     #[tokio::test]
     async fn stop_writes_the_last_batch() {
         let (dir, _node, mut task) = durable(builder()).await;
-        let data_dir = &mut task.driver.data_dir;
+        let data_dir = task.driver.executor.data_dir();
+
         for number in 1..=3 {
             data_dir.append(&entry(number));
             // The first write is in progress when the other entries arrive.
             data_dir.flush(Time::ZERO);
         }
         data_dir.finish(Time::ZERO).await.unwrap();
+
         let (_, entries) = Log::open(dir.path(), true).unwrap();
         assert_eq!(entries.iter().map(|entry| entry.number).collect::<Vec<_>>(), [1, 2, 3]);
     }

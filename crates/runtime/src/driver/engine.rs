@@ -58,6 +58,7 @@ impl Engine {
     pub(crate) fn new(plan: &Plan) -> Result<Self, StartError> {
         // The engine has no address, because the caller connects the peers.
         let config = plan.core(start::new_instance()?, String::new(), &[]);
+
         Ok(Self {
             node: Node::new(config),
             rng: Rng::from_seed(start::random()?),
@@ -85,6 +86,7 @@ impl Engine {
     pub fn input(&mut self, now: Time, input: Input<Message, Timer, Command>) {
         let mut effects = std::mem::take(&mut self.effects);
         self.node.handle(input, &mut Context::new(now, &mut self.rng, &mut effects));
+
         for effect in effects.drain(..) {
             match effect {
                 Effect::Send { to, message } => self.send(to.peers(), &message.into()),
@@ -95,6 +97,7 @@ impl Engine {
                 Effect::Emit(event) => self.events.push(event),
             }
         }
+
         self.effects = effects;
     }
 
@@ -136,6 +139,7 @@ impl Engine {
         for timer in self.timers.take_end_of_batch() {
             self.input(now, Input::Timer(timer));
         }
+
         let frames = std::mem::take(&mut self.frames);
         frames.into_iter().map(|(peer, frame)| (peer, frame.freeze())).collect()
     }
@@ -147,12 +151,14 @@ impl Engine {
 
     fn send(&mut self, to: &[NodeId], message: &stack::Message) {
         let encoded = wire::encode_in_parts(message, &mut self.encoded);
+
         for peer in to {
             let frame = self.frames.entry(*peer).or_default();
             for range in encoded.ranges() {
                 frame.extend_from_slice(&self.encoded[range.clone()]);
             }
         }
+
         self.encoded.clear();
     }
 }

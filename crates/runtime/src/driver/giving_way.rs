@@ -1,10 +1,9 @@
-//! Stops a node whose branch of a split group has given way to another branch (V12).
+//! The failure of a node whose branch of a split group has given way to another branch (V12).
 //!
 //! The application has to restart, too: it has seen messages and locks that no longer count.
 
-use super::Driver;
-use crate::{error::Failure, event::Event, storage::StorageError};
-use roundelay_core::NodeId;
+use crate::{error::Failure, storage::StorageError};
+use roundelay_core::Name;
 use std::{fmt, io, path::PathBuf};
 
 /// The cause of the [`Failure`].
@@ -17,28 +16,26 @@ struct GaveWay {
     aside: Option<PathBuf>,
 }
 
-impl Driver {
-    pub(super) fn report_split(&mut self, from: NodeId) {
-        self.emit(&Event::Link(format!(
-            "the group has split: {} is in another part, and neither part can give way safely; start all missing \
-             members. Only if the split remains, choose the part to keep, and restart the members of the other one \
-             with empty data directories",
-            self.shared.name_of(from)
-        )));
-    }
+/// Returns the failure of the node `me`, which has given way to the branch of the member `to` at this address.
+pub(super) fn failure(
+    me: &Name,
+    to: String,
+    address: Option<String>,
+    aside: Option<PathBuf>,
+) -> Failure {
+    // A new variant of `Failure` or `StorageError` would break programs that match all of them.
+    let source = io::Error::other(GaveWay { to, address, aside });
+    let path = me.as_str().into();
+    StorageError::Io { action: "keep the state of", path, source }.into()
+}
 
-    pub(super) fn give_way(&mut self, to: NodeId) {
-        let aside = match self.data_dir.set_aside() {
-            Ok(aside) => aside,
-            Err(error) => return self.on_storage_error(error),
-        };
-        let (to, address) = (self.shared.name_of(to), self.links.address(to));
-        // A new variant of `Failure` or `StorageError` would break programs that match all of them.
-        let source = io::Error::other(GaveWay { to, address, aside });
-        let path = self.shared.name.as_str().into();
-        self.stop_now(StorageError::Io { action: "keep the state of", path, source }.into());
-        self.shared.lease.stop();
-    }
+/// Returns the warning that this member is in another branch, and that neither branch gives way.
+pub(super) fn split_warning(member: &str) -> String {
+    format!(
+        "the group has split: {member} is in another part, and neither part can give way safely; start all missing \
+         members. Only if the split remains, choose the part to keep, and restart the members of the other one \
+         with empty data directories"
+    )
 }
 
 impl Failure {
@@ -49,7 +46,8 @@ impl Failure {
     /// data directory, it joins the other part. Without one, it must not create a group.
     pub fn rejoin_addresses(&self) -> Option<&[String]> {
         let Self::Storage(StorageError::Io { source, .. }) = self else { return None };
-        Some(source.get_ref()?.downcast_ref::<GaveWay>()?.address.as_slice())
+        let gave_way = source.get_ref()?.downcast_ref::<GaveWay>()?;
+        Some(gave_way.address.as_slice())
     }
 }
 
@@ -61,9 +59,11 @@ impl fmt::Display for GaveWay {
              of {}. Its locks have ended, and messages that only its own part delivered no longer count. ",
             self.to
         )?;
+
         if let Some(aside) = &self.aside {
             write!(f, "Its former data is in {}. ", aside.display())?;
         }
+
         f.write_str("After a restart, it joins as a new member")
     }
 }

@@ -1,97 +1,91 @@
-//! Saves and passes on the names and addresses of members.
+//! Decides which names and addresses of members a node saves and passes on.
 //!
 //! A delivery contains only a hash of its sender's name, and the sender may have left the group. So
 //! this node saves the names, and sends them ahead of each catch-up chunk.
 
-use super::Driver;
-use crate::storage::members::Roster;
+use crate::{shared::Shared, storage::members::Roster};
 use roundelay_core::{
-    Name, NodeId,
-    gossip::{self, MemberState},
+    Name, NodeId, View,
+    gossip::{self, Gossip, MemberState},
     multicast::{self, Body},
-    stack::Message,
+    stack::{Message, Stack},
     stray::JoinCheck,
     view::Saved,
 };
-use std::{collections::BTreeSet, sync::atomic::Ordering};
+use std::collections::BTreeSet;
 
 /// Beyond this number, only the senders of retained messages are saved.
 const NAMES_MAX: usize = 256;
 
-impl Driver {
-    /// Learns the names that an earlier instance knew.
-    pub(super) fn learn_saved(&self, saved: &Saved) {
-        let views = saved.log.iter().filter_map(|entry| entry.line.view());
-        let members =
-            views.chain([&saved.record.installed.view]).flat_map(|view| &view.members[..]);
-        let known = self.data_dir.members.iter().flat_map(|members| &members.known().names);
-        members.map(|member| &member.name).chain(known).for_each(|name| self.shared.learn(name));
+/// Learns the names that an earlier instance knew.
+pub(super) fn learn_saved(saved: &Saved, roster: Option<&Roster>, shared: &Shared) {
+    let logged_views = saved.log.iter().filter_map(|entry| entry.line.view());
+    let views = logged_views.chain([&saved.record.installed.view]);
+    for name in views.flat_map(names_in) {
+        shared.learn(name);
     }
 
-    /// Tells the links which group this node is in, and saves its members for the next start.
-    pub(super) fn note_group(&mut self) {
-        let origin = self.node.branch().map_or(0, |branch| branch.origin);
-        self.shared.origin.store(origin, Ordering::Relaxed);
-        self.links.admission().set_group(self.node.open_group(), origin);
-        self.save_members(Vec::new());
+    for name in roster.into_iter().flat_map(|roster| &roster.names) {
+        shared.learn(name);
+    }
+}
+
+/// Returns the roster to save next: the names that are `known`, the current members, and these other senders.
+pub(super) fn roster(stack: &Stack, known: &Roster, other_senders: Vec<Name>) -> Roster {
+    let contacts = group_members(stack)
+        .filter(|member| is_worth_dialing(member, stack.view()))
+        .map(|member| (member.name.clone(), member.address.clone()))
+        .collect();
+
+    let mut names = known.names.clone();
+    if names.len() > NAMES_MAX {
+        let history = stack.order().into_iter().flat_map(|order| order.history(1));
+        let senders: BTreeSet<NodeId> = history.map(|delivery| delivery.sender).collect();
+        names.retain(|name| senders.contains(&name.id()));
+    }
+    names.extend(stack.view().into_iter().flat_map(names_in).cloned());
+    names.extend(other_senders);
+
+    Roster { contacts, names }
+}
+
+/// Tells the join check which machines the group contains.
+pub(super) fn update_join_check(check: &mut JoinCheck, stack: &Stack) {
+    for name in stack.view().into_iter().flat_map(names_in) {
+        check.on_member(name);
     }
 
-    /// Saves the addresses and names of the members, and the names of these other senders.
-    pub(super) fn save_members(&mut self, others: Vec<Name>) {
-        self.shared.strays.update(|check| self.note_members(check));
-
-        let Some(files) = &mut self.data_dir.members else { return };
-        let view = self.node.view();
-        let is_listed = |id| view.is_none_or(|view| view.position(id).is_some());
-        let members = self.node.gossip().into_iter().flat_map(gossip::Gossip::group_members);
-        let members = members.filter(|member| match member.state {
-            MemberState::Alive => true,
-            // A dead member may come back while the view lists it.
-            MemberState::Dead => is_listed(member.name.id()),
-            MemberState::Left => false,
-        });
-        let contacts =
-            members.map(|member| (member.name.clone(), member.address.clone())).collect();
-        let mut names = files.known().names.clone();
-        if names.len() > NAMES_MAX {
-            let history = self.node.order().into_iter().flat_map(|order| order.history(1));
-            let senders: BTreeSet<NodeId> = history.map(|delivery| delivery.sender).collect();
-            names.retain(|name| senders.contains(&name.id()));
-        }
-        let members = view.into_iter().flat_map(|view| &view.members[..]);
-        names.extend(members.map(|member| member.name.clone()).chain(others));
-        files.save(Roster { contacts, names });
+    for member in group_members(stack) {
+        check.on_address(&member.name, &member.address);
     }
+}
 
-    /// Tells the join check which machines the group contains.
-    fn note_members(&self, check: &mut JoinCheck) {
-        for member in self.node.view().into_iter().flat_map(|view| &view.members[..]) {
-            check.on_member(&member.name);
-        }
-        for member in self.node.gossip().into_iter().flat_map(gossip::Gossip::group_members) {
-            check.on_address(&member.name, &member.address);
-        }
-    }
+/// Returns the names of the senders in a catch-up chunk, or `None` for any other message.
+pub(super) fn senders_in_catch_up(message: &Message, shared: &Shared) -> Option<Vec<Name>> {
+    let Message::Order(multicast::Message { body: Body::Lesson { deliveries, .. }, .. }) = message
+    else {
+        return None;
+    };
 
-    /// Sends a message. A catch-up chunk is preceded by the names of its senders.
-    pub(super) fn send(&mut self, to: &[NodeId], message: &Message) {
-        if let Message::Order(multicast::Message {
-            body: Body::Lesson { deliveries, .. }, ..
-        }) = message
-        {
-            let senders: BTreeSet<NodeId> = deliveries.iter().map(|it| it.sender).collect();
-            let names: Vec<Name> =
-                senders.into_iter().filter_map(|id| self.shared.find(id)).collect();
-            self.links.send_names(to, &names);
-        }
-        self.links.send(to, message);
-    }
+    let senders: BTreeSet<NodeId> = deliveries.iter().map(|delivery| delivery.sender).collect();
+    Some(senders.into_iter().filter_map(|id| shared.find(id)).collect())
+}
 
-    /// Learns the names of the senders in the next catch-up chunk.
-    pub(super) fn on_names(&mut self, names: Vec<Name>) {
-        for name in &names {
-            self.shared.learn(name);
-        }
-        self.save_members(names);
+fn names_in(view: &View) -> impl Iterator<Item = &Name> {
+    view.members.iter().map(|member| &member.name)
+}
+
+/// Returns the members of the group that gossip knows, with their addresses.
+fn group_members(stack: &Stack) -> impl Iterator<Item = &gossip::Member> {
+    stack.gossip().into_iter().flat_map(Gossip::group_members)
+}
+
+/// Returns whether the next instance should look for the group at the address of this member.
+fn is_worth_dialing(member: &gossip::Member, view: Option<&View>) -> bool {
+    match member.state {
+        MemberState::Alive => true,
+        // A dead member may come back while the view lists it.
+        MemberState::Dead => view.is_none_or(|view| view.position(member.name.id()).is_some()),
+        MemberState::Left => false,
     }
 }

@@ -21,7 +21,7 @@ use std::{
 const FLUSH_BYTES: usize = 64 << 10;
 
 pub(crate) struct Recording {
-    pub(super) path: PathBuf,
+    path: PathBuf,
     file: File,
     recorder: Recorder,
     buffer: Vec<u8>,
@@ -34,18 +34,22 @@ impl Recording {
         seed: [u8; 32],
         clock: Clock,
     ) -> Result<Self, StartError> {
-        let age = clock.now().since(Time::ZERO);
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let started = u64::try_from(now.saturating_sub(age).as_nanos()).unwrap_or(u64::MAX);
+        let started = start_time(clock);
         let header = Header { version: env!("CARGO_PKG_VERSION").into(), config, seed, started };
         let failed = |source| StartError::Record { path: path.to_owned(), source };
+
         let mut buffer = Vec::new();
         let recorder =
             Recorder::new(&header, &mut buffer).map_err(|error| failed(io::Error::other(error)))?;
         let file = file::create(path).map_err(failed)?;
+
         let mut recording = Self { path: path.to_owned(), file, recorder, buffer };
         recording.flush().map_err(failed)?;
         Ok(recording)
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
     }
 
     /// Records an input before it is handled.
@@ -73,6 +77,13 @@ impl Drop for Recording {
     }
 }
 
+/// Returns when the clock showed zero, in nanoseconds since the Unix epoch.
+fn start_time(clock: Clock) -> u64 {
+    let age = clock.now().since(Time::ZERO);
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(now.saturating_sub(age).as_nanos()).unwrap_or(u64::MAX)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -83,10 +94,12 @@ mod tests {
     use std::time::Duration;
 
     fn config() -> stack::Config {
-        let (name, life) = (Name::new("p1").unwrap(), InstanceId(1));
-        let (heartbeat, suspect_min) = (Duration::from_secs(1), Duration::from_secs(3));
-        let detector = detector::Config { heartbeat, suspect_min };
-        stack::Config { name, life, detector, group: None, gossip: None }
+        let name = Name::new("p1").unwrap();
+        let detector = detector::Config {
+            heartbeat: Duration::from_secs(1),
+            suspect_min: Duration::from_secs(3),
+        };
+        stack::Config { name, life: InstanceId(1), detector, group: None, gossip: None }
     }
 
     #[test]
@@ -94,15 +107,18 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("p1.rec");
         let mut recording = Recording::begin(&path, config(), [7; 32], Clock::new()).unwrap();
+
         let now = Time::from_nanos(5);
         recording.input(now, &Input::LinkUp(NodeId::from_raw(1))).unwrap();
         recording.effects(&[]).unwrap();
         recording.input(now, &Input::LinkDown(NodeId::from_raw(1))).unwrap();
         // This also happens when the node panics.
         drop(recording);
+
         let bytes = std::fs::read(&path).unwrap();
         let (header, mut at) = header(&bytes).unwrap().unwrap();
         assert_eq!((header.config, header.seed), (config(), [7; 32]));
+
         let mut next = || {
             let (entry, length) = read_entry(&bytes[at..], true).unwrap().unwrap();
             at += length;

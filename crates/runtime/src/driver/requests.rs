@@ -1,184 +1,280 @@
-//! Handles the requests of the application.
+//! Takes the requests of the application from their queues, and turns them into commands of the core.
+//!
+//! A caller that waits for an answer is registered before its command, because the core may answer at once.
 
-use super::{BATCH, Driver, Phase};
+use super::{departure::Departure, executor::Executor};
 use crate::{
     error::ForgetError,
     event::LinkStatus,
-    request::{Publish, Request, Submit},
+    request::{Incoming, Publish, Reply, Request, Submit},
+    rumor::Reach,
+    shared::Shared,
 };
 use roundelay_core::{
-    Name, gossip, jobs, multicast,
+    Name, Time, View, bootstrap,
+    change::ForceError,
+    gossip, jobs, multicast,
     stack::Command,
+    stray::Contact,
     tokenring::{self, Wait},
 };
+use std::{sync::Arc, task::Poll};
+use tokio::sync::{oneshot, watch};
 
-impl Driver {
+pub(super) struct RequestHandler {
+    incoming: Incoming,
+    departure: Departure,
+    shared: Arc<Shared>,
+}
+
+impl RequestHandler {
+    pub(super) fn new(incoming: Incoming, shared: Arc<Shared>) -> Self {
+        Self { incoming, departure: Departure::default(), shared }
+    }
+
+    pub(super) fn poll_request(&mut self) -> Poll<Request> {
+        self.incoming.poll_request()
+    }
+
+    /// Returns the next ordered message. Messages wait in their queue until this node is a member, and its window
+    /// has room.
+    pub(super) fn next_send(&mut self, executor: &Executor) -> Option<Submit> {
+        // A node that can send no more messages takes them in order to refuse them.
+        let is_too_late = executor.has_stopped() || self.departure.is_handing_over();
+        if is_too_late || (executor.is_member() && executor.stack().accepts_sends()) {
+            self.incoming.sends.next()
+        } else {
+            None
+        }
+    }
+
+    /// Returns the next rumor. Rumors wait in their queue while too many earlier ones are unconfirmed.
+    pub(super) fn next_publication(&mut self, executor: &Executor) -> Option<Publish> {
+        if executor.stack().accepts_rumors() { self.incoming.publications.next() } else { None }
+    }
+
     /// Handles a request, and as many of the following ones as fit into this batch.
-    pub(super) fn on_requests(&mut self, first: Request) {
+    pub(super) fn on_requests(&mut self, first: Request, executor: &mut Executor) {
         let mut next = Some(first);
-        while let Some(request) = next.filter(|_| self.phase != Phase::Stopped) {
-            next = match (request, self.next_request()) {
+        while let Some(request) = next
+            && !executor.has_stopped()
+        {
+            next = match (request, self.next_request(executor)) {
                 (
                     Request::Unlock { lock, ticket, done: None },
                     Some(Request::Lock { lock: wanted, ticket: next, access, wait, reply }),
-                ) if lock == wanted && wait == Wait::Queue && self.phase == Phase::Running => {
-                    // One command lets the request travel with the token, not after it.
-                    self.replies.locks.insert(next, reply);
+                ) if lock == wanted && wait == Wait::Queue && !self.departure.has_begun() => {
+                    executor.application().replies().await_grant(next, reply);
                     self.shared.lease.forget(ticket);
+
+                    // One command lets the request travel with the token, not after it.
                     let relock = tokenring::Command::Relock { lock, ticket, next, access };
-                    self.command(Command::Lock(relock));
-                    self.next_request()
+                    executor.command(Command::Lock(relock));
+                    self.next_request(executor)
                 }
-                (request, next) => {
-                    self.on_request(request);
-                    next
+                (request, following) => {
+                    self.on_request(request, executor);
+                    following
                 }
             };
         }
     }
 
-    fn next_request(&mut self) -> Option<Request> {
-        if self.inputs >= BATCH {
+    /// Sends a message, and as many of the following ones as fit into this batch and the window.
+    pub(super) fn on_sends(&mut self, first: Submit, executor: &mut Executor) {
+        self.on_send(first, executor);
+
+        while !executor.is_batch_full()
+            && let Some(next) = self.next_send(executor)
+        {
+            self.on_send(next, executor);
+        }
+    }
+
+    pub(super) fn on_publish(&self, publish: Publish, executor: &mut Executor) {
+        let Publish { topic, payload, reply } = publish;
+        let ticket = self.shared.ticket();
+
+        executor.application().replies().await_publication(ticket, reply);
+        executor.command(Command::Gossip(gossip::Command::Publish { ticket, topic, payload }));
+    }
+
+    /// Takes the next step of leaving, if the application has asked for that.
+    pub(super) fn advance_departure(&mut self, executor: &mut Executor) {
+        self.departure.advance(&self.incoming, executor);
+    }
+
+    /// Returns when [`Self::advance_departure`] has to be called at the latest.
+    pub(super) fn departure_deadline(&self) -> Option<Time> {
+        self.departure.deadline()
+    }
+
+    fn next_request(&mut self, executor: &mut Executor) -> Option<Request> {
+        if executor.is_batch_full() {
             return None;
         }
+
         let request = self.incoming.next_request()?;
         // Not every request is an input of the core, but each must count, so that the batch ends.
-        self.inputs += 1;
+        executor.count_input();
         Some(request)
     }
 
-    fn on_request(&mut self, request: Request) {
+    fn on_request(&mut self, request: Request, executor: &mut Executor) {
         match request {
-            Request::Start { absent, reply } => {
-                self.replies.starts.current = Some(reply);
-                self.command(absent.map_or(Command::Start, Command::StartWithout));
-                self.replies.starts.end_command();
-            }
-            Request::AllowAbsent => self.command(Command::AllowAbsent),
-            Request::Force { dead, reply } => {
-                self.replies.forces.current = Some(reply);
-                self.command(Command::Force(dead));
-                self.replies.forces.end_command();
-            }
-            Request::Lock { reply, .. } if self.phase != Phase::Running => {
+            // The group.
+            Request::Start { absent, reply } => start_group(absent, reply, executor),
+            Request::AllowAbsent => executor.command(Command::AllowAbsent),
+            Request::Force { dead, reply } => force(dead, reply, executor),
+            Request::FindOtherGroup(reply) => find_other_group(reply, executor),
+
+            // Locks and jobs.
+            Request::Lock { reply, .. } if self.departure.has_begun() => {
                 drop(reply.send(Err(tokenring::Refusal::Leaving)));
             }
             Request::Lock { lock, ticket, access, wait, reply } => {
-                self.replies.locks.insert(ticket, reply);
+                executor.application().replies().await_grant(ticket, reply);
                 let command = tokenring::Command::Lock { lock, ticket, access, wait };
-                self.command(Command::Lock(command));
+                executor.command(Command::Lock(command));
             }
             Request::Unlock { lock, ticket, done } => {
                 if let Some(done) = done {
-                    self.replies.releases.insert(ticket, done);
+                    executor.application().replies().await_release(ticket, done);
                 }
                 self.shared.lease.forget(ticket);
-                self.command(Command::Lock(tokenring::Command::Unlock { lock, ticket }));
+                executor.command(Command::Lock(tokenring::Command::Unlock { lock, ticket }));
             }
             Request::Job { ticket, command, reply } => {
-                self.replies.jobs.insert(ticket, reply);
-                self.command(Command::Jobs(*command));
+                executor.application().replies().await_job(ticket, reply);
+                executor.command(Command::Jobs(*command));
             }
             Request::Holders { question, replies } => {
-                self.replies.holders.insert(question.ticket, replies);
-                self.command(Command::Holders(*question));
+                executor.application().replies().await_holders(question.ticket, replies);
+                executor.command(Command::Holders(*question));
             }
-            Request::EndQuery(ticket) => {
-                self.replies.holders.remove(&ticket);
-                if self.replies.jobs.remove(&ticket).is_some() {
-                    self.command(Command::Jobs(jobs::Command::Cancel(ticket)));
-                }
+            Request::EndQuery(ticket) => end_query(ticket, executor),
+
+            // Gossip.
+            Request::Follow { sequence, reach } => follow(sequence, reach, executor),
+            Request::Unfollow { sequence } => unfollow(sequence, executor),
+            Request::Unconfirmed(reply) => drop(reply.send(self.unconfirmed(executor))),
+            Request::Forget { member, reply } => drop(reply.send(self.forget(&member, executor))),
+            Request::AddNeighbor { name, address } => add_neighbor(name, address, executor),
+
+            // The node itself.
+            Request::Inspect(read) => read(executor.stack()),
+            Request::Links(reply) => drop(reply.send(link_statuses(executor))),
+            Request::Leave => {
+                self.departure.begin(executor.now(), &self.incoming, &self.shared.lease);
             }
-            Request::Follow { sequence, reach } => {
-                self.replies.followers.entry(sequence).or_default().push(reach);
-                self.command(Command::Gossip(gossip::Command::Follow { sequence }));
-                // The core answers at once if it knows the rumor.
-                self.replies.retain_followers(sequence, |reach| reach.borrow().is_some());
-            }
-            Request::Unfollow { sequence } => {
-                if self.replies.retain_followers(sequence, |reach| !reach.is_closed()) {
-                    self.command(Command::Gossip(gossip::Command::Unfollow { sequence }));
-                }
-            }
-            Request::Inspect(read) => read(&self.node),
-            Request::Links(reply) => drop(reply.send(self.link_statuses())),
-            Request::Unconfirmed(reply) => drop(reply.send(self.unconfirmed())),
-            Request::Forget { member, reply } => drop(reply.send(self.forget(&member))),
-            Request::FindOtherGroup(reply) => {
-                let search =
-                    self.links.connector.clone().find_other_group(self.node.view().cloned());
-                tokio::spawn(async move { drop(reply.send(search.await)) });
-            }
-            Request::AddNeighbor { name, address } => {
-                let id = name.id();
-                self.links.add(name, address);
-                self.command(Command::Gossip(gossip::Command::AddNeighbor(id)));
-            }
-            Request::Leave => self.on_leave(),
-            Request::Stop => self.on_stop(),
+            // A node that is leaving completes that first.
+            Request::Stop if self.departure.has_begun() => {}
+            Request::Stop => executor.stop(),
         }
     }
 
-    fn unconfirmed(&mut self) -> usize {
+    fn on_send(&self, Submit { payload, reply }: Submit, executor: &mut Executor) {
+        let ticket = self.shared.ticket();
+        if let Some(reply) = reply {
+            executor.application().replies().await_position(ticket, reply);
+        }
+
+        if executor.is_member() {
+            executor.command(Command::Order(multicast::Command::Send { ticket, payload }));
+        } else {
+            // Only a node that is leaving takes messages without being a member.
+            executor.application().refuse_send(ticket, multicast::Refusal::Leaving);
+        }
+    }
+
+    fn unconfirmed(&self, executor: &mut Executor) -> usize {
         if self.shared.services.gossip {
-            self.command(Command::Gossip(gossip::Command::Confirm));
+            executor.command(Command::Gossip(gossip::Command::Confirm));
         }
-        self.node.gossip().map_or(0, |gossip| gossip.status().unconfirmed)
-    }
 
-    fn link_statuses(&self) -> Vec<LinkStatus> {
-        let status = |(peer, waiting_bytes)| {
-            let round_trip = self.node.round_trip(peer);
-            LinkStatus { peer, waiting_bytes, round_trip }
-        };
-        self.links.waiting_bytes().map(status).collect()
+        executor.stack().gossip().map_or(0, |gossip| gossip.status().unconfirmed)
     }
 
     /// Removes a dead member from the member list, unless the group needs it.
-    fn forget(&mut self, name: &Name) -> Result<(), ForgetError> {
+    fn forget(&self, name: &Name, executor: &mut Executor) -> Result<(), ForgetError> {
         let id = name.id();
-        let gossip = self.node.gossip().filter(|gossip| gossip.member(id).is_some());
-        let gossip = gossip.ok_or(ForgetError::Unknown)?;
+        let gossip = executor.stack().gossip().ok_or(ForgetError::Unknown)?;
+        if gossip.member(id).is_none() {
+            return Err(ForgetError::Unknown);
+        }
         if !gossip.is_gone(id) {
             return Err(ForgetError::Alive);
         }
+
         let has_group = self.shared.services.lock || self.shared.services.order;
-        match self.node.view() {
+        match executor.stack().view() {
             Some(view) if view.position(id).is_some() => return Err(ForgetError::Needed),
             // Without a view, this node does not know which members the group needs.
             None if has_group => return Err(ForgetError::Outside),
-            _ => self.command(Command::Gossip(gossip::Command::Forget(id))),
+            _ => {}
         }
+
+        executor.command(Command::Gossip(gossip::Command::Forget(id)));
         Ok(())
     }
+}
 
-    /// Sends a message, and as many of the following ones as fit into this batch and the window.
-    pub(super) fn on_sends(&mut self, first: Submit) {
-        self.on_send(first);
-        while self.inputs < BATCH
-            && self.accepts_sends()
-            && let Some(next) = self.incoming.sends.next()
-        {
-            self.on_send(next);
-        }
-    }
+fn start_group(
+    absent: Option<Vec<Name>>,
+    reply: Reply<View, bootstrap::StartError>,
+    executor: &mut Executor,
+) {
+    executor.application().replies().starts().begin_command(reply);
+    executor.command(absent.map_or(Command::Start, Command::StartWithout));
+    executor.application().replies().starts().end_command();
+}
 
-    pub(super) fn on_publish(&mut self, Publish { topic, payload, reply }: Publish) {
-        let ticket = self.shared.ticket();
-        self.replies.publications.insert(ticket, reply);
-        self.command(Command::Gossip(gossip::Command::Publish { ticket, topic, payload }));
-    }
+fn force(dead: Vec<Name>, reply: Reply<View, ForceError>, executor: &mut Executor) {
+    executor.application().replies().forces().begin_command(reply);
+    executor.command(Command::Force(dead));
+    executor.application().replies().forces().end_command();
+}
 
-    fn on_send(&mut self, Submit { payload, reply }: Submit) {
-        let ticket = self.shared.ticket();
-        if let Some(reply) = reply {
-            self.replies.sends.insert(ticket, reply);
-        }
-        if self.is_member() {
-            self.command(Command::Order(multicast::Command::Send { ticket, payload }));
-        } else {
-            // Only a node that is leaving takes messages without being a member.
-            self.refuse_send(ticket, multicast::Refusal::Leaving);
-        }
+fn find_other_group(reply: oneshot::Sender<Option<Contact>>, executor: &mut Executor) {
+    let view = executor.stack().view().cloned();
+    let search = executor.links().connector().clone().find_other_group(view);
+    tokio::spawn(async move { drop(reply.send(search.await)) });
+}
+
+fn end_query(ticket: u64, executor: &mut Executor) {
+    let is_open_job = executor.application().replies().end_query(ticket);
+    if is_open_job {
+        executor.command(Command::Jobs(jobs::Command::Cancel(ticket)));
     }
+}
+
+fn follow(sequence: u64, reach: watch::Sender<Option<Reach>>, executor: &mut Executor) {
+    executor.application().replies().add_follower(sequence, reach);
+    executor.command(Command::Gossip(gossip::Command::Follow { sequence }));
+
+    // The core answers at once if it knows the rumor.
+    executor.application().replies().drop_unanswered_followers(sequence);
+}
+
+fn unfollow(sequence: u64, executor: &mut Executor) {
+    let was_last = executor.application().replies().drop_closed_followers(sequence);
+    if was_last {
+        executor.command(Command::Gossip(gossip::Command::Unfollow { sequence }));
+    }
+}
+
+fn add_neighbor(name: Name, address: String, executor: &mut Executor) {
+    let id = name.id();
+    executor.links().add(name, address);
+    executor.command(Command::Gossip(gossip::Command::AddNeighbor(id)));
+}
+
+fn link_statuses(executor: &mut Executor) -> Vec<LinkStatus> {
+    let queues = executor.links().waiting_bytes();
+
+    let status = |(peer, waiting_bytes)| {
+        let round_trip = executor.stack().round_trip(peer);
+        LinkStatus { peer, waiting_bytes, round_trip }
+    };
+    queues.into_iter().map(status).collect()
 }

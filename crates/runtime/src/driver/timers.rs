@@ -27,6 +27,7 @@ impl<T: Copy + Ord> Timers<T> {
     /// Fires `timer` once, at `now + after`.
     pub(crate) fn set(&mut self, timer: T, now: Time, after: Duration) {
         self.cancel(timer);
+
         if after.is_zero() {
             self.end_of_batch.push(timer);
         } else {
@@ -48,7 +49,11 @@ impl<T: Copy + Ord> Timers<T> {
 
     /// Removes the timer with the earliest deadline, if that has passed.
     pub(crate) fn take_due(&mut self, now: Time) -> Option<T> {
-        let (_, timer) = *self.queue.first().filter(|(deadline, _)| *deadline <= now)?;
+        let (deadline, timer) = *self.queue.first()?;
+        if deadline > now {
+            return None;
+        }
+
         self.cancel(timer);
         Some(timer)
     }
@@ -114,6 +119,7 @@ mod tests {
         timers.set('c', ms(0), Duration::from_millis(3));
         timers.cancel('b');
         timers.set('a', ms(1), Duration::from_millis(9));
+
         assert_eq!(timers.next(), Some(ms(3)));
         assert_eq!(timers.take_due(ms(2)), None);
         assert_eq!([(); 3].map(|()| timers.take_due(ms(10))), [Some('c'), Some('a'), None]);
@@ -126,6 +132,7 @@ mod tests {
         timers.set('a', ms(0), Duration::ZERO);
         timers.set('b', ms(0), Duration::ZERO);
         timers.set('b', ms(0), Duration::from_millis(1));
+
         assert_eq!(timers.take_due(ms(0)), None);
         assert_eq!(timers.take_end_of_batch(), ['a']);
         assert_eq!(timers.take_end_of_batch(), []);

@@ -1,0 +1,452 @@
+//! Passes inputs to the core, and performs its effects.
+//!
+//! The executor owns the parts that effects act on, and decides in which order they act. Messages, log entries and
+//! wake-ups of the application are collected until the end of a *batch* of inputs.
+
+use super::{
+    application::Application, data_dir::DataDir, giving_way, lease_keeper::LeaseKeeper,
+    links::Links, machine::Machine, members, timers::Timers,
+};
+use crate::{
+    error::Failure,
+    event::{Event, Installed},
+    shared::Shared,
+    storage::{StorageError, jobs::JobFile},
+};
+use roundelay_core::{
+    Effect, Input, InputOf, Name, NodeId, Time, change, detector, gossip, jobs, multicast,
+    stack::{self, Command, Message, Stack, Timer},
+    view::Record,
+};
+use std::sync::{Arc, atomic::Ordering};
+
+/// The number of inputs after which a batch ends, even if more are waiting.
+const BATCH: usize = 256;
+
+pub(super) struct Executor {
+    machine: Machine,
+    timers: Timers<Timer>,
+    lease_keeper: LeaseKeeper,
+    links: Links,
+    application: Application,
+    /// Declared before the data directory, so that its last save ends while the directory is locked.
+    job_file: Option<JobFile>,
+    data_dir: DataDir,
+    shared: Arc<Shared>,
+    /// The time that the core gets with each input.
+    now: Time,
+    /// The number of inputs in this batch.
+    inputs: usize,
+    has_stopped: bool,
+}
+
+// Starting, stopping, and access to the parts.
+impl Executor {
+    pub(super) fn new(
+        machine: Machine,
+        links: Links,
+        application: Application,
+        job_file: Option<JobFile>,
+        data_dir: DataDir,
+        shared: Arc<Shared>,
+    ) -> Self {
+        Self {
+            machine,
+            timers: Timers::new(),
+            lease_keeper: LeaseKeeper::default(),
+            links,
+            application,
+            job_file,
+            data_dir,
+            shared,
+            now: Time::ZERO,
+            inputs: 0,
+            has_stopped: false,
+        }
+    }
+
+    pub(super) fn stack(&self) -> &Stack {
+        self.machine.stack()
+    }
+
+    pub(super) fn links(&mut self) -> &mut Links {
+        &mut self.links
+    }
+
+    pub(super) fn application(&mut self) -> &mut Application {
+        &mut self.application
+    }
+
+    pub(super) fn data_dir(&mut self) -> &mut DataDir {
+        &mut self.data_dir
+    }
+
+    pub(super) fn is_member(&self) -> bool {
+        self.application.is_member()
+    }
+
+    /// Starts the core, with the state that an earlier instance has saved.
+    pub(super) fn start(&mut self) {
+        let saved = self.data_dir.take_saved();
+        if let Some(saved) = &saved {
+            members::learn_saved(saved, self.data_dir.roster(), &self.shared);
+        }
+        self.input(Input::Start(saved.map(Box::new)));
+
+        let records = self.job_file.as_ref().map(JobFile::load).unwrap_or_default();
+        if !records.is_empty() {
+            self.command(Command::Jobs(jobs::Command::Restore(records)));
+        }
+
+        self.note_group();
+    }
+
+    /// Ends the event loop after the current piece of work.
+    pub(super) fn stop(&mut self) {
+        self.has_stopped = true;
+    }
+
+    pub(super) fn has_stopped(&self) -> bool {
+        self.has_stopped
+    }
+
+    /// Stops the node without any further input, because its data directory has failed.
+    pub(super) fn on_storage_error(&mut self, error: StorageError) {
+        self.data_dir.mark_failed();
+        self.fail(error.into());
+        self.shared.lease.stop();
+    }
+
+    /// Stops the node without leaving, because of this failure.
+    fn fail(&mut self, failure: Failure) {
+        self.stop();
+        self.shared.set_failure(failure);
+    }
+
+    pub(super) fn end_recording(&mut self) {
+        self.flush_recording();
+        self.machine.end_recording();
+    }
+
+    /// Completes the files while the data directory is still locked.
+    pub(super) async fn close_files(&mut self) {
+        if let Err(error) = self.data_dir.finish(self.now).await {
+            self.on_storage_error(error);
+        }
+
+        self.shared.strays.stop();
+        self.data_dir.close();
+    }
+}
+
+// Inputs and their effects.
+impl Executor {
+    pub(super) fn command(&mut self, command: Command) {
+        self.input(Input::Command(command));
+    }
+
+    /// Handles one input, and performs all of its effects before the next one.
+    pub(super) fn input(&mut self, input: InputOf<Stack>) {
+        if self.data_dir.has_failed() {
+            return;
+        }
+
+        self.count_input();
+        let mut effects = self.machine.handle(self.now, input);
+        self.report_recording_error();
+        self.lease_keeper.publish(self.machine.stack(), &effects, &self.shared.lease);
+
+        for effect in effects.drain(..) {
+            match effect {
+                Effect::Send { to, message } => self.send(to.peers(), &message),
+                Effect::SetTimer { timer, after } => self.timers.set(timer, self.now, after),
+                Effect::CancelTimer(timer) => self.timers.cancel(timer),
+                Effect::Save(record) => {
+                    // A node must not make a promise that it cannot remember (V1).
+                    if !self.save(&record) {
+                        break;
+                    }
+                }
+                Effect::Append(entry) => self.data_dir.append(&entry),
+                Effect::Trim(number) => self.data_dir.trim(number),
+                Effect::Emit(event) => self.on_event(event),
+            }
+        }
+
+        self.machine.reuse(effects);
+    }
+
+    /// Flushes the recording. Call this before any effect becomes visible outside the node.
+    pub(super) fn flush_recording(&mut self) {
+        self.machine.flush_recording();
+        self.report_recording_error();
+    }
+
+    fn report_recording_error(&mut self) {
+        if let Some(error) = self.machine.take_recording_error() {
+            self.application.emit(&Event::RecordingEnded(error));
+        }
+    }
+
+    /// Sends a message. A catch-up chunk is preceded by the names of its senders.
+    fn send(&mut self, to: &[NodeId], message: &Message) {
+        if let Some(names) = members::senders_in_catch_up(message, &self.shared) {
+            self.links.send_names(to, &names);
+        }
+        self.links.send(to, message);
+    }
+
+    /// Makes a record durable. Returns false if that fails.
+    fn save(&mut self, record: &Record) -> bool {
+        if self.data_dir.has_failed() {
+            return false;
+        }
+
+        self.flush_recording();
+        if let Err(error) = self.data_dir.save(record) {
+            self.on_storage_error(error);
+            return false;
+        }
+        true
+    }
+}
+
+// Time and batches.
+impl Executor {
+    pub(super) fn now(&self) -> Time {
+        self.now
+    }
+
+    pub(super) fn set_time(&mut self, now: Time) {
+        self.now = now;
+    }
+
+    /// Returns when [`Self::fire_due`] has to be called next.
+    pub(super) fn deadline(&self) -> Option<Time> {
+        [self.timers.next(), self.data_dir.deadline()].into_iter().flatten().min()
+    }
+
+    /// Fires the timers that are due, and checks whether the disk hangs.
+    pub(super) fn fire_due(&mut self) {
+        while let Some(timer) = self.timers.take_due(self.now) {
+            self.lease_keeper.check_for_pause(self.machine.stack(), &self.shared.lease);
+            self.input(Input::Timer(timer));
+        }
+
+        if let Err(error) = self.data_dir.check(self.now) {
+            self.on_storage_error(error);
+        }
+    }
+
+    /// Counts a piece of work towards the end of the batch.
+    pub(super) fn count_input(&mut self) {
+        self.inputs += 1;
+    }
+
+    pub(super) fn is_batch_full(&self) -> bool {
+        self.inputs >= BATCH
+    }
+
+    pub(super) fn has_end_of_batch_timers(&self) -> bool {
+        self.timers.has_end_of_batch()
+    }
+
+    /// Fires the timers that wait for the end of the batch, then flushes all output.
+    pub(super) fn end_batch(&mut self) {
+        for timer in self.timers.take_end_of_batch() {
+            self.input(Input::Timer(timer));
+        }
+        self.inputs = 0;
+
+        self.flush_recording();
+        self.data_dir.flush(self.now);
+        self.links.flush();
+        self.wake_application();
+    }
+}
+
+// The readers and subscribers of the application, and what the core has to know about them.
+impl Executor {
+    /// Wakes the tasks of the application that have something to read. Returns whether there were
+    /// any: they may respond at once, and their requests then join this batch.
+    pub(super) fn wake_application(&mut self) -> bool {
+        let has_rumors = self.application.wake_subscribers();
+        if has_rumors && self.application.end_fifo_if_unused() {
+            self.command(Command::Gossip(gossip::Command::InOrder(false)));
+        }
+
+        let has_deliveries = self.application.wake_reader();
+        let has_answers = self.application.replies().take_answered();
+        has_rumors || has_deliveries || has_answers
+    }
+
+    /// Lets the core emit rumors in FIFO order, too, once a subscriber wants that.
+    pub(super) fn begin_fifo_if_wanted(&mut self) {
+        if self.application.begin_fifo_if_wanted() {
+            self.command(Command::Gossip(gossip::Command::InOrder(true)));
+        }
+    }
+
+    /// Tells the core how much the application has read, which makes room for further deliveries.
+    pub(super) fn on_read(&mut self, read: usize) {
+        let discarded = self.application.update_reader(self.machine.stack());
+
+        let bytes = read + discarded;
+        if bytes > 0 {
+            self.command(Command::Order(multicast::Command::Read { bytes }));
+        }
+    }
+
+    /// Reports deliveries without a reader as read, so that senders do not have to wait.
+    pub(super) fn report_unclaimed(&mut self) {
+        while let Some(bytes) = self.application.take_unclaimed() {
+            self.command(Command::Order(multicast::Command::Read { bytes }));
+        }
+    }
+}
+
+// The events of the core.
+impl Executor {
+    #[deny(clippy::wildcard_enum_match_arm, reason = "a new kind of event needs an arm")]
+    fn on_event(&mut self, event: stack::Event) {
+        match event {
+            stack::Event::Peer { peer, state } => self.on_peer_state(peer, state),
+            stack::Event::Bootstrap(event) => self.application.on_bootstrap(event),
+            stack::Event::Change(event) => self.on_change(event),
+            stack::Event::View { view, joins, loss, position } => {
+                self.application.on_view(Installed { view, joins, loss, position });
+                self.note_group();
+            }
+            stack::Event::Out { left, slow } => {
+                self.application.on_out(left, slow);
+                self.note_group();
+            }
+            stack::Event::Lock(event) => self.application.on_lock(event),
+            stack::Event::Jobs(event) => self.on_jobs(event),
+            stack::Event::Holders(member, clients) => {
+                self.application.replies().on_holders(member, clients);
+            }
+            stack::Event::Order(event) => self.application.on_order(event),
+            stack::Event::Gossip(event) => self.on_gossip(event),
+            stack::Event::LeaveDone => self.stop(),
+            _ => unreachable!("the core has the same version, so all its events are listed"),
+        }
+    }
+
+    fn on_peer_state(&mut self, peer: NodeId, state: detector::State) {
+        self.links.admission().set_responsive(peer, state == detector::State::Up);
+
+        let name = self.shared.name_of(peer);
+        self.application.emit(&Event::Peer { peer, name, state });
+    }
+
+    fn on_change(&mut self, event: change::Event) {
+        let application = &mut self.application;
+        match event {
+            change::Event::Quorum { regained } => application.emit(&Event::Quorum { regained }),
+            change::Event::JoinRefused(reason) => application.emit(&Event::JoinRefused(reason)),
+            change::Event::ForceRefused(error) => {
+                application.replies().forces().refuse(&error);
+            }
+            change::Event::GaveWay { to } => self.give_way(to),
+            change::Event::Split { from } => {
+                let warning = giving_way::split_warning(&self.shared.name_of(from));
+                application.emit(&Event::Link(warning));
+            }
+            // The core consumes the other events itself.
+            _ => {}
+        }
+    }
+
+    /// Stops the node, because its branch of a split group has given way to that of this member (V12).
+    fn give_way(&mut self, to: NodeId) {
+        let aside = match self.data_dir.set_aside() {
+            Ok(aside) => aside,
+            Err(error) => {
+                self.on_storage_error(error);
+                return;
+            }
+        };
+
+        let member = self.shared.name_of(to);
+        let address = self.links.address(to);
+        self.fail(giving_way::failure(&self.shared.name, member, address, aside));
+        self.shared.lease.stop();
+    }
+
+    fn on_jobs(&mut self, event: jobs::Event) {
+        match event {
+            jobs::Event::Answered { ticket, answer } => {
+                self.application.replies().on_job_answer(ticket, answer);
+            }
+            jobs::Event::Changed => self.save_jobs(),
+        }
+    }
+
+    fn save_jobs(&self) {
+        let Some(file) = &self.job_file else { return };
+        let records = self.stack().jobs().into_iter().flat_map(jobs::Jobs::records);
+        file.save(records.cloned().collect());
+    }
+
+    fn on_gossip(&mut self, event: gossip::Event) {
+        let application = &mut self.application;
+        match event {
+            gossip::Event::Heard(rumor) => application.on_rumor(rumor),
+            gossip::Event::InOrder { missed, heard } => application.on_fifo_rumor(missed, heard),
+            gossip::Event::Published { ticket, sequence } => {
+                application.replies().on_published(ticket, sequence);
+            }
+            gossip::Event::Refused { ticket, reason } => application.refuse_rumor(ticket, reason),
+            gossip::Event::HeardBy { sequence, heard, lacking, missing } => {
+                application.on_reach(sequence, heard, lacking, missing);
+            }
+            gossip::Event::NeighborUp(peer) => application.emit(&Event::NeighborUp(peer)),
+            gossip::Event::Member(member) => self.on_member(member),
+            gossip::Event::LinkWanted { name, address } => {
+                self.shared.learn(&name);
+                self.links.choose(name, address);
+            }
+            gossip::Event::LinkUnwanted(peer) => {
+                self.flush_recording();
+                self.links.release(peer);
+            }
+            gossip::Event::ContactWanted => self.links.join_again(),
+            gossip::Event::NameTaken { address } => {
+                self.fail(Failure::NameTaken { name: self.shared.name.clone(), address });
+            }
+            gossip::Event::NetworkFull => self.fail(Failure::NetworkFull),
+        }
+    }
+
+    fn on_member(&mut self, member: gossip::Member) {
+        let gossip::Member { name, address, state, in_group, .. } = member;
+        if in_group {
+            self.save_members(Vec::new());
+        }
+
+        self.shared.learn(&name);
+        self.application.emit(&Event::Member { name: name.to_string(), address, state });
+    }
+
+    /// Tells the links which group this node is in, and saves its members for the next start.
+    fn note_group(&mut self) {
+        let stack = self.machine.stack();
+        let origin = stack.branch().map_or(0, |branch| branch.origin);
+        self.shared.origin.store(origin, Ordering::Relaxed);
+        self.links.admission().set_group(stack.open_group(), origin);
+
+        self.save_members(Vec::new());
+    }
+
+    /// Saves the addresses and names of the members, and the names of these other senders.
+    pub(super) fn save_members(&mut self, other_senders: Vec<Name>) {
+        let stack = self.machine.stack();
+        self.shared.strays.update(|check| members::update_join_check(check, stack));
+
+        if let Some(known) = self.data_dir.roster() {
+            let roster = members::roster(stack, known, other_senders);
+            self.data_dir.save_roster(roster);
+        }
+    }
+}
