@@ -1,24 +1,16 @@
-//! Random values for property tests. The cases are the same in every run; `make fuzz` runs more of
-//! them, with new seeds.
+//! Random values for property tests of the wire format and the stored files. Their numbers suit
+//! protobuf, and tests can add generators for their own types.
 
 use rand_core::{Rng as _, SeedableRng as _};
 use roundelay_core::Rng;
-use std::{
-    array, env,
-    ops::RangeInclusive,
-    panic::{AssertUnwindSafe, catch_unwind},
-};
+use std::{array, ops::RangeInclusive};
 
-/// Runs `test` with this number of seeds, or `FUZZ_ROUNDS` times as many, from `FUZZ_SEED` on.
+/// Runs `test` for this number of cases. See [`roundelay_fuzz::check`].
 pub(crate) fn check(cases: u64, test: impl Fn(&mut Random)) {
-    let number = |name, default| {
-        env::var(name).map_or(default, |text| text.parse().expect("the variable is a number"))
-    };
-    let first = number("FUZZ_SEED", 0);
-    for seed in first..first + cases * number("FUZZ_ROUNDS", 1) {
-        let outcome = catch_unwind(AssertUnwindSafe(|| test(&mut Random::new(seed))));
-        assert!(outcome.is_ok(), "to begin with this case: FUZZ_SEED={seed}");
-    }
+    roundelay_fuzz::check(cases, |case| {
+        let seed = case.below(usize::MAX) as u64;
+        test(&mut Random::new(seed));
+    });
 }
 
 pub(crate) struct Random {
@@ -77,7 +69,7 @@ impl Random {
 
     pub(crate) fn text(&mut self, length_max: usize, alphabet: &str) -> String {
         let alphabet: Vec<char> = alphabet.chars().collect();
-        self.list(1..=length_max, |it| it.pick(&alphabet)).into_iter().collect()
+        self.list(1..=length_max, |random| random.pick(&alphabet)).into_iter().collect()
     }
 
     /// Replaces, changes or inserts a few bytes, or cuts off the end.
@@ -87,6 +79,7 @@ impl Random {
             if bytes.is_empty() {
                 break;
             }
+
             let at = self.below(bytes.len());
             match self.below(4) {
                 0 => bytes[at] = self.byte(),
@@ -95,6 +88,7 @@ impl Random {
                 _ => bytes.insert(at, self.byte()),
             }
         }
+
         bytes
     }
 }
