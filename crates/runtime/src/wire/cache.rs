@@ -19,9 +19,12 @@ pub(crate) struct DecodeCache {
 
 impl DecodeCache {
     pub(super) fn lock_name(&mut self, text: &str) -> Checked<LockName> {
-        if let Some(last) = self.lock.as_ref().filter(|last| last.as_str() == text) {
+        if let Some(last) = &self.lock
+            && last.as_str() == text
+        {
             return Ok(last.clone());
         }
+
         let name = to_lock_name(text)?;
         Ok(self.lock.insert(name).clone())
     }
@@ -31,6 +34,7 @@ impl DecodeCache {
         if text.is_empty() {
             return Ok(Topic::default());
         }
+
         if self.topic.as_str() != text {
             self.topic = Topic::new(text).ok_or(WireError::Field("topic"))?;
         }
@@ -68,6 +72,7 @@ impl<const BYTES: usize> Block<BYTES> {
         if self.0.capacity() < payload.len() {
             self.0 = BytesMut::with_capacity(BYTES);
         }
+
         self.0.extend_from_slice(payload);
         self.0.split().freeze()
     }

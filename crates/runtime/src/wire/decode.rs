@@ -49,24 +49,26 @@ pub(crate) fn decode(
     cache: &mut DecodeCache,
     join: impl FnOnce(Part) -> Option<Bytes>,
 ) -> Checked<Decoded> {
+    use v1::message::Kind;
+
     if bytes.len() > MESSAGE_BYTES_MAX {
         return Err(WireError::TooLarge(bytes.len()));
     }
+
     if let Some(message) = fast_path::decode(&bytes, cache) {
         return Ok(Decoded::Message(message));
     }
-    let mut message = parse(bytes)?;
-    match message.kind {
-        Some(v1::message::Kind::Part(part)) => match join(to_part(part)?) {
-            Some(whole) => message = parse(whole)?,
+
+    let message = parse(bytes)?;
+    let message = match message.kind {
+        Some(Kind::Names(names)) => return Ok(Decoded::Names(to_names(&names)?)),
+        Some(Kind::Part(part)) => match join(to_part(part)?) {
+            Some(whole) => parse(whole)?,
             None => return Ok(Decoded::Incomplete),
         },
-        Some(v1::message::Kind::Names(v1::Names { names })) => {
-            let names = names.iter().map(|name| to_name(name));
-            return Ok(Decoded::Names(names.collect::<Checked<_>>()?));
-        }
-        _ => {}
-    }
+        _ => message,
+    };
+
     Ok(from_generated(message, cache)?.map_or(Decoded::Unknown, Decoded::Message))
 }
 
@@ -78,6 +80,7 @@ pub(super) fn parse(bytes: Bytes) -> Checked<v1::Message> {
 
 pub(super) fn from_generated(message: v1::Message, cache: &mut DecodeCache) -> IfKnown<Message> {
     use v1::message::Kind;
+
     let Some(kind) = message.kind else { return Ok(None) };
     Ok(match kind {
         Kind::Detector(message) => to_detector(message).map(Message::Detector),
@@ -94,8 +97,13 @@ pub(super) fn from_generated(message: v1::Message, cache: &mut DecodeCache) -> I
     })
 }
 
+fn to_names(names: &v1::Names) -> Checked<Vec<Name>> {
+    names.names.iter().map(|name| to_name(name)).collect()
+}
+
 fn to_detector(message: v1::Detector) -> Option<detector::Message> {
     use v1::detector::Body;
+
     Some(match message.body? {
         Body::Heartbeat(v1::Heartbeat { sent, answers, kept }) => {
             detector::Message::Heartbeat(Beat { sent, answers, kept })
@@ -107,32 +115,46 @@ fn to_detector(message: v1::Detector) -> Option<detector::Message> {
 fn to_bootstrap(message: v1::Founding) -> IfKnown<bootstrap::Message> {
     use bootstrap::Message as Core;
     use v1::founding::Body;
+
     let Some(body) = message.body else { return Ok(None) };
     Ok(Some(match body {
-        Body::Walk(walk) => {
-            check(walk.path.len() <= MEMBERS_MAX, "path")?;
-            let start = bootstrap::Start { index: to_position(walk.index)?, run: walk.run };
-            let path = walk.path.iter().map(to_step).collect::<Checked<_>>()?;
-            let digest = walk.digest;
-            match walk.absent {
-                0 => Core::Walk { start, digest, path },
-                absent => Core::WalkWithout { start, digest, absent, path },
-            }
-        }
+        Body::Walk(walk) => to_walk(&walk)?,
         Body::Refuse(refuse) => match refuse.reason {
             Some(reason) => Core::Refuse { run: refuse.run, reason: to_refusal(reason)? },
             None => return Ok(None),
         },
         Body::Withdraw(withdraw) => Core::Withdraw { run: withdraw.run },
         Body::Ask(ask) => Core::Ask { run: ask.run, nonce: ask.nonce },
-        Body::Announce(announce) => {
-            let Some(view) = to_view(required(announce.view, "view")?)? else { return Ok(None) };
-            check(view.number > 0, "view number")?;
-            let founder = to_position(announce.founder)?;
-            check(usize::from(founder) < view.len(), "bootstrap leader")?;
-            Core::Announce { nonce: announce.nonce, run: announce.run, view, founder }
-        }
+        Body::Announce(announce) => return to_announce(announce),
         Body::Active(active) => Core::Active { run: active.run, answer: active.answer },
+    }))
+}
+
+fn to_walk(walk: &v1::Walk) -> Checked<bootstrap::Message> {
+    check(walk.path.len() <= MEMBERS_MAX, "path")?;
+
+    let start = bootstrap::Start { index: to_position(walk.index)?, run: walk.run };
+    let path = walk.path.iter().map(to_step).collect::<Checked<_>>()?;
+    let digest = walk.digest;
+
+    Ok(match walk.absent {
+        0 => bootstrap::Message::Walk { start, digest, path },
+        absent => bootstrap::Message::WalkWithout { start, digest, absent, path },
+    })
+}
+
+fn to_announce(announce: v1::Announce) -> IfKnown<bootstrap::Message> {
+    let Some(view) = to_view(required(announce.view, "view")?)? else { return Ok(None) };
+    check(view.number > 0, "view number")?;
+
+    let leader = to_position(announce.founder)?;
+    check(usize::from(leader) < view.len(), "bootstrap leader")?;
+
+    Ok(Some(bootstrap::Message::Announce {
+        nonce: announce.nonce,
+        run: announce.run,
+        view,
+        founder: leader,
     }))
 }
 
@@ -147,6 +169,7 @@ fn to_step(step: &v1::Step) -> Checked<bootstrap::Step> {
 fn to_refusal(reason: v1::founding_refuse::Reason) -> Checked<bootstrap::Refusal> {
     use bootstrap::Refusal;
     use v1::founding_refuse::Reason;
+
     Ok(match reason {
         Reason::AlreadyStarted(by) => Refusal::AlreadyStarted { by: to_position(by)? },
         Reason::GaveWay(to) => Refusal::GaveWay { to: to_position(to)? },
@@ -157,9 +180,9 @@ fn to_refusal(reason: v1::founding_refuse::Reason) -> Checked<bootstrap::Refusal
             second: to_position(shared.second)?,
             next: to_position(shared.next)?,
         },
-        Reason::LeftOut(out) => {
-            check(out.positions.len() <= MEMBERS_MAX, "positions")?;
-            let positions = out.positions.into_iter().map(to_position);
+        Reason::LeftOut(left_out) => {
+            check(left_out.positions.len() <= MEMBERS_MAX, "positions")?;
+            let positions = left_out.positions.into_iter().map(to_position);
             Refusal::LeftOut(positions.collect::<Checked<_>>()?)
         }
     })
@@ -168,6 +191,7 @@ fn to_refusal(reason: v1::founding_refuse::Reason) -> Checked<bootstrap::Refusal
 fn to_lock(message: v1::Lock) -> IfKnown<tokenring::Message> {
     use tokenring::Body as Core;
     use v1::lock::Body;
+
     let Some(body) = message.body else { return Ok(None) };
     let body = match body {
         Body::Pass(v1::Pass { number, lock, token }) => Core::Pass {
@@ -176,15 +200,15 @@ fn to_lock(message: v1::Lock) -> IfKnown<tokenring::Message> {
             token: to_token(required(token, "token")?)?,
         },
         Body::PassAck(received) => Core::PassAck(to_received(received)?),
-        Body::Request(asked) => {
-            let (lock, requester, number, hops) = to_request(&asked)?;
+        Body::Request(request) => {
+            let (lock, requester, number, hops) = to_request(&request)?;
             Core::Request { lock, requester, number, hops }
         }
         Body::Recorded(answer) => {
             Core::Recorded { lock: to_lock_name(&answer.lock)?, number: answer.number }
         }
-        Body::Try(asked) => {
-            let (lock, requester, number, hops) = to_request(&asked)?;
+        Body::Try(request) => {
+            let (lock, requester, number, hops) = to_request(&request)?;
             Core::Try { lock, requester, number, hops }
         }
         Body::Busy(answer) => {
@@ -200,17 +224,22 @@ fn to_lock(message: v1::Lock) -> IfKnown<tokenring::Message> {
             Core::Stamp { stamp, echo, answer, shares }
         }
     };
+
     Ok(Some(tokenring::Message { view: message.view, body }))
 }
 
 fn to_token(token: v1::Token) -> Checked<tokenring::Token> {
     let v1::Token { sequence, hops, wanted, served, fresh, kind, taken } = token;
     check(wanted.len() == served.len(), "token")?;
-    let (wanted, served) = (to_vector(wanted)?, to_vector(served)?);
-    let (kind, taken) = (to_kind(kind.into())?, to_taken(&taken)?);
+
+    let wanted = to_vector(wanted)?;
+    let served = to_vector(served)?;
+    let kind = to_kind(kind.into())?;
+    let taken = to_taken(&taken)?;
     Ok(tokenring::Token { sequence, hops, wanted, served, fresh, kind, taken })
 }
 
+/// Returns the lock, the requester, the number and the hops of a request.
 fn to_request(request: &v1::LockRequest) -> Checked<(LockName, u16, u64, u16)> {
     let hops = u16::try_from(request.hops).map_err(|_| WireError::Field("number of hops"))?;
     let requester = to_position(request.requester)?;
@@ -220,13 +249,10 @@ fn to_request(request: &v1::LockRequest) -> Checked<(LockName, u16, u64, u16)> {
 fn to_order(message: v1::Order, cache: &mut DecodeCache) -> IfKnown<multicast::Message> {
     use multicast::Body as Core;
     use v1::order::Body;
+
     let Some(body) = message.body else { return Ok(None) };
     let body = match body {
-        Body::Data(v1::Data { sequence, time, index, count, payload, collects }) => {
-            check(index < count, "fragment")?;
-            let payload = cache.fragment(&payload, &payload, count);
-            Core::Data { sequence, time, index, count, payload, collects }
-        }
+        Body::Data(data) => to_data(data, cache)?,
         Body::Clock(v1::Clock { time, after, received, heeds }) => {
             Core::Clock { time, after, received: to_vector(received)?, heeds }
         }
@@ -238,13 +264,7 @@ fn to_order(message: v1::Order, cache: &mut DecodeCache) -> IfKnown<multicast::M
         Body::Fetch(v1::Fetch { sender, from, to }) => {
             Core::Fetch { sender: to_position(sender)?, from, to }
         }
-        Body::Fetched(v1::Fetched { sender, data }) => {
-            let v1::Data { sequence, time, index, count, payload, .. } = required(data, "message")?;
-            check(index < count, "fragment")?;
-            let (sender, payload) =
-                (to_position(sender)?, cache.fragment(&payload, &payload, count));
-            Core::Fetched { sender, sequence, time, index, count, payload }
-        }
+        Body::Fetched(fetched) => to_fetched(fetched, cache)?,
         Body::Learn(from) => Core::Learn { from },
         Body::Lesson(chunk) => to_catch_up_chunk(chunk, cache)?,
         Body::Load(v1::Load { snapshot, offset }) => Core::Load { snapshot, offset },
@@ -252,27 +272,50 @@ fn to_order(message: v1::Order, cache: &mut DecodeCache) -> IfKnown<multicast::M
             Core::Loaded { snapshot, position, size, offset, bytes }
         }
     };
+
     Ok(Some(multicast::Message { view: message.view, body }))
+}
+
+fn to_data(data: v1::Data, cache: &mut DecodeCache) -> Checked<multicast::Body> {
+    let v1::Data { sequence, time, index, count, payload, collects } = data;
+    check(index < count, "fragment")?;
+
+    let payload = cache.fragment(&payload, &payload, count);
+    Ok(multicast::Body::Data { sequence, time, index, count, payload, collects })
+}
+
+fn to_fetched(fetched: v1::Fetched, cache: &mut DecodeCache) -> Checked<multicast::Body> {
+    let v1::Data { sequence, time, index, count, payload, .. } = required(fetched.data, "message")?;
+    check(index < count, "fragment")?;
+
+    let sender = to_position(fetched.sender)?;
+    let payload = cache.fragment(&payload, &payload, count);
+    Ok(multicast::Body::Fetched { sender, sequence, time, index, count, payload })
 }
 
 fn to_catch_up_chunk(chunk: v1::Lesson, cache: &mut DecodeCache) -> Checked<multicast::Body> {
     let deliveries = chunk.deliveries.into_iter().map(|delivery| to_delivery(delivery, cache));
     let deliveries: Vec<_> = deliveries.collect();
-    let follows =
-        |pair: &[multicast::Delivery]| pair[0].position.checked_add(1) == Some(pair[1].position);
-    check(deliveries.windows(2).all(follows), "catch-up chunk")?;
+    check(are_consecutive(&deliveries), "catch-up chunk")?;
+
     Ok(multicast::Body::Lesson { from: chunk.from, deliveries, position: chunk.position })
+}
+
+fn are_consecutive(deliveries: &[multicast::Delivery]) -> bool {
+    deliveries.windows(2).all(|pair| pair[0].position.checked_add(1) == Some(pair[1].position))
 }
 
 fn to_delivery(delivery: v1::Delivery, cache: &mut DecodeCache) -> multicast::Delivery {
     let v1::Delivery { position, time, sender, incarnation, sequence, payload } = delivery;
-    let (sender, payload) = (NodeId::from_raw(sender), cache.ordered(&payload));
+    let sender = NodeId::from_raw(sender);
+    let payload = cache.ordered(&payload);
     multicast::Delivery { position, time, sender, incarnation, sequence, payload }
 }
 
 fn to_gossip(message: v1::Gossip, cache: &mut DecodeCache) -> IfKnown<gossip::Message> {
     use gossip::Message as Core;
     use v1::gossip::Body;
+
     let Some(body) = message.body else { return Ok(None) };
     Ok(Some(match body {
         Body::Neighbor(v1::Neighbor { hash, answer, by_parts }) => {
@@ -298,11 +341,13 @@ fn to_gossip(message: v1::Gossip, cache: &mut DecodeCache) -> IfKnown<gossip::Me
         Body::Table(v1::Table { hash, rumors, whole, watch_me }) => {
             Core::Table { hash, rumors, whole, watch_me }
         }
-        Body::Ping(v1::Ping { member, asker }) => {
-            Core::Ping { member: NodeId::from_raw(member), asker: NodeId::from_raw(asker) }
+        Body::Ping(ping) => {
+            let (member, asker) = to_ping(&ping);
+            Core::Ping { member, asker }
         }
-        Body::Ack(v1::Ping { member, asker }) => {
-            Core::Ack { member: NodeId::from_raw(member), asker: NodeId::from_raw(asker) }
+        Body::Ack(ping) => {
+            let (member, asker) = to_ping(&ping);
+            Core::Ack { member, asker }
         }
         Body::Parts(parts) => to_parts(parts)?,
         Body::WhoHeard(v1::WhoHeard { inquiry, level }) => {
@@ -322,9 +367,15 @@ fn to_delegated(delegated: v1::Delegated, cache: &mut DecodeCache) -> IfKnown<go
     Ok(rumor.map(|rumor| gossip::Message::Delegated { level, rumor }))
 }
 
+/// Returns the member that is probed, and the node that asks about it.
+fn to_ping(ping: &v1::Ping) -> (NodeId, NodeId) {
+    (NodeId::from_raw(ping.member), NodeId::from_raw(ping.asker))
+}
+
 fn to_parts(parts: v1::Parts) -> Checked<gossip::Message> {
     let v1::Parts { hashes, answer, parts, rumors } = parts;
     check(parts.len() == hashes.len(), "number of parts")?;
+
     let what = if rumors { gossip::Compared::Rumors } else { gossip::Compared::Members };
     Ok(gossip::Message::Parts { what, parts: parts.into_iter().zip(hashes).collect(), answer })
 }
@@ -335,26 +386,37 @@ fn to_inquiry(inquiry: Option<v1::Inquiry>) -> Checked<gossip::Inquiry> {
 }
 
 fn to_rumor(rumor: v1::Rumor, cache: &mut DecodeCache) -> IfKnown<gossip::Rumor> {
+    let Some(content) = rumor.content else { return Ok(None) };
+
+    let origin = to_origin(rumor.origin)?;
+    let content = to_content(content, &rumor.topic, origin, cache)?;
+    Ok(Some(gossip::Rumor { origin, sequence: rumor.sequence, hops: rumor.hops, content }))
+}
+
+fn to_content(
+    content: v1::rumor::Content,
+    topic: &str,
+    origin: gossip::Origin,
+    cache: &mut DecodeCache,
+) -> Checked<gossip::Content> {
     use gossip::Content as Core;
     use v1::rumor::Content;
-    let Some(content) = rumor.content else { return Ok(None) };
-    let origin = to_origin(rumor.origin)?;
-    let content = match content {
+
+    Ok(match content {
         Content::Record(name) => {
             let name = to_name(&name)?;
             check(name.id() == origin.node, "name of its origin")?;
             Core::Record { name }
         }
         Content::User(payload) => {
-            Core::User { topic: cache.topic(&rumor.topic)?, payload: cache.rumor(&payload) }
+            Core::User { topic: cache.topic(topic)?, payload: cache.rumor(&payload) }
         }
         Content::Piece(v1::Piece { index, count, payload }) => {
             check(index < count, "fragment")?;
             // The core copies the chunks when it joins them.
-            Core::Piece { index, count, topic: cache.topic(&rumor.topic)?, payload }
+            Core::Piece { index, count, topic: cache.topic(topic)?, payload }
         }
-    };
-    Ok(Some(gossip::Rumor { origin, sequence: rumor.sequence, hops: rumor.hops, content }))
+    })
 }
 
 fn to_rumors(rumors: v1::Rumors, cache: &mut DecodeCache) -> Checked<gossip::Message> {
@@ -363,12 +425,15 @@ fn to_rumors(rumors: v1::Rumors, cache: &mut DecodeCache) -> Checked<gossip::Mes
         hops.len() == user.len() && (topics.is_empty() || topics.len() == user.len());
     check(lengths_match && !user.is_empty(), "list of rumors")?;
     check(first.checked_add(user.len() as u64).is_some(), "sequence")?;
+
+    // The topics are left out if all rumors have the default topic.
     let topics = topics.iter().map(String::as_str).chain(iter::repeat(""));
-    let rumor = |((hops, topic), payload): (_, &Bytes)| {
-        Ok((hops, cache.topic(topic)?, cache.rumor(payload)))
-    };
-    let said = hops.into_iter().zip(topics).zip(&user).map(rumor).collect::<Checked<_>>()?;
-    Ok(gossip::Message::Rumors { origin: to_origin(origin)?, first, said })
+    let mut published = Vec::with_capacity(user.len());
+    for ((hops, topic), payload) in hops.into_iter().zip(topics).zip(&user) {
+        published.push((hops, cache.topic(topic)?, cache.rumor(payload)));
+    }
+
+    Ok(gossip::Message::Rumors { origin: to_origin(origin)?, first, said: published })
 }
 
 fn to_level(level: u32) -> Checked<u8> {
@@ -383,6 +448,7 @@ fn to_network_member(member: v1::NetworkMember) -> Checked<gossip::Member> {
         Err(_) => return Err(WireError::Field("state")),
     };
     check(!member.address.is_empty(), "address")?;
+
     Ok(gossip::Member {
         name: to_name(&member.name)?,
         life: to_instance(&member.life)?,
@@ -401,6 +467,7 @@ fn to_origin(origin: Option<v1::Origin>) -> Checked<gossip::Origin> {
 fn to_have(have: v1::Have) -> Checked<gossip::Have> {
     let (runs, rest) = have.beyond.as_chunks::<2>();
     check(rest.is_empty(), "list of runs")?;
+
     let mut gap = have.up_to;
     let mut beyond = Vec::with_capacity(runs.len());
     for &[first, last] in runs {
@@ -409,13 +476,15 @@ fn to_have(have: v1::Have) -> Checked<gossip::Have> {
         beyond.push((first, last));
         gap = last + 1;
     }
+
     Ok(gossip::Have { origin: to_origin(have.origin)?, up_to: have.up_to, beyond })
 }
 
 fn to_ranges(ranges: v1::Ranges) -> Checked<Vec<gossip::Range>> {
-    let ranges = ranges.ranges.into_iter().map(|range| {
-        check(range.first <= range.last, "range")?;
-        Ok(gossip::Range { origin: to_origin(range.origin)?, first: range.first, last: range.last })
-    });
-    ranges.collect()
+    ranges.ranges.into_iter().map(to_range).collect()
+}
+
+fn to_range(range: v1::Range) -> Checked<gossip::Range> {
+    check(range.first <= range.last, "range")?;
+    Ok(gossip::Range { origin: to_origin(range.origin)?, first: range.first, last: range.last })
 }

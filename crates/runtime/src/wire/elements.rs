@@ -99,9 +99,11 @@ pub(super) fn check(message: &[u8]) -> Result<(), WireError> {
     if message.len() <= ELEMENTS_MAX {
         return Ok(()); // Each element takes a byte at least.
     }
+
     let (of_change, others): (Vec<_>, Vec<_>) =
         MESSAGE.iter().partition(|(number, _)| *number == CHANGE_FIELD);
     let for_locks = message.len() / LOCK_BYTES;
+
     let is_valid = fits(message, &of_change, CHANGE_ELEMENTS_MAX + for_locks)
         && fits(message, &others, ELEMENTS_MAX);
     if is_valid { Ok(()) } else { Err(WireError::Field("number of elements")) }
@@ -123,9 +125,10 @@ fn fits(message: &[u8], lists: &[(u32, Content)], max: usize) -> bool {
 fn count(mut bytes: &[u8], lists: &[(u32, Content)], left: &mut usize) -> Option<()> {
     while !bytes.is_empty() {
         let Ok((number, wire_type)) = decode_key(&mut bytes) else { return Some(()) };
-        let content =
-            lists.iter().find(|(listed, _)| *listed == number).map(|(_, content)| content);
+        let content = content_of(lists, number);
+
         let (Some(content), WireType::LengthDelimited) = (content, wire_type) else {
+            // A field without a length is one element at most.
             *left = left.checked_sub(usize::from(content.is_some()))?;
             let skipped = skip_field(wire_type, number, &mut bytes, DecodeContext::default());
             if skipped.is_err() {
@@ -133,9 +136,11 @@ fn count(mut bytes: &[u8], lists: &[(u32, Content)], left: &mut usize) -> Option
             }
             continue;
         };
+
         let Ok(length) = decode_varint(&mut bytes) else { return Some(()) };
         let length = usize::try_from(length).unwrap_or(usize::MAX);
         let Some(inner) = bytes.get(..length) else { return Some(()) };
+
         match content {
             Items(lists) => {
                 *left = left.checked_sub(1)?;
@@ -146,9 +151,15 @@ fn count(mut bytes: &[u8], lists: &[(u32, Content)], left: &mut usize) -> Option
             Numbers => *left = left.checked_sub(numbers(inner))?,
             Slots => *left = left.checked_sub(numbers(inner) / 8)?,
         }
+
         bytes.advance(length);
     }
+
     Some(())
+}
+
+fn content_of(lists: &[(u32, Content)], number: u32) -> Option<Content> {
+    lists.iter().find(|(listed, _)| *listed == number).map(|(_, content)| *content)
 }
 
 /// Counts packed varints. Only the last byte of each one is below 0x80.

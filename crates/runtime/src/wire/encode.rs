@@ -17,7 +17,7 @@ use roundelay_core::{
     gossip::{self, MemberState, Topic},
     multicast,
     stack::Message,
-    tokenring,
+    tokenring::{self, LockName},
 };
 use std::ops::Range;
 
@@ -48,6 +48,7 @@ pub(crate) fn encode_in_parts(message: &Message, buffer: &mut BytesMut) -> Encod
     if buffer.len() - start <= MESSAGE_BYTES_MAX {
         return Encoded::Whole(start..buffer.len());
     }
+
     let frame = buffer.split_off(start).freeze();
     let whole = messages(frame).next().and_then(Result::ok).unwrap_or_default();
     Encoded::Parts(parts::split(&whole, buffer))
@@ -69,6 +70,7 @@ pub(crate) fn encode_names(names: &[Name], frame: &mut BytesMut) -> Encoded {
 #[deny(clippy::wildcard_enum_match_arm, reason = "a new kind of message needs an arm")]
 pub(super) fn from_message(message: &Message) -> v1::message::Kind {
     use v1::message::Kind;
+
     match message {
         Message::Detector(message) => Kind::Detector(from_detector(*message)),
         Message::Bootstrap(message) => Kind::Founding(from_bootstrap(message)),
@@ -84,25 +86,26 @@ pub(super) fn from_message(message: &Message) -> v1::message::Kind {
 
 fn from_detector(message: detector::Message) -> v1::Detector {
     use v1::detector::Body;
+
     let body = match message {
         detector::Message::Heartbeat(Beat { sent, answers, kept }) => {
             Body::Heartbeat(v1::Heartbeat { sent, answers, kept })
         }
         detector::Message::Goodbye => Body::Goodbye(v1::Empty {}),
     };
+
     v1::Detector { body: Some(body) }
 }
 
 fn from_bootstrap(message: &bootstrap::Message) -> v1::Founding {
     use bootstrap::Message as Core;
     use v1::founding::Body;
-    let walk = |start: &bootstrap::Start, digest, absent, path: &[bootstrap::Step]| {
-        let (index, path) = (start.index.into(), path.iter().map(from_step).collect());
-        Body::Walk(v1::Walk { index, run: start.run, digest, path, absent })
-    };
+
     let body = match message {
-        Core::Walk { start, digest, path } => walk(start, *digest, 0, path),
-        Core::WalkWithout { start, digest, absent, path } => walk(start, *digest, *absent, path),
+        Core::Walk { start, digest, path } => Body::Walk(from_walk(start, *digest, 0, path)),
+        Core::WalkWithout { start, digest, absent, path } => {
+            Body::Walk(from_walk(start, *digest, *absent, path))
+        }
         Core::Refuse { run, reason } => {
             Body::Refuse(v1::FoundingRefuse { run: *run, reason: Some(from_refusal(reason)) })
         }
@@ -114,7 +117,18 @@ fn from_bootstrap(message: &bootstrap::Message) -> v1::Founding {
         }
         Core::Active { run, answer } => Body::Active(v1::Active { run: *run, answer: *answer }),
     };
+
     v1::Founding { body: Some(body) }
+}
+
+fn from_walk(
+    start: &bootstrap::Start,
+    digest: u64,
+    absent: u64,
+    path: &[bootstrap::Step],
+) -> v1::Walk {
+    let path = path.iter().map(from_step).collect();
+    v1::Walk { index: start.index.into(), run: start.run, digest, path, absent }
 }
 
 fn from_step(step: &bootstrap::Step) -> v1::Step {
@@ -128,17 +142,21 @@ fn from_step(step: &bootstrap::Step) -> v1::Step {
 fn from_refusal(refusal: &bootstrap::Refusal) -> v1::founding_refuse::Reason {
     use bootstrap::Refusal;
     use v1::founding_refuse::Reason;
+
     match refusal {
         Refusal::AlreadyStarted { by } => Reason::AlreadyStarted(u32::from(*by)),
         Refusal::GaveWay { to } => Reason::GaveWay(u32::from(*to)),
         Refusal::OtherList => Reason::OtherList(v1::Empty {}),
         Refusal::Forgotten => Reason::Forgotten(v1::Empty {}),
         Refusal::SharedSuccessor { first, second, next } => {
-            let [first, second, next] = [*first, *second, *next].map(u32::from);
-            Reason::SharedSuccessor(v1::SharedSuccessor { first, second, next })
+            Reason::SharedSuccessor(v1::SharedSuccessor {
+                first: u32::from(*first),
+                second: u32::from(*second),
+                next: u32::from(*next),
+            })
         }
         Refusal::LeftOut(positions) => {
-            let positions = positions.iter().map(|p| u32::from(*p)).collect();
+            let positions = positions.iter().copied().map(u32::from).collect();
             Reason::LeftOut(v1::Positions { positions })
         }
     }
@@ -147,25 +165,20 @@ fn from_refusal(refusal: &bootstrap::Refusal) -> v1::founding_refuse::Reason {
 fn from_lock(message: &tokenring::Message) -> v1::Lock {
     use tokenring::Body as Core;
     use v1::lock::Body;
-    let request = |lock: &tokenring::LockName, requester: u16, number, hops: u16| {
-        let (lock, requester, hops) = (lock.to_string(), requester.into(), hops.into());
-        v1::LockRequest { lock, requester, number, hops }
-    };
-    let answer =
-        |lock: &tokenring::LockName, number| v1::LockAnswer { lock: lock.to_string(), number };
+
     let body = match message.body {
         Core::Pass { number, ref lock, ref token } => {
             Body::Pass(v1::Pass { number, lock: lock.to_string(), token: Some(from_token(token)) })
         }
         Core::PassAck(ref received) => Body::PassAck(from_received(received)),
         Core::Request { ref lock, requester, number, hops } => {
-            Body::Request(request(lock, requester, number, hops))
+            Body::Request(from_request(lock, requester, number, hops))
         }
-        Core::Recorded { ref lock, number } => Body::Recorded(answer(lock, number)),
+        Core::Recorded { ref lock, number } => Body::Recorded(from_answer(lock, number)),
         Core::Try { ref lock, requester, number, hops } => {
-            Body::Try(request(lock, requester, number, hops))
+            Body::Try(from_request(lock, requester, number, hops))
         }
-        Core::Busy { ref lock, number } => Body::Busy(answer(lock, number)),
+        Core::Busy { ref lock, number } => Body::Busy(from_answer(lock, number)),
         Core::Recall { ref lock, fence } => {
             Body::Recall(v1::Recall { lock: lock.to_string(), fence })
         }
@@ -176,19 +189,39 @@ fn from_lock(message: &tokenring::Message) -> v1::Lock {
             Body::Stamp(v1::Stamp { stamp, echo, answer, shares })
         }
     };
+
     v1::Lock { view: message.view, body: Some(body) }
 }
 
+fn from_request(lock: &LockName, requester: u16, number: u64, hops: u16) -> v1::LockRequest {
+    v1::LockRequest {
+        lock: lock.to_string(),
+        requester: requester.into(),
+        number,
+        hops: hops.into(),
+    }
+}
+
+fn from_answer(lock: &LockName, number: u64) -> v1::LockAnswer {
+    v1::LockAnswer { lock: lock.to_string(), number }
+}
+
 fn from_token(token: &tokenring::Token) -> v1::Token {
-    let tokenring::Token { sequence, hops, fresh, kind, .. } = *token;
-    let (wanted, served) = (token.wanted.clone(), token.served.clone());
-    let taken = token.taken.iter().map(from_taken).collect();
-    v1::Token { sequence, hops, wanted, served, fresh, kind: from_kind(kind), taken }
+    v1::Token {
+        sequence: token.sequence,
+        hops: token.hops,
+        wanted: token.wanted.clone(),
+        served: token.served.clone(),
+        fresh: token.fresh,
+        kind: from_kind(token.kind),
+        taken: token.taken.iter().map(from_taken).collect(),
+    }
 }
 
 fn from_order(message: &multicast::Message) -> v1::Order {
     use multicast::Body as Core;
     use v1::order::Body;
+
     let body = match message.body {
         Core::Data { sequence, time, index, count, ref payload, collects } => {
             let payload = payload.clone();
@@ -219,6 +252,7 @@ fn from_order(message: &multicast::Message) -> v1::Order {
             Body::Loaded(v1::Loaded { snapshot, position, size, offset, part: bytes.clone() })
         }
     };
+
     v1::Order { view: message.view, body: Some(body) }
 }
 
@@ -231,8 +265,7 @@ fn from_delivery(delivery: &multicast::Delivery) -> v1::Delivery {
 fn from_gossip(message: &gossip::Message) -> v1::Gossip {
     use gossip::Message as Core;
     use v1::gossip::Body;
-    let ping =
-        |member: NodeId, asker: NodeId| v1::Ping { member: member.raw(), asker: asker.raw() };
+
     let body = match *message {
         Core::Neighbor { hash, answer, by_parts } => {
             Body::Neighbor(v1::Neighbor { hash, answer, by_parts })
@@ -249,7 +282,9 @@ fn from_gossip(message: &gossip::Message) -> v1::Gossip {
         }
         Core::Want { ref ranges, together } => Body::Want(from_ranges(ranges, together)),
         Core::Forgotten(ref ranges) => Body::Forgotten(from_ranges(ranges, false)),
-        Core::Rumors { origin, first, ref said } => Body::Rumors(from_rumors(origin, first, said)),
+        Core::Rumors { origin, first, said: ref published } => {
+            Body::Rumors(from_rumors(origin, first, published))
+        }
         Core::Delegated { level, ref rumor } => {
             Body::Delegated(v1::Delegated { level: level.into(), rumor: Some(from_rumor(rumor)) })
         }
@@ -260,13 +295,9 @@ fn from_gossip(message: &gossip::Message) -> v1::Gossip {
         Core::Table { hash, rumors, whole, watch_me } => {
             Body::Table(v1::Table { hash, whole, rumors, watch_me })
         }
-        Core::Ping { member, asker } => Body::Ping(ping(member, asker)),
-        Core::Ack { member, asker } => Body::Ack(ping(member, asker)),
-        Core::Parts { what, ref parts, answer } => {
-            let (parts, hashes) = parts.iter().copied().unzip();
-            let rumors = what == gossip::Compared::Rumors;
-            Body::Parts(v1::Parts { hashes, answer, parts, rumors })
-        }
+        Core::Ping { member, asker } => Body::Ping(from_ping(member, asker)),
+        Core::Ack { member, asker } => Body::Ack(from_ping(member, asker)),
+        Core::Parts { what, ref parts, answer } => Body::Parts(from_parts(what, parts, answer)),
         Core::WhoHeard { inquiry, level } => Body::WhoHeard(v1::WhoHeard {
             inquiry: Some(from_inquiry(inquiry)),
             level: level.into(),
@@ -276,7 +307,17 @@ fn from_gossip(message: &gossip::Message) -> v1::Gossip {
             nodes: nodes.iter().map(|id| id.raw()).collect(),
         }),
     };
+
     v1::Gossip { body: Some(body) }
+}
+
+fn from_ping(member: NodeId, asker: NodeId) -> v1::Ping {
+    v1::Ping { member: member.raw(), asker: asker.raw() }
+}
+
+fn from_parts(what: gossip::Compared, parts: &[(u32, u64)], answer: bool) -> v1::Parts {
+    let (parts, hashes) = parts.iter().copied().unzip();
+    v1::Parts { hashes, answer, parts, rumors: what == gossip::Compared::Rumors }
 }
 
 fn from_topic(topic: &gossip::Topic) -> String {
@@ -290,6 +331,7 @@ fn from_inquiry(inquiry: gossip::Inquiry) -> v1::Inquiry {
 
 fn from_rumor(rumor: &gossip::Rumor) -> v1::Rumor {
     use v1::rumor::Content;
+
     let (content, topic) = match &rumor.content {
         gossip::Content::Record { name } => (Content::Record(name.to_string()), String::new()),
         gossip::Content::User { topic, payload } => {
@@ -300,8 +342,14 @@ fn from_rumor(rumor: &gossip::Rumor) -> v1::Rumor {
             (Content::Piece(piece), from_topic(topic))
         }
     };
-    let (origin, content) = (Some(from_origin(rumor.origin)), Some(content));
-    v1::Rumor { origin, sequence: rumor.sequence, hops: rumor.hops, content, topic }
+
+    v1::Rumor {
+        origin: Some(from_origin(rumor.origin)),
+        sequence: rumor.sequence,
+        hops: rumor.hops,
+        content: Some(content),
+        topic,
+    }
 }
 
 fn from_network_member(member: &gossip::Member) -> v1::NetworkMember {
@@ -310,6 +358,7 @@ fn from_network_member(member: &gossip::Member) -> v1::NetworkMember {
         MemberState::Dead => v1::MemberState::Dead,
         MemberState::Left => v1::MemberState::Left,
     };
+
     v1::NetworkMember {
         name: member.name.to_string(),
         life: from_instance(member.life),
@@ -333,14 +382,19 @@ fn from_have(have: &gossip::Have) -> v1::Have {
 }
 
 fn from_rumors(origin: gossip::Origin, first: u64, rumors: &[(u32, Topic, Bytes)]) -> v1::Rumors {
-    let is_named = rumors.iter().any(|(_, topic, _)| !topic.is_default());
-    let topics = rumors.iter().filter(|_| is_named).map(|(_, topic, _)| topic.as_str().to_owned());
+    // The topics are left out if all rumors have the default topic.
+    let topics = if rumors.iter().all(|(_, topic, _)| topic.is_default()) {
+        Vec::new()
+    } else {
+        rumors.iter().map(|(_, topic, _)| topic.as_str().to_owned()).collect()
+    };
+
     v1::Rumors {
         origin: Some(from_origin(origin)),
         first,
         hops: rumors.iter().map(|(hops, ..)| *hops).collect(),
         user: rumors.iter().map(|(.., payload)| payload.clone()).collect(),
-        topics: topics.collect(),
+        topics,
     }
 }
 
@@ -350,5 +404,6 @@ fn from_ranges(ranges: &[gossip::Range], together: bool) -> v1::Ranges {
         first: range.first,
         last: range.last,
     });
+
     v1::Ranges { ranges: ranges.collect(), together }
 }

@@ -51,6 +51,7 @@ pub(super) fn encode(message: &Message, frame: &mut BytesMut) -> bool {
         _ => None,
     };
     let Some(payload) = payload else { return false };
+
     let (before, behind) = header.bytes[..header.len].split_at(header.len - header.tail);
     frame.extend_from_slice(before);
     frame.extend_from_slice(payload);
@@ -62,50 +63,67 @@ pub(super) fn encode(message: &Message, frame: &mut BytesMut) -> bool {
 pub(super) fn first(frame: &mut Bytes) -> Option<Bytes> {
     let mut fields = Fields { rest: frame };
     let (1, message) = fields.bytes()? else { return None };
-    let (len, end) = (message.len(), frame.len() - fields.rest.len());
+
+    let len = message.len();
+    let end = frame.len() - fields.rest.len();
     let mut message = frame.split_to(end);
     message.advance(end - len);
     Some(message)
 }
 
+/// Decodes an entry of a frame. Returns `None` if the fast path does not support it.
 pub(super) fn decode(whole: &Bytes, cache: &mut DecodeCache) -> Option<Message> {
     let mut fields = Fields { rest: whole };
     let (number, body) = fields.bytes()?;
     if !fields.rest.is_empty() {
         return None;
     }
+
     match number {
-        MESSAGE_ORDER => {
-            let (view, kind, body) = in_view(body)?;
-            let body = match kind {
-                ORDER_DATA => data(body, whole, cache)?,
-                ORDER_CLOCK => clock(body)?,
-                ORDER_CLOCKS => clocks(body)?,
-                _ => return None,
-            };
-            Some(Message::Order(multicast::Message { view, body }))
-        }
-        MESSAGE_LOCK => {
-            let (view, kind, body) = in_view(body)?;
-            let body = match kind {
-                LOCK_PASS => pass(body, cache)?,
-                LOCK_REQUEST => request(body, cache)?,
-                _ => return None,
-            };
-            Some(Message::Lock(tokenring::Message { view, body }))
-        }
-        MESSAGE_GOSSIP => {
-            let mut fields = Fields { rest: body };
-            let (kind, body) = fields.bytes()?;
-            let message = match kind {
-                GOSSIP_RUMOR => gossip::Message::Rumor(rumor(body, cache)?),
-                GOSSIP_DELEGATED => delegated(body, cache)?,
-                _ => return None,
-            };
-            fields.rest.is_empty().then_some(Message::Gossip(message))
-        }
+        MESSAGE_ORDER => order_message(body, whole, cache).map(Message::Order),
+        MESSAGE_LOCK => lock_message(body, cache).map(Message::Lock),
+        MESSAGE_GOSSIP => gossip_message(body, cache).map(Message::Gossip),
         _ => None,
     }
+}
+
+fn order_message(
+    bytes: &[u8],
+    whole: &Bytes,
+    cache: &mut DecodeCache,
+) -> Option<multicast::Message> {
+    let (view, kind, body) = in_view(bytes)?;
+    let body = match kind {
+        ORDER_DATA => data(body, whole, cache)?,
+        ORDER_CLOCK => clock(body)?,
+        ORDER_CLOCKS => clocks(body)?,
+        _ => return None,
+    };
+
+    Some(multicast::Message { view, body })
+}
+
+fn lock_message(bytes: &[u8], cache: &mut DecodeCache) -> Option<tokenring::Message> {
+    let (view, kind, body) = in_view(bytes)?;
+    let body = match kind {
+        LOCK_PASS => pass(body, cache)?,
+        LOCK_REQUEST => request(body, cache)?,
+        _ => return None,
+    };
+
+    Some(tokenring::Message { view, body })
+}
+
+fn gossip_message(bytes: &[u8], cache: &mut DecodeCache) -> Option<gossip::Message> {
+    let mut fields = Fields { rest: bytes };
+    let (kind, body) = fields.bytes()?;
+    let message = match kind {
+        GOSSIP_RUMOR => gossip::Message::Rumor(rumor(body, cache)?),
+        GOSSIP_DELEGATED => delegated(body, cache)?,
+        _ => return None,
+    };
+
+    fields.rest.is_empty().then_some(message)
 }
 
 /// Splits a lock or order message into its view, its kind and its body.
@@ -118,28 +136,38 @@ fn in_view(bytes: &[u8]) -> Option<(u64, u32, &[u8])> {
 
 fn data(bytes: &[u8], whole: &Bytes, cache: &mut DecodeCache) -> Option<multicast::Body> {
     let mut fields = Fields { rest: bytes };
-    let (sequence, time) = (fields.number(1)?, fields.number(2)?);
+    let sequence = fields.number(1)?;
+    let time = fields.number(2)?;
     let index = u32::try_from(fields.number(3)?).ok()?;
     let count = u32::try_from(fields.number(4)?).ok()?;
     let payload = fields.optional(5)?;
     let collects = fields.flag(6)?;
-    let fits = fields.rest.is_empty() && index < count;
-    fits.then(|| {
-        let payload = cache.fragment(whole, payload, count);
-        multicast::Body::Data { sequence, time, index, count, payload, collects }
-    })
+
+    if !fields.rest.is_empty() || index >= count {
+        return None;
+    }
+
+    let payload = cache.fragment(whole, payload, count);
+    Some(multicast::Body::Data { sequence, time, index, count, payload, collects })
 }
 
 fn clock(bytes: &[u8]) -> Option<multicast::Body> {
     let mut fields = Fields { rest: bytes };
-    let (time, after) = (fields.number(1)?, fields.number(2)?);
-    let (received, heeds) = (fields.packed(3)?, fields.flag(4)?);
-    fields.rest.is_empty().then_some(multicast::Body::Clock { time, after, received, heeds })
+    let time = fields.number(1)?;
+    let after = fields.number(2)?;
+    let received = fields.packed(3)?;
+    let accepts = fields.flag(4)?;
+
+    let clock = multicast::Body::Clock { time, after, received, heeds: accepts };
+    fields.rest.is_empty().then_some(clock)
 }
 
 fn clocks(bytes: &[u8]) -> Option<multicast::Body> {
     let mut fields = Fields { rest: bytes };
-    let (time, after, received) = (fields.number(1)?, fields.packed(2)?, fields.packed(3)?);
+    let time = fields.number(1)?;
+    let after = fields.packed(2)?;
+    let received = fields.packed(3)?;
+
     fields.rest.is_empty().then_some(multicast::Body::Clocks { time, after, received })
 }
 
@@ -149,14 +177,20 @@ fn pass(bytes: &[u8], cache: &mut DecodeCache) -> Option<tokenring::Body> {
     let (2, lock) = fields.bytes()? else { return None };
     // Without a token, the message is not valid.
     let (3, token) = fields.bytes()? else { return None };
+
     let mut inner = Fields { rest: token };
-    let (sequence, hops) = (inner.number(1)?, inner.number(2)?);
-    let (wanted, served) = (inner.packed(3)?, inner.packed(4)?);
-    let (fresh, kind) = (inner.flag(5)?, to_kind(inner.number(6)?).ok()?);
+    let sequence = inner.number(1)?;
+    let hops = inner.number(2)?;
+    let wanted = inner.packed(3)?;
+    let served = inner.packed(4)?;
+    let fresh = inner.flag(5)?;
+    let kind = to_kind(inner.number(6)?).ok()?;
+
     // The generated code decodes permits.
     if !fields.rest.is_empty() || !inner.rest.is_empty() || wanted.len() != served.len() {
         return None;
     }
+
     let lock = cache.lock_name(std::str::from_utf8(lock).ok()?).ok()?;
     let token = Token { sequence, hops, wanted, served, fresh, kind, taken: Vec::new() };
     Some(tokenring::Body::Pass { number, lock, token })
@@ -165,11 +199,14 @@ fn pass(bytes: &[u8], cache: &mut DecodeCache) -> Option<tokenring::Body> {
 fn request(bytes: &[u8], cache: &mut DecodeCache) -> Option<tokenring::Body> {
     let mut fields = Fields { rest: bytes };
     let (1, lock) = fields.bytes()? else { return None };
-    let (requester, number) = (fields.number(2)?, fields.number(3)?);
+    let requester = fields.number(2)?;
+    let number = fields.number(3)?;
     let hops = u16::try_from(fields.number(4)?).ok()?;
+
     if !fields.rest.is_empty() {
         return None;
     }
+
     let lock = cache.lock_name(std::str::from_utf8(lock).ok()?).ok()?;
     let requester = to_position(u32::try_from(requester).ok()?).ok()?;
     Some(tokenring::Body::Request { lock, requester, number, hops })
@@ -177,18 +214,24 @@ fn request(bytes: &[u8], cache: &mut DecodeCache) -> Option<tokenring::Body> {
 
 fn rumor(bytes: &[u8], cache: &mut DecodeCache) -> Option<gossip::Rumor> {
     let mut fields = Fields { rest: bytes };
-    let (1, from) = fields.bytes()? else { return None };
-    let (sequence, hops) = (fields.number(2)?, fields.number(3)?);
+    let (1, encoded_origin) = fields.bytes()? else { return None };
+    let sequence = fields.number(2)?;
+    let hops = fields.number(3)?;
+
     // Without a payload, the rumor has another kind of content.
     let (5, payload) = fields.bytes()? else { return None };
     let topic = cache.topic(std::str::from_utf8(fields.last(6)?).ok()?).ok()?;
-    let payload = cache.rumor(payload);
-    let mut from = Fields { rest: from };
-    let node = NodeId::from_raw(from.fixed64(1)?);
-    let life = InstanceId(u128::from_be_bytes(from.last(2)?.try_into().ok()?));
-    let (origin, content) =
-        (gossip::Origin { node, life }, gossip::Content::User { topic, payload });
+    let content = gossip::Content::User { topic, payload: cache.rumor(payload) };
+
+    let origin = origin(encoded_origin)?;
     Some(gossip::Rumor { origin, sequence, hops: u32::try_from(hops).ok()?, content })
+}
+
+fn origin(bytes: &[u8]) -> Option<gossip::Origin> {
+    let mut fields = Fields { rest: bytes };
+    let node = NodeId::from_raw(fields.fixed64(1)?);
+    let instance = InstanceId(u128::from_be_bytes(fields.last(2)?.try_into().ok()?));
+    Some(gossip::Origin { node, life: instance })
 }
 
 fn delegated(bytes: &[u8], cache: &mut DecodeCache) -> Option<gossip::Message> {
@@ -240,6 +283,7 @@ impl Header {
                 let fields = [*sequence, *time, u64::from(*index), u64::from(*count)];
                 let collects = u64::from(*collects);
                 let data = numbers_len(&fields) + bytes_len(payload.len()) + number_len(collects);
+
                 self.open(MESSAGE_ORDER, message.view, ORDER_DATA, data);
                 self.numbers(&fields);
                 self.key_len(5, payload.len());
@@ -250,18 +294,21 @@ impl Header {
             multicast::Body::Clock { time, after, received, heeds }
                 if received.len() <= MEMBERS_MAX =>
             {
-                let (fields, heeds) = ([*time, *after], u64::from(*heeds));
-                let clock = numbers_len(&fields) + packed_len(received) + number_len(heeds);
+                let fields = [*time, *after];
+                let accepts = u64::from(*heeds);
+                let clock = numbers_len(&fields) + packed_len(received) + number_len(accepts);
+
                 self.open(MESSAGE_ORDER, message.view, ORDER_CLOCK, clock);
                 self.numbers(&fields);
                 self.packed(3, received);
-                self.number(4, heeds);
+                self.number(4, accepts);
                 Some(&[])
             }
             multicast::Body::Clocks { time, after, received }
                 if after.len().max(received.len()) <= TWO_LISTS_MAX =>
             {
                 let clocks = number_len(*time) + packed_len(after) + packed_len(received);
+
                 self.open(MESSAGE_ORDER, message.view, ORDER_CLOCKS, clocks);
                 self.number(1, *time);
                 self.packed(2, after);
@@ -280,9 +327,12 @@ impl Header {
             tokenring::Body::Request { lock, requester, number, hops } => {
                 let fields = [u64::from(*requester), *number, u64::from(*hops)];
                 let request = bytes_len(lock.as_str().len()) + numbers_len(&fields);
+
                 self.open(MESSAGE_LOCK, message.view, LOCK_REQUEST, request);
                 self.text(1, lock.as_str());
-                (2..).zip(fields).for_each(|(number, value)| self.number(number, value));
+                for (number, value) in (2..).zip(fields) {
+                    self.number(number, value);
+                }
                 Some(&[])
             }
             _ => None,
@@ -300,16 +350,20 @@ impl Header {
         if wanted.len().max(served.len()) > TWO_LISTS_MAX || !taken.is_empty() {
             return None;
         }
+
         let fields = [*sequence, *hops];
-        let (fresh, kind) = (u64::from(*fresh), u64::from(from_kind(*kind)));
+        let fresh = u64::from(*fresh);
+        let kind = u64::from(from_kind(*kind));
         let vectors = packed_len(wanted) + packed_len(served);
         let inner = numbers_len(&fields) + vectors + number_len(fresh) + number_len(kind);
         // The token is present even if all of its fields are omitted.
         let token = 1 + varint_len(inner as u64) + inner;
         let pass = number_len(number) + bytes_len(lock.as_str().len()) + token;
+
         self.open(MESSAGE_LOCK, view, LOCK_PASS, pass);
         self.number(1, number);
         self.text(2, lock.as_str());
+
         self.byte(key(3, BYTES));
         self.varint(inner as u64);
         self.numbers(&fields);
@@ -324,16 +378,21 @@ impl Header {
     fn rumor<'a>(&mut self, rumor: &'a gossip::Rumor, level: Option<u8>) -> Option<&'a [u8]> {
         let gossip::Content::User { topic, payload } = &rumor.content else { return None };
         let topic = if topic.is_default() { "" } else { topic.as_str() };
-        let (sequence, hops) = (rumor.sequence, u64::from(rumor.hops));
+        let sequence = rumor.sequence;
+        let hops = u64::from(rumor.hops);
+
+        // The origin has a key with 8 bytes of node id, and a field with 16 bytes of instance id.
         let origin = 1 + 8 + bytes_len(16);
         // The payload is present even if it is empty, because it determines the kind of content.
         let content = 1 + varint_len(payload.len() as u64) + payload.len();
         let numbers = number_len(sequence) + number_len(hops);
         let rumor_len = bytes_len(origin) + numbers + content + bytes_len(topic.len());
+
         let (kind, body) = match level {
             None => (GOSSIP_RUMOR, rumor_len),
             Some(level) => (GOSSIP_DELEGATED, number_len(level.into()) + bytes_len(rumor_len)),
         };
+
         self.key_len(1, bytes_len(bytes_len(body)));
         self.key_len(MESSAGE_GOSSIP, bytes_len(body));
         self.key_len(kind, body);
@@ -341,15 +400,18 @@ impl Header {
             self.number(1, level.into());
             self.key_len(2, rumor_len);
         }
+
         self.key_len(1, origin);
         self.byte(key(1, FIXED64));
         self.slice(&rumor.origin.node.raw().to_le_bytes());
         self.key_len(2, 16);
         self.slice(&rumor.origin.life.0.to_be_bytes());
+
         self.number(2, sequence);
         self.number(3, hops);
         self.byte(key(5, BYTES));
         self.varint(payload.len() as u64);
+
         let before = self.len;
         self.text(6, topic);
         self.tail = self.len - before;
@@ -360,6 +422,7 @@ impl Header {
     fn open(&mut self, protocol: u32, view: u64, kind: u32, body: usize) {
         // The body is present even if it is empty, because it determines the kind of message.
         let inner = number_len(view) + 1 + varint_len(body as u64) + body;
+
         self.key_len(1, 1 + varint_len(inner as u64) + inner);
         self.key_len(protocol, inner);
         self.number(1, view);
@@ -394,7 +457,9 @@ impl Header {
 
     /// Writes fields 1, 2 and so on.
     fn numbers(&mut self, values: &[u64]) {
-        (1..).zip(values).for_each(|(number, value)| self.number(number, *value));
+        for (number, value) in (1..).zip(values) {
+            self.number(number, *value);
+        }
     }
 
     /// Writes the key and the length of a byte field. Empty fields are omitted.
@@ -433,6 +498,7 @@ impl<'a> Fields<'a> {
                 return Some(value);
             }
         }
+
         // Numbers of ten bytes are valid, but no node sends them.
         None
     }
@@ -459,7 +525,11 @@ impl<'a> Fields<'a> {
         let (first, rest) = self.rest.split_first()?;
         let (value, rest) = rest.split_first_chunk()?;
         self.rest = rest;
-        (*first == key(number, FIXED64)).then(|| u64::from_le_bytes(*value))
+
+        if *first != key(number, FIXED64) {
+            return None;
+        }
+        Some(u64::from_le_bytes(*value))
     }
 
     /// Reads any byte field, with its number.
@@ -468,6 +538,7 @@ impl<'a> Fields<'a> {
         if *first & 0x87 != key(0, BYTES) {
             return None;
         }
+
         self.rest = rest;
         let len = usize::try_from(self.varint()?).ok()?;
         let (bytes, rest) = self.rest.split_at_checked(len)?;
@@ -477,7 +548,8 @@ impl<'a> Fields<'a> {
 
     /// Reads the last field, which is empty if it is omitted.
     fn last(&mut self, number: u32) -> Option<&'a [u8]> {
-        self.optional(number).filter(|_| self.rest.is_empty())
+        let bytes = self.optional(number)?;
+        self.rest.is_empty().then_some(bytes)
     }
 
     /// Reads a byte field, which is empty if it is omitted.
@@ -498,6 +570,7 @@ impl<'a> Fields<'a> {
             }
             values.push(packed.varint()?);
         }
+
         Some(values)
     }
 }

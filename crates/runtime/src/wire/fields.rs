@@ -59,46 +59,68 @@ pub(super) fn to_lock_name(lock: &str) -> Checked<LockName> {
 }
 
 pub(super) fn to_position(position: u32) -> Checked<u16> {
-    let fits = u16::try_from(position).ok().filter(|p| usize::from(*p) < MEMBERS_MAX);
-    fits.ok_or(WireError::Field("position"))
+    match u16::try_from(position) {
+        Ok(position) if usize::from(position) < MEMBERS_MAX => Ok(position),
+        _ => Err(WireError::Field("position")),
+    }
 }
 
 /// Checks a list with one number per member.
 pub(super) fn to_vector(vector: Vec<u64>) -> Checked<Vec<u64>> {
-    check(vector.len() <= MEMBERS_MAX, "vector").map(|()| vector)
+    check(vector.len() <= MEMBERS_MAX, "vector")?;
+    Ok(vector)
 }
 
 pub(super) fn to_view(view: v1::View) -> IfKnown<View> {
-    let Ok(mode) = v1::Mode::try_from(view.mode) else { return Ok(None) };
-    check((1..=MEMBERS_MAX).contains(&view.members.len()), "number of members")?;
-    let members = view.members.iter().map(to_member).collect::<Checked<Vec<_>>>()?;
+    let mode = match v1::Mode::try_from(view.mode) {
+        Ok(v1::Mode::Rest) => Mode::Rest,
+        Ok(v1::Mode::Circulate) => Mode::Circulate,
+        Err(_) => return Ok(None),
+    };
+
+    let members = to_members(&view.members)?;
+    let ring = to_ring(&view.ring, members.len())?;
+
+    let lease = Duration::from_nanos(view.lease);
+    check(!lease.is_zero() && lease <= LEASE_MAX, "lease")?;
+
+    Ok(Some(View { number: view.number, members: members.into(), ring: ring.into(), mode, lease }))
+}
+
+/// Checks that a view has members, and that their ids differ.
+fn to_members(members: &[v1::Member]) -> Checked<Vec<Member>> {
+    check((1..=MEMBERS_MAX).contains(&members.len()), "number of members")?;
+    let members = members.iter().map(to_member).collect::<Checked<Vec<_>>>()?;
+
     let mut ids: Vec<NodeId> = members.iter().map(|member| member.id).collect();
     ids.sort_unstable();
     check(ids.windows(2).all(|pair| pair[0] != pair[1]), "list of members")?;
 
-    check(view.ring.len() == members.len() && view.ring[0] == 0, "ring")?;
-    let mut passed = [false; MEMBERS_MAX];
-    let mut ring = Vec::with_capacity(members.len());
-    for position in view.ring {
-        let position = to_position(position)?;
-        let at = usize::from(position);
-        check(at < members.len() && !std::mem::replace(&mut passed[at], true), "ring")?;
-        ring.push(position);
-    }
-    let mode = match mode {
-        v1::Mode::Rest => Mode::Rest,
-        v1::Mode::Circulate => Mode::Circulate,
-    };
-    let lease = Duration::from_nanos(view.lease);
-    check(!lease.is_zero() && lease <= LEASE_MAX, "lease")?;
-    let (members, ring) = (members.into(), ring.into());
-    Ok(Some(View { number: view.number, members, ring, mode, lease }))
+    Ok(members)
 }
 
 fn to_member(member: &v1::Member) -> Checked<Member> {
     let name = to_name(&member.name)?;
-    let life = to_instance(&member.life)?;
-    Ok(Member { id: name.id(), name, life, incarnation: member.incarnation })
+    let instance = to_instance(&member.life)?;
+    Ok(Member { id: name.id(), name, life: instance, incarnation: member.incarnation })
+}
+
+/// Checks that a ring begins with the first member, and contains each member once.
+fn to_ring(positions: &[u32], members: usize) -> Checked<Vec<u16>> {
+    check(positions.len() == members && positions.first() == Some(&0), "ring")?;
+
+    let mut seen = [false; MEMBERS_MAX];
+    let mut ring = Vec::with_capacity(members);
+    for &position in positions {
+        let position = to_position(position)?;
+        let at = usize::from(position);
+        check(at < members && !seen[at], "ring")?;
+
+        seen[at] = true;
+        ring.push(position);
+    }
+
+    Ok(ring)
 }
 
 pub(super) fn from_view(view: &View) -> v1::View {
@@ -111,10 +133,11 @@ pub(super) fn from_view(view: &View) -> v1::View {
         Mode::Rest => v1::Mode::Rest,
         Mode::Circulate => v1::Mode::Circulate,
     };
+
     v1::View {
         number: view.number,
         members: members.collect(),
-        ring: view.ring.iter().map(|p| u32::from(*p)).collect(),
+        ring: view.ring.iter().copied().map(u32::from).collect(),
         mode: mode.into(),
         lease: u64::try_from(view.lease.as_nanos()).unwrap_or(u64::MAX),
     }
@@ -125,6 +148,7 @@ pub(super) fn to_received(received: v1::Received) -> Checked<tokenring::Received
     check(also.len() <= PASSES_MAX, "acknowledgement")?;
     check(also.windows(2).all(|pair| pair[0] < pair[1]), "acknowledgement")?;
     check(also.first().is_none_or(|first| *first > up_to), "acknowledgement")?;
+
     Ok(tokenring::Received { up_to, also })
 }
 
@@ -151,14 +175,17 @@ pub(super) fn from_kind(kind: Kind) -> u32 {
 
 pub(super) fn to_taken(taken: &[v1::Taken]) -> Checked<Vec<Taken>> {
     check(taken.len() <= MEMBERS_MAX, "table of permits")?;
+
     let mut seen = [false; MEMBERS_MAX];
     let mut all = Vec::with_capacity(taken.len());
     for v1::Taken { at, fence, slots } in taken {
         let at = to_position(*at)?;
-        let is_first = !std::mem::replace(&mut seen[usize::from(at)], true);
-        check(is_first && !slots.is_empty(), "table of permits")?;
+        check(!seen[usize::from(at)] && !slots.is_empty(), "table of permits")?;
+
+        seen[usize::from(at)] = true;
         all.push(Taken { at, fence: *fence, slots: to_slots(slots)? });
     }
+
     Ok(all)
 }
 
@@ -168,8 +195,14 @@ pub(super) fn from_taken(taken: &Taken) -> v1::Taken {
 
 pub(super) fn to_slots(slots: &[u32]) -> Checked<Vec<u16>> {
     check(slots.windows(2).all(|pair| pair[0] < pair[1]), "permit")?;
-    let known = |slot: &u32| u16::try_from(*slot).ok().filter(|slot| *slot < PERMITS_MAX);
-    slots.iter().map(|slot| known(slot).ok_or(WireError::Field("permit"))).collect()
+    slots.iter().copied().map(to_slot).collect()
+}
+
+fn to_slot(slot: u32) -> Checked<u16> {
+    match u16::try_from(slot) {
+        Ok(slot) if slot < PERMITS_MAX => Ok(slot),
+        _ => Err(WireError::Field("permit")),
+    }
 }
 
 pub(super) fn from_slots(slots: &[u16]) -> Vec<u32> {

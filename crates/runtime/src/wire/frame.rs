@@ -25,16 +25,19 @@ pub(super) fn append(kind: v1::message::Kind, frame: &mut BytesMut) -> Range<usi
 pub(crate) fn messages(mut frame: Bytes) -> impl Iterator<Item = Result<Bytes, WireError>> {
     // The remaining messages, once the fast path cannot split the frame any further.
     let mut rest = Vec::new().into_iter();
+
     iter::from_fn(move || {
         if !frame.is_empty() {
             if let Some(message) = fast_path::first(&mut frame) {
                 return Some(Ok(message));
             }
+
             match parse(mem::take(&mut frame)) {
                 Ok(messages) => rest = messages.into_iter(),
                 Err(error) => return Some(Err(error)),
             }
         }
+
         rest.next().map(Ok)
     })
 }

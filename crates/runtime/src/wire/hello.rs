@@ -39,13 +39,12 @@ pub(crate) struct Hello {
 impl Hello {
     /// Creates the introduction of a node without address and group, for any callee.
     pub(crate) fn of(name: Name, instance: InstanceId) -> Self {
-        let (callee, listen, group) = (None, String::new(), None);
         Self {
             name,
             instance,
-            callee,
-            listen,
-            group,
+            callee: None,
+            listen: String::new(),
+            group: None,
             origin: 0,
             reverse: false,
             wants_link: false,
@@ -72,9 +71,9 @@ pub(crate) fn encode_hello(hello: &Hello) -> v1::Hello {
         life: from_instance(hello.instance),
         callee: hello.callee.as_ref().map(Name::to_string).unwrap_or_default(),
         listen: hello.listen.clone(),
-        group: hello.group.map(|GroupId { run, lineage }| v1::Group {
-            run,
-            lineage,
+        group: hello.group.map(|group| v1::Group {
+            run: group.run,
+            lineage: group.lineage,
             origin: hello.origin,
         }),
         lends: hello.reverse,
@@ -92,7 +91,7 @@ pub(crate) fn decode_hello(hello: v1::Hello) -> Checked<Hello> {
             callee => Some(to_name(callee)?),
         },
         listen: to_address(hello.listen)?,
-        group: hello.group.map(|v1::Group { run, lineage, .. }| GroupId { run, lineage }),
+        group: hello.group.map(|group| GroupId { run: group.run, lineage: group.lineage }),
         origin: hello.group.map_or(0, |group| group.origin),
         reverse: hello.lends,
         wants_link: hello.stays,
@@ -119,7 +118,9 @@ pub(crate) fn encode_welcome(welcome: &Welcome) -> v1::Welcome {
 }
 
 pub(crate) fn decode_welcome(welcome: &v1::Welcome) -> Checked<Welcome> {
-    let (name, instance) = (to_name(&welcome.name)?, to_instance(&welcome.life)?);
+    let name = to_name(&welcome.name)?;
+    let instance = to_instance(&welcome.life)?;
+
     let stance = match welcome.yields_to.as_str() {
         "" if welcome.shares => Stance::Shares,
         "" if welcome.is_new => Stance::New,
@@ -127,6 +128,7 @@ pub(crate) fn decode_welcome(welcome: &v1::Welcome) -> Checked<Welcome> {
         "" => Stance::Grants,
         other => Stance::YieldsTo(to_name(other)?),
     };
+
     Ok(Welcome { name, instance, is_link: welcome.stands, stance })
 }
 

@@ -10,30 +10,35 @@ use roundelay_core::{
 };
 
 pub(crate) fn from_jobs(message: &Message) -> v1::Jobs {
-    let record = |record: &Record| v1::JobRecord {
+    let Message { view, exchange, is_reply, .. } = *message;
+    let records = message.records.iter().map(from_record).collect();
+    v1::Jobs { view, exchange, is_reply, records }
+}
+
+pub(crate) fn to_jobs(jobs: v1::Jobs) -> Checked<Message> {
+    let v1::Jobs { view, exchange, is_reply, records } = jobs;
+    check(records.len() <= JOBS_MAX, "number of jobs")?;
+
+    let records = records.into_iter().map(to_record).collect::<Checked<_>>()?;
+    Ok(Message { view, exchange, is_reply, records })
+}
+
+fn from_record(record: &Record) -> v1::JobRecord {
+    v1::JobRecord {
         lock: record.lock.to_string(),
         last: record.last.as_ref().map(from_run),
         success: record.success.as_ref().map(from_run),
         forgotten: record.forgotten,
-    };
-    let Message { view, exchange, is_reply, .. } = *message;
-    v1::Jobs { view, exchange, is_reply, records: message.records.iter().map(record).collect() }
+    }
 }
 
-pub(crate) fn to_jobs(
-    v1::Jobs { view, exchange, is_reply, records }: v1::Jobs,
-) -> Checked<Message> {
-    check(records.len() <= JOBS_MAX, "number of jobs")?;
-    let record = |record: v1::JobRecord| {
-        Ok(Record {
-            lock: to_lock_name(&record.lock)?,
-            last: record.last.map(to_run).transpose()?,
-            success: record.success.map(to_run).transpose()?,
-            forgotten: record.forgotten,
-        })
-    };
-    let records = records.into_iter().map(record).collect::<Checked<_>>()?;
-    Ok(Message { view, exchange, is_reply, records })
+fn to_record(record: v1::JobRecord) -> Checked<Record> {
+    Ok(Record {
+        lock: to_lock_name(&record.lock)?,
+        last: record.last.map(to_run).transpose()?,
+        success: record.success.map(to_run).transpose()?,
+        forgotten: record.forgotten,
+    })
 }
 
 fn from_run(run: &Run) -> v1::JobRun {
@@ -67,16 +72,14 @@ pub(super) fn from_holders(message: &holders::Message) -> v1::message::Kind {
     }
 }
 
-pub(super) fn to_question(
-    v1::WhoHolds { ticket, lock }: v1::WhoHolds,
-) -> Checked<holders::Message> {
-    Ok(holders::Message::Ask { ticket, lock: to_lock_name(&lock)? })
+pub(super) fn to_question(question: v1::WhoHolds) -> Checked<holders::Message> {
+    Ok(holders::Message::Ask { ticket: question.ticket, lock: to_lock_name(&question.lock)? })
 }
 
-pub(super) fn to_clients(
-    v1::Clients { ticket, holders, waiting }: v1::Clients,
-) -> Checked<holders::Message> {
+pub(super) fn to_clients(clients: v1::Clients) -> Checked<holders::Message> {
+    let v1::Clients { ticket, holders, waiting } = clients;
     check(holders.len() <= HOLDERS_MAX, "number of holders")?;
+
     let holders = holders.iter().map(|holder| (holder.fence, holder.held_ms)).collect();
     Ok(holders::Message::Answer(Clients { ticket, holders, waiting }))
 }

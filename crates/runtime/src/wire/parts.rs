@@ -15,16 +15,19 @@ const PARTS_MAX: u32 = ((64 << 20) / PART_BYTES as u32) + 1;
 
 /// Appends the parts of a message to `frame`, and returns their ranges: none if it is too large.
 pub(super) fn split(message: &Bytes, frame: &mut BytesMut) -> Vec<Range<usize>> {
-    let count = message.len().div_ceil(PART_BYTES);
-    let Some(count) = u32::try_from(count).ok().filter(|count| *count <= PARTS_MAX) else {
+    let count = u32::try_from(message.len().div_ceil(PART_BYTES)).unwrap_or(u32::MAX);
+    if count > PARTS_MAX {
         return Vec::new();
-    };
-    let ranges = (0..count).map(|index| {
+    }
+
+    let mut ranges = Vec::with_capacity(count as usize);
+    for index in 0..count {
         let from = index as usize * PART_BYTES;
         let bytes = message.slice(from..message.len().min(from + PART_BYTES));
-        append(v1::message::Kind::Part(v1::Part { index, count, bytes }), frame)
-    });
-    ranges.collect()
+        ranges.push(append(v1::message::Kind::Part(v1::Part { index, count, bytes }), frame));
+    }
+
+    ranges
 }
 
 /// A part that has been validated.
@@ -51,12 +54,18 @@ impl Parts {
         if part.index == 0 {
             *self = Self { count: part.count, ..Self::default() };
         }
+
         if part.index != self.next || part.count != self.count {
             *self = Self::default();
             return None;
         }
+
         self.bytes.extend_from_slice(&part.bytes);
         self.next += 1;
-        (self.next == self.count).then(|| std::mem::take(self).bytes.freeze())
+        if self.next != self.count {
+            return None;
+        }
+
+        Some(std::mem::take(self).bytes.freeze())
     }
 }

@@ -55,6 +55,7 @@ fn assert_safe(bytes: Bytes) {
         let slow = v1::Message::decode(bytes.clone()).unwrap();
         assert_eq!(decode::from_generated(slow, &mut DecodeCache::default()), Ok(Some(fast)));
     }
+
     if let Ok(Some(message)) = decode(bytes) {
         assert_eq!(decode(encode(&message)), Ok(Some(message)));
     }
@@ -75,9 +76,11 @@ fn fast_path_matches_generated_code() {
         let message = random.message();
         let mut slow = BytesMut::new();
         frame::append(encode::from_message(&message), &mut slow);
+
         let mut frame = BytesMut::new();
         encode::encode(&message, &mut frame);
         assert_eq!(frame, slow);
+
         let fast = fast_path::decode(&first_entry(frame.freeze()), &mut DecodeCache::default());
         assert!(fast.is_none_or(|fast| fast == message));
     });
@@ -88,7 +91,9 @@ fn unknown_field_in_frame_is_skipped() {
     let entries = [&[0x0a, 1, b'a'][..], &[0x10, 7], &[0x0a, 0], &[0x0a, 2, b'b', b'c']].concat();
     let read: Result<Vec<_>, _> = messages(entries.into()).collect();
     assert_eq!(read.unwrap(), ["a", "", "bc"]);
-    assert!(messages(Bytes::from_static(&[0x0a, 1, b'a', 0x0a, 5, b'x'])).any(|m| m.is_err()));
+
+    let truncated = Bytes::from_static(&[0x0a, 1, b'a', 0x0a, 5, b'x']);
+    assert!(messages(truncated).any(|message| message.is_err()));
 }
 
 #[test]
@@ -107,15 +112,19 @@ fn mutated_messages_are_safe() {
 #[test]
 fn introductions_survive_encoding() {
     check(500, |random| {
-        let (name, instance, callee) =
-            (random.name(), random.instance(), random.maybe(Random::name));
-        let listen = random.maybe(|it| it.text(40, "az09.:")).unwrap_or_default();
+        let name = random.name();
+        let instance = random.instance();
+        let callee = random.maybe(Random::name);
+        let listen = random.maybe(|random| random.text(40, "az09.:")).unwrap_or_default();
         let [reverse, wants_link, has_doubts] = random.flags();
-        let group = Some(GroupId { run: 7, lineage: 1 }).filter(|_| callee.is_none());
+
+        let group = if callee.is_none() { Some(GroupId { run: 7, lineage: 1 }) } else { None };
         let origin = if group.is_some() { 9 } else { 0 };
+
         let others = [Stance::Grants, Stance::Checking, Stance::Shares, Stance::New];
         let other = others[2 * usize::from(reverse) + usize::from(has_doubts)].clone();
         let stance = callee.clone().map_or(other, Stance::YieldsTo);
+
         let welcome = Welcome { name: name.clone(), instance, is_link: wants_link, stance };
         let hello = Hello {
             name,
@@ -128,6 +137,7 @@ fn introductions_survive_encoding() {
             wants_link,
             has_doubts,
         };
+
         assert_eq!(decode_hello(encode_hello(&hello)), Ok(hello));
         assert_eq!(decode_welcome(&encode_welcome(&welcome)), Ok(welcome));
     });
@@ -138,6 +148,7 @@ fn names_survive_encoding() {
     let names = ["p1", "p2"].map(|name| Name::new(name).unwrap());
     let mut frame = BytesMut::new();
     encode_names(&names, &mut frame);
+
     let decoded = super::decode(first_entry(frame.freeze()), &mut DecodeCache::default(), |_| None);
     assert_eq!(decoded, Ok(Decoded::Names(names.into())));
 }
@@ -147,9 +158,11 @@ fn unknown_messages_are_skipped() {
     // Field 100 with two bytes: instead of a known kind, and in addition to it.
     let unknown: &[u8] = &[0xa2, 0x06, 0x02, 1, 2];
     assert_eq!(decode(Bytes::from_static(unknown)), Ok(None));
+
     let heartbeat = Message::Detector(detector::Message::Heartbeat(detector::Beat::default()));
     let bytes: Vec<u8> = [&encode(&heartbeat)[..], unknown].concat();
     assert_eq!(decode(bytes.into()), Ok(Some(heartbeat)));
+
     // Unknown messages of known protocols.
     for kind in [
         v1::message::Kind::Detector(v1::Detector { body: None }),
@@ -166,6 +179,7 @@ fn unknown_messages_are_skipped() {
 #[test]
 fn impossible_fields_are_errors() {
     use v1::{lock::Body as Lock, message::Kind, order::Body as Order};
+
     let order = |body| Kind::Order(v1::Order { view: 1, body: Some(body) });
     let lock = |body| Kind::Lock(v1::Lock { view: 1, body: Some(body) });
     let have = |up_to, beyond: &[u64]| {
@@ -173,24 +187,29 @@ fn impossible_fields_are_errors() {
         let body = Some(v1::gossip::Body::Digest(v1::Digest { have, answer: false }));
         Kind::Gossip(v1::Gossip { body })
     };
+
     let pass = |name: &str, wanted, served| {
         let token = Some(v1::Token { sequence: 1, wanted, served, ..<_>::default() });
         lock(Lock::Pass(v1::Pass { number: 1, lock: name.into(), token }))
     };
+
     let permits = |table: &[(u32, &[u32])]| {
         let taken = |&(at, slots): &(u32, &[u32])| v1::Taken { at, fence: 1, slots: slots.into() };
         let token = v1::Token { taken: table.iter().map(taken).collect(), ..<_>::default() };
         lock(Lock::Pass(v1::Pass { number: 1, lock: "l".into(), token: Some(token) }))
     };
+
     let ack = |also| lock(Lock::PassAck(v1::Received { up_to: 5, also }));
     let clock = v1::Clock { time: 1, after: 0, received: vec![0; MEMBERS_MAX + 1], heeds: true };
     let data = v1::Data { sequence: 1, time: 1, index: 3, count: 3, ..v1::Data::default() };
     let fetched = |data| order(Order::Fetched(v1::Fetched { sender: 1, data }));
+
     let chunk = |positions: &[u64]| {
         let delivery = |position: &u64| v1::Delivery { position: *position, ..Default::default() };
         let deliveries = positions.iter().map(delivery).collect();
         order(Order::Lesson(v1::Lesson { deliveries, ..Default::default() }))
     };
+
     for (kind, field) in [
         (order(Order::Clock(clock)), "vector"),
         (order(Order::Data(data.clone())), "fragment"),
@@ -223,10 +242,15 @@ fn impossible_fields_are_errors() {
 #[test]
 fn impossible_rumors_are_errors() {
     use v1::rumor::Content;
-    let rumor = |content, topic: &str| {
-        let (origin, content) = (Some(origin()), Some(content));
-        v1::Rumor { origin, sequence: 1, hops: 0, content, topic: topic.into() }
+
+    let rumor = |content, topic: &str| v1::Rumor {
+        origin: Some(origin()),
+        sequence: 1,
+        hops: 0,
+        content: Some(content),
+        topic: topic.into(),
     };
+
     for (rumor, field) in [
         (rumor(Content::Record("a b".into()), ""), "name"),
         (rumor(Content::Record("p2".into()), ""), "name of its origin"),
@@ -254,18 +278,23 @@ fn impossible_views_are_errors() {
         (|view| view.lease = u64::MAX, "lease"),
         (|view| view.members[2].life = Bytes::from_static(&[0; 15]), "instance id"),
     ];
+
     let announce = |view, leader| {
         let announce = v1::Announce { run: 1, nonce: 0, view: Some(view), founder: leader };
         let body = Some(v1::founding::Body::Announce(announce));
         decode_kind(v1::message::Kind::Founding(v1::Founding { body }))
     };
+
     assert!(announce(valid_view(), 2).unwrap().is_some());
+
     for (change, field) in changes {
         let mut view = valid_view();
         change(&mut view);
         assert_eq!(announce(view, 0), Err(WireError::Field(field)));
     }
+
     assert_eq!(announce(valid_view(), 3), Err(WireError::Field("bootstrap leader")));
+
     // An unknown mode.
     assert_eq!(announce(v1::View { mode: 9, ..valid_view() }, 0), Ok(None));
 }
@@ -281,8 +310,9 @@ fn origin() -> v1::Origin {
 }
 
 fn valid_view() -> v1::View {
-    let life = Bytes::from_static(&[0; 16]);
-    let member = |name: &str| v1::Member { name: name.into(), life: life.clone(), incarnation: 1 };
+    let instance = Bytes::from_static(&[0; 16]);
+    let member =
+        |name: &str| v1::Member { name: name.into(), life: instance.clone(), incarnation: 1 };
     let members = vec![member("p1"), member("p2"), member("p3")];
     v1::View { number: 1, members, ring: vec![0, 2, 1], mode: 0, lease: 1_000_000_000 }
 }
@@ -297,15 +327,19 @@ fn large_message() -> (Message, Vec<Bytes>) {
         sequence: position,
         payload: vec![position as u8; 1 << 20].into(),
     };
+
     let deliveries = (1..=5).map(delivery).collect();
     let body = multicast::Body::Lesson { from: 1, deliveries, position: 9 };
     let message = Message::Order(multicast::Message { view: 0, body });
+
     let mut buffer = BytesMut::from(&b"before"[..]);
     let Encoded::Parts(ranges) = encode_in_parts(&message, &mut buffer) else {
         panic!("not split")
     };
+
     assert_eq!(ranges.last().unwrap().end, buffer.len());
     assert!(ranges.iter().all(|range| range.len() < 64 << 10));
+
     let buffer = buffer.freeze();
     (message, ranges.into_iter().map(|range| first_entry(buffer.slice(range))).collect())
 }
@@ -325,6 +359,7 @@ fn large_message_is_split_into_parts() {
 #[test]
 fn missing_part_drops_the_message() {
     let (message, entries) = large_message();
+
     for lost in [0, 1, entries.len() / 2, entries.len() - 1] {
         let mut parts = Parts::default();
         assert_eq!(join(entries[..lost].iter().chain(&entries[lost + 1..]), &mut parts), []);
@@ -339,15 +374,18 @@ fn impossible_parts_are_errors() {
         let part = v1::Part { index, count, bytes: vec![0; size].into() };
         decode_kind(v1::message::Kind::Part(part))
     };
+
     assert_eq!(part(0, 2, 1), Ok(None));
     for (index, count, size) in [(1, 1, 1), (0, 0, 1), (0, u32::MAX, 1), (0, 2, 100_000)] {
         assert_eq!(part(index, count, size), Err(WireError::Field("part")));
     }
+
     // Parts must not contain parts.
     let inner = v1::Part { index: 0, count: 1, bytes: Bytes::new() };
     let inner = v1::Message { kind: Some(v1::message::Kind::Part(inner)) }.encode_to_vec();
     let outer = v1::Part { index: 0, count: 1, bytes: inner.into() };
     assert_eq!(decode_kind(v1::message::Kind::Part(outer)), Err(WireError::Field("part")));
+
     // The maximum is 64 MiB.
     assert!(split(&vec![0; 65 << 20].into(), &mut BytesMut::new()).is_empty());
 }

@@ -19,13 +19,15 @@ use roundelay_core::{
 /// The maximum size of the extension field of a decision, in bytes.
 const LATER_BYTES_MAX: usize = 64 << 10;
 
-pub(super) fn to_change(v1::Change { cluster, view, body }: v1::Change) -> IfKnown<Message> {
-    let body = body.map(to_body).transpose()?.flatten();
-    Ok(body.map(|body| Message { cluster, view, body }))
+pub(super) fn to_change(change: v1::Change) -> IfKnown<Message> {
+    let Some(body) = change.body else { return Ok(None) };
+    let Some(body) = to_body(body)? else { return Ok(None) };
+    Ok(Some(Message { cluster: change.cluster, view: change.view, body }))
 }
 
 fn to_body(body: v1::change::Body) -> IfKnown<Core> {
     use v1::change::Body;
+
     Ok(Some(match body {
         Body::Beat(beat) => Core::Beat {
             hears: beat.hears,
@@ -55,17 +57,22 @@ fn to_body(body: v1::change::Body) -> IfKnown<Core> {
         Body::Claim(claim) => to_claim(&claim)?,
         Body::Leave(_) => Core::Leave,
         Body::Unheard(v1::Unheard { of, by }) => {
-            let (of, by) = (NodeId::from_raw(of), NodeId::from_raw(by));
+            let of = NodeId::from_raw(of);
+            let by = NodeId::from_raw(by);
             Core::JoinRefused { reason: JoinRefusal::Unheard { of, by } }
         }
     }))
 }
 
 fn to_promise(promise: v1::Promise) -> IfKnown<Core> {
-    let accepted = match promise.accepted.map(to_proposal).transpose()? {
-        Some(None) => return Ok(None),
-        accepted => accepted.flatten().map(Box::new),
+    let accepted = match promise.accepted {
+        None => None,
+        Some(proposal) => {
+            let Some(accepted) = to_proposal(proposal)? else { return Ok(None) };
+            Some(Box::new(accepted))
+        }
     };
+
     let report = Box::new(to_report(required(promise.report, "report")?)?);
     let ballot = to_ballot(required(promise.ballot, "ballot")?)?;
     Ok(Some(Core::Promise { ballot, accepted, report }))
@@ -73,6 +80,7 @@ fn to_promise(promise: v1::Promise) -> IfKnown<Core> {
 
 fn to_join(join: v1::Join) -> Checked<Core> {
     check(join.hears.len() <= MEMBERS_MAX, "list of members")?;
+
     Ok(Core::Join {
         name: to_name(&join.name)?,
         life: to_instance(&join.life)?,
@@ -89,6 +97,7 @@ fn to_claim(claim: &v1::Claim) -> Checked<Core> {
         (false, true) => Condition::Stalled,
         (false, false) => Condition::Waiting,
     };
+
     Ok(Core::Claim(Box::new(Claim { branch, is_listed: claim.listed, condition })))
 }
 
@@ -110,27 +119,46 @@ fn to_proposal(proposal: v1::Proposal) -> IfKnown<(Ballot, Value)> {
 /// Accepts view number 0, which stands for a record without a group.
 fn to_value(value: v1::Value) -> IfKnown<Value> {
     let Some(view) = to_view(required(value.view, "view")?)? else { return Ok(None) };
+
     let order = to_cut(required(value.order, "cut")?, view.len())?;
     let lock = to_placement(required(value.lock, "placement")?, view.len())?;
-    let recovery = |v1::Lineage { cluster, former, after }| Recovery { cluster, former, after };
-    let lineage = value.lineage.map(recovery);
+    let lineage = value.lineage.map(to_recovery);
     check(value.later.len() <= LATER_BYTES_MAX, "addition")?;
+
     Ok(Some(Value { view, order, lock, loss: value.loss, lineage, later: value.later }))
+}
+
+fn to_recovery(lineage: v1::Lineage) -> Recovery {
+    Recovery { cluster: lineage.cluster, former: lineage.former, after: lineage.after }
 }
 
 /// Decodes a record. Returns `None` if only a newer version understands it.
 pub(crate) fn to_record(record: v1::Record) -> IfKnown<Record> {
     let Some(installed) = to_value(required(record.installed, "value")?)? else { return Ok(None) };
-    let accepted = match record.accepted.map(to_proposal).transpose()? {
-        Some(None) => return Ok(None),
-        accepted => accepted.flatten(),
+    let accepted = match record.accepted {
+        None => None,
+        Some(proposal) => {
+            let Some(accepted) = to_proposal(proposal)? else { return Ok(None) };
+            Some(accepted)
+        }
     };
+
     let promised = record.promised.map(to_ballot).transpose()?;
-    let (cluster, lives, ceiling) = (record.cluster, to_instances(&record.lives)?, record.ceiling);
+    let instances = to_instances(&record.lives)?;
     let stopped = record.stopped.map(to_order_report).transpose()?;
-    let fits = |report: &multicast::Report| report.received.len() == installed.view.len();
-    check(stopped.as_ref().is_none_or(fits), "vector")?;
-    Ok(Some(Record { cluster, lives, installed, promised, accepted, ceiling, stopped }))
+    if let Some(report) = &stopped {
+        check(report.received.len() == installed.view.len(), "vector")?;
+    }
+
+    Ok(Some(Record {
+        cluster: record.cluster,
+        lives: instances,
+        installed,
+        promised,
+        accepted,
+        ceiling: record.ceiling,
+        stopped,
+    }))
 }
 
 /// Decodes the cut at the beginning of a view. Without a total order, it is empty.
@@ -138,21 +166,28 @@ fn to_cut(cut: v1::Cut, members: usize) -> Checked<Cut> {
     let v1::Cut { ends, stable, begins, clock, position, lost } = cut;
     check(ends.len() == stable.len(), "cut")?;
     check(begins.is_empty() || begins.len() == members, "cut")?;
+
     Ok(Cut { ends: to_vector(ends)?, stable: to_vector(stable)?, begins, clock, position, lost })
 }
 
 fn to_placement(placement: v1::Placement, members: usize) -> Checked<Placement> {
-    let tokens = placement.tokens.into_iter().map(|token| {
-        let at = to_position(token.at)?;
-        check(usize::from(at) < members, "position")?;
-        let taken = to_taken(&token.taken)?;
-        check(taken.iter().all(|taken| usize::from(taken.at) < members), "position")?;
-        let (lock, kind) = (to_lock_name(&token.lock)?, to_kind(token.kind.into())?);
-        Ok(Placed { lock, at, hops: token.hops, fresh: token.fresh, kind, taken })
-    });
+    let tokens = placement.tokens.iter().map(|token| to_placed(token, members));
     let tokens = tokens.collect::<Checked<Vec<_>>>()?;
     check(tokens.windows(2).all(|pair| pair[0].lock < pair[1].lock), "placement")?;
+
     Ok(Placement { tokens, lost: placement.lost, unknown_fresh: placement.unknown_fresh })
+}
+
+fn to_placed(token: &v1::PlacedToken, members: usize) -> Checked<Placed> {
+    let at = to_position(token.at)?;
+    check(usize::from(at) < members, "position")?;
+
+    let taken = to_taken(&token.taken)?;
+    check(taken.iter().all(|taken| usize::from(taken.at) < members), "position")?;
+
+    let lock = to_lock_name(&token.lock)?;
+    let kind = to_kind(token.kind.into())?;
+    Ok(Placed { lock, at, hops: token.hops, fresh: token.fresh, kind, taken })
 }
 
 fn to_report(report: v1::Report) -> Checked<Report> {
@@ -171,13 +206,10 @@ fn to_order_report(report: v1::OrderReport) -> Checked<multicast::Report> {
 
 fn to_lock_report(report: v1::LockReport) -> Checked<tokenring::Report> {
     check(report.received.len() <= MEMBERS_MAX, "vector")?;
-    let sent = report.sent.into_iter().map(|sent| {
-        let token = to_known(&required(sent.token, "token")?)?;
-        Ok(Sent { to: to_position(sent.to)?, number: sent.number, token })
-    });
+
     Ok(tokenring::Report {
         held: report.held.iter().map(to_known).collect::<Checked<_>>()?,
-        sent: sent.collect::<Checked<_>>()?,
+        sent: report.sent.into_iter().map(to_sent).collect::<Checked<_>>()?,
         received: report.received.into_iter().map(to_received).collect::<Checked<_>>()?,
         home: to_lock_names(&report.home)?,
         guards: to_lock_names(&report.guards)?,
@@ -185,15 +217,23 @@ fn to_lock_report(report: v1::LockReport) -> Checked<tokenring::Report> {
     })
 }
 
+fn to_sent(sent: v1::SentToken) -> Checked<Sent> {
+    let token = to_known(&required(sent.token, "token")?)?;
+    Ok(Sent { to: to_position(sent.to)?, number: sent.number, token })
+}
+
 fn to_permits(permits: &v1::Permits) -> Checked<Permits> {
     check(!permits.slots.is_empty(), "permit")?;
-    let (lock, kind) = (to_lock_name(&permits.lock)?, to_kind(permits.kind.into())?);
+
+    let lock = to_lock_name(&permits.lock)?;
+    let kind = to_kind(permits.kind.into())?;
     Ok(Permits { lock, kind, fence: permits.fence, slots: to_slots(&permits.slots)? })
 }
 
 fn to_known(token: &v1::KnownToken) -> Checked<tokenring::Known> {
     let v1::KnownToken { sequence, hops, fresh, taken, .. } = *token;
-    let (lock, kind) = (to_lock_name(&token.lock)?, to_kind(token.kind.into())?);
+    let lock = to_lock_name(&token.lock)?;
+    let kind = to_kind(token.kind.into())?;
     Ok(tokenring::Known { lock, sequence, hops, fresh, kind, taken })
 }
 

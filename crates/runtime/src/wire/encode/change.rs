@@ -13,6 +13,7 @@ use roundelay_core::{
 
 pub(super) fn from_change(message: &Message) -> v1::Change {
     use v1::change::Body;
+
     let body = match &message.body {
         Core::Beat { hears, joiners, wedged, pace } => Body::Beat(v1::Beat {
             hears: *hears,
@@ -40,13 +41,7 @@ pub(super) fn from_change(message: &Message) -> v1::Change {
             hears: hears.iter().map(|id| id.raw()).collect(),
             shares: *shares,
         }),
-        Core::JoinRefused { reason } => match reason {
-            JoinRefusal::NameTaken => Body::JoinRefused(v1::JoinRefusal::NameTaken.into()),
-            JoinRefusal::Full => Body::JoinRefused(v1::JoinRefusal::Full.into()),
-            JoinRefusal::Unheard { of, by } => {
-                Body::Unheard(v1::Unheard { of: of.raw(), by: by.raw() })
-            }
-        },
+        Core::JoinRefused { reason } => from_join_refusal(*reason),
         Core::Claim(claim) => Body::Claim(v1::Claim {
             branch: claim.branch.encode(),
             listed: claim.is_listed,
@@ -55,7 +50,20 @@ pub(super) fn from_change(message: &Message) -> v1::Change {
         }),
         Core::Leave => Body::Leave(v1::Empty {}),
     };
+
     v1::Change { cluster: message.cluster, view: message.view, body: Some(body) }
+}
+
+fn from_join_refusal(reason: JoinRefusal) -> v1::change::Body {
+    use v1::change::Body;
+
+    match reason {
+        JoinRefusal::NameTaken => Body::JoinRefused(v1::JoinRefusal::NameTaken.into()),
+        JoinRefusal::Full => Body::JoinRefused(v1::JoinRefusal::Full.into()),
+        JoinRefusal::Unheard { of, by } => {
+            Body::Unheard(v1::Unheard { of: of.raw(), by: by.raw() })
+        }
+    }
 }
 
 fn from_ballot(ballot: Ballot) -> v1::Ballot {
@@ -77,8 +85,8 @@ fn from_value(value: &Value) -> v1::Value {
     }
 }
 
-fn from_recovery(Recovery { cluster, former, after }: Recovery) -> v1::Lineage {
-    v1::Lineage { cluster, former, after }
+fn from_recovery(recovery: Recovery) -> v1::Lineage {
+    v1::Lineage { cluster: recovery.cluster, former: recovery.former, after: recovery.after }
 }
 
 pub(crate) fn from_record(record: &Record) -> v1::Record {
@@ -107,6 +115,7 @@ fn from_placement(placement: &Placement) -> v1::Placement {
         kind: from_kind(token.kind),
         taken: token.taken.iter().map(from_taken).collect(),
     });
+
     let Placement { lost, unknown_fresh, .. } = *placement;
     v1::Placement { tokens: tokens.collect(), lost, unknown_fresh }
 }
@@ -131,6 +140,7 @@ fn from_lock_report(report: &tokenring::Report) -> v1::LockReport {
         number: sent.number,
         token: Some(from_known(&sent.token)),
     });
+
     v1::LockReport {
         held: report.held.iter().map(from_known).collect(),
         sent: sent.collect(),
@@ -142,8 +152,12 @@ fn from_lock_report(report: &tokenring::Report) -> v1::LockReport {
 }
 
 fn from_permits(permits: &Permits) -> v1::Permits {
-    let (lock, slots) = (permits.lock.to_string(), from_slots(&permits.slots));
-    v1::Permits { lock, kind: from_kind(permits.kind), fence: permits.fence, slots }
+    v1::Permits {
+        lock: permits.lock.to_string(),
+        kind: from_kind(permits.kind),
+        fence: permits.fence,
+        slots: from_slots(&permits.slots),
+    }
 }
 
 fn from_known(token: &Known) -> v1::KnownToken {

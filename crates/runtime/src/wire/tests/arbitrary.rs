@@ -54,30 +54,36 @@ impl Random {
 
     fn bootstrap(&mut self) -> bootstrap::Message {
         use bootstrap::{Message, Start, Step};
-        let [run, nonce, digest, absent] = self.numbers();
-        let start = Start { index: self.position(), run };
-        let step = |it: &mut Self| {
-            let (position, next) = (it.position(), it.position());
-            Step { position, life: it.instance(), next }
-        };
-        let path = self.list(0..=MEMBERS_MAX, step);
+
+        let [group, nonce, digest, absent] = self.numbers();
+        let start = Start { index: self.position(), run: group };
+        let path = self.list(0..=MEMBERS_MAX, |random| Step {
+            position: random.position(),
+            life: random.instance(),
+            next: random.position(),
+        });
+
         match self.below(7) {
             0 => Message::Walk { start, digest, path },
             1 => Message::WalkWithout { start, digest, absent: absent.max(1), path },
-            2 => Message::Refuse { run, reason: self.refusal() },
-            3 => Message::Withdraw { run },
+            2 => Message::Refuse { run: group, reason: self.refusal() },
+            3 => Message::Withdraw { run: group },
             4 => Message::Ask { run: self.maybe(Self::number), nonce },
-            5 => Message::Active { run, answer: self.flag() },
+            5 => Message::Active { run: group, answer: self.flag() },
             _ => {
                 let view = self.view();
-                Message::Announce { nonce, run, founder: self.pick(&view.ring), view }
+                Message::Announce { nonce, run: group, founder: self.pick(&view.ring), view }
             }
         }
     }
 
     fn refusal(&mut self) -> bootstrap::Refusal {
         use bootstrap::Refusal;
-        let [first, second, next] = [(); 3].map(|()| self.position());
+
+        let first = self.position();
+        let second = self.position();
+        let next = self.position();
+
         match self.below(6) {
             0 => Refusal::AlreadyStarted { by: first },
             1 => Refusal::GaveWay { to: first },
@@ -91,12 +97,16 @@ impl Random {
     pub(super) fn view(&mut self) -> View {
         let mut ring: Vec<u16> = (0..=self.position()).collect();
         // Shuffles all positions but the first.
-        (1..ring.len()).for_each(|last| ring.swap(last, 1 + self.below(last)));
+        for last in 1..ring.len() {
+            ring.swap(last, 1 + self.below(last));
+        }
+
         let members = (0..ring.len()).map(|position| {
             let name = Name::new(&format!("p{position}")).unwrap();
             Member { id: name.id(), name, life: self.instance(), incarnation: self.number() }
         });
         let members = members.collect();
+
         let mode = self.pick(&[Mode::Circulate, Mode::Rest]);
         let lease = Duration::from_nanos(1 + self.number() % LEASE_MAX.as_nanos() as u64);
         View { number: self.number().max(1), members, ring: ring.into(), mode, lease }
@@ -104,7 +114,7 @@ impl Random {
 
     /// Returns different numbers in ascending order, from 0 to `end`, which is excluded.
     pub(super) fn ascending(&mut self, length: RangeInclusive<usize>, end: u16) -> Vec<u16> {
-        let numbers = self.list(length, |it| it.below(end.into()) as u16);
+        let numbers = self.list(length, |random| random.below(end.into()) as u16);
         BTreeSet::from_iter(numbers).into_iter().collect()
     }
 
@@ -125,23 +135,32 @@ impl Random {
 
     /// Returns permits for some of the members, or none.
     pub(super) fn taken(&mut self, members: u16) -> Vec<Taken> {
-        let holders = self.maybe(|it| it.ascending(0..=4, members)).unwrap_or_default();
+        let holders = self.maybe(|random| random.ascending(0..=4, members)).unwrap_or_default();
         let taken =
             |at| Taken { at, fence: self.number(), slots: self.ascending(1..=4, PERMITS_MAX) };
         holders.into_iter().map(taken).collect()
     }
 
     fn token(&mut self) -> tokenring::Token {
-        let ([sequence, hops], fresh, kind) = (self.numbers(), self.flag(), self.kind());
-        let (wanted, taken) = (self.vector(), self.taken(MEMBERS_MAX as u16));
+        let [sequence, hops] = self.numbers();
+        let fresh = self.flag();
+        let kind = self.kind();
+        let wanted = self.vector();
+        let taken = self.taken(MEMBERS_MAX as u16);
         let served = wanted.iter().map(|_| self.number()).collect();
+
         tokenring::Token { sequence, hops, wanted, served, fresh, kind, taken }
     }
 
     fn lock(&mut self) -> tokenring::Body {
         use tokenring::Body;
-        let (lock, requester, hops) = (self.lock_name(), self.position(), self.number() as u16);
-        let ([number, fence, stamp, echo], [answer, shares]) = (self.numbers(), self.flags());
+
+        let lock = self.lock_name();
+        let requester = self.position();
+        let hops = self.number() as u16;
+        let [number, fence, stamp, echo] = self.numbers();
+        let [answer, shares] = self.flags();
+
         match self.below(9) {
             0 => Body::Pass { number, lock, token: self.token() },
             1 => Body::PassAck(self.received()),
@@ -156,18 +175,22 @@ impl Random {
     }
 
     fn jobs(&mut self) -> jobs::Message {
-        let records = self.list(0..=4, |it| {
-            let (last, success) = (it.maybe(Self::run), it.maybe(Self::run));
-            jobs::Record { lock: it.lock_name(), last, success, forgotten: it.number() }
+        let records = self.list(0..=4, |random| jobs::Record {
+            lock: random.lock_name(),
+            last: random.maybe(Self::job_run),
+            success: random.maybe(Self::job_run),
+            forgotten: random.number(),
         });
+
         let [view, exchange] = self.numbers();
         jobs::Message { view, exchange, is_reply: self.flag(), records }
     }
 
-    fn run(&mut self) -> jobs::Run {
+    fn job_run(&mut self) -> jobs::Run {
         let [number, fence, time_ms, period_ms, duration_ms] = self.numbers();
         let call = jobs::Call { machine: self.name(), time_ms, period_ms };
-        let outcome = self.maybe(|it| jobs::Outcome { duration_ms, exit_code: it.number() as u32 });
+        let outcome =
+            self.maybe(|random| jobs::Outcome { duration_ms, exit_code: random.number() as u32 });
         jobs::Run { number, fence, call, outcome }
     }
 
@@ -176,7 +199,8 @@ impl Random {
         if self.flag() {
             return holders::Message::Ask { ticket, lock: self.lock_name() };
         }
-        let holders = self.list(0..=8, |it| (it.number(), it.number()));
+
+        let holders = self.list(0..=8, |random| (random.number(), random.number()));
         holders::Message::Answer(holders::Clients { ticket, holders, waiting })
     }
 
@@ -188,8 +212,12 @@ impl Random {
 
     fn order(&mut self) -> multicast::Body {
         use multicast::Body;
+
         let [sequence, time, after, from, to, snapshot, position, size, offset] = self.numbers();
-        let (sender, (index, count), payload) = (self.position(), self.fragment(), self.payload());
+        let sender = self.position();
+        let (index, count) = self.fragment();
+        let payload = self.payload();
+
         match self.below(10) {
             0 => Body::Data { sequence, time, index, count, payload, collects: self.flag() },
             1 => Body::Clock { time, after, received: self.vector(), heeds: self.flag() },
@@ -206,20 +234,26 @@ impl Random {
 
     fn deliveries(&mut self) -> Vec<multicast::Delivery> {
         let mut position = self.number() / 2;
-        self.list(0..=8, |it| {
+        self.list(0..=8, |random| {
             position += 1;
-            let ([time, incarnation, sequence], sender) = (it.numbers(), it.id());
-            let payload = it.payload();
+
+            let [time, incarnation, sequence] = random.numbers();
+            let sender = random.id();
+            let payload = random.payload();
             multicast::Delivery { position, time, sender, incarnation, sequence, payload }
         })
     }
 
     fn gossip(&mut self) -> gossip::Message {
         use gossip::Message;
-        let (origin, [hash, sequence], level) = (self.origin(), self.numbers(), self.byte());
+
+        let origin = self.origin();
+        let [hash, sequence] = self.numbers();
+        let level = self.byte();
         let [answer, by_parts, together, whole] = self.flags();
         let [round, hops] = self.numbers().map(|number| number as u32);
         let inquiry = gossip::Inquiry { origin, sequence, round, hops };
+
         match self.below(18) {
             0 => Message::Neighbor { hash, answer, by_parts },
             1 => Message::Rumor(self.rumor()),
@@ -237,43 +271,55 @@ impl Random {
             13 => Message::WhoHeard { inquiry, level },
             14 => Message::Hearers { inquiry, nodes: self.list(0..=8, Self::id) },
             15 => {
-                let said = self.list(1..=20, |it| (it.number() as u32, it.topic(), it.payload()));
-                Message::Rumors { origin, first: sequence / 2, said }
+                let published = self.list(1..=20, |random| {
+                    (random.number() as u32, random.topic(), random.payload())
+                });
+                Message::Rumors { origin, first: sequence / 2, said: published }
             }
             16 => {
-                let (rumors, watch_me) = (self.maybe(Self::number), self.maybe(Self::flag));
+                let rumors = self.maybe(Self::number);
+                let watch_me = self.maybe(Self::flag);
                 Message::Table { hash, rumors, whole, watch_me }
             }
             _ => {
                 let what = self.pick(&[Compared::Rumors, Compared::Members]);
-                let parts = self.list(0..=20, |it| (it.number() as u32, it.number()));
+                let parts = self.list(0..=20, |random| (random.number() as u32, random.number()));
                 Message::Parts { what, parts, answer }
             }
         }
     }
 
     fn rumor(&mut self) -> Rumor {
-        let (name, topic, payload) = (self.name(), self.topic(), self.payload());
-        let (origin, (index, count)) =
-            (Origin { node: name.id(), ..self.origin() }, self.fragment());
+        let name = self.name();
+        let topic = self.topic();
+        let payload = self.payload();
+        let origin = Origin { node: name.id(), ..self.origin() };
+        let (index, count) = self.fragment();
+
         let content = match self.below(4) {
             0 => Content::Record { name },
             1 => Content::Piece { index, count, topic, payload },
             _ => Content::User { topic, payload },
         };
+
         Rumor { origin, sequence: self.number(), hops: self.number() as u32, content }
     }
 
     fn topic(&mut self) -> Topic {
-        let (short, longest) = (self.text(9, "azä "), "x".repeat(255));
+        let short = self.text(9, "azä ");
+        let longest = "x".repeat(255);
         Topic::new(self.pick(&["default", &short, &longest])).unwrap()
     }
 
     fn network_member(&mut self) -> gossip::Member {
-        let (name, life, address) = (self.name(), self.instance(), self.text(20, "az09.") + ":1");
-        let state = self.pick(&[MemberState::Alive, MemberState::Dead, MemberState::Left]);
-        let (incarnation, in_group) = (self.number(), self.flag());
-        gossip::Member { name, life, address, incarnation, state, in_group }
+        gossip::Member {
+            name: self.name(),
+            life: self.instance(),
+            address: self.text(20, "az09.") + ":1",
+            incarnation: self.number(),
+            state: self.pick(&[MemberState::Alive, MemberState::Dead, MemberState::Left]),
+            in_group: self.flag(),
+        }
     }
 
     fn origin(&mut self) -> Origin {
@@ -283,11 +329,12 @@ impl Random {
     fn have(&mut self) -> gossip::Have {
         let up_to = self.number() / 2;
         let mut last = up_to;
-        let beyond = self.list(0..=8, |it| {
-            let first = last + 2 + it.below(50) as u64;
-            last = first + it.below(50) as u64;
+        let beyond = self.list(0..=8, |random| {
+            let first = last + 2 + random.below(50) as u64;
+            last = first + random.below(50) as u64;
             (first, last)
         });
+
         gossip::Have { origin: self.origin(), up_to, beyond }
     }
 

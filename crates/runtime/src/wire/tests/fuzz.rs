@@ -22,8 +22,10 @@ fn split(mut bytes: &[u8]) -> Option<Vec<Field>> {
         if wire_type == WireType::LengthDelimited {
             decode_varint(&mut value).ok()?;
         }
+
         fields.push(Field { number, wire_type, value: value.strip_suffix(bytes)?.to_vec() });
     }
+
     Some(fields)
 }
 
@@ -36,6 +38,7 @@ fn join(fields: &[Field]) -> Vec<u8> {
         }
         bytes.extend_from_slice(value);
     }
+
     bytes
 }
 
@@ -45,12 +48,15 @@ fn edit(bytes: &[u8], random: &mut Random) -> Vec<u8> {
     let Some(mut fields) = split(bytes).filter(|fields| !fields.is_empty()) else {
         return random.corrupt(bytes);
     };
-    let (count, at) = (fields.len(), random.below(fields.len()));
+
+    let count = fields.len();
+    let at = random.below(count);
     let Field { number, wire_type, value } = &mut fields[at];
     if *wire_type == WireType::LengthDelimited && random.below(4) > 0 {
         *value = edit(value, random);
         return join(&fields);
     }
+
     match (random.below(6), *wire_type) {
         (0 | 1, _) => drop(fields.remove(at)),
         (2, _) => fields.insert(at, fields[at].clone()),
@@ -64,13 +70,18 @@ fn edit(bytes: &[u8], random: &mut Random) -> Vec<u8> {
         (_, WireType::LengthDelimited) => value.clear(),
         _ => value.fill(0xff),
     }
+
     join(&fields)
 }
 
 #[test]
 fn fuzz_edited_messages_are_safe() {
     check(5_000, |random| {
-        let bytes = encode(&random.message()).to_vec();
-        assert_safe((0..=random.below(3)).fold(bytes, |bytes, _| edit(&bytes, random)).into());
+        let mut bytes = encode(&random.message()).to_vec();
+        for _ in 0..=random.below(3) {
+            bytes = edit(&bytes, random);
+        }
+
+        assert_safe(bytes.into());
     });
 }

@@ -13,6 +13,7 @@ fn empties(path: &[u32], count: usize) -> Bytes {
         prost::encoding::bytes::encode(*number, &content, &mut field);
         field
     };
+
     let (innermost, outer) = path.split_last().unwrap();
     outer.iter().rfold(field(Vec::new(), innermost).repeat(count), field).into()
 }
@@ -22,6 +23,7 @@ fn too_many_elements_are_refused() {
     let refused = Err(WireError::Field("number of elements"));
     // Messages that arrive in parts may be larger than `decode` allows.
     let whole = |path: &[u32], count| parse(empties(path, count)).map(|_| None);
+
     // Rumors and their topics, digests, ranges, members, catch-up chunks and paths.
     let paths = [[5, 18, 4], [5, 18, 5], [5, 7, 1], [5, 8, 1], [5, 11, 2], [4, 10, 1], [2, 1, 4]];
     for path in paths {
@@ -29,6 +31,7 @@ fn too_many_elements_are_refused() {
         assert_eq!(decode(empties(&path, ELEMENTS_MAX + 1)), refused, "{path:?}");
         assert_ne!(decode(empties(&path, 300)), refused, "{path:?}");
     }
+
     // Tokens in reports and decisions, which may be as many as there are locks.
     for path in [&[6, 5, 3, 4, 1][..], &[6, 9, 3, 1]] {
         assert_eq!(whole(path, 1 << 20), refused, "{path:?}");
@@ -51,16 +54,19 @@ fn all_lists_of_the_protocol_are_counted() {
     let types = compiled.file.iter().flat_map(|file| &file.message_type);
     let types: BTreeMap<String, _> =
         types.map(|message| (format!(".roundelay.v1.{}", message.name()), message)).collect();
+
     let mut open = vec![(".roundelay.v1.Message", MESSAGE)];
     let mut lists_seen = 0;
     while let Some((name, lists)) = open.pop() {
         for field in &types[name].field {
             let is_list = field.label().as_str_name() == "LABEL_REPEATED";
             lists_seen += u32::from(is_list);
+
             let entry = lists.iter().find(|(number, _)| *number == field.number().cast_unsigned());
             let content = entry.map(|(_, content)| *content);
             let has_numbers = matches!(content, Some(Content::Numbers | Content::Slots));
             let has_items = matches!(content, Some(Content::Items(_)));
+
             let place = format!("{name}.{}", field.name());
             match field.r#type().as_str_name() {
                 "TYPE_MESSAGE" => {
@@ -76,5 +82,6 @@ fn all_lists_of_the_protocol_are_counted() {
             }
         }
     }
+
     assert!(lists_seen > 30, "{lists_seen}");
 }
