@@ -10,7 +10,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-/// A complete, synced file under a temporary name. Dropping it removes the file.
+/// A file under a temporary name, until [`Staged::commit`] renames it. Dropping it removes the file.
 #[derive(Debug)]
 pub struct Staged {
     /// None after the commit.
@@ -21,23 +21,37 @@ pub struct Staged {
 impl Staged {
     /// Writes the future content of `path` to a private file in the same directory.
     pub fn private(temporary: PathBuf, path: &Path, content: &[u8]) -> io::Result<Self> {
-        Self::write(create(&temporary)?, temporary, path, content)
+        Self::write(&mut create(&temporary)?, temporary, path, content)
     }
 
     /// Like [`Staged::private`], but the umask decides who can read the file.
     pub fn shared(temporary: PathBuf, path: &Path, content: &[u8]) -> io::Result<Self> {
-        Self::write(File::create(&temporary)?, temporary, path, content)
+        Self::write(&mut File::create(&temporary)?, temporary, path, content)
     }
 
     /// Gives the file its final name. After a crash, that name has either the old or the new content.
     pub fn commit(mut self) -> io::Result<()> {
-        self.temporary.iter().try_for_each(|temporary| rename(temporary, &self.path))?;
+        if let Some(temporary) = &self.temporary {
+            rename(temporary, &self.path)?;
+        }
+
         self.temporary = None;
         Ok(())
     }
 
-    fn write(mut file: File, temporary: PathBuf, path: &Path, content: &[u8]) -> io::Result<Self> {
-        let staged = Self { temporary: Some(temporary), path: path.to_owned() };
+    /// Takes over a temporary file. The caller has to write and sync it before the commit.
+    pub(crate) fn new(temporary: PathBuf, path: &Path) -> Self {
+        Self { temporary: Some(temporary), path: path.to_owned() }
+    }
+
+    /// Writes and syncs `file`, which the caller has created at `temporary` and may keep open.
+    pub(crate) fn write(
+        file: &mut File,
+        temporary: PathBuf,
+        path: &Path,
+        content: &[u8],
+    ) -> io::Result<Self> {
+        let staged = Self::new(temporary, path);
         file.write_all(content)?;
         file.sync_data()?;
         Ok(staged)
@@ -46,8 +60,10 @@ impl Staged {
 
 impl Drop for Staged {
     fn drop(&mut self) {
-        // The caller reports the error that has prevented the commit.
-        let _ = self.temporary.as_ref().map(fs::remove_file);
+        if let Some(temporary) = &self.temporary {
+            // The caller reports the error that has prevented the commit.
+            let _ = fs::remove_file(temporary);
+        }
     }
 }
 
@@ -86,7 +102,9 @@ pub fn create_dir(dir: &Path) -> io::Result<()> {
     let mut builder = DirBuilder::new();
     #[cfg(unix)]
     builder.mode(0o700);
-    dir.parent().map_or(Ok(()), fs::create_dir_all)?;
+    if let Some(parent) = dir.parent() {
+        fs::create_dir_all(parent)?;
+    }
     builder.recursive(true).create(dir)?;
 
     new.into_iter().try_for_each(sync_name)
@@ -163,7 +181,8 @@ mod tests {
     #[test]
     fn target_of_a_link_keeps_its_permissions() {
         let dir = tempfile::tempdir().unwrap();
-        let (target, link) = (dir.path().join("target"), dir.path().join("link"));
+        let target = dir.path().join("target");
+        let link = dir.path().join("link");
         write_readable(&target);
         std::os::unix::fs::symlink(&target, &link).unwrap();
 

@@ -19,7 +19,7 @@ mod saver;
 pub(crate) mod tests;
 pub(crate) mod writer;
 
-use crate::file;
+use crate::file::{self, Staged};
 use envelope::{Envelope, Unreadable};
 use roundelay_core::{Name, view::Record};
 use std::{
@@ -160,16 +160,15 @@ impl Storage {
     pub(crate) fn open(dir: &Path, node: &Name) -> Result<Self> {
         file::create_dir(dir).map_err(failed("create the data directory", dir))?;
         let lock = lock(dir)?;
+
         let path = dir.join(FILE);
         if !path.try_exists().map_err(failed("read", &path))? {
             create_record(dir, node)?;
         }
+
         let database = backend::open(&path)?;
         let storage = Self { database, node: node.clone(), path, lock: Some(Arc::new(lock)) };
-        let owner = storage.envelope()?.node;
-        if owner != *node {
-            return Err(StorageError::OtherNode { dir: dir.to_owned(), owner, node: node.clone() });
-        }
+        storage.check_owner(dir)?;
 
         make_private(dir)?;
         Ok(storage)
@@ -193,15 +192,31 @@ impl Storage {
         Ok(aside)
     }
 
+    fn check_owner(&self, dir: &Path) -> Result<()> {
+        let owner = self.envelope()?.node;
+        if owner != self.node {
+            return Err(StorageError::OtherNode {
+                dir: dir.to_owned(),
+                owner,
+                node: self.node.clone(),
+            });
+        }
+
+        Ok(())
+    }
+
     fn next_aside(&self) -> PathBuf {
-        let mut names = (1..=u64::MAX).map(|n| self.path.with_file_name(format!("{SET_ASIDE}{n}")));
-        names.find(|name| !name.exists()).expect("not all numbers are taken")
+        let mut paths =
+            (1..=u64::MAX).map(|number| self.path.with_file_name(format!("{SET_ASIDE}{number}")));
+        paths.find(|path| !path.exists()).expect("not all numbers are taken")
     }
 
     fn envelope(&self) -> Result<Envelope> {
-        let bytes = backend::read(&self.database, &self.path)?;
-        let envelope = bytes.ok_or(Unreadable::Missing).and_then(|bytes| Envelope::decode(&bytes));
-        envelope.map_err(|error| self.unreadable(error))
+        let Some(bytes) = backend::read(&self.database, &self.path)? else {
+            return Err(self.unreadable(Unreadable::Missing));
+        };
+
+        Envelope::decode(&bytes).map_err(|error| self.unreadable(error))
     }
 
     fn unreadable(&self, error: Unreadable) -> StorageError {
@@ -236,6 +251,7 @@ pub fn remembers_group(dir: &Path, node: &Name) -> Result<bool> {
 pub fn forget_group(dir: &Path, node: &Name) -> Result<()> {
     // Checks that the node is not running, and that the directory belongs to it.
     let storage = Storage::open(dir, node)?;
+
     fs::remove_file(dir.join(FILE)).map_err(failed("remove", &storage.path))?;
     sync(dir)
 }
@@ -262,16 +278,21 @@ pub fn set_group_aside(dir: &Path, node: &Name) -> Result<PathBuf> {
         file::rename(&path, &aside.join(name)).map_err(failed("move", &path))?;
         sync(dir)?;
     }
+
     Ok(aside)
 }
 
 /// Creates the record file of a new node. The file is renamed once it is complete.
 fn create_record(dir: &Path, node: &Name) -> Result<()> {
-    let (path, unfinished) = (dir.join(FILE), dir.join(UNFINISHED));
+    let path = dir.join(FILE);
+    let unfinished = dir.join(UNFINISHED);
+
     // Truncates what an interrupted attempt has left.
     file::create(&unfinished).map_err(failed("create", &unfinished))?;
+    let staged = Staged::new(unfinished.clone(), &path);
+
     backend::create(&unfinished, &Envelope::new(node, None).encode())?;
-    file::rename(&unfinished, &path).map_err(failed("create", &path))
+    staged.commit().map_err(failed("create", &path))
 }
 
 /// Makes the files of a node private, which an earlier version or a restored backup may have left readable.
@@ -283,7 +304,7 @@ fn make_private(dir: &Path) -> Result<()> {
         let name = entry.file_name();
         let name = name.to_str().unwrap_or_default();
 
-        if is_dir && name.strip_prefix(SET_ASIDE).is_some_and(|it| it.parse::<u64>().is_ok()) {
+        if is_dir && is_set_aside(name) {
             file::make_private(&entry.path());
             // Old data that this user cannot list must not stop the node.
             let _ = make_private(&entry.path());
@@ -291,7 +312,12 @@ fn make_private(dir: &Path) -> Result<()> {
             file::make_private(&entry.path());
         }
     }
+
     Ok(())
+}
+
+fn is_set_aside(name: &str) -> bool {
+    name.strip_prefix(SET_ASIDE).is_some_and(|number| number.parse::<u64>().is_ok())
 }
 
 fn is_data_file(name: &str) -> bool {
@@ -309,6 +335,7 @@ fn lock(dir: &Path) -> Result<File> {
     let path = dir.join(LOCK);
     let opened = file::options().create(true).truncate(false).open(&path);
     let file = opened.map_err(failed("write", &path))?;
+
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => Err(StorageError::InUse { dir: dir.to_owned() }),

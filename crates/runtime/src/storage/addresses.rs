@@ -58,6 +58,7 @@ fn parse(text: &str) -> Memory {
             _ => {}
         }
     }
+
     memory
 }
 
@@ -67,6 +68,7 @@ fn format(memory: &Memory) -> String {
         Some(name) => format!("other {address} {name}\n"),
         None => format!("other {address}\n"),
     });
+
     own.chain(other).collect()
 }
 

@@ -65,6 +65,7 @@ pub(super) fn settings() -> redb::Builder {
 pub(super) fn explain(error: redb::Error, action: &'static str, path: &Path) -> StorageError {
     use io::ErrorKind::{InvalidData, UnexpectedEof};
     use redb::Error;
+
     let path = path.to_owned();
     match error {
         // Another process has the file open, although it does not hold the lock file.

@@ -42,22 +42,30 @@ impl DirCheck {
     /// wakes the driver. It ends after the receiver is dropped.
     pub(crate) fn watch(self, driver: DriverWaker) -> io::Result<oneshot::Receiver<StorageError>> {
         let (report, lost) = oneshot::channel();
-        thread::Builder::new().name("roundelay-dir".into()).spawn(move || {
-            let mut was_lost = false;
-            while !report.is_closed() {
-                match self.check() {
-                    // The first failure gives the operator a moment to move the directory back.
-                    Err(error) if was_lost => {
-                        // The send fails if the node has stopped.
-                        drop(report.send(error));
-                        return driver.wake();
-                    }
-                    checked => was_lost = checked.is_err(),
-                }
-                thread::sleep(CHECK_INTERVAL);
-            }
-        })?;
+
+        let thread = thread::Builder::new().name("roundelay-dir".into());
+        thread.spawn(move || self.check_periodically(report, &driver))?;
+
         Ok(lost)
+    }
+
+    fn check_periodically(&self, report: oneshot::Sender<StorageError>, driver: &DriverWaker) {
+        let mut was_lost = false;
+        while !report.is_closed() {
+            match self.check() {
+                Ok(()) => was_lost = false,
+                // The first failure gives the operator a moment to move the directory back.
+                Err(_) if !was_lost => was_lost = true,
+                Err(error) => {
+                    // The send fails if the node has stopped.
+                    drop(report.send(error));
+                    driver.wake();
+                    return;
+                }
+            }
+
+            thread::sleep(CHECK_INTERVAL);
+        }
     }
 
     /// Returns an error if the files are gone, or were replaced.
@@ -70,6 +78,7 @@ impl DirCheck {
         if is_there {
             return Ok(());
         }
+
         let source = io::Error::new(io::ErrorKind::NotFound, LOST);
         Err(StorageError::Io { action: "use the data directory", path: self.dir.clone(), source })
     }

@@ -33,6 +33,12 @@ pub(super) enum Unreadable {
     Newer { program: String },
 }
 
+impl From<prost::DecodeError> for Unreadable {
+    fn from(error: prost::DecodeError) -> Self {
+        Self::Impossible(error.into())
+    }
+}
+
 impl Envelope {
     pub(super) fn new(node: &Name, record: Option<&Record>) -> Self {
         let program = env!("CARGO_PKG_VERSION").to_owned();
@@ -50,18 +56,22 @@ impl Envelope {
 
     pub(super) fn decode(bytes: &[u8]) -> Result<Self, Unreadable> {
         let kept = unseal(bytes).ok_or(Unreadable::Checksum)?;
-        let v1::Kept { format, program, node, record } =
-            v1::Kept::decode(kept).map_err(WireError::from)?;
+        let v1::Kept { format, program, node, record } = v1::Kept::decode(kept)?;
         if format > FORMAT {
             return Err(Unreadable::Newer { program });
         }
+
         let node = Name::new(&node).map_err(|_| WireError::Field("name"))?;
-        let record = record.map(v1::Record::decode).transpose().map_err(WireError::from)?;
+        let record = record.map(v1::Record::decode).transpose()?;
         Ok(Self { node, program, record })
     }
 
     pub(super) fn record(self) -> Result<Option<Record>, Unreadable> {
         let Some(record) = self.record else { return Ok(None) };
-        wire::to_record(record)?.map(Some).ok_or(Unreadable::Newer { program: self.program })
+
+        match wire::to_record(record)? {
+            Some(record) => Ok(Some(record)),
+            None => Err(Unreadable::Newer { program: self.program }),
+        }
     }
 }

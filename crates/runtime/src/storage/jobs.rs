@@ -44,6 +44,7 @@ impl JobFile {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Vec::new(),
             bytes => bytes.ok().and_then(|bytes| decode(&bytes)),
         };
+
         records.unwrap_or_else(|| {
             let path = self.path.display();
             tracing::warn!("cannot read the job records in {path}; those of the other members will replace them");
@@ -67,7 +68,9 @@ fn encode(message: &Message) -> Vec<u8> {
 }
 
 fn decode(bytes: &[u8]) -> Option<Vec<Record>> {
-    Some(to_jobs(v1::Jobs::decode(unseal(bytes)?).ok()?).ok()?.records)
+    let jobs = v1::Jobs::decode(unseal(bytes)?).ok()?;
+    let message = to_jobs(jobs).ok()?;
+    Some(message.records)
 }
 
 #[cfg(test)]
@@ -85,7 +88,8 @@ mod tests {
     fn run(random: &mut Random) -> Run {
         let [number, fence, time_ms, period_ms, duration_ms] = random.numbers();
         let call = Call { machine: name(&random.text(8, "web1.ü")), time_ms, period_ms };
-        let outcome = random.maybe(|it| Outcome { duration_ms, exit_code: it.number() as u32 });
+        let outcome =
+            random.maybe(|random| Outcome { duration_ms, exit_code: random.number() as u32 });
         Run { number, fence, call, outcome }
     }
 
@@ -130,11 +134,16 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let records =
             |forgotten| vec![Record { forgotten, ..Record::new(LockName::default_lock()) }];
+
         let file = JobFile::open(dir.path()).unwrap();
-        (1..=100).for_each(|number| file.save(records(number)));
+        for number in 1..=100 {
+            file.save(records(number));
+        }
         drop(file);
+
         let file = JobFile::open(dir.path()).unwrap();
         assert_eq!(file.load(), records(100));
+
         let mut bytes = fs::read(&file.path).unwrap();
         *bytes.last_mut().unwrap() ^= 1;
         fs::write(&file.path, bytes).unwrap();

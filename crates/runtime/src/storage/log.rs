@@ -17,7 +17,7 @@ mod tail;
 pub(crate) use batch::Batch;
 
 use super::{Result, StorageError, failed, sync};
-use crate::file;
+use crate::file::{self, Staged};
 use format::{header, read_batch};
 use roundelay_core::{
     multicast::{Line, LogEntry},
@@ -35,8 +35,9 @@ use tail::Tail;
 
 /// A file of more than this many bytes is full.
 const FILE_BYTES: u64 = 8 << 20;
-/// The beginning and the end of the file names.
-const NAME: (&str, &str) = ("order-", ".log");
+/// The file names have the number of their first entry between these two.
+const NAME_PREFIX: &str = "order-";
+const NAME_SUFFIX: &str = ".log";
 /// The extension of a file that is not complete.
 const UNFINISHED: &str = "log.new";
 
@@ -61,10 +62,12 @@ impl Log {
             log.create_empty(&files)?;
             return Ok((log, Vec::new()));
         }
+
         let mut entries: Vec<LogEntry> = Vec::new();
         if files.is_empty() {
             entries.push(log.create_after_loss()?);
         }
+
         let mut sealed = false;
         for first in files {
             sealed = log.read(first, &mut entries)?;
@@ -73,6 +76,7 @@ impl Log {
             let path = path(dir, entries.last().map_or(1, |last| last.number + 1));
             return Err(damaged(&path, "the newest part is missing"));
         }
+
         Ok((log, entries))
     }
 
@@ -82,6 +86,7 @@ impl Log {
             let path = path(&self.dir, *first);
             fs::remove_file(&path).map_err(failed("remove", &path))?;
         }
+
         // Makes sure that the deleted files cannot reappear after a crash.
         sync(&self.dir)?;
         self.start_file(1)
@@ -93,13 +98,15 @@ impl Log {
         let entry = LogEntry { number: 1, line: Line::Unlogged };
         let mut batch = Batch::default();
         batch.push(&entry);
+        let bytes = batch.finish();
+
         let path = path(&self.dir, 1);
         let unfinished = path.with_extension(UNFINISHED);
         let mut file = file::create(&unfinished).map_err(failed("create", &unfinished))?;
-        let bytes = batch.finish();
-        let written = file.write_all(bytes).and_then(|()| file.sync_all());
-        written.map_err(failed("write", &unfinished))?;
-        file::rename(&unfinished, &path).map_err(failed("create", &path))?;
+        let staged = Staged::write(&mut file, unfinished.clone(), &path, bytes)
+            .map_err(failed("write", &unfinished))?;
+        staged.commit().map_err(failed("create", &path))?;
+
         self.last = Some((file, bytes.len() as u64));
         self.files.push_back(1);
         Ok(entry)
@@ -116,29 +123,40 @@ impl Log {
 
     /// Writes and syncs a batch, deletes obsolete files, and returns the last entry's number.
     pub(crate) fn write(&mut self, batch: &mut Batch) -> Result<u64> {
-        if self.last.as_ref().is_none_or(|(_, bytes)| *bytes > FILE_BYTES) {
+        if self.needs_new_file() {
             self.start_file(batch.first)?;
         }
+
         let path = path(&self.dir, *self.files.back().expect("a file was started above"));
         let (file, bytes) = self.last.as_mut().expect("a file was started above");
+
         let guarded = batch.finish();
         file.write_all(guarded).map_err(failed("write", &path))?;
         file.sync_data().map_err(failed("write", &path))?;
+
         *bytes += guarded.len() as u64;
         batch.bytes.clear();
         self.remove_until(batch.trim)?;
         Ok(batch.last)
     }
 
+    fn needs_new_file(&self) -> bool {
+        self.last.as_ref().is_none_or(|(_, bytes)| *bytes > FILE_BYTES)
+    }
+
     fn start_file(&mut self, first: u64) -> Result<()> {
         let new = path(&self.dir, first);
         let file = file::create(&new).map_err(failed("create", &new))?;
         sync(&self.dir)?;
+
         // A file without a seal is the newest one. With a seal, another file must follow.
-        if let (Some((mut old, _)), Some(old_first)) = (self.last.take(), self.files.back()) {
+        if let Some((mut old, _)) = self.last.take()
+            && let Some(old_first) = self.files.back()
+        {
             let sealed = old.write_all(&header(&[])).and_then(|()| old.sync_data());
             sealed.map_err(failed("write", &path(&self.dir, *old_first)))?;
         }
+
         self.last = Some((file, 0));
         self.files.push_back(first);
         Ok(())
@@ -148,11 +166,13 @@ impl Log {
     fn remove_until(&mut self, number: u64) -> Result<()> {
         while self.files.get(1).is_some_and(|next| *next <= number + 1) {
             let Some(first) = self.files.pop_front() else { return Ok(()) };
+
             let path = path(&self.dir, first);
             fs::remove_file(&path).map_err(failed("remove", &path))?;
             // Synced one by one, so that a crash leaves no gap.
             sync(&self.dir)?;
         }
+
         Ok(())
     }
 
@@ -160,37 +180,59 @@ impl Log {
     fn read(&mut self, first: u64, entries: &mut Vec<LogEntry>) -> Result<bool> {
         let path = path(&self.dir, first);
         let bytes = fs::read(&path).map_err(failed("read", &path))?;
+
         // A file without entries has no successor.
         let follows = entries.last().map_or(self.files.is_empty(), |last| last.number + 1 == first);
         if !follows {
             return Err(damaged(&path, "earlier entries are missing"));
         }
-        let (mut begin, mut end, mut sealed) = (0, 0, false);
-        while let Some((batch, next)) = read_batch(&bytes, end) {
-            for entry in batch::decode(batch).ok_or_else(|| damaged(&path, "an invalid entry"))? {
-                let next = entries.last().map_or(first, |last| last.number + 1);
-                if entry.number != next {
-                    return Err(damaged(&path, "a gap"));
-                }
-                entries.push(entry);
-            }
+
+        // The bytes of the last complete batch.
+        let mut last_batch = 0..0;
+        let mut sealed = false;
+        while let Some((batch, end)) = read_batch(&bytes, last_batch.end) {
+            append_entries(batch, first, entries, &path)?;
             sealed = batch.is_empty();
-            (begin, end) = (end, next);
+            last_batch = last_batch.end..end;
         }
+
+        let end = last_batch.end;
         match tail::inspect(&bytes, end) {
             Tail::Torn => {}
             Tail::OtherFormat => return Err(StorageError::LogFormat { path }),
             Tail::Damaged => return Err(damaged(&path, "a wrong checksum")),
         }
+
         // Earlier files are deleted only after this one has entries.
         if entries.is_empty() && first != 1 {
             return Err(damaged(&path, "earlier entries are missing"));
         }
-        let file = repair(&path, &bytes, begin..end).map_err(failed("write", &path))?;
+
+        let file = repair(&path, &bytes, last_batch).map_err(failed("write", &path))?;
         self.files.push_back(first);
         self.last = Some((file, end as u64));
         Ok(sealed)
     }
+}
+
+/// Appends the entries of a batch, and checks that their numbers are consecutive. The batch is from the
+/// file at `path`, which begins with the entry `first`.
+fn append_entries(
+    batch: &[u8],
+    first: u64,
+    entries: &mut Vec<LogEntry>,
+    path: &Path,
+) -> Result<()> {
+    let decoded = batch::decode(batch).ok_or_else(|| damaged(path, "an invalid entry"))?;
+    for entry in decoded {
+        let expected = entries.last().map_or(first, |last| last.number + 1);
+        if entry.number != expected {
+            return Err(damaged(path, "a gap"));
+        }
+        entries.push(entry);
+    }
+
+    Ok(())
 }
 
 /// Removes an incomplete batch, and writes the last complete one again. The kernel may have kept it in memory although
@@ -198,8 +240,10 @@ impl Log {
 fn repair(path: &Path, bytes: &[u8], last: Range<usize>) -> io::Result<File> {
     let mut file = File::options().write(true).open(path)?;
     file.set_len(last.end as u64)?;
+
     file.seek(SeekFrom::Start(last.start as u64))?;
     file.write_all(&bytes[last])?;
+
     file.sync_all()?;
     Ok(file)
 }
@@ -213,10 +257,12 @@ pub(crate) fn check_record(record: &Record, entries: &[LogEntry], path: &Path) -
     let Some(last) = entries.iter().rev().find_map(|entry| entry.line.view()) else {
         return Ok(());
     };
+
     let installed = &record.installed.view;
     if last.number < installed.number || last == installed {
         return Ok(());
     }
+
     let reason = "it is older than the message log beside it; one of the two is an old copy, or belongs to \
                   another group";
     Err(StorageError::Damaged { path: path.to_owned(), reason: reason.into() })
@@ -225,20 +271,30 @@ pub(crate) fn check_record(record: &Record, entries: &[LogEntry], path: &Path) -
 /// Copies the log to another directory, by hard links where the file system has them.
 pub(super) fn copy(dir: &Path, target: &Path) -> Result<()> {
     for first in files(dir)? {
-        let (from, to) = (path(dir, first), path(target, first));
-        let copy = |_| fs::copy(&from, &to).and_then(|_| File::open(&to)?.sync_all());
-        fs::hard_link(&from, &to).or_else(copy).map_err(failed("create", &to))?;
+        let from = path(dir, first);
+        let to = path(target, first);
+        link_or_copy(&from, &to).map_err(failed("create", &to))?;
     }
+
     sync(target)
 }
 
+fn link_or_copy(from: &Path, to: &Path) -> io::Result<()> {
+    if fs::hard_link(from, to).is_ok() {
+        return Ok(());
+    }
+
+    fs::copy(from, to)?;
+    File::open(to)?.sync_all()
+}
+
 fn path(dir: &Path, first: u64) -> PathBuf {
-    dir.join(format!("{}{first:020}{}", NAME.0, NAME.1))
+    dir.join(format!("{NAME_PREFIX}{first:020}{NAME_SUFFIX}"))
 }
 
 /// Returns the number in the name of a log file.
 pub(super) fn first_entry(name: &str) -> Option<u64> {
-    name.strip_prefix(NAME.0)?.strip_suffix(NAME.1)?.parse().ok()
+    name.strip_prefix(NAME_PREFIX)?.strip_suffix(NAME_SUFFIX)?.parse().ok()
 }
 
 /// Returns the number of the first entry in each file, oldest first.
@@ -246,10 +302,14 @@ fn files(dir: &Path) -> Result<Vec<u64>> {
     let mut firsts = Vec::new();
     for file in fs::read_dir(dir).map_err(failed("read", dir))? {
         let file = file.map_err(failed("read", dir))?;
-        let number = file.file_name().to_str().and_then(first_entry);
+        let Some(first) = file.file_name().to_str().and_then(first_entry) else { continue };
+
         // Ignores files with similar names.
-        firsts.extend(number.filter(|number| path(dir, *number) == file.path()));
+        if path(dir, first) == file.path() {
+            firsts.push(first);
+        }
     }
+
     firsts.sort_unstable();
     Ok(firsts)
 }

@@ -69,6 +69,7 @@ impl Members {
 fn load(dir: &Path) -> Roster {
     let contacts = read(&dir.join(ADDRESSES), "`name host:port`", parse_contact);
     let names = read(&dir.join(NAMES), "a name", parse_name);
+
     Roster {
         contacts: contacts.into_iter().take(ADDRESSES_MAX).collect(),
         names: names.into_iter().take(NAMES_READ_MAX).collect(),
@@ -94,13 +95,16 @@ fn read<T>(path: &Path, expected: &str, parse: fn(&str) -> Option<T>) -> Vec<T> 
             "{path}:{first}: this line is not {expected}; invalid lines are skipped"
         );
     }
+
     items
 }
 
 /// Returns the items of the valid lines, and the numbers of the lines that are neither valid nor comments.
 fn parse_lines<T>(bytes: &[u8], parse: fn(&str) -> Option<T>) -> (Vec<T>, Vec<usize>) {
     let text = decode(bytes).replace("\r\n", "\n");
-    let (mut items, mut skipped) = (Vec::new(), Vec::new());
+
+    let mut items = Vec::new();
+    let mut skipped = Vec::new();
     for (number, line) in (1..).zip(text.split(['\n', '\r'])) {
         let line = line.trim_start_matches('\u{feff}').trim();
         match parse(line) {
@@ -109,6 +113,7 @@ fn parse_lines<T>(bytes: &[u8], parse: fn(&str) -> Option<T>) -> (Vec<T>, Vec<us
             None => skipped.push(number),
         }
     }
+
     (items, skipped)
 }
 
@@ -119,12 +124,16 @@ fn decode(bytes: &[u8]) -> String {
         [0xfe, 0xff, ..] => u16::from_be_bytes,
         _ => return String::from_utf8_lossy(bytes).into_owned(),
     };
+
     let units: Vec<u16> = bytes.as_chunks().0.iter().copied().map(unit).collect();
     String::from_utf16_lossy(&units)
 }
 
 fn parse_name(text: &str) -> Option<Name> {
-    Name::new(text).ok().filter(|_| is_intact(text))
+    if !is_intact(text) {
+        return None;
+    }
+    Name::new(text).ok()
 }
 
 /// Parses `name host:port`, which a comment may follow.
@@ -134,8 +143,11 @@ fn parse_contact(line: &str) -> Option<Contact> {
     let [name, address] = *words else { return None };
 
     let (host, port) = address.rsplit_once(':')?;
-    let is_address = is_intact(host) && port.parse::<u16>().is_ok();
-    is_address.then_some((parse_name(name)?, address.to_owned()))
+    if !is_intact(host) || port.parse::<u16>().is_err() {
+        return None;
+    }
+
+    Some((parse_name(name)?, address.to_owned()))
 }
 
 fn is_intact(text: &str) -> bool {
@@ -194,8 +206,10 @@ mod tests {
     #[test]
     fn fuzz_damage_stays_in_its_line() {
         check(1_000, |random| {
-            let lines = random.list(3..=3, |it| {
-                format!("{} {}:{}", it.text(8, "web1.ü"), it.text(8, "db.1[:]"), it.below(1 << 16))
+            let lines = random.list(3..=3, |random| {
+                let name = random.text(8, "web1.ü");
+                let host = random.text(8, "db.1[:]");
+                format!("{name} {host}:{}", random.below(1 << 16))
             });
             assert_eq!(contacts(lines.join("\n").as_bytes()), (lines.clone(), vec![]));
 
@@ -210,6 +224,7 @@ mod tests {
     fn unreadable_lines_are_skipped() {
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(load(dir.path()), Roster::default());
+
         let contacts = [("web1", "10.0.0.4:7464"), ("web2", "[::1]:7")];
         let known = Roster {
             contacts: contacts.map(|(member, address)| (name(member), address.to_owned())).into(),
@@ -217,6 +232,7 @@ mod tests {
         };
         save(dir.path(), &known).unwrap();
         assert_eq!(load(dir.path()), known);
+
         fs::write(dir.path().join(ADDRESSES), "web1\n\nweb2  h:x\n# web3 h:1\nweb4\th:1 \n")
             .unwrap();
         fs::write(dir.path().join(NAMES), "\nweb 3\nweb5").unwrap();

@@ -39,8 +39,11 @@ impl<T: Send + 'static> Saver<T> {
     /// Saves this value instead of any earlier one that is still unsaved.
     pub(super) fn save(&self, value: T) {
         *lock(&self.latest) = Some(value);
-        // If the channel is full, the thread wakes up anyway.
-        let _ = self.thread.as_ref().map(|(_, wake)| wake.try_send(()));
+
+        if let Some((_, wake)) = &self.thread {
+            // If the channel is full, the thread wakes up anyway.
+            let _ = wake.try_send(());
+        }
     }
 }
 
@@ -66,6 +69,8 @@ fn run<T>(
         let has_failed = unsaved.is_some();
         let wait = if has_failed { RETRY_DELAY } else { Duration::MAX };
         is_open = changes.recv_timeout(wait) != Err(RecvTimeoutError::Disconnected);
+
+        // A newer value replaces the unsaved one.
         let Some(value) = lock(latest).take().or(unsaved.take()) else { continue };
 
         match write(&value) {
@@ -96,6 +101,7 @@ mod tests {
             report.send(*value).unwrap();
             lock(&left).next().map_or(Ok(()), |_| Err(io::ErrorKind::StorageFull.into()))
         });
+
         (saver.unwrap(), attempts)
     }
 

@@ -32,6 +32,7 @@ pub(super) fn records(count: usize) -> Vec<Record> {
     let mut records = Random::new(0).list(count..=count, Random::record);
     for (at, record) in records.iter_mut().enumerate() {
         record.cluster = at as u64;
+
         // Some records need several pages, and some let the file grow.
         let tokens = [0, 0, 0, 300, 8_000][at % 5];
         record.installed.lock.tokens.extend((0..tokens).map(|number| {
@@ -40,6 +41,7 @@ pub(super) fn records(count: usize) -> Vec<Record> {
             Placed { hops: 1, ..Placed::new(lock, 0) }
         }));
     }
+
     records
 }
 
@@ -81,8 +83,10 @@ fn recovered(disk: &Disk, random: &mut Random) -> Option<Record> {
             read.unwrap();
         }
     }
+
     let storage = Storage::on(disk, Power::Stable).unwrap();
     let read = storage.load().unwrap();
+
     // The record must stay the same from now on, even if the power fails.
     std::mem::forget(storage);
     disk.crash(random);
@@ -94,11 +98,14 @@ fn recovered(disk: &Disk, random: &mut Random) -> Option<Record> {
 #[test]
 fn crash_leaves_old_or_new_record() {
     let records = records(5);
-    let (mut olds, mut news) = (0, 0);
+    let mut olds = 0;
+    let mut news = 0;
+
     for seed in 0..80 {
         let random = &mut Random::new(seed);
         let disk = Storage::new_disk();
         let mut kept = None;
+
         for _ in 0..3 {
             let power = Power::Until(random.below(60));
             let mut wanted = kept.clone();
@@ -117,15 +124,21 @@ fn crash_leaves_old_or_new_record() {
                     }
                 }
             }
+
             disk.crash(random);
             let read = recovered(&disk, random);
             assert!(read == kept || read == wanted, "seed {seed}: neither old nor new");
             if kept != wanted {
-                *(if read == kept { &mut olds } else { &mut news }) += 1;
+                if read == kept {
+                    olds += 1;
+                } else {
+                    news += 1;
+                }
             }
             kept = read;
         }
     }
+
     // The crashes happened at different points.
     assert!(olds > 10 && news > 2, "{olds} old, {news} new");
 }
@@ -137,17 +150,21 @@ fn changed_bytes_are_noticed() {
     let storage = Storage::on(&disk, Power::Stable).unwrap();
     storage.save(&records[0]).unwrap();
     storage.save(&records[1]).unwrap();
+
     let running = disk.bytes();
     drop(storage);
     let closed = disk.bytes();
+
     let read = |bytes: Vec<u8>| {
         let storage = Storage::on(&Disk::with(bytes), Power::Stable)?;
         let envelope = storage.envelope()?;
         assert_eq!(envelope.node, storage.node);
         storage.load()
     };
+
     for bytes in [running, closed] {
         assert_eq!(read(bytes.clone()).unwrap().as_ref(), Some(&records[1]));
+
         let mut noticed = 0;
         let used: Vec<usize> = (HEADER..bytes.len()).filter(|at| bytes[*at] != 0).collect();
         let others = Random::new(7).list(400..=400, |random| random.pick(&used) * 8 + 3);
@@ -159,6 +176,7 @@ fn changed_bytes_are_noticed() {
                 Err(_) => noticed += 1,
             }
         }
+
         assert!(noticed > 100, "{noticed}");
     }
 }
@@ -182,6 +200,7 @@ fn changed_record_is_refused() {
         if bytes != intact {
             assert_eq!(Envelope::decode(&bytes), Err(Unreadable::Checksum));
         }
+
         let cut = &intact[..random.below(intact.len())];
         assert_eq!(Envelope::decode(cut), Err(Unreadable::Checksum));
     });
@@ -197,8 +216,10 @@ fn arbitrary_record_is_refused() {
             assert_eq!(Envelope::decode(&again).unwrap().record(), Ok(Some(record)));
         }
     };
+
     check(4_000, |random| {
         sealed(random.list(0..=300, Random::byte));
+
         let mut bytes = crate::wire::from_record(&random.record()).encode_to_vec();
         for _ in 0..=random.below(3) {
             let at = random.below(bytes.len());
@@ -219,15 +240,19 @@ fn read(kept: v1::Kept) -> std::result::Result<Option<Record>, Unreadable> {
 #[test]
 fn newer_record_names_its_version() {
     assert_eq!(read(kept()), Ok(None));
+
     let newer = Err(Unreadable::Newer { program: "9.9.9".into() });
     assert_eq!(read(v1::Kept { format: 3, node: String::new(), ..kept() }), newer);
+
     // An unknown mode.
     let mut record = crate::wire::from_record(&records(1)[0]);
     record.installed.as_mut().unwrap().view.as_mut().unwrap().mode = 9;
     let record = Some(record.encode_to_vec().into());
     assert_eq!(read(v1::Kept { record, ..kept() }), newer);
+
     let nameless = v1::Kept { node: "a b".into(), ..kept() };
     assert_eq!(read(nameless), Err(Unreadable::Impossible(WireError::Field("name"))));
+
     let empty = v1::Kept { record: Some(<_>::default()), ..kept() };
     assert_eq!(read(empty), Err(Unreadable::Impossible(WireError::Field("value"))));
 }
@@ -237,19 +262,24 @@ fn directory_keeps_its_record() {
     let home = tempdir().unwrap();
     let dir = home.path().join("of/p1");
     let record = records(1).remove(0);
+
     let storage = Storage::open(&dir, &name("p1")).unwrap();
     assert_eq!(storage.load().unwrap(), None);
     storage.save(&record).unwrap();
+
     let in_use = Storage::open(&dir, &name("p1")).unwrap_err();
     assert!(matches!(&in_use, StorageError::InUse { dir: named } if *named == dir));
+
     drop(storage);
     let other = Storage::open(&dir, &name("p2")).unwrap_err().to_string();
     assert!(other.contains("belongs to the node p1, not to p2"), "{other}");
+
     // An incomplete file has no effect.
     fs::write(dir.join(UNFINISHED), "half").unwrap();
     let storage = Storage::open(&dir, &name("p1")).unwrap();
     assert_eq!(storage.load().unwrap(), Some(record));
     drop(storage);
+
     fs::remove_file(dir.join(FILE)).unwrap();
     assert_eq!(Storage::open(&dir, &name("p1")).unwrap().load().unwrap(), None);
 }
@@ -260,8 +290,10 @@ fn storage_errors_name_a_remedy() {
     let dir = home.path().to_owned();
     let open = || Storage::open(&dir, &name("p1")).map(drop);
     open().unwrap();
+
     let file = dir.join(FILE);
     let intact = fs::read(&file).unwrap();
+
     let damaged = |bytes: &[u8]| {
         fs::write(&file, bytes).unwrap();
         let error = open().unwrap_err();
@@ -270,10 +302,12 @@ fn storage_errors_name_a_remedy() {
         assert!(text.contains("view.redb is damaged ("), "{text}");
         assert!(text.contains("move the data directory away"), "{text}");
     };
+
     damaged(b"");
     damaged(b"no database");
     damaged(&vec![7; intact.len()]);
     damaged(&intact[..intact.len() / 2]);
+
     fs::write(&file, &intact).unwrap();
     let write = |bytes: &[u8]| {
         let database = settings().open(&file).unwrap();
@@ -281,9 +315,11 @@ fn storage_errors_name_a_remedy() {
     };
     write(b"????");
     assert!(open().unwrap_err().to_string().contains("the checksum of its record is wrong"));
+
     write(&seal(&v1::Kept { format: 3, ..kept() }));
     let newer = open().unwrap_err().to_string();
     assert!(newer.contains("was written by version 9.9.9, and this version"), "{newer}");
+
     // A file has the name of the directory.
     let error = Storage::open(&file, &name("p1")).unwrap_err().to_string();
     assert!(error.contains("cannot create the data directory"), "{error}");

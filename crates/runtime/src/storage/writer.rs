@@ -34,6 +34,7 @@ impl Writer {
     pub(crate) fn start(name: String) -> io::Result<Self> {
         let (jobs, next) = from_node::channel::<Job>();
         let (done, written) = mpsc::unbounded_channel();
+
         thread::Builder::new().name(name).spawn(move || {
             for (mut log, mut batch) in next {
                 let until = log.write(&mut batch);
@@ -41,6 +42,7 @@ impl Writer {
                 drop(done.send(Written { log, batch, until }));
             }
         })?;
+
         Ok(Self { jobs, written })
     }
 

@@ -26,7 +26,9 @@ impl Batch {
             self.first = entry.number;
         }
         self.last = entry.number;
+
         self.last_offset = self.bytes.len();
+        // Leaves room for the length, which `pad` fills in.
         self.bytes.extend_from_slice(&[0; 4]);
         self.bytes = encode_entry(entry, std::mem::take(&mut self.bytes));
         self.pad(0);
@@ -35,6 +37,7 @@ impl Batch {
     /// Adds zeros to the last entry, which readers ignore, and sets its length.
     fn pad(&mut self, zeros: usize) {
         self.bytes.resize(self.bytes.len() + zeros, 0);
+
         let start = self.last_offset + 4;
         let length = (self.bytes.len() - start) as u32;
         self.bytes[self.last_offset..start].copy_from_slice(&length.to_be_bytes());
@@ -57,10 +60,12 @@ impl Batch {
         let beyond = (HEADER + self.bytes.len()) % STRIDE;
         self.pad((STRIDE - beyond) % STRIDE);
         self.guard();
+
         while self.guarded[HEADER - 1] == GUARD {
             self.pad(STRIDE);
             self.guard();
         }
+
         &self.guarded
     }
 
@@ -72,6 +77,7 @@ impl Batch {
             self.guarded.extend_from_slice(chunk);
             self.guarded.push(GUARD);
         }
+
         let header = header(&self.guarded[HEADER..]);
         self.guarded[..HEADER].copy_from_slice(&header);
     }
@@ -79,12 +85,15 @@ impl Batch {
 
 pub(super) fn decode(entries: &[u8]) -> Option<Vec<LogEntry>> {
     let bytes = unguarded(entries)?;
-    let (mut bytes, mut entries) = (&bytes[..], Vec::new());
+    let mut bytes = &bytes[..];
+
+    let mut entries = Vec::new();
     while !bytes.is_empty() {
         let (length, rest) = bytes.split_first_chunk::<4>()?;
         let (entry, rest) = rest.split_at_checked(u32::from_be_bytes(*length) as usize)?;
         entries.push(decode_entry(entry)?);
         bytes = rest;
     }
+
     Some(entries)
 }

@@ -22,13 +22,17 @@ pub(super) const GUARD: u8 = b'|';
 /// Creates the header for entries with guards.
 pub(super) fn header(entries: &[u8]) -> [u8; HEADER] {
     let length = (entries.len() as u32).to_be_bytes();
+
     let mut header = [0; HEADER];
     header[..MARK.len()].copy_from_slice(&MARK);
     header[MARK.len()] = FORMAT;
     header[MARK.len() + 1..PREFIX].copy_from_slice(&length);
-    let sums = [checksum(&[&header[..PREFIX]]), checksum(&[&length, entries])];
-    header[PREFIX..PREFIX + 4].copy_from_slice(&sums[0].to_be_bytes());
-    header[PREFIX + 4..].copy_from_slice(&sums[1].to_be_bytes());
+
+    let header_sum = checksum(&[&header[..PREFIX]]);
+    let entries_sum = checksum(&[&length, entries]);
+    header[PREFIX..PREFIX + 4].copy_from_slice(&header_sum.to_be_bytes());
+    header[PREFIX + 4..].copy_from_slice(&entries_sum.to_be_bytes());
+
     header
 }
 
@@ -45,15 +49,21 @@ pub(super) fn length(bytes: &[u8]) -> Option<(u8, usize)> {
     let header = bytes.get(..HEADER)?;
     let is_valid = header.starts_with(&MARK)
         && checksum(&[&header[..PREFIX]]).to_be_bytes() == header[PREFIX..PREFIX + 4];
+    if !is_valid {
+        return None;
+    }
+
     let length = header[MARK.len() + 1..PREFIX].try_into().expect("it has four bytes");
-    is_valid.then_some((header[MARK.len()], u32::from_be_bytes(length) as usize))
+    Some((header[MARK.len()], u32::from_be_bytes(length) as usize))
 }
 
 /// Returns the entries of the batch at this offset and its end, unless it is incomplete or damaged.
 pub(super) fn read_batch(bytes: &[u8], at: usize) -> Option<(&[u8], usize)> {
     let rest = &bytes[at..];
-    let end = HEADER + length(rest)?.1;
+    let (_, length) = length(rest)?;
+    let end = HEADER + length;
     let entries = rest.get(HEADER..end)?;
+
     let is_valid = header(entries) == rest[..HEADER];
     is_valid.then_some((entries, at + end))
 }
@@ -68,5 +78,6 @@ pub(super) fn unguarded(entries: &[u8]) -> Option<Vec<u8>> {
             return None;
         }
     }
+
     Some(bytes)
 }

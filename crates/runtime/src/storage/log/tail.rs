@@ -28,6 +28,7 @@ pub(super) fn inspect(bytes: &[u8], at: usize) -> Tail {
         Some((_, length)) => file.is_torn_to(at + HEADER + length),
         None => file.is_torn_from_header(),
     };
+
     if is_torn { Tail::Torn } else { Tail::Damaged }
 }
 
@@ -41,22 +42,31 @@ struct File<'a> {
 impl File<'_> {
     /// Returns whether a batch with a valid header, which ends here, is incomplete.
     fn is_torn_to(self, end: usize) -> bool {
+        if end > self.bytes.len() {
+            return true;
+        }
+
+        // If more data follows, the batch was complete once.
         let mut sectors = self.at / SECTOR..end.div_ceil(SECTOR);
-        end > self.bytes.len()
-            || end == self.bytes.len() && sectors.any(|sector| self.is_unwritten(sector))
+        end == self.bytes.len() && sectors.any(|sector| self.is_unwritten(sector))
     }
 
     /// Returns whether a batch without a valid header is incomplete.
     fn is_torn_from_header(self) -> bool {
-        let (begin, end) = (self.at, self.bytes.len());
+        let begin = self.at;
+        let end = self.bytes.len();
         if end - begin < HEADER {
             return true;
         }
+
         let header_is_unwritten =
             self.is_unwritten(begin / SECTOR) || self.is_unwritten((begin + HEADER - 1) / SECTOR);
+        if !header_is_unwritten {
+            return false;
+        }
+
         let mut guards = (begin + HEADER + STRIDE..end).step_by(STRIDE + 1);
-        header_is_unwritten
-            && guards.all(|at| self.bytes[at] == GUARD || self.is_unwritten(at / SECTOR))
+        guards.all(|at| self.bytes[at] == GUARD || self.is_unwritten(at / SECTOR))
     }
 
     /// Returns whether this sector was never written. It is zero then, and no sector of a batch is.

@@ -66,6 +66,7 @@ fn write(log: &mut Log, entries: &[LogEntry]) -> Result<()> {
     for entry in entries {
         batch.push(entry);
     }
+
     assert_eq!(log.write(&mut batch)?, entries.last().unwrap().number);
     Ok(())
 }
@@ -75,6 +76,7 @@ fn written() -> Dir {
     let dir = Dir::new();
     let (mut log, entries) = dir.open().unwrap();
     assert_eq!(entries, [1]);
+
     write(&mut log, &[entry(2, 10), entry(3, 10)]).unwrap();
     write(&mut log, &[entry(4, 10)]).unwrap();
     dir
@@ -84,7 +86,10 @@ fn written() -> Dir {
 fn several_files(last: u64) -> (Dir, Log, Vec<u64>) {
     let dir = Dir::new();
     let (mut log, _) = dir.open().unwrap();
-    (2..=last).for_each(|number| write(&mut log, &[entry(number, 1 << 20)]).unwrap());
+    for number in 2..=last {
+        write(&mut log, &[entry(number, 1 << 20)]).unwrap();
+    }
+
     let firsts = files(dir.0.path()).unwrap();
     (dir, log, firsts)
 }
@@ -109,10 +114,12 @@ fn assert_torn_batch_is_dropped(dir: &Dir, begin: usize, remaining: &[u64]) {
 #[test]
 fn log_returns_what_was_written() {
     let dir = written();
+
     let (_, entries) = Log::open(dir.0.path(), true).unwrap();
     assert_eq!(entries[0].line, Line::Unlogged);
     assert_eq!(entries[1..], [entry(2, 10), entry(3, 10), entry(4, 10)]);
     assert!(Log::is_in(dir.0.path()).unwrap());
+
     dir.append(&[entry(5, 0)]);
     assert_eq!(dir.numbers(), [1, 2, 3, 4, 5]);
 }
@@ -121,6 +128,7 @@ fn log_returns_what_was_written() {
 fn node_without_view_gets_empty_log() {
     let dir = written();
     fs::write(path(dir.0.path(), 5), []).unwrap();
+
     assert_eq!(Log::open(dir.0.path(), false).unwrap().1, []);
     assert_eq!(files(dir.0.path()).unwrap(), [1]);
     assert_eq!(dir.bytes(), []);
@@ -132,10 +140,12 @@ fn missing_log_differs_from_empty_log() {
     let dir = Dir::new();
     Log::open(dir.0.path(), false).unwrap();
     assert_eq!(dir.numbers(), []);
+
     // The first batch is incomplete.
     fs::write(dir.only_file(), &header(&[7; 99])[..]).unwrap();
     let (mut log, entries) = dir.open().unwrap();
     assert_eq!(entries, []);
+
     write(&mut log, &[entry(1, 10)]).unwrap();
     assert_eq!(Log::open(dir.0.path(), true).unwrap().1, [entry(1, 10)]);
 
@@ -144,6 +154,7 @@ fn missing_log_differs_from_empty_log() {
         let unlogged = LogEntry { number: 1, line: Line::Unlogged };
         assert_eq!(Log::open(dir.0.path(), true).unwrap().1, [unlogged]);
     }
+
     // Simulates a power failure during that write.
     fs::rename(dir.only_file(), dir.only_file().with_extension(UNFINISHED)).unwrap();
     assert_eq!(dir.numbers(), [1]);
@@ -156,6 +167,7 @@ fn only_newest_file_may_be_empty() {
         for first in firsts {
             fs::write(path(dir.0.path(), *first), []).unwrap();
         }
+
         if firsts == [1] {
             assert_eq!(dir.numbers(), []);
         } else {
@@ -169,9 +181,11 @@ fn incomplete_last_batch_is_dropped() {
     let dir = written();
     let whole = dir.bytes();
     let last = (0..whole.len()).rfind(|at| read_batch(&whole, *at).is_some()).unwrap();
+
     for end in last..whole.len() {
         dir.set_bytes(&whole[..end]);
         assert_eq!(dir.numbers(), [1, 2, 3], "torn at {end}");
+
         // New entries follow the last complete batch.
         dir.append(&[entry(4, 1)]);
         assert_eq!(dir.numbers(), [1, 2, 3, 4]);
@@ -187,13 +201,17 @@ fn flipped_bit_is_damage() {
             let mut bytes = whole.clone();
             bytes[bit / 8] ^= 1 << (bit % 8);
             dir.set_bytes(&bytes);
+
             let error = dir.error();
             assert!(error.contains(".log is damaged (a wrong checksum)"), "bit {bit}: {error}");
             assert_eq!(dir.bytes(), bytes, "a damaged file is not changed");
         }
+
         dir.set_bytes(&whole);
     };
+
     check(&mut (0..));
+
     // This also works for a payload of zeros.
     dir.append(&[entry_with(5, &[0; 3 * SECTOR])]);
     check(&mut (0..).step_by(41));
@@ -207,6 +225,7 @@ fn no_sector_of_a_batch_is_zero() {
         batch.guard();
         let written = batch.guarded.clone();
         assert_eq!(unguarded(&written[HEADER..]).unwrap(), batch.bytes);
+
         for begin in 0..SECTOR {
             let cut = SECTOR - begin;
             let (first, rest) = written.split_at(cut.min(written.len()));
@@ -214,6 +233,7 @@ fn no_sector_of_a_batch_is_zero() {
             assert!(sectors.all(|sector| sector.iter().any(|byte| *byte != 0)));
         }
     }
+
     for begin in 0..HEADER {
         assert!(header(&[])[begin..].iter().any(|byte| *byte != 0));
     }
@@ -233,6 +253,7 @@ fn missing_log_file_is_noticed() {
         let (dir, _, firsts) = several_files(24);
         assert_eq!(firsts.len(), 3);
         fs::remove_file(path(dir.0.path(), firsts[missing])).unwrap();
+
         match missing {
             0 => assert_eq!(dir.numbers()[0], firsts[1]),
             1 => assert!(dir.error().contains("earlier entries")),
@@ -245,9 +266,11 @@ fn missing_log_file_is_noticed() {
 fn crash_between_two_files_loses_nothing() {
     let dir = written();
     let old = dir.bytes();
+
     // The new file exists, and the seal of the old one is incomplete.
     fs::write(path(dir.0.path(), 5), []).unwrap();
     fs::write(dir.only_file(), [&old[..], &header(&[])[..9]].concat()).unwrap();
+
     dir.append(&[entry(5, 10)]);
     assert_eq!(dir.numbers(), [1, 2, 3, 4, 5]);
 }
@@ -256,10 +279,12 @@ fn crash_between_two_files_loses_nothing() {
 fn unknown_format_names_version() {
     let dir = written();
     let mut bytes = dir.bytes();
+
     bytes[MARK.len()] = b'2';
     let sum = checksum(&[&bytes[..PREFIX]]).to_be_bytes();
     bytes[PREFIX..PREFIX + 4].copy_from_slice(&sum);
     dir.set_bytes(&bytes);
+
     let error = dir.error();
     assert!(error.contains("another version"), "{error}");
 }
@@ -268,6 +293,7 @@ fn unknown_format_names_version() {
 fn log_newer_than_record_is_refused() {
     let mut record = crate::storage::tests::records(1).remove(0);
     record.installed.view.number = 7;
+
     let began = |number, mode| {
         let view = View { number, mode, ..record.installed.view.clone() };
         let cut = Box::new(record.installed.order.clone());
@@ -275,9 +301,11 @@ fn log_newer_than_record_is_refused() {
     };
     let mode = record.installed.view.mode;
     let check = |entries: Vec<LogEntry>| check_record(&record, &entries, Path::new("view.redb"));
+
     assert!(check(Vec::new()).is_ok());
     assert!(check(began(6, mode)).is_ok());
     assert!(check(began(7, mode)).is_ok());
+
     let other = if mode == Mode::Rest { Mode::Circulate } else { Mode::Rest };
     for log in [began(8, mode), began(7, other)] {
         let error = check(log).unwrap_err().to_string();
@@ -291,6 +319,7 @@ fn full_disk_keeps_earlier_entries() {
     let dir = written();
     let (mut log, _) = dir.open().unwrap();
     log.fill();
+
     let error = write(&mut log, &[entry(5, 10)]).unwrap_err().to_string();
     assert!(error.contains("cannot write ") && error.contains("free some space"), "{error}");
     assert_eq!(dir.numbers(), [1, 2, 3, 4]);
@@ -300,10 +329,12 @@ fn full_disk_keeps_earlier_entries() {
 fn unneeded_log_files_are_deleted() {
     let (dir, mut log, before) = several_files(40);
     assert!(before.len() > 3, "{before:?}");
+
     let mut batch = Batch::default();
     batch.push(&entry(41, 1));
     batch.trim(before[2]);
     log.write(&mut batch).unwrap();
+
     assert_eq!(files(dir.0.path()).unwrap(), before[2..]);
     assert_eq!(dir.numbers(), (before[2]..=41).collect::<Vec<_>>());
 }

@@ -65,7 +65,9 @@ impl Disk {
     pub(crate) fn powered(&self, power: Power) -> Process {
         let mut state = self.state();
         state.process += 1;
-        (state.power, state.lost_power) = (power, false);
+        state.power = power;
+        state.lost_power = false;
+
         Process { disk: self.clone(), number: state.process }
     }
 
@@ -85,11 +87,13 @@ impl Disk {
         if random.below(3) == 0 {
             return;
         }
+
         let unsynced = std::mem::take(&mut state.unsynced);
         let kept = random.below(101);
         for change in unsynced {
             apply_some(&mut state.synced, change, || random.below(100) < kept);
         }
+
         state.visible = state.synced.clone();
     }
 
@@ -138,10 +142,12 @@ impl Process {
 
     fn change(&self, change: Change) -> io::Result<()> {
         let mut state = self.state()?;
-        let out = state.spend();
+        let has_failed = state.spend();
+
         apply_some(&mut state.visible, change.clone(), || true);
         state.unsynced.push(change);
-        if out { Err(io::Error::other("the power went out")) } else { Ok(()) }
+
+        if has_failed { Err(io::Error::other("the power went out")) } else { Ok(()) }
     }
 }
 
@@ -153,6 +159,7 @@ impl StorageBackend for Process {
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         let state = self.state()?;
         let at = offset as usize;
+
         let bytes = state.visible.get(at..at + out.len());
         out.copy_from_slice(bytes.ok_or(io::ErrorKind::UnexpectedEof)?);
         Ok(())
@@ -171,6 +178,7 @@ impl StorageBackend for Process {
         if state.spend() {
             return Err(io::Error::other("the power went out"));
         }
+
         state.unsynced.clear();
         state.synced = state.visible.clone();
         Ok(())

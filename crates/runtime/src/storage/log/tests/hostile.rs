@@ -18,14 +18,17 @@ fn payload_cannot_fake_a_batch() {
 #[test]
 fn torn_unpadded_batch_is_dropped() {
     let dir = Dir::new();
-    let (mut bytes, mut begin) = (Vec::new(), 0);
+    let mut bytes = Vec::new();
+    let mut begin = 0;
     for number in 1..=4 {
         let mut batch = Batch::default();
         batch.push(&entry_with(number, &[&[7; 300], &bytes[..], &[7; 300]].concat()));
         batch.guard();
+
         begin = bytes.len();
         bytes.extend_from_slice(&batch.guarded);
     }
+
     fs::write(path(dir.0.path(), 1), &bytes).unwrap();
     assert_eq!(dir.numbers(), [1, 2, 3, 4]);
     assert_torn_batch_is_dropped(&dir, begin, &[1, 2, 3]);
@@ -36,6 +39,7 @@ fn torn_unpadded_batch_is_dropped() {
 fn false_headers_take_linear_time() {
     let dir = written();
     let begin = dir.bytes().len();
+
     let count = (8 << 20) / HEADER;
     let headers = (1..count).rev().flat_map(|left| {
         let mut header = header(&[]);
@@ -44,11 +48,14 @@ fn false_headers_take_linear_time() {
         header[PREFIX..PREFIX + 4].copy_from_slice(&sum);
         header
     });
+
     let text: Vec<u8> = headers.collect();
     dir.append(&[entry_with(5, &text)]);
+
     let mut bytes = dir.bytes();
     lose(&mut bytes, begin / SECTOR, begin);
     dir.set_bytes(&bytes);
+
     let start = Instant::now();
     assert_eq!(dir.numbers(), [1, 2, 3, 4]);
     let took = start.elapsed();
@@ -70,22 +77,30 @@ fn hostile(random: &mut Random, log: &[u8]) -> Vec<u8> {
             _ => text.extend((0..length).map(|_| random.byte())),
         }
     }
+
     text
 }
 
 /// Creates a log with hostile entries. Returns its bytes, the offset of the last batch, and the last entry before it.
 fn hostile_log(dir: &Dir, random: &mut Random) -> (Vec<u8>, usize, u64) {
     let (mut log, _) = Log::open(dir.0.path(), false).unwrap();
-    let (mut bytes, mut begin, mut number, mut before) = (Vec::new(), 0, 0, 0);
+
+    let mut bytes = Vec::new();
+    let mut begin = 0;
+    let mut number = 0;
+    let mut before = 0;
     for _ in 0..2 + random.below(3) {
-        (begin, before) = (bytes.len(), number);
+        begin = bytes.len();
+        before = number;
+
         let first = number + 1;
         number += random.pick(&[1, 2, 3]);
         let entries: Vec<_> =
-            (first..=number).map(|n| entry_with(n, &hostile(random, &bytes))).collect();
+            (first..=number).map(|number| entry_with(number, &hostile(random, &bytes))).collect();
         write(&mut log, &entries).unwrap();
         bytes = dir.bytes();
     }
+
     (bytes, begin, before)
 }
 
@@ -95,6 +110,8 @@ fn fuzz_crashes_differ_from_damage() {
     check(25, |random| {
         let dir = Dir::new();
         let (whole, begin, before) = hostile_log(&dir, random);
+
+        // Crashes during the last write.
         for _ in 0..10 {
             let mut bytes = whole.clone();
             if random.flag() {
@@ -105,10 +122,13 @@ fn fuzz_crashes_differ_from_damage() {
                     lose(&mut bytes, sector, begin);
                 }
             }
+
             dir.set_bytes(&bytes);
             let read = dir.numbers();
             assert!(bytes == whole || read == (1..=before).collect::<Vec<_>>());
         }
+
+        // Damage to earlier batches.
         for _ in 0..10 {
             let mut bytes = whole.clone();
             let at = random.below(begin);
@@ -117,6 +137,7 @@ fn fuzz_crashes_differ_from_damage() {
             } else {
                 bytes[at] ^= 1 << random.below(8);
             }
+
             dir.set_bytes(&bytes);
             assert!(dir.open().is_err(), "damage at {at} is not noticed");
         }
