@@ -53,7 +53,8 @@ impl Admission {
     /// Sets the group of this node, if others can join it. Nodes of other groups are refused.
     pub(crate) fn set_group(&self, group: Option<GroupId>, origin: u64) {
         let mut state = lock(&self.state);
-        (state.group, state.origin) = (group, origin);
+        state.group = group;
+        state.origin = origin;
     }
 
     pub(crate) fn reached(&self, peer: NodeId, instance: InstanceId, address: String) {
@@ -89,9 +90,7 @@ impl Admission {
     /// Returns the groups of this node and of the caller, if they are unrelated. Branches of one
     /// group keep their links, so that one of them can give way (V12).
     fn unrelated(&self, hello: &Hello) -> Option<(GroupId, GroupId)> {
-        let (group, origin) = self.group();
-        let observed = || self.strays.observed().filter(|_| hello.callee.is_none());
-        let (own, origin) = group.map(|group| (group, origin)).or_else(observed)?;
+        let (own, origin) = self.own_group(hello)?;
         let its = hello.group?;
         if origin != 0 && origin == hello.origin {
             return None;
@@ -101,7 +100,20 @@ impl Admission {
         // Such a member has no doubts, and calls by name.
         let may_be_stray = expected_member(hello).is_none() || self.strays.doubts(&hello.name);
         let has_other_origin = origin != 0 && hello.origin != 0 && own.run != its.run;
-        (own.is_apart_from(its) || may_be_stray && has_other_origin).then_some((own, its))
+        let is_unrelated = own.is_apart_from(its) || (may_be_stray && has_other_origin);
+
+        is_unrelated.then_some((own, its))
+    }
+
+    /// Returns the group that a caller is compared with, and its origin. An observed group counts only
+    /// for a caller that is joining.
+    fn own_group(&self, hello: &Hello) -> Option<(GroupId, u64)> {
+        if let (Some(group), origin) = self.group() {
+            return Some((group, origin));
+        }
+
+        let observed = self.strays.observed();
+        if hello.callee.is_none() { observed } else { None }
     }
 
     /// Returns why a caller that listens at `dial` is refused, if it is.
@@ -118,29 +130,32 @@ impl Admission {
         // A caller may take over a name if it has the same address as the earlier instance, or if
         // that instance is silent. A caller that wants to join waits until the link to the earlier
         // instance is gone.
-        let reached = state
-            .reached
-            .get(&hello.name.id())
-            .filter(|reached| is_joining || reached.is_responsive)?;
-        let is_taken = reached.instance != hello.instance && dial != Some(reached.address.as_str());
-        let (name, address) = (&hello.name, &reached.address);
-        is_taken.then(|| {
-            format!(
-                "the name {name} is already used by the node at {address}; stop that node, or \
-                 choose another name"
-            )
-        })
+        let reached = state.reached.get(&hello.name.id())?;
+        let is_present = is_joining || reached.is_responsive;
+        let is_other = reached.instance != hello.instance && dial != Some(reached.address.as_str());
+        if !(is_present && is_other) {
+            return None;
+        }
+
+        Some(explain_name_taken(&hello.name, &reached.address))
     }
 }
 
 /// The name under which the caller takes this node for a member of its group. A stray has names
 /// only from its file.
 fn expected_member(hello: &Hello) -> Option<&Name> {
-    hello.callee.as_ref().filter(|_| !hello.has_doubts)
+    if hello.has_doubts { None } else { hello.callee.as_ref() }
+}
+
+fn explain_name_taken(name: &Name, address: &str) -> String {
+    format!(
+        "the name {name} is already used by the node at {address}; stop that node, or \
+         choose another name"
+    )
 }
 
 fn explain_other_group(hello: &Hello, its: GroupId, own: GroupId) -> String {
-    let (caller, its, own) = (&hello.name, its.run, own.run);
+    let caller = &hello.name;
     if let Some(callee) = expected_member(hello) {
         // The caller knows this node, which has probably restarted without its data directory.
         return format!(
@@ -149,6 +164,9 @@ fn explain_other_group(hello: &Hello, its: GroupId, own: GroupId) -> String {
              directory and let it join {caller}"
         );
     }
+
+    let its = its.run;
+    let own = own.run;
     format!(
         "{caller} belongs to a different group ({its:016x}) than this node ({own:016x}), and groups never merge; \
          each member of the group that you do not keep has to give up its data and join the other one"
@@ -169,17 +187,22 @@ mod tests {
         let admission = Admission::default();
         let a = hello(2, None, None);
         assert_eq!(admission.refuses(&a, Some("h:1")), None);
+
         admission.reached(a.name.id(), InstanceId(1), "h:2".into());
         assert!(admission.refuses(&a, Some("h:1")).unwrap().contains("used by the node at h:2"));
+
         // Two processes cannot listen at the same address, so the earlier one has ended.
         assert_eq!(admission.refuses(&a, Some("h:2")), None);
         assert_eq!(admission.refuses(&hello(1, None, None), Some("h:1")), None);
+
         // A peer that restarts at another address can connect once the earlier instance is silent.
         let peer = hello(2, Some("b"), None);
         assert!(admission.refuses(&peer, Some("h:1")).is_some());
+
         admission.set_responsive(a.name.id(), false);
         assert_eq!(admission.refuses(&peer, Some("h:1")), None);
         assert!(admission.refuses(&a, Some("h:1")).is_some());
+
         admission.lost(a.name.id());
         assert_eq!(admission.refuses(&a, Some("h:1")), None);
     }
@@ -187,16 +210,20 @@ mod tests {
     #[test]
     fn other_groups_are_refused() {
         let admission = Admission::default();
-        let group = |run, lineage| Some(GroupId { run, lineage });
+        let group = |id, lineage| Some(GroupId { run: id, lineage });
         let refuses = |group| admission.refuses(&hello(1, Some("b"), group), None).is_some();
         assert!(!refuses(group(7, 0)));
+
         admission.set_group(group(8, 0), 5);
         assert!(refuses(group(7, 0)));
         assert!(admission.is_mistaken_for_member(&hello(1, Some("b"), group(7, 0))));
+
         let joiner = hello(1, None, group(7, 0));
         assert!(!admission.is_mistaken_for_member(&joiner));
+
         let sibling = Hello { origin: 5, ..hello(1, Some("b"), group(7, 0)) };
         assert_eq!(admission.refuses(&sibling, None), None);
+
         assert!(!refuses(None) && !refuses(group(8, 0)) && !refuses(group(7, 1)));
         assert!(!admission.is_mistaken_for_member(&hello(1, Some("b"), group(8, 0))));
     }

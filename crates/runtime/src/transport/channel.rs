@@ -58,6 +58,7 @@ impl Channel {
                 }
             },
         };
+
         io.end_with(final_bytes);
     }
 }
@@ -69,6 +70,7 @@ fn encrypt_rest<D>(session: &mut ConnectionCommon<D>, final_bytes: &[u8]) -> Byt
     // The write fails if the session has ended already.
     let _ = session.writer().write_all(final_bytes);
     session.send_close_notify();
+
     let mut rest = Vec::new();
     while session.wants_write() && session.write_tls(&mut rest).is_ok_and(|written| written > 0) {}
     rest.into()

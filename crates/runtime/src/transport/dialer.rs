@@ -32,8 +32,8 @@ use tokio::{
 };
 
 /// The first and the longest pause between two attempts.
-pub(super) const BACKOFF: (Duration, Duration) =
-    (Duration::from_millis(50), Duration::from_secs(2));
+pub(super) const PAUSE_FIRST: Duration = Duration::from_millis(50);
+pub(super) const PAUSE_MAX: Duration = Duration::from_secs(2);
 /// After a link that lasted this long, the next attempt starts with the shortest pause.
 const STABLE_LINK: Duration = Duration::from_secs(1);
 /// How long a connection may take to close.
@@ -80,8 +80,11 @@ impl DialerHandle {
 
     /// Tells the dialer whether the peer has a link to this node.
     pub(crate) fn set_has_incoming(&self, has_incoming: bool) {
-        let update = |before: &mut bool| std::mem::replace(before, has_incoming) != has_incoming;
-        self.shared.has_incoming.send_if_modified(update);
+        self.shared.has_incoming.send_if_modified(|current| {
+            let has_changed = *current != has_incoming;
+            *current = has_incoming;
+            has_changed
+        });
     }
 
     pub(crate) fn address(&self) -> String {
@@ -120,9 +123,11 @@ impl Connector {
         let shared = Arc::new(Shared { address: Mutex::new(address), ..Shared::default() });
         let (stop, stopped) = watch::channel(());
         let handle = DialerHandle { shared: Arc::clone(&shared), _stop: stop };
+
         let connector = self.clone();
         let dialer = Dialer { connector, peer, shared, last_line: String::new(), had_link: false };
         tokio::spawn(dialer.run(start, stopped));
+
         handle
     }
 
@@ -152,6 +157,7 @@ impl Connector {
     /// Returns the introduction of this node.
     pub(super) fn hello(&self, callee: Option<&Name>, reverse: bool) -> Hello {
         let (group, origin) = self.me.admission.group();
+
         Hello {
             name: self.me.name.clone(),
             instance: self.me.instance,
@@ -175,21 +181,13 @@ impl Connector {
     ) -> Result<(Welcome, Channel, Reader), DialError> {
         let io = self.connect(address).await?;
         let mut io = self.secure(io).await?;
+
         let mut answers = Reader::default();
         let hello = wire::encode_hello(&hello());
-        let introduce = async {
-            let hello = [&PREFACE[..], &framed(&hello)].concat();
-            io.stream().write_all(&hello).await.map_err(|error| DialError::Broken(error.kind()))?;
-            answers.frame(io.stream(), ANSWER_BYTES_MAX).await.map_err(|error| match error {
-                // With TLS 1.3, the server rejects a certificate only after the handshake.
-                FrameError::Broken(io::ErrorKind::InvalidData) => DialError::Untrusted,
-                FrameError::Broken(kind) => DialError::Broken(kind),
-                FrameError::TooLarge(_) => DialError::invalid("invalid answer"),
-            })
-        };
+        let exchanging = exchange(&hello, &mut io, &mut answers);
         let answer =
-            timeout(HANDSHAKE_TIMEOUT, introduce).await.map_err(|_| DialError::Timeout)??;
-        let answer = answer.ok_or(DialError::Broken(io::ErrorKind::UnexpectedEof))?;
+            timeout(HANDSHAKE_TIMEOUT, exchanging).await.map_err(|_| DialError::Timeout)??;
+
         let welcome = to_welcome(answer)?;
         if welcome.instance == self.me.instance {
             return Err(DialError::Myself);
@@ -197,24 +195,31 @@ impl Connector {
         if !self.me.admits(&io, &welcome.name) {
             return Err(DialError::OtherCertificate(welcome.name));
         }
+
         Ok((welcome, io, answers))
     }
 
     /// Remembers why there is no link to `callee`, or to the unknown node at `address`.
     pub(super) fn note_failure(&self, callee: Option<&Name>, address: &str, reason: &DialError) {
         let peer = callee.map(Name::as_str);
+
         // The name of a machine that is switched off may not resolve.
         if reason.is_down() || matches!(reason, DialError::Resolve(_)) {
-            return self.failed.clear(peer, address);
+            self.failed.clear(peer, address);
+            return;
         }
-        let (peer, address) = (peer.map(str::to_owned), address.to_owned());
-        let is_refused =
-            matches!(reason, DialError::Refused(_) | DialError::Untrusted | DialError::Rejected(_));
-        self.failed.note(FailedLink { peer, address, reason: reason.to_string(), is_refused });
+
+        self.failed.note(FailedLink {
+            peer: peer.map(str::to_owned),
+            address: address.to_owned(),
+            reason: reason.to_string(),
+            is_refused: reason.is_refusal(),
+        });
     }
 
     async fn secure(&self, io: GracefulStream) -> Result<Channel, DialError> {
         let Some(tls) = &self.me.tls else { return Ok(io.into()) };
+
         let secured = timeout(HANDSHAKE_TIMEOUT, handshake::dial(tls, io)).await;
         Ok(secured.map_err(|_| DialError::Timeout)??)
     }
@@ -222,6 +227,7 @@ impl Connector {
     async fn connect(&self, address: &str) -> Result<GracefulStream, DialError> {
         let addresses = timeout(HANDSHAKE_TIMEOUT, lookup_host(address)).await;
         let addresses = addresses.map_err(|_| DialError::Timeout)?.map_err(DialError::Resolve)?;
+
         let mut failure = DialError::Resolve(io::ErrorKind::NotFound.into());
         for address in addresses {
             // A separate task closes the connection gracefully if it succeeds after the timeout.
@@ -233,12 +239,33 @@ impl Connector {
                 Err(_) => failure = DialError::Connect(io::ErrorKind::TimedOut.into()),
             }
         }
+
         Err(failure)
+    }
+}
+
+/// Sends an introduction, and returns the encoded answer.
+async fn exchange(
+    hello: &v1::Hello,
+    io: &mut Channel,
+    answers: &mut Reader,
+) -> Result<Bytes, DialError> {
+    let hello = [&PREFACE[..], &framed(hello)].concat();
+    io.stream().write_all(&hello).await.map_err(|error| DialError::Broken(error.kind()))?;
+
+    match answers.frame(io.stream(), ANSWER_BYTES_MAX).await {
+        Ok(Some(answer)) => Ok(answer),
+        Ok(None) => Err(DialError::Broken(io::ErrorKind::UnexpectedEof)),
+        // With TLS 1.3, the server rejects a certificate only after the handshake.
+        Err(FrameError::Broken(io::ErrorKind::InvalidData)) => Err(DialError::Untrusted),
+        Err(FrameError::Broken(kind)) => Err(DialError::Broken(kind)),
+        Err(FrameError::TooLarge(_)) => Err(DialError::invalid("invalid answer")),
     }
 }
 
 fn to_welcome(answer: Bytes) -> Result<Welcome, DialError> {
     use v1::answer::Kind;
+
     match v1::Answer::decode(answer).map_err(DialError::invalid)?.kind {
         Some(Kind::Welcome(welcome)) => wire::decode_welcome(&welcome).map_err(DialError::invalid),
         Some(Kind::Refused(refused)) => Err(DialError::Refused(shorten(&refused.reason))),
@@ -290,6 +317,16 @@ impl DialError {
     fn is_down(&self) -> bool {
         matches!(self, Self::Connect(_) | Self::Timeout | Self::Broken(_))
     }
+
+    /// Returns whether one side refuses the other.
+    fn is_refusal(&self) -> bool {
+        matches!(self, Self::Refused(_) | Self::Untrusted | Self::Rejected(_))
+    }
+
+    /// Returns whether the machine answers, but no process listens at the address.
+    fn is_port_closed(&self) -> bool {
+        matches!(self, Self::Connect(error) if error.kind() == io::ErrorKind::ConnectionRefused)
+    }
 }
 
 /// An outgoing link, and the address that it leads to.
@@ -310,19 +347,21 @@ impl Dialer {
                 _ = stopped.changed() => return,
             },
         };
-        let mut pause = BACKOFF.0;
+
+        let mut pause = PAUSE_FIRST;
         loop {
             // The channel closes when the handle is dropped.
             let link = tokio::select! {
                 link = self.establish(first.take()) => link,
                 _ = stopped.changed() => break,
             };
+
             match link {
                 Ok(link) => {
                     let since = Instant::now();
                     self.hold(link, &mut stopped).await;
                     if since.elapsed() >= STABLE_LINK {
-                        pause = BACKOFF.0;
+                        pause = PAUSE_FIRST;
                     }
                 }
                 Err(reason) => {
@@ -336,12 +375,14 @@ impl Dialer {
                     }
                 }
             }
+
             tokio::select! {
-                () = sleep(jittered(pause)) => pause = (pause * 2).min(BACKOFF.1),
+                () = sleep(jittered(pause)) => pause = (pause * 2).min(PAUSE_MAX),
                 () = self.shared.dial_now.notified() => {}
                 _ = stopped.changed() => break,
             }
         }
+
         self.forget_failure();
     }
 
@@ -350,12 +391,14 @@ impl Dialer {
         if let Some(link) = first {
             return Ok(link);
         }
+
         let address = self.shared.address();
         let introduced = self.connector.introduce(&address, Some(&self.peer), false).await;
         let (welcome, io, answers) = introduced?;
         if welcome.name != self.peer {
             return Err(DialError::OtherName(welcome.name));
         }
+
         Ok(Link { outbox: self.connector.outbox(io, answers), instance: welcome.instance, address })
     }
 
@@ -365,8 +408,10 @@ impl Dialer {
         self.last_line.clear();
         self.had_link = true;
         self.forget_failure();
+
         let peer = self.peer.id();
         self.connector.report(LinkEvent::Up { peer, instance, outbox: Arc::clone(&outbox) }).await;
+
         let has_incoming = self.shared.has_incoming.subscribe();
         let reverse = self.connector.dial_reverse(&self.peer, &address, has_incoming);
         let ended = tokio::select! {
@@ -376,8 +421,14 @@ impl Dialer {
             // The outbox is closed, too, so the link ends by itself unless the peer hangs.
             () = close_timeout(stopped) => Ended::Cleanly,
         };
+
         outbox.give_up();
         self.connector.report(LinkEvent::Down { peer, outbox }).await;
+        self.report_end(ended).await;
+    }
+
+    /// Tells operators why a link has ended, if the peer has closed it with a reason or reset it.
+    async fn report_end(&self, ended: Ended) {
         let line = match ended {
             Ended::Cleanly => return,
             Ended::WithReason(reason) => {
@@ -387,9 +438,11 @@ impl Dialer {
                 format!("{} reset the connection", self.peer)
             }
             Ended::Broken(kind) => {
-                return tracing::debug!(peer = %self.peer, %kind, "connection lost");
+                tracing::debug!(peer = %self.peer, %kind, "connection lost");
+                return;
             }
         };
+
         self.connector.report(LinkEvent::Log(line)).await;
     }
 
@@ -397,14 +450,16 @@ impl Dialer {
     fn explain(&mut self, reason: &DialError) {
         tracing::debug!(peer = %self.peer, %reason, "no link");
         self.connector.note_failure(Some(&self.peer), &self.shared.address(), reason);
-        let refuses = |error: &io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
-        if self.had_link && matches!(reason, DialError::Connect(error) if refuses(error)) {
+
+        if self.had_link && reason.is_port_closed() {
             // If the driver is busy, it gets this report after the next attempt.
             let _ = self.connector.events.try_send(LinkEvent::Absent(self.peer.id()));
         }
+
         if reason.is_down() {
             return;
         }
+
         let line = format!("no link to {} at {}: {reason}", self.peer, self.shared.address());
         if line != self.last_line {
             self.last_line.clone_from(&line);

@@ -47,6 +47,7 @@ pub(crate) fn framed(message: &impl Message) -> Bytes {
     let mut frame = BytesMut::with_capacity(LENGTH + len);
     frame.extend_from_slice(&length(len));
     message.encode(&mut frame).expect("the buffer grows");
+
     frame.freeze()
 }
 
@@ -102,6 +103,7 @@ impl Reader {
         if whole > bytes_max {
             return Err(FrameError::TooLarge(whole));
         }
+
         Ok((LENGTH + length).saturating_sub(self.buffer.len()))
     }
 
@@ -114,12 +116,17 @@ impl Reader {
         }
 
         self.slices.extend_from_slice(&content);
-        (header & LAST_SLICE != 0).then(|| std::mem::take(&mut self.slices).freeze())
+        if header & LAST_SLICE == 0 {
+            return None;
+        }
+
+        Some(std::mem::take(&mut self.slices).freeze())
     }
 }
 
 fn length_in(header: u32) -> usize {
-    (if header & SLICE == 0 { header } else { header & !(SLICE | LAST_SLICE) }) as usize
+    let length = if header & SLICE == 0 { header } else { header & !(SLICE | LAST_SLICE) };
+    length as usize
 }
 
 #[cfg(test)]
@@ -127,7 +134,10 @@ mod tests {
     use super::*;
 
     async fn frames(bytes: &[u8], bytes_max: usize) -> (Vec<Bytes>, Result<(), FrameError>) {
-        let (mut reader, mut io, mut frames) = (Reader::default(), bytes, Vec::new());
+        let mut reader = Reader::default();
+        let mut io = bytes;
+        let mut frames = Vec::new();
+
         loop {
             match reader.frame(&mut io, bytes_max).await {
                 Ok(Some(frame)) => frames.push(frame),
@@ -141,9 +151,11 @@ mod tests {
     async fn frames_have_the_announced_length() {
         let large = vec![7; 3 * TRUSTED_BYTES];
         let bytes = [&length(2)[..], b"ab", &length(0), &length(large.len()), &large].concat();
+
         let (whole, end) = frames(&bytes, large.len()).await;
         assert_eq!(whole, [&b"ab"[..], b"", &large]);
         assert_eq!(end, Ok(()));
+
         let (some, end) = frames(&bytes[..9], 9).await;
         assert_eq!(some, [&b"ab"[..]]);
         assert_eq!(end, Err(FrameError::Broken(io::ErrorKind::UnexpectedEof)));
@@ -151,8 +163,10 @@ mod tests {
 
     #[tokio::test]
     async fn frames_overtake_slices() {
-        let (first, last) = (slice_length(2, false), slice_length(3, true));
+        let first = slice_length(2, false);
+        let last = slice_length(3, true);
         let bytes = [&first[..], b"ab", &length(1), b"!", &last, b"cde"].concat();
+
         assert_eq!(frames(&bytes, 5).await, (vec!["!".into(), "abcde".into()], Ok(())));
         assert_eq!(frames(&bytes, 4).await, (vec!["!".into()], Err(FrameError::TooLarge(5))));
     }
@@ -160,6 +174,7 @@ mod tests {
     #[tokio::test]
     async fn false_length_takes_no_memory() {
         assert_eq!(frames(b"GET / HTTP/1.1", 9).await.1, Err(FrameError::TooLarge(0x4745_5420)));
+
         let mut reader = Reader::default();
         let mut cut = &[&length(4 << 20)[..], b"little"].concat()[..];
         assert!(reader.frame(&mut cut, 4 << 20).await.is_err());

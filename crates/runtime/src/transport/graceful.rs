@@ -80,15 +80,18 @@ impl GracefulStream {
 
 impl Drop for GracefulStream {
     fn drop(&mut self) {
+        let Some(stream) = self.stream.take() else { return };
         // Without a runtime, the process is about to end.
-        let (Some(stream), Ok(runtime)) = (self.stream.take(), Handle::try_current()) else {
-            return;
-        };
+        let Ok(runtime) = Handle::try_current() else { return };
+
         let closing = close(stream, std::mem::take(&mut self.final_bytes));
-        let (open, permit) = (self.open.clone(), self.permit.take());
+        let open = self.open.clone();
+        let permit = self.permit.take();
+
         runtime.spawn(async move {
             // After an error, the connection has ended already.
             let _ = timeout(CLOSE_TIMEOUT, closing).await;
+            // The socket counts as open until here.
             drop((open, permit));
         });
     }

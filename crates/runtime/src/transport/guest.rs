@@ -54,11 +54,13 @@ impl Guest {
         // Moves the socket from the runtime of the node, which may end earlier.
         let stream = TcpStream::from_std(self.stream.into_std()?)?;
         socket::prepare_guest(&stream)?;
+
         #[cfg(target_os = "linux")]
         if stream.peer_addr()?.ip().to_canonical().is_loopback() {
             // A local connection ends with its process, so a slow reader needs no timeout.
             SockRef::from(&stream).set_tcp_user_timeout(None)?;
         }
+
         let Some(tls) = self.tls else { return Ok(Either::Left(stream)) };
         // Boxed, because most clients are local and do not need the memory for TLS.
         let secured = Box::pin(tls.answer(stream)).await?;

@@ -57,10 +57,11 @@ pub(super) enum HandshakeError {
 
 /// Secures a connection that this node has dialed.
 pub(super) async fn dial(tls: &Tls, io: GracefulStream) -> Result<Channel, HandshakeError> {
-    let dialling =
-        TlsConnector::from(tls.configs().dial.clone()).connect(placeholder_name(), buffered(io));
+    let connector = TlsConnector::from(tls.configs().dial.clone());
+    let dialing = connector.connect(placeholder_name(), buffered(io));
+
     // Boxed, because every dialer would keep this memory otherwise. A failed connection closes gracefully.
-    let secured = Box::pin(dialling.into_fallible()).await.map_err(|(error, _io)| error)?;
+    let secured = Box::pin(dialing.into_fallible()).await.map_err(|(error, _io)| error)?;
     Ok(Channel::secured(secured))
 }
 
@@ -71,14 +72,22 @@ pub(super) async fn answer(
     guests: bool,
 ) -> Result<CallerKind, HandshakeError> {
     let hello = LazyConfigAcceptor::new(Acceptor::default(), buffered(io)).await?;
-    let is_peer =
-        hello.client_hello().alpn().is_some_and(|mut protocols| protocols.any(|it| it == PEERS));
-    if guests && !is_peer {
+    if guests && !is_peer(&hello) {
         return Ok(CallerKind::Guest(Box::new(hello)));
     }
+
     let answering = hello.into_stream(tls.configs().peers.clone()).into_fallible();
     let answered = with_permit(&tls.handshake_permits, answering).await;
-    Ok(CallerKind::Peer(Channel::secured(answered.map_err(|(error, _io)| error)?)))
+    let secured = answered.map_err(|(error, _io)| error)?;
+    Ok(CallerKind::Peer(Channel::secured(secured)))
+}
+
+/// Returns whether a caller asks for the protocol between peers.
+fn is_peer(hello: &Unanswered) -> bool {
+    hello
+        .client_hello()
+        .alpn()
+        .is_some_and(|mut protocols| protocols.any(|protocol| protocol == PEERS))
 }
 
 /// Returns whether the certificate of the other side allows this name.
@@ -89,8 +98,9 @@ pub(super) fn admits(tls: &Tls, io: &Channel, name: &Name) -> bool {
 impl PendingHandshake {
     pub(super) fn new(hello: Unanswered, tls: &Tls) -> (Self, TcpStream) {
         let StartHandshake { accepted, io, .. } = hello;
-        let (config, handshake_permits) =
-            (tls.configs().guests.clone(), Arc::clone(&tls.handshake_permits));
+        let config = tls.configs().guests.clone();
+        let handshake_permits = Arc::clone(&tls.handshake_permits);
+
         // The client sends nothing else before the handshake is answered.
         (Self { accepted, config, handshake_permits }, io.into_inner().into_stream())
     }
@@ -129,11 +139,13 @@ fn explained(error: io::Error) -> io::Error {
 /// permit is released after it.
 async fn with_permit<T>(handshake_permits: &Semaphore, answering: impl Future<Output = T>) -> T {
     let mut answering = Box::pin(answering);
+
     let permit = handshake_permits.acquire().await;
     let first = poll_fn(|cx| Poll::Ready(answering.as_mut().poll(cx))).await;
     // Lets the driver run first.
     yield_now().await;
     drop(permit);
+
     match first {
         Poll::Ready(answered) => answered,
         Poll::Pending => answering.await,
@@ -162,6 +174,7 @@ impl From<io::Error> for HandshakeError {
 fn explain(error: &Error) -> String {
     use AlertDescription as Alert;
     use CertificateError as Bad;
+
     let text = match error {
         Error::NoCertificatesPresented => "it presents no certificate",
         Error::InvalidCertificate(Bad::UnknownIssuer | Bad::BadSignature) => {
@@ -184,5 +197,6 @@ fn explain(error: &Error) -> String {
         Error::InvalidMessage(_) => "it does not speak TLS; it may have no key",
         error => return error.to_string(),
     };
+
     text.to_owned()
 }

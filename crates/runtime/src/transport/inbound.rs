@@ -75,6 +75,7 @@ impl Inbound {
         {
             io.end_with(refused(reason.clone()));
         }
+
         let Some(io) = &mut self.io else { return Poll::Ready(None) };
         let frame = ready!(poll_frame(&mut self.frames, &mut self.pings, io, cx));
         match frame {
@@ -82,6 +83,7 @@ impl Inbound {
             Ok(None) | Err(FrameError::Broken(_)) => self.io = None,
             Err(error @ FrameError::TooLarge(_)) => self.closer.close(error.to_string()),
         }
+
         Poll::Ready(Some(FromPeer { peer: self.peer, link: self.link, frame }))
     }
 }
@@ -105,7 +107,10 @@ impl Inbounds {
 
     pub(crate) fn poll(&mut self) -> Poll<FromPeer> {
         for _ in 0..self.links.len() {
-            self.turn = if self.turn < self.links.len() { self.turn } else { 0 };
+            if self.turn >= self.links.len() {
+                self.turn = 0;
+            }
+
             let (is_ready, inbound) = &mut self.links[self.turn];
             match is_ready.poll(|cx| inbound.poll(cx)) {
                 Poll::Ready(Some(received)) => {
@@ -118,6 +123,7 @@ impl Inbounds {
                 Poll::Pending => self.turn += 1,
             }
         }
+
         Poll::Pending
     }
 }
@@ -214,12 +220,14 @@ mod tests {
 
     #[tokio::test]
     async fn data_wakes_driver_after_another_link_ended() {
-        let (mut links, mut peers) = (Inbounds::new(DriverWaker::default()), Vec::new());
+        let mut links = Inbounds::new(DriverWaker::default());
+        let mut peers = Vec::new();
         for name in ["p1", "p2", "p3"] {
             let (peer, io) = socket_pair().await;
             peers.push(peer);
             links.push(Inbound::new(NodeId::from_name(name), io.into(), Reader::default()));
         }
+
         let frame = [&length(1)[..], b"x"].concat();
         peers[0].shutdown().await.unwrap();
         assert_eq!(next(&mut links).await, None);
@@ -229,6 +237,7 @@ mod tests {
         let woken = Arc::new(Woken(AtomicBool::new(false)));
         links.driver.register(&Arc::clone(&woken).into());
         assert!(links.poll().is_pending());
+
         peers[1].write_all(&frame).await.unwrap();
         until("the driver is woken", || woken.0.load(Ordering::Acquire)).await;
     }

@@ -42,9 +42,11 @@ impl Connector {
     pub(crate) async fn find_other_group(self, view: Option<View>) -> Option<Contact> {
         let joins = self.me.admission.strays.joins();
         let mut check = JoinCheck::new(self.me.name.clone(), joins, Some(Memory::default()));
-        view.iter()
-            .flat_map(|view| &view.members[..])
-            .for_each(|member| check.on_member(&member.name));
+        if let Some(view) = &view {
+            for member in &view.members[..] {
+                check.on_member(&member.name);
+            }
+        }
 
         let check = Mutex::new(check);
         self.ask_round(&|change| change(&mut lock(&check))).await;
@@ -72,6 +74,7 @@ impl Connector {
         let joins = self.me.admission.strays.joins();
         let round = join_all(joins.iter().map(|join| self.ask_all(join, update)));
         let _ = timeout(HANDSHAKE_TIMEOUT, round).await;
+
         update(&JoinCheck::end_round);
     }
 
@@ -102,8 +105,8 @@ impl Connector {
             Err(_) => return None,
         };
 
-        let answer = match self.call(address, || Hello { group: None, origin: 0, ..hello() }).await
-        {
+        let without_group = || Hello { group: None, origin: 0, ..hello() };
+        let answer = match self.call(address, without_group).await {
             Ok((Welcome { name, stance, .. }, ..)) => Answer::OtherGroup(Some(name), stance),
             // The other group also has a node with the name of this one.
             Err(DialError::Refused(other)) if other != reason => {
@@ -113,7 +116,9 @@ impl Connector {
         };
 
         // Another reason, such as an earlier instance with this name, may have passed meanwhile.
-        let again = self.call(address, hello).await;
-        matches!(again, Err(DialError::Refused(same)) if same == reason).then_some(answer)
+        match self.call(address, hello).await {
+            Err(DialError::Refused(again)) if again == reason => Some(answer),
+            _ => None,
+        }
     }
 }

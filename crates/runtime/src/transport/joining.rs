@@ -2,7 +2,9 @@
 
 use super::{
     LinkEvent,
-    dialer::{BACKOFF, Connector, DialError, Link},
+    channel::Channel,
+    dialer::{Connector, DialError, Link, PAUSE_FIRST, PAUSE_MAX},
+    framing::Reader,
 };
 use crate::wire::Welcome;
 use std::{collections::BTreeSet, time::Duration};
@@ -18,15 +20,18 @@ impl Connector {
     pub(crate) fn join(&self, addresses: Vec<String>) -> watch::Sender<()> {
         let (stop, mut stopped) = watch::channel(());
         let connector = self.clone();
+
         tokio::spawn(async move {
             tokio::select! {
                 () = connector.search(addresses.clone()) => {}
                 _ = stopped.changed() => {}
             }
+
             for address in &addresses {
                 connector.failed.clear(None, address);
             }
         });
+
         stop
     }
 
@@ -39,26 +44,16 @@ impl Connector {
     }
 
     async fn search(&self, mut addresses: Vec<String>) {
-        let mut pause = BACKOFF.0;
+        let mut pause = PAUSE_FIRST;
         let mut reported = BTreeSet::new();
+
         // Without any other address, this node is the first one of the network.
         while !addresses.is_empty() {
             let mut own = None;
             for address in &addresses {
                 let event = match self.introduce(address, None, false).await {
-                    Ok((Welcome { name, instance, .. }, ..))
-                        if name == self.me.name && instance > self.me.instance =>
-                    {
-                        continue;
-                    }
-                    Ok((welcome, io, answers)) => {
-                        let link = welcome.is_link.then(|| Link {
-                            outbox: self.outbox(io, answers),
-                            instance: welcome.instance,
-                            address: address.clone(),
-                        });
-                        LinkEvent::Found { name: welcome.name, address: address.clone(), link }
-                    }
+                    Ok((welcome, ..)) if self.is_newer_namesake(&welcome) => continue,
+                    Ok((welcome, io, answers)) => self.found(address, welcome, io, answers),
                     Err(DialError::Myself) => {
                         own = Some(address.clone());
                         continue;
@@ -68,15 +63,10 @@ impl Connector {
                         if !reported.insert(address.clone()) {
                             continue;
                         }
-                        let admission = &self.me.admission;
-                        let has_joined = admission.group().0.is_some() || !admission.has_no_links();
-                        LinkEvent::Log(if has_joined {
-                            format!("no other members found at {address}: {reason}")
-                        } else {
-                            format!("waiting to join through {address}: {reason}")
-                        })
+                        LinkEvent::Log(self.explain_failure(address, &reason))
                     }
                 };
+
                 let is_found = matches!(event, LinkEvent::Found { .. });
                 if self.events.send(event).await.is_err() {
                     return;
@@ -85,9 +75,38 @@ impl Connector {
                     return;
                 }
             }
+
             addresses.retain(|address| Some(address) != own.as_ref());
             sleep(pause).await;
-            pause = (pause * 2).min(BACKOFF.1);
+            pause = (pause * 2).min(PAUSE_MAX);
+        }
+    }
+
+    /// Returns whether a newer instance with the name of this node has answered.
+    fn is_newer_namesake(&self, welcome: &Welcome) -> bool {
+        welcome.name == self.me.name && welcome.instance > self.me.instance
+    }
+
+    /// Returns the event for a node that has answered. The connection becomes a link if that node keeps it open.
+    fn found(&self, address: &str, welcome: Welcome, io: Channel, answers: Reader) -> LinkEvent {
+        let link = if welcome.is_link {
+            let outbox = self.outbox(io, answers);
+            Some(Link { outbox, instance: welcome.instance, address: address.to_owned() })
+        } else {
+            None
+        };
+
+        LinkEvent::Found { name: welcome.name, address: address.to_owned(), link }
+    }
+
+    fn explain_failure(&self, address: &str, reason: &DialError) -> String {
+        let admission = &self.me.admission;
+        let has_joined = admission.group().0.is_some() || !admission.has_no_links();
+
+        if has_joined {
+            format!("no other members found at {address}: {reason}")
+        } else {
+            format!("waiting to join through {address}: {reason}")
         }
     }
 }

@@ -11,7 +11,11 @@ use super::{
     reverse::ReverseLink,
     socket,
 };
-use crate::wire::{self, Hello, OLDEST, VERSION, Welcome, v1};
+use crate::{
+    security::tls::Tls,
+    wire::{self, Hello, OLDEST, VERSION, Welcome, v1},
+};
+use bytes::Bytes;
 use prost::Message as _;
 use std::{collections::VecDeque, net::SocketAddr, sync::Arc, time::Duration};
 use tokio::{
@@ -53,6 +57,7 @@ impl Listener {
     ) {
         let permits = Arc::new(Semaphore::new(self.connections_max));
         let mut silent = SilentCallers::default();
+
         loop {
             let accepted = tokio::select! {
                 accepted = listener.accept() => accepted,
@@ -68,6 +73,7 @@ impl Listener {
                     continue;
                 }
             };
+
             if permits.available_permits() == 0 {
                 silent.evict_oldest(&self.refusals);
             }
@@ -76,11 +82,23 @@ impl Listener {
                 // Serves the last connection, too, so that it closes properly.
                 _ = listening.changed() => None,
             };
+
             self.serve(stream, remote, permit, silent.add(self.connections_max));
         }
-        // Accepts the connections that wait in the kernel, which would otherwise reset them.
+
+        self.serve_backlog(listener, &permits, &mut silent);
+    }
+
+    /// Accepts the connections that wait in the kernel, which would otherwise reset them.
+    fn serve_backlog(
+        self: &Arc<Self>,
+        listener: TcpListener,
+        permits: &Arc<Semaphore>,
+        silent: &mut SilentCallers,
+    ) {
         let Ok(listener) = listener.into_std() else { return };
-        while let Ok(permit) = Arc::clone(&permits).try_acquire_owned()
+
+        while let Ok(permit) = Arc::clone(permits).try_acquire_owned()
             && let Ok((stream, remote)) = listener.accept()
         {
             let stream = stream.set_nonblocking(true).and_then(|()| TcpStream::from_std(stream));
@@ -103,13 +121,15 @@ impl Listener {
             tracing::debug!(%error, "cannot set up a connection");
             return;
         }
-        let (listener, mut closing) = (Arc::clone(self), self.closing.clone());
+
+        let listener = Arc::clone(self);
+        let mut closing = self.closing.clone();
         tokio::spawn(async move {
             let caller = Caller { listener: &listener, me: &listener.me, remote };
             tokio::select! {
                 identified = timeout(HANDSHAKE_TIMEOUT, caller.identify(io, eviction)) => {
                     if identified.is_err() {
-                        listener.refusals.counts().silent += 1;
+                        listener.refusals.count_silent();
                     }
                 }
                 _ = closing.changed() => {}
@@ -130,6 +150,7 @@ impl SilentCallers {
         if self.0.len() >= connections_max {
             self.0.retain(|caller| !caller.is_closed());
         }
+
         let (caller, eviction) = oneshot::channel();
         self.0.push_back(caller);
         eviction
@@ -140,7 +161,7 @@ impl SilentCallers {
         while let Some(caller) = self.0.pop_front() {
             // The send fails if this caller has sent something meanwhile.
             if caller.send(()).is_ok() {
-                refusals.counts().silent += 1;
+                refusals.count_silent();
                 return;
             }
         }
@@ -162,30 +183,42 @@ impl Caller<'_> {
             biased;
             peeked = io.socket().peek(&mut first) => peeked,
             // There is no unread data, so closing the socket does not cause a reset.
-            Ok(()) = eviction => return drop(io.into_stream()),
+            Ok(()) = eviction => {
+                drop(io.into_stream());
+                return;
+            }
         };
         // After an error or the end of the stream, the caller is gone.
         let Ok(1) = peeked else { return };
+
         let has_guests = self.listener.guests.is_some();
-        let io = match (first[0], &self.me.tls) {
-            (handshake::FIRST_BYTE, Some(tls)) => {
-                match handshake::answer(tls, io, has_guests).await {
-                    Ok(CallerKind::Peer(io)) => io,
-                    Ok(CallerKind::Guest(handshake)) => {
-                        return self.hand_over(Guest::with_tls(*handshake, tls)).await;
-                    }
-                    Err(HandshakeError::Gone(_)) => return,
-                    Err(HandshakeError::Rejected(reason)) => return self.log_refusal(&reason),
-                }
-            }
-            (handshake::FIRST_BYTE, None) => return self.refuse(io.into(), NO_KEY_HERE),
+        match (first[0], &self.me.tls) {
+            (handshake::FIRST_BYTE, Some(tls)) => self.secure(tls, io, has_guests).await,
+            (handshake::FIRST_BYTE, None) => self.refuse(io.into(), NO_KEY_HERE),
             (first, _) if first != PREFACE[0] && has_guests => {
-                return self.hand_over(io.into_stream().into()).await;
+                self.hand_over(io.into_stream().into()).await;
             }
             // A node with credentials accepts no plain text.
-            (_, Some(_)) => return self.refuse(io.into(), NO_KEY_THERE),
-            (_, None) => io.into(),
+            (_, Some(_)) => self.refuse(io.into(), NO_KEY_THERE),
+            (_, None) => self.welcome(io.into()).await,
+        }
+    }
+
+    /// Serves a caller that uses TLS.
+    async fn secure(&self, tls: &Tls, io: GracefulStream, has_guests: bool) {
+        let io = match handshake::answer(tls, io, has_guests).await {
+            Ok(CallerKind::Peer(io)) => io,
+            Ok(CallerKind::Guest(handshake)) => {
+                self.hand_over(Guest::with_tls(*handshake, tls)).await;
+                return;
+            }
+            Err(HandshakeError::Gone(_)) => return,
+            Err(HandshakeError::Rejected(reason)) => {
+                self.log_refusal(&reason);
+                return;
+            }
         };
+
         self.welcome(io).await;
     }
 
@@ -207,16 +240,10 @@ impl Caller<'_> {
             Ok(hello) => self.answer(hello, io, frames).await,
             Err(HelloError::Gone) => {}
             Err(HelloError::Version(version)) => {
-                let me = self.me.name.as_str();
-                let older = if version < VERSION { "the caller" } else { me };
-                let reason = format!(
-                    "{me} speaks version {VERSION} of the protocol, and its caller speaks version {version}; upgrade \
-                     {older} first"
-                );
-                self.refuse(io, &reason);
+                self.refuse(io, &explain_version(self.me.name.as_str(), version));
             }
             Err(HelloError::OtherProtocol(reason)) => {
-                self.listener.refusals.counts().refused += 1;
+                self.listener.refusals.count_refused();
                 let remote = self.remote;
                 self.log(format!("{remote} does not speak the Roundelay protocol: {reason}"));
                 io.end_with(refused(reason));
@@ -230,46 +257,75 @@ impl Caller<'_> {
                 return Err(HelloError::invalid("unexpected first bytes"));
             }
         }
+
         let hello = match frames.frame(io.stream(), HELLO_BYTES_MAX).await {
             Ok(Some(hello)) => v1::Hello::decode(hello).map_err(HelloError::invalid)?,
             Ok(None) | Err(FrameError::Broken(_)) => return Err(HelloError::Gone),
             Err(error @ FrameError::TooLarge(_)) => return Err(HelloError::invalid(error)),
         };
+
         // Checked first, because an unknown version may have a different introduction.
         let newest = hello.newest.max(hello.version);
         if newest < OLDEST || hello.version > VERSION {
             return Err(HelloError::Version(newest));
         }
+
         wire::decode_hello(hello).map_err(HelloError::invalid)
     }
 
     async fn answer(&self, hello: Hello, mut io: Channel, frames: Reader) {
         if !self.me.admits(&io, &hello.name) {
-            return self.refuse(io, &format!("the certificate is not valid for {}", hello.name));
+            self.refuse(io, &format!("the certificate is not valid for {}", hello.name));
+            return;
         }
+
         let dial = dial_back(&hello.listen, self.remote);
         if let Some(reason) = self.refusal(&hello, dial.as_deref()) {
-            return io.end_with(refused(reason));
+            io.end_with(refused(reason));
+            return;
         }
+
         // The welcome also tells a caller that it has reached itself, or another node than it expects.
-        let only_asks = hello.callee.is_none() && !(hello.wants_link && hello.name != self.me.name);
-        let is_link = hello.instance != self.me.instance && !only_asks && self.is_callee(&hello);
-        let (name, instance) = (self.me.name.clone(), self.me.instance);
-        let stance = self.me.admission.stance(&hello);
-        let welcome = wire::encode_welcome(&Welcome { name, instance, is_link, stance });
-        let welcome = framed(&v1::Answer { kind: Some(v1::answer::Kind::Welcome(welcome)) });
+        let is_link = self.becomes_link(&hello);
+        let welcome = self.encode_welcome(&hello, is_link);
         if io.stream().write_all(&welcome).await.is_err() || !is_link {
             return;
         }
-        let (peer, instance) = (hello.name.id(), hello.instance);
-        let event = if hello.reverse {
+
+        let Hello { name, instance, reverse, .. } = hello;
+        let peer = name.id();
+        let event = if reverse {
             LinkEvent::Reverse(Box::new(ReverseLink { peer, instance, io, answers: frames }))
         } else {
-            let (name, inbound) = (hello.name, Inbound::new(peer, io, frames));
+            let inbound = Inbound::new(peer, io, frames);
             LinkEvent::Inbound(Box::new(Arrival { name, instance, dial, inbound, reverse: false }))
         };
+
         // The send fails if this node is stopping.
         let _ = self.listener.events.send(event).await;
+    }
+
+    /// Returns whether the connection stays open as a link after the welcome.
+    fn becomes_link(&self, hello: &Hello) -> bool {
+        if hello.instance == self.me.instance {
+            return false;
+        }
+
+        match &hello.callee {
+            Some(callee) => *callee == self.me.name,
+            None => hello.wants_link && hello.name != self.me.name,
+        }
+    }
+
+    fn encode_welcome(&self, hello: &Hello, is_link: bool) -> Bytes {
+        let welcome = wire::encode_welcome(&Welcome {
+            name: self.me.name.clone(),
+            instance: self.me.instance,
+            is_link,
+            stance: self.me.admission.stance(hello),
+        });
+
+        framed(&v1::Answer { kind: Some(v1::answer::Kind::Welcome(welcome)) })
     }
 
     /// Returns whether a caller looks for this node, or for any node.
@@ -282,21 +338,31 @@ impl Caller<'_> {
         if hello.instance == self.me.instance {
             return None;
         }
+
         // A caller that is joining compares the two instances itself.
         if hello.name == self.me.name && hello.callee.is_some() {
             self.log(format!("another node named {} called from {}", hello.name, self.remote));
             return Some(format!("the name {} is already used by the called node", hello.name));
         }
+
         if !self.is_callee(hello) {
             return None;
         }
+
         let reason = self.me.admission.refuses(hello, dial)?;
         self.log_refusal(&reason);
-        if let Some(address) = dial.filter(|_| self.me.admission.is_mistaken_for_member(hello)) {
-            let (name, address) = (hello.name.clone(), address.to_owned());
+
+        if let Some(address) = dial
+            && self.me.admission.is_mistaken_for_member(hello)
+        {
+            let event = LinkEvent::MistakenForMember {
+                name: hello.name.clone(),
+                address: address.to_owned(),
+            };
             // If the driver is busy, it gets this report with the next call.
-            let _ = self.listener.events.try_send(LinkEvent::MistakenForMember { name, address });
+            let _ = self.listener.events.try_send(event);
         }
+
         Some(reason)
     }
 
@@ -326,6 +392,15 @@ impl HelloError {
     }
 }
 
+/// Explains why the node `me` refuses a caller with this version of the protocol.
+fn explain_version(me: &str, version: u32) -> String {
+    let older = if version < VERSION { "the caller" } else { me };
+    format!(
+        "{me} speaks version {VERSION} of the protocol, and its caller speaks version {version}; upgrade \
+         {older} first"
+    )
+}
+
 /// Returns the address to dial a caller back. If the caller listens on all addresses, this uses the
 /// source address of its connection.
 fn dial_back(listen: &str, remote: SocketAddr) -> Option<String> {
@@ -335,7 +410,8 @@ fn dial_back(listen: &str, remote: SocketAddr) -> Option<String> {
             Some(SocketAddr::new(remote.ip().to_canonical(), address.port()).to_string())
         }
         Ok(address) => Some(address.to_string()),
-        Err(_) => (!listen.is_empty()).then(|| listen.to_owned()),
+        Err(_) if listen.is_empty() => None,
+        Err(_) => Some(listen.to_owned()),
     }
 }
 
@@ -350,8 +426,10 @@ mod tests {
         assert_eq!(dial_back("0.0.0.0:7001", remote).unwrap(), "10.0.0.7:7001");
         assert_eq!(dial_back("[::]:7001", remote).unwrap(), "10.0.0.7:7001");
         assert_eq!(dial_back("web3.example:7001", remote).unwrap(), "web3.example:7001");
+
         assert_eq!(dial_back("", remote), None);
         assert_eq!(dial_back("0.0.0.0:0", remote), None);
+
         let mapped = "[::ffff:10.0.0.7]:50123".parse().unwrap();
         assert_eq!(dial_back("[::]:7001", mapped).unwrap(), "10.0.0.7:7001");
     }

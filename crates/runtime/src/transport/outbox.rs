@@ -30,9 +30,11 @@ use tokio::{io::AsyncWrite as _, time::sleep};
 
 /// The maximum size of an answer, in bytes.
 pub(crate) const ANSWER_BYTES_MAX: usize = 4 << 10;
-/// How often the peer is pinged, and how long it may then stay silent. A router may keep a connection open although
-/// the peer is gone. Bulk data contains further pings, so a link that makes progress is never silent.
-const PING: (Duration, Duration) = (Duration::from_secs(10), Duration::from_secs(5));
+/// How often the peer is pinged. A router may keep a connection open although the peer is gone.
+const PING_INTERVAL: Duration = Duration::from_secs(10);
+/// How long the peer may stay silent after a ping. Bulk data contains further pings, so a link that makes progress
+/// is never silent.
+const PING_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The queues and the connection of a link.
 pub(crate) struct Outbox {
@@ -88,6 +90,7 @@ impl Outbox {
             connection: Some(connection),
             closed: false,
         };
+
         Self { state: Mutex::new(state) }
     }
 
@@ -105,11 +108,14 @@ impl Outbox {
         if let Some(connection) = &mut state.connection {
             connection.used = true;
         }
+
         let mut dropped = 0;
         for (lane, chunk) in chunks {
-            let taken = !state.closed && state.queues.push(lane, chunk);
-            dropped += u64::from(!taken);
+            if state.closed || !state.queues.push(lane, chunk) {
+                dropped += 1;
+            }
         }
+
         let now = state.now();
         state.queues.end_batch(now);
 
@@ -133,8 +139,13 @@ impl Outbox {
     /// Sends an empty frame for the peer to answer, unless the link was idle since the last ping.
     fn ping(&self) {
         let mut state = lock(&self.state);
-        let Some(connection) = state.connection.as_mut().filter(|it| it.used) else { return };
-        (connection.used, connection.answered) = (false, false);
+        let Some(connection) = &mut state.connection else { return };
+        if !connection.used {
+            return;
+        }
+
+        connection.used = false;
+        connection.answered = false;
         state.pacer.probe();
         state.send_now();
     }
@@ -160,9 +171,10 @@ impl Outbox {
 
     async fn ping_until_timeout(&self) {
         loop {
-            sleep(PING.0).await;
+            sleep(PING_INTERVAL).await;
             self.ping();
-            sleep(PING.1).await;
+
+            sleep(PING_TIMEOUT).await;
             if !self.is_answered() {
                 return;
             }
@@ -183,6 +195,7 @@ impl Outbox {
         {
             return Poll::Ready(Ended::Broken(kind));
         }
+
         ended
     }
 }
@@ -195,9 +208,11 @@ impl State {
     /// Sends as much as the connection accepts now, without waking the task of the link. The task is woken when
     /// the connection accepts more.
     fn send_now(&mut self) {
-        let task = self.connection.as_mut().and_then(|connection| connection.task.take());
-        let Some(task) = task else { return };
+        let Some(connection) = &mut self.connection else { return };
+        let Some(task) = connection.task.take() else { return };
+
         let sent = self.send(&mut Context::from_waker(&task));
+
         let Some(connection) = &mut self.connection else { return };
         if let Err(kind) = sent {
             connection.write_error = Some(kind);
@@ -212,6 +227,7 @@ impl State {
         if let Some(kind) = connection.write_error {
             return Err(kind);
         }
+
         let mut io = Pin::new(connection.io.stream());
         let sent = loop {
             // A link that closes has no time to wait for answers.
@@ -220,11 +236,13 @@ impl State {
                 // With TLS, written data may still be in a buffer.
                 break if self.closed { io.poll_shutdown(cx) } else { io.poll_flush(cx) };
             }
+
             match self.sending.poll_write(io.as_mut(), cx) {
                 Poll::Ready(Ok(())) => {}
                 blocked_or_failed => break blocked_or_failed,
             }
         };
+
         match sent {
             Poll::Ready(Err(error)) => Err(error.kind()),
             _ => Ok(()),

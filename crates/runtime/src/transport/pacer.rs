@@ -115,6 +115,7 @@ impl Pacer {
             let is_alone = is_probe && self.pings.is_empty();
             self.pings.push_back(Ping { at: now, sent: self.sent, read: self.read, is_alone });
         }
+
         true
     }
 
@@ -149,6 +150,7 @@ impl Pacer {
         if self.latest > allowed {
             return fitting(self.latest).min(self.window);
         }
+
         // The time since the previous answer includes pauses, so a trickle does not open the window.
         fitting(now.since(ping.read.at)).clamp(self.window, 2 * self.window)
     }
@@ -168,7 +170,9 @@ mod tests {
     /// longest wait in its buffer after the first quarter of the time.
     fn transfer(pacer: &mut Pacer, start: Time, rate: f64, trip: Duration) -> (f64, Duration) {
         const SPAN: Duration = Duration::from_secs(20);
-        let (mut now, mut busy_until, mut longest) = (start, start, Duration::ZERO);
+        let mut now = start;
+        let mut busy_until = start;
+        let mut longest = Duration::ZERO;
         let mut answers: VecDeque<Time> = pacer.pings.iter().map(|_| start).collect();
         let before = pacer.sent;
 
@@ -188,6 +192,7 @@ mod tests {
                 pacer.on_count(pacer.answered + 1, now);
             }
         }
+
         let kibibytes = f64::from(((pacer.sent - before) >> 10) as u32);
         (kibibytes * 1024.0 / rate / SPAN.as_secs_f64(), longest)
     }
@@ -232,6 +237,7 @@ mod tests {
         for count in [u64::MAX, 0, 7] {
             pacer.on_count(count, Time::ZERO);
         }
+
         assert!(pacer.is_open() && pacer.answered == 1);
     }
 }

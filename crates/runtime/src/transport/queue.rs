@@ -40,8 +40,13 @@ struct BulkLane {
 
 impl Queues {
     pub(crate) fn new(urgent_bytes_max: usize, bulk_bytes_max: usize) -> Self {
-        let (urgent, bulk) = Default::default();
-        Self { urgent, urgent_bytes_max, bulk, bulk_bytes_max, turn: 0 }
+        Self {
+            urgent: Queue::default(),
+            urgent_bytes_max,
+            bulk: Default::default(),
+            bulk_bytes_max,
+            turn: 0,
+        }
     }
 
     /// Returns whether to send a message: false if it repeats data that is still underway.
@@ -65,6 +70,7 @@ impl Queues {
         } else {
             self.urgent.push(chunk);
         }
+
         true
     }
 
@@ -126,12 +132,14 @@ impl Queue {
 
     fn push(&mut self, chunk: Bytes) {
         self.bytes += chunk.len();
+
         if !self.is_empty() && chunk.len() < COPIED_BELOW {
             if self.tail.len() + chunk.len() > CHUNK_BYTES {
                 self.close_tail();
             }
             // All copies form one chunk, with a single overhead.
-            return self.tail.extend_from_slice(&chunk);
+            self.tail.extend_from_slice(&chunk);
+            return;
         }
 
         self.close_tail();
@@ -148,16 +156,21 @@ impl Queue {
 
     /// Moves chunks into `frame`: at least one, then as many as fit into `budget` bytes. Returns their size.
     fn take(&mut self, frame: &mut VecDeque<Bytes>, budget: usize) -> usize {
-        let (mut filled, mut length) = (0, 0);
+        // The budget also counts the overhead of each chunk, and the length does not.
+        let mut filled = 0;
+        let mut length = 0;
+
         loop {
             if self.chunks.is_empty() {
                 self.close_tail();
             }
             let Some(chunk) = self.chunks.front() else { return length };
+
             let cost = chunk.len() + OVERHEAD;
             if filled > 0 && filled + cost > budget {
                 return length;
             }
+
             length += chunk.len();
             filled += cost;
             self.bytes -= cost;
@@ -187,10 +200,12 @@ mod tests {
     fn urgent_messages_overtake_bulk() {
         let mut queues = Queues::new(1 << 20, 1 << 20);
         let bulk = vec![0; 40 << 10];
+
         queues.push(Lane::Order, bulk.clone().into());
         queues.push(Lane::Order, bulk.clone().into());
         queues.push(Lane::Urgent, "u".into());
         assert_eq!(frame(&mut queues), [b"u", &bulk[..]].concat());
+
         // An urgent message overtakes the remaining bulk.
         queues.push(Lane::Urgent, "v".into());
         assert_eq!(frame(&mut queues), [b"v", &bulk[..]].concat());
@@ -203,6 +218,7 @@ mod tests {
         for lane in [Lane::Gossip, Lane::Gossip, Lane::Gossip, Lane::Order, Lane::State] {
             queues.push(lane, vec![lane as u8; BULK_BYTES].into());
         }
+
         let turns = [Lane::Gossip, Lane::State, Lane::Order, Lane::Gossip, Lane::Gossip];
         assert_eq!(turns.map(|_| frame(&mut queues)[0]), turns.map(|lane| lane as u8));
     }
@@ -213,6 +229,7 @@ mod tests {
         let alone = Bytes::from(vec![7; 100]);
         queues.push(Lane::Order, alone.clone());
         assert_eq!(chunks(&mut queues)[0].as_ptr(), alone.as_ptr());
+
         let large = vec![b'L'; COPIED_BELOW];
         for chunk in [&b"first"[..], b"second", b"third", &large, b"fourth"] {
             queues.push(Lane::Order, chunk.to_vec().into());
@@ -226,9 +243,11 @@ mod tests {
         let mut queues = Queues::new(200, 3 * COPIED_BELOW);
         let mut refused =
             |lane, size| (0..9).filter(|_| !queues.push(lane, vec![7; size].into())).count();
+
         // The first chunk costs 100 bytes. Copied ones cost 36 each, and 64 once.
         assert_eq!(refused(Lane::Urgent, 36), 7);
         assert_eq!(refused(Lane::Order, COPIED_BELOW), 7);
+
         assert_eq!(frame(&mut queues).len(), 2 * 36 + 2 * COPIED_BELOW);
         assert!(queues.push(Lane::Urgent, "x".into()));
     }
@@ -241,6 +260,7 @@ mod tests {
         for (lane, sizes) in [(Lane::Urgent, &urgent), (Lane::Order, &bulk)] {
             assert!(sizes.iter().all(|size| queues.push(lane, vec![1; *size].into())));
         }
+
         let mut total: usize = urgent.iter().chain(&bulk).sum();
         while total > 0 {
             total -= frame(&mut queues).len();

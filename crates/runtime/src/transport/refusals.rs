@@ -36,18 +36,29 @@ impl Refusals {
         lock(&self.counts)
     }
 
+    pub(super) fn count_refused(&self) {
+        self.counts().refused += 1;
+    }
+
+    pub(super) fn count_silent(&self) {
+        self.counts().silent += 1;
+    }
+
     /// Counts a refused caller, and returns a log line unless there was the same one recently.
     pub(super) fn record(&self, caller: IpAddr, reason: &str) -> Option<String> {
-        self.counts().refused += 1;
+        self.count_refused();
+
         let mut logged = lock(&self.logged);
         logged.retain(|(at, ..)| at.elapsed() < REPEAT);
         if logged.iter().any(|(_, other, text)| *other == caller && text == reason) {
             return None;
         }
+
         if logged.len() == REMEMBERED {
             logged.pop_front();
         }
         logged.push_back((Instant::now(), caller, reason.to_owned()));
+
         Some(format!("{caller} was refused: {reason}"))
     }
 }
@@ -60,10 +71,12 @@ mod tests {
     fn each_refusal_is_logged_once_per_caller() {
         let refusals = Refusals::default();
         let caller = |number| IpAddr::from([10, 0, 0, number]);
+
         let line = refusals.record(caller(1), "it has no key");
         assert_eq!(line.as_deref(), Some("10.0.0.1 was refused: it has no key"));
         assert_eq!(refusals.record(caller(1), "it has no key"), None);
         assert!(refusals.record(caller(1), "it has another key").is_some());
+
         for number in 0..=255 {
             refusals.record(caller(number), "it has no key");
         }

@@ -17,7 +17,8 @@ use std::{convert::Infallible, future::pending, io, sync::Arc, time::Duration};
 use tokio::{sync::watch, time::timeout};
 
 /// How long to wait for a peer to dial this node: the first time, and each later time.
-const DIAL_BACK_TIMEOUT: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3));
+const DIAL_BACK_FIRST: Duration = Duration::from_secs(1);
+const DIAL_BACK_LATER: Duration = Duration::from_secs(3);
 
 /// A connection that a peer has dialed so that this node can send on it.
 pub(crate) struct ReverseLink {
@@ -35,18 +36,20 @@ impl Connector {
         address: &str,
         mut has_incoming: watch::Receiver<bool>,
     ) -> Infallible {
-        let mut wait = DIAL_BACK_TIMEOUT.0;
+        let mut wait = DIAL_BACK_FIRST;
         loop {
             // The dialer keeps the sender.
             if has_incoming.wait_for(|has_incoming| !has_incoming).await.is_err() {
                 return pending().await;
             }
+
             let has_dialed =
                 timeout(wait, has_incoming.wait_for(|has_incoming| *has_incoming)).await.is_ok();
-            wait = DIAL_BACK_TIMEOUT.1;
+            wait = DIAL_BACK_LATER;
             if has_dialed {
                 continue;
             }
+
             match self.introduce(address, Some(peer), true).await {
                 Ok((Welcome { name, instance, .. }, io, frames)) if name == *peer => {
                     let inbound = Inbound::new(peer.id(), io, frames);
@@ -64,17 +67,21 @@ impl Connector {
         let ReverseLink { peer, io, answers, .. } = reverse;
         let outbox = self.outbox(io, answers);
         let (stop, mut stopped) = watch::channel(());
-        let (events, sending) = (self.events.clone(), Arc::clone(&outbox));
+
+        let events = self.events.clone();
+        let sending = Arc::clone(&outbox);
         tokio::spawn(async move {
             let ended = tokio::select! {
                 ended = sending.ended() => ended,
                 () = close_timeout(&mut stopped) => Ended::Broken(io::ErrorKind::TimedOut),
             };
             tracing::debug!(?ended, "a reverse connection has ended");
+
             sending.give_up();
             // The send fails if the node has stopped.
             let _ = events.send(LinkEvent::Down { peer, outbox: sending }).await;
         });
+
         (outbox, stop)
     }
 }

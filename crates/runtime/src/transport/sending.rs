@@ -69,6 +69,7 @@ impl Sending {
         if !has_begun {
             self.bulk_bytes = queues.take_bulk(&mut self.bulk);
         }
+
         let bytes = self.bulk_bytes.min(pacer.slice_bytes());
         if bytes == 0 {
             return 0;
@@ -94,7 +95,10 @@ impl Sending {
             bytes -= chunk.len();
             self.chunks.push_back(chunk);
         }
-        if let Some(chunk) = self.bulk.front_mut().filter(|_| bytes > 0) {
+
+        if bytes > 0
+            && let Some(chunk) = self.bulk.front_mut()
+        {
             self.chunks.push_back(chunk.split_to(bytes));
         }
     }
@@ -114,12 +118,14 @@ impl Sending {
             for (buffer, chunk) in buffers[1..].iter_mut().zip(&self.chunks) {
                 *buffer = IoSlice::new(chunk);
             }
+
             let buffers = &buffers[..BUFFERS.min(1 + self.chunks.len())];
             match ready!(io.as_mut().poll_write_vectored(cx, buffers))? {
                 0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
                 written => self.advance(written),
             }
         }
+
         Poll::Ready(Ok(()))
     }
 
@@ -127,12 +133,14 @@ impl Sending {
         let of_header = written.min(self.header_left);
         self.header_left -= of_header;
         written -= of_header;
+
         while let Some(chunk) = self.chunks.front_mut()
             && written >= chunk.len()
         {
             written -= chunk.len();
             self.chunks.pop_front();
         }
+
         if let Some(chunk) = self.chunks.front_mut() {
             chunk.advance(written);
         }
@@ -157,7 +165,8 @@ mod tests {
 
     #[tokio::test]
     async fn urgent_message_overtakes_a_frame_that_has_begun() {
-        let (mut sending, mut queues) = (Sending::default(), Queues::new(1 << 20, 1 << 20));
+        let mut sending = Sending::default();
+        let mut queues = Queues::new(1 << 20, 1 << 20);
         let mut pacer = Pacer::new(Duration::from_millis(250));
         let mut written = write(&mut sending, &mut queues, &mut pacer).await;
         pacer.on_count(1, Time::ZERO);
@@ -171,9 +180,13 @@ mod tests {
         pacer.on_count(u64::MAX, Time::ZERO);
         written.extend(write(&mut sending, &mut queues, &mut pacer).await);
 
-        let (mut reader, mut io, mut frames) = (Reader::default(), &written[..], Vec::new());
+        let mut reader = Reader::default();
+        let mut io = &written[..];
+        let mut frames = Vec::new();
         while let Some(frame) = reader.frame(&mut io, 1 << 20).await.unwrap() {
-            frames.extend((!frame.is_empty()).then_some(frame));
+            if !frame.is_empty() {
+                frames.push(frame);
+            }
         }
         assert_eq!(frames, ["urgent".into(), large]);
     }

@@ -22,6 +22,7 @@ const UNSENT_BYTES: u32 = 64 << 10;
 pub(crate) fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
     socket.set_nonblocking(true)?;
+
     // On Unix, this lets a restarted process listen while old connections time out. On other systems, two
     // processes could share the port.
     #[cfg(unix)]
@@ -30,6 +31,7 @@ pub(crate) fn listen(address: SocketAddr) -> io::Result<TcpListener> {
         // `[::]` also accepts IPv4. The default depends on the system (`net.ipv6.bindv6only`).
         socket.set_only_v6(false)?;
     }
+
     socket.bind(&address.into())?;
     socket.listen(BACKLOG)?;
     TcpListener::from_std(socket.into())
@@ -38,12 +40,14 @@ pub(crate) fn listen(address: SocketAddr) -> io::Result<TcpListener> {
 /// Sends small messages without delay, and detects dead peers.
 pub(crate) fn prepare(stream: &TcpStream) -> io::Result<()> {
     stream.set_nodelay(true)?;
+
     #[cfg(target_os = "linux")]
     {
         let socket = SockRef::from(stream);
         socket.set_tcp_user_timeout(Some(USER_TIMEOUT))?;
         socket.set_tcp_notsent_lowat(UNSENT_BYTES)?;
     }
+
     Ok(())
 }
 

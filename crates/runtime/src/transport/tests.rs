@@ -30,7 +30,8 @@ use tokio::{
 };
 
 fn builder(name: &str, peers: &[&Node]) -> Builder {
-    let peers: Vec<_> = peers.iter().map(|it| (it.name().as_str(), it.listen_addr())).collect();
+    let peers: Vec<_> =
+        peers.iter().map(|peer| (peer.name().as_str(), peer.listen_addr())).collect();
     with_neighbors(name, &peers)
 }
 
@@ -56,6 +57,7 @@ impl Caller {
     async fn call(node: &Node, first: &impl prost::Message) -> Self {
         let io = connect(node.listen_addr(), OpenSockets::new().0).await.unwrap();
         let mut caller = Self { io, answers: Reader::default() };
+
         caller.io.write_all(&PREFACE).await.unwrap();
         caller.write(first).await;
         caller
@@ -107,6 +109,7 @@ async fn invalid_message_closes_only_its_link() {
     let node = node("node", &[&good]).await;
     sees(&node, "good", PeerState::Up).await;
     let mut events = node.events();
+
     let position = Bytes::from_static(&[0x22, 4, 0x3a, 2, 0x08, 64]);
     let garbage = [
         vec![Bytes::from_static(b"\xff\xff\xff")],
@@ -115,6 +118,7 @@ async fn invalid_message_closes_only_its_link() {
         vec![Bytes::from(vec![0; MESSAGE_BYTES_MAX + 1])],
         vec![Bytes::from(vec![0; MESSAGE_BYTES_MAX]); 3],
     ];
+
     for (instance, messages) in garbage.into_iter().enumerate() {
         let mut bad = Caller::begin(&node, "bad", instance as u128).await;
         bad.send(vec![heartbeat()]).await;
@@ -122,11 +126,13 @@ async fn invalid_message_closes_only_its_link() {
         logs(&mut events, "bad sent an invalid message").await;
         while bad.answer().await.is_some() {}
     }
+
     // A second introduction is not valid.
     let mut bad = Caller::begin(&node, "bad", 99).await;
     bad.write(&hello(&node, "bad", 99)).await;
     logs(&mut events, "bad sent an invalid message").await;
     assert!(bad.refused().await.contains("not a message"));
+
     // The node does not wait for the rest of a frame that is too large.
     let mut bad = Caller::begin(&node, "bad", 99).await;
     bad.io.write_all(&length(FRAME_BYTES_MAX + 1)).await.unwrap();
@@ -144,11 +150,14 @@ async fn large_frame_of_small_messages_is_accepted() {
     let mut caller = Caller::begin(&node, "peer", 1).await;
     let messages = vec![heartbeat(); (FRAME_BYTES_MAX - 100) / (heartbeat().len() + 2)];
     caller.send(messages).await;
+
     // A frame and a message of a newer version.
     caller.write(&v1::Ranges::default()).await;
     caller.send(vec![Bytes::from_static(&[0xa2, 0x06, 0x02, 1, 2]), heartbeat()]).await;
+
     let quiet = timeout(Duration::from_millis(300), caller.answer());
     assert!(quiet.await.is_err(), "the link stays open");
+
     node.leave().await;
     assert!(caller.answer().await.is_none());
 }
@@ -157,6 +166,7 @@ async fn large_frame_of_small_messages_is_accepted() {
 async fn invalid_introductions_are_refused() {
     let node = node("node", &[]).await;
     let call = async |hello| Caller::call(&node, &hello).await;
+
     let mut caller = Caller::call(&node, &v1::Frame { messages: vec![heartbeat()] }).await;
     assert!(caller.refused().await.contains("decode"));
 
@@ -167,16 +177,20 @@ async fn invalid_introductions_are_refused() {
         let remedy = format!("version {version}; upgrade {older} first");
         assert!(reason.contains(&remedy), "{reason}");
     }
+
     // A later version that supports this one.
     let next = v1::Hello { version: VERSION, newest: VERSION + 7, ..hello(&node, "peer", 1) };
     assert!(matches!(call(next).await.answer().await, Some(Kind::Welcome(_))));
+
     // The first release announces versions 1 and 2.
     let first = v1::Hello { version: 1, newest: 2, ..hello(&node, "peer", 1) };
     assert!(matches!(call(first).await.answer().await, Some(Kind::Welcome(_))));
 
     let other_callee = v1::Hello { callee: "other".into(), ..hello(&node, "peer", 1) };
     let answer = call(other_callee).await.answer().await;
-    assert!(matches!(answer, Some(Kind::Welcome(it)) if it.name == "node" && !it.stands));
+    assert!(
+        matches!(answer, Some(Kind::Welcome(welcome)) if welcome.name == "node" && !welcome.stands)
+    );
 
     let reason = call(hello(&node, "node", 1)).await.refused().await;
     assert!(reason.contains("the name node is already used"), "{reason}");
@@ -193,6 +207,7 @@ async fn invalid_introductions_are_refused() {
         change(&mut hello);
         assert!(call(hello).await.refused().await.contains("impossible"));
     }
+
     node.leave().await;
 }
 
@@ -201,15 +216,19 @@ async fn newest_link_replaces_older_ones() {
     let node = node("node", &[]).await;
     let mut events = node.events();
     let mut one = Caller::begin(&node, "peer", 1).await;
+
     // The same instance calls again, because its first connection has failed.
     let mut two = Caller::begin(&node, "peer", 1).await;
     assert!(one.refused().await.contains("newer connection"));
+
     // Another instance is logged.
     let mut three = Caller::begin(&node, "peer", 2).await;
     assert!(two.refused().await.contains("newer connection"));
     logs(&mut events, "a new process named peer has connected").await;
+
     let quiet = timeout(Duration::from_millis(200), three.answer());
     assert!(quiet.await.is_err(), "the newest link stays open");
+
     // The first instance calls again, so both are running.
     let _four = Caller::begin(&node, "peer", 1).await;
     logs(&mut events, "two nodes use the name peer").await;
@@ -222,8 +241,10 @@ async fn silent_caller_is_disconnected() {
     let node = node("node", &[]).await;
     let (open, mut all_closed) = OpenSockets::new();
     let mut io = connect(node.listen_addr(), open).await.unwrap();
+
     io.write_all(&PREFACE).await.unwrap();
     assert!(soon("the node closes the connection", io.read_u8()).await.is_err());
+
     drop(io);
     soon("the connection ends", all_closed.recv()).await;
     assert_eq!(node.refused_calls().silent, 1);
@@ -237,14 +258,18 @@ async fn client_is_handed_over() {
     let node = local("node").guests(guests).start().await.unwrap();
     let mut guest = TcpStream::connect(node.listen_addr()).await.unwrap();
     guest.write_all(b"GET /").await.unwrap();
+
     let served = soon("the guest", arrived.recv()).await.unwrap();
     assert!(!served.is_trusted());
     let mut served = served.open().await.unwrap();
+
     let mut asked = [0; 5];
     served.read_exact(&mut asked).await.unwrap();
     assert_eq!(&asked, b"GET /");
+
     served.write_all(b"!").await.unwrap();
     assert_eq!(guest.read_u8().await.unwrap(), b'!');
+
     // Peers can still connect.
     Caller::begin(&node, "peer", 1).await;
     node.leave().await;

@@ -13,9 +13,11 @@ async fn accept(listener: &TcpListener, is_link: bool) -> (Caller, v1::Hello) {
     let mut io = GracefulStream::new(io, &OpenSockets::new().0, None);
     let mut preface = PREFACE;
     io.read_exact(&mut preface).await.unwrap();
+
     let mut answers = Reader::default();
     let hello = answers.frame(&mut io, ANSWER_BYTES_MAX).await.unwrap().unwrap();
     let hello = v1::Hello::decode(hello).unwrap();
+
     let mut caller = Caller { io, answers };
     let me = Welcome {
         name: name(PEER),
@@ -25,6 +27,7 @@ async fn accept(listener: &TcpListener, is_link: bool) -> (Caller, v1::Hello) {
     };
     let me = Kind::Welcome(wire::encode_welcome(&me));
     caller.write(&v1::Answer { kind: Some(me) }).await;
+
     (caller, hello)
 }
 
@@ -40,8 +43,15 @@ async fn accept_link(listener: &TcpListener) -> Caller {
 
 /// Announces that this peer has left, so that nodes do not need a link to it.
 fn farewell(address: String) -> Bytes {
-    let (name, life, state) = (name(PEER), InstanceId(INSTANCE), MemberState::Left);
-    let member = Member { name, life, address, incarnation: 0, state, in_group: false };
+    let member = Member {
+        name: name(PEER),
+        life: InstanceId(INSTANCE),
+        address,
+        incarnation: 0,
+        state: MemberState::Left,
+        in_group: false,
+    };
+
     let members = gossip::Message::Members { level: 32, members: vec![member] };
     encode(&Message::Gossip(members))
 }
@@ -52,10 +62,13 @@ async fn join_connection_becomes_a_link() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let gossip = Gossip::join([listener.local_addr().unwrap().to_string()]);
     let _node = local("node").gossip(gossip).spawn().await.unwrap();
+
     let (Caller { mut io, mut answers }, hello) = accept(&listener, true).await;
     assert!(hello.callee.is_empty() && hello.stays);
+
     let ping = soon("a ping", answers.frame(&mut io, FRAME_BYTES_MAX)).await.unwrap();
     assert_eq!(ping.unwrap(), "");
+
     let frame = soon("a message", answers.frame(&mut io, FRAME_BYTES_MAX)).await.unwrap();
     assert!(!v1::Frame::decode(frame.unwrap()).unwrap().messages.is_empty());
 }
@@ -73,10 +86,12 @@ async fn peer_that_keeps_calling_is_dialed() {
     let hello = v1::Hello { listen: address.clone(), ..hello(&node, PEER, INSTANCE) };
     let mut caller = Caller::call(&node, &hello).await;
     assert!(matches!(caller.answer().await, Some(Kind::Welcome(_))));
+
     caller.send(vec![farewell(address)]).await;
     let ended = async { while link.io.read_u8().await.is_ok() {} };
     soon("the node closes the unneeded link", ended).await;
     drop(link);
+
     accept_link(&listener).await;
     drop(caller);
     node.leave().await;
