@@ -251,7 +251,8 @@ impl Builder {
     ///
     /// The configuration is not valid.
     pub fn engine(mut self) -> Result<Engine, StartError> {
-        (self.options.data_dir, self.options.durable) = (None, false);
+        self.options.data_dir = None;
+        self.options.durable = false;
         Engine::new(&self.check()?)
     }
 }

@@ -251,6 +251,7 @@ impl From<Infallible> for LockError {
 fn other_kind(asked: Access, used: Kind) -> String {
     let with_permits =
         |count: u16| format!("with {count} permit{}", if count == 1 { "" } else { "s" });
+
     let used = match used {
         Kind::Counted(count) => with_permits(count),
         Kind::Plain | Kind::Unused => "without permits".into(),
@@ -260,6 +261,7 @@ fn other_kind(asked: Access, used: Kind) -> String {
         Access::Shared => "shared".into(),
         Access::Counted(count) => with_permits(count),
     };
+
     format!(
         "others use this lock {used}, not {asked}; use it in the same way, or choose another name"
     )
@@ -268,6 +270,7 @@ fn other_kind(asked: Access, used: Kind) -> String {
 impl LockError {
     pub(crate) fn from_refusal(refusal: tokenring::Refusal, asked: Access) -> Self {
         use tokenring::Refusal;
+
         match refusal {
             Refusal::OtherKind(used) => Self::OtherKind { asked, used },
             Refusal::OldMember(member) => Self::OldMember { member },
@@ -342,6 +345,7 @@ pub enum SendError {
 impl SendError {
     pub(crate) fn from_refusal(refusal: multicast::Refusal, limits: &Limits) -> Self {
         use multicast::Refusal;
+
         match refusal {
             Refusal::NotStarted => Self::NoOrder,
             Refusal::TooLarge => Self::TooLarge { limit: limits.message_bytes_max },

@@ -85,13 +85,13 @@ impl Plan {
     /// Returns the peers to dial: the members of the group, and the neighbors for gossip.
     pub(crate) fn wanted(&self) -> BTreeMap<NodeId, Name> {
         let members = self.group.iter().flat_map(|group| &group.members);
-        let neighbors = match &self.gossip {
-            Some((Neighbors::Listed(neighbors), _)) => &neighbors[..],
-            _ => &[],
+        let neighbors: Vec<&Name> = match &self.gossip {
+            Some((Neighbors::Listed(neighbors), _)) => neighbors.iter().collect(),
+            Some((Neighbors::AllLinks, _)) => self.book.values().map(|(name, _)| name).collect(),
+            Some((Neighbors::Joined(_), _)) | None => Vec::new(),
         };
-        let everyone = matches!(self.gossip, Some((Neighbors::AllLinks, _)));
-        let book = self.book.values().filter(|_| everyone).map(|(name, _)| name);
-        let names = members.chain(neighbors).chain(book).filter(|name| **name != self.name);
+
+        let names = members.chain(neighbors).filter(|name| **name != self.name);
         names.map(|name| (name.id(), name.clone())).collect()
     }
 
@@ -124,6 +124,7 @@ impl Plan {
     pub(crate) fn detector(&self) -> detector::Config {
         let Limits { heartbeat, suspect_min, .. } = self.options.limits;
         let lease = self.group.as_ref().map_or(Duration::MAX, |group| group.options.lease);
+
         let shortened = heartbeat.min(lease / HEARTBEATS);
         let share = shortened.as_secs_f64() / heartbeat.as_secs_f64();
         detector::Config { heartbeat: shortened, suspect_min: suspect_min.mul_f64(share) }
@@ -135,8 +136,9 @@ impl Plan {
         address: String,
         known: &[Contact],
     ) -> Option<gossip::Config> {
-        let limits = &self.options.limits;
         let (neighbors, strategy) = self.gossip.as_ref()?;
+        let limits = &self.options.limits;
+
         let neighbors = match neighbors {
             Neighbors::Listed(names) => {
                 gossip::Neighbors::Listed(names.iter().map(Name::id).collect())
@@ -148,6 +150,7 @@ impl Plan {
                 known: known.to_vec(),
             },
         };
+
         Some(gossip::Config {
             name: self.name.clone(),
             life: instance,

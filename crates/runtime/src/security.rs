@@ -72,8 +72,12 @@ impl Credentials {
         certificate: impl Into<PathBuf>,
         key: impl Into<PathBuf>,
     ) -> Self {
-        let (authority, certificate) = (authority.into(), certificate.into());
-        Self { source: Source::Own { authority, certificate, key: key.into() }, in_use: None }
+        let source = Source::Own {
+            authority: authority.into(),
+            certificate: certificate.into(),
+            key: key.into(),
+        };
+        Self { source, in_use: None }
     }
 
     /// Creates a group key, and returns the content for its file.
@@ -115,10 +119,14 @@ impl Credentials {
             );
             return Err(invalid(certificate, problem));
         }
+
         if !is_for(&loaded.chain[0], name) {
-            let (path, name) = (certificate.clone(), name.to_string());
-            return Err(CredentialsError::OtherName { path, name });
+            return Err(CredentialsError::OtherName {
+                path: certificate.clone(),
+                name: name.to_string(),
+            });
         }
+
         validity::check_node(&loaded).map_err(|error| self.unusable(&error))?;
         Ok(loaded)
     }
@@ -132,20 +140,9 @@ impl Credentials {
 
     fn read_files(&self, name: &str) -> Result<Loaded, CredentialsError> {
         match &self.source {
-            Source::GroupKey(path) => {
-                let keys: Vec<PrivatePkcs8KeyDer<'static>> = read(path)?;
-                let loaded = from_group_keys(&keys, name)
-                    .map_err(|error| invalid(path, format!("contains an invalid key: {error}")))?;
-                let problem = "contains no group key; create one with `roundelay key generate`";
-                loaded.ok_or_else(|| invalid(path, problem))
-            }
+            Source::GroupKey(path) => read_group_keys(path, name),
             Source::Own { authority, certificate, key } => {
-                let mut roots = RootCertStore::empty();
-                for root in read_some(authority, "contains no certificate")? {
-                    roots.add(root).map_err(|error| {
-                        invalid(authority, format!("contains an invalid certificate: {error}"))
-                    })?;
-                }
+                let roots = read_roots(authority)?;
                 let chain = read_some(certificate, "contains no certificate")?;
                 let key = read_some(key, "contains no private key")?.remove(0);
                 Ok(Loaded { roots, chain, key, group_keys: Vec::new() })
@@ -157,6 +154,7 @@ impl Credentials {
     #[cfg(unix)]
     fn warn_if_readable(&self) {
         use std::os::unix::fs::PermissionsExt as _;
+
         let (Source::GroupKey(path) | Source::Own { key: path, .. }) = &self.source;
         if path.metadata().is_ok_and(|file| file.permissions().mode() & 0o007 != 0) {
             let path = path.display();
@@ -199,10 +197,34 @@ impl fmt::Debug for Loaded {
 
 /// Returns whether a certificate contains this name.
 fn is_for(certificate: &CertificateDer<'_>, name: &Name) -> bool {
-    ParsedCertificate::try_from(certificate).is_ok_and(|certificate| {
-        ServerName::try_from(name.as_str())
-            .is_ok_and(|name| verify_server_name(&certificate, &name).is_ok())
-    })
+    let Ok(certificate) = ParsedCertificate::try_from(certificate) else { return false };
+    let Ok(name) = ServerName::try_from(name.as_str()) else { return false };
+    verify_server_name(&certificate, &name).is_ok()
+}
+
+/// Reads a file with group keys, and creates a certificate for this name.
+fn read_group_keys(path: &Path, name: &str) -> Result<Loaded, CredentialsError> {
+    let keys: Vec<PrivatePkcs8KeyDer<'static>> = read(path)?;
+
+    match from_group_keys(&keys, name) {
+        Ok(Some(loaded)) => Ok(loaded),
+        Ok(None) => {
+            Err(invalid(path, "contains no group key; create one with `roundelay key generate`"))
+        }
+        Err(error) => Err(invalid(path, format!("contains an invalid key: {error}"))),
+    }
+}
+
+/// Reads the certificates of the trusted authorities.
+fn read_roots(path: &Path) -> Result<RootCertStore, CredentialsError> {
+    let mut roots = RootCertStore::empty();
+    for root in read_some(path, "contains no certificate")? {
+        roots
+            .add(root)
+            .map_err(|error| invalid(path, format!("contains an invalid certificate: {error}")))?;
+    }
+
+    Ok(roots)
 }
 
 /// Creates a certificate with the first key, and trusts all keys. Returns `None` without a key.
@@ -212,10 +234,13 @@ fn from_group_keys(
 ) -> Result<Option<Loaded>, rcgen::Error> {
     let authorities = keys.iter().map(|key| authority(KeyPair::try_from(key)?));
     let authorities = authorities.collect::<Result<Vec<_>, rcgen::Error>>()?;
+
     let Some(first) = authorities.first() else { return Ok(None) };
     let (certificate, key) = issue(first, name)?;
+
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(authorities.iter().map(|authority| authority.der().clone()));
+
     let group_keys = keys.iter().map(PrivatePkcs8KeyDer::clone_key).collect();
     Ok(Some(Loaded { roots, chain: vec![certificate], key, group_keys }))
 }
@@ -223,10 +248,12 @@ fn from_group_keys(
 /// Derives the certificate of an authority from a group key. It is never sent.
 fn authority(key: KeyPair) -> Result<CertifiedIssuer<'static, KeyPair>, rcgen::Error> {
     let mut params = CertificateParams::default();
+
     // Each key gets an authority name of its own, so that a certificate of another key leads to a clear error.
     let id = params.key_identifier(&key);
     let id = u128::from_be_bytes(*id.first_chunk().expect("it has 20 bytes"));
     params.distinguished_name = common_name(&format!("roundelay group {id:032x}"));
+
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     CertifiedIssuer::self_signed(params, key)
 }
@@ -237,13 +264,17 @@ fn issue(
     name: &str,
 ) -> Result<(CertificateDer<'static>, PrivateKeyDer<'static>), rcgen::Error> {
     let key = KeyPair::generate()?;
+
     let mut params = CertificateParams::default();
     params.distinguished_name = common_name(name);
     params.extended_key_usages =
         vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let now = date_time_ymd(1970, 1, 1) + since_epoch;
-    (params.not_before, params.not_after) = (now - CLOCK_SKEW, now + CLOCK_SKEW);
+    params.not_before = now - CLOCK_SKEW;
+    params.not_after = now + CLOCK_SKEW;
+
     let certificate = params.signed_by(&key, authority)?;
     let key = PrivatePkcs8KeyDer::from(key.serialize_der());
     Ok((certificate.der().clone(), key.into()))
@@ -268,6 +299,7 @@ fn read<T: PemObject>(path: &Path) -> Result<Vec<T>, CredentialsError> {
     File::open(path)
         .and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut text))
         .map_err(failed)?;
+
     let found = T::pem_slice_iter(&text).collect::<Result<Vec<T>, pem::Error>>();
     found.map_err(|error| match error {
         pem::Error::MissingSectionEnd { .. } => invalid(path, "is incomplete; copy it again"),

@@ -17,6 +17,7 @@ pub(crate) async fn until(what: &str, condition: impl Fn() -> bool) {
             sleep(Duration::from_millis(5)).await;
         }
     };
+
     soon(what, polled).await;
 }
 
@@ -31,8 +32,13 @@ pub(crate) fn local(name: &str) -> Builder {
 
 /// Configures a node that gossips with these peers.
 pub(crate) fn with_neighbors(name: &str, peers: &[(&str, SocketAddr)]) -> Builder {
-    let builder = local(name).gossip(Gossip::with_neighbors(peers.iter().map(|(peer, _)| *peer)));
-    peers.iter().fold(builder, |builder, (peer, address)| builder.peer(*peer, address.to_string()))
+    let neighbors = peers.iter().map(|(peer, _)| *peer);
+    let mut builder = local(name).gossip(Gossip::with_neighbors(neighbors));
+    for (peer, address) in peers {
+        builder = builder.peer(*peer, address.to_string());
+    }
+
+    builder
 }
 
 /// Waits until `node` sees `peer` in this state.
@@ -43,6 +49,7 @@ pub(crate) async fn sees(node: &Node, peer: &str, state: PeerState) {
             events.next().await;
         }
     };
+
     soon(&format!("{} sees {peer} {state:?}", node.name()), seen).await;
 }
 
@@ -60,6 +67,7 @@ pub(crate) async fn event(
             }
         }
     };
+
     soon(what, found).await
 }
 

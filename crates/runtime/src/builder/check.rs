@@ -7,7 +7,7 @@ use super::{
 use crate::{
     error::{FENCES_ABOVE_MAX, StartError},
     limits::{Limits, RUMOR_BYTES_MAX},
-    plan::{GroupPlan, Neighbors, Plan},
+    plan::{GroupPlan, Neighbors, Options, Plan},
     wire::{LEASE_MAX, MESSAGE_BYTES_MAX},
 };
 use roundelay_core::{
@@ -20,41 +20,52 @@ use std::{
 
 const LEASE_MIN: Duration = Duration::from_secs(1);
 
+/// The names and addresses of peers.
+type AddressBook = BTreeMap<NodeId, (Name, String)>;
+
 impl Builder {
     pub(crate) fn check(self) -> Result<Plan, StartError> {
         let name = parse_name(&self.name)?;
-        let mut book = BTreeMap::new();
-        for (peer, address) in self.peers {
-            let peer = parse_name(&peer)?;
-            if let Some((other, _)) = book.insert(peer.id(), (peer, address)) {
-                return Err(StartError::ListedTwice(other.to_string()));
-            }
-        }
-        book.remove(&name.id());
+        let book = address_book(self.peers, &name)?;
+
         let gossip = match &self.group {
             Some(group) => group.complete_gossip(self.gossip),
             None => self.gossip,
         };
         let group = self.group.map(|group| group.check(&name)).transpose()?;
+
         // A data directory may know the addresses of the members.
         let joins = group.as_ref().and_then(|group| group.joins.as_ref());
         if joins.is_some_and(Vec::is_empty) && self.options.data_dir.is_none() {
             return Err(StartError::UnknownNeighbor("for Group::join".into()));
         }
+
         let gossip = match gossip {
             None => None,
             Some(gossip) => Some((gossip.check(&name, &book)?, gossip.strategy)),
         };
-        let options = self.options;
-        options.limits.check()?;
-        let least = 2 * options.limits.heartbeat;
-        if let Some(after) = options.evict_slow.filter(|after| *after < least) {
+
+        self.options.check()?;
+        Ok(Plan { name, book, group, gossip, options: self.options })
+    }
+}
+
+impl Options {
+    fn check(&self) -> Result<(), StartError> {
+        self.limits.check()?;
+
+        let least = 2 * self.limits.heartbeat;
+        if let Some(after) = self.evict_slow
+            && after < least
+        {
             return Err(StartError::EvictSlow { after, least });
         }
-        if options.durable && options.data_dir.is_none() {
+
+        if self.durable && self.data_dir.is_none() {
             return Err(StartError::NoDataDir);
         }
-        Ok(Plan { name, book, group, gossip, options })
+
+        Ok(())
     }
 }
 
@@ -64,6 +75,7 @@ impl Limits {
         if heartbeat.is_zero() || suspect_min < heartbeat.saturating_mul(2) {
             return Err(StartError::Suspicion { suspect_min, heartbeat });
         }
+
         for (name, value, max) in [
             ("rumor_bytes_max", self.rumor_bytes_max, RUMOR_BYTES_MAX),
             ("fragment_bytes", self.fragment_bytes, MESSAGE_BYTES_MAX / 2),
@@ -72,6 +84,7 @@ impl Limits {
                 return Err(StartError::Limit { name, value, max });
             }
         }
+
         for (name, is_zero) in [
             ("fragment_bytes", self.fragment_bytes == 0),
             ("turn", self.turn == 0),
@@ -86,6 +99,7 @@ impl Limits {
                 return Err(StartError::ZeroLimit(name));
             }
         }
+
         Ok(())
     }
 }
@@ -97,6 +111,7 @@ impl Group {
             Some(Neighbors::Joined(addresses)) => &addresses[..],
             _ => &[],
         };
+
         let joined = match &self.entry {
             Entry::Create => Gossip::join(given),
             Entry::Join(addresses) => Gossip::join(addresses.iter().chain(given)),
@@ -112,6 +127,7 @@ impl Group {
                 return gossip;
             }
         };
+
         Some(match gossip {
             Some(gossip) => joined.strategy(gossip.strategy),
             None => joined,
@@ -123,30 +139,27 @@ impl Group {
         let (members, joins) = match entry {
             Entry::Create => (vec![me.clone()], None),
             Entry::Join(addresses) => {
-                (options.trigger, options.open) = (Trigger::Command, true);
+                options.trigger = Trigger::Command;
+                options.open = true;
                 (vec![me.clone()], Some(addresses))
             }
             Entry::Listed(names) => {
                 (names.iter().map(|name| parse_name(name)).collect::<Result<_, _>>()?, None)
             }
         };
-        if members.len() > MEMBERS_MAX {
-            return Err(StartError::TooManyMembers(members.len()));
-        }
-        let mut seen = BTreeSet::new();
-        if let Some(member) = members.iter().find(|member| !seen.insert(member.id())) {
-            return Err(StartError::ListedTwice(member.to_string()));
-        }
-        if !seen.contains(&me.id()) {
-            return Err(StartError::NotInGroup(me.to_string()));
-        }
+
+        let ids = check_members(&members, me)?;
         let next = next.as_deref().map(parse_name).transpose()?;
-        if let Some(next) = next.as_ref().filter(|next| !seen.contains(&next.id())) {
+        if let Some(next) = &next
+            && !ids.contains(&next.id())
+        {
             return Err(StartError::UnknownNext(next.to_string()));
         }
+
         if !(LEASE_MIN..=LEASE_MAX).contains(&options.lease) {
             return Err(StartError::Lease(options.lease));
         }
+
         if fences_above > FENCES_ABOVE_MAX {
             return Err(StartError::FencesAbove(fences_above));
         }
@@ -154,21 +167,19 @@ impl Group {
         if first_view > 1 && members.len() > 1 {
             return Err(StartError::FencesOfSeveral);
         }
+
         Ok(GroupPlan { members, joins, next, first_view, options })
     }
 }
 
 impl Gossip {
-    fn check(
-        &self,
-        me: &Name,
-        book: &BTreeMap<NodeId, (Name, String)>,
-    ) -> Result<Neighbors<Name>, StartError> {
+    fn check(&self, me: &Name, book: &AddressBook) -> Result<Neighbors<Name>, StartError> {
         let neighbors = match &self.neighbors {
             Neighbors::Listed(neighbors) => neighbors,
             Neighbors::AllLinks => return Ok(Neighbors::AllLinks),
             Neighbors::Joined(addresses) => return Ok(Neighbors::Joined(addresses.clone())),
         };
+
         let mut checked = Vec::new();
         for name in neighbors {
             let name = parse_name(name)?;
@@ -178,8 +189,43 @@ impl Gossip {
                 return Err(StartError::UnknownNeighbor(name.to_string()));
             }
         }
+
         Ok(Neighbors::Listed(checked))
     }
+}
+
+/// Checks the names of the peers. An entry for this node is left out.
+fn address_book(peers: Vec<(String, String)>, me: &Name) -> Result<AddressBook, StartError> {
+    let mut book = AddressBook::new();
+    for (peer, address) in peers {
+        let peer = parse_name(&peer)?;
+        if let Some((other, _)) = book.insert(peer.id(), (peer, address)) {
+            return Err(StartError::ListedTwice(other.to_string()));
+        }
+    }
+
+    book.remove(&me.id());
+    Ok(book)
+}
+
+/// Checks the member list of a group, and returns the ids of the members.
+fn check_members(members: &[Name], me: &Name) -> Result<BTreeSet<NodeId>, StartError> {
+    if members.len() > MEMBERS_MAX {
+        return Err(StartError::TooManyMembers(members.len()));
+    }
+
+    let mut ids = BTreeSet::new();
+    for member in members {
+        if !ids.insert(member.id()) {
+            return Err(StartError::ListedTwice(member.to_string()));
+        }
+    }
+
+    if !ids.contains(&me.id()) {
+        return Err(StartError::NotInGroup(me.to_string()));
+    }
+
+    Ok(ids)
 }
 
 fn parse_name(name: &str) -> Result<Name, StartError> {

@@ -75,6 +75,7 @@ impl Group {
             order: true,
             open: false,
         };
+
         Self { entry, next: None, fences_above: 0, options }
     }
 

@@ -85,6 +85,7 @@ impl Tls {
                 () = sleep(RELOAD_INTERVAL) => {}
                 _ = closing.changed() => return,
             }
+
             let this = Arc::clone(&self);
             // In the background, because a disk may be slow, and this is the thread of the driver.
             let renewed = spawn_blocking(move || this.renew()).await;
@@ -93,6 +94,7 @@ impl Tls {
                 Ok(Err(error)) => error.to_string(),
                 Err(failed) => failed.to_string(),
             };
+
             if !problem.is_empty() && problem != reported {
                 tracing::warn!("{problem}; the node keeps using its previous credentials");
             }
@@ -102,7 +104,9 @@ impl Tls {
 
     /// Reads the files again.
     pub(crate) fn renew(&self) -> Result<(), CredentialsError> {
-        let renewed = self.credentials.load_for_node(&self.name).and_then(|it| self.install(it));
+        let loaded = self.credentials.load_for_node(&self.name);
+        let renewed = loaded.and_then(|loaded| self.install(loaded));
+
         if renewed.is_err() {
             // The certificate from the previous group key would expire within a day.
             let previous = Arc::clone(&lock(&self.in_use));
@@ -110,11 +114,13 @@ impl Tls {
                 self.install(Arc::new(reissued))?;
             }
         }
+
         renewed
     }
 
     fn install(&self, loaded: Arc<Loaded>) -> Result<(), CredentialsError> {
         let configs = Configs::new(&loaded).map_err(|error| self.credentials.unusable(&error))?;
+
         *lock(&self.current) = Arc::new(configs);
         *lock(&self.in_use) = loaded;
         Ok(())
@@ -124,13 +130,18 @@ impl Tls {
 impl Configs {
     fn new(loaded: &Loaded) -> Result<Self, Error> {
         let dial = Arc::new(client(loaded, PEERS)?);
+
         let mut peers = server(loaded)?;
         let mut guests = peers.clone();
         peers.alpn_protocols = vec![PEERS.to_vec()];
         guests.alpn_protocols = GUESTS.map(<[u8]>::to_vec).to_vec();
 
-        let (peers, guests) = (Arc::new(peers), Arc::new(guests));
-        Ok(Self { dial, peers, guests, binds_names: loaded.binds_names() })
+        Ok(Self {
+            dial,
+            peers: Arc::new(peers),
+            guests: Arc::new(guests),
+            binds_names: loaded.binds_names(),
+        })
     }
 
     /// Returns whether a node with these certificates may use this name.
@@ -146,9 +157,11 @@ pub(crate) fn guest(
 ) -> Result<ClientConfig, CredentialsError> {
     let loaded = credentials.load("a guest")?;
     let unusable = |error| credentials.unusable(&error);
+
     if loaded.binds_names() {
         validity::check_client(&loaded).map_err(unusable)?;
     }
+
     client(&loaded, protocol).map_err(unusable)
 }
 
@@ -166,16 +179,19 @@ fn client(loaded: &Loaded, protocol: &[u8]) -> Result<ClientConfig, Error> {
     let provider = Arc::new(aws_lc_rs::default_provider());
     let algorithms = provider.signature_verification_algorithms;
     let verifier = AnyNameVerifier { roots: loaded.roots.clone(), algorithms };
+
     let mut config = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&TLS13])?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier))
         .with_client_auth_cert(loaded.chain.clone(), loaded.key.clone_key())?;
+
     config.alpn_protocols = vec![protocol.to_vec()];
     // The peer does not need the server name.
     config.enable_sni = false;
     // A resumed session would not verify the certificate again.
     config.resumption = Resumption::disabled();
+
     Ok(config)
 }
 
@@ -185,6 +201,7 @@ fn server(loaded: &Loaded) -> Result<ServerConfig, Error> {
         .with_protocol_versions(&[&TLS13])?
         .with_client_cert_verifier(client_verifier(loaded)?)
         .with_single_cert(loaded.chain.clone(), loaded.key.clone_key())?;
+
     config.send_tls13_tickets = 0;
     Ok(config)
 }

@@ -29,26 +29,30 @@ pub(super) fn check_client(loaded: &Loaded) -> Result<(), Error> {
 
 /// Returns when the certificate and its intermediate ones begin and cease to be valid.
 pub(super) fn period(loaded: &Loaded) -> (SystemTime, SystemTime) {
+    (validity_limit(loaded, 0), validity_limit(loaded, 1 << 38))
+}
+
+/// Returns the limit of the validity that is closest to `impossible`, a time in seconds since 1970.
+fn validity_limit(loaded: &Loaded, impossible: u64) -> SystemTime {
     // Verification at an impossible time fails with the limit of one certificate after the other.
-    let limit = |impossible: u64| {
-        let mut at = UnixTime::since_unix_epoch(Duration::from_secs(impossible));
-        for _ in &loaded.chain {
-            at = match verify_as_server(loaded, at) {
-                Err(Error::InvalidCertificate(
-                    CertificateError::NotValidYetContext { not_before: limit, .. }
-                    | CertificateError::ExpiredContext { not_after: limit, .. },
-                )) => limit,
-                _ => break,
-            };
-        }
-        UNIX_EPOCH + Duration::from_secs(at.as_secs())
-    };
-    (limit(0), limit(1 << 38))
+    let mut at = UnixTime::since_unix_epoch(Duration::from_secs(impossible));
+    for _ in &loaded.chain {
+        at = match verify_as_server(loaded, at) {
+            Err(Error::InvalidCertificate(
+                CertificateError::NotValidYetContext { not_before: limit, .. }
+                | CertificateError::ExpiredContext { not_after: limit, .. },
+            )) => limit,
+            _ => break,
+        };
+    }
+
+    UNIX_EPOCH + Duration::from_secs(at.as_secs())
 }
 
 /// Describes the problem of a certificate file, and the remedy. The text follows the name of the file.
 pub(super) fn explain(error: &Error) -> String {
     use CertificateError as Bad;
+
     match error {
         Error::InvalidCertificate(Bad::ExpiredContext { not_after, .. }) => format!(
             "has a certificate that expired on {}; renew it, or correct the clock of this machine",
@@ -79,6 +83,7 @@ pub(super) fn explain(error: &Error) -> String {
 fn verify_as_server(loaded: &Loaded, at: UnixTime) -> Result<(), Error> {
     let own = ParsedCertificate::try_from(&loaded.chain[0])?;
     let algorithms = aws_lc_rs::default_provider().signature_verification_algorithms.all;
+
     verify_server_cert_signed_by_trust_anchor(
         &own,
         &loaded.roots,
