@@ -41,16 +41,22 @@ fn calculate(listener: &TcpListener) -> Result<(), Box<dyn Error>> {
         let mut stream = stream?;
         let mut line = String::new();
         BufReader::new(&stream).read_line(&mut line)?;
+
         let [fence, a, sign, b] = line.split_whitespace().collect::<Vec<_>>()[..] else {
             writeln!(stream, "write FENCE A SIGN B")?;
             continue;
         };
-        let (fence, a, b): (u64, f64, f64) = (fence.parse()?, a.parse()?, b.parse()?);
+
+        let fence: u64 = fence.parse()?;
+        let a: f64 = a.parse()?;
+        let b: f64 = b.parse()?;
+
         if fence < largest {
             writeln!(stream, "refused: fence {largest} was here before")?;
             continue;
         }
         largest = fence;
+
         let answer = match sign {
             "+" => a + b,
             "-" => a - b,
@@ -59,6 +65,7 @@ fn calculate(listener: &TcpListener) -> Result<(), Box<dyn Error>> {
         };
         writeln!(stream, "{answer}")?;
     }
+
     Ok(())
 }
 
@@ -67,20 +74,27 @@ async fn ask(name: &str, calculator: &str, peers: &[String]) -> Result<(), Box<d
     let peers: Vec<(&str, &str)> = peers.iter().filter_map(|peer| peer.split_once('=')).collect();
     let mut builder = Node::builder(name).group(Group::of(peers.iter().map(|(name, _)| *name)));
     for (peer, address) in &peers {
-        builder = if *peer == name { builder.listen(*address) } else { builder };
+        if *peer == name {
+            builder = builder.listen(*address);
+        }
         builder = builder.peer(*peer, *address);
     }
+
     let node = builder.start().await?;
     node.wait_installed().await;
+
     loop {
         // The gaps of a Poisson process are exponentially distributed.
         let uniform = f64::from(1 + random(1000)) / 1000.0;
         tokio::time::sleep(Duration::from_secs_f64(uniform.ln().abs() / RATE)).await;
+
         let guard = node.lock(LockName::default_lock()).await?;
         let sign = ["+", "-", "*", "/"][random(4) as usize];
         let question = format!("{} {sign} {}", random(10), 1 + random(9));
+
         let mut stream = TcpStream::connect(calculator)?;
         writeln!(stream, "{} {question}", guard.fence())?;
+
         let mut answer = String::new();
         BufReader::new(stream).read_line(&mut answer)?;
         println!("fence {}: {question} = {}", guard.fence(), answer.trim());

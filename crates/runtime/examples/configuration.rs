@@ -31,6 +31,7 @@ fn parse(rumor: &Rumor) -> Option<Setting> {
     if rumor.topic.as_str() != TOPIC {
         return None;
     }
+
     let (time, text) = str::from_utf8(&rumor.payload).ok()?.split_once(' ')?;
     Some((time.parse().ok()?, text.to_owned()))
 }
@@ -41,20 +42,28 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let [name, listen, known @ ..] = &args[..] else {
         return Err("usage: configuration NAME HOST:PORT [HOST:PORT]…".into());
     };
+
     let mut limits = Limits::default();
     if let Ok(seconds) = env::var("RETENTION_SECONDS") {
         limits.retention_age = Duration::from_secs(seconds.parse()?);
     }
+
     let mut builder = Node::builder(name).listen(listen).gossip(Gossip::join(known)).limits(limits);
     // Subscribes before the start, because the setting may arrive immediately.
-    let (mut rumors, mut events) = (builder.subscribe_all(), builder.events());
+    let mut rumors = builder.subscribe_all();
+    let mut events = builder.events();
     let node = builder.start().await?;
-    let (mut setting, mut lines) = (Setting::default(), lines());
+
+    let mut setting = Setting::default();
+    let mut lines = lines();
     loop {
         let (time, value) = tokio::select! {
             // An error means that this program was too slow and has missed rumors.
-            Some(heard) = rumors.next() => {
-                if let Some(newer) = heard.ok().as_ref().and_then(parse).filter(|it| *it > setting) {
+            Some(received) = rumors.next() => {
+                if let Ok(rumor) = received
+                    && let Some(newer) = parse(&rumor)
+                    && newer > setting
+                {
                     println!("{}", newer.1);
                     setting = newer;
                 }
@@ -72,8 +81,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
                 (now.max(setting.0 + 1), line)
             }
         };
+
         node.publish_to(TOPIC, format!("{time} {value}")).await?;
     }
+
     node.leave().await;
     Ok(())
 }

@@ -36,12 +36,14 @@ impl Resource {
         let mut file =
             File::options().read(true).write(true).create(true).truncate(false).open(&self.0)?;
         file.lock()?;
+
         let mut content = String::new();
         file.read_to_string(&mut content)?;
         let largest = content.lines().next().and_then(|line| line.parse().ok()).unwrap_or(0);
         if fence < largest {
             return Ok(Err(largest));
         }
+
         file.rewind()?;
         file.set_len(0)?;
         write!(file, "{fence}\n{text}\n")?;
@@ -52,19 +54,23 @@ impl Resource {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let mut args = env::args().skip(1);
-    let (Some(name), Some(path)) = (args.next(), args.next()) else {
+    let args: Vec<String> = env::args().skip(1).collect();
+    let [name, path, peers @ ..] = &args[..] else {
         return Err("usage: fenced_resource NAME FILE NAME=HOST:PORT…".into());
     };
     let resource = Resource(path.into());
-    let peers: Vec<String> = args.collect();
+
     let peers: Vec<(&str, &str)> = peers.iter().filter_map(|peer| peer.split_once('=')).collect();
     let group = Group::of(peers.iter().map(|(name, _)| *name)).lease(Duration::from_secs(1));
-    let mut builder = Node::builder(&name).group(group);
+
+    let mut builder = Node::builder(name).group(group);
     for (peer, address) in &peers {
-        builder = if *peer == name { builder.listen(*address) } else { builder };
+        if *peer == name {
+            builder = builder.listen(*address);
+        }
         builder = builder.peer(*peer, *address);
     }
+
     let node = builder.start().await?;
     node.wait_installed().await;
     println!("ready");
@@ -82,6 +88,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
             }
             line = lines.recv() => line,
         };
+
         match line.as_deref().map(|line| line.split_once(' ').unwrap_or((line, ""))) {
             None => break,
             Some(("lock", _)) => {
@@ -103,6 +110,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
             Some(_) => println!("lock, write TEXT or unlock?"),
         }
     }
+
     // Dropped before the node leaves, so that others get the lock immediately.
     drop(guard);
     node.leave().await;

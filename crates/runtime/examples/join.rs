@@ -21,14 +21,17 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let [name, listen, members @ ..] = &args[..] else {
         return Err("usage: join NAME HOST:PORT [HOST:PORT]…".into());
     };
+
     let group = if members.is_empty() { Group::create() } else { Group::join(members) };
     let node = Node::builder(name).listen(listen).group(group).start().await?;
     node.wait_ready(Duration::from_secs(30)).await.map_err(|reason| reason.to_string())?;
+
     node.multicast().send(format!("hello from {name}")).await?;
     tokio::select! {
         () = print_deliveries(&node) => {}
         interrupted = tokio::signal::ctrl_c() => interrupted?,
     }
+
     node.leave().await;
     Ok(())
 }

@@ -21,14 +21,17 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let [name, listen, members @ ..] = &args[..] else {
         return Err("usage: leader_election NAME HOST:PORT [HOST:PORT]…".into());
     };
+
     let group = if members.is_empty() { Group::create() } else { Group::join(members) };
     let node = Node::builder(name).listen(listen).group(group).start().await?;
     node.wait_ready(Duration::from_secs(30)).await.map_err(|reason| reason.to_string())?;
+
     tokio::select! {
         ended = campaign(&node) => ended?,
         ended = print_leaders(&node) => ended?,
         interrupted = tokio::signal::ctrl_c() => interrupted?,
     }
+
     node.leave().await;
     Ok(())
 }
@@ -55,6 +58,7 @@ async fn print_leaders(node: &Node) -> Result<(), LockError> {
             println!("the leader is {}", leader.member);
         }
     }
+
     Ok(())
 }
 

@@ -46,7 +46,9 @@ impl Map {
             }
             Delivered::Restored { position, state } => {
                 *self = Self::default();
-                String::from_utf8_lossy(&state).lines().for_each(|line| self.apply(line));
+                for line in String::from_utf8_lossy(&state).lines() {
+                    self.apply(line);
+                }
                 println!("restored at {position}");
             }
             Delivered::Missed { from, to } => {
@@ -67,14 +69,18 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let name = args.next().ok_or("usage: replicated_map NAME NAME=HOST:PORT…")?;
     let peers: Vec<String> = args.collect();
     let peers: Vec<(&str, &str)> = peers.iter().filter_map(|peer| peer.split_once('=')).collect();
+
     let group = Group::of(peers.iter().map(|(name, _)| *name));
     // A small number, so that the example shows snapshots.
     let limits = Limits { history_messages_max: 10, ..Limits::default() };
     let mut builder = Node::builder(&name).group(group).limits(limits).snapshots(true);
     for (peer, address) in &peers {
-        builder = if *peer == name { builder.listen(*address) } else { builder };
+        if *peer == name {
+            builder = builder.listen(*address);
+        }
         builder = builder.peer(*peer, *address);
     }
+
     let node = builder.start().await?;
     while let Err(reason) = node.wait_ready(Duration::from_secs(3)).await {
         if reason == NotReady::Stopped {
@@ -82,12 +88,14 @@ async fn main() -> Result<(), Box<dyn Error>> {
         }
         eprintln!("{reason}");
     }
+
     let map = RefCell::default();
     // Both run at the same time, so the map stays current while a change waits to be sent.
     tokio::select! {
         () = follow(&node, &map) => return Err("the node has stopped".into()),
         ended = run_commands(&node, &map) => ended?,
     }
+
     node.leave().await;
     Ok(())
 }
@@ -102,7 +110,9 @@ async fn follow(node: &Node, map: &RefCell<Map>) {
 
 /// Runs the commands on standard input, until it ends.
 async fn run_commands(node: &Node, map: &RefCell<Map>) -> Result<(), SendError> {
-    let (multicast, mut lines) = (node.multicast(), lines());
+    let multicast = node.multicast();
+    let mut lines = lines();
+
     while let Some(line) = lines.recv().await {
         match line.split_once(' ').unwrap_or((&line, "")) {
             ("set", change) if change.contains(' ') => multicast.submit(change.to_owned()).await?,
@@ -111,6 +121,7 @@ async fn run_commands(node: &Node, map: &RefCell<Map>) -> Result<(), SendError> 
             _ => println!("unknown command; use set KEY VALUE, remove KEY or show"),
         }
     }
+
     Ok(())
 }
 

@@ -83,6 +83,7 @@ fn assert_allocations(what: &str, operations: u64, max: f64, work: impl Future<O
     let allocated = run_alone(async { timeout(TIMEOUT, work).await.expect(what) });
     #[expect(clippy::cast_precision_loss, reason = "counts far below 2^52")]
     let each = allocated as f64 / operations as f64;
+
     let report = format!("{what}: {each:.4} allocations each, of {max} at most");
     println!("{report}");
     assert!(each <= max, "{report}");
@@ -96,6 +97,7 @@ async fn group_of_three() -> [Node; 3] {
 async fn group_with(limits: Limits) -> [Node; 3] {
     let ports = ports::free_ports::<3>();
     let names = ["p1", "p2", "p3"];
+
     let mut nodes = Vec::new();
     for (name, port) in names.iter().zip(ports) {
         let mut builder = Node::builder(*name)
@@ -108,9 +110,11 @@ async fn group_with(limits: Limits) -> [Node; 3] {
         }
         nodes.push(builder.spawn().await.unwrap());
     }
+
     for node in &nodes {
         node.wait_installed().await;
     }
+
     nodes.try_into().unwrap()
 }
 
@@ -118,23 +122,28 @@ async fn group_with(limits: Limits) -> [Node; 3] {
 fn ordered_message_allocates_nothing() {
     const WARM_UP: u64 = 30_000;
     const COUNTED: u64 = 60_000;
+
     assert_allocations("order: a message", COUNTED, ORDER_MAX, async {
         let nodes = group_of_three().await;
         let [first, ..] = nodes.map(|node| {
             let window = Arc::new(Semaphore::new(256));
-            let (multicast, room) = (node.multicast(), Arc::clone(&window));
+            let multicast = node.multicast();
+            let room = Arc::clone(&window);
             tokio::spawn(async move {
                 loop {
                     room.acquire().await.unwrap().forget();
                     multicast.submit(PAYLOAD).await.unwrap();
                 }
             });
+
             tokio::spawn(async move {
                 let mut deliveries = node.deliveries();
                 let mut counted_from = 0;
+
                 for position in 1..=WARM_UP + COUNTED {
                     let delivery = deliveries.next_message().await.unwrap();
                     assert_eq!(delivery.position, position);
+
                     if delivery.sender == node.name().id() {
                         window.add_permits(1);
                     }
@@ -142,9 +151,11 @@ fn ordered_message_allocates_nothing() {
                         counted_from = allocations();
                     }
                 }
+
                 allocations() - counted_from
             })
         });
+
         first.await.unwrap()
     });
 }
@@ -153,26 +164,32 @@ fn ordered_message_allocates_nothing() {
 fn contended_lock_allocates_little() {
     const WARM_UP: u64 = 2_000;
     const COUNTED: u64 = 6_000;
+
     assert_allocations("lock: a grant", COUNTED, GRANT_MAX, async {
         let grants = Arc::new(AtomicU64::new(0));
         let started = Arc::new(AtomicU64::new(0));
+
         let clients = group_of_three().await.map(|node| {
-            let (grants, started) = (Arc::clone(&grants), Arc::clone(&started));
+            let grants = Arc::clone(&grants);
+            let started = Arc::clone(&started);
             let lock = LockName::default_lock();
             tokio::spawn(async move {
                 loop {
                     let guard = node.lock(lock.clone()).await.unwrap();
                     let grant = grants.fetch_add(1, Ordering::Relaxed) + 1;
+
                     if grant == WARM_UP {
                         started.store(allocations(), Ordering::Relaxed);
                     }
                     if grant == WARM_UP + COUNTED {
                         return allocations() - started.load(Ordering::Relaxed);
                     }
+
                     guard.release().await;
                 }
             })
         });
+
         let (allocated, ..) = select_all(clients).await;
         allocated.unwrap()
     });
@@ -182,6 +199,7 @@ fn contended_lock_allocates_little() {
 fn rumor_allocates_little() {
     const WARM_UP: u64 = 6_000;
     const COUNTED: u64 = 9_000;
+
     // All three nodes get each rumor.
     assert_allocations("gossip: a delivery", 3 * COUNTED, RUMOR_MAX, async {
         let nodes = group_of_three().await;
@@ -194,15 +212,19 @@ fn rumor_allocates_little() {
                 }
             });
         }
+
         let [first, ..] = [0, 1, 2].map(|me| {
             // The node before this one may publish its next rumor when this one has arrived.
             let before = (me + 2) % 3;
-            let (origin, window) = (nodes[before].name().to_string(), windows[before].clone());
+            let origin = nodes[before].name().to_string();
+            let window = windows[before].clone();
             let mut rumors = nodes[me].subscribe_all();
             tokio::spawn(async move {
                 let mut counted_from = 0;
+
                 for received in 1..=WARM_UP + COUNTED {
                     let rumor = rumors.next().await.unwrap().unwrap();
+
                     if rumor.origin == origin {
                         window.add_permits(1);
                     }
@@ -210,9 +232,11 @@ fn rumor_allocates_little() {
                         counted_from = allocations();
                     }
                 }
+
                 allocations() - counted_from
             })
         });
+
         first.await.unwrap()
     });
 }
@@ -223,6 +247,7 @@ fn stored_payloads_take_their_own_size() {
     const COUNT: usize = 300;
     /// The memory per message for its entry in a store, and a part of the buffers of the links.
     const ENTRY: usize = 1_000;
+
     run_alone(async {
         for size in [100, 600, 1_100, 3_000, 9_000, 33_000, 70_000] {
             let nodes = group_of_three().await;
@@ -251,24 +276,30 @@ fn stored_payloads_take_their_own_size() {
 fn local_lock_allocates_little() {
     const WARM_UP: u64 = 1_000;
     const COUNTED: u64 = 10_000;
+
     assert_allocations("lock: a local grant", COUNTED, PAIR_MAX, async {
         let nodes = group_of_three().await;
         let node = nodes[1].clone();
         let lock = LockName::default_lock();
+
         let client = tokio::spawn(async move {
             for _ in 0..WARM_UP {
                 node.lock(lock.clone()).await.unwrap().release().await;
             }
+
             // Waits until the token's arrival is acknowledged.
             sleep(Duration::from_millis(500)).await;
             let sent = || nodes.iter().map(|node| node.traffic().lock).sum::<u64>();
-            let (before, sent_before) = (allocations(), sent());
+            let before = allocations();
+            let sent_before = sent();
             for _ in 0..COUNTED {
                 node.lock(lock.clone()).await.unwrap().release().await;
             }
+
             assert_eq!(sent(), sent_before, "a local token needs no messages");
             allocations() - before
         });
+
         client.await.unwrap()
     });
 }
@@ -282,12 +313,15 @@ fn unused_locks_take_no_memory() {
     // Measured: up to 0.4 MiB for all three nodes.
     const BUFFERS: usize = 2 << 20;
     let count = std::env::var("LOCKS").map_or(50_000, |count| count.parse().unwrap());
+
     run_alone(async {
         let nodes = group_with(Limits { lock_idle: IDLE, ..Limits::default() }).await;
         use_once(&nodes, "first", 5_000).await;
         let before = bytes_when_forgotten(&nodes).await;
+
         use_once(&nodes, "job", count).await;
         let after = bytes_when_forgotten(&nodes).await;
+
         println!("{count} locks: {before} bytes before, {after} after");
         assert!(after < before + BUFFERS, "{before} bytes before {count} locks, {after} after");
     });
@@ -305,6 +339,7 @@ async fn use_once(nodes: &[Node; 3], what: &'static str, count: usize) {
             }
         })
     });
+
     for client in clients.collect::<Vec<_>>() {
         client.await.unwrap();
     }
@@ -317,6 +352,7 @@ async fn bytes_when_forgotten(nodes: &[Node; 3]) -> usize {
             sleep(Duration::from_millis(100)).await;
         }
     }
+
     // The queue of idle locks keeps their names a little longer.
     sleep(Duration::from_secs(1)).await;
     live_bytes()
@@ -328,33 +364,41 @@ fn network_member_takes_little_memory() {
     let count = std::env::var("MEMBERS").map_or(20_000, |count| count.parse().unwrap());
     let _alone = alone();
     let before = live_bytes();
+
     let mut node = gossip::Gossip::new(joined());
     let mut rng = Rng::seed_from_u64(1);
     let from = member(0).name.id();
     let mut receive = |message| {
-        let (input, mut effects) = (Input::Message { from, message }, Vec::new());
+        let input = Input::Message { from, message };
+        let mut effects = Vec::new();
         node.handle(input, &mut Context::new(Time::ZERO, &mut rng, &mut effects));
     };
+
     for number in 0..count {
         receive(gossip::Message::Members { level: 32, members: vec![member(number)] });
     }
     let known = live_bytes() - before;
+
     for number in 0..count {
-        let gossip::Member { name, life, .. } = member(number);
-        let origin = gossip::Origin { node: name.id(), life };
+        let gossip::Member { name, life: instance, .. } = member(number);
+        let origin = gossip::Origin { node: name.id(), life: instance };
         let content = gossip::Content::User { topic: Topic::default(), payload: PAYLOAD };
         receive(gossip::Message::Rumor(gossip::Rumor { origin, sequence: 1, hops: 1, content }));
     }
     let origins = live_bytes() - before - known;
     assert_eq!(node.status().origins, count);
-    let (member, origin) = (known / count, origins / count);
+
+    let member = known / count;
+    let origin = origins / count;
     println!("{member} bytes for each of {count} members, {origin} more for each origin");
     assert!(member <= MEMBER_MAX && origin <= ORIGIN_MAX, "{member} and {origin} bytes");
 }
 
 /// The configuration of a node that has joined a network.
 fn joined() -> gossip::Config {
-    let (limits, address) = (Limits::default(), "10.0.0.1:7464".into());
+    let limits = Limits::default();
+    let address = "10.0.0.1:7464".into();
+
     gossip::Config {
         name: Name::new("p1").unwrap(),
         life: InstanceId(1),

@@ -27,6 +27,7 @@ fn started_with(recording: &Path) -> Option<Record> {
     let bytes = fs::read(recording).unwrap();
     let (_, at) = recording::header(&bytes).unwrap().unwrap();
     let (entry, _) = recording::entry(&bytes[at..], true).unwrap().unwrap();
+
     match entry.input {
         Input::Start(saved) => saved.map(|saved| saved.record),
         other => panic!("{other:?}"),
@@ -36,12 +37,15 @@ fn started_with(recording: &Path) -> Option<Record> {
 #[tokio::test]
 async fn view_survives_restart() {
     let home = tempdir().unwrap();
-    let (dir, recording) = (home.path().join("p1"), home.path().join("p1.rec"));
+    let dir = home.path().join("p1");
+    let recording = home.path().join("p1.rec");
 
     let node = start("p1", &dir, &recording).await.unwrap();
     let first_view = soon("the view", node.wait_installed()).await;
+
     let error = start("p1", &dir, &home.path().join("second.rec")).await.unwrap_err();
     assert!(matches!(error, StartError::Storage(StorageError::InUse { .. })), "{error}");
+
     // Dropping the node stops it without leaving the group, like a killed process.
     let events = node.events();
     drop(node);
@@ -59,7 +63,9 @@ async fn view_survives_restart() {
 #[tokio::test]
 async fn restart_reports_missed_messages() {
     let home = tempdir().unwrap();
-    let (dir, recording) = (home.path().join("p1"), home.path().join("p1.rec"));
+    let dir = home.path().join("p1");
+    let recording = home.path().join("p1.rec");
+
     let node = start("p1", &dir, &recording).await.unwrap();
     for text in ["a", "b", "c"] {
         soon("a position", node.multicast().send(text)).await.unwrap();
@@ -68,6 +74,7 @@ async fn restart_reports_missed_messages() {
 
     let node = start("p1", &dir, &recording).await.unwrap();
     soon("the view", node.wait_installed()).await;
+
     let mut deliveries = node.deliveries();
     let first = soon("a notice", deliveries.next()).await;
     assert!(matches!(first, Some(Delivered::Missed { from: 1, to: 3 })), "{first:?}");
@@ -78,12 +85,14 @@ async fn restart_reports_missed_messages() {
 async fn node_without_data_directory_forgets() {
     let home = tempdir().unwrap();
     let recording = home.path().join("p1.rec");
+
     for _ in 0..2 {
         let node = local("p1").group(Group::of(["p1"])).record(&recording).start().await.unwrap();
         soon("the view", node.wait_installed()).await;
         stop(node).await;
         assert_eq!(started_with(&recording), None);
     }
+
     let files: Vec<_> =
         fs::read_dir(home.path()).unwrap().map(|file| file.unwrap().path()).collect();
     assert_eq!(files, [recording]);
@@ -93,7 +102,9 @@ async fn node_without_data_directory_forgets() {
 #[tokio::test]
 async fn lost_data_directory_stops_node() {
     let home = tempdir().unwrap();
-    let (dir, away) = (home.path().join("p1"), home.path().join("away"));
+    let dir = home.path().join("p1");
+    let away = home.path().join("away");
+
     let delete: fn(&Path, &Path) = |dir, _| fs::remove_dir_all(dir).unwrap();
     let empty: fn(&Path, &Path) = |dir, _| {
         for file in fs::read_dir(dir).unwrap() {
@@ -103,20 +114,23 @@ async fn lost_data_directory_stops_node() {
     let replace: fn(&Path, &Path) = |dir, away| {
         fs::rename(dir, away).unwrap();
         fs::create_dir(dir).unwrap();
-        fs::read_dir(away).unwrap().map(Result::unwrap).for_each(|file| {
+        for file in fs::read_dir(away).unwrap().map(Result::unwrap) {
             fs::copy(file.path(), dir.join(file.file_name())).unwrap();
-        });
+        }
     };
+
     for lose in [delete, empty, replace] {
         let builder = local("p1").group(Group::of(["p1"]));
         let node = builder.data_dir(&dir).durable(true).start().await.unwrap();
         let events = node.events();
         soon("a position", node.multicast().send("a")).await.unwrap();
         assert!(node.check_data_dir().is_ok());
+
         lose(&dir, &away);
         assert!(node.check_data_dir().is_err());
         stopped(events).await;
         assert!(node.multicast().send("b").await.is_err());
+
         let failure = node.failure().unwrap().to_string();
         assert!(failure.contains(dir.to_str().unwrap()), "{failure}");
         assert!(failure.contains("restart the node"), "{failure}");
@@ -126,7 +140,8 @@ async fn lost_data_directory_stops_node() {
 /// A delivery contains only a hash of its sender's name.
 #[tokio::test]
 async fn message_keeps_the_name_of_its_sender() {
-    let (home, addresses) = (tempdir().unwrap(), addresses::<4>());
+    let home = tempdir().unwrap();
+    let addresses = addresses::<4>();
     let start = async |number: usize, join: &[usize]| {
         let name = format!("m{number}");
         let gossip = Gossip::join(join.iter().map(|number| &addresses[*number]));
@@ -135,16 +150,20 @@ async fn message_keeps_the_name_of_its_sender() {
         let builder = builder.group(Group::of([&name]).open(true).trigger(trigger)).durable(true);
         builder.data_dir(home.path().join(&name)).start().await.unwrap()
     };
+
     let mut nodes = vec![start(0, &[]).await, start(1, &[0]).await];
     let sender = start(2, &[0]).await;
     wait_for_members(&nodes, 3).await;
+
     soon("a position", sender.multicast().send("hello")).await.unwrap();
     sender.leave().await;
+
     for (number, other) in [(0, 1), (1, 0)] {
         wait_for_members(&nodes, 2).await;
         nodes[number].leave().await;
         nodes[number] = start(number, &[other]).await;
     }
+
     nodes.push(start(3, &[0]).await);
     wait_for_members(&nodes, 3).await;
     for node in &nodes {

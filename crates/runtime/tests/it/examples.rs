@@ -22,6 +22,7 @@ fn example(name: &str) -> PathBuf {
     let test = env::current_exe().unwrap();
     let profile = test.parent().and_then(Path::parent).unwrap();
     let program = profile.join("examples").join(name);
+
     let sources = Path::new(env!("CARGO_MANIFEST_DIR"));
     let built = fs::metadata(&program).and_then(|file| file.modified()).ok();
     let changed = ["examples", "src", "../core/src"].map(|dir| newest(&sources.join(dir)));
@@ -33,8 +34,10 @@ fn example(name: &str) -> PathBuf {
         if profile.ends_with("release") {
             cargo.arg("--release");
         }
+
         assert!(cargo.current_dir(sources).status().unwrap().success());
     }
+
     program
 }
 
@@ -59,11 +62,13 @@ impl Process {
         // Lets the example `configuration` forget its rumors soon.
         command.env("RETENTION_SECONDS", "1");
         let mut child = command.spawn().unwrap();
+
         let output = BufReader::new(child.stdout.take().unwrap());
         let (send, lines) = channel();
         thread::spawn(move || {
-            output.lines().map_while(Result::ok).try_for_each(|it| send.send(it))
+            output.lines().map_while(Result::ok).try_for_each(|line| send.send(line))
         });
+
         Self { child, lines }
     }
 
@@ -90,8 +95,12 @@ impl Drop for Process {
 
 /// Starts one of these peers with its name and address. All but the first one also get the address of the first.
 fn start_joining(program: &Path, peers: &[String], peer: usize) -> Process {
-    let first = peers[0].split('=').skip(1).filter(|_| peer > 0);
-    let args: Vec<_> = peers[peer].split('=').chain(first).map(str::to_owned).collect();
+    let mut args: Vec<_> = peers[peer].split('=').map(str::to_owned).collect();
+    if peer > 0 {
+        let (_, first) = peers[0].split_once('=').unwrap();
+        args.push(first.to_owned());
+    }
+
     Process::start(program, &args)
 }
 

@@ -18,6 +18,7 @@ fn generated_code_is_fresh() {
         fs::write(&path, fresh).unwrap();
         return;
     }
+
     let kept = fs::read_to_string(&path).unwrap_or_default();
     assert!(kept == fresh, "{} is stale: run `make proto`", path.display());
 }

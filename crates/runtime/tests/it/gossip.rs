@@ -14,7 +14,9 @@ async fn next(rumors: &mut Rumors) -> Rumor {
 #[tokio::test]
 async fn every_node_gets_each_rumor_once() {
     const EACH: u64 = 100;
+
     let nodes = group_of_three().await;
+
     let in_order = nodes.clone().map(|node| {
         let mut rumors = node.subscribe_fifo(None);
         tokio::spawn(async move {
@@ -26,18 +28,20 @@ async fn every_node_gets_each_rumor_once() {
             }
         })
     });
+
     let listeners = nodes.clone().map(|node| {
         let mut rumors = node.subscribe_all();
         tokio::spawn(async move {
-            let mut heard = BTreeSet::new();
-            while heard.len() < 3 * EACH as usize {
+            let mut received = BTreeSet::new();
+            while received.len() < 3 * EACH as usize {
                 let rumor = next(&mut rumors).await;
                 assert_eq!(rumor.payload, format!("{} {}", rumor.origin, rumor.sequence));
                 assert_eq!(rumor.hops == 0, rumor.origin == node.name().as_str());
-                assert!(heard.insert((rumor.origin, rumor.sequence)), "duplicate rumor");
+                assert!(received.insert((rumor.origin, rumor.sequence)), "duplicate rumor");
             }
         })
     });
+
     for n in 1..=EACH {
         for node in &nodes {
             let sequence =
@@ -45,9 +49,11 @@ async fn every_node_gets_each_rumor_once() {
             assert_eq!(sequence, n);
         }
     }
+
     for listener in listeners.into_iter().chain(in_order) {
         soon("all rumors", listener).await.unwrap();
     }
+
     all_leave(nodes).await;
 }
 
@@ -55,10 +61,12 @@ async fn every_node_gets_each_rumor_once() {
 async fn delivery_of_a_rumor_can_be_tracked() {
     let nodes = group_of_three().await;
     let number = nodes[0].publish(Topic::default(), "hello").await.unwrap();
+
     let mut spread = nodes[0].spread(number).await.expect("the rumor exists");
     let reach = soon("full coverage", spread.until(|reach| reach.lacking == 0)).await.unwrap();
     assert_eq!((reach.heard, reach.missing.len()), (3, 0));
     assert!(nodes[0].spread(number + 1).await.is_none(), "no rumor has this number");
+
     // The group has only three members, so this waits until the node stops.
     let all_leave = all_leave(nodes.clone());
     let (more, ()) = tokio::join!(spread.until(|reach| reach.heard > 3), all_leave);
@@ -70,13 +78,18 @@ async fn delivery_of_a_rumor_can_be_tracked() {
 async fn largest_rumor_arrives_complete() {
     let nodes = group_of_three().await;
     let mut large = vec![0; RUMOR_BYTES_MAX + 1];
-    large.chunks_mut(1000).enumerate().for_each(|(at, part)| part.fill(at as u8));
+    for (at, part) in large.chunks_mut(1000).enumerate() {
+        part.fill(at as u8);
+    }
     let large = bytes::Bytes::from(large);
+
     let refused = nodes[0].publish(Topic::default(), large.clone()).await;
     assert_eq!(refused, Err(PublishError::TooLarge { limit: RUMOR_BYTES_MAX }));
+
     let large = large.slice(1..);
     let subscribers = [1, 2].map(|node: usize| {
-        let (mut rumors, large) = (nodes[node].subscribe_all(), large.clone());
+        let mut rumors = nodes[node].subscribe_all();
+        let large = large.clone();
         tokio::spawn(async move {
             let mut numbers = Vec::new();
             while numbers.len() < 3 {
@@ -84,16 +97,19 @@ async fn largest_rumor_arrives_complete() {
                 assert!(rumor.payload == large || rumor.payload == "small");
                 numbers.push(rumor.sequence);
             }
+
             numbers.sort_unstable();
             numbers
         })
     });
+
     let mut numbers = Vec::new();
     for text in [large, "small".into(), "small".into()] {
         numbers.push(soon("publishing", nodes[0].publish(Topic::default(), text)).await.unwrap());
     }
     // Each fragment of 60 KiB has a number.
     assert_eq!(numbers, [1093, 1094, 1095]);
+
     for subscriber in subscribers {
         assert_eq!(soon("the rumors", subscriber).await.unwrap(), numbers);
     }

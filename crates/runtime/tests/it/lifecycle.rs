@@ -16,10 +16,12 @@ const LOCK: &str = "lock";
 async fn leaving_is_fast_without_the_others() {
     let [p1, p2, p3] = group_of_three().await;
     drop(soon("the lock", p3.lock(LOCK)).await.unwrap());
+
     // Stops both without leaving, so that no node can take over the token.
     drop((p2, p3));
     sees(&p1, "p2", PeerState::Down).await;
     sees(&p1, "p3", PeerState::Down).await;
+
     let waiter = tokio::spawn(p1.lock(LOCK));
     all_leave([p1]).await;
     let refused = soon("the waiter", waiter).await.unwrap().map(|guard| guard.fence());
@@ -32,16 +34,20 @@ async fn all_streams_end_with_the_node() {
     let mut deliveries = p1.deliveries();
     let mut rumors = p1.subscribe_all();
     let events = p1.events();
+
     tokio::join!(p1.leave(), p1.leave());
+
     assert_eq!(soon("the end", deliveries.next_message()).await, None);
     assert_eq!(soon("the end", rumors.next()).await, None);
     stopped(events).await;
+
     assert_eq!(p1.multicast().send("x").await, Err(SendError::Stopped));
     assert_eq!(p1.publish(Topic::default(), "x").await, Err(PublishError::Stopped));
     assert_eq!(p1.history().await, []);
     assert_eq!(p1.status().await.peers, []);
     assert!(p1.start_group().await.is_err());
     assert_eq!(p1.view(), None);
+
     all_leave([p2, p3]).await;
 }
 
@@ -51,25 +57,31 @@ async fn start_by_command_returns_the_view() {
     let [p1, p2, p3] = builders(&Group::of(NAMES));
     let p1 = p1.group(group("p3")).start().await.unwrap();
     let p2 = p2.group(group("p1")).start().await.unwrap();
+
     assert_eq!(p1.try_lock(LOCK).await.unwrap_err(), LockError::NotStarted);
     let early = tokio::spawn(p1.lock(LOCK));
+
     let mut events = p2.events();
     let starting = tokio::spawn({
         let p2 = p2.clone();
         async move { p2.start_group().await }
     });
+
     let waits_for_p3 = |event: &Event| match event {
         Event::Founding(bootstrap::Event::WaitingFor(names)) => names.last() == Some(&name("p3")),
         _ => false,
     };
     event(&mut events, "p2 waits for p3", waits_for_p3).await;
     assert!(!starting.is_finished());
+
     let p3 = p3.group(group("p2")).start().await.unwrap();
     let view = soon("the start", starting).await.unwrap().unwrap();
     assert_eq!(*view.ring, [0, 2, 1]);
+
     soon("the view", p3.wait_installed()).await;
     let again = soon("the answer", p3.start_group()).await;
     assert_eq!(again, Err(bootstrap::StartError::AlreadyStarted(name("p2"))));
+
     assert_eq!(soon("the lock", early).await.unwrap().unwrap().fence(), 1);
     all_leave([p1, p2, p3]).await;
 }
@@ -85,6 +97,7 @@ async fn invalid_configurations_are_refused() {
     let joiner = Node::builder("p1").gossip(Gossip::join::<&str>([]));
     let fence_max = Group::FENCES_ABOVE_MAX;
     let many: Vec<String> = (0..65).map(|n| format!("p{n}")).collect();
+
     for (builder, text) in [
         (Node::builder("a b"), "is not a valid name"),
         (group(&["p2", "p3"]), "missing from the list of its group"),
@@ -107,6 +120,7 @@ async fn invalid_configurations_are_refused() {
         let error = soon("the error", builder.start()).await.unwrap_err().to_string();
         assert!(error.contains(text), "{error}");
     }
+
     let node = Node::builder("p1").listen("0.0.0.0:0").insecure(true).start().await.unwrap();
     assert_eq!(node.publish(Topic::default(), "x").await, Err(PublishError::NoGossip));
     assert_eq!(node.multicast().send("x").await, Err(SendError::NoOrder));

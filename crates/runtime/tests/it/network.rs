@@ -32,17 +32,24 @@ async fn network(prefix: &str, size: usize) -> Vec<Node> {
 /// Waits for the network to settle, and checks that it then sends at most 5 % redundant copies.
 async fn few_copies_are_redundant(nodes: &[Node], rumors: usize) {
     know_each_other(nodes).await;
+
     let sent = || nodes.iter().map(|node| node.traffic().rumors).sum::<u64>();
-    let (mut copies, deliveries) = (Vec::new(), (rumors * (nodes.len() - 1)) as u64);
+    let deliveries = (rumors * (nodes.len() - 1)) as u64;
+    let mut copies = Vec::new();
+
     // On a busy machine, nodes request late rumors again, so the best round counts.
     for round in 1..=3 {
         sleep(SETTLE).await;
         let before = sent();
         all_receive(nodes, rumors, &format!("calm {round}")).await;
-        if *copies.push_mut(sent() - before) * 100 <= deliveries * 105 {
+
+        let round_copies = sent() - before;
+        copies.push(round_copies);
+        if round_copies * 100 <= deliveries * 105 {
             return;
         }
     }
+
     panic!("{copies:?} copies for {deliveries} deliveries");
 }
 
@@ -66,11 +73,13 @@ async fn know_each_other(nodes: &[Node]) {
 /// Publishes rumors at several nodes, and checks that every node gets each of them once.
 async fn all_receive(nodes: &[Node], rumors: usize, prefix: &str) {
     let mut streams: Vec<Rumors> = nodes.iter().map(Node::subscribe_all).collect();
+
     for rumor in 0..rumors {
         let node = &nodes[rumor * 7919 % nodes.len()];
         node.publish(Topic::default(), format!("{prefix} {rumor}")).await.unwrap();
         sleep(Duration::from_millis(5)).await;
     }
+
     for (node, stream) in nodes.iter().zip(&mut streams) {
         let mut received = BTreeSet::new();
         let all = async {
@@ -83,6 +92,7 @@ async fn all_receive(nodes: &[Node], rumors: usize, prefix: &str) {
         };
         soon(&format!("{} receives all of {prefix:?}", node.name()), all).await;
     }
+
     // No rumor arrives a second time.
     sleep(Duration::from_millis(200)).await;
     for (node, stream) in nodes.iter().zip(&mut streams) {
@@ -97,6 +107,7 @@ async fn all_receive(nodes: &[Node], rumors: usize, prefix: &str) {
 async fn forty_nodes_get_each_rumor_once() {
     let nodes = network("n", 40).await;
     few_copies_are_redundant(&nodes, 200).await;
+
     let mut links = Vec::new();
     for node in &nodes {
         links.push(node.status().await.gossip.unwrap().neighbors.len());
@@ -113,10 +124,12 @@ async fn node_behind_firewall_takes_part() {
         nodes.push(node.gossip(gossip(nodes.first())).spawn().await.unwrap());
     }
     know_each_other(&nodes).await;
+
     let mut events: Vec<_> = nodes.iter().map(Node::events).collect();
     all_receive(&nodes, 50, "at first").await;
     sleep(SETTLE).await;
     all_receive(&nodes, 50, "calm").await;
+
     for (node, events) in nodes.iter().zip(&mut events) {
         while let Ok(event) = timeout(Duration::ZERO, events.next()).await {
             if let Some(Event::Member { name, state, .. }) = event {
@@ -130,6 +143,7 @@ async fn node_behind_firewall_takes_part() {
 async fn network_survives_loss_of_a_third() {
     let limit = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit }).unwrap();
+
     let mut nodes = network("m", 200).await;
     few_copies_are_redundant(&nodes, 400).await;
 
@@ -150,6 +164,7 @@ async fn later_node_of_same_name_stops() {
     let reason = later.failure().unwrap().to_string();
     assert!(reason.contains(&twin.listen_addr().to_string()), "{reason}");
     assert!(reason.contains("choose another name for this one"), "{reason}");
+
     assert!(twin.failure().is_none());
     know_each_other(&[a.clone(), twin.clone()]).await;
     all_receive(&[a, twin], 10, "still").await;
@@ -162,6 +177,7 @@ async fn joining_and_leaving_are_reported() {
     let b = join("b", Some(&a)).await;
     let c = join("c", Some(&a)).await;
     know_each_other(&[a.clone(), b.clone(), c.clone()]).await;
+
     b.leave().await;
     let mut seen = Vec::new();
     let left = async {
@@ -171,6 +187,7 @@ async fn joining_and_leaving_are_reported() {
             }
         }
     };
+
     soon("b leaves", left).await;
     assert_eq!(seen.pop(), Some(("b".into(), MemberState::Left)));
     know_each_other(&[a, c]).await;

@@ -11,10 +11,12 @@ use std::time::Duration;
 async fn views_are_part_of_the_total_order() {
     let [p1, p2, p3] = group_of_three().await;
     let mut deliveries = p1.deliveries();
+
     p3.multicast().send("before").await.unwrap();
     drop(p3);
     until("the next view", || p1.view().is_some_and(|view| view.number > 1)).await;
     let position = soon("the position", p2.multicast().send("after")).await.unwrap();
+
     let mut items = Vec::new();
     while items.len() < 4 {
         items.push(match soon("the next item", deliveries.next()).await.unwrap() {
@@ -28,6 +30,7 @@ async fn views_are_part_of_the_total_order() {
     }
     assert_eq!(items, ["p1 p2 p3", "before", "p1 p2", "after"]);
     assert_eq!(position, 2);
+
     // A later reader gets the last view at the right place, once.
     let mut late = p2.deliveries();
     let mut kinds = Vec::new();
@@ -41,7 +44,9 @@ async fn views_are_part_of_the_total_order() {
 #[tokio::test]
 async fn all_members_deliver_the_same_order() {
     const EACH: usize = 300;
+
     let nodes = group_of_three().await;
+
     let readers = nodes.clone().map(|node| {
         let mut deliveries = node.deliveries();
         tokio::spawn(async move {
@@ -54,6 +59,7 @@ async fn all_members_deliver_the_same_order() {
             seen
         })
     });
+
     let senders = nodes.clone().map(|node| {
         tokio::spawn(async move {
             let multicast = node.multicast();
@@ -72,6 +78,7 @@ async fn all_members_deliver_the_same_order() {
             }
         })
     });
+
     for sender in senders {
         soon("everything is sent", sender).await.unwrap();
     }
@@ -79,9 +86,11 @@ async fn all_members_deliver_the_same_order() {
     for reader in readers {
         orders.push(soon("everything is delivered", reader).await.unwrap());
     }
+
     assert!(orders[0] == orders[1] && orders[1] == orders[2], "the orders differ");
     let history = nodes[0].history().await;
     assert_eq!(history.len(), 3 * EACH);
+
     all_leave(nodes).await;
 }
 
@@ -89,24 +98,30 @@ async fn all_members_deliver_the_same_order() {
 async fn slow_reader_holds_back_senders() {
     let limits =
         Limits { unread_bytes_max: 64 << 10, unstable_bytes_max: 256 << 10, ..Limits::default() };
-    let nodes = start(builders(&Group::of(NAMES)).map(|it| it.limits(limits.clone()))).await;
+    let builders = builders(&Group::of(NAMES)).map(|builder| builder.limits(limits.clone()));
+    let nodes = start(builders).await;
     let mut deliveries = nodes[1].deliveries();
     let first = nodes[0].multicast();
     first.send(&b"first"[..]).await.unwrap();
+
     let sender = tokio::spawn(async move {
         for n in 0..2_000_u32 {
             first.submit(vec![(n % 251) as u8; 1_000]).await.unwrap();
         }
     });
+
     tokio::time::sleep(Duration::from_millis(500)).await;
     assert!(!sender.is_finished(), "2 MB must not fit into a window of 256 KiB");
+
     read_positions(&mut deliveries, 1..=2_001).await;
     soon("the sender", sender).await.unwrap();
+
     // Without a reader, all messages count as read.
     drop(deliveries);
     for _ in 0..500 {
         soon("an unread send", nodes[0].multicast().submit(vec![0; 1_000])).await.unwrap();
     }
+
     // A new reader continues where the last one stopped.
     read_positions(&mut nodes[1].deliveries(), 2_002..=2_501).await;
     all_leave(nodes).await;
@@ -116,10 +131,12 @@ async fn slow_reader_holds_back_senders() {
 async fn leaving_node_delivers_its_messages() {
     let [p1, p2, p3] = group_of_three().await;
     let mut deliveries = p2.deliveries();
+
     for n in 0..800_u32 {
         p1.multicast().submit(n.to_be_bytes().to_vec()).await.unwrap();
     }
     all_leave([p1]).await;
+
     for n in 0..800_u32 {
         let delivery = soon("the next message", deliveries.next_message()).await.unwrap();
         assert_eq!(delivery.payload[..], n.to_be_bytes());

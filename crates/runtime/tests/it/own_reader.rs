@@ -29,6 +29,7 @@ async fn send(node: &Node, count: usize) {
 async fn members_send_before_they_read() {
     let p1 = member("p1", Group::create()).await;
     let p2 = member("p2", Group::join([p1.listen_addr().to_string()])).await;
+
     let tasks = [p1.clone(), p2.clone()].map(|node| {
         tokio::spawn(async move {
             let mut deliveries = node.deliveries();
@@ -36,6 +37,7 @@ async fn members_send_before_they_read() {
             read_positions(&mut deliveries, 1..=60).await;
         })
     });
+
     for task in tasks {
         task.await.unwrap();
     }
@@ -45,6 +47,7 @@ async fn members_send_before_they_read() {
 async fn send_fails_if_its_task_never_reads() {
     let node = member("p1", Group::create()).await;
     let mut deliveries = node.deliveries();
+
     let mut sent = 0;
     let error = loop {
         match soon("an answer", node.multicast().send(MESSAGE)).await {
@@ -53,6 +56,7 @@ async fn send_fails_if_its_task_never_reads() {
         }
         assert!(sent < 200, "the backlog has no limit");
     };
+
     assert_eq!(error, SendError::Unknown);
     read_positions(&mut deliveries, 1..=sent + 1).await;
     send(&node, 30).await;
@@ -63,9 +67,11 @@ async fn reader_holds_back_other_tasks() {
     let node = member("p1", Group::create()).await;
     let mut deliveries = node.deliveries();
     soon("the view", deliveries.next()).await;
+
     let sender = node.clone();
     let mut sending = tokio::spawn(async move { send(&sender, 30).await });
     assert!(timeout(Duration::from_millis(500), &mut sending).await.is_err());
+
     read_positions(&mut deliveries, 1..=30).await;
     sending.await.unwrap();
 }

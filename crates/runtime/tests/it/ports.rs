@@ -31,6 +31,7 @@ impl Claims {
             if let Some(port) = self.unused.find(|port| is_free(*port)) {
                 return port;
             }
+
             let claim = |port| Some((port, TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok()?));
             let (first, block) = PORTS.step_by(BLOCK.into()).find_map(claim).expect("a free block");
             self.blocks.push(block);

@@ -97,7 +97,7 @@ impl Proxy {
 
     /// Closes all connections on both sides, even if they are blocked.
     pub(crate) fn close(&self) {
-        for end in self.shared.open.lock().unwrap().iter().flat_map(|it| &it.ends) {
+        for end in self.shared.open.lock().unwrap().iter().flat_map(|connection| &connection.ends) {
             let _ = end.shutdown(Shutdown::Both);
         }
     }
@@ -127,12 +127,14 @@ impl Drop for Proxy {
 pub(crate) fn serve(handler: impl Fn(TcpStream) + Clone + Send + 'static) -> u16 {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let port = listener.local_addr().unwrap().port();
+
     thread::spawn(move || {
         for connection in listener.incoming().map_while(Result::ok) {
             let handler = handler.clone();
             thread::spawn(move || handler(connection));
         }
     });
+
     port
 }
 
@@ -153,36 +155,44 @@ impl Shared {
             let _ = io::copy(&mut caller, &mut io::sink());
             return;
         };
+
         let connection =
             Arc::new(Connection { ends: [caller, target], is_resetting: false.into() });
         self.open.lock().unwrap().push(Arc::clone(&connection));
         self.forwarded.fetch_add(1, SeqCst);
+
         thread::scope(|scope| {
             scope.spawn(|| self.copy(&connection, Direction::ToCaller));
             self.copy(&connection, Direction::ToTarget);
         });
+
         // A reset may have arrived after the last read.
-        let errors = connection.ends.iter().filter_map(|end| end.take_error().unwrap());
-        errors.for_each(|error| self.count_reset(&error));
+        for error in connection.ends.iter().filter_map(|end| end.take_error().unwrap()) {
+            self.count_reset(&error);
+        }
         self.open.lock().unwrap().retain(|open| !Arc::ptr_eq(open, &connection));
     }
 
     /// Forwards all data in one direction, and then the end of the stream.
     fn copy(&self, connection: &Connection, direction: Direction) {
         let sender = direction as usize;
-        let (mut from, mut to) = (&connection.ends[sender], &connection.ends[1 - sender]);
+        let mut from = &connection.ends[sender];
+        let mut to = &connection.ends[1 - sender];
         let mut buffer = vec![0; 64 << 10];
+
         loop {
             let read = from.read(&mut buffer);
             self.wait_unblocked(direction);
             if connection.is_resetting.load(SeqCst) {
                 return;
             }
+
             match read.and_then(|length| to.write_all(&buffer[..length]).map(|()| length)) {
                 Ok(1..) => continue,
                 Ok(0) => {}
                 Err(error) => self.count_reset(&error),
             }
+
             let _ = to.shutdown(Shutdown::Write);
             return;
         }

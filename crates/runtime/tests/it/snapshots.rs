@@ -14,7 +14,8 @@ const KEPT: usize = 50;
 /// Starts a group. Also returns the configuration of p3, to restart it.
 async fn group() -> ([Node; 3], Builder) {
     let limits = Limits { history_messages_max: KEPT, ..Limits::default() };
-    let builders = builders(&Group::of(NAMES)).map(|it| it.limits(limits.clone()).snapshots(true));
+    let builders =
+        builders(&Group::of(NAMES)).map(|builder| builder.limits(limits.clone()).snapshots(true));
     let p3 = builders[2].clone();
     (start(builders).await, p3)
 }
@@ -38,6 +39,7 @@ fn keep_map(node: &Node, gives_snapshots: bool) -> JoinHandle<Outcome> {
                 Delivered::Message(delivery) => {
                     assert_eq!(delivery.position, outcome.position + 1);
                     outcome.position = delivery.position;
+
                     let text = String::from_utf8(delivery.payload.to_vec()).unwrap();
                     let Some((key, value)) = text.split_once(' ') else { return outcome };
                     outcome.map.insert(key.into(), value.parse().unwrap());
@@ -50,8 +52,9 @@ fn keep_map(node: &Node, gives_snapshots: bool) -> JoinHandle<Outcome> {
                 Delivered::Restored { position, state } => {
                     let lines = std::str::from_utf8(&state).unwrap().lines();
                     let entries = lines.map(|line| line.split_once(' ').unwrap());
-                    outcome.map =
-                        entries.map(|(k, v)| (k.to_owned(), v.parse().unwrap())).collect();
+                    outcome.map = entries
+                        .map(|(key, value)| (key.to_owned(), value.parse().unwrap()))
+                        .collect();
                     outcome.position = position;
                     outcome.restored.push(position);
                 }
@@ -73,13 +76,16 @@ async fn send(node: &Node, from: u64, to: u64) {
 #[tokio::test]
 async fn late_member_restores_a_snapshot() {
     let ([p1, p2, p3], p3_builder) = group().await;
-    let (first, second) = (keep_map(&p1, false), keep_map(&p2, true));
+    let first = keep_map(&p1, false);
+    let second = keep_map(&p2, true);
+
     // The group needed p3 for its creation.
     p3.leave().await;
     soon("many messages", send(&p1, 0, 5000)).await;
 
     let p3 = p3_builder.start().await.unwrap();
     let third = keep_map(&p3, true);
+
     // The others continue, but slowly enough for p3 to catch up on a busy machine.
     let more = async {
         for hundred in 50.. {
@@ -91,6 +97,7 @@ async fn late_member_restores_a_snapshot() {
         () = more => {}
         _ = soon("p3 rejoins", p3.wait_installed()) => {}
     }
+
     soon("its message", p3.multicast().send("from-p3 1")).await.unwrap();
     soon("the last message", p1.multicast().send("end")).await.unwrap();
 
@@ -100,6 +107,7 @@ async fn late_member_restores_a_snapshot() {
     assert_eq!(first, second);
     assert!(!third.restored.is_empty());
     assert_eq!((&third.map, third.position), (&first.map, first.position));
+
     for node in [p1, p2, p3] {
         node.leave().await;
     }
@@ -108,6 +116,7 @@ async fn late_member_restores_a_snapshot() {
 #[tokio::test]
 async fn largest_snapshot_is_transferred() {
     let ([p1, p2, p3], p3_builder) = group().await;
+
     for node in [&p1, &p2] {
         let mut deliveries = node.deliveries();
         let large = node.name().as_str() == "p1";
@@ -121,8 +130,10 @@ async fn largest_snapshot_is_transferred() {
             }
         });
     }
+
     p3.leave().await;
     soon("messages", send(&p1, 0, 2 * KEPT as u64)).await;
+
     let p3 = p3_builder.start().await.unwrap();
     let mut deliveries = p3.deliveries();
     let restored = async {
@@ -134,6 +145,7 @@ async fn largest_snapshot_is_transferred() {
             }
         }
     };
+
     let state = soon("the state", restored).await;
     assert!(state.len() == SNAPSHOT_BYTES_MAX && state.iter().all(|byte| *byte == 7));
     soon("p3 rejoins", p3.wait_installed()).await;

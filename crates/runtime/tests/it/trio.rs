@@ -13,8 +13,11 @@ pub(crate) const NAMES: [&str; 3] = ["p1", "p2", "p3"];
 pub(crate) fn builders(group: &Group) -> [Builder; 3] {
     let addresses = addresses::<3>();
     [0, 1, 2].map(|own| {
-        let builder = Node::builder(NAMES[own]).listen(&addresses[own]).group(group.clone());
-        NAMES.iter().zip(&addresses).fold(builder, |it, (peer, address)| it.peer(*peer, address))
+        let mut builder = Node::builder(NAMES[own]).listen(&addresses[own]).group(group.clone());
+        for (peer, address) in NAMES.iter().zip(&addresses) {
+            builder = builder.peer(*peer, address);
+        }
+        builder
     })
 }
 
@@ -24,11 +27,14 @@ pub(crate) async fn start(builders: [Builder; 3]) -> [Node; 3] {
     for builder in builders {
         nodes.push(builder.start().await.unwrap());
     }
+
     for node in &nodes {
         let view = soon("the view", node.wait_installed()).await;
         assert_eq!(view.number, 1);
-        assert_eq!(view.members.iter().map(|m| m.name.as_str()).collect::<Vec<_>>(), NAMES);
+        let names: Vec<_> = view.members.iter().map(|member| member.name.as_str()).collect();
+        assert_eq!(names, NAMES);
     }
+
     nodes.try_into().unwrap()
 }
 
@@ -38,7 +44,8 @@ pub(crate) async fn group_of_three() -> [Node; 3] {
 }
 
 pub(crate) async fn group_with_lease(lease: Duration) -> [Node; 3] {
-    start(builders(&Group::of(NAMES).lease(lease)).map(|it| it.gossip(Gossip::all_links()))).await
+    let builders = builders(&Group::of(NAMES).lease(lease));
+    start(builders.map(|builder| builder.gossip(Gossip::all_links()))).await
 }
 
 /// Lets the nodes leave one by one, and checks that each stops in time.

@@ -8,14 +8,19 @@ const FORGOTTEN: Duration = Duration::from_secs(5);
 
 #[test]
 fn newest_setting_reaches_late_nodes() {
-    let (program, peers) = (example("configuration"), free_addresses());
+    let program = example("configuration");
+    let peers = free_addresses();
     let start = |peer| start_joining(&program, &peers, peer);
-    let [mut p1, p2] = [0, 1].map(start);
+
+    let mut p1 = start(0);
+    let p2 = start(1);
     p1.input("green");
     assert_eq!([p1.next(), p2.next()], ["green"; 2]);
+
     thread::sleep(FORGOTTEN);
     let mut p3 = start(2);
     assert_eq!(p3.next(), "green");
+
     p3.input("blue");
     assert_eq!([p1.next(), p2.next(), p3.next()], ["blue"; 3]);
 }

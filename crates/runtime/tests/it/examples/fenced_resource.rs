@@ -18,6 +18,7 @@ fn late_write_is_refused() {
     let program = example("fenced_resource");
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("account");
+
     let peers = free_addresses();
     let mut peers = ["p1", "p2", "p3"].map(|name| {
         let first = [name.to_owned(), file.to_str().unwrap().to_owned()];
@@ -26,6 +27,7 @@ fn late_write_is_refused() {
     for peer in &peers {
         assert_eq!(peer.next(), "ready");
     }
+
     let [old, new, _] = &mut peers;
     old.input("lock\nwrite early");
     let first = fence(&old.next());
@@ -35,12 +37,15 @@ fn late_write_is_refused() {
     thread::sleep(Duration::from_millis(100));
     let stopped = Instant::now();
     old.signal("STOP");
+
     // The process does not know yet that it has lost the lock.
     old.input("write late");
+
     new.input("lock\nwrite new");
     let second = fence(&new.next());
     assert!(second > first, "{second} after {first}");
     assert_eq!(new.next(), format!("written with fence {second}"));
+
     thread::sleep((3 * LEASE).saturating_sub(stopped.elapsed()));
     old.signal("CONT");
     let line = old.next();

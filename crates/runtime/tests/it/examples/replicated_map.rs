@@ -20,10 +20,12 @@ fn restarted_node_restores_the_map() {
     let peers = free_addresses();
     let start = |name: &str| Process::start(&program, &[&[name.to_owned()], &peers[..]].concat());
     let [mut p1, mut p2, mut p3] = ["p1", "p2", "p3"].map(start);
+
     p1.input("set town Ulm");
     for process in [&mut p1, &mut p2, &mut p3] {
         shows(process, r#"{"town": "Ulm"}"#);
     }
+
     drop(p3);
     // More messages than are retained.
     for depth in 0..30 {
@@ -35,6 +37,7 @@ fn restarted_node_restores_the_map() {
     let mut p3 = start("p3");
     let line = p3.next();
     assert!(line.starts_with("restored at "), "{line}");
+
     p2.input("set Iller 3");
     for process in [&mut p1, &mut p2, &mut p3] {
         shows(process, r#"{"Danube": "29", "Iller": "3"}"#);
@@ -43,12 +46,17 @@ fn restarted_node_restores_the_map() {
 
 #[test]
 fn large_values_do_not_stall_the_group() {
-    let (program, peers) = (example("replicated_map"), free_addresses());
+    let program = example("replicated_map");
+    let peers = free_addresses();
     let start = |name: &str| Process::start(&program, &[&[name.to_owned()], &peers[..]].concat());
     let [mut p1, _p2, _p3] = ["p1", "p2", "p3"].map(start);
+
     // The key is long, and not the value, so that `show` stays short.
     let change = format!("remove {}", "x".repeat(1 << 20));
-    (0..40).for_each(|_| p1.input(&change));
+    for _ in 0..40 {
+        p1.input(&change);
+    }
+
     p1.input("set town Ulm");
     shows(&mut p1, r#"{"town": "Ulm"}"#);
 }
