@@ -112,7 +112,7 @@ fn filter(wanted: Option<&str>) -> Result<EnvFilter, Usage> {
 
 /// Parses a list such as `info,roundelay::agent=debug,[{peer}]=trace`.
 fn parse_directives(list: &str) -> Result<EnvFilter, String> {
-    let texts: Vec<&str> = list.split(',').map(str::trim).filter(|text| !text.is_empty()).collect();
+    let texts = split_directives(list);
     let has_brackets = |text: &str| text.contains(['[', ']']);
 
     // Directives with brackets select only spans and fields, often those of another program.
@@ -124,8 +124,7 @@ fn parse_directives(list: &str) -> Result<EnvFilter, String> {
     for text in texts {
         match text.parse::<Directive>() {
             Ok(directive) => filter = filter.add_directive(directive),
-            // A comma inside of brackets has cut the directive apart. Such filters must not keep a
-            // program from starting.
+            // Version 0.1.1 ignored such directives, so a faulty one must not keep a program from starting.
             Err(_) if has_brackets(text) => {}
             Err(error) => {
                 return Err(format!("{list:?} is not a log filter: {text}: {error}; try info"));
@@ -133,6 +132,20 @@ fn parse_directives(list: &str) -> Result<EnvFilter, String> {
         }
     }
     Ok(filter)
+}
+
+/// Splits a list at its commas, except for those between the fields in brackets.
+fn split_directives(list: &str) -> Vec<&str> {
+    let mut is_in_brackets = false;
+    let is_separator = |character| {
+        match character {
+            '[' => is_in_brackets = true,
+            ']' => is_in_brackets = false,
+            _ => {}
+        }
+        character == ',' && !is_in_brackets
+    };
+    list.split(is_separator).map(str::trim).filter(|text| !text.is_empty()).collect()
 }
 
 #[cfg(test)]
@@ -179,7 +192,7 @@ mod tests {
 
         // The spans of another program do not silence warnings.
         assert_eq!(passed("app[request{id=1}]=trace"), [warning]);
-        assert_eq!(passed("app[request{a=1,b=2}]=trace"), [warning]);
+        assert_eq!(passed("app[request{a=1,b=2,c=3}]=trace"), [warning]);
     }
 
     #[test]
