@@ -175,8 +175,8 @@ pub struct Run {
     pub only: Option<String>,
 
     /// Stop the faults after this much virtual time at the latest
-    #[arg(long, value_name = "TIME", value_parser = roundelay_program::args::duration)]
-    pub storm: Option<Duration>,
+    #[arg(long = "storm", value_name = "TIME", value_parser = roundelay_program::args::duration)]
+    pub fault_time: Option<Duration>,
 
     /// Print only the result, not every event
     #[arg(long)]

@@ -16,23 +16,23 @@ pub(super) struct Case {
     pub(super) whole: Scenario,
     pub(super) removed: BTreeSet<ScenarioPart>,
     /// Ends the faults early, after this time.
-    pub(super) storm: Option<Duration>,
+    pub(super) fault_time: Option<Duration>,
 }
 
 impl Case {
     /// The complete scenario of a seed.
     pub(super) fn new(seed: u64, selection: Selection) -> Self {
         let whole = Scenario::with(seed, selection);
-        Self { seed, selection, whole, removed: BTreeSet::new(), storm: None }
+        Self { seed, selection, whole, removed: BTreeSet::new(), fault_time: None }
     }
 
     pub(super) fn scenario(&self) -> Scenario {
-        self.whole.without(&self.removed).with_fault_time(self.storm)
+        self.whole.without(&self.removed).with_fault_time(self.fault_time)
     }
 
     /// The scenario with its original parts, whose names stay the same when others are removed.
     pub(super) fn unreduced(&self) -> Scenario {
-        self.whole.clone().with_fault_time(self.storm)
+        self.whole.clone().with_fault_time(self.fault_time)
     }
 
     /// The parts that were not removed.
@@ -53,8 +53,8 @@ impl Case {
         if let Some(nodes) = self.selection.nodes {
             let _ = write!(line, " --nodes {nodes}");
         }
-        if let Some(storm) = self.storm {
-            let _ = write!(line, " --storm {}ms", storm.as_secs_f64() * 1000.0);
+        if let Some(fault_time) = self.fault_time {
+            let _ = write!(line, " --storm {}ms", fault_time.as_secs_f64() * 1000.0);
         }
         if !self.removed.is_empty() {
             let without = self.whole.part_names(&self.removed);
@@ -85,8 +85,8 @@ impl Case {
 
     /// Describes the smallest scenario found that still fails.
     pub(super) fn describe_shrunk(self, shrunk: Shrunk, is_json: bool) -> String {
-        let Shrunk { removed, fault_time: storm, failure, runs } = shrunk;
-        let case = Self { removed, storm, ..self };
+        let Shrunk { removed, fault_time, failure, runs } = shrunk;
+        let case = Self { removed, fault_time, ..self };
         let (parts, left) = (case.whole.scenario_parts().len(), case.remaining().len());
         let (what, reproduction) = (failure.to_string(), case.reproduction());
         if is_json {

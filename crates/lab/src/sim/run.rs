@@ -43,7 +43,7 @@ fn case(args: &Run) -> Result<Case, Usage> {
         (None, Some(names)) => &case.remaining() - &find("--only", names)?,
         (None, None) => BTreeSet::new(),
     };
-    Ok(Case { removed, storm: args.storm, ..case })
+    Ok(Case { removed, fault_time: args.fault_time, ..case })
 }
 
 fn print_heading(case: &Case, out: &mut Stdout) {
@@ -97,8 +97,8 @@ mod tests {
                 let many: BTreeSet<_> = all.iter().copied().skip(2).collect();
                 let few: BTreeSet<_> = all.iter().copied().take(2).collect();
                 for removed in [BTreeSet::new(), all, many, few] {
-                    let storm = (seed % 2 == 0).then(|| Duration::from_millis(200 + seed));
-                    let case = Case { removed, storm, ..Case::new(seed, selection) };
+                    let fault_time = (seed % 2 == 0).then(|| Duration::from_millis(200 + seed));
+                    let case = Case { removed, fault_time, ..Case::new(seed, selection) };
                     let again = parsed(&case.reproduction());
                     let text = |case: &Case| format!("{:?}", case.scenario());
                     assert_eq!(text(&again), text(&case), "{}", case.reproduction());
