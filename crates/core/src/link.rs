@@ -43,14 +43,7 @@ impl Lane {
     /// Returns the lane for this kind of message.
     pub fn of(message: &Message) -> Self {
         match message {
-            Message::Order(message) => match message.body {
-                Body::Data { .. } => Self::Order,
-                // An announcement overtakes the data that it announces.
-                Body::Lesson { ref deliveries, .. } if deliveries.is_empty() => Self::Urgent,
-                Body::Loaded { ref bytes, .. } if bytes.is_empty() => Self::Urgent,
-                Body::Fetched { .. } | Body::Lesson { .. } | Body::Loaded { .. } => Self::State,
-                _ => Self::Urgent,
-            },
+            Message::Order(message) => Self::of_order(&message.body),
             // Liveness probes must not wait behind rumors.
             Message::Gossip(gossip::Message::Ping { .. } | gossip::Message::Ack { .. }) => {
                 Self::Urgent
@@ -63,6 +56,17 @@ impl Lane {
             | Message::Lock(_)
             | Message::Jobs(_)
             | Message::Holders(_) => Self::Urgent,
+        }
+    }
+
+    fn of_order(body: &Body) -> Self {
+        match body {
+            Body::Data { .. } => Self::Order,
+            // An announcement overtakes the data that it announces.
+            Body::Lesson { deliveries, .. } if deliveries.is_empty() => Self::Urgent,
+            Body::Loaded { bytes, .. } if bytes.is_empty() => Self::Urgent,
+            Body::Fetched { .. } | Body::Lesson { .. } | Body::Loaded { .. } => Self::State,
+            _ => Self::Urgent,
         }
     }
 }
@@ -93,9 +97,10 @@ impl Subject {
 
     fn of_order(multicast::Message { view, body }: &multicast::Message) -> Option<Self> {
         match *body {
-            Body::Data { sequence, index, count, ref payload, .. } => {
-                let is_large = count > 1 || payload.len() >= TRACKED_BYTES_MIN;
-                is_large.then(|| Self::new(("data", view, sequence), index))
+            Body::Data { sequence, index, count, ref payload, .. }
+                if count > 1 || payload.len() >= TRACKED_BYTES_MIN =>
+            {
+                Some(Self::new(("data", view, sequence), index))
             }
             Body::Fetched { sender, sequence, index, .. } => {
                 Some(Self::new(("cut", view, sender, sequence), index))
@@ -117,11 +122,14 @@ impl Subject {
                 else {
                     return None;
                 };
-                let is_large = payload.len() >= TRACKED_BYTES_MIN;
-                is_large.then(|| Self::new(("rumor", origin, sequence), 0))
+                if payload.len() < TRACKED_BYTES_MIN {
+                    return None;
+                }
+
+                Some(Self::new(("rumor", origin, sequence), 0))
             }
-            gossip::Message::Rumors { origin, first, said } => {
-                Some(Self::new(("rumors", origin, first, said.len()), 0))
+            gossip::Message::Rumors { origin, first, said: rumors } => {
+                Some(Self::new(("rumors", origin, first, rumors.len()), 0))
             }
             _ => None,
         }
@@ -140,7 +148,7 @@ impl Subject {
 /// A *position* counts the bytes of the lane since the link came up.
 #[derive(Clone, Debug, Default)]
 pub struct Underway {
-    /// The time at which each subject may be sent again.
+    /// For each subject, the time when it may be sent again: `Time::MAX` while it is queued.
     until: BTreeMap<u64, Time>,
     queued: VecDeque<Queued>,
     /// The subjects that have left the queue, oldest first.
@@ -165,11 +173,13 @@ impl Underway {
         }
 
         self.is_dropping = self.until.get(&hash).is_some_and(|until| now < *until);
-        if !self.is_dropping {
-            self.until.insert(hash, Time::MAX);
-            self.queued.push_back(Queued { hash, since: now, end: None });
+        if self.is_dropping {
+            return false;
         }
-        !self.is_dropping
+
+        self.until.insert(hash, Time::MAX);
+        self.queued.push_back(Queued { hash, since: now, end: None });
+        true
     }
 
     /// Notes that all admitted messages are in the queue, which ends at `position`.
@@ -184,19 +194,27 @@ impl Underway {
         let is_sent = |queued: &mut Queued| queued.end.is_some_and(|end| end <= position);
         while let Some(Queued { hash, since, .. }) = self.queued.pop_front_if(is_sent) {
             // A message that had to wait is probably also slow to arrive, and to be answered.
-            self.until.insert(hash, now + round_trip + now.since(since).min(WAIT_MAX));
+            let waited = now.since(since).min(WAIT_MAX);
+            self.until.insert(hash, now + round_trip + waited);
             self.sent.push_back(hash);
         }
 
-        // A subject that is queued again gets a new entry when it is sent.
-        let is_over = |until: &Time| *until <= now || *until == Time::MAX;
-        while let Some(hash) = self.sent.front().copied()
-            && self.until.get(&hash).is_none_or(is_over)
-        {
-            self.sent.pop_front();
-            if self.until.get(&hash) != Some(&Time::MAX) {
-                self.until.remove(&hash);
+        self.forget_overdue(now);
+    }
+
+    /// Forgets the oldest subjects whose answers are overdue.
+    fn forget_overdue(&mut self, now: Time) {
+        while let Some(hash) = self.sent.front() {
+            match self.until.get(hash).copied() {
+                // A subject that is queued again gets a new entry when it is sent.
+                None | Some(Time::MAX) => {}
+                Some(until) if until <= now => {
+                    self.until.remove(hash);
+                }
+                Some(_) => return,
             }
+
+            self.sent.pop_front();
         }
     }
 }
@@ -244,6 +262,7 @@ mod tests {
             underway.on_queued(position);
             underway.on_sent(position, Duration::ZERO, at(5));
         }
+
         assert!(underway.until.is_empty() && underway.sent.is_empty());
     }
 }

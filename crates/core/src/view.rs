@@ -75,9 +75,9 @@ pub struct Value {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Recovery {
-    /// The new group.
+    /// The id of the new group.
     pub cluster: u64,
-    /// The former group.
+    /// The id of the former group.
     pub former: u64,
     /// The last view of its members in the former group.
     pub after: u64,
@@ -88,10 +88,12 @@ impl Value {
     /// bootstrap leader.
     pub fn first(view: View, leader: usize) -> Self {
         let order = Cut::bootstrap(view.len());
+
         let mut lock = Placement::default();
         if view.mode == Mode::Circulate {
             lock.tokens.push(Placed::new(LockName::default_lock(), leader as u16));
         }
+
         Self { view, order, lock, loss: false, lineage: None, later: Bytes::new() }
     }
 }
@@ -101,7 +103,7 @@ impl Value {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Record {
-    /// The group: the run number of its bootstrap, or a random number after a recovery without a
+    /// The group id: the number of its bootstrap, or a random number after a recovery without a
     /// quorum (V9).
     pub cluster: u64,
     /// The instances of this node that the group may know, the oldest first: the one that saved
@@ -123,24 +125,37 @@ pub struct Record {
 
 impl Record {
     /// The record of a member that installs this value.
-    pub fn of(cluster: u64, lives: Vec<InstanceId>, installed: Value) -> Self {
+    pub fn of(group_id: u64, instances: Vec<InstanceId>, installed: Value) -> Self {
         // Before the first message of a group, no position has been assigned (V5).
         let is_silent = installed.order.position == 0;
         let ceiling = if is_silent { 0 } else { installed.order.position + POSITIONS_AHEAD };
-        let (promised, accepted, stopped) = (None, None, None);
-        Self { cluster, lives, installed, promised, accepted, ceiling, stopped }
+
+        Self {
+            cluster: group_id,
+            lives: instances,
+            installed,
+            promised: None,
+            accepted: None,
+            ceiling,
+            stopped: None,
+        }
     }
 
     /// The record of a node that is in no view but may be listed in one without knowing it, because
     /// it agreed to a bootstrap or asked to join (V6, V8). Its view has number 0 and no other
     /// member.
-    pub fn of_lives(cluster: u64, name: &Name, lives: Vec<InstanceId>) -> Self {
-        let life = *lives.last().expect("the last instance is this one");
-        let me = Member { id: name.id(), name: name.clone(), life, incarnation: 0 };
-        let (members, ring) = ([me].into(), [0].into());
-        let lease = Duration::from_secs(1);
-        let view = View { number: 0, members, ring, mode: Mode::Rest, lease };
-        Self { ceiling: 0, ..Self::of(cluster, lives, Value::first(view, 0)) }
+    pub fn of_lives(group_id: u64, name: &Name, instances: Vec<InstanceId>) -> Self {
+        let instance = *instances.last().expect("the last instance is this one");
+        let me = Member { id: name.id(), name: name.clone(), life: instance, incarnation: 0 };
+        let view = View {
+            number: 0,
+            members: [me].into(),
+            ring: [0].into(),
+            mode: Mode::Rest,
+            lease: Duration::from_secs(1),
+        };
+
+        Self { ceiling: 0, ..Self::of(group_id, instances, Value::first(view, 0)) }
     }
 
     /// Whether an earlier instance gave way to a branch that this node has yet to join (V12).
@@ -151,8 +166,11 @@ impl Record {
     /// The position of the bootstrap leader if a circulating token starts there in view 1 (H3).
     /// Otherwise 0.
     pub fn founder(&self) -> u16 {
-        let first = Some(&self.installed).filter(|value| value.view.number == 1);
-        first.and_then(|value| value.lock.tokens.first()).map_or(0, |token| token.at)
+        if self.installed.view.number != 1 {
+            return 0;
+        }
+
+        self.installed.lock.tokens.first().map_or(0, |token| token.at)
     }
 
     /// Whether the record contains no view.
@@ -163,8 +181,8 @@ impl Record {
 
 /// Returns the earlier instances, as many as a record can name, followed by the own one.
 pub(crate) fn instances_of(earlier: &[InstanceId], own: InstanceId) -> Vec<InstanceId> {
-    let instances = earlier.iter().copied().chain([own]);
-    instances.skip((earlier.len() + 1).saturating_sub(INSTANCES_MAX)).collect()
+    let excess = (earlier.len() + 1).saturating_sub(INSTANCES_MAX);
+    earlier.iter().copied().chain([own]).skip(excess).collect()
 }
 
 /// The stored state that a new instance starts with.

@@ -33,7 +33,8 @@ pub enum Kind {
 pub struct Placement {
     /// All known tokens, in the order of their locks' names.
     pub tokens: Vec<Placed>,
-    /// Whether an instance of the view before is lost, so that fresh tokens wait for the embargo (§4, rule 4).
+    /// Whether an instance of the view before is lost, so that fresh tokens wait for the embargo
+    /// (§4, rule 4).
     pub lost: bool,
     /// Whether locks that appear in no report may be in use (H2).
     ///
@@ -52,7 +53,8 @@ pub struct Placed {
     pub at: u16,
     /// How many hops it has made, if it circulates.
     pub hops: u64,
-    /// Whether the token waits for the embargo: it replaces a lost one, or a lost instance may have a permit.
+    /// Whether the token waits for the embargo: it replaces a lost one, or a lost instance may have
+    /// a permit.
     pub fresh: bool,
     /// How the lock is used.
     pub kind: Kind,

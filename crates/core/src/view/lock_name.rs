@@ -19,7 +19,11 @@ impl LockName {
     /// Returns `text` as the name of a lock, if it is valid.
     pub fn new(text: &str) -> Option<Self> {
         let fits = (1..=LOCK_NAME_BYTES_MAX).contains(&text.len());
-        (fits && !text.chars().any(char::is_control)).then(|| Self(text.into()))
+        if !fits || text.chars().any(char::is_control) {
+            return None;
+        }
+
+        Some(Self(text.into()))
     }
 
     /// Returns the lock that the classic program uses.

@@ -85,19 +85,20 @@ impl View {
     /// only.
     pub fn is_quorum(&self, positions: u64) -> bool {
         let twice = 2 * positions.count_ones() as usize;
-        twice > self.len() || (twice == self.len() && positions & 1 == 1)
+        let has_first_member = positions & 1 == 1;
+        twice > self.len() || (twice == self.len() && has_first_member)
     }
 
     /// The position of this instance, if it is a member.
-    pub fn position_of(&self, id: NodeId, life: InstanceId) -> Option<usize> {
-        self.position(id).filter(|position| self.members[*position].life == life)
+    pub fn position_of(&self, id: NodeId, instance: InstanceId) -> Option<usize> {
+        self.position(id).filter(|position| self.members[*position].life == instance)
     }
 
     /// The next position on the token's ring.
     pub fn successor(&self, position: usize) -> usize {
-        let at = self.ring.iter().position(|p| usize::from(*p) == position);
-        let next = (at.expect("the ring has every position") + 1) % self.ring.len();
-        usize::from(self.ring[next])
+        let index = self.ring.iter().position(|stop| usize::from(*stop) == position);
+        let index = index.expect("the ring has every position");
+        usize::from(self.ring[(index + 1) % self.ring.len()])
     }
 
     /// All members but `me`, in order.
