@@ -9,21 +9,27 @@
 //!
 //! | handlers | parts that they use |
 //! | --- | --- |
-//! | `member.rs`: within a view | `queue`, `stream`, `receipts`, `acks`, `window`, `resend`, `slow`, `transfers` |
+//! | `member.rs`: messages within a view | `queue`, `stream`, `window` |
+//! | `clocks.rs`: clocks and acknowledgements | `receipts`, `acks` |
+//! | `losses.rs`: requests and repetitions | `resend`, `timeout`, `transfers` |
+//! | `pace.rs`: slow members | `slow` |
 //! | `views.rs`: from view to view | `gather`, `cut` |
 //! | `joining.rs`: catch-up | `catch_up`, `snapshot`, `history` |
 //! | `order.rs`, `restart.rs`: across views | `journal`, `replay` |
 
 mod acks;
 mod catch_up;
+mod clocks;
 mod cut;
 mod gather;
 mod history;
 mod joining;
 mod journal;
+mod losses;
 mod machine;
 mod member;
 mod order;
+mod pace;
 mod queue;
 mod receipts;
 mod replay;
@@ -32,6 +38,7 @@ mod restart;
 mod slow;
 mod snapshot;
 mod state;
+mod status;
 mod stream;
 #[cfg(test)]
 pub(crate) mod tests;

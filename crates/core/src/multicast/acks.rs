@@ -51,35 +51,52 @@ impl Acks {
         if self.withheld {
             return false;
         }
+
         let mut is_new = false;
         for (sender, stream) in queue.streams.iter().enumerate() {
             // Messages that wait for the clock of a third member must be limited too. The oldest
             // one is always acknowledged, because others may wait for exactly that.
             let is_full = stream.undelivered_bytes() > queue.limits.buffered
                 || stream.undelivered() > UNSTABLE_MESSAGES_MAX;
+            self.withheld |= is_full;
+
             let durable = queue.receipts.of(me, sender); // T9
             let until = if is_full { durable.min(stream.delivered() + 1) } else { durable };
-            self.withheld |= is_full;
             if sender != me && until > self.received[sender] {
                 self.received[sender] = until;
                 is_new = true;
             }
         }
+
         is_new
     }
+
+    /// Whether a received message is later than the time that this member has announced.
+    pub(super) fn owes_clock(&self) -> bool {
+        self.heard > self.announced
+    }
+}
+
+/// How far the messages of this member have come.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) struct OwnProgress {
+    /// The last one that is delivered here.
+    pub(super) delivered: u64,
+    /// The last one that all members have received.
+    pub(super) stable: u64,
 }
 
 /// The clocks that this member collects for its own messages (T11).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Collector {
-    /// The members that support it: a bit for each position.
+    /// The members that accept a collector: a bit for each position.
     pub(super) supporting: u64,
     /// The members that have answered quickly enough: a bit for each position.
     pub(super) near: u64,
     /// The last own message that asked for clocks.
     last: u64,
-    /// The last own messages that the others know to be deliverable, and to be stable.
-    pub(super) announced: [u64; 2],
+    /// The progress that the others know of.
+    pub(super) announced: OwnProgress,
 }
 
 impl Collector {
@@ -90,18 +107,21 @@ impl Collector {
 
     /// Begins to collect clocks for this own message.
     pub(super) fn begin(&mut self, sequence: u64) {
-        for announced in &mut self.announced {
+        for announced in [&mut self.announced.delivered, &mut self.announced.stable] {
             // The clocks for earlier messages went directly to all members.
             if self.last <= *announced {
                 *announced = sequence - 1;
             }
         }
+
         self.last = sequence;
     }
 
-    /// Whether the others need the collected clocks, now that own messages are delivered and stable
-    /// up to these sequences.
-    pub(super) fn is_due(&self, progress: [u64; 2]) -> bool {
-        self.announced.iter().zip(progress).any(|(known, now)| self.last > *known && now > *known)
+    /// Whether the others need the collected clocks, now that own messages have come this far.
+    pub(super) fn is_due(&self, progress: OwnProgress) -> bool {
+        let is_news = |announced: u64, reached: u64| self.last > announced && reached > announced;
+
+        is_news(self.announced.delivered, progress.delivered)
+            || is_news(self.announced.stable, progress.stable)
     }
 }

@@ -126,7 +126,8 @@ impl CatchUp {
 
     /// Continues to load the snapshot of an earlier catch-up, if its donor is still a source.
     pub(super) fn continue_download(&mut self, before: Self) {
-        if let Some(turn) = self.sources.iter().position(|it| Some(*it) == before.source())
+        if let Some(donor) = before.source()
+            && let Some(turn) = self.turn_of(donor)
             && let Snapshot::Loading(download) = before.snapshot
         {
             self.turn = turn;
@@ -156,13 +157,18 @@ impl CatchUp {
 
     /// Returns the next request with its receiver, unless catch-up pauses.
     pub(super) fn next_request(&mut self, position: u64, now: Time) -> Option<(NodeId, Body)> {
-        let source = self.source().filter(|_| !self.is_paused)?;
+        if self.is_paused {
+            return None;
+        }
+
+        let source = self.source()?;
         self.since = now;
+
         let body = match &self.snapshot {
-            Snapshot::Loading(it) => {
-                Body::Load { snapshot: it.snapshot, offset: it.state.len() as u64 }
+            Snapshot::Loading(download) => {
+                Body::Load { snapshot: download.snapshot, offset: download.state.len() as u64 }
             }
-            _ => Body::Learn { from: position + 1 },
+            Snapshot::Unrequested | Snapshot::Unavailable => Body::Learn { from: position + 1 },
         };
         Some((source, body))
     }
@@ -185,31 +191,32 @@ impl CatchUp {
         if self.silent_intervals < self.intervals {
             return None;
         }
+
         self.next_source(position, snapshots, now)
     }
 
     /// Stays with the first source that announces a large chunk, so that no other one sends it too.
     pub(super) fn on_announcement(&mut self, from: NodeId, now: Time) {
-        let Some(turn) = self.sources.iter().position(|source| *source == from) else { return };
-        let is_loading = matches!(self.snapshot, Snapshot::Loading(_));
-        if !is_loading && (turn == self.turn || now >= self.announced_until) {
-            (self.turn, self.announced_until) = (turn, now + PATIENCE_ANNOUNCED);
+        let Some(turn) = self.turn_of(from) else { return };
+
+        let waits_for_other = turn != self.turn && now < self.announced_until;
+        if !self.is_loading() && !waits_for_other {
+            self.turn = turn;
+            self.announced_until = now + PATIENCE_ANNOUNCED;
         }
     }
 
     /// Gives the sources more time if one has answered after its turn. Otherwise no answer would
     /// ever be expected if the round trip is longer than the timer interval.
     pub(super) fn on_unexpected(&mut self, from: NodeId, requested: u64, position: u64) {
-        let is_loading = matches!(self.snapshot, Snapshot::Loading(_));
-        if self.source() != Some(from) && !is_loading && requested == position + 1 {
+        if self.source() != Some(from) && !self.is_loading() && requested == position + 1 {
             self.intervals = INTERVALS_MAX.min(2 * self.intervals);
         }
     }
 
     /// Whether a chunk answers the last request, and not an earlier one or an earlier instance.
     pub(super) fn expects(&self, from: NodeId, requested: u64, position: u64) -> bool {
-        let is_loading = matches!(self.snapshot, Snapshot::Loading(_));
-        self.source() == Some(from) && !is_loading && requested == position + 1
+        self.source() == Some(from) && !self.is_loading() && requested == position + 1
     }
 
     /// Notes that the source keeps nothing before position `first`.
@@ -222,6 +229,7 @@ impl CatchUp {
     pub(super) fn on_behind(&mut self, from: NodeId, last: u64, position: u64) -> Option<u64> {
         let base = self.base.filter(|base| position < *base)?;
         self.behind.insert(from, last);
+
         let is_stuck = |source| self.behind.get(source) == Some(&position);
         self.sources.iter().all(is_stuck).then_some(base + 1)
     }
@@ -229,29 +237,38 @@ impl CatchUp {
     /// Turns to the next source. Returns the position to continue from, if no source keeps the
     /// messages before it and no snapshot can replace them.
     pub(super) fn next_source(&mut self, position: u64, snapshots: bool, now: Time) -> Option<u64> {
-        self.turn = (self.turn + 1) % self.sources.len().max(1);
-        (self.silent_intervals, self.announced_until) = (0, Time::ZERO);
+        self.pass_turn();
+        self.silent_intervals = 0;
+        self.announced_until = Time::ZERO;
+
         self.failures += 1;
         if self.failures < self.sources.len() {
             return None;
         }
+
+        // All sources have had their turn. If they only keep later messages, there is a gap.
         self.failures = 0;
         let first = self.first_kept.take().filter(|first| *first > position + 1)?;
+
         if snapshots && self.snapshot == Snapshot::Unrequested {
-            self.snapshot =
-                Snapshot::Loading(Download { began: now, since: now, ..Download::default() });
+            let download = Download { began: now, since: now, ..Download::default() };
+            self.snapshot = Snapshot::Loading(download);
             return None;
         }
+
         self.has_progress = true;
         Some(self.base.map_or(first, |base| first.min(base + 1)))
     }
 
     /// Notes that this node has more of the order.
     pub(super) fn note_progress(&mut self) {
-        (self.has_progress, self.failures, self.first_kept) = (true, 0, None);
+        self.has_progress = true;
+        self.failures = 0;
+        self.first_kept = None;
         self.snapshot = Snapshot::Unrequested;
     }
 
+    /// Takes a part of a snapshot, while this node is at `position`.
     pub(super) fn on_part(
         &mut self,
         from: NodeId,
@@ -260,30 +277,53 @@ impl CatchUp {
         now: Time,
     ) -> Progress {
         let is_donor = self.source() == Some(from);
-        let Snapshot::Loading(download) = &mut self.snapshot else { return Progress::Nothing };
-        if !is_donor || self.base.is_some_and(|base| part.position > base) {
-            return Progress::Nothing; // If the position is after the base, the view has ended.
+        // A snapshot from after the base shows that the view has ended.
+        let is_after_base = self.base.is_some_and(|base| part.position > base);
+        if !is_donor || is_after_base {
+            return Progress::Nothing;
         }
+
+        let Snapshot::Loading(download) = &mut self.snapshot else { return Progress::Nothing };
         if part.position > position {
             return download.add(part, now);
         }
+
         // The donor has no snapshot, or an older one than this node needs.
         self.change_donor(now);
         match &self.snapshot {
             // The timer starts the next round.
-            Snapshot::Loading(it) if it.failures >= self.sources.len() => Progress::Nothing,
+            Snapshot::Loading(download) if download.failures >= self.sources.len() => {
+                Progress::Nothing
+            }
             _ => Progress::Partial,
         }
     }
 
     fn change_donor(&mut self, now: Time) {
-        self.turn = (self.turn + 1) % self.sources.len().max(1);
+        self.pass_turn();
+
         let Snapshot::Loading(download) = &mut self.snapshot else { return };
-        (download.failures, download.since) = (download.failures + 1, now);
+        download.failures += 1;
+        download.since = now;
+
         let has_searched = self.base.is_some() || now.since(download.began) >= DONOR_SEARCH;
         if download.failures >= self.sources.len() && has_searched {
             self.snapshot = Snapshot::Unavailable;
         }
+    }
+
+    fn pass_turn(&mut self) {
+        self.turn = (self.turn + 1) % self.sources.len().max(1);
+    }
+
+    /// The index of `node` among the sources.
+    fn turn_of(&self, node: NodeId) -> Option<usize> {
+        self.sources.iter().position(|source| *source == node)
+    }
+
+    /// Whether this node is loading a snapshot.
+    fn is_loading(&self) -> bool {
+        matches!(self.snapshot, Snapshot::Loading(_))
     }
 }
 
@@ -294,15 +334,18 @@ impl Download {
         if part.size > SNAPSHOT_BYTES_MAX as u64 || end > part.size {
             return Progress::Invalid;
         }
+
         if part.snapshot != self.snapshot {
             if part.offset > 0 {
                 return Progress::Nothing;
             }
+
             // T8: parts of different snapshots are never combined.
             self.snapshot = part.snapshot;
             self.state.clear();
             self.state.reserve(part.size as usize);
         }
+
         let at = self.state.len() as u64;
         if part.offset != at {
             return Progress::Nothing;
@@ -312,6 +355,7 @@ impl Download {
         if part.bytes.is_empty() && at < part.size {
             return Progress::Nothing; // The donor announces the part.
         }
+
         self.state.extend_from_slice(&part.bytes);
         if end < part.size {
             return Progress::Partial;

@@ -21,12 +21,21 @@ impl Cut {
 
     /// Whether a view that began at `began` can end here.
     pub fn follows(&self, began: &Self) -> bool {
-        let mut order = self.ends.iter().zip(&began.begins);
-        let end = order.try_fold(began.position, |position, (end, begin)| {
-            position.checked_add(end.checked_sub(*begin)?)
-        });
-        self.ends.len() == began.begins.len()
-            && end.is_some_and(|position| self.lost || self.position == position)
+        if self.ends.len() != began.begins.len() {
+            return false;
+        }
+
+        self.position_after(began).is_some_and(|position| self.lost || self.position == position)
+    }
+
+    /// The position that the messages between `began` and this cut lead to. None if a sender ends
+    /// before it began, or the position overflows.
+    fn position_after(&self, began: &Self) -> Option<u64> {
+        let mut position = began.position;
+        for (end, begin) in self.ends.iter().zip(&began.begins) {
+            position = position.checked_add(end.checked_sub(*begin)?)?;
+        }
+        Some(position)
     }
 
     /// The cut between the view `old`, which began at `began`, and the view `next`.
@@ -43,31 +52,36 @@ impl Cut {
         cx: &Context<'_, P>,
     ) -> Self {
         assert_eq!(began.begins.len(), old.len(), "the view began at this cut");
-        let of = |report: &Report, p: usize| report.received.get(p).copied().unwrap_or(0);
-        let received = |p: usize| reports.iter().map(move |(_, report)| of(report, p));
-        let most = |p: usize| received(p).max().unwrap_or(0).max(began.begins[p]);
-        let least = |p: usize| received(p).min().unwrap_or(0).max(began.begins[p]);
-        let end = |p: usize| if cx.has(Mutation::CutIsLeast) { least(p) } else { most(p) };
-        let ends: Vec<u64> = (0..old.len()).map(end).collect();
-        let before = |member: &Member| {
-            let position = old.position(member.id);
-            position.filter(|p| old.members[*p].incarnation == member.incarnation)
-        };
-        // A new incarnation has not sent anything (V7).
-        let begin = |member: &Member| before(member).map_or(0, |p| ends[p]);
-        // A surviving member without memory may be missing everything (V4).
-        let has_reported = |p: usize| reports.iter().any(|(position, _)| *position == p);
-        let have_all_reported = next.members.iter().filter_map(before).all(has_reported);
-        let stable = |p: usize| if have_all_reported { least(p) } else { began.begins[p] };
-        let clocks = reports.iter().map(|(_, report)| report.clock);
-        Self {
-            begins: next.members.iter().map(begin).collect(),
-            stable: (0..old.len()).map(stable).collect(),
-            clock: clocks.max().unwrap_or(0).max(began.clock),
-            position: began.position
-                + ends.iter().zip(&began.begins).map(|(end, begin)| end - begin).sum::<u64>(),
-            ends,
-            lost: false,
+
+        // For each sender, the most and the least that a member has received.
+        let mut most = Vec::with_capacity(old.len());
+        let mut least = Vec::with_capacity(old.len());
+        for (sender, begin) in began.begins.iter().enumerate() {
+            let received =
+                reports.iter().map(|(_, report)| report.received.get(sender).copied().unwrap_or(0));
+            most.push(received.clone().max().unwrap_or(0).max(*begin));
+            least.push(received.min().unwrap_or(0).max(*begin));
         }
+
+        let ends = if cx.has(Mutation::CutIsLeast) { least.clone() } else { most };
+        let messages: u64 = ends.iter().zip(&began.begins).map(|(end, begin)| end - begin).sum();
+
+        // A new incarnation has not sent anything (V7).
+        let begin = |member| survivor_position(old, member).map_or(0, |position| ends[position]);
+        let begins = next.members.iter().map(begin).collect();
+
+        // A surviving member without memory may be missing everything (V4).
+        let mut survivors = next.members.iter().filter_map(|member| survivor_position(old, member));
+        let has_reported = |survivor| reports.iter().any(|(position, _)| *position == survivor);
+        let stable = if survivors.all(has_reported) { least } else { began.begins.clone() };
+
+        let clock = reports.iter().map(|(_, report)| report.clock).fold(began.clock, u64::max);
+        Self { ends, stable, begins, clock, position: began.position + messages, lost: false }
     }
+}
+
+/// The position of `member` in the view `old`, if it had the same incarnation there.
+fn survivor_position(old: &View, member: &Member) -> Option<usize> {
+    let position = old.position(member.id)?;
+    (old.members[position].incarnation == member.incarnation).then_some(position)
 }

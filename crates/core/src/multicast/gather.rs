@@ -57,21 +57,14 @@ struct Request {
 }
 
 impl Gathering {
-    /// Begins to gather `cut`. Keeps the messages that were fetched `before`, because they are the
-    /// same in every cut. Otherwise `streams` creates empty streams.
+    /// Begins to gather `cut` into these empty streams.
     pub(super) fn new(
         cut: Cut,
         holders: Vec<Holder>,
         insists: bool,
-        before: Option<Self>,
-        streams: impl FnOnce(&Cut) -> Vec<Stream>,
+        streams: Vec<Stream>,
         now: Time,
     ) -> Self {
-        // Holders that did not answer before have not received anything since.
-        let same = before.as_ref().filter(|gathering| gathering.holders == holders);
-        let failures = same.map_or(0, |gathering| gathering.failures + 1);
-        let answered = before.as_ref().map_or(now, |gathering| gathering.answered);
-        let streams = before.map_or_else(|| streams(&cut), |gathering| gathering.streams);
         Self {
             cut,
             holders,
@@ -79,11 +72,19 @@ impl Gathering {
             turn: 0,
             request: None,
             has_progress: false,
-            failures,
-            answered,
+            failures: 0,
+            answered: now,
             insists,
             is_done: false,
         }
+    }
+
+    /// Turns to another cut. Keeps the fetched messages, because they are the same in every cut.
+    pub(super) fn continue_with(self, cut: Cut, holders: Vec<Holder>, insists: bool) -> Self {
+        // Holders that did not answer before have not received anything since.
+        let failures = if self.holders == holders { self.failures + 1 } else { 0 };
+
+        Self { failures, ..Self::new(cut, holders, insists, self.streams, self.answered) }
     }
 
     /// The holder that was asked last, and when.
@@ -103,7 +104,9 @@ impl Gathering {
         if self.is_done || fragment.sequence > self.cut.ends[sender] {
             return Some(false); // The answer belongs to an earlier cut.
         }
-        let (bytes, sequence) = (fragment.payload.len(), fragment.sequence);
+
+        let bytes = fragment.payload.len();
+        let sequence = fragment.sequence;
         let stream = &mut self.streams[sender];
         let before = stream.received();
         match stream.receive(fragment, limits) {
@@ -111,36 +114,45 @@ impl Gathering {
             Outcome::Duplicate => return Some(false),
             Outcome::Buffered | Outcome::Received => {}
         }
+
         // A holder that has dropped the next message still answers with later ones.
         if sequence == before + 1 {
             self.answered = now;
         }
         let received = stream.received();
         self.has_progress |= received > before;
-        let new = stream.range(before + 1, received).map(|(_, message)| message.payload.len());
-        let largest = new.max().unwrap_or(0);
+
         let Some(request) = self.request.as_mut().filter(|request| request.sender == sender) else {
             return Some(false);
         };
         request.bytes += bytes;
-        request.largest = request.largest.max(largest);
+        for (_, message) in stream.range(before + 1, received) {
+            request.largest = request.largest.max(message.payload.len());
+        }
+
+        // The answer probably ends here if another message of that size would not fit into it.
         let is_full = received > before && request.bytes + request.largest > PART_BYTES_MAX;
         Some(received >= request.to || is_full)
     }
 
     /// Turns to the next holder if there was no progress since the last time-out.
     pub(super) fn on_timeout(&mut self, repeat: Duration, now: Time) {
-        // Another holder would send the whole message again.
-        let has_begun = |it: &Request| self.streams[it.sender].buffered_bytes() >= TRANSFER_BYTES;
-        let is_arriving = self.request.as_ref().is_some_and(has_begun)
-            && now.since(self.answered) < repeat * FRAGMENT_INTERVALS;
+        let has_progress = core::mem::take(&mut self.has_progress);
 
-        if core::mem::take(&mut self.has_progress) || is_arriving {
+        // Another holder would send the whole of a large message again.
+        if has_progress || self.is_large_message_arriving(repeat, now) {
             self.failures = 0;
         } else {
             self.turn = (self.turn + 1) % self.holders.len().max(1);
             self.failures += 1;
         }
+    }
+
+    fn is_large_message_arriving(&self, repeat: Duration, now: Time) -> bool {
+        let Some(request) = &self.request else { return false };
+
+        self.streams[request.sender].buffered_bytes() >= TRANSFER_BYTES
+            && now.since(self.answered) < repeat * FRAGMENT_INTERVALS
     }
 
     /// Whether the missing messages may be lost, because no holder has sent them for a long time.
@@ -159,7 +171,8 @@ impl Gathering {
 
     /// The first sender with a missing message of the cut.
     pub(super) fn missing_sender(&self) -> Option<usize> {
-        (0..self.streams.len()).find(|p| self.streams[*p].received() < self.cut.ends[*p])
+        let is_missing = |sender: &usize| self.streams[*sender].received() < self.cut.ends[*sender];
+        (0..self.streams.len()).find(is_missing)
     }
 
     /// Returns the request for the next missing messages with its receiver, if a holder has them.
@@ -167,11 +180,14 @@ impl Gathering {
         self.request = None;
         let sender = self.missing_sender()?;
         let from = self.streams[sender].received() + 1;
+
         let n = self.holders.len();
-        let mut holders = (0..n).map(|i| &self.holders[(self.turn + i) % n]);
-        let holder = holders.find(|holder| holder.received[sender] >= from)?;
+        let mut in_turn = (0..n).map(|offset| &self.holders[(self.turn + offset) % n]);
+        let holder = in_turn.find(|holder| holder.received[sender] >= from)?;
+
         let end = self.cut.ends[sender].min(holder.received[sender]);
         let to = end.min(from + PART_MESSAGES_MAX as u64 - 1);
+
         let holder = holder.node;
         self.request = Some(Request { holder, sender, to, bytes: 0, largest: 0, since: now });
         Some((holder, Body::Fetch { sender: sender as u16, from, to }))

@@ -43,17 +43,24 @@ impl History {
     }
 
     fn trim(&mut self) {
-        while (self.deliveries.len() > self.messages_max || self.bytes > self.bytes_max)
-            && !self.is_held()
+        while self.is_too_large()
             && let Some(oldest) = self.deliveries.pop_front()
         {
             self.bytes -= oldest.payload.len();
         }
     }
 
+    /// Whether the oldest delivery has to be dropped.
+    fn is_too_large(&self) -> bool {
+        let exceeds_limit =
+            self.deliveries.len() > self.messages_max || self.bytes > self.bytes_max;
+        exceeds_limit && !self.is_held()
+    }
+
+    /// Whether a snapshot needs the oldest delivery, and there is memory for it.
     fn is_held(&self) -> bool {
-        let needed = self.held.is_some_and(|after| self.first() > Some(after));
-        needed && self.bytes + self.deliveries.len() * DELIVERY_COST <= self.bytes_max
+        let is_needed = self.held.is_some_and(|after| self.first() > Some(after));
+        is_needed && self.bytes + self.deliveries.len() * DELIVERY_COST <= self.bytes_max
     }
 
     /// Drops everything, because the next delivery does not follow the last one.
@@ -75,9 +82,9 @@ impl History {
 
     /// The kept deliveries from `position` on, oldest first.
     pub(super) fn since(&self, position: u64) -> impl Iterator<Item = &Delivery> {
-        let skip =
-            position.saturating_sub(self.first().unwrap_or(0)).min(self.deliveries.len() as u64);
-        self.deliveries.range(skip as usize..)
+        let first = self.first().unwrap_or(0);
+        let skipped = position.saturating_sub(first).min(self.deliveries.len() as u64);
+        self.deliveries.range(skipped as usize..)
     }
 
     /// Whether everything after `position` is kept, up to the last delivery at `last`.

@@ -3,7 +3,7 @@
 use super::{
     catch_up::{ANNOUNCEMENT, CatchUp, Part, Progress},
     journal::Journal,
-    resend::{PART_MESSAGES_MAX, part_limit},
+    resend::{PART_MESSAGES_MAX, PartLimit},
     snapshot::{Answer, Donation, NO_SNAPSHOT, PATIENCE},
     state::{Cx, Multicast, Order},
     transfers::TRANSFER_BYTES,
@@ -17,12 +17,17 @@ use bytes::Bytes;
 const NEAR: u64 = 1024;
 
 impl Multicast {
+    /// The catch-up together with the order that it extends, if this node is catching up.
     fn catching_up(&mut self) -> Option<(&mut CatchUp, &mut Order)> {
-        let order = self.membership.as_mut().map(|member| &mut member.order);
-        Some((self.catch_up.as_mut()?, order.or(self.order.as_mut())?))
+        let catch_up = self.catch_up.as_mut()?;
+        let order = match &mut self.membership {
+            Some(member) => &mut member.order,
+            None => self.order.as_mut()?,
+        };
+        Some((catch_up, order))
     }
 
-    pub(super) fn on_learn(&mut self, sources: Vec<NodeId>, cx: &mut Cx<'_>) {
+    pub(super) fn on_catch_up(&mut self, sources: Vec<NodeId>, cx: &mut Cx<'_>) {
         // A member only needs what comes before its view.
         let base = self.catch_up.as_ref().and_then(|catch_up| catch_up.base);
         if self.membership.is_none() || base.is_some() {
@@ -37,6 +42,7 @@ impl Multicast {
             catch_up.continue_download(before);
         }
         self.catch_up = Some(catch_up);
+
         if let Some((catch_up, order)) = self.catching_up() {
             cx.set_timer(Timer::Learn, order.config.repeat);
             request_next(catch_up, order, cx);
@@ -60,12 +66,14 @@ impl Multicast {
         }
     }
 
-    pub(super) fn on_learn_timer(&mut self, cx: &mut Cx<'_>) {
+    pub(super) fn on_catch_up_timer(&mut self, cx: &mut Cx<'_>) {
         let Some((catch_up, order)) = self.catching_up() else { return };
         cx.set_timer(Timer::Learn, order.config.repeat);
+
         if let Some(next) = catch_up.on_timeout(order.position, order.config.snapshots, cx.now()) {
             order.miss(next, cx);
         }
+
         request_next(catch_up, order, cx);
         self.join_if_complete(cx);
     }
@@ -79,16 +87,24 @@ impl Multicast {
         last: u64,
         cx: &mut Cx<'_>,
     ) {
-        if let Some((catch_up, order)) = self.catching_up().filter(|(it, _)| it.has_source(from)) {
+        if let Some((catch_up, order)) = self.catching_up()
+            && catch_up.has_source(from)
+        {
             let first = deliveries.first().map_or(last.saturating_add(1), |first| first.position);
-            let follows = first <= order.position + 1;
-            let is_expected = catch_up.expects(from, requested, order.position);
-            if follows || is_expected && skip_gap(catch_up, order, first, cx) {
-                take_chunk(catch_up, order, deliveries, last, cx);
-            } else if !is_expected {
+            let is_usable = if first <= order.position + 1 {
+                true
+            } else if catch_up.expects(from, requested, order.position) {
+                skip_gap(catch_up, order, first, cx)
+            } else {
                 catch_up.on_unexpected(from, requested, order.position);
+                false
+            };
+
+            if is_usable {
+                take_chunk(catch_up, order, deliveries, last, cx);
             }
         }
+
         self.join_if_complete(cx);
     }
 
@@ -115,6 +131,7 @@ impl Multicast {
                 catch_up.note_progress();
             }
         }
+
         if !catch_up.is_complete(order.position) {
             request_next(catch_up, order, cx);
         }
@@ -127,8 +144,11 @@ impl Multicast {
     pub(super) fn join_if_complete(&mut self, cx: &mut Cx<'_>) {
         let Some((catch_up, order)) = self.catching_up() else { return };
         let is_durable = order.journal.as_ref().is_none_or(Journal::is_catch_up_durable);
-        let is_complete = catch_up.is_complete(order.position) && is_durable;
-        if let Some(member) = self.membership.as_mut().filter(|_| is_complete) {
+        if !catch_up.is_complete(order.position) || !is_durable {
+            return;
+        }
+
+        if let Some(member) = &mut self.membership {
             member.on_caught_up(cx);
             self.end_catch_up(cx);
         }
@@ -157,6 +177,7 @@ fn skip_gap(catch_up: &mut CatchUp, order: &mut Order, first: u64, cx: &mut Cx<'
     if catch_up.is_complete(order.position) {
         return false;
     }
+
     let follows = first <= order.position + 1;
     if !follows {
         request_next(catch_up, order, cx);
@@ -181,14 +202,17 @@ fn take_chunk(
             order.deliver_from_chunk(delivery, cx);
         }
     }
+
     let has_progress = order.position > before;
     if has_progress {
         catch_up.note_progress();
     }
+
     if !catch_up.is_reported && last <= order.position + NEAR {
         catch_up.is_reported = true;
         cx.emit(Event::Learned);
     }
+
     if has_progress && last > order.position && !catch_up.is_complete(order.position) {
         request_next(catch_up, order, cx);
     }
@@ -196,23 +220,40 @@ fn take_chunk(
 
 // ---- Answers to other nodes ----
 
+impl Multicast {
+    /// Answers a request for the order from position `first` on. Returns false if it is invalid.
+    pub(super) fn on_catch_up_request(&self, from: NodeId, first: u64, cx: &mut Cx<'_>) -> bool {
+        if first == 0 {
+            return false;
+        }
+
+        let view = self.catch_up.as_ref().and_then(|catch_up| catch_up.view_of_newcomers);
+        self.order().send_chunk(from, first, view.unwrap_or(0), cx);
+        true
+    }
+}
+
 impl Order {
     /// Sends a catch-up chunk from position `first` on. A node that was never a member does not
     /// answer. `view` is 0, unless this node is behind in a view of newcomers.
-    pub(super) fn on_learn(&self, from: NodeId, first: u64, view: u64, cx: &mut Cx<'_>) -> bool {
-        if first == 0 || (self.incarnation == 0 && self.position == 0) {
-            return first != 0;
+    fn send_chunk(&self, to: NodeId, first: u64, view: u64, cx: &mut Cx<'_>) {
+        if self.incarnation == 0 && self.position == 0 {
+            return;
         }
-        let (kept, mut fits) = (self.history.since(first).take(PART_MESSAGES_MAX), part_limit());
-        let deliveries: Vec<_> = kept.take_while(|it| fits(&it.payload)).cloned().collect();
+
+        let mut limit = PartLimit::default();
+        let kept = self.history.since(first).take(PART_MESSAGES_MAX);
+        let deliveries: Vec<_> =
+            kept.take_while(|delivery| limit.admits(&delivery.payload)).cloned().collect();
         let position = self.position;
 
-        if deliveries.iter().map(|it| it.payload.len()).sum::<usize>() >= TRANSFER_BYTES {
+        let bytes: usize = deliveries.iter().map(|delivery| delivery.payload.len()).sum();
+        if bytes >= TRANSFER_BYTES {
             let body = Body::Lesson { from: ANNOUNCEMENT, deliveries: Vec::new(), position };
-            cx.send(from, Message { view: 0, body });
+            cx.send(to, Message { view: 0, body });
         }
-        cx.send(from, Message { view, body: Body::Lesson { from: first, deliveries, position } });
-        true
+
+        cx.send(to, Message { view, body: Body::Lesson { from: first, deliveries, position } });
     }
 
     /// Sends a part of a snapshot. If there is none, asks the application for one at this position,
@@ -228,52 +269,70 @@ impl Order {
             cx.send(from, Message { view: 0, body: NO_SNAPSHOT });
             return true;
         }
+
         // A snapshot is useless without the messages that follow it.
         let position = self.position;
         let is_useful = |donation: &Donation| self.history.follows(donation.position, position);
         if !self.donation.as_ref().is_some_and(is_useful) {
-            let (name, answer) = (cx.random().max(1), Answer::Pending);
-            self.donation = Some(Donation { name, position, answer, receiver: from });
+            let name = cx.random().max(1);
+            self.donation =
+                Some(Donation { name, position, answer: Answer::Pending, receiver: from });
             self.history.hold(Some(position));
             cx.emit(Event::SnapshotWanted { position });
         }
+
         self.send_part(from, snapshot, offset, cx)
     }
 
+    /// Sends a part of the donated snapshot. Returns false if the snapshot has no such part.
     fn send_part(&mut self, to: NodeId, snapshot: u64, offset: u64, cx: &mut Cx<'_>) -> bool {
         let Some(donation) = &mut self.donation else { return true };
         donation.receiver = to;
         if donation.answer != Answer::Refused {
             cx.set_timer(Timer::Snapshot, PATIENCE);
         }
+
         // A pending snapshot is sent when the application answers.
-        if donation.answer != Answer::Pending {
-            let part = donation.part(snapshot, offset, self.config.fragment_bytes);
-            let Some(body) = part else { return false };
-            if let Body::Loaded { snapshot, position, size, offset, ref bytes } = body
-                && bytes.len() >= TRANSFER_BYTES
-            {
-                let body = Body::Loaded { snapshot, position, size, offset, bytes: Bytes::new() };
-                cx.send(to, Message { view: 0, body });
-            }
+        if donation.answer == Answer::Pending {
+            return true;
+        }
+        let Some(body) = donation.part(snapshot, offset, self.config.fragment_bytes) else {
+            return false;
+        };
+
+        // An empty part announces a large one.
+        if let Body::Loaded { snapshot, position, size, offset, ref bytes } = body
+            && bytes.len() >= TRANSFER_BYTES
+        {
+            let body = Body::Loaded { snapshot, position, size, offset, bytes: Bytes::new() };
             cx.send(to, Message { view: 0, body });
         }
+
+        cx.send(to, Message { view: 0, body });
         true
     }
 
     /// Takes the snapshot that the application provides, or its refusal.
     pub(super) fn on_snapshot(&mut self, position: u64, state: Option<Bytes>, cx: &mut Cx<'_>) {
-        let is_requested =
-            |it: &&mut Donation| it.position == position && it.answer == Answer::Pending;
-        let Some(donation) = self.donation.as_mut().filter(is_requested) else { return };
+        let Some(donation) = &mut self.donation else { return };
+        if donation.position != position || donation.answer != Answer::Pending {
+            return;
+        }
+
         if cx.has(Mutation::MisplacesSnapshots) {
             donation.position = self.position;
         }
-        let state = state.filter(|state| state.len() <= SNAPSHOT_BYTES_MAX);
-        donation.answer = state.map_or(Answer::Refused, Answer::State);
-        if donation.answer == Answer::Refused {
-            self.history.hold(None);
+
+        match state {
+            Some(state) if state.len() <= SNAPSHOT_BYTES_MAX => {
+                donation.answer = Answer::State(state);
+            }
+            _ => {
+                donation.answer = Answer::Refused;
+                self.history.hold(None);
+            }
         }
+
         let receiver = donation.receiver;
         self.send_part(receiver, 0, 0, cx);
     }

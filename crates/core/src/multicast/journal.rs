@@ -77,10 +77,12 @@ impl Journal {
     pub(super) fn restored(entries: &[LogEntry], interval: usize) -> Self {
         let since = entries.first().map_or(0, |entry| entry.number - 1);
         let mut journal = Self { since, ..Self::default() };
+
         for entry in entries {
             journal.last = entry.number;
             journal.restore(&entry.line, interval);
         }
+
         Self { durable: journal.last, view: None, ..journal }
     }
 
@@ -108,13 +110,16 @@ impl Journal {
     }
 
     fn count(&mut self, bytes: usize) {
-        (self.messages, self.bytes) = (self.messages + 1, self.bytes + bytes);
+        self.messages += 1;
+        self.bytes += bytes;
     }
 
     /// The entry for a new view.
     pub(super) fn begin(&mut self, view: &View, cut: &Cut, position: u64) -> LogEntry {
-        let (boxed, cut) = (Box::new(view.clone()), Box::new(cut.clone()));
-        let entry = self.append(Line::Began { view: boxed, cut, position });
+        let line =
+            Line::Began { view: Box::new(view.clone()), cut: Box::new(cut.clone()), position };
+        let entry = self.append(line);
+
         self.pending.clear();
         self.note_began(view, position);
         entry
@@ -124,12 +129,15 @@ impl Journal {
         // Other members may be missing messages of the view before, but not of earlier ones (V1).
         let since = self.needed().max(self.began.map_or(0, |number| number - 1));
         self.add_anchor(view.number, None, position, since);
-        (self.view, self.began) = (Some(view.clone()), Some(self.last));
+
+        self.view = Some(view.clone());
+        self.began = Some(self.last);
     }
 
     /// Notes that the view continues without this node.
     pub(super) fn leave_view(&mut self) {
-        (self.view, self.began) = (None, None);
+        self.view = None;
+        self.began = None;
     }
 
     /// Returns to a view that the log contains.
@@ -139,13 +147,11 @@ impl Journal {
 
     /// Adds an anchor at the last entry.
     fn add_anchor(&mut self, view: u64, received: Option<Vec<u64>>, position: u64, since: u64) {
-        (self.messages, self.bytes) = (0, 0);
+        self.messages = 0;
+        self.bytes = 0;
+
         if self.anchors.len() == ANCHORS_MAX {
-            let mut stays = false;
-            self.anchors.retain(|_| {
-                stays = !stays;
-                stays
-            });
+            self.anchors = self.anchors.drain(..).step_by(2).collect();
         }
         self.anchors.push_back(Anchor { number: self.last, view, received, position, since });
     }
@@ -189,7 +195,7 @@ impl Journal {
 
     /// The entry for a message that was fetched for a cut.
     pub(super) fn fetch(&mut self, sender: usize, sequence: u64, message: &Received) -> LogEntry {
-        let (time, payload) = (message.time, message.payload.clone());
+        let Received { time, payload } = message.clone();
         self.append(Line::Message { sender: sender as u16, sequence, time, payload })
     }
 
@@ -218,13 +224,18 @@ impl Journal {
     /// can now be trimmed. An anchor on disk keeps it readable from position `first` on.
     pub(super) fn sync(&mut self, number: u64, first: u64) -> Option<u64> {
         self.durable = number.clamp(self.durable, self.last);
+
         let suffices = |anchor: &Anchor| anchor.position < first && anchor.number <= self.durable;
-        let keep = self.anchors.iter().rposition(suffices)?;
-        self.anchors.drain(..keep);
+        let oldest_needed = self.anchors.iter().rposition(suffices)?;
+        self.anchors.drain(..oldest_needed);
+
         let since = self.anchors[0].since;
-        let is_new = since > self.since;
-        self.since = since.max(self.since);
-        is_new.then_some(since)
+        if since <= self.since {
+            return None;
+        }
+
+        self.since = since;
+        Some(since)
     }
 
     fn is_mark_due(&self, interval: usize) -> bool {
@@ -244,20 +255,30 @@ impl Journal {
         }
         let view = self.view.clone()?;
         let number = view.number;
+
         // If a message of this view is stable and delivered, all members have begun the view, so
         // nobody requests messages from before it.
-        let stable = |(sender, stream): (usize, &Stream)| {
-            queue.receipts.stable(sender).min(stream.delivered())
-        };
-        let stable: Vec<u64> = queue.streams.iter().enumerate().map(stable).collect();
-        let is_stable = |received: &Vec<u64>| received.iter().zip(&stable).all(|(r, s)| r <= s);
-        let mut of_view = self.anchors.iter().rev().filter(|anchor| anchor.view == number);
-        let past = |anchor: &&Anchor| anchor.received.as_ref().is_some_and(is_stable);
-        let since = of_view.find(past).map_or(0, |anchor| anchor.number).max(self.needed());
+        let since = self.last_stable_anchor(number, queue).unwrap_or(0).max(self.needed());
+
         let delivered = queue.streams.iter().map(Stream::delivered).collect();
-        let received = Some(queue.streams.iter().map(Stream::received).collect());
         let entry = self.append(Line::Mark { view: Box::new(view), delivered, position, since });
-        self.add_anchor(number, received, position, since);
+
+        let received = queue.streams.iter().map(Stream::received).collect();
+        self.add_anchor(number, Some(received), position, since);
         Some(entry)
+    }
+
+    /// The entry of the last anchor in `view` that follows only stable and delivered messages.
+    fn last_stable_anchor(&self, view: u64, queue: &Queue) -> Option<u64> {
+        let is_stable = |received: &[u64]| {
+            let mut senders = queue.streams.iter().zip(received).enumerate();
+            senders.all(|(sender, (stream, sequence))| {
+                *sequence <= queue.receipts.stable(sender).min(stream.delivered())
+            })
+        };
+
+        let mut of_view = self.anchors.iter().rev().filter(|anchor| anchor.view == view);
+        let anchor = of_view.find(|anchor| anchor.received.as_deref().is_some_and(is_stable))?;
+        Some(anchor.number)
     }
 }

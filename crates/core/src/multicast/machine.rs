@@ -2,12 +2,9 @@
 
 use super::{
     catch_up::{ANNOUNCEMENT, Part},
-    gather::Gathering,
     state::{Cx, Membership, Multicast, Order},
     stream::Fragment,
-    types::{
-        Body, Command, Config, Cut, Delivery, Event, Message, Pace, Report, Status, Timer, Waiting,
-    },
+    types::{Body, Command, Config, Cut, Delivery, Event, Message, Pace, Report, Timer},
 };
 use crate::{
     id::NodeId,
@@ -15,7 +12,6 @@ use crate::{
     rules,
     view::{Member, Saved, View},
 };
-use alloc::vec::Vec;
 
 impl Protocol for Multicast {
     type Message = Message;
@@ -24,19 +20,24 @@ impl Protocol for Multicast {
     type Event = Event;
 
     fn handle(&mut self, input: InputOf<Self>, cx: &mut Context<'_, Self>) {
+        // A lost link changes nothing that delivery or sending waits for.
+        let needs_settling = !matches!(input, Input::LinkDown(_));
+
         match input {
             Input::Start(None) => {}
             Input::Start(Some(saved)) => self.on_start(*saved, cx),
             Input::Message { from, message } => self.on_message(from, message, cx),
             Input::Appended(number) => self.on_appended(number, cx),
             Input::LinkUp(peer) => self.in_view(|member| member.on_link_up(peer, cx)),
-            Input::LinkDown(peer) => return self.in_view(|member| member.on_link_down(peer)),
+            Input::LinkDown(peer) => self.in_view(|member| member.on_link_down(peer)),
+
             Input::Timer(Timer::Flush) => self.in_view(|member| member.on_flush(cx)),
             Input::Timer(Timer::Heartbeat) => self.in_view(|member| member.on_heartbeat(cx)),
             Input::Timer(Timer::Want) => self.in_view(|member| member.on_want_timer(cx)),
             Input::Timer(Timer::Fetch) => self.in_view(|member| member.on_fetch_timer(cx)),
-            Input::Timer(Timer::Learn) => self.on_learn_timer(cx),
+            Input::Timer(Timer::Learn) => self.on_catch_up_timer(cx),
             Input::Timer(Timer::Snapshot) => self.order_mut().drop_snapshot(),
+
             Input::Command(Command::Install { view, cut }) => self.on_install(&view, &cut, cx),
             Input::Command(Command::Restore { view, cut }) => self.on_restore(&view, &cut, cx),
             Input::Command(Command::Wedge) => self.in_view(|member| member.wedge(cx)),
@@ -45,7 +46,11 @@ impl Protocol for Multicast {
             }
             Input::Command(Command::Close { cut }) => self.on_close(&cut, cx),
             Input::Command(Command::Out) => self.on_out(cx),
-            Input::Command(Command::Learn { teachers }) => self.on_learn(teachers, cx),
+            Input::Command(Command::Learn { teachers: sources }) => self.on_catch_up(sources, cx),
+            Input::Command(Command::Watch { allowed, underway }) => {
+                self.in_view(|member| member.on_watch(allowed, &underway, cx));
+            }
+
             Input::Command(Command::Send { ticket, payload }) => match &mut self.membership {
                 Some(member) => member.on_send(ticket, payload, cx),
                 None => self.order_mut().on_send(ticket, payload, cx),
@@ -55,11 +60,11 @@ impl Protocol for Multicast {
                 self.order_mut().on_snapshot(position, state, cx);
             }
             Input::Command(Command::Leave) => self.on_leave(cx),
-            Input::Command(Command::Watch { allowed, underway }) => {
-                self.in_view(|member| member.on_watch(allowed, &underway, cx));
-            }
         }
-        self.in_view(|member| member.settle(cx));
+
+        if needs_settling {
+            self.in_view(|member| member.settle(cx));
+        }
     }
 }
 
@@ -81,13 +86,13 @@ impl Multicast {
 
     /// Handles a message. Counts and ignores it if no correct node sends it.
     fn on_message(&mut self, from: NodeId, Message { view, body }: Message, cx: &mut Cx<'_>) {
+        // The membership that the message belongs to, and the position of its sender there.
         let member = self.membership.as_mut().filter(|member| member.view == view);
         let sender = member.as_ref().and_then(|member| member.peer_position(from));
+
         let is_valid = match (body, member, sender) {
-            (Body::Learn { from: first }, ..) => {
-                let view = self.catch_up.as_ref().and_then(|it| it.view_of_newcomers);
-                self.order().on_learn(from, first, view.unwrap_or(0), cx)
-            }
+            // These messages are handled in any view, and outside one.
+            (Body::Learn { from: first }, ..) => self.on_catch_up_request(from, first, cx),
             (Body::Lesson { from: ANNOUNCEMENT, .. }, ..) => {
                 if let Some(catch_up) = &mut self.catch_up {
                     catch_up.on_announcement(from, cx.now());
@@ -106,14 +111,18 @@ impl Multicast {
                 self.on_loaded(from, &Part { snapshot, position, size, offset, bytes }, cx)
             }
             (Body::Fetch { sender, from: first, to }, ..) => {
-                self.on_fetch(from, view, sender, (first, to), cx)
+                self.on_fetch(from, view, sender, first, to, cx)
             }
+
+            // The others have to come from another member of this view.
             (_, None, _) => true,  // T2: the message belongs to another view.
             (_, _, None) => false, // The sender is not a member.
             (Body::Fetched { sender, sequence, time, index, count, payload }, Some(member), _) => {
                 member.on_fetched(sender, Fragment { sequence, time, index, count, payload }, cx)
             }
-            (_, Some(member), _) if member.report.is_some() => true, // V2: this member is wedged.
+
+            // V2: a wedged member ignores the rest.
+            (_, Some(member), _) if member.report.is_some() => true,
             (
                 Body::Data { sequence, time, index, count, payload, collects },
                 Some(member),
@@ -122,8 +131,8 @@ impl Multicast {
                 let fragment = Fragment { sequence, time, index, count, payload };
                 member.on_data(from, fragment, collects, cx)
             }
-            (Body::Clock { time, after, received, heeds }, Some(member), Some(from)) => {
-                member.on_clock(from, (time, after), &received, heeds, cx)
+            (Body::Clock { time, after, received, heeds: accepts }, Some(member), Some(from)) => {
+                member.on_clock(from, time, after, &received, accepts, cx)
             }
             (Body::Clocks { time, after, received }, Some(member), Some(from)) => {
                 member.on_clocks(from, time, &after, &received, cx)
@@ -132,6 +141,7 @@ impl Multicast {
                 member.on_want(from, first, to, cx)
             }
         };
+
         if !is_valid {
             self.order_mut().ignored.add();
         }
@@ -157,6 +167,7 @@ impl Multicast {
             // This member was readmitted, because too many have lost their memory (V5).
             self.order = Some(member.leave(cx));
         }
+
         let Some(mut order) = self.order.take() else { return };
         if cut.is_bootstrap() && order.position > 0 {
             order = order.begin_new_group(cx); // This node had caught up with another group.
@@ -164,38 +175,48 @@ impl Multicast {
         if view.len() == 1 && order.position < cut.position {
             order.miss(cut.position + 1, cx); // No other node can supply the messages.
         }
+
         let member = self.membership.insert(Membership::begin(order, view, cut, cx));
         if !member.role.is_behind {
-            return self.end_catch_up(cx);
+            self.end_catch_up(cx);
+            return;
         }
+
         let sources = member.others.to_vec();
         self.catch_up_to(Some(cut.position), sources, cx);
-        let knows_rule = |it: &Member| rules::known_to(it.life) >= rules::COMMON_GAPS;
-        let are_all_new = view.members.iter().all(|it| it.is_new(view.number) && knows_rule(it));
-        if let Some(catch_up) = &mut self.catch_up {
-            catch_up.view_of_newcomers = are_all_new.then_some(view.number);
+        if let Some(catch_up) = &mut self.catch_up
+            && skips_common_gaps(view)
+        {
+            catch_up.view_of_newcomers = Some(view.number);
         }
     }
 
     /// Represents an earlier instance, which was a member of `view` (V6).
     fn on_restore(&mut self, view: &View, cut: &Cut, cx: &mut Cx<'_>) {
-        let restored = self.membership.as_ref().filter(|member| member.role.is_restored());
-        if restored.is_some_and(|member| member.view == view.number) {
+        if self.restored_view() == Some(view.number) {
             return;
         }
+
         // Messages from catch-up may belong to the view, and would be delivered twice.
         self.end_catch_up(cx);
         let has_closed = self.close_restored(view.number, cut, cx);
-        if let Some(mut order) = self.order.take() {
-            // An earlier instance that never saved a view has received nothing in view 1.
-            let is_new = has_closed || (order.is_record_blank && view.number == 1);
-            let segment = if is_new {
-                order.begin_segment(view, cut, cx)
-            } else {
-                order.resume_view(view, cut, cx)
-            };
-            self.membership = Some(Membership::restore(order, view, cut, segment.as_ref(), cx));
-        }
+        let Some(mut order) = self.order.take() else { return };
+
+        // An earlier instance that never saved a view has received nothing in view 1.
+        let is_new = has_closed || (order.is_record_blank && view.number == 1);
+        let segment = if is_new {
+            order.begin_segment(view, cut, cx)
+        } else {
+            order.resume_view(view, cut, cx)
+        };
+
+        self.membership = Some(Membership::restore(order, view, cut, segment.as_ref(), cx));
+    }
+
+    /// The view in which this node represents an earlier instance, if there is one.
+    fn restored_view(&self) -> Option<u64> {
+        let member = self.membership.as_ref()?;
+        member.role.is_restored().then_some(member.view)
     }
 
     /// Ends the view if this node represents an earlier instance there. Returns whether it has
@@ -204,6 +225,7 @@ impl Multicast {
         let Some(member) = self.membership.take_if(|member| member.role.is_restored()) else {
             return false;
         };
+
         let (order, is_whole) = member.close_restored(next, cut, cx);
         self.order = Some(order);
         is_whole
@@ -212,6 +234,7 @@ impl Multicast {
     fn on_out(&mut self, cx: &mut Cx<'_>) {
         let Some(member) = self.membership.take() else { return };
         self.end_catch_up(cx);
+
         let order = self.order.insert(member.leave(cx));
         if order.is_leaving {
             order.refuse_remaining(cx);
@@ -231,6 +254,7 @@ impl Multicast {
     fn on_read(&mut self, bytes: usize, cx: &mut Cx<'_>) {
         let order = self.order_mut();
         order.unread = order.unread.saturating_sub(bytes);
+
         self.in_view(|member| member.on_read(cx));
         self.resume_catch_up(cx);
     }
@@ -241,6 +265,7 @@ impl Multicast {
             member.report_gathered(cx);
             member.on_durable(cx);
         });
+
         self.resume_catch_up(cx);
         self.join_if_complete(cx);
     }
@@ -248,7 +273,7 @@ impl Multicast {
     // ---- Queries ----
 
     /// Whether the next send is accepted: the window has room, and no message waits to be sent.
-    /// Also true if the send would be refused for another reason, so that the caller learns it.
+    /// Also true if the send would be refused for another reason, so that the caller is told why.
     pub fn accepts_sends(&self) -> bool {
         let order = self.order();
         order.window.is_open() || order.is_leaving || order.incarnation == 0
@@ -294,51 +319,11 @@ impl Multicast {
     pub fn history(&self, position: u64) -> impl Iterator<Item = &Delivery> {
         self.order().history.since(position)
     }
-
-    /// The state for display.
-    pub fn status(&self) -> Status {
-        let order = self.order();
-        let mut status = Status {
-            clock: order.clock,
-            position: order.position,
-            unstable_bytes: order.window.bytes(),
-            unread_bytes: order.unread,
-            resent: order.resent.count(),
-            ignored: order.ignored.count(),
-            ..Status::default()
-        };
-        if let Some(member) = &self.membership {
-            member.add_to(&mut status);
-        }
-        if let Some(catch_up) = self.catch_up.as_ref().filter(|catch_up| catch_up.is_needed()) {
-            let node = if order.is_paused() { Some(order.config.me) } else { catch_up.source() };
-            status.waiting_for = node.map(|node| (node, catch_up.since));
-        }
-        status
-    }
 }
 
-impl Membership {
-    fn add_to(&self, status: &mut Status) {
-        let mut queue = Vec::with_capacity(self.queue.undelivered());
-        for (position, stream) in self.queue.streams.iter().enumerate() {
-            let undelivered = stream.range(stream.delivered() + 1, stream.received());
-            queue.extend(undelivered.map(|(sequence, message)| {
-                let (time, payload) = (message.time, message.payload.clone());
-                (position, Waiting { time, sender: self.members[position], sequence, payload })
-            }));
-        }
-        queue.sort_by_key(|(position, waiting)| (waiting.time, *position));
-        status.queue = queue.into_iter().map(|(_, waiting)| waiting).collect();
-        let clocks = self.queue.streams.iter().enumerate().map(|(position, stream)| {
-            let clock = if position == self.me { self.order.clock } else { stream.clock() };
-            (self.members[position], clock)
-        });
-        status.clocks = clocks.collect();
-        status.stable = self.queue.stable_position(&self.order.history, self.order.position);
-        let fetching = self.gathering.as_ref().and_then(Gathering::waits_for);
-        let head = self.queue.waits_for().map(|(member, since)| (self.members[member], since));
-        status.waiting_for = fetching.or(head);
-        status.head = self.queue.head_wait(&self.members);
-    }
+/// Whether the members of `view` skip the messages that all of them miss. They must all be
+/// newcomers, and must all know this rule.
+fn skips_common_gaps(view: &View) -> bool {
+    let knows_rule = |member: &Member| rules::known_to(member.life) >= rules::COMMON_GAPS;
+    view.members.iter().all(|member| member.is_new(view.number) && knows_rule(member))
 }

@@ -19,30 +19,37 @@ impl Order {
     /// Delivers the next message from a catch-up chunk. If a removed incarnation of this node
     /// had sent it, its send is complete (T8).
     pub(super) fn deliver_from_chunk(&mut self, delivery: Delivery, cx: &mut Cx<'_>) {
-        let (position, sequence) = (delivery.position, delivery.sequence);
-        let is_own =
-            delivery.sender == self.config.me && delivery.incarnation == self.former.incarnation;
+        let Delivery { position, sender, incarnation, sequence, .. } = delivery;
+
         let interval = self.anchor_interval();
         if let Some(journal) = &mut self.journal {
             cx.append(journal.catch_up(&delivery, interval));
         }
         self.deliver(delivery, cx);
-        let is_resolved = |send: &mut FormerSend| is_own && send.sequence <= sequence;
-        while let Some(FormerSend { sequence: own, ticket, .. }) =
-            self.former.sends.pop_front_if(is_resolved)
-        {
-            cx.emit(if own == sequence {
-                Event::Sent { ticket, position }
+
+        if sender == self.config.me && incarnation == self.former.incarnation {
+            self.resolve_former_sends(sequence, position, cx);
+        }
+    }
+
+    /// Ends the sends of the removed incarnation up to `sequence`, which is at `position`.
+    fn resolve_former_sends(&mut self, sequence: u64, position: u64, cx: &mut Cx<'_>) {
+        while let Some(send) = self.former.sends.pop_front_if(|send| send.sequence <= sequence) {
+            let ticket = send.ticket;
+            if send.sequence == sequence {
+                cx.emit(Event::Sent { ticket, position });
             } else {
                 // Its position was in a part of the order that this node has missed.
-                Event::Refused { ticket, reason: Refusal::Unknown }
-            });
+                cx.emit(Event::Refused { ticket, reason: Refusal::Unknown });
+            }
         }
     }
 
     /// Continues at position `next`, because no node keeps the messages before it.
     pub(super) fn miss(&mut self, next: u64, cx: &mut Cx<'_>) {
-        let (from, to) = (self.position + 1, next - 1);
+        let from = self.position + 1;
+        let to = next - 1;
+
         self.skip_to(to, cx);
         cx.emit(Event::Missed { from, to });
     }
@@ -58,6 +65,7 @@ impl Order {
         if let Some(journal) = &mut self.journal {
             cx.append(journal.miss(self.position + 1, position));
         }
+
         self.position = position;
         self.history.clear();
         self.former.has_missed = true;
@@ -67,9 +75,13 @@ impl Order {
     pub(super) fn begin_new_group(mut self, cx: &mut Cx<'_>) -> Self {
         self.former.has_missed = true;
         self.take_former_sends(cx);
-        let journal = self.journal.map(Journal::begin_new_group);
-        let (unread, is_leaving) = (self.unread, self.is_leaving);
-        Self { unread, journal, is_leaving, ..Self::new(self.config) }
+
+        Self {
+            unread: self.unread,
+            journal: self.journal.map(Journal::begin_new_group),
+            is_leaving: self.is_leaving,
+            ..Self::new(self.config)
+        }
     }
 
     /// Takes a send while there is no view. It waits for the next one.
@@ -82,12 +94,15 @@ impl Order {
 
     /// Reports once that all accepted sends have a position, if this node is leaving.
     pub(super) fn report_drained(&mut self, cx: &mut Cx<'_>) {
-        let is_empty =
-            self.tickets.is_empty() && self.former.sends.is_empty() && self.window.parked.is_none();
-        if self.is_leaving && !self.is_drained && is_empty {
+        if self.is_leaving && !self.is_drained && !self.has_pending_sends() {
             self.is_drained = true;
             cx.emit(Event::Drained);
         }
+    }
+
+    /// Whether an accepted send has neither a position nor a refusal yet.
+    pub(super) fn has_pending_sends(&self) -> bool {
+        !self.tickets.is_empty() || !self.former.sends.is_empty() || self.window.parked.is_some()
     }
 
     /// Refuses the remaining sends, because this node leaves and is in no view.
@@ -98,27 +113,35 @@ impl Order {
         if let Some((ticket, _)) = self.window.parked.take() {
             cx.emit(Event::Refused { ticket, reason: Refusal::Leaving });
         }
+
         self.report_drained(cx);
     }
 
     /// Keeps the undelivered sends until catch-up shows whether they are in the order (T8).
     pub(super) fn leave_view(&mut self) {
         if !self.tickets.is_empty() {
-            let first = self.window.last() + 1 - self.tickets.len() as u64;
-            let messages = self.window.range(first, self.window.last());
-            let sends = messages.zip(&self.tickets).map(|((sequence, own), &ticket)| FormerSend {
-                sequence,
-                ticket,
-                payload: own.payload.clone(),
-            });
-            let (incarnation, sends) = (self.incarnation, sends.collect());
-            self.former = FormerSends { incarnation, sends, has_missed: false };
+            let sends = self.undelivered_sends();
+            self.former = FormerSends { incarnation: self.incarnation, sends, has_missed: false };
             self.tickets.clear();
         }
+
         self.window.clear();
         if let Some(journal) = &mut self.journal {
             journal.leave_view();
         }
+    }
+
+    /// Pairs the tickets with their messages, which are the last ones of the window.
+    fn undelivered_sends(&self) -> VecDeque<FormerSend> {
+        let first = self.window.last() + 1 - self.tickets.len() as u64;
+        let messages = self.window.range(first, self.window.last());
+
+        let sends = messages.zip(&self.tickets).map(|((sequence, own), &ticket)| FormerSend {
+            sequence,
+            ticket,
+            payload: own.payload.clone(),
+        });
+        sends.collect()
     }
 
     /// Takes the sends of the removed incarnation that are not in the order, once this node has all
@@ -128,6 +151,7 @@ impl Order {
         if !former.has_missed {
             return former.sends;
         }
+
         for FormerSend { ticket, .. } in former.sends {
             cx.emit(Event::Refused { ticket, reason: Refusal::Unknown });
         }
@@ -136,8 +160,10 @@ impl Order {
 
     /// Notes that log entries up to `number` are on disk, and trims the log to the history.
     pub(super) fn on_appended(&mut self, number: u64, cx: &mut Cx<'_>) {
+        let Some(journal) = &mut self.journal else { return };
+
         let first = self.history.first().unwrap_or(self.position + 1);
-        if let Some(since) = self.journal.as_mut().and_then(|journal| journal.sync(number, first)) {
+        if let Some(since) = journal.sync(number, first) {
             cx.trim(since);
         }
     }

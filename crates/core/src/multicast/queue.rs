@@ -80,10 +80,12 @@ impl Queue {
         if self.undelivered == 0 {
             return None;
         }
-        let first = |(sender, stream): (usize, &Stream)| {
+
+        let first_of = |(sender, stream): (usize, &Stream)| {
             stream.first_undelivered().map(|message| (message.time, sender))
         };
-        let (time, sender) = self.streams.iter().enumerate().filter_map(first).min()?;
+        let (time, sender) = self.streams.iter().enumerate().filter_map(first_of).min()?;
+
         Some(Head { sequence: self.streams[sender].delivered() + 1, time, sender })
     }
 
@@ -113,6 +115,7 @@ impl Queue {
         let stream = &mut self.streams[sender];
         let before = stream.received();
         let outcome = stream.receive(fragment, &self.limits);
+
         self.undelivered += (stream.received() - before) as usize;
         outcome
     }
@@ -131,7 +134,9 @@ impl Queue {
 
     /// Drops all undelivered messages beyond the end of the view.
     pub(super) fn truncate(&mut self, ends: &[u64]) {
-        self.streams.iter_mut().zip(ends).for_each(|(stream, end)| stream.truncate(*end));
+        for (stream, end) in self.streams.iter_mut().zip(ends) {
+            stream.truncate(*end);
+        }
         self.undelivered = self.streams.iter().map(Stream::undelivered).sum();
     }
 
@@ -146,10 +151,15 @@ impl Queue {
     pub(super) fn note_blocked(&mut self, head: Head, is_paused: bool, now: Time) {
         let Head { time, sender, .. } = head;
         let member = if is_paused { self.me } else { self.blocking_member(head) };
-        let known = self.blocked.as_ref().filter(|it| (it.time, it.sender) == (time, sender));
-        let began = known.map_or(now, |blocked| blocked.began);
-        if known.is_none_or(|blocked| blocked.member != member) {
-            self.blocked = Some(Blocked { time, sender, began, member, since: now });
+
+        match &mut self.blocked {
+            Some(blocked) if blocked.time == time && blocked.sender == sender => {
+                if blocked.member != member {
+                    blocked.member = member;
+                    blocked.since = now;
+                }
+            }
+            _ => self.blocked = Some(Blocked { time, sender, began: now, member, since: now }),
         }
     }
 
@@ -161,20 +171,24 @@ impl Queue {
     /// The member with the lowest clock if (b) waits for one, or else the member that has
     /// acknowledged least (c).
     fn blocking_member(&self, Head { sequence, time, sender }: Head) -> usize {
-        let all = 0..self.streams.len();
-        let clocks = all.clone().filter(|member| self.awaits_clock(*member, time));
-        let receipts = all.filter(|member| self.receipts.of(*member, sender) < sequence);
-        clocks
-            .min_by_key(|member| self.streams[*member].clock())
-            .or_else(|| receipts.min_by_key(|member| self.receipts.of(*member, sender)))
-            .unwrap_or(self.me)
+        let members = 0..self.streams.len();
+
+        let owing_clock = members.clone().filter(|member| self.awaits_clock(*member, time));
+        if let Some(member) = owing_clock.min_by_key(|member| self.streams[*member].clock()) {
+            return member;
+        }
+
+        let received_by = |member: &usize| self.receipts.of(*member, sender);
+        let owing_receipt = members.filter(|member| received_by(member) < sequence);
+        owing_receipt.min_by_key(received_by).unwrap_or(self.me)
     }
 
     /// Whether new messages of `sender` cannot unblock the head, because it precedes them and waits
     /// for another member. This is so for most messages of a batch.
     pub(super) fn stays_blocked(&self, sender: usize) -> bool {
-        let first = self.streams[sender].first_undelivered();
-        let (Some(head), Some(first)) = (&self.blocked, first) else { return false };
+        let Some(head) = &self.blocked else { return false };
+        let Some(first) = self.streams[sender].first_undelivered() else { return false };
+
         head.member != sender && (head.time, head.sender) <= (first.time, sender)
     }
 
@@ -187,23 +201,32 @@ impl Queue {
     pub(super) fn head_wait(&self, members: &[NodeId]) -> Option<HeadWait> {
         let since = self.blocked.as_ref()?.began;
         let head = self.head()?;
-        let is_received = self.has_majority(head);
-        let select = |is_missing: &dyn Fn(usize) -> bool| {
-            let missing = members.iter().enumerate().filter(|(member, _)| is_missing(*member));
-            missing.map(|(_, id)| *id).collect()
-        };
-        let clocks = select(&|member| self.awaits_clock(member, head.time));
-        let receipts = select(&|member| !is_received && !self.has_received(member, head));
-        Some(HeadWait { since, clocks, receipts })
+        let has_majority = self.has_majority(head);
+
+        let mut wait = HeadWait { since, clocks: Vec::new(), receipts: Vec::new() };
+        for (member, id) in members.iter().enumerate() {
+            if self.awaits_clock(member, head.time) {
+                wait.clocks.push(*id);
+            }
+            if !has_majority && !self.has_received(member, head) {
+                wait.receipts.push(*id);
+            }
+        }
+
+        Some(wait)
     }
 
     /// The last position that all members have received. `position` is that of the last delivery.
     pub(super) fn stable_position(&self, history: &History, position: u64) -> u64 {
-        let unstable = self.streams.iter().enumerate().filter_map(|(sender, stream)| {
+        let first_unstable_time = |(sender, stream): (usize, &Stream)| {
             let stable = self.receipts.stable(sender);
             let (_, first) = stream.range(stable + 1, stream.received()).next()?;
             Some(first.time)
-        });
-        unstable.min().map_or(position, |time| history.before(time))
+        };
+
+        match self.streams.iter().enumerate().filter_map(first_unstable_time).min() {
+            Some(time) => history.before(time),
+            None => position,
+        }
     }
 }

@@ -25,7 +25,8 @@ pub(super) struct Segment {
 
 impl Segment {
     pub(super) fn new(view: View, begins: Vec<u64>, start: u64) -> Self {
-        let (before, messages) = (vec![Vec::new(); view.len()], vec![Vec::new(); view.len()]);
+        let before = vec![Vec::new(); view.len()];
+        let messages = vec![Vec::new(); view.len()];
         Self { view, begins, start, before, messages }
     }
 
@@ -38,6 +39,7 @@ impl Segment {
         if sender >= self.messages.len() || sequence > self.received(sender) + 1 {
             return false;
         }
+
         if sequence <= self.begins[sender] {
             self.before[sender].push(message);
         } else if sequence > self.received(sender) {
@@ -49,9 +51,13 @@ impl Segment {
     /// Whether `view` follows this one at `cut`, and the segment has all messages up to there.
     pub(super) fn ends_with(&self, view: &View, cut: &Cut) -> bool {
         let n = self.view.len();
+        let contains_end = |sender: usize| {
+            (self.begins[sender]..=self.received(sender)).contains(&cut.ends[sender])
+        };
+
         is_successor(self.view.number, view.number)
             && cut.ends.len() == n
-            && (0..n).all(|p| self.begins[p] <= cut.ends[p] && cut.ends[p] <= self.received(p))
+            && (0..n).all(contains_end)
     }
 
     /// Drops the messages beyond the end of the view.
@@ -66,36 +72,43 @@ impl Segment {
     pub(super) fn deliveries(&self, position: u64) -> impl Iterator<Item = Delivery> {
         let mut order = Vec::new();
         for (sender, messages) in self.messages.iter().enumerate() {
-            order.extend(messages.iter().enumerate().map(|(i, message)| (message.time, sender, i)));
+            for (index, message) in messages.iter().enumerate() {
+                order.push((message.time, sender, index));
+            }
         }
         order.sort_unstable();
+
         let skipped = position.saturating_sub(self.start) as usize;
-        order.into_iter().enumerate().skip(skipped).map(move |(n, (time, sender, i))| Delivery {
-            position: self.start + n as u64 + 1,
+        let rest = order.into_iter().enumerate().skip(skipped);
+        rest.map(move |(offset, (time, sender, index))| Delivery {
+            position: self.start + offset as u64 + 1,
             time,
             sender: self.view.members[sender].id,
             incarnation: self.view.members[sender].incarnation,
-            sequence: self.begins[sender] + i as u64 + 1,
-            payload: self.messages[sender][i].payload.clone(),
+            sequence: self.begins[sender] + index as u64 + 1,
+            payload: self.messages[sender][index].payload.clone(),
         })
     }
 
     /// The messages as received from each member. Those up to `begins` are delivered.
     pub(super) fn streams(&self, clock: u64) -> Vec<Stream> {
-        let stream = |sender: usize| {
-            let before = &self.before[sender];
-            let mut stream =
-                Stream::beginning(self.begins[sender].saturating_sub(before.len() as u64), clock);
-            for Received { time, payload } in before {
-                stream.push(*time, payload.clone());
-                stream.deliver();
-            }
-            for Received { time, payload } in &self.messages[sender] {
-                stream.push(*time, payload.clone());
-            }
-            stream
-        };
-        (0..self.view.len()).map(stream).collect()
+        (0..self.view.len()).map(|sender| self.stream(sender, clock)).collect()
+    }
+
+    fn stream(&self, sender: usize, clock: u64) -> Stream {
+        let before = &self.before[sender];
+        let begin = self.begins[sender].saturating_sub(before.len() as u64);
+        let mut stream = Stream::beginning(begin, clock);
+
+        for Received { time, payload } in before {
+            stream.push(*time, payload.clone());
+            stream.deliver();
+        }
+        for Received { time, payload } in &self.messages[sender] {
+            stream.push(*time, payload.clone());
+        }
+
+        stream
     }
 
     /// The messages that other members may need after the view has ended at `cut`.
@@ -104,6 +117,7 @@ impl Segment {
         for stream in &mut streams {
             while stream.deliver().is_some() {}
         }
+
         let limits = Limits::new(config, self.view.len());
         let View { number, ref members, .. } = self.view;
         let members = members.iter().map(|member| member.id).collect();
@@ -139,24 +153,26 @@ impl Replay {
             is_complete: true,
             early: Vec::new(),
         };
+
         let first = entries.first().map_or(1, |entry| entry.number);
         for entry in entries {
             replay.read(entry.line, first);
         }
-        replay.is_complete &= replay.early.is_empty() && (first == 1 || replay.segment.is_some());
+
+        // A trimmed log must still say which view its messages belong to.
+        let has_beginning = first == 1 || replay.segment.is_some();
+        replay.is_complete &= replay.early.is_empty() && has_beginning;
         replay
     }
 
+    /// Reads one line of a log whose first entry has the number `first`.
     fn read(&mut self, line: Line, first: u64) {
         match line {
             Line::Began { view, cut, position } => self.on_began(*view, cut, position),
             Line::Mark { view, delivered, position, since } => {
-                if self.segment.is_none() && self.is_complete && first <= since + 1 {
-                    self.skip_to(position);
-                    self.segment = Some(Segment::new(*view, delivered, position));
-                    for (sender, sequence, message) in core::mem::take(&mut self.early) {
-                        self.on_message(sender, sequence, message);
-                    }
+                let has_needed_entries = first <= since + 1;
+                if self.segment.is_none() && self.is_complete && has_needed_entries {
+                    self.begin_at_mark(*view, delivered, position);
                 }
             }
             Line::Message { sender, sequence, time, payload } => {
@@ -179,29 +195,42 @@ impl Replay {
         }
     }
 
+    /// Begins in the middle of a view, whose beginning the log no longer contains.
+    fn begin_at_mark(&mut self, view: View, delivered: Vec<u64>, position: u64) {
+        self.skip_to(position);
+        self.segment = Some(Segment::new(view, delivered, position));
+
+        for (sender, sequence, message) in core::mem::take(&mut self.early) {
+            self.on_message(sender, sequence, message);
+        }
+    }
+
     fn on_began(&mut self, view: View, cut: Box<Cut>, position: u64) {
         self.clock = self.clock.max(cut.clock);
+
         let closes = self.segment.as_ref().is_some_and(|segment| segment.ends_with(&view, &cut));
-        if let Some(segment) = self.segment.as_mut().filter(|_| closes) {
+        if closes && let Some(segment) = &mut self.segment {
             segment.truncate(&cut.ends);
         }
         self.deliver_until(position);
-        let ended = self.segment.take().filter(|_| closes);
-        self.segment = Some(Segment::new(view, cut.begins.clone(), cut.position));
-        self.ended = ended.map(|segment| (segment, cut));
+
+        let before = self.segment.replace(Segment::new(view, cut.begins.clone(), cut.position));
+        self.ended = if closes { before.map(|segment| (segment, cut)) } else { None };
         self.is_complete = true;
         self.early.clear();
     }
 
     fn on_message(&mut self, sender: usize, sequence: u64, message: Received) {
-        match &mut self.segment {
-            Some(segment) => {
-                if !segment.push(sender, sequence, message) {
-                    // The missing message may have been acknowledged, and may be ordered first.
-                    (self.segment, self.is_complete) = (None, false);
-                }
-            }
-            None => self.early.push((sender, sequence, message)),
+        let Some(segment) = &mut self.segment else {
+            self.early.push((sender, sequence, message));
+            return;
+        };
+
+        let is_contiguous = segment.push(sender, sequence, message);
+        if !is_contiguous {
+            // The missing message may have been acknowledged, and may be ordered first.
+            self.segment = None;
+            self.is_complete = false;
         }
     }
 
@@ -217,6 +246,7 @@ impl Replay {
             }
             self.segment = Some(segment);
         }
+
         self.skip_to(position);
     }
 

@@ -10,14 +10,18 @@ pub(super) const PART_MESSAGES_MAX: usize = 256;
 /// The most bytes in a part, unless it is a single message.
 pub(super) const PART_BYTES_MAX: usize = 256 << 10;
 
-/// Returns a test for consecutive payloads, which holds while they fit into one part. The first one
-/// may have any size.
-pub(super) fn part_limit() -> impl FnMut(&Bytes) -> bool {
-    let mut bytes = 0;
-    move |payload| {
-        let is_first = bytes == 0;
-        bytes += payload.len();
-        is_first || bytes <= PART_BYTES_MAX
+/// Counts the bytes of a part while messages are added to it.
+#[derive(Debug, Default)]
+pub(super) struct PartLimit {
+    bytes: usize,
+}
+
+impl PartLimit {
+    /// Counts the next payload, and returns whether it fits. The first one may have any size.
+    pub(super) fn admits(&mut self, payload: &Bytes) -> bool {
+        let is_first = self.bytes == 0;
+        self.bytes += payload.len();
+        is_first || self.bytes <= PART_BYTES_MAX
     }
 }
 
@@ -40,13 +44,16 @@ pub(super) struct Resend {
 impl Resend {
     /// The state at the beginning of a view, when this member has sent everything up to `sent`.
     pub(super) fn new(sent: u64, repeat: Duration, now: Time) -> Self {
-        let (timeout, next) = (AckTimeout::new(repeat), sent + 1);
+        let timeout = AckTimeout::new(repeat);
+        let next = sent + 1;
         Self { timeout, deadline: now, next, last: 0, part: 0, timed: next }
     }
 
     /// Plans to send a range again, in parts of `part` messages.
     fn plan(&mut self, next: u64, last: u64, part: usize) {
-        (self.next, self.last, self.part) = (next, last, part);
+        self.next = next;
+        self.last = last;
+        self.part = part;
     }
 
     fn extend_deadline(&mut self, now: Time) {
@@ -88,6 +95,7 @@ impl Resend {
             self.timed = window.last() + 1;
         }
         self.extend_deadline(now);
+
         if self.next > self.last {
             return false;
         }
@@ -96,6 +104,7 @@ impl Resend {
             self.last = 0;
             return false;
         }
+
         let is_next = acknowledged + 1 == self.next;
         if is_next {
             self.part = PART_MESSAGES_MAX.min(2 * self.part);
@@ -104,7 +113,7 @@ impl Resend {
     }
 
     /// If an acknowledgement is overdue, plans to send the oldest unacknowledged message again. If
-    /// only an acknowledgement was lost, or everything is slow, one message is enough to learn
+    /// only an acknowledgement was lost, or everything is slow, one message is enough to show
     /// that. The others follow if it was missing.
     pub(super) fn expire(
         &mut self,
@@ -118,6 +127,7 @@ impl Resend {
         if first > last || now < self.deadline {
             return false;
         }
+
         self.plan(first, last, 1);
         self.deadline = now + self.timeout.duration();
         self.timeout.back_off();

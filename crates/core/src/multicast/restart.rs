@@ -19,27 +19,11 @@ impl Order {
     }
 
     /// Delivers the messages of the log again, as far as it has them.
-    fn read_log(&mut self, mut entries: Vec<LogEntry>, installed: &Value, cx: &mut Cx<'_>) {
-        // If the earlier instance ended before it logged the first view of its group, the log may
-        // contain the order of another group that it had caught up with.
-        let Value { view, order: cut, .. } = installed;
-        let is_of_view = |entry: &LogEntry| entry.line.view().is_some_and(|of| of == view);
-        let is_foreign = view.number > 0 && cut.is_bootstrap() && !entries.iter().any(is_of_view);
-        let mut is_complete = true;
-        self.journal = Some(if is_foreign {
-            // If the log has messages, it is missing the beginning of their view.
-            is_complete =
-                !entries.iter().any(|it| matches!(it.line, Line::Message { .. } | Line::Unlogged));
-            let last = entries.last().map_or(0, |entry| entry.number);
-            entries.clear();
-            Journal::after(last)
-        } else {
-            Journal::restored(&entries, self.anchor_interval())
-        });
-        let mut replay = Replay::new(entries, History::new(&self.config));
-        replay.is_complete &= is_complete;
-        let history = core::mem::replace(&mut replay.history, History::new(&self.config));
+    fn read_log(&mut self, entries: Vec<LogEntry>, installed: &Value, cx: &mut Cx<'_>) {
+        let mut replay = self.open_log(entries, installed);
         self.clock = replay.clock;
+
+        let history = core::mem::replace(&mut replay.history, History::new(&self.config));
         let first = history.first().unwrap_or(replay.position + 1);
         if first > 1 {
             cx.emit(Event::Missed { from: 1, to: first - 1 });
@@ -48,10 +32,32 @@ impl Order {
         for delivery in history.since(0) {
             self.deliver(delivery.clone(), cx);
         }
+
         let ended = replay.ended.take();
         self.previous = ended.map(|(segment, cut)| segment.previous(&cut, &self.config));
+
         // Without a record of a view, no member relies on what the log contains.
-        self.replay = (view.number > 0).then(|| Box::new(replay));
+        let has_view = installed.view.number > 0;
+        self.replay = if has_view { Some(Box::new(replay)) } else { None };
+    }
+
+    /// Continues the journal after these entries, and returns the state that they lead to.
+    fn open_log(&mut self, entries: Vec<LogEntry>, installed: &Value) -> Replay {
+        let history = History::new(&self.config);
+        if !is_foreign(&entries, installed) {
+            self.journal = Some(Journal::restored(&entries, self.anchor_interval()));
+            return Replay::new(entries, history);
+        }
+
+        let last = entries.last().map_or(0, |entry| entry.number);
+        self.journal = Some(Journal::after(last));
+
+        // If the log has messages, it is missing the beginning of their view.
+        let is_message =
+            |entry: &LogEntry| matches!(entry.line, Line::Message { .. } | Line::Unlogged);
+        let mut replay = Replay::new(Vec::new(), history);
+        replay.is_complete &= !entries.iter().any(is_message);
+        replay
     }
 
     /// Returns to the view of an earlier instance. Returns its messages if the log has everything
@@ -63,26 +69,30 @@ impl Order {
         cx: &mut Cx<'_>,
     ) -> Option<Segment> {
         let replay = self.replay.take().filter(|replay| replay.is_complete)?;
-        if let Some(mut segment) = replay.segment {
-            if segment.view == *view {
-                if let Some(journal) = &mut self.journal {
-                    journal.resume(view);
-                }
-                // A member that was behind has acknowledged nothing.
-                return (self.position >= segment.start).then_some(segment);
+        let Some(mut segment) = replay.segment else { return self.begin_segment(view, cut, cx) };
+        let was_behind = self.position < segment.start;
+
+        if segment.view == *view {
+            if let Some(journal) = &mut self.journal {
+                journal.resume(view);
             }
-            if segment.view.number >= view.number {
-                return None; // The log is from another group.
-            }
-            // The view was installed, but its beginning was not logged.
-            if segment.ends_with(view, cut) && self.position >= segment.start {
-                segment.truncate(&cut.ends);
-                for delivery in segment.deliveries(self.position) {
-                    self.deliver(delivery, cx);
-                }
-                self.previous = Some(segment.previous(cut, &self.config));
-            }
+            // A member that was behind has acknowledged nothing.
+            return if was_behind { None } else { Some(segment) };
         }
+
+        if segment.view.number >= view.number {
+            return None; // The log is from another group.
+        }
+
+        // The view was installed, but its beginning was not logged.
+        if segment.ends_with(view, cut) && !was_behind {
+            segment.truncate(&cut.ends);
+            for delivery in segment.deliveries(self.position) {
+                self.deliver(delivery, cx);
+            }
+            self.previous = Some(segment.previous(cut, &self.config));
+        }
+
         self.begin_segment(view, cut, cx)
     }
 
@@ -97,9 +107,19 @@ impl Order {
         if self.position < cut.position || cut.lost {
             return None;
         }
+
         if let Some(journal) = &mut self.journal {
             cx.append(journal.begin(view, cut, self.position));
         }
         Some(Segment::new(view.clone(), cut.begins.clone(), cut.position))
     }
+}
+
+/// Whether the log may contain the order of another group. This happens if the earlier instance had
+/// caught up with that group, and ended before it logged the first view of its own.
+fn is_foreign(entries: &[LogEntry], installed: &Value) -> bool {
+    let Value { view, order: cut, .. } = installed;
+    let is_first_view = view.number > 0 && cut.is_bootstrap();
+
+    is_first_view && !entries.iter().any(|entry| entry.line.view() == Some(view))
 }

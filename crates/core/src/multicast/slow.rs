@@ -3,7 +3,7 @@
 use super::queue::Queue;
 use crate::time::Time;
 use alloc::{vec, vec::Vec};
-use core::{mem::replace, time::Duration};
+use core::time::Duration;
 
 /// Counters of a member that owes something: any change is progress. None if it owes nothing.
 type Progress = Option<[u64; 3]>;
@@ -48,9 +48,13 @@ impl SlowMembers {
     /// Begins a check, and returns the time that counts since the last one. If this node was
     /// suspended, it did not receive anything, so the shorter of two intervals counts.
     pub(super) fn begin_check(&mut self, now: Time) -> Duration {
-        let interval = now.since(replace(&mut self.checked, now));
+        let interval = now.since(self.checked);
+        let span = interval.min(self.interval);
+
+        self.checked = now;
+        self.interval = interval;
         self.accused = 0;
-        interval.min(replace(&mut self.interval, interval))
+        span
     }
 
     /// Checks one member, and accuses it if it has made no progress for longer than `allowed`.
@@ -60,11 +64,14 @@ impl SlowMembers {
         member: usize,
         queue: &Queue,
         underway: u64,
-        (span, allowed): (Duration, Duration),
+        span: Duration,
+        allowed: Duration,
     ) -> bool {
-        let owed = [owed_clock(queue, member, underway), owed_receipts(queue, member, underway)];
-        let debts = self.debts[member].iter_mut().zip(owed);
-        let waited = debts.map(|(debt, owed)| debt.update(owed, span)).max().unwrap_or_default();
+        let [clock, receipts] = &mut self.debts[member];
+        let for_clock = clock.update(owed_clock(queue, member, underway), span);
+        let for_receipts = receipts.update(owed_receipts(queue, member, underway), span);
+
+        let waited = for_clock.max(for_receipts);
         if waited >= allowed {
             self.accused |= 1 << member;
         }
@@ -76,9 +83,12 @@ impl SlowMembers {
 /// count as progress, because that message comes first (T1).
 fn owed_clock(queue: &Queue, member: usize, underway: u64) -> Progress {
     let head = queue.head()?;
+    if !queue.awaits_clock(member, head.time) {
+        return None;
+    }
+
     let stream = &queue.streams[member];
-    let progress = [stream.clock(), stream.buffered_bytes() as u64, underway];
-    queue.awaits_clock(member, head.time).then_some(progress)
+    Some([stream.clock(), stream.buffered_bytes() as u64, underway])
 }
 
 /// Whether `member` has not acknowledged delivered messages, which keeps the windows of their
@@ -89,8 +99,14 @@ fn owed_receipts(queue: &Queue, member: usize, underway: u64) -> Progress {
         Some(head) if head.sender == sender => head.sequence,
         _ => queue.streams[sender].delivered(),
     };
-    let others = || (0..queue.streams.len()).filter(|sender| *sender != member);
-    let owes = others().any(|sender| queue.receipts.of(member, sender) < due(sender));
-    let received = others().map(|sender| queue.receipts.of(member, sender)).sum();
+
+    let mut owes = false;
+    let mut received = 0;
+    for sender in (0..queue.streams.len()).filter(|sender| *sender != member) {
+        let acknowledged = queue.receipts.of(member, sender);
+        owes |= acknowledged < due(sender);
+        received += acknowledged;
+    }
+
     owes.then_some([received, 0, underway])
 }

@@ -41,10 +41,17 @@ impl Donation {
     /// the first part of this one. None if there is no such part.
     pub(super) fn part(&self, snapshot: u64, offset: u64, fragment_bytes: usize) -> Option<Body> {
         let Answer::State(state) = &self.answer else { return Some(NO_SNAPSHOT) };
+
         let offset = if snapshot == self.name { offset } else { 0 };
         let start = usize::try_from(offset).ok().filter(|start| *start <= state.len())?;
         let end = state.len().min(start + PART_FRAGMENTS * fragment_bytes);
-        let (snapshot, position, size) = (self.name, self.position, state.len() as u64);
-        Some(Body::Loaded { snapshot, position, size, offset, bytes: state.slice(start..end) })
+
+        Some(Body::Loaded {
+            snapshot: self.name,
+            position: self.position,
+            size: state.len() as u64,
+            offset,
+            bytes: state.slice(start..end),
+        })
     }
 }

@@ -149,13 +149,17 @@ impl Role {
 
 impl Multicast {
     pub(super) fn order(&self) -> &Order {
-        let order = self.membership.as_ref().map(|member| &member.order).or(self.order.as_ref());
-        order.expect("the order is here or in the membership")
+        match &self.membership {
+            Some(member) => &member.order,
+            None => self.order.as_ref().expect("the order is here or in the membership"),
+        }
     }
 
     pub(super) fn order_mut(&mut self) -> &mut Order {
-        let order = self.membership.as_mut().map(|member| &mut member.order);
-        order.or(self.order.as_mut()).expect("the order is here or in the membership")
+        match &mut self.membership {
+            Some(member) => &mut member.order,
+            None => self.order.as_mut().expect("the order is here or in the membership"),
+        }
     }
 }
 
@@ -201,6 +205,11 @@ impl Order {
         } else {
             None
         }
+    }
+
+    /// Whether all entries of the durable log are on disk, or there is no such log.
+    pub(super) fn is_synced(&self) -> bool {
+        self.journal.as_ref().is_none_or(Journal::is_synced)
     }
 
     /// The number of messages between anchors of the durable log.

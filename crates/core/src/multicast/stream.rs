@@ -22,6 +22,14 @@ pub(super) struct Fragment {
 }
 
 impl Fragment {
+    /// Whether a correct sender can have made this fragment.
+    fn is_valid(&self, limits: &Limits) -> bool {
+        self.index < self.count
+            && self.count as usize <= limits.fragments
+            && self.payload.len() <= limits.message
+            && self.sequence > 0
+    }
+
     /// The fragment as a message from its original sender.
     pub(super) fn data(self, collects: bool) -> Body {
         let Self { sequence, time, index, count, payload } = self;
@@ -43,6 +51,7 @@ pub(super) fn fragments(
     fragment_bytes: usize,
 ) -> impl Iterator<Item = Fragment> {
     let count = payload.len().div_ceil(fragment_bytes).max(1);
+
     (0..count).map(move |index| {
         let start = index * fragment_bytes;
         let payload = payload.slice(start..payload.len().min(start + fragment_bytes));
@@ -97,6 +106,13 @@ pub(super) struct Received {
     pub(super) payload: Bytes,
 }
 
+/// A clock that is not valid yet: all messages after sequence `after` have a time above `time`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+struct Promise {
+    after: u64,
+    time: u64,
+}
+
 /// A message that is incomplete, or complete but after a gap.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Partial {
@@ -107,6 +123,10 @@ struct Partial {
 }
 
 impl Partial {
+    fn is_complete(&self) -> bool {
+        self.missing == 0
+    }
+
     /// The memory that the message takes, including the table of its fragments.
     fn cost(&self) -> usize {
         self.bytes + table_bytes(self.fragments.len())
@@ -116,6 +136,7 @@ impl Partial {
         if self.fragments.len() == 1 {
             return self.fragments.remove(0).expect("the message is complete");
         }
+
         let mut whole = BytesMut::with_capacity(self.bytes);
         for fragment in self.fragments.into_iter().flatten() {
             whole.extend_from_slice(&fragment);
@@ -140,8 +161,8 @@ pub(super) struct Stream {
     last_bytes: usize,
     /// The valid clock of the sender (T1).
     clock: u64,
-    /// The latest clock `(after, time)` that is not valid yet.
-    promised: Option<(u64, u64)>,
+    /// The latest clock that is not valid yet.
+    promised: Option<Promise>,
     /// The last received messages: first those that are delivered but may be missing at another
     /// member, which can fetch them when the view ends (T7), then the undelivered ones.
     kept: VecDeque<Received>,
@@ -162,8 +183,15 @@ pub(super) struct Stream {
 impl Stream {
     /// A stream that continues after sequence `received` with messages later than `clock` (T6).
     pub(super) fn beginning(received: u64, clock: u64) -> Self {
-        let (seen, announced, requested) = (received, received, received);
-        Self { received, time: clock, clock, seen, announced, requested, ..Self::default() }
+        Self {
+            received,
+            time: clock,
+            clock,
+            seen: received,
+            announced: received,
+            requested: received,
+            ..Self::default()
+        }
     }
 
     pub(super) fn received(&self) -> u64 {
@@ -206,31 +234,42 @@ impl Stream {
 
     /// The kept messages from `from` to `to`, with their sequences.
     pub(super) fn range(&self, from: u64, to: u64) -> impl Iterator<Item = (u64, &Received)> {
-        let first = self.received + 1 - self.kept.len() as u64;
+        let first = self.first_kept();
         let start = from.clamp(first, self.received + 1);
         let end = to.saturating_add(1).clamp(start, self.received + 1);
+
         (start..).zip(self.kept.range((start - first) as usize..(end - first) as usize))
+    }
+
+    /// The sequence of the oldest kept message, or of the next one if none is kept.
+    fn first_kept(&self) -> u64 {
+        self.received + 1 - self.kept.len() as u64
     }
 
     /// Drops the delivered messages up to `stable`, which all members have. Also drops messages
     /// beyond the sender's limits: it could not have sent more if a member were missing them.
     pub(super) fn release(&mut self, stable: u64, limits: &Limits) {
         while self.kept.len() > self.undelivered {
-            let first = self.received + 1 - self.kept.len() as u64;
-            let beyond = self.kept.len() > UNSTABLE_MESSAGES_MAX
-                || (self.kept_bytes > limits.unstable && self.kept.len() > 1);
-            if first > stable && !beyond {
+            if self.first_kept() > stable && !self.keeps_too_much(limits) {
                 return;
             }
+
             let Some(oldest) = self.kept.pop_front() else { return };
             self.kept_bytes -= oldest.payload.len();
         }
+    }
+
+    /// Whether more is kept than the window of the sender can contain.
+    fn keeps_too_much(&self, limits: &Limits) -> bool {
+        self.kept.len() > UNSTABLE_MESSAGES_MAX
+            || (self.kept_bytes > limits.unstable && self.kept.len() > 1)
     }
 
     /// Drops all undelivered messages after sequence `end`.
     pub(super) fn truncate(&mut self, end: u64) {
         while self.received > end && self.undelivered > 0 {
             let Some(last) = self.kept.pop_back() else { return };
+
             self.received -= 1;
             self.undelivered -= 1;
             self.undelivered_bytes -= last.payload.len();
@@ -269,14 +308,16 @@ impl Stream {
         if after > self.received + UNSTABLE_MESSAGES_MAX as u64 {
             return false;
         }
+
         self.announced = self.announced.max(after);
         if after <= self.received {
             self.clock = self.clock.max(time);
         } else {
             // T1: the clock becomes valid when everything up to `after` is received. Keeping the
             // latest is enough, because the messages in between are clocks too.
-            self.promised = self.promised.max(Some((after, time)));
+            self.promised = self.promised.max(Some(Promise { after, time }));
         }
+
         true
     }
 
@@ -286,34 +327,37 @@ impl Stream {
         self.time = time;
         self.last_bytes = payload.len();
         self.clock = self.clock.max(time);
+
         self.undelivered += 1;
         self.undelivered_bytes += payload.len();
         self.kept_bytes += payload.len();
         self.kept.push_back(Received { time, payload });
-        if let Some((_, time)) = self.promised.take_if(|(after, _)| *after <= self.received) {
-            self.clock = self.clock.max(time);
+
+        if let Some(promise) = self.promised
+            && promise.after <= self.received
+        {
+            self.promised = None;
+            self.clock = self.clock.max(promise.time);
         }
     }
 
     /// Takes a fragment from the network.
     pub(super) fn receive(&mut self, fragment: Fragment, limits: &Limits) -> Outcome {
-        if fragment.index >= fragment.count
-            || fragment.count as usize > limits.fragments
-            || fragment.payload.len() > limits.message
-            || fragment.sequence == 0
-        {
+        if !fragment.is_valid(limits) {
             return Outcome::Invalid;
         }
         if fragment.sequence <= self.received {
             return Outcome::Duplicate;
         }
-        // The sequence is beyond the sender's window, or its clock excludes this time (T1).
-        if fragment.sequence - self.received > UNSTABLE_MESSAGES_MAX as u64
-            || fragment.time <= self.clock
-        {
+
+        let is_beyond_window = fragment.sequence - self.received > UNSTABLE_MESSAGES_MAX as u64;
+        let contradicts_clock = fragment.time <= self.clock; // T1
+        if is_beyond_window || contradicts_clock {
             return Outcome::Invalid;
         }
         self.seen = self.seen.max(fragment.sequence);
+
+        // In the usual case, the next message arrives whole and needs no buffer.
         if fragment.count == 1 && fragment.sequence == self.received + 1 {
             if let Some(partial) = self.buffer.remove(&fragment.sequence) {
                 self.buffered_bytes -= partial.cost();
@@ -322,11 +366,13 @@ impl Stream {
             self.push_buffered();
             return Outcome::Received;
         }
+
         let before = self.received;
-        match self.buffer(fragment, limits) {
-            Outcome::Buffered => self.push_buffered(),
-            other => return other,
+        if self.buffer(fragment, limits) == Outcome::Invalid {
+            return Outcome::Invalid;
         }
+
+        self.push_buffered();
         if self.received > before { Outcome::Received } else { Outcome::Buffered }
     }
 
@@ -339,7 +385,10 @@ impl Stream {
         if next > end {
             return ranges;
         }
-        for (sequence, _) in self.buffer.range(next..=end).filter(|(_, p)| p.missing == 0) {
+
+        // The complete messages in the buffer separate the ranges.
+        let complete = self.buffer.range(next..=end).filter(|(_, partial)| partial.is_complete());
+        for (sequence, _) in complete {
             if ranges.len() == RANGES_MAX {
                 break;
             }
@@ -348,10 +397,12 @@ impl Stream {
             }
             next = sequence + 1;
         }
+
         if next <= end && ranges.len() < RANGES_MAX {
             ranges.push((next, end));
             next = end + 1;
         }
+
         self.requested = next - 1;
         ranges
     }
@@ -361,16 +412,19 @@ impl Stream {
         self.requested = self.received;
     }
 
+    /// Adds a fragment to the buffer if there is room. The outcome is `Buffered` or `Invalid`.
     fn buffer(&mut self, fragment: Fragment, limits: &Limits) -> Outcome {
-        let (bytes, count) = (fragment.payload.len(), fragment.count as usize);
+        let bytes = fragment.payload.len();
+        let count = fragment.count as usize;
         let is_new = !self.buffer.contains_key(&fragment.sequence);
         let table = if is_new { table_bytes(count) } else { 0 };
+
         // The next message always fits, or nothing would ever be received again.
-        if fragment.sequence != self.received + 1
-            && self.buffered_bytes + table + bytes > limits.buffered
-        {
+        let is_next = fragment.sequence == self.received + 1;
+        if !is_next && self.buffered_bytes + table + bytes > limits.buffered {
             return Outcome::Buffered;
         }
+
         self.buffered_bytes += table;
         let partial = self.buffer.entry(fragment.sequence).or_insert_with(|| Partial {
             time: fragment.time,
@@ -378,12 +432,12 @@ impl Stream {
             missing: count,
             fragments: vec![None; count],
         });
-        if partial.time != fragment.time
-            || partial.fragments.len() != count
-            || partial.bytes + bytes > limits.message
-        {
+
+        let is_same_message = partial.time == fragment.time && partial.fragments.len() == count;
+        if !is_same_message || partial.bytes + bytes > limits.message {
             return Outcome::Invalid;
         }
+
         let slot = &mut partial.fragments[fragment.index as usize];
         if slot.is_none() {
             *slot = Some(fragment.payload);
@@ -391,20 +445,23 @@ impl Stream {
             partial.bytes += bytes;
             self.buffered_bytes += bytes;
         }
+
         Outcome::Buffered
     }
 
     /// Appends the buffered messages that are now complete and contiguous (T5).
     fn push_buffered(&mut self) {
         while let Some(first) = self.buffer.first_entry() {
-            if *first.key() != self.received + 1 || first.get().missing > 0 {
+            if *first.key() != self.received + 1 || !first.get().is_complete() {
                 return;
             }
+
             let partial = first.remove();
             self.buffered_bytes -= partial.cost();
             if partial.time <= self.clock {
                 return; // A clock that arrived later shows that the message is invalid.
             }
+
             self.push(partial.time, partial.join());
         }
     }

@@ -30,7 +30,8 @@ const REPEAT: Duration = Duration::from_millis(100);
 
 /// The end of a first view whose members all continue. No message is stable.
 fn cut(ends: &[u64], clock: u64) -> Cut {
-    let (stable, position) = (vec![0; ends.len()], ends.iter().sum());
+    let stable = vec![0; ends.len()];
+    let position = ends.iter().sum();
     Cut { ends: ends.to_vec(), stable, begins: ends.to_vec(), clock, position, lost: false }
 }
 
@@ -86,7 +87,8 @@ impl Driver {
     }
 
     fn gather(&mut self, cut: &Cut, holders: &[Holder]) -> Vec<Out> {
-        let (cut, holders) = (cut.clone().into(), holders.to_vec());
+        let cut = cut.clone().into();
+        let holders = holders.to_vec();
         self.command(Command::Gather { cut, holders, insists: true })
     }
 
@@ -104,7 +106,9 @@ impl Driver {
 
     /// Sends a message of one byte for each ticket.
     fn send_all(&mut self, tickets: RangeInclusive<Ticket>) {
-        tickets.for_each(|ticket| drop(self.send(ticket, "x")));
+        for ticket in tickets {
+            self.send(ticket, "x");
+        }
     }
 
     /// Receives a message of view 1.
@@ -135,7 +139,7 @@ fn clock(time: u64, after: u64, received: &[u64]) -> Body {
     Body::Clock { time, after, received: received.to_vec(), heeds: true }
 }
 
-/// The clock of a member that does not support T11, such as one with a durable log.
+/// The clock of a member that accepts no collector (T11), such as one with a durable log.
 fn plain_clock(time: u64, after: u64, received: &[u64]) -> Body {
     Body::Clock { time, after, received: received.to_vec(), heeds: false }
 }
@@ -150,8 +154,14 @@ fn fetched(sender: u16, sequence: u64, time: u64, payload: &'static str) -> Body
 
 /// The message at `position` of an order in which only p1 sends.
 fn delivery(position: u64) -> Delivery {
-    let (time, sequence) = (position, position);
-    Delivery { position, time, sender: id(0), incarnation: 1, sequence, payload: "x".into() }
+    Delivery {
+        position,
+        time: position,
+        sender: id(0),
+        incarnation: 1,
+        sequence: position,
+        payload: "x".into(),
+    }
 }
 
 /// A catch-up chunk for a request from position `from` on.
@@ -195,15 +205,16 @@ fn bodies(effects: &[Out]) -> Vec<Body> {
 const FLUSH: Out = Effect::SetTimer { timer: Timer::Flush, after: Duration::ZERO };
 const BEAT_TIMER: Out = Effect::SetTimer { timer: Timer::Heartbeat, after: HEARTBEAT };
 const FETCH_TIMER: Out = Effect::SetTimer { timer: Timer::Fetch, after: REPEAT };
-const LEARN_TIMER: Out = Effect::SetTimer { timer: Timer::Learn, after: REPEAT };
-const CANCEL_LEARN: Out = Effect::CancelTimer(Timer::Learn);
+const CATCH_UP_TIMER: Out = Effect::SetTimer { timer: Timer::Learn, after: REPEAT };
+const CANCEL_CATCH_UP: Out = Effect::CancelTimer(Timer::Learn);
 const CAUGHT_UP: Out = Effect::Emit(Event::CaughtUp);
-const LEARNED: Out = Effect::Emit(Event::Learned);
+const NEAR_END: Out = Effect::Emit(Event::Learned);
 const DRAINED: Out = Effect::Emit(Event::Drained);
 const GATHERED: [Out; 2] = [Effect::CancelTimer(Timer::Fetch), Effect::Emit(Event::Gathered)];
 
 fn delivered(position: u64, time: u64, sender: usize, sequence: u64, payload: &'static str) -> Out {
-    let (sender, payload) = (id(sender), payload.into());
+    let sender = id(sender);
+    let payload = payload.into();
     let delivery = Delivery { position, time, sender, incarnation: 1, sequence, payload };
     Effect::Emit(Event::Delivered(delivery))
 }

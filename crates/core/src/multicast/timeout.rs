@@ -30,10 +30,13 @@ impl AckTimeout {
     }
 
     pub(super) fn duration(&self) -> Duration {
-        let measured =
-            self.smoothed.map_or(0, |time| time.saturating_add(self.deviation.saturating_mul(4)));
-        let max = self.min.saturating_mul(1 << DOUBLINGS_MAX);
+        let measured = match self.smoothed {
+            Some(smoothed) => smoothed.saturating_add(self.deviation.saturating_mul(4)),
+            None => 0,
+        };
+
         let doubled = measured.max(self.min).saturating_mul(1 << self.doublings);
+        let max = self.min.saturating_mul(1 << DOUBLINGS_MAX);
         Duration::from_nanos(doubled.min(max))
     }
 
@@ -41,11 +44,14 @@ impl AckTimeout {
     pub(super) fn measure(&mut self, sent: Time, now: Time) {
         let time = now.as_nanos().saturating_sub(sent.as_nanos());
         self.shortest = self.shortest.min(time);
+
         let Some(smoothed) = self.smoothed else {
-            (self.smoothed, self.deviation) = (Some(time), time / 2);
+            self.smoothed = Some(time);
+            self.deviation = time / 2;
             return;
         };
-        // Divided before they are added, so that nothing overflows.
+
+        // The terms are divided before they are added, so that nothing overflows.
         self.deviation = self.deviation - self.deviation / 4 + smoothed.abs_diff(time) / 4;
         self.smoothed = Some(smoothed - smoothed / 8 + time / 8);
     }
@@ -81,6 +87,7 @@ mod tests {
             assert_eq!(timeout.duration(), ms(expected));
             timeout.back_off();
         }
+
         timeout.reset();
         assert_eq!(timeout.duration(), ms(100));
     }
@@ -90,15 +97,19 @@ mod tests {
         let measure =
             |timeout: &mut AckTimeout, time| timeout.measure(Time::ZERO, Time::ZERO + time);
         let mut timeout = AckTimeout::new(ms(100));
+
         measure(&mut timeout, ms(2));
         assert_eq!(timeout.duration(), ms(100), "at least the minimum");
+
         for _ in 0..100 {
             measure(&mut timeout, ms(500));
         }
         let settled = timeout.duration();
         assert!(settled >= ms(499) && settled < ms(510), "{settled:?}");
+
         measure(&mut timeout, ms(900));
         assert!(timeout.duration() > ms(900), "includes the deviation: {:?}", timeout.duration());
+
         for _ in 0..100 {
             measure(&mut timeout, ms(5000));
         }

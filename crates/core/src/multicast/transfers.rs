@@ -25,10 +25,13 @@ pub(super) struct Transfers {
 /// A period during which much data of one sender is missing.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Transfer {
-    /// The received messages and the buffered bytes, and when they last changed.
-    progress: ((u64, usize), Time),
-    /// A sequence that was missing, and since when.
-    awaited: (u64, Time),
+    /// The last received sequence and the buffered bytes.
+    progress: (u64, usize),
+    /// The time when `progress` last changed.
+    progressed: Time,
+    /// A sequence that was missing.
+    awaited: u64,
+    awaited_since: Time,
     is_slow: bool,
 }
 
@@ -42,30 +45,51 @@ impl Transfers {
     }
 
     pub(super) fn check(&mut self, streams: &[Stream], now: Time) {
-        for (transfer, stream) in self.senders.iter_mut().zip(streams) {
-            transfer.take_if(|transfer| !transfer.continues(stream, now));
-            if transfer.is_none() && stream.incomplete_bytes() >= TRANSFER_BYTES {
-                let (progress, awaited) = ((progress(stream), now), (stream.last_known(), now));
-                *transfer = Some(Transfer { progress, awaited, is_slow: false });
+        for (slot, stream) in self.senders.iter_mut().zip(streams) {
+            if let Some(transfer) = slot {
+                transfer.note_progress(stream, now);
+                if transfer.has_ended(stream, now) {
+                    *slot = None;
+                }
+            }
+
+            if slot.is_none() && stream.incomplete_bytes() >= TRANSFER_BYTES {
+                *slot = Some(Transfer::new(stream, now));
             }
         }
+
         self.are_slow = self.senders.iter().flatten().any(|transfer| transfer.is_slow);
     }
 }
 
 impl Transfer {
-    /// Notes the progress. Returns false if the transfer is complete or has failed.
-    fn continues(&mut self, stream: &Stream, now: Time) -> bool {
-        if stream.received() >= self.awaited.0 {
-            self.awaited = (stream.last_known(), now);
+    fn new(stream: &Stream, now: Time) -> Self {
+        Self {
+            progress: progress(stream),
+            progressed: now,
+            awaited: stream.last_known(),
+            awaited_since: now,
+            is_slow: false,
+        }
+    }
+
+    fn note_progress(&mut self, stream: &Stream, now: Time) {
+        if stream.received() >= self.awaited {
+            self.awaited = stream.last_known();
+            self.awaited_since = now;
         }
 
         // Only progress makes a transfer slow, so nobody waits for a sender that has failed.
-        if progress(stream) != self.progress.0 {
-            self.progress = (progress(stream), now);
-            self.is_slow |= now.since(self.awaited.1) >= LAG;
+        if progress(stream) != self.progress {
+            self.progress = progress(stream);
+            self.progressed = now;
+            self.is_slow |= now.since(self.awaited_since) >= LAG;
         }
-        stream.is_incomplete() && now.since(self.progress.1) < SILENCE
+    }
+
+    /// Whether the transfer is complete or has failed.
+    fn has_ended(&self, stream: &Stream, now: Time) -> bool {
+        !stream.is_incomplete() || now.since(self.progressed) >= SILENCE
     }
 }
 

@@ -90,7 +90,8 @@ pub enum Body {
         after: u64,
         /// For each position, the last sequence that the member has received without gaps.
         received: Vec<u64>,
-        /// Whether the member supports `collects`. Members with a durable log do not (T11).
+        /// Whether the member accepts a sender as its collector (`collects`). Members with a
+        /// durable log do not (T11).
         heeds: bool,
     },
     /// The combined clocks and receipts of all other members, from their collector (T11).
@@ -138,7 +139,7 @@ pub enum Body {
         /// The first missing position.
         from: u64,
     },
-    /// A catch-up chunk: the answer to `Learn`, as large as one frame may be.
+    /// A catch-up chunk: the answer to a catch-up request, as large as one frame may be.
     Lesson {
         /// The requested position. It may have been requested by an earlier instance. With 0, the
         /// chunk is empty, and announces a large one.
@@ -243,7 +244,7 @@ pub enum Command {
     /// Catch up with the order, to join the group. Answered by [`Event::Learned`], and repeated
     /// when other nodes can be asked.
     Learn {
-        /// Members of the group that are up.
+        /// The catch-up sources: members of the group that are up.
         teachers: Vec<NodeId>,
     },
     /// Send a message, answered by [`Event::Sent`] or [`Event::Refused`].

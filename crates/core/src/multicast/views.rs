@@ -3,10 +3,9 @@
 use super::{
     acks::{Acks, Collector},
     gather::{Gathering, PreviousView},
-    journal::Journal,
     queue::Queue,
     replay::Segment,
-    resend::{PART_MESSAGES_MAX, Resend, part_limit},
+    resend::{PART_MESSAGES_MAX, PartLimit, Resend},
     slow::SlowMembers,
     state::{Cx, FormerSend, Membership, Memory, Multicast, Order, Role, Timers},
     stream::{Fragment, Limits, Received, Stream, fragments},
@@ -30,14 +29,17 @@ impl Membership {
         if let Some(journal) = &mut member.order.journal {
             cx.append(journal.begin(view, cut, member.order.position));
         }
+
         let tickets = member.order.tickets.len();
         assert_eq!(tickets, unordered.len(), "delivered messages are not sent again");
         for payload in unordered {
             member.send_again(payload, cx);
         }
+
         if !member.role.is_behind {
             member.send_former(cx);
         }
+
         member
     }
 
@@ -54,6 +56,7 @@ impl Membership {
         // This instance itself may have been the member, and have lost its memory (V5).
         order.incarnation = 0;
         let (mut member, _) = Self::new(order, view, &cut, cx);
+
         let memory = if segment.is_some() { Memory::Complete } else { Memory::Lost };
         let is_behind = memory == Memory::Lost;
         member.role = Role { is_behind, is_mute: true, restored: Some(memory) };
@@ -61,6 +64,7 @@ impl Membership {
             member.queue.set_streams(segment.streams(cut.clock));
             member.delivered_early = member.order.position - segment.start;
         }
+
         member.order.incarnation = 0;
         member.raise_at = u64::MAX; // It assigns no positions.
         member.wedge(cx);
@@ -74,15 +78,19 @@ impl Membership {
         let me = view.position(order.config.me).expect("only members install a view");
         let incarnation = view.members[me].incarnation;
         let survives = order.incarnation == incarnation;
-        let is_ended = !survives || cut.lost || order.position == cut.position;
-        assert!(is_ended, "the previous view has ended");
+        let has_ended = !survives || cut.lost || order.position == cut.position;
+        assert!(has_ended, "the previous view has ended");
+
         order.incarnation = incarnation;
         order.clock = order.clock.max(cut.clock);
+
         let share = (order.config.unstable_bytes_max / n).max(1);
         let unordered = order.window.begin(share, cut.begins[me]);
+
         if cut.lost && order.position < cut.position {
             order.miss(cut.position + 1, cx); // V5
         }
+
         let is_behind = order.position < cut.position;
         let resend = Resend::new(cut.begins[me], order.config.repeat, cx.now());
         let member = Self {
@@ -107,6 +115,7 @@ impl Membership {
             raise_at: cut.position + POSITIONS_AHEAD / 2,
             order,
         };
+
         (member, unordered)
     }
 
@@ -116,6 +125,7 @@ impl Membership {
         self.role.is_behind = false;
         cx.emit(Event::CaughtUp);
         self.report_gathered(cx);
+
         if self.report.is_none() {
             self.role.is_mute = false;
             self.send_former(cx);
@@ -137,6 +147,7 @@ impl Membership {
         if self.report.is_some() {
             return;
         }
+
         // A report contains only what a restart preserves, because other members drop messages that
         // are reported by all (T9). An earlier instance has left its messages on disk.
         let is_restored = self.role.is_restored();
@@ -144,6 +155,7 @@ impl Membership {
             if is_restored { stream.received() } else { self.queue.receipts.of(self.me, sender) }
         };
         let received = self.queue.streams.iter().enumerate().map(received).collect();
+
         self.report = Some(Report { received, clock: self.order.clock });
         self.stop_timers(cx);
     }
@@ -151,13 +163,14 @@ impl Membership {
     /// The report of a wedged member. None if it is missing messages from before the view (V4), or
     /// represents an earlier instance without its memory (V6).
     pub(super) fn report(&self) -> Option<Report> {
-        let has_memory = !self.role.is_mute || self.role.restored == Some(Memory::Complete);
-        self.report.clone().filter(|_| has_memory)
+        let can_report = !self.role.is_mute || self.role.restored == Some(Memory::Complete);
+        if can_report { self.report.clone() } else { None }
     }
 
     fn stop_timers(&mut self, cx: &mut Cx<'_>) {
         self.timers = Timers::default();
         self.acks.replies = 0;
+
         for timer in [Timer::Flush, Timer::Heartbeat, Timer::Want] {
             cx.cancel_timer(timer);
         }
@@ -174,29 +187,41 @@ impl Membership {
     ) {
         self.wedge(cx);
         if !self.can_end(&cut) {
-            return self.order.ignored.add();
+            self.order.ignored.add();
+            return;
         }
         // This member has caught up with a later view, so the proposal is late or from a rival (T7).
         if !cut.lost && self.order.position > cut.position {
             return;
         }
+
         let n = self.members.len();
         holders.retain(|holder| holder.node != self.order.config.me && holder.received.len() == n);
-        let has_memory = self.has_memory();
-        let streams = |cut: &Cut| {
-            let begin = |(stream, stable): (&Stream, &u64)| {
-                // Without memory, this member only keeps messages that others may need.
-                let skipped = if has_memory { 0 } else { *stable };
-                Stream::beginning(stream.received().max(skipped), stream.clock())
-            };
-            self.queue.streams.iter().zip(&cut.stable).map(begin).collect()
+
+        let gathering = if let Some(before) = self.gathering.take() {
+            before.continue_with(cut, holders, insists)
+        } else {
+            let streams = self.streams_to_gather(&cut);
+            Gathering::new(cut, holders, insists, streams, cx.now())
         };
-        let before = self.gathering.take();
-        self.gathering = Some(Gathering::new(cut, holders, insists, before, streams, cx.now()));
+        self.gathering = Some(gathering);
+
         self.fetch(cx);
         if self.gathering.as_ref().is_some_and(|gathering| !gathering.is_done) {
             cx.set_timer(Timer::Fetch, self.order.config.repeat);
         }
+    }
+
+    /// For each sender, an empty stream that begins where this member needs messages of the cut.
+    fn streams_to_gather(&self, cut: &Cut) -> Vec<Stream> {
+        let has_memory = self.has_memory();
+        let continuation = |(stream, stable): (&Stream, &u64)| {
+            // Without memory, this member only keeps messages that others may need.
+            let skipped = if has_memory { 0 } else { *stable };
+            Stream::beginning(stream.received().max(skipped), stream.clock())
+        };
+
+        self.queue.streams.iter().zip(&cut.stable).map(continuation).collect()
     }
 
     /// Whether this member knows what it, or its earlier instance, has received in the view.
@@ -204,45 +229,55 @@ impl Membership {
         self.role.restored != Some(Memory::Lost)
     }
 
+    /// Takes a fragment of a message of the cut. Returns false if it is invalid.
     pub(super) fn on_fetched(&mut self, sender: u16, fragment: Fragment, cx: &mut Cx<'_>) -> bool {
-        let (sender, has_memory) = (usize::from(sender), self.has_memory());
+        let sender = usize::from(sender);
+        let has_memory = self.has_memory();
         let Some(gathering) = &mut self.gathering else { return true };
         if sender >= self.members.len() {
             return false;
         }
+
         let before = gathering.streams[sender].received();
-        let is_answered = gathering.receive(sender, fragment, &self.queue.limits, cx.now());
-        let Some(is_answered) = is_answered else { return false };
-        if let Some(journal) = self.order.journal.as_mut().filter(|_| has_memory) {
+        let ends_answer = gathering.receive(sender, fragment, &self.queue.limits, cx.now());
+        let Some(ends_answer) = ends_answer else { return false };
+
+        if has_memory && let Some(journal) = &mut self.order.journal {
             let stream = &gathering.streams[sender];
             for (sequence, message) in stream.range(before + 1, stream.received()) {
                 cx.append(journal.fetch(sender, sequence, message));
             }
         }
-        if is_answered {
+
+        if ends_answer {
             self.fetch(cx);
         }
         true
     }
 
     pub(super) fn on_fetch_timer(&mut self, cx: &mut Cx<'_>) {
-        if let Some(gathering) = self.gathering.as_mut().filter(|gathering| !gathering.is_done) {
-            gathering.on_timeout(self.order.config.repeat, cx.now());
-            cx.set_timer(Timer::Fetch, self.order.config.repeat);
-            self.fetch(cx);
+        let Some(gathering) = &mut self.gathering else { return };
+        if gathering.is_done {
+            return;
         }
+
+        gathering.on_timeout(self.order.config.repeat, cx.now());
+        cx.set_timer(Timer::Fetch, self.order.config.repeat);
+        self.fetch(cx);
     }
 
     /// Requests the next missing messages of the cut.
     fn fetch(&mut self, cx: &mut Cx<'_>) {
         let has_memory = self.has_memory();
         let Some(gathering) = &mut self.gathering else { return };
+
         let is_silent = gathering.is_silent(self.order.config.repeat, cx.now());
         if !has_memory {
             gathering.skip_unavailable(is_silent);
         } else if is_silent && gathering.missing_sender().is_some() {
             cx.emit(Event::Lacking);
         }
+
         match gathering.next_request(cx.now()) {
             Some((holder, body)) => cx.send(holder, self.message(body)),
             None => self.report_gathered(cx),
@@ -253,13 +288,18 @@ impl Membership {
     /// disk if there is a durable log (T9).
     pub(super) fn report_gathered(&mut self, cx: &mut Cx<'_>) {
         let Some(gathering) = &mut self.gathering else { return };
-        let is_behind = self.role.is_behind && !self.role.is_restored();
-        let is_synced = self.order.journal.as_ref().is_none_or(Journal::is_synced);
-        if !gathering.is_done && gathering.missing_sender().is_none() && !is_behind && is_synced {
-            gathering.is_done = true;
-            cx.cancel_timer(Timer::Fetch);
-            cx.emit(Event::Gathered);
+        if gathering.is_done || gathering.missing_sender().is_some() {
+            return;
         }
+
+        let is_catching_up = self.role.is_behind && !self.role.is_restored();
+        if is_catching_up || !self.order.is_synced() {
+            return;
+        }
+
+        gathering.is_done = true;
+        cx.cancel_timer(Timer::Fetch);
+        cx.emit(Event::Gathered);
     }
 
     /// Adds the fetched messages of the cut to those that were received in the view.
@@ -268,8 +308,10 @@ impl Membership {
         let Some(gathering) = self.gathering.take() else { return };
         if !has_memory {
             // Stable messages were skipped, so the fetched ones do not follow the received ones.
-            return self.queue.set_streams(gathering.streams);
+            self.queue.set_streams(gathering.streams);
+            return;
         }
+
         for (sender, stream) in gathering.streams.iter().enumerate() {
             let first = self.queue.streams[sender].received() + 1;
             for (_, Received { time, payload }) in stream.range(first, cut.ends[sender]) {
@@ -284,17 +326,27 @@ impl Membership {
     /// group has lost messages (V5).
     fn can_end(&self, cut: &Cut) -> bool {
         let n = self.members.len();
+        if cut.ends.len() != n || cut.stable.len() != n {
+            return false;
+        }
+
         let mut ends = self.queue.streams.iter().zip(&cut.ends);
-        cut.ends.len() == n
-            && cut.stable.len() == n
-            && (cut.lost || ends.all(|(stream, end)| stream.delivered() <= *end))
+        cut.lost || ends.all(|(stream, end)| stream.delivered() <= *end)
     }
 
     /// Whether this member has all messages of the cut.
     fn has_all(&self, cut: &Cut) -> bool {
-        let fetched = |p: usize| self.gathering.as_ref().map_or(0, |it| it.streams[p].received());
-        let received = |p: usize| self.queue.streams[p].received().max(fetched(p));
-        self.can_end(cut) && (0..self.members.len()).all(|p| received(p) >= cut.ends[p])
+        let is_complete = |sender: usize| self.last_available(sender) >= cut.ends[sender];
+        self.can_end(cut) && (0..self.members.len()).all(is_complete)
+    }
+
+    /// The last message of `sender` that this member has received or fetched.
+    fn last_available(&self, sender: usize) -> u64 {
+        let received = self.queue.streams[sender].received();
+        match &self.gathering {
+            Some(gathering) => received.max(gathering.streams[sender].received()),
+            None => received,
+        }
     }
 
     /// Ends the view and delivers the rest of the cut, even if the application does not read (T7).
@@ -302,9 +354,11 @@ impl Membership {
         self.wedge(cx);
         self.take_gathered(cut);
         self.queue.truncate(&cut.ends);
+
         let is_whole = self.queue.streams.iter().map(Stream::received).eq(cut.ends.iter().copied());
         assert!(is_whole, "the cut is gathered, and nothing beyond it is delivered");
         assert!(!self.role.is_behind, "everything from before the view is delivered");
+
         while let Some(head) = self.queue.head() {
             self.deliver_head(head, cx);
         }
@@ -316,12 +370,16 @@ impl Membership {
     pub(super) fn close_restored(mut self, next: u64, cut: &Cut, cx: &mut Cx<'_>) -> (Order, bool) {
         if self.role.restored == Some(Memory::Complete) {
             let is_whole = is_successor(self.view, next) && !cut.lost && self.has_all(cut);
-            return (if is_whole { self.close(cut, cx) } else { self.leave(cx) }, is_whole);
+            let order = if is_whole { self.close(cut, cx) } else { self.leave(cx) };
+            return (order, is_whole);
         }
+
         self.take_gathered(cut);
         cx.cancel_timer(Timer::Fetch);
+
         let fits_view = self.queue.streams.len() == cut.stable.len();
-        (if fits_view { self.end(cut, cx) } else { self.order }, false)
+        let order = if fits_view { self.end(cut, cx) } else { self.order };
+        (order, false)
     }
 
     /// Leaves a view that continues without this node. Others may still fetch its messages (V1).
@@ -329,9 +387,14 @@ impl Membership {
         self.stop_timers(cx);
         cx.cancel_timer(Timer::Fetch);
         self.order.leave_view();
-        let cut = self.gathering.as_ref().map(|it| it.cut.clone()).unwrap_or_default();
-        self.take_gathered(&cut);
-        self.keep_for_others(&[]) // Which messages are stable is unknown, so all are kept.
+
+        if let Some(gathering) = &self.gathering {
+            let cut = gathering.cut.clone();
+            self.take_gathered(&cut);
+        }
+
+        // This member does not know which messages are stable, so it keeps all of them.
+        self.keep_for_others(&[])
     }
 
     fn end(mut self, cut: &Cut, cx: &mut Cx<'_>) -> Order {
@@ -341,8 +404,8 @@ impl Membership {
     }
 
     fn keep_for_others(mut self, stable: &[u64]) -> Order {
-        let (number, members, streams) = (self.view, self.members, self.queue.streams);
-        let previous = PreviousView { number, members, streams };
+        let previous =
+            PreviousView { number: self.view, members: self.members, streams: self.queue.streams };
         self.order.previous = Some(previous.without_stable(stable, &self.queue.limits));
         self.order
     }
@@ -350,33 +413,46 @@ impl Membership {
 
 impl Multicast {
     /// Sends the requested messages of this view or the previous one, as many as fit into one part.
+    /// Returns false if the request is invalid.
     pub(super) fn on_fetch(
         &self,
         from: NodeId,
         view: u64,
         sender: u16,
-        (first, to): (u64, u64),
+        first: u64,
+        to: u64,
         cx: &mut Cx<'_>,
     ) -> bool {
         let Order { previous, config, .. } = self.order();
         let (members, streams, gathering) = match (&self.membership, previous) {
-            (Some(it), _) if it.view == view => (&it.members, &it.queue.streams, &it.gathering),
-            (_, Some(it)) if it.number == view => (&it.members, &it.streams, &None),
+            (Some(member), _) if member.view == view => {
+                (&member.members, &member.queue.streams, member.gathering.as_ref())
+            }
+            (_, Some(ended)) if ended.number == view => (&ended.members, &ended.streams, None),
             _ => return true,
         };
+
         let position = usize::from(sender);
-        let Some(received) = streams.get(position).filter(|_| members.contains(&from)) else {
+        if position >= streams.len() || !members.contains(&from) {
             return false;
-        };
-        let fetched = gathering.iter().map(|gathering| &gathering.streams[position]);
-        let messages = [received].into_iter().chain(fetched).flat_map(|it| it.range(first, to));
-        let mut fits = part_limit();
-        let part = messages.take(PART_MESSAGES_MAX).take_while(|(_, it)| fits(&it.payload));
-        for (sequence, Received { time, payload }) in part {
+        }
+
+        // The fetched messages follow those that were received in the view.
+        let fetched = gathering.map(|gathering| &gathering.streams[position]);
+        let sources = [&streams[position]].into_iter().chain(fetched);
+        let messages = sources.flat_map(|stream| stream.range(first, to));
+
+        let mut limit = PartLimit::default();
+        for (sequence, Received { time, payload }) in messages.take(PART_MESSAGES_MAX) {
+            if !limit.admits(payload) {
+                break;
+            }
+
             for fragment in fragments(sequence, *time, payload, config.fragment_bytes) {
                 cx.send(from, Message { view, body: fragment.fetched(sender) });
             }
         }
+
         true
     }
 }

@@ -79,9 +79,11 @@ impl Window {
     /// Begins a view, with room for `share` bytes after sequence `last`. Returns the messages
     /// without a position, which must be sent again.
     pub(super) fn begin(&mut self, share: usize, last: u64) -> Vec<Bytes> {
-        let again = self.messages.drain(..).map(|own| own.payload).collect();
-        (self.share, self.last, self.bytes) = (share, last, 0);
-        again
+        self.share = share;
+        self.last = last;
+        self.bytes = 0;
+
+        self.messages.drain(..).map(|own| own.payload).collect()
     }
 
     /// Adds a message and returns its sequence.
@@ -108,7 +110,8 @@ impl Window {
 
     /// The message with this sequence, if it is in the window.
     pub(super) fn get(&self, sequence: u64) -> Option<&Outgoing> {
-        self.messages.get(usize::try_from(sequence.checked_sub(self.first())?).ok()?)
+        let index = sequence.checked_sub(self.first())?;
+        self.messages.get(usize::try_from(index).ok()?)
     }
 
     /// The messages from `from` to `to` that are still in the window, with their sequences.
@@ -116,6 +119,7 @@ impl Window {
         let first = self.first();
         let start = from.max(first).min(self.last + 1);
         let end = to.min(self.last).max(start - 1);
+
         let messages = self.messages.range((start - first) as usize..(end + 1 - first) as usize);
         (start..).zip(messages)
     }

@@ -20,6 +20,7 @@ fn sender() -> Driver {
     let mut a = near(0);
     // No round trip was measured yet.
     assert_eq!(a.send(1, "a"), [all(&[1, 2, 3], data(1, 1, "a")), BEAT_TIMER]);
+
     for member in 1..4 {
         a.receive(member, clock(1, 0, &[1, 0, 0, 0]));
     }
@@ -30,10 +31,12 @@ fn sender() -> Driver {
 fn sole_sender_sends_collected_clocks() {
     let mut a = sender();
     assert_eq!(a.send(2, "b"), [all(&[1, 2, 3], collects(2, 2, "b"))]);
+
     a.receive(1, clock(2, 0, &[2, 0, 0, 0]));
     a.receive(2, clock(9, 0, &[2, 0, 0, 0]));
     let now = [delivered(2, 2, 0, 2, "b"), sent(2, 2), FLUSH];
     assert_eq!(a.receive(3, clock(3, 0, &[2, 0, 0, 0])), now);
+
     let collected = clocks(2, &[2, 0, 0, 0], &[2, 2, 2, 2]);
     assert_eq!(a.fire(Timer::Flush), [all(&[1, 2, 3], collected)], "the lowest clock");
     assert_eq!(a.fire(Timer::Flush), [], "once");
@@ -44,6 +47,7 @@ fn collected_clocks_allow_delivery() {
     let mut b = near(1);
     b.receive(0, collects(1, 1, "a"));
     assert_eq!(b.fire(Timer::Flush), [one(0, clock(1, 0, &[1, 0, 0, 0]))]);
+
     let collected = clocks(1, &[1, 0, 0, 0], &[1, 1, 1, 1]);
     assert_eq!(b.receive(0, collected), [delivered(1, 1, 0, 1, "a")]);
     assert_eq!(b.fire(Timer::Flush), [], "it owes nothing");
@@ -53,8 +57,10 @@ fn collected_clocks_allow_delivery() {
 fn collected_clock_waits_for_messages() {
     let mut b = near(1);
     b.receive(0, collects(1, 2, "a"));
+
     // The sender has received a message of p3 that is missing here.
     assert_eq!(b.receive(0, clocks(2, &[1, 0, 1, 0], &[1, 1, 1, 1])), []);
+
     b.receive(2, data(1, 1, "c"));
     let both = [delivered(1, 1, 2, 1, "c"), delivered(2, 2, 0, 1, "a")];
     assert_eq!(b.receive(0, clock(2, 1, &[1, 0, 1, 0])), both);
@@ -66,6 +72,7 @@ fn other_messages_are_acknowledged_to_all() {
     b.receive(0, collects(1, 1, "a"));
     b.receive(2, data(1, 1, "c"));
     assert_eq!(b.fire(Timer::Flush), [all(&[0, 2, 3], clock(1, 0, &[1, 0, 1, 0]))]);
+
     // Neither sender collects the clocks for the other.
     b.receive(0, collects(2, 2, "b"));
     b.receive(2, collects(2, 2, "d"));
@@ -77,6 +84,7 @@ fn clock_goes_to_all_while_others_wait() {
     let mut b = near(1);
     b.receive(0, collects(1, 1, "a"));
     assert_eq!(b.fire(Timer::Flush), [one(0, clock(1, 0, &[1, 0, 0, 0]))]);
+
     // If only p3 received this clock, p1 would have to wait for two more messages.
     b.receive(2, collects(1, 2, "c"));
     assert_eq!(b.fire(Timer::Flush), [all(&[0, 2, 3], clock(2, 0, &[1, 0, 1, 0]))]);
@@ -89,6 +97,7 @@ fn paused_member_sends_clock_to_all() {
     b.receive(0, collects(1, 1, "a"));
     b.fire(Timer::Flush);
     b.receive(0, clocks(1, &[1, 0, 0, 0], &[1, 1, 1, 1]));
+
     b.receive(0, collects(2, 2, "b"));
     assert_eq!(b.fire(Timer::Flush), [all(&[0, 2, 3], clock(2, 0, &[1, 0, 0, 0]))]);
 }
@@ -102,12 +111,16 @@ fn concurrent_senders_do_not_collect() {
 
 #[test]
 fn distant_or_durable_members_prevent_collecting() {
-    for (mut a, heeds) in [(Driver::new(0, 4), true), (near(0), false)] {
+    let accepting = clock(1, 0, &[1, 0, 0, 0]);
+    let declining = plain_clock(1, 0, &[1, 0, 0, 0]);
+
+    for (mut a, clock_of_p3) in [(Driver::new(0, 4), accepting.clone()), (near(0), declining)] {
         a.send(1, "a");
         a.pass(Duration::from_millis(1));
-        a.receive(1, clock(1, 0, &[1, 0, 0, 0]));
-        a.receive(2, Body::Clock { time: 1, after: 0, received: vec![1, 0, 0, 0], heeds });
-        a.receive(3, clock(1, 0, &[1, 0, 0, 0]));
+        a.receive(1, accepting.clone());
+        a.receive(2, clock_of_p3);
+        a.receive(3, accepting.clone());
+
         assert_eq!(a.send(2, "b")[0], all(&[1, 2, 3], data(2, 2, "b")));
     }
 }
@@ -116,6 +129,7 @@ fn distant_or_durable_members_prevent_collecting() {
 fn invalid_collected_clocks_are_ignored() {
     let mut b = near(1);
     b.receive(0, collects(1, 1, "a"));
+
     let wrong = [
         clocks(1, &[1, 0, 0], &[1, 1, 1, 1]),
         clocks(1, &[1, 0, 0, 0], &[1, 1, 1]),

@@ -6,7 +6,8 @@ use rand_core::SeedableRng as _;
 
 /// The cut at the end of a view of three that began at `began`, computed without this `rule`.
 fn cut_of(began: &Cut, reports: &[(usize, &Report)], next: &View, rule: Option<Mutation>) -> Cut {
-    let (mut rng, mut effects) = (Rng::seed_from_u64(1), Vec::new());
+    let mut rng = Rng::seed_from_u64(1);
+    let mut effects = Vec::new();
     let cx = Context::<Multicast>::new(Time::ZERO, &mut rng, &mut effects).with_mutation(rule);
     Cut::of(&view(1, 3), began, reports, next, &cx)
 }
@@ -14,9 +15,11 @@ fn cut_of(began: &Cut, reports: &[(usize, &Report)], next: &View, rule: Option<M
 #[test]
 fn cut_contains_all_received_messages() {
     let began = Cut { begins: vec![2, 0, 5], clock: 10, position: 7, ..Cut::default() };
-    let (a, c) = (report(&[4, 3, 5], 30), report(&[3, 4, 5], 20));
+    let a = report(&[4, 3, 5], 30);
+    let c = report(&[3, 4, 5], 20);
     // p2 has restarted with a new incarnation, and p3 is now the first member.
     let next = view_with(2, &[(2, 1), (0, 1), (1, 2)]);
+
     let expected = Cut {
         ends: vec![4, 4, 5],
         stable: vec![3, 3, 5],
@@ -26,6 +29,7 @@ fn cut_contains_all_received_messages() {
         lost: false,
     };
     assert_eq!(cut_of(&began, &[(0, &a), (2, &c)], &next, None), expected);
+
     let least = cut_of(&began, &[(0, &a), (2, &c)], &next, Some(Mutation::CutIsLeast));
     assert_eq!((least.ends, least.position), (vec![3, 3, 5], 7 + 1 + 3));
 }
@@ -33,8 +37,10 @@ fn cut_contains_all_received_messages() {
 #[test]
 fn nothing_is_stable_without_all_reports() {
     let began = Cut::bootstrap(3);
-    let (a, b) = (report(&[2, 1, 0], 3), report(&[2, 2, 0], 3));
+    let a = report(&[2, 1, 0], 3);
+    let b = report(&[2, 2, 0], 3);
     let next = view(2, 3);
+
     let cut = cut_of(&began, &[(0, &a), (1, &b)], &next, None);
     assert_eq!((cut.ends, cut.stable), (vec![2, 2, 0], vec![0, 0, 0]));
 }

@@ -14,7 +14,9 @@ impl Driver {
 
     /// The accused members after this many checks without reported progress.
     fn accused_after(&mut self, checks: usize) -> u64 {
-        (0..checks).for_each(|_| drop(self.check(0)));
+        for _ in 0..checks {
+            self.check(0);
+        }
         self.machine.pace().accused
     }
 }
@@ -34,6 +36,7 @@ fn silent_member_is_accused_after_limit() {
     let mut a = waiting_for_p3();
     assert_eq!(a.accused_after(4), 0);
     assert_eq!(a.accused_after(1), 0b100);
+
     a.receive(2, clock(1, 0, &[1, 0, 0]));
     assert_eq!(a.accused_after(10), 0);
 }
@@ -42,14 +45,19 @@ fn silent_member_is_accused_after_limit() {
 #[test]
 fn clock_of_slow_member_is_requested() {
     let mut a = waiting_for_p3();
-    let requests = [(); 3].map(|()| a.check(0).contains(&one(2, Body::Want { from: 1, to: 0 })));
-    assert_eq!(requests, [false, true, true]);
+    let request = one(2, Body::Want { from: 1, to: 0 });
+
+    assert!(!a.check(0).contains(&request));
+    assert!(a.check(0).contains(&request));
+    assert!(a.check(0).contains(&request));
 }
 
 #[test]
 fn receiving_large_message_is_progress() {
     let mut a = waiting_for_p3();
-    (1..=20).for_each(|underway| drop(a.check(underway)));
+    for underway in 1..=20 {
+        a.check(underway);
+    }
     assert_eq!(a.machine.pace().accused, 0);
 }
 
@@ -58,10 +66,12 @@ fn sending_large_message_is_progress() {
     let mut a = Driver::new(0, 3);
     a.send(1, "x");
     a.receive(1, clock(1, 0, &[1, 0, 0]));
+
     for index in 0..9 {
         a.receive(2, fragment(1, 1, index, 10, "one of ten"));
         assert_eq!(a.accused_after(1), 0);
     }
+
     assert_eq!(a.accused_after(6), 0b100, "no more fragments arrive");
 }
 
@@ -71,6 +81,7 @@ fn member_with_slow_disk_accuses_nobody() {
     a.bootstrap(3);
     a.send(1, "x");
     assert_eq!(a.accused_after(20), 0);
+
     a.handle(Input::Appended(2));
     assert_eq!(a.accused_after(4), 0, "the time starts when the message is sent");
     assert_eq!(a.accused_after(1), 0b110);
@@ -83,6 +94,7 @@ fn paused_member_accuses_nobody() {
     a.receive(1, clock(1, 0, &[1, 0, 0]));
     a.receive(2, clock(1, 0, &[1, 0, 0]));
     assert_eq!(a.status().position, 1, "unread");
+
     a.send(2, "y");
     assert_eq!(a.accused_after(20), 0);
 }
@@ -91,6 +103,7 @@ fn paused_member_accuses_nobody() {
 fn suspended_member_accuses_nobody() {
     let mut a = waiting_for_p3();
     assert_eq!(a.accused_after(2), 0);
+
     a.pass(100 * ALLOWED);
     assert_eq!(a.accused_after(1), 0);
     assert_eq!(a.accused_after(1), 0);

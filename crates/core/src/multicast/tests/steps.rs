@@ -4,16 +4,21 @@ use super::*;
 
 #[test]
 fn message_is_delivered_after_two_steps() {
-    let (mut a, mut b) = (Driver::new(0, 3), Driver::new(1, 3));
+    let mut a = Driver::new(0, 3);
+    let mut b = Driver::new(1, 3);
+
     assert_eq!(a.send(7, "x"), [all(&[1, 2], data(1, 1, "x")), BEAT_TIMER]);
     assert_eq!(b.receive(0, data(1, 1, "x")), [FLUSH, BEAT_TIMER]);
     assert_eq!(b.fire(Timer::Flush), [all(&[0, 2], clock(1, 0, &[1, 0, 0]))]);
+
     assert_eq!(a.receive(1, clock(1, 0, &[1, 0, 0])), []);
     // A majority has received it, but p3 could still send a smaller message (b).
     assert_eq!(a.status().waiting_for, Some((id(2), Time::ZERO)));
+
     let now = [delivered(1, 1, 0, 1, "x"), sent(7, 1)];
     assert_eq!(a.receive(2, clock(1, 0, &[1, 0, 0])), now);
     assert_eq!(b.receive(2, clock(1, 0, &[1, 0, 0])), [delivered(1, 1, 0, 1, "x")]);
+
     // Then the group is silent (T2).
     assert_eq!(a.fire(Timer::Heartbeat), []);
     assert_eq!(b.fire(Timer::Heartbeat), []);
@@ -24,20 +29,23 @@ fn status_names_delaying_members() {
     let mut a = Driver::new(0, 4);
     let wait = |at: u64, clocks: &[usize], receipts: &[usize]| {
         let ids = |members: &[usize]| members.iter().map(|member| id(*member)).collect();
-        let (since, clocks, receipts) = (Time::from_nanos(at), ids(clocks), ids(receipts));
-        Some(HeadWait { since, clocks, receipts })
+        Some(HeadWait { since: Time::from_nanos(at), clocks: ids(clocks), receipts: ids(receipts) })
     };
     assert_eq!(a.status().head, None);
+
     a.now = Time::from_nanos(5);
     a.send(7, "x");
     assert_eq!(a.status().head, wait(5, &[1, 2, 3], &[1, 2, 3]));
+
     a.now = Time::from_nanos(9);
     a.receive(1, clock(2, 0, &[1, 0, 0, 0]));
     assert_eq!(a.status().head, wait(5, &[2, 3], &[2, 3]), "since the message was sent");
+
     // A majority has received it. Only the clock of p4 is missing.
     a.receive(2, clock(2, 0, &[1, 0, 0, 0]));
     assert_eq!(a.status().head, wait(5, &[3], &[]));
     assert_eq!(a.status().waiting_for, Some((id(3), Time::from_nanos(9))));
+
     // The next message becomes the head now.
     a.send(8, "y");
     a.now = Time::from_nanos(12);
@@ -50,15 +58,19 @@ fn message_is_stable_once_all_have_it() {
     let mut a = Driver::new(0, 3);
     a.send(1, "x");
     a.send(2, "y");
+
     a.receive(1, clock(2, 0, &[2, 0, 0]));
     assert_eq!(a.receive(2, clock(2, 0, &[0, 0, 0])).len(), 4, "a majority has received both");
     assert_eq!((a.status().position, a.status().stable), (2, 0));
+
     a.receive(2, clock(2, 0, &[1, 0, 0]));
     assert_eq!(a.status().stable, 1);
+
     // p3 is also missing a message of p2.
     a.receive(1, data(1, 3, "z"));
     a.receive(2, clock(3, 0, &[2, 0, 0]));
     assert_eq!((a.status().position, a.status().stable), (3, 2));
+
     a.receive(2, clock(3, 0, &[2, 1, 0]));
     assert_eq!(a.status().stable, 3);
 }
@@ -69,8 +81,11 @@ fn order_is_by_time_then_position() {
     c.receive(1, data(1, 1, "b"));
     c.receive(0, data(1, 1, "a"));
     c.receive(1, data(2, 2, "b2"));
-    let order: Vec<_> = c.status().queue.iter().map(|w| (w.time, w.sender, w.sequence)).collect();
+
+    let key = |waiting: &Waiting| (waiting.time, waiting.sender, waiting.sequence);
+    let order: Vec<_> = c.status().queue.iter().map(key).collect();
     assert_eq!(order, [(1, id(0), 1), (1, id(1), 1), (2, id(1), 2)]);
+
     let first = [delivered(1, 1, 0, 1, "a"), delivered(2, 1, 1, 1, "b")];
     assert_eq!(c.receive(3, clock(2, 0, &[1, 2, 0, 0])), first, "p1 may still send at time 2");
 }
@@ -89,11 +104,13 @@ fn clocks_need_no_answer() {
     b.receive(0, data(1, 1, "x"));
     b.receive(0, data(2, 2, "y"));
     assert_eq!(b.fire(Timer::Flush), [all(&[0, 2], clock(2, 0, &[2, 0, 0]))]);
+
     // A clock without a message raises the own clock and needs no answer (T2).
     let both = [delivered(1, 1, 0, 1, "x"), delivered(2, 2, 0, 2, "y")];
     assert_eq!(b.receive(2, clock(9, 0, &[0, 0, 0])), both);
     assert_eq!(b.status().clock, 9);
     assert_eq!(b.fire(Timer::Flush), []);
+
     // An own message announces the time, but acknowledges nothing.
     b.receive(0, data(3, 10, "z"));
     assert_eq!(b.send(1, "w"), [all(&[0, 2], data(1, 11, "w"))]);
@@ -104,10 +121,12 @@ fn clocks_need_no_answer() {
 fn clock_is_invalid_before_its_message() {
     let mut b = Driver::new(1, 3);
     b.receive(2, data(1, 5, "c"));
+
     // T1: the clock refers to a message that has not arrived, and may come first in the order.
     assert_eq!(b.receive(0, clock(9, 1, &[1, 0, 1])), []);
     assert_eq!(b.status().position, 0);
     assert_eq!(b.status().clocks[0], (id(0), 0));
+
     let both = [delivered(1, 4, 0, 1, "a"), delivered(2, 5, 2, 1, "c")];
     assert_eq!(b.receive(0, data(1, 4, "a")), both, "the message makes the clock valid");
     assert_eq!(b.status().clocks[0], (id(0), 9));
@@ -117,10 +136,12 @@ fn clock_is_invalid_before_its_message() {
 fn majority_of_two_is_both() {
     let mut a = Driver::new(0, 2);
     a.send(1, "x");
+
     // T3: the clock of p2 is high enough, but it has not received the message.
     assert_eq!(a.receive(1, data(1, 5, "y")), [FLUSH]);
     assert_eq!(a.status().position, 0);
     assert_eq!(a.status().waiting_for, Some((id(1), Time::ZERO)));
+
     let first = [delivered(1, 1, 0, 1, "x"), sent(1, 1), delivered(2, 5, 1, 1, "y")];
     assert_eq!(a.receive(1, clock(5, 1, &[1, 1])), first);
 }
@@ -132,6 +153,7 @@ fn half_of_four_is_no_majority() {
     d.receive(1, clock(1, 0, &[0, 0, 0, 0]));
     d.receive(2, clock(1, 0, &[0, 0, 0, 0]));
     assert_eq!(d.status().position, 0, "T3: sender and receiver are two of four");
+
     assert_eq!(d.receive(2, clock(1, 0, &[1, 0, 0, 0])), [delivered(1, 1, 0, 1, "x")]);
 }
 
@@ -145,10 +167,13 @@ fn sole_member_delivers_immediately() {
 
 #[test]
 fn refused_sends_have_a_reason() {
-    let (mut outside, mut member) = (Driver::outside(config(0)), Driver::new(0, 2));
+    let mut outside = Driver::outside(config(0));
     assert!(outside.machine.accepts_sends());
     assert_eq!(outside.send(1, "x"), [refused(1, Refusal::NotStarted)]);
+
+    let mut member = Driver::new(0, 2);
     assert_eq!(member.send(2, vec![0; 1001]), [refused(2, Refusal::TooLarge)]);
+
     for mut a in [outside, member] {
         assert_eq!(a.command(Command::Leave), [DRAINED], "it has no messages to wait for");
         assert!(a.machine.accepts_sends());
@@ -168,6 +193,7 @@ fn messages_of_other_views_are_ignored() {
 fn invalid_messages_are_counted() {
     let mut a = Driver::new(0, 3);
     a.receive(1, data(1, 5, "x"));
+
     let impossible = [
         data(0, 6, "there is no message 0"),
         data(2, 5, "not later than the clock"),
@@ -191,6 +217,7 @@ fn invalid_messages_are_counted() {
         assert_eq!(a.status().ignored, before + 1, "{shown}");
         assert_eq!(a.status().clock, 5, "{shown}");
     }
+
     // p6 is not a member.
     assert_eq!(a.receive(5, data(1, 6, "x")), []);
     assert_eq!(a.receive(5, fetch(0, 1, 1)), []);
@@ -202,12 +229,15 @@ fn full_window_waits_for_all_members() {
     let mut a = Driver::new(0, 3); // A share of 1000 bytes.
     a.send(1, vec![7; 600]);
     assert!(a.machine.accepts_sends());
+
     // The second message is accepted, but waits for room.
     assert_eq!(a.send(2, vec![7; 600]), []);
     assert!(!a.machine.accepts_sends());
     assert_eq!(a.send(3, "x"), [refused(3, Refusal::WindowFull)]);
+
     a.receive(1, clock(1, 0, &[1, 0, 0]));
     assert!(!a.machine.accepts_sends(), "p3 has not received it");
+
     let effects = a.receive(2, clock(1, 0, &[1, 0, 0]));
     assert!(matches!(effects[0], Effect::Emit(Event::Delivered(_))));
     assert_eq!(effects[1], sent(1, 1));
@@ -223,6 +253,7 @@ fn message_above_share_is_sent_alone() {
     a.send(1, "x");
     let large = "larger than ten bytes";
     assert_eq!(a.send(2, large), []);
+
     a.receive(1, clock(1, 0, &[1, 0, 0]));
     let effects = a.receive(2, clock(1, 0, &[1, 0, 0]));
     assert_eq!(effects[2], all(&[1, 2], data(2, 2, large)));
@@ -235,14 +266,18 @@ fn unread_messages_stop_delivery() {
     b.receive(0, data(1, 1, "x"));
     b.receive(2, clock(1, 0, &[1, 0, 0]));
     assert_eq!(b.status().unread_bytes, 1 + DELIVERY_OVERHEAD);
+
     b.receive(0, data(2, 2, "y"));
     b.receive(2, clock(2, 0, &[2, 0, 0]));
     assert_eq!(b.status().position, 1);
     assert_eq!(b.status().waiting_for, Some((id(1), Time::ZERO)));
+
     // The clock continues, the acknowledgements do not.
     assert_eq!(b.fire(Timer::Flush), [all(&[0, 2], clock(2, 0, &[0, 0, 0]))]);
+
     let read = b.command(Command::Read { bytes: 1 + DELIVERY_OVERHEAD });
     assert_eq!(read, [FLUSH, delivered(2, 2, 0, 2, "y")]);
+
     b.command(Command::Read { bytes: 1 + DELIVERY_OVERHEAD });
     assert_eq!(b.fire(Timer::Flush), [all(&[0, 2], clock(2, 0, &[2, 0, 0]))]);
 }
@@ -255,8 +290,10 @@ fn undelivered_messages_are_limited() {
     for sequence in 1..=4 {
         b.receive(0, data(sequence, sequence, "12345"));
     }
+
     // 20 bytes are undelivered, and the limit is 10. Only the oldest message is acknowledged.
     assert_eq!(b.fire(Timer::Flush), [all(&[0, 2], clock(4, 0, &[1, 0, 0]))]);
+
     assert!(b.receive(2, clock(9, 0, &[0, 0, 0])).contains(&FLUSH), "there is room again");
     assert_eq!(b.status().position, 4);
     assert_eq!(b.fire(Timer::Flush), [all(&[0, 2], clock(9, 0, &[4, 0, 0]))]);
@@ -266,10 +303,11 @@ fn undelivered_messages_are_limited() {
 fn history_is_limited() {
     let mut a = Driver::with(Config { history_messages_max: 3, ..config(0) }, 1);
     a.send_all(1..=5);
-    let positions = |from| a.machine.history(from).map(|d| d.position).collect::<Vec<_>>();
+    let positions = |from| a.machine.history(from).map(|kept| kept.position).collect::<Vec<_>>();
     assert_eq!(positions(1), [3, 4, 5]);
     assert_eq!(positions(4), [4, 5]);
     assert_eq!(positions(6), []);
+
     let mut a = Driver::with(Config { history_bytes_max: 2, ..config(0) }, 1);
     a.send_all(1..=5);
     assert_eq!(a.machine.history(0).count(), 2);
@@ -280,13 +318,16 @@ fn leaving_waits_for_own_messages() {
     let mut a = Driver::new(0, 2);
     a.send(1, vec![7; 900]);
     a.send(2, vec![7; 900]);
+
     // The second message waits for room and is still sent.
     assert_eq!(a.command(Command::Leave), []);
     let second = a.receive(1, clock(1, 0, &[1, 0]));
     assert!(matches!(bodies(&second)[0], Body::Data { sequence: 2, .. }));
+
     // The member still receives, acknowledges and delivers.
     assert_eq!(a.receive(1, data(1, 3, "y")), [FLUSH]);
     assert_eq!(a.fire(Timer::Flush), [all(&[1], clock(3, 2, &[2, 1]))]);
+
     let done = a.receive(1, clock(3, 1, &[2, 1]));
     assert_eq!(done[1..], [sent(2, 2), delivered(3, 3, 1, 1, "y"), DRAINED]);
     assert_eq!(a.command(Command::Leave), [], "once");

@@ -34,6 +34,7 @@ fn wedged_member_does_nothing() {
     assert_eq!(b.machine.report(), None);
     assert_eq!(b.command(Command::Wedge), WEDGED);
     assert_eq!(b.command(Command::Wedge), []);
+
     let before = b.machine.clone();
     let late = [data(2, 6, "a2"), clock(9, 2, &[2, 1, 0]), Body::Want { from: 1, to: 1 }];
     for body in late {
@@ -44,6 +45,7 @@ fn wedged_member_does_nothing() {
         assert_eq!(b.fire(timer), []);
     }
     assert_eq!(b.handle(Input::LinkUp(id(0))), []);
+
     assert_eq!(b.machine, before);
     assert_eq!(b.machine.report(), Some(report(&[1, 1, 0], 5)));
     assert_eq!(b.status().ignored, 0);
@@ -54,6 +56,7 @@ fn one_send_waits_for_the_next_view() {
     let mut b = wedged();
     assert!(b.machine.accepts_sends());
     assert_eq!(b.send(2, "b2"), []);
+
     assert!(!b.machine.accepts_sends());
     assert_eq!(b.send(3, "b3"), [refused(3, Refusal::WindowFull)]);
 }
@@ -66,11 +69,13 @@ fn fetched_messages_do_not_change_report() {
     assert_eq!(gathering, [ask.clone(), FETCH_TIMER]);
     assert_eq!(b.status().waiting_for, Some((id(2), Time::ZERO)));
     assert_eq!(b.fire(Timer::Fetch), [FETCH_TIMER, ask]);
+
     assert_eq!(b.receive(2, fetched(0, 2, 6, "a2")), [one(2, fetch(2, 1, 1))]);
     assert_eq!(b.receive(2, fetched(2, 1, 9, "c1")), GATHERED);
     assert_eq!(b.receive(2, fetched(2, 1, 9, "c1")), []);
     assert_eq!(b.machine.report(), Some(report(&[1, 1, 0], 5)), "the same for every ballot (V2)");
     assert_eq!(b.fire(Timer::Fetch), []);
+
     // It supplies fetched messages to others.
     let both = [one(0, fetched(0, 1, 5, "a1")), one(0, fetched(0, 2, 6, "a2"))];
     assert_eq!(b.receive(0, fetch(0, 1, 9)), both);
@@ -81,6 +86,7 @@ fn holders_take_turns_without_progress() {
     let mut b = wedged();
     b.gather(&ending(), &[holder(0, &[2, 1, 0]), holder(1, &[9, 9, 9]), holder(2, &[2, 1, 1])]);
     assert_eq!(b.fire(Timer::Fetch), [FETCH_TIMER, one(2, fetch(0, 2, 2))]);
+
     b.receive(2, fetched(0, 2, 6, "a2"));
     // Only p3 has the next message.
     assert_eq!(b.fire(Timer::Fetch), [FETCH_TIMER, one(2, fetch(2, 1, 1))]);
@@ -89,7 +95,8 @@ fn holders_take_turns_without_progress() {
 
 #[test]
 fn holder_keeps_its_turn_while_fragments_arrive() {
-    let (message_bytes_max, fragment_bytes) = (200 << 10, 100 << 10);
+    let message_bytes_max = 200 << 10;
+    let fragment_bytes = 100 << 10;
     let mut b = Driver::with(Config { message_bytes_max, fragment_bytes, ..config(1) }, 3);
     b.gather(&cut(&[1, 0, 0], 0), &[holder(0, &[1, 0, 0]), holder(2, &[1, 0, 0])]);
 
@@ -107,10 +114,12 @@ fn cut_is_fetched_in_parts() {
     b.command(Command::Wedge);
     let gathering = b.gather(&cut(&[600, 0], 0), &[holder(0, &[600, 0])]);
     assert_eq!(gathering[0], one(0, fetch(0, 1, 256)));
+
     for sequence in 1..256 {
         assert_eq!(b.receive(0, fetched(0, sequence, sequence, "x")), []);
     }
     assert_eq!(b.receive(0, fetched(0, 256, 256, "x")), [one(0, fetch(0, 257, 512))]);
+
     // One message is lost. After the time-out it is requested, with those that follow.
     b.receive(0, fetched(0, 258, 258, "x"));
     assert_eq!(b.receive(0, fetched(0, 257, 257, "x")), []);
@@ -126,12 +135,15 @@ fn full_answer_leads_to_next_request() {
         unread_bytes_max: 4 << 20,
         ..config(position)
     };
-    let (mut a, mut b) = (Driver::with(large(0), 2), Driver::with(large(1), 2));
+    let mut a = Driver::with(large(0), 2);
+    let mut b = Driver::with(large(1), 2);
+
     for ticket in 1..=3 {
         a.send(ticket, vec![7; 150 << 10]);
     }
     b.command(Command::Wedge);
     b.gather(&cut(&[3, 0], 0), &[holder(0, &[3, 0])]);
+
     let answer = bodies(&a.receive(1, fetch(0, 1, 3)));
     let [first, second] = answer.try_into().expect("one message in two fragments");
     assert_eq!(b.receive(0, first), []);
@@ -144,11 +156,13 @@ fn next_view_begins_at_the_cut() {
     let mut b = Driver::with(Config { unread_bytes_max: 0, ..config(1) }, 3);
     b.send(1, "b1");
     b.receive(0, data(1, 5, "a1"));
+
     b.command(Command::Wedge);
     b.send(2, "b2");
     b.gather(&ending(), &[holder(2, &[2, 1, 1])]);
     b.receive(2, fetched(0, 2, 6, "a2"));
     b.receive(2, fetched(2, 1, 6, "c1"));
+
     let rest = [
         delivered(1, 1, 1, 1, "b1"),
         sent(1, 1),
@@ -159,13 +173,16 @@ fn next_view_begins_at_the_cut() {
     ];
     assert_eq!(b.close(&ending()), rest);
     assert_eq!(b.machine.report(), None);
+
     let parked = all_in(2, &[0, 2], data(2, 10, "b2"));
     assert_eq!(b.install(view(2, 3), &ending()), [parked, BEAT_TIMER], "later than the cut (T6)");
     assert_eq!(b.status().clocks, [(id(0), 9), (id(1), 10), (id(2), 9)]);
+
     // Messages of the old view are dropped. New ones continue the sequences.
     assert_eq!(b.receive(0, data(3, 20, "old")), []);
     assert_eq!(b.receive_in(2, 0, data(3, 11, "a3")), [FLUSH]);
     assert_eq!(b.status().queue.len(), 2);
+
     // Other members can still fetch messages of the old view.
     assert_eq!(b.receive_in(1, 0, fetch(2, 1, 1)), [one(0, fetched(2, 1, 6, "c1"))]);
     assert_eq!(b.receive_in(1, 0, fetch(1, 1, 1)), [one(0, fetched(1, 1, 1, "b1"))]);
@@ -177,10 +194,12 @@ fn messages_beyond_the_cut_are_dropped() {
     b.gather(&ending(), &[holder(2, &[2, 1, 1])]);
     b.receive(2, fetched(0, 2, 6, "a2"));
     b.receive(2, fetched(2, 1, 9, "c1"));
+
     let smaller = Cut { begins: vec![1, 1], ..cut(&[1, 1, 0], 5) };
     assert_eq!(b.gather(&smaller, &[]), GATHERED);
     let close = b.close(&smaller);
     assert_eq!(close[..3], [delivered(1, 1, 1, 1, "b1"), sent(1, 1), delivered(2, 5, 0, 1, "a1")]);
+
     assert_eq!(b.install(view(2, 2), &smaller), []);
     assert_eq!(b.receive_in(2, 0, data(2, 7, "a2")), [FLUSH, delivered(3, 7, 0, 2, "a2")]);
 }
@@ -190,6 +209,7 @@ fn stable_messages_are_not_kept() {
     let mut b = wedged();
     let cut = Cut { stable: vec![1, 0, 0], ..cut(&[1, 1, 0], 5) };
     b.close(&cut);
+
     assert_eq!(b.receive(0, fetch(0, 1, 1)), []);
     assert_eq!(b.receive(0, fetch(1, 1, 1)), [one(0, fetched(1, 1, 1, "b1"))]);
     assert_eq!(b.receive(5, fetch(1, 1, 1)), [], "not a member");
@@ -201,8 +221,10 @@ fn delivered_messages_are_kept_for_others() {
     b.receive(0, data(1, 1, "a1"));
     assert_eq!(b.receive(2, clock(1, 0, &[0, 0, 0])), [delivered(1, 1, 0, 1, "a1")]);
     b.fire(Timer::Flush);
+
     // If p1 fails now, p3 can fetch it here.
     assert_eq!(b.receive(2, fetch(0, 1, 1)), [one(2, fetched(0, 1, 1, "a1"))]);
+
     b.receive(2, clock(1, 0, &[1, 0, 0]));
     b.fire(Timer::Heartbeat);
     assert_eq!(b.receive(2, fetch(0, 1, 1)), []);
@@ -217,6 +239,7 @@ fn kept_messages_are_limited() {
         b.fire(Timer::Flush);
     }
     assert_eq!(b.status().position, 9);
+
     // A window has room for three messages, so all members must have older ones.
     let kept = b.receive(2, fetch(0, 1, 9));
     let last = (7..=9).map(|sequence| one(2, fetched(0, sequence, sequence, "0123456789")));
@@ -231,12 +254,15 @@ fn messages_outside_cut_keep_sequence() {
     b.send(3, "b3");
     b.command(Command::Wedge);
     b.send(4, "b4");
+
     let cut = Cut { begins: vec![0, 1], ..cut(&[0, 1, 0], 7) };
     assert_eq!(b.close(&cut)[..2], [delivered(1, 1, 1, 1, "b1"), sent(1, 1)]);
+
     let installed = b.install(view(2, 2), &cut);
     let again = [data(2, 8, "b2"), data(3, 9, "b3"), data(4, 10, "b4")];
     assert_eq!(installed[..3], again.map(|body| all_in(2, &[0], body)), "T10");
     assert_eq!(installed[3..], [BEAT_TIMER]);
+
     let effects = b.receive_in(2, 0, clock(10, 0, &[0, 4]));
     assert_eq!(effects[..2], [delivered(2, 8, 1, 2, "b2"), sent(2, 2)]);
     assert_eq!(effects[4..], [delivered(4, 10, 1, 4, "b4"), sent(4, 4)]);
@@ -248,6 +274,7 @@ fn leaving_completes_in_the_next_view() {
     assert_eq!(b.command(Command::Leave), []);
     b.command(Command::Wedge);
     assert_eq!(b.send(2, "b2"), [refused(2, Refusal::Leaving)]);
+
     let cut = cut(&[1, 1, 0], 5);
     assert_eq!(b.close(&cut)[..2], [delivered(1, 1, 1, 1, "b1"), sent(1, 1)]);
     assert_eq!(b.install(view(2, 3), &cut), [DRAINED]);
@@ -267,10 +294,12 @@ fn clocks_and_receipts_begin_at_the_cut() {
     let cut = Cut { stable: vec![1, 1, 0], begins: vec![1, 1], ..cut(&[1, 1, 0], 5) };
     b.close(&cut);
     b.install(view(2, 2), &cut);
+
     // Before this message, the clock of p1 was that of the cut.
     b.receive_in(2, 0, data(2, 6, "a2"));
     assert_eq!(b.fire(Timer::Flush), [all_in(2, &[0], clock(6, 1, &[2, 1]))]);
     assert_eq!(b.status().position, 3);
+
     b.send(2, "b2");
     assert_eq!(b.receive_in(2, 0, clock(7, 2, &[2, 1])), [], "p1 has not received it");
     let now = [delivered(4, 7, 1, 2, "b2"), sent(2, 4)];
@@ -282,9 +311,11 @@ fn clocks_and_receipts_begin_at_the_cut() {
 fn restarted_member_keeps_sequences() {
     let mut b = Driver::outside(config(1));
     b.command(Command::Restore { view: view(1, 3), cut: Cut::bootstrap(3) });
+
     let cut = Cut { ends: vec![3, 0, 0], stable: vec![2, 0, 0], position: 3, ..ending() };
     b.gather(&cut, &[holder(2, &[3, 0, 0])]);
     b.receive(2, fetched(0, 3, 9, "a3"));
+
     b.command(Command::Out);
     assert_eq!(b.receive(2, fetch(0, 1, 3)), [one(2, fetched(0, 3, 9, "a3"))]);
 }
@@ -293,13 +324,16 @@ fn restarted_member_keeps_sequences() {
 fn unavailable_messages_are_reported() {
     let mut b = wedged();
     b.gather(&ending(), &[holder(0, &[2, 1, 0]), holder(2, &[2, 1, 1])]);
+
     let unavailable = Effect::Emit(Event::Lacking);
     for _ in 0..2 * 16 {
         b.pass(REPEAT);
         assert!(!b.fire(Timer::Fetch).contains(&unavailable));
     }
+
     b.pass(REPEAT);
     assert!(b.fire(Timer::Fetch).contains(&unavailable));
+
     b.receive(2, fetched(0, 2, 6, "a2"));
     assert!(!b.fire(Timer::Fetch).contains(&unavailable), "a message has arrived");
 }
@@ -309,6 +343,7 @@ fn unavailable_messages_are_reported() {
 fn repeated_fragments_count_as_answers() {
     let mut b = wedged();
     b.gather(&ending(), &[holder(2, &[2, 1, 1])]);
+
     for _ in 0..3 * 16 {
         let payload = "a".into();
         b.receive(
@@ -325,10 +360,11 @@ fn repeated_fragments_count_as_answers() {
 fn repeated_answers_do_not_hide_unavailable_messages() {
     let mut b = wedged();
     b.gather(&Cut { ends: vec![3, 1, 0], ..ending() }, &[holder(2, &[3, 1, 0])]);
-    let is_reported = |_: &u32| {
+
+    for round in 1..=17 {
         b.receive(2, fetched(0, 3, 9, "a3"));
         b.pass(REPEAT);
-        b.fire(Timer::Fetch).contains(&Effect::Emit(Event::Lacking))
-    };
-    assert_eq!((1..100).find(is_reported), Some(17));
+        let is_reported = b.fire(Timer::Fetch).contains(&Effect::Emit(Event::Lacking));
+        assert_eq!(is_reported, round == 17, "round {round}");
+    }
 }
