@@ -1,6 +1,10 @@
 //! Catch-up and joining.
 
 use super::*;
+use crate::{
+    testing::{member, of_first_release, view_of},
+    view::Member,
+};
 
 fn caught_up_with(position: u64) -> Out {
     delivered(position, position, 0, position, "x")
@@ -200,6 +204,58 @@ fn cut_before_early_messages_is_ignored() {
     join(&mut d);
     d.command(Command::Wedge);
     assert_eq!(d.gather(&cut(&[2, 0, 0], 2), &[]), []);
+}
+
+// ---- A view of newcomers ----
+
+/// A node that view 2 admits.
+fn admitted(node: usize) -> Member {
+    Member { incarnation: 2, ..member(node) }
+}
+
+/// p4 in view 2 with p1 and this second member. It misses the two messages before the view.
+fn behind_with(second: Member) -> Driver {
+    let mut d = Driver::outside(config(3));
+    let view = view_of(2, [admitted(0), second, admitted(3)]);
+    let cut = Cut { position: 2, ..Cut::bootstrap(3) };
+
+    assert_eq!(d.install(view, &cut), [CATCH_UP_TIMER, request(0, 1)]);
+    d
+}
+
+#[test]
+fn newcomers_skip_messages_that_all_of_them_miss() {
+    let mut d = behind_with(admitted(1));
+
+    // The number of the view on a chunk says that its sender is behind there.
+    assert_eq!(d.receive_in(0, 0, Body::Learn { from: 1 }), [one_in(2, 0, empty_chunk(1, 0))]);
+
+    assert_eq!(d.receive_in(2, 0, empty_chunk(1, 0)), [], "p2 may have the messages");
+    assert_eq!(d.receive_in(0, 1, empty_chunk(1, 0)), [], "p2 may not have begun the view");
+
+    let effects = d.receive_in(2, 1, empty_chunk(1, 0));
+    assert_eq!(effects, [missed(1, 2), CAUGHT_UP, FLUSH, CANCEL_CATCH_UP]);
+    assert_eq!(d.status().position, 2);
+}
+
+#[test]
+fn newcomers_skip_nothing_with_a_member_of_the_first_release() {
+    assert_skips_nothing(behind_with(of_first_release(&admitted(1))));
+}
+
+#[test]
+fn newcomers_skip_nothing_with_a_surviving_member() {
+    assert_skips_nothing(behind_with(member(1)));
+}
+
+/// Asserts that p4 neither says that it is behind in view 2, nor acts if all others say so.
+fn assert_skips_nothing(mut d: Driver) {
+    assert_eq!(d.receive_in(0, 0, Body::Learn { from: 1 }), [one_in(0, 0, empty_chunk(1, 0))]);
+
+    assert_eq!(d.receive_in(2, 0, empty_chunk(1, 0)), []);
+    assert_eq!(d.receive_in(2, 1, empty_chunk(1, 0)), []);
+    assert!(d.machine.is_behind());
+    assert_eq!(d.status().position, 0);
 }
 
 // ---- Sends of a removed member ----
