@@ -16,6 +16,8 @@
 //! | `views.rs`: from view to view | `gather`, `cut` |
 //! | `joining.rs`: catch-up | `catch_up`, `snapshot`, `history` |
 //! | `order.rs`, `restart.rs`: across views | `journal`, `replay` |
+//!
+//! `invariants.rs` states what holds after every input.
 
 mod acks;
 mod catch_up;
@@ -23,6 +25,7 @@ mod clocks;
 mod cut;
 mod gather;
 mod history;
+mod invariants;
 mod joining;
 mod journal;
 mod losses;

@@ -299,6 +299,12 @@ impl CatchUp {
         }
     }
 
+    pub(super) fn check_invariants(&self) {
+        assert!(self.turn < self.sources.len().max(1), "the turn is that of a source");
+        assert!((1..=INTERVALS_MAX).contains(&self.intervals), "a turn has a limited length");
+        assert!(self.base.is_none() || self.is_reported, "a member does not ask to join");
+    }
+
     fn change_donor(&mut self, now: Time) {
         self.pass_turn();
 

@@ -192,6 +192,13 @@ impl Gathering {
         self.request = Some(Request { holder, sender, to, bytes: 0, largest: 0, since: now });
         Some((holder, Body::Fetch { sender: sender as u16, from, to }))
     }
+
+    pub(super) fn check_invariants(&self) {
+        self.streams.iter().for_each(Stream::check_invariants);
+
+        assert!(self.turn < self.holders.len().max(1), "the turn is that of a holder");
+        assert!(!self.is_done || self.missing_sender().is_none(), "a gathered cut is whole (T7)");
+    }
 }
 
 /// The messages of the view that ended last, for members that still gather its cut.

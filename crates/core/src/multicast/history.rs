@@ -91,4 +91,17 @@ impl History {
     pub(super) fn follows(&self, position: u64, last: u64) -> bool {
         position == last || self.first().is_some_and(|first| first <= position + 1)
     }
+
+    /// Checks the history of a node that has delivered everything up to `position`.
+    pub(super) fn check_invariants(&self, position: u64) {
+        assert!(!self.is_too_large(), "the history stays within its limits");
+
+        let Some(first) = self.first() else {
+            assert_eq!(self.bytes, 0, "an empty history has no bytes");
+            return;
+        };
+        let last = self.deliveries.back().map(|delivery| delivery.position);
+        assert_eq!(last, Some(position), "the history ends with the last delivery");
+        assert_eq!(position - first, self.deliveries.len() as u64 - 1, "the history has no gaps");
+    }
 }

@@ -220,8 +220,8 @@ impl Journal {
         self.last - self.durable > BACKLOG_MAX
     }
 
-    /// Notes that the entries up to `number` are on disk. Returns the entry up to which the log
-    /// can now be trimmed. An anchor on disk keeps it readable from position `first` on.
+    /// Notes that the entries up to `number` are on disk. Returns the last entry that can now be
+    /// trimmed. An anchor on disk keeps the log readable from position `first` on.
     pub(super) fn sync(&mut self, number: u64, first: u64) -> Option<u64> {
         self.durable = number.clamp(self.durable, self.last);
 
@@ -266,6 +266,16 @@ impl Journal {
         let received = queue.streams.iter().map(Stream::received).collect();
         self.add_anchor(number, Some(received), position, since);
         Some(entry)
+    }
+
+    pub(super) fn check_invariants(&self) {
+        assert!(self.durable <= self.last, "only appended entries are on disk");
+        assert!(self.last_caught_up <= self.last, "entries from catch-up are appended");
+        assert!(self.anchors.len() <= ANCHORS_MAX, "the anchors stay within their limit");
+
+        if let Some(pending) = self.pending.back() {
+            assert!(pending.number <= self.last, "pending messages are appended");
+        }
     }
 
     /// The entry of the last anchor in `view` that follows only stable and delivered messages.

@@ -65,6 +65,10 @@ impl Protocol for Multicast {
         if needs_settling {
             self.in_view(|member| member.settle(cx));
         }
+
+        if cx.checks_invariants() {
+            self.check_invariants();
+        }
     }
 }
 
@@ -213,7 +217,7 @@ impl Multicast {
         self.membership = Some(Membership::restore(order, view, cut, segment.as_ref(), cx));
     }
 
-    /// The view in which this node represents an earlier instance, if there is one.
+    /// The number of the view, if this node represents an earlier instance there.
     fn restored_view(&self) -> Option<u64> {
         let member = self.membership.as_ref()?;
         member.role.is_restored().then_some(member.view)
@@ -273,7 +277,7 @@ impl Multicast {
     // ---- Queries ----
 
     /// Whether the next send is accepted: the window has room, and no message waits to be sent.
-    /// Also true if the send would be refused for another reason, so that the caller is told why.
+    /// Also true if the send would be refused for another reason, so that the caller sees why.
     pub fn accepts_sends(&self) -> bool {
         let order = self.order();
         order.window.is_open() || order.is_leaving || order.incarnation == 0

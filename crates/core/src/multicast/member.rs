@@ -272,7 +272,7 @@ impl Membership {
 
     /// Writes the progress in this view to the durable log, if a mark is due.
     fn write_mark(&mut self, cx: &mut Cx<'_>) {
-        // A mark pairs a position with the delivered sequences, so both must be at the same message.
+        // A mark pairs a position with the delivered sequences, so both must match.
         let is_in_step = !self.role.is_behind && self.delivered_early == 0;
         if !is_in_step || self.report.is_some() {
             return;

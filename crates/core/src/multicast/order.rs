@@ -10,6 +10,8 @@ use bytes::Bytes;
 
 impl Order {
     pub(super) fn deliver(&mut self, delivery: Delivery, cx: &mut Cx<'_>) {
+        debug_assert_eq!(delivery.position, self.position + 1, "positions have no gaps");
+
         self.position = delivery.position;
         self.unread += delivery.payload.len() + DELIVERY_OVERHEAD;
         self.history.push(delivery.clone());
@@ -62,6 +64,9 @@ impl Order {
     }
 
     fn skip_to(&mut self, position: u64, cx: &mut Cx<'_>) {
+        debug_assert!(position >= self.position, "the position never decreases");
+
+        // The log records the gap, so that a restart continues at the same position.
         if let Some(journal) = &mut self.journal {
             cx.append(journal.miss(self.position + 1, position));
         }

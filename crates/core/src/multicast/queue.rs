@@ -229,4 +229,11 @@ impl Queue {
             None => position,
         }
     }
+
+    pub(super) fn check_invariants(&self) {
+        self.streams.iter().for_each(Stream::check_invariants);
+
+        let undelivered: usize = self.streams.iter().map(Stream::undelivered).sum();
+        assert_eq!(self.undelivered, undelivered, "the queue counts the messages of its streams");
+    }
 }

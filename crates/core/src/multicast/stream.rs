@@ -412,6 +412,30 @@ impl Stream {
         self.requested = self.received;
     }
 
+    pub(super) fn check_invariants(&self) {
+        assert!(self.undelivered <= self.kept.len(), "undelivered messages are kept");
+        assert!(self.kept.len() as u64 <= self.received, "kept messages are received");
+        assert!(self.undelivered_bytes <= self.kept_bytes, "undelivered bytes are kept");
+        assert!(
+            self.undelivered > 0 || self.undelivered_bytes == 0,
+            "delivered bytes do not count"
+        );
+        assert!(!self.kept.is_empty() || self.kept_bytes == 0, "dropped bytes do not count");
+
+        assert!(self.time <= self.clock, "a message is also a clock (T1)");
+        if let Some(promise) = self.promised {
+            assert!(promise.after > self.received, "a clock waits only for missing messages (T1)");
+        }
+
+        if let Some((sequence, partial)) = self.buffer.first_key_value() {
+            assert!(*sequence > self.received, "received messages are not buffered");
+            let is_next = *sequence == self.received + 1;
+            assert!(!is_next || !partial.is_complete(), "the next whole message is received (T5)");
+        } else {
+            assert_eq!(self.buffered_bytes, 0, "an empty buffer has no bytes");
+        }
+    }
+
     /// Adds a fragment to the buffer if there is room. The outcome is `Buffered` or `Invalid`.
     fn buffer(&mut self, fragment: Fragment, limits: &Limits) -> Outcome {
         let bytes = fragment.payload.len();

@@ -3,6 +3,7 @@
 mod collector;
 mod cut;
 mod durable;
+mod invariants;
 mod joining;
 mod losses;
 mod slow;

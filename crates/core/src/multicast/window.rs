@@ -124,6 +124,15 @@ impl Window {
         (start..).zip(messages)
     }
 
+    pub(super) fn check_invariants(&self) {
+        assert!(self.messages.len() as u64 <= self.last, "sequences start at 1");
+
+        match self.messages.front() {
+            Some(oldest) => assert!(oldest.payload.len() <= self.bytes, "own bytes are counted"),
+            None => assert_eq!(self.bytes, 0, "an empty window has no bytes"),
+        }
+    }
+
     /// The sequence of the oldest message, or of the next one if the window is empty.
     fn first(&self) -> u64 {
         self.last + 1 - self.messages.len() as u64
