@@ -43,8 +43,10 @@ impl TokenRing {
         let Some(lock) = self.locks.get_mut(name) else { return };
         let Some(number) = lock.waiting_request(requester) else { return };
         if is_repeat {
+            // The first confirmation may be lost, so this one is not delayed.
             return self.ring().send(requester, Body::Recorded { lock: name.clone(), number }, cx);
         }
+
         if lock.unconfirmed == 0 {
             self.unconfirmed.push(name.clone());
         }
@@ -56,11 +58,13 @@ impl TokenRing {
     pub(super) fn on_acknowledge(&mut self, cx: &mut Cx<'_>) {
         self.ack_timer_is_set = false;
         let Some(ring) = self.ring.as_mut().filter(|ring| !ring.is_wedged()) else { return };
+
         for position in 0..ring.links.len() {
             if let Some(received) = ring.links[position].take_ack() {
                 ring.send(position, Body::PassAck(received), cx);
             }
         }
+
         for name in self.unconfirmed.drain(..) {
             let Some(lock) = self.locks.get_mut(&name) else { continue };
             for position in each(core::mem::take(&mut lock.unconfirmed)) {
@@ -75,6 +79,7 @@ impl TokenRing {
     pub(super) fn on_pass_ack(&mut self, from: usize, received: &Received, cx: &mut Cx<'_>) {
         let ring = self.ring.as_mut().expect("messages are handled only in a view");
         ring.links[from].acknowledge(received);
+
         // There may be room for more passes now.
         self.serve_blocked(cx);
     }
@@ -82,9 +87,12 @@ impl TokenRing {
     /// A token that returns acknowledges the pass that sent it away. At most one pass of a busy lock is therefore
     /// unacknowledged.
     pub(super) fn confirm_returned_pass(&mut self, name: &LockName) {
-        let (Some(ring), Some(lock)) = (&mut self.ring, self.locks.get(name)) else { return };
-        let Some(link) = lock.passed_to.map(|to| &mut ring.links[to]) else { return };
-        link.acknowledge_one(lock.pass_number);
+        let Some(ring) = &mut self.ring else { return };
+        let Some(lock) = self.locks.get(name) else { return };
+
+        if let Some(receiver) = lock.passed_to {
+            ring.links[receiver].acknowledge_one(lock.pass_number);
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! Commands of local clients: acquiring a lock, releasing it, and cancelling a wait.
 
 use super::{
-    lock::{Request, Try, Waiter},
+    lock::{Lock, Request, Try, Waiter},
     state::{Cx, Leaving, TokenRing},
     types::{Access, Event, LockName, Refusal, Ticket, Wait},
 };
@@ -12,6 +12,7 @@ impl TokenRing {
         if let Some(reason) = self.refusal(&name, waiter, wait, cx.now()) {
             return cx.emit(waiter.refused(&name, reason));
         }
+
         match wait {
             Wait::Queue => {
                 self.waiters += 1;
@@ -52,22 +53,28 @@ impl TokenRing {
         if lock.token.is_some() {
             return self.serve(name, cx);
         }
-        if self.open_ring().is_some() {
-            if !circulates && !lock.waiters.is_empty() && lock.request.is_none() {
-                self.requests += 1;
-                let request = Request { number: self.requests, recorded: false, sent: cx.now() };
-                self.lock_mut(name).request = Some(request);
-                self.send_request(name, cx);
-            }
-            self.set_repeat_timer(cx);
+        if self.open_ring().is_none() {
+            return;
         }
+
+        // A circulating token comes without a request.
+        if !circulates && !lock.waiters.is_empty() && lock.request.is_none() {
+            self.requests += 1;
+            let request = Request { number: self.requests, recorded: false, sent: cx.now() };
+            self.lock_mut(name).request = Some(request);
+            self.send_request(name, cx);
+        }
+
+        self.set_repeat_timer(cx);
     }
 
+    /// Releases the guard with this ticket, or cancels its wait.
     pub(super) fn on_unlock(&mut self, name: LockName, ticket: Ticket, cx: &mut Cx<'_>) {
         let refused = |reason| Event::Refused { lock: name.clone(), ticket, reason };
         let Some(lock) = self.locks.get_mut(&name) else {
             return cx.emit(refused(Refusal::NotHeld));
         };
+
         if let Some(grant) = lock.granted.take_if(|grant| grant.ticket == ticket) {
             lock.used = true;
             cx.emit(grant.released(&name));
@@ -82,7 +89,9 @@ impl TokenRing {
             cx.emit(refused(Refusal::Cancelled));
             // The token may have stayed only for this client.
             self.serve(&name, cx);
-        } else if let Some(i) = lock.tries.iter().position(|one| one.waiter.ticket == ticket) {
+        } else if let Some(i) =
+            lock.tries.iter().position(|attempt| attempt.waiter.ticket == ticket)
+        {
             lock.tries.remove(i);
             cx.emit(refused(Refusal::Cancelled));
             self.serve(&name, cx);
@@ -99,40 +108,59 @@ impl TokenRing {
         cx: &mut Cx<'_>,
     ) {
         let may_wait = self.refusal(&name, next, Wait::Queue, cx.now()).is_none();
-        if let Some(lock) = self.locks.get_mut(&name).filter(|_| may_wait)
-            && lock.granted.is_some_and(|grant| grant.ticket == ticket)
-            && lock.token.is_some()
-            && !lock.is_wanted_here()
+        if may_wait
+            && let Some(lock) = self.locks.get_mut(&name)
+            && lock.has_only_client(ticket)
         {
-            // The turn is over, so other members come first.
+            // The client queues before it releases the lock, so that the token carries its request.
+            // Its turn is over, so other members come first.
             lock.turn_left = 0;
             lock.waiters.push_back(next);
             self.waiters += 1;
-            return self.on_unlock(name, ticket, cx);
+            self.on_unlock(name, ticket, cx);
+        } else {
+            self.on_unlock(name.clone(), ticket, cx);
+            self.on_lock(name, next, Wait::Queue, cx);
         }
-        self.on_unlock(name.clone(), ticket, cx);
-        self.on_lock(name, next, Wait::Queue, cx);
     }
 
     /// Grants the lock at once if that is possible, or asks the member that has the token.
     fn try_lock(&mut self, name: LockName, waiter: Waiter, cx: &mut Cx<'_>) {
         let circulates = self.circulates(&name);
         self.requests += 1;
-        let attempt =
-            Try { waiter, number: self.requests, deadline: cx.now() + self.config.try_timeout };
+        let number = self.requests;
+        let deadline = cx.now() + self.config.try_timeout;
+
         let lock = self.lock_mut(&name);
-        // Several clients may get permits at once.
-        let may_overlap = waiter.access != Access::Exclusive || lock.tries.is_empty();
-        let free = lock.granted.is_none() && lock.waiters.is_empty() && may_overlap;
-        if !free || (circulates && lock.token.is_none()) {
+        let has_token = lock.token.is_some();
+        if !lock.accepts_try(waiter.access) || (circulates && !has_token) {
             return cx.emit(waiter.refused(&name, Refusal::NotAvailable));
         }
-        lock.tries.push(attempt);
+
+        lock.tries.push(Try { waiter, number, deadline });
         // Answers to earlier recalls may be out of date.
         lock.recall = None;
-        if lock.token.is_some() {
-            return self.serve(&name, cx);
+
+        if has_token {
+            self.serve(&name, cx);
+        } else {
+            self.send_try(&name, number, cx);
         }
-        self.send_try(&name, attempt.number, cx);
+    }
+}
+
+impl Lock {
+    /// Returns whether the client with this ticket holds the lock exclusively, and no other local
+    /// client wants it.
+    fn has_only_client(&self, ticket: Ticket) -> bool {
+        let is_holder = self.granted.is_some_and(|grant| grant.ticket == ticket);
+        is_holder && self.token.is_some() && !self.is_wanted_here()
+    }
+
+    /// Returns whether no local client stands in the way of a try with this access.
+    fn accepts_try(&self, access: Access) -> bool {
+        // Several clients may get permits at once.
+        let may_overlap = access != Access::Exclusive || self.tries.is_empty();
+        self.granted.is_none() && self.waiters.is_empty() && may_overlap
     }
 }

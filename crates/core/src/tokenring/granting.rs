@@ -1,7 +1,7 @@
 //! Grants locks to local waiters, and decides when to pass a token on.
 
 use super::{
-    fences::SEQUENCE_BITS,
+    fences::{SEQUENCE_BITS, fence_of},
     lock::{Grant, Lock, Waiter},
     state::{Cx, Ring, TokenRing},
     types::{Access, Event, LockName, Refusal, Timer, Token},
@@ -22,60 +22,69 @@ impl TokenRing {
         let Some(lock) = self.locks.get(name) else { return false };
         let Some(token) = &lock.token else { return false };
         let ring = self.ring.as_ref().expect("tokens exist only in a view");
-        let held = lock.granted.is_some() && !cx.has(Mutation::PassedWhileHeld);
-        if held || ring.is_wedged() {
+        let is_held = lock.granted.is_some() && !cx.has(Mutation::PassedWhileHeld);
+        if is_held || ring.is_wedged() {
             return false;
         }
+
         let was_blocked = self.blocked.remove(name);
         let next = ring.next_holder(token, circulates, cx);
-        let unreachable = next.is_none() && ring.is_wanted_elsewhere(token, circulates);
-        let turn_left = lock.turn_left;
-        let in_turn = turn_left > 0 || cx.has(Mutation::EndlessTurn);
-        if lock.is_wanted_here() && (in_turn || next.is_none()) {
+        let is_next_unreachable = next.is_none() && ring.is_wanted_elsewhere(token, circulates);
+        let has_turn_left = lock.turn_left > 0;
+
+        // Local clients come first during their turn, and whenever no other member can take the token.
+        let is_local_turn = has_turn_left || cx.has(Mutation::EndlessTurn) || next.is_none();
+        if lock.is_wanted_here() && is_local_turn {
             let access = lock.next_access();
-            if self.may_grant(ring, lock, token, cx)
-                && (access == Access::Exclusive || ring.has_heard_all())
-            {
+            if self.may_grant(ring, lock, token, cx) && ring.allows(access) {
                 return match lock.admits(token, access) {
                     Ok(slot) => self.grant(name, slot, cx),
                     Err(obstacle) => self.recall_or_refuse(name, obstacle, cx),
                 };
             }
+
             self.postpone(name, cx);
             if self.blocked.contains(name) && !circulates {
                 return false;
             }
         }
-        if unreachable {
-            self.blocked.insert(name.clone());
-            self.update_waiting_for(cx);
-            return false;
-        }
+
         match next {
             // A request that comes in the meantime does not prolong the stay of the token.
-            Some(_) if circulates && turn_left > 0 && was_blocked => {}
-            Some(_) if circulates && turn_left > 0 => cx.set_timer(Timer::Hold, self.config.hold),
+            Some(_) if circulates && has_turn_left && was_blocked => {}
+            Some(_) if circulates && has_turn_left => cx.set_timer(Timer::Hold, self.config.hold),
             Some(next) if self.has_lease(cx.now()) => self.pass(name, next, cx),
             Some(_) => {
                 self.blocked.insert(name.clone());
                 self.set_repeat_timer(cx);
             }
+            None if is_next_unreachable => {
+                self.blocked.insert(name.clone());
+                self.update_waiting_for(cx);
+            }
             None => {}
         }
+
         false
     }
 
     /// Returns whether this token may be granted here and now (H10; §4, rules 3 and 4).
     fn may_grant(&self, ring: &Ring, lock: &Lock, token: &Token, cx: &Cx<'_>) -> bool {
         let now = cx.now();
-        let leased = now < ring.lease.deadline(now) || cx.has(Mutation::GrantsWithoutLease);
-        let embargoed = self.embargo_of(lock).is_some_and(|end| now < end);
-        leased && !embargoed && !ring.is_wedged() && !ring.fences_exhausted(token)
+        let has_lease = now < ring.lease.deadline(now) || cx.has(Mutation::GrantsWithoutLease);
+        let is_embargoed = self.embargo_of(lock).is_some_and(|end| now < end);
+
+        has_lease && !is_embargoed && !ring.is_wedged() && !ring.fences_exhausted(token)
     }
 
     /// Returns the end of the embargo of a lock, if this member has its token, and the token is fresh (§4, rule 4).
     pub(super) fn embargo_of(&self, lock: &Lock) -> Option<Time> {
-        let ring = self.ring.as_ref().filter(|_| lock.token.as_ref().is_some_and(|it| it.fresh))?;
+        let ring = self.ring.as_ref()?;
+        let token = lock.token.as_ref()?;
+        if !token.fresh {
+            return None;
+        }
+
         Some(if ring.homes.are_older_half { lock.embargo } else { self.embargo })
     }
 
@@ -84,12 +93,15 @@ impl TokenRing {
     fn postpone(&mut self, name: &LockName, cx: &mut Cx<'_>) {
         let lock = &self.locks[name];
         let embargo = self.embargo_of(lock).filter(|end| cx.now() < *end);
-        let is_exhausted = lock.token.as_ref().is_some_and(|it| self.ring().fences_exhausted(it));
+        let token = lock.token.as_ref();
+        let is_exhausted = token.is_some_and(|token| self.ring().fences_exhausted(token));
+
         let lock = self.locks.get_mut(name).expect("the lock is known");
         if is_exhausted {
             lock.refuse_tries(name, cx);
             cx.emit(Event::FencesUsedUp);
         }
+
         if let Some(end) = embargo {
             lock.refuse_tries(name, cx);
             if !lock.waiters.is_empty() && self.embargo_timer.is_none_or(|timer| end < timer) {
@@ -97,6 +109,7 @@ impl TokenRing {
                 cx.set_timer(Timer::Embargo, end.since(cx.now()));
             }
         }
+
         if !lock.tries.is_empty() {
             self.to_repeat.insert(name.clone());
         }
@@ -112,6 +125,7 @@ impl TokenRing {
         self.serve_blocked(cx);
     }
 
+    /// Tries again to grant or pass each blocked token.
     pub(super) fn serve_blocked(&mut self, cx: &mut Cx<'_>) {
         for name in core::mem::take(&mut self.blocked) {
             self.serve(&name, cx);
@@ -126,6 +140,7 @@ impl TokenRing {
         if self.has_lease(cx.now()) {
             return;
         }
+
         for name in self.blocked.clone() {
             if let Some(Lock { token: Some(token), granted: None, .. }) = self.locks.get(&name)
                 && let Some(next) = self.ring().next_holder(token, self.circulates(&name), cx)
@@ -144,30 +159,33 @@ impl TokenRing {
         }
     }
 
-    /// Takes the next local client of a lock out of the queue.
+    /// Takes the next local client of a lock out of the queue. Waiters come before tries.
     pub(super) fn pop_waiter(&mut self, name: &LockName) -> Waiter {
         let lock = self.locks.get_mut(name).expect("the lock is known");
-        let Some(waiter) = lock.waiters.pop_front() else { return lock.tries.remove(0).waiter };
-        self.waiters -= 1;
-        waiter
+
+        match lock.waiters.pop_front() {
+            Some(waiter) => {
+                self.waiters -= 1;
+                waiter
+            }
+            None => lock.tries.remove(0).waiter,
+        }
     }
 
     /// Grants the lock, or this permit of it, to the next local client. Returns whether the token is still free.
     fn grant(&mut self, name: &LockName, slot: u16, cx: &mut Cx<'_>) -> bool {
         let circulates = self.circulates(name);
         let turn = self.turn(name);
-        let ring = self.ring();
-        let view = ring.view.number;
-        let (fence_view, start) =
-            if cx.has(Mutation::ViewNotInFence) { (1, 0) } else { (view, ring.first_sequence) };
+        let view = self.ring().view.number;
+        let first_sequence = self.ring().first_sequence;
+
         let waiter @ Waiter { ticket, access } = self.pop_waiter(name);
         let lock = self.locks.get_mut(name).expect("the lock is known");
+        lock.used = true;
         if access == Access::Exclusive {
             lock.refuse_tries(name, cx);
         }
-        lock.used = true;
-        let is_free = lock.token.as_ref().is_some_and(|token| lock.is_free(token));
-        let token = lock.token.as_mut().expect("the token is here");
+
         if view > VIEWS_MAX {
             // H10: no view has larger fences.
             lock.refuse_tries(name, cx);
@@ -177,20 +195,20 @@ impl TokenRing {
             }
             return false;
         }
-        token.sequence = token.sequence.max(start) + 1;
-        token.fresh = false;
-        if is_free {
-            token.kind = access.kind();
-        }
-        lock.sequence = token.sequence;
+
+        let fence = if cx.has(Mutation::ViewNotInFence) {
+            lock.count_grant(access, 0)
+        } else {
+            fence_of(view, lock.count_grant(access, first_sequence))
+        };
+        // Readers use up no turns.
         if access != Access::Shared {
-            // If no other member can take the token, another turn begins. Readers use up no turns.
-            lock.turn_left = if lock.turn_left == 0 { turn } else { lock.turn_left } - 1;
+            lock.use_turn(turn);
         }
-        let fence = (fence_view - 1) << SEQUENCE_BITS | token.sequence;
+
         let grant = Grant { ticket, fence, access, slot, since: cx.now() };
-        let has_permit = access != Access::Exclusive;
-        if has_permit {
+        let is_permit = access != Access::Exclusive;
+        if is_permit {
             lock.permits.push(grant);
         } else {
             lock.granted = Some(grant);
@@ -198,13 +216,45 @@ impl TokenRing {
                 cx.cancel_timer(Timer::Hold);
             }
         }
+
         cx.emit(Event::Granted { lock: name.clone(), ticket, fence, access, slot });
         self.set_lease_timer(cx);
-        has_permit
+        is_permit
+    }
+}
+
+impl Lock {
+    /// Records a grant in the token, and returns its sequence, which is above `first_sequence`.
+    fn count_grant(&mut self, access: Access, first_sequence: u64) -> u64 {
+        let is_free = self.token.as_ref().is_some_and(|token| self.is_free(token));
+        let token = self.token.as_mut().expect("the token is here");
+
+        token.sequence = token.sequence.max(first_sequence) + 1;
+        token.fresh = false;
+        if is_free {
+            token.kind = access.kind();
+        }
+
+        self.sequence = token.sequence;
+        token.sequence
+    }
+
+    /// Counts a grant against the turn of this member, which serves `turn` waiters.
+    fn use_turn(&mut self, turn: usize) {
+        if self.turn_left == 0 {
+            // No other member could take the token, so another turn begins.
+            self.turn_left = turn;
+        }
+        self.turn_left -= 1;
     }
 }
 
 impl Ring {
+    /// Returns whether this access may be granted in the view. Permits need a stamp of every member (H8).
+    fn allows(&self, access: Access) -> bool {
+        access == Access::Exclusive || self.has_heard_all()
+    }
+
     /// Returns whether the lock of this token has used up the fences of the view. Only the next view has larger
     /// ones (H10).
     fn fences_exhausted(&self, token: &Token) -> bool {

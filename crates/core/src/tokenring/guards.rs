@@ -1,6 +1,7 @@
 //! Guards represent the clients that hold a lock. An invalid guard stays invalid (H7).
 
 use super::{
+    lock::Lock,
     state::{Cx, TokenRing},
     types::{LockName, Loss, Ticket},
 };
@@ -22,8 +23,8 @@ impl TokenRing {
         name: &LockName,
         now: Time,
     ) -> impl Iterator<Item = (u64, Time)> {
-        let lock = self.locks.get(name).filter(|_| self.has_lease(now));
-        lock.into_iter().flat_map(|lock| lock.guards().map(|grant| (grant.fence, grant.since)))
+        let lock = if self.has_lease(now) { self.locks.get(name) } else { None };
+        lock.into_iter().flat_map(Lock::guards).map(|grant| (grant.fence, grant.since))
     }
 
     /// Returns how many local clients wait for this lock.
@@ -53,8 +54,11 @@ impl TokenRing {
             if lock.is_held() {
                 lost.push(name.clone());
             }
-            lock.take_guards().for_each(|grant| cx.emit(grant.lost(name, reason)));
+            for grant in lock.take_guards() {
+                cx.emit(grant.lost(name, reason));
+            }
         }
+
         lost
     }
 }

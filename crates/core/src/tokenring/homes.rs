@@ -23,13 +23,15 @@ pub(super) struct Homes {
 
 impl Homes {
     pub(super) fn new(view: &View) -> Self {
-        let are_older_half =
-            rules::known_to_all(view.members.iter().map(|it| it.life)) >= rules::OLDER_HOMES;
+        let instances = view.members.iter().map(|member| member.life);
+        let are_older_half = rules::known_to_all(instances) >= rules::OLDER_HOMES;
+
         let mut by_age: Vec<usize> = (0..view.len()).collect();
         if are_older_half {
             by_age.sort_by_key(|position| view.members[*position].incarnation);
             by_age.truncate(view.len().div_ceil(2));
         }
+
         Self { positions: set_of(by_age), are_older_half }
     }
 
@@ -37,7 +39,7 @@ impl Homes {
     /// Ravishankar 1998). A change of members therefore moves few homes.
     pub(super) fn home(self, view: &View, name: &LockName) -> usize {
         let lock = hash64(name.as_str().as_bytes());
-        let weight = |p: &usize| mix64(lock ^ view.members[*p].id.raw());
+        let weight = |position: &usize| mix64(lock ^ view.members[*position].id.raw());
         each(self.positions).max_by_key(weight).expect("a view has members")
     }
 }

@@ -34,6 +34,7 @@ impl TokenRing {
     pub(super) fn requeue_all(&mut self) {
         self.idle.names.clear();
         self.idle.due = 0;
+
         if self.config.idle.is_some() {
             for (name, lock) in &mut self.locks {
                 lock.queued = false;
@@ -44,33 +45,41 @@ impl TokenRing {
 
     /// Sets the timer if there are locks to check.
     pub(super) fn set_idle_timer(&mut self, cx: &mut Cx<'_>) {
-        let Some(idle) = self.config.idle.filter(|_| !self.idle.timer_is_set) else { return };
-        if !self.idle.names.is_empty() && !self.is_wedged() {
-            self.idle.timer_is_set = true;
-            let after = if self.idle.due > 0 { Duration::ZERO } else { idle };
-            cx.set_timer(Timer::Idle, after);
+        let Some(idle) = self.config.idle else { return };
+        if self.idle.timer_is_set || self.idle.names.is_empty() || self.is_wedged() {
+            return;
         }
+
+        // A round that has begun continues at the end of the input batch.
+        let after = if self.idle.due > 0 { Duration::ZERO } else { idle };
+        self.idle.timer_is_set = true;
+        cx.set_timer(Timer::Idle, after);
     }
 
+    /// Begins a round of checks, or continues it.
     pub(super) fn on_idle(&mut self, cx: &mut Cx<'_>) {
         self.idle.timer_is_set = false;
         if self.is_wedged() {
             // The report has to stay true (V2).
             return;
         }
+
         if self.idle.due == 0 {
             self.idle.due = self.idle.names.len();
         }
+
         for _ in 0..self.idle.due.min(CHECKS_PER_STEP) {
             let Some(name) = self.idle.pop() else { return };
             self.check_use(name, cx);
         }
     }
 
+    /// Checks a lock that was taken from the queue, and queues it again if necessary.
     fn check_use(&mut self, name: LockName, cx: &mut Cx<'_>) {
         let Some(lock) = self.locks.get_mut(&name) else { return };
         let was_used = core::mem::take(&mut lock.used);
         let action = if was_used { Action::Keep } else { self.idle_action(&name, cx.now()) };
+
         match action {
             Action::Keep => self.idle.names.push_back(name),
             Action::RecallPermits => {
@@ -94,11 +103,13 @@ impl TokenRing {
         if is_in_use || self.circulates(name) {
             return Action::Keep;
         }
+
         let Some(ring) = &self.ring else { return Action::Forget };
         let home = ring.home(name);
         // The home would create a token that does not wait for the embargo.
         let must_wait =
             if ring.homes.are_older_half { now < lock.embargo } else { !ring.unknown_fresh };
+
         match &lock.token {
             None if home == ring.me && lock.exists => Action::KeepRecord,
             None => Action::Forget,
@@ -116,6 +127,7 @@ impl TokenRing {
     fn forget(&mut self, name: &LockName) {
         self.to_repeat.remove(name);
         self.blocked.remove(name);
+
         let token = self.locks.remove(name).and_then(|lock| lock.token);
         if let (Some(token), Some(ring)) = (token, &mut self.ring) {
             ring.floor = ring.floor.max(token.sequence);
@@ -127,16 +139,22 @@ impl TokenRing {
         if self.locks.contains_key(name) || self.locks.len() < self.config.locks_max {
             return true;
         }
+
         for _ in 0..CHECKS_FOR_ROOM.min(self.idle.names.len()) {
             let Some(other) = self.idle.pop() else { break };
-            let is_cache = self.locks.get(&other).is_some_and(|lock| lock.token.is_none())
-                && matches!(self.idle_action(&other, now), Action::Forget);
-            if is_cache {
+            if self.is_only_cached(&other, now) {
                 self.forget(&other);
                 return true;
             }
             self.idle.names.push_back(other);
         }
+
         false
+    }
+
+    /// Returns whether this member can forget a lock without losing a token or the record of one.
+    fn is_only_cached(&self, name: &LockName, now: Time) -> bool {
+        let has_no_token = self.locks.get(name).is_some_and(|lock| lock.token.is_none());
+        has_no_token && matches!(self.idle_action(name, now), Action::Forget)
     }
 }

@@ -5,11 +5,12 @@ use super::{
     homes::Homes,
     lease::Lease,
     links::Link,
-    lock::{Grant, Lock},
+    lock::Grant,
     placement::position_in_next,
     state::{Cx, Leaving, Ring, TokenRing},
     types::{
-        Event, Known, LockName, Loss, Mode, Placement, Refusal, Report, Sent, Taken, Timer, Token,
+        Event, Known, LockName, Loss, Mode, Placed, Placement, Refusal, Report, Sent, Taken, Timer,
+        Token,
     },
 };
 use crate::{
@@ -34,37 +35,45 @@ impl TokenRing {
         if self.open_ring().is_none() {
             return;
         }
+
         self.drop_expired_guards(cx);
         self.refuse_all_tries(cx);
+
         let report = self.new_report();
         let ring = self.ring.as_mut().expect("seen above");
         ring.lease.promised = Some(cx.now());
         ring.wedged = Some(report);
+
         self.cancel_view_timers(cx);
         self.watch_guards(cx);
     }
 
     fn new_report(&self) -> Report {
         let ring = self.ring();
-        let tokens =
-            self.locks.iter().filter_map(|(name, lock)| Some((name, lock.token.as_ref()?)));
-        let sent = ring.links.iter().enumerate().flat_map(|(to, link)| {
-            link.unacknowledged.iter().map(move |pass| {
+        let received = ring.links.iter().map(Link::received).collect();
+        let mut report = Report { received, ..Report::default() };
+
+        for (to, link) in ring.links.iter().enumerate() {
+            for pass in &link.unacknowledged {
                 let token = Known::of(&pass.lock, &pass.token);
-                Sent { to: to as u16, number: pass.number, token }
-            })
-        });
-        let is_home = |(name, lock): &(&LockName, &Lock)| lock.exists && ring.home(name) == ring.me;
-        let guarded = || self.locks.iter().filter(|(_, lock)| lock.is_held());
-        let permits = guarded().filter_map(|(name, lock)| lock.reported_permits(name, ring.me));
-        Report {
-            held: tokens.map(|(name, token)| Known::of(name, token)).collect(),
-            sent: sent.collect(),
-            received: ring.links.iter().map(Link::received).collect(),
-            home: self.locks.iter().filter(is_home).map(|(name, _)| name.clone()).collect(),
-            guards: guarded().map(|(name, _)| name.clone()).collect(),
-            permits: permits.collect(),
+                report.sent.push(Sent { to: to as u16, number: pass.number, token });
+            }
         }
+
+        for (name, lock) in &self.locks {
+            if let Some(token) = &lock.token {
+                report.held.push(Known::of(name, token));
+            }
+            if lock.exists && ring.home(name) == ring.me {
+                report.home.push(name.clone());
+            }
+            if lock.is_held() {
+                report.guards.push(name.clone());
+                report.permits.extend(lock.reported_permits(name, ring.me));
+            }
+        }
+
+        report
     }
 
     pub(super) fn on_install(
@@ -78,6 +87,7 @@ impl TokenRing {
         if self.ring.as_ref().is_some_and(|ring| ring.view.number >= view.number) {
             return;
         }
+
         if joins {
             // A new member keeps no guards or tokens from before (H7).
             self.on_out(cx);
@@ -85,19 +95,16 @@ impl TokenRing {
         // Expired guards are dropped first, so that a new lease does not make them valid again (H7).
         self.drop_expired_guards(cx);
         self.set_embargo(&view, placement, joins, cx);
+
         let deadline = self.lease_until(cx.now());
         let regenerated = self.regenerated(placement, me);
         let embargoes = self.continued_embargoes(&view);
         self.end_view(cx);
-        let links = view.members.iter().map(|member| {
-            let mut link = Link::new(self.reachable.contains(&member.id), cx.now());
-            link.was_heard = self.ring.as_ref().is_some_and(|ring| ring.has_heard(member));
-            link
-        });
+
         self.ring = Some(Ring {
             me,
             order: order(&view, me),
-            links: links.collect(),
+            links: self.new_links(&view, cx.now()),
             homes: Homes::new(&view),
             unknown_fresh: placement.unknown_fresh,
             floor: 0,
@@ -108,10 +115,21 @@ impl TokenRing {
         });
         self.place(placement, &embargoes, cx);
         self.requeue_all();
+
         for lock in regenerated {
             cx.emit(Event::Regenerated { lock });
         }
         self.begin_view(cx);
+    }
+
+    /// Returns the links of the next view. An instance that has sent a stamp still counts as heard.
+    fn new_links(&self, next: &View, now: Time) -> Vec<Link> {
+        let links = next.members.iter().map(|member| {
+            let mut link = Link::new(self.reachable.contains(&member.id), now);
+            link.was_heard = self.ring.as_ref().is_some_and(|ring| ring.has_heard(member));
+            link
+        });
+        links.collect()
     }
 
     /// Starts the embargo, which lasts until all guards of lost instances have expired (§4, rule
@@ -121,8 +139,9 @@ impl TokenRing {
         if view.number > 1 && (lost || joins) {
             self.embargo = self.embargo.max(cx.now() + longest_elsewhere(view.lease));
         }
-        // This applies even without a loss, because a view with a member of version 0.1 may forget
-        // a lock that is still under embargo.
+
+        // This applies even without a loss, because a view with a member of version 0.1.0 may
+        // forget a lock that is still under embargo.
         if joins || placement.unknown_fresh {
             self.unknown_embargo = self.embargo;
         }
@@ -132,24 +151,29 @@ impl TokenRing {
     /// prolong the embargo of a lock that it cannot have held.
     fn continued_embargoes(&self, next: &View) -> BTreeMap<LockName, Time> {
         let Some(ring) = &self.ring else { return BTreeMap::new() };
-        let continues = |(_, lock): &(&LockName, &Lock)| {
-            let has_gone =
-                |taken: &Taken| position_in_next(&ring.view, taken.at.into(), next).is_none();
-            let token = lock.token.as_ref().filter(|token| token.fresh);
-            token.is_some_and(|token| !token.taken.iter().any(has_gone))
-        };
-        let embargoes = self.locks.iter().filter(continues);
-        embargoes.map(|(name, lock)| (name.clone(), lock.embargo)).collect()
+        let has_gone =
+            |taken: &Taken| position_in_next(&ring.view, taken.at.into(), next).is_none();
+
+        let mut embargoes = BTreeMap::new();
+        for (name, lock) in &self.locks {
+            let Some(token) = &lock.token else { continue };
+            if token.fresh && !token.taken.iter().any(has_gone) {
+                embargoes.insert(name.clone(), lock.embargo);
+            }
+        }
+
+        embargoes
     }
 
     /// Returns the locks whose lost tokens are replaced here.
     fn regenerated(&self, placement: &Placement, me: usize) -> Vec<LockName> {
         let was_here =
             |name: &LockName| self.locks.get(name).is_some_and(|lock| lock.token.is_some());
-        let here = placement.tokens.iter().filter(|placed| usize::from(placed.at) == me);
         // A fresh token that has moved was replaced in an earlier view.
-        let replaced = here.filter(|it| it.fresh && it.hops == 0 && !was_here(&it.lock));
-        replaced.map(|placed| placed.lock.clone()).collect()
+        let is_new = |placed: &&Placed| placed.fresh && placed.hops == 0 && !was_here(&placed.lock);
+
+        let here = placement.tokens.iter().filter(|placed| usize::from(placed.at) == me);
+        here.filter(is_new).map(|placed| placed.lock.clone()).collect()
     }
 
     /// Drops the state of the old view, except for the clients.
@@ -158,6 +182,7 @@ impl TokenRing {
         if self.ring.is_some() {
             self.cancel_view_timers(cx);
         }
+
         self.to_repeat.clear();
         self.blocked.clear();
         self.unconfirmed.clear();
@@ -165,9 +190,11 @@ impl TokenRing {
     }
 
     fn cancel_view_timers(&mut self, cx: &mut Cx<'_>) {
-        if core::mem::take(&mut self.ack_timer_is_set) {
+        if self.ack_timer_is_set {
+            self.ack_timer_is_set = false;
             cx.cancel_timer(Timer::Acknowledge);
         }
+
         if self.ring.as_ref().is_some_and(|ring| ring.view.mode == Mode::Circulate) {
             cx.cancel_timer(Timer::Hold);
         }
@@ -186,15 +213,20 @@ impl TokenRing {
         embargoes: &BTreeMap<LockName, Time>,
         cx: &mut Cx<'_>,
     ) {
-        let (me, n) = (self.ring().me, self.ring().view.len());
+        let me = self.ring().me;
+        let members = self.ring().view.len();
         self.drop_misplaced_guards(placement, me, cx);
-        self.reset_locks(n);
+        self.reset_locks(members);
+
         for placed in &placement.tokens {
             let at = usize::from(placed.at);
             if at == me {
+                let token = Token {
+                    kind: placed.kind,
+                    taken: placed.taken.clone(),
+                    ..Token::new(members, placed.hops, placed.fresh)
+                };
                 let turn = self.turn(&placed.lock);
-                let (kind, taken) = (placed.kind, placed.taken.clone());
-                let token = Token { kind, taken, ..Token::new(n, placed.hops, placed.fresh) };
                 let embargo = embargoes.get(&placed.lock).copied().unwrap_or(self.embargo);
                 self.lock_mut(&placed.lock).accept_token(token, me, turn, embargo);
             } else if self.ring().home(&placed.lock) == me {
@@ -209,18 +241,28 @@ impl TokenRing {
     /// Drops the guards whose token was placed elsewhere, and the permits that no token lists.
     fn drop_misplaced_guards(&mut self, placement: &Placement, me: usize, cx: &mut Cx<'_>) {
         let is_here = |at: u16| usize::from(at) == me;
-        let kept = placement.tokens.iter().filter(|placed| is_here(placed.at) && !placed.fresh);
-        let kept: BTreeSet<&LockName> = kept.map(|placed| &placed.lock).collect();
-        let taken = placement.tokens.iter().filter_map(|placed| {
-            Some((&placed.lock, placed.taken.iter().find(|taken| is_here(taken.at))?))
-        });
-        let taken: BTreeMap<&LockName, &Taken> = taken.collect();
+        let mut kept_tokens = BTreeSet::new();
+        let mut listed_permits = BTreeMap::new();
+        for placed in &placement.tokens {
+            if is_here(placed.at) && !placed.fresh {
+                kept_tokens.insert(&placed.lock);
+            }
+            if let Some(taken) = placed.taken.iter().find(|taken| is_here(taken.at)) {
+                listed_permits.insert(&placed.lock, taken);
+            }
+        }
+
         for (name, lock) in &mut self.locks {
-            let misplaced = lock.granted.take_if(|_| !kept.contains(name));
+            if !kept_tokens.contains(name)
+                && let Some(grant) = lock.granted.take()
+            {
+                cx.emit(grant.lost(name, Loss::Elsewhere));
+            }
+
             // A permit that the token does not list excludes nobody (H8).
-            let is_listed = |grant: &Grant| taken.get(name).is_some_and(|taken| taken.has(grant));
-            let unlisted = lock.permits.extract_if(.., |grant| !is_listed(grant));
-            for grant in misplaced.into_iter().chain(unlisted) {
+            let listed = listed_permits.get(name);
+            let is_listed = |grant: &Grant| listed.is_some_and(|taken| taken.has(grant));
+            for grant in lock.permits.extract_if(.., |grant| !is_listed(grant)) {
                 cx.emit(grant.lost(name, Loss::Elsewhere));
             }
         }
@@ -239,6 +281,7 @@ impl TokenRing {
     pub(super) fn on_out(&mut self, cx: &mut Cx<'_>) {
         self.drop_guards(Loss::Excluded, cx);
         self.end_view(cx);
+
         self.ring = None;
         self.reset_locks(0);
         self.requeue_all();
@@ -252,24 +295,37 @@ impl TokenRing {
         });
     }
 
+    /// Lets the clients keep their locks when this member leaves.
+    pub(super) fn on_abandon(&mut self) {
+        if self.leaving == Leaving::No {
+            self.leaving = Leaving::Abandoning;
+        }
+    }
+
     /// Dismisses all clients. Other members still get the tokens that they want, and the next view places the rest.
     ///
     /// Abandoned guards stay in the report, so that the next view waits for their end (§4, rule 4).
     pub(super) fn on_leave(&mut self, cx: &mut Cx<'_>) {
-        let before = core::mem::replace(&mut self.leaving, Leaving::Yes);
-        if before == Leaving::Yes {
+        if self.leaving == Leaving::Yes {
             return;
         }
+
+        let keeps_guards = self.leaving == Leaving::Abandoning;
+        self.leaving = Leaving::Yes;
         for (name, lock) in &mut self.locks {
-            if before != Leaving::Abandoning {
-                lock.take_guards().for_each(|grant| cx.emit(grant.released(name)));
+            if !keeps_guards {
+                for grant in lock.take_guards() {
+                    cx.emit(grant.released(name));
+                }
             }
+
             self.waiters -= lock.waiters.len();
             let tries = lock.tries.drain(..).map(|attempt| attempt.waiter);
             for waiter in lock.waiters.drain(..).chain(tries) {
                 cx.emit(waiter.refused(name, Refusal::Leaving));
             }
         }
+
         for name in self.known().cloned().collect::<Vec<_>>() {
             self.on_permit_ended(&name, cx);
         }
@@ -278,8 +334,8 @@ impl TokenRing {
 
 /// Returns the other positions in ring order, beginning with the successor.
 fn order(view: &View, me: usize) -> Vec<usize> {
-    let after = core::iter::successors(Some(me), |p| Some(view.successor(*p)));
-    after.skip(1).take(view.len() - 1).collect()
+    let around = core::iter::successors(Some(me), |at| Some(view.successor(*at)));
+    around.skip(1).take(view.len() - 1).collect()
 }
 
 impl Known {

@@ -51,12 +51,13 @@ impl Lease {
     /// Returns when the lease ends without another reading. A member that is a quorum renews its lease by itself.
     pub(super) fn end(&self) -> Option<Time> {
         let is_endless = self.is_quorum && self.promised.is_none();
-        (!is_endless).then(|| self.deadline(Time::ZERO))
+        if is_endless { None } else { Some(self.deadline(Time::ZERO)) }
     }
 
     /// Counts an own reading that the member at `from` has returned before its promise.
     pub(super) fn on_returned(&mut self, from: usize, reading: Time, view: &View, me: usize) {
         self.returned[from] = self.returned[from].max(reading);
+
         if let Some(newest) = self.newest_at_quorum(view, me) {
             self.deadline = self.deadline.max(newest + self.length);
         }
@@ -65,9 +66,10 @@ impl Lease {
     /// Returns the newest reading that a quorum has returned. The own vote is never older.
     fn newest_at_quorum(&self, view: &View, me: usize) -> Option<Time> {
         let is_enough = |since: Time| {
-            let has_returned = |p: &usize| *p == me || self.returned[*p] >= since;
+            let has_returned = |member: &usize| *member == me || self.returned[*member] >= since;
             view.is_quorum(set_of((0..view.len()).filter(has_returned)))
         };
+
         let returned = self.returned.iter().copied().filter(|reading| *reading > Time::ZERO);
         returned.filter(|reading| is_enough(*reading)).max()
     }

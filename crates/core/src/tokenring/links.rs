@@ -63,6 +63,7 @@ impl Link {
         while self.unacknowledged.front().is_some_and(|pass| pass.number <= received.up_to) {
             self.unacknowledged.pop_front();
         }
+
         if !received.also.is_empty() {
             self.unacknowledged.retain(|pass| received.also.binary_search(&pass.number).is_err());
         }
@@ -82,6 +83,7 @@ impl Link {
             pass.sent = now;
             overdue.push(pass.clone());
         }
+
         overdue
     }
 
@@ -90,21 +92,34 @@ impl Link {
         if number > self.received_up_to + WINDOW {
             return Receipt::Impossible;
         }
+
         self.ack_is_due = true;
-        if number == self.received_up_to + 1 {
-            self.received_up_to = number;
-        } else if number <= self.received_up_to || !self.received_beyond.insert(number) {
+        if number <= self.received_up_to {
             return Receipt::Duplicate;
         }
+
+        if number == self.received_up_to + 1 {
+            self.received_up_to = number;
+        } else if !self.received_beyond.insert(number) {
+            return Receipt::Duplicate;
+        }
+
+        // The pass may have closed a gap.
         while self.received_beyond.remove(&(self.received_up_to + 1)) {
             self.received_up_to += 1;
         }
+
         Receipt::New
     }
 
     /// Returns the acknowledgement to send, if one is due.
     pub(super) fn take_ack(&mut self) -> Option<Received> {
-        core::mem::take(&mut self.ack_is_due).then(|| self.received())
+        if !self.ack_is_due {
+            return None;
+        }
+
+        self.ack_is_due = false;
+        Some(self.received())
     }
 
     /// Returns the numbers of all passes that have arrived.
@@ -114,9 +129,11 @@ impl Link {
     }
 }
 
+/// What the number of a pass says about it.
 #[derive(PartialEq, Eq)]
 pub(super) enum Receipt {
     New,
     Duplicate,
+    /// The number is beyond the window.
     Impossible,
 }

@@ -108,8 +108,10 @@ impl Lock {
 
     /// Forgets everything but local clients, when a view of this many members begins.
     pub(super) fn begin_view(&mut self, members: usize) {
-        let (granted, waiters) = (self.granted.take(), core::mem::take(&mut self.waiters));
+        let granted = self.granted.take();
         let permits = core::mem::take(&mut self.permits);
+        let waiters = core::mem::take(&mut self.waiters);
+
         *self = Self { granted, permits, waiters, ..Self::new(members) };
     }
 
@@ -123,6 +125,7 @@ impl Lock {
         self.granted.is_some() || !self.permits.is_empty()
     }
 
+    /// Removes the guards of local clients, and returns them.
     pub(super) fn take_guards(&mut self) -> impl Iterator<Item = Grant> {
         self.granted.take().into_iter().chain(self.permits.drain(..))
     }
@@ -147,11 +150,22 @@ impl Lock {
         !self.waiters.is_empty() || !self.tries.is_empty()
     }
 
+    /// Returns whether a local client waits for a token that is elsewhere.
+    pub(super) fn waits_for_token(&self) -> bool {
+        self.token.is_none() && !self.waiters.is_empty()
+    }
+
+    /// Returns the request of this member, unless the token is known to contain it.
+    pub(super) fn unrecorded_request(&self) -> Option<Request> {
+        self.request.filter(|request| !request.recorded)
+    }
+
     /// Returns how the lock is used now, as far as this member knows.
     pub(super) fn access(&self) -> Access {
         if let Some(grant) = self.guards().next() {
             return grant.access;
         }
+
         match &self.token {
             Some(Token { kind: Kind::Counted(permits), .. }) => Access::Counted(*permits),
             Some(token) if !token.taken.is_empty() => Access::Shared,
@@ -161,14 +175,16 @@ impl Lock {
 
     /// Returns the access that the next local client wants.
     pub(super) fn next_access(&self) -> Access {
-        let tries = self.tries.iter().map(|attempt| &attempt.waiter);
-        self.waiters.iter().chain(tries).next().map_or(Access::default(), |waiter| waiter.access)
+        let first_try = self.tries.first().map(|attempt| &attempt.waiter);
+        let next = self.waiters.front().or(first_try);
+        next.map_or(Access::default(), |waiter| waiter.access)
     }
 
     /// Records a request that passes here, and adds it to the token if that is here (§5, rules 2 and 3).
     pub(super) fn record(&mut self, requester: usize, number: u64) {
         let wanted = &mut self.wanted[requester];
         *wanted = number.max(*wanted);
+
         if let Some(token) = &mut self.token {
             token.wanted[requester] = token.wanted[requester].max(number);
         }
@@ -177,7 +193,6 @@ impl Lock {
     /// Takes the token, and adds the requests recorded here. This starts a turn of member `me`,
     /// which serves all of its requests so far. A fresh token waits until `embargo`.
     pub(super) fn accept_token(&mut self, mut token: Token, me: usize, turn: usize, embargo: Time) {
-        self.embargo = embargo;
         for (known, recorded) in token.wanted.iter_mut().zip(&self.wanted) {
             *known = (*known).max(*recorded);
         }
@@ -185,6 +200,13 @@ impl Lock {
             token.wanted[me] = token.wanted[me].max(request.number);
         }
         token.served[me] = token.wanted[me];
+
+        if !token.taken.is_empty() {
+            // This member is the authority on the permits of its clients (H8).
+            token.taken.retain(|taken| usize::from(taken.at) != me);
+        }
+
+        self.embargo = embargo;
         self.hops = token.hops;
         self.sequence = token.sequence;
         self.turn_left = turn;
@@ -192,16 +214,14 @@ impl Lock {
         self.passed_to = None;
         self.pass_number = 0;
         self.recalled = None;
-        if !token.taken.is_empty() {
-            // This member is the authority on the permits of its clients (H8).
-            token.taken.retain(|taken| usize::from(taken.at) != me);
-        }
         self.token = Some(token);
     }
 
     /// Marks the token as no longer fresh once the embargo is over: no lost guard is valid anywhere.
     pub(super) fn end_embargo(&mut self, now: Time) {
-        if let Some(token) = self.token.as_mut().filter(|_| self.embargo <= now) {
+        if let Some(token) = &mut self.token
+            && self.embargo <= now
+        {
             token.fresh = false;
         }
     }
@@ -226,9 +246,15 @@ impl Waiter {
 impl Token {
     /// Returns the token of a lock that nobody has used, in a view of this many members.
     pub(super) fn new(members: usize, hops: u64, fresh: bool) -> Self {
-        let (wanted, served) = (vec![0; members], vec![0; members]);
-        let (kind, taken) = (Kind::Unused, Vec::new());
-        Self { sequence: 0, hops, wanted, served, fresh, kind, taken }
+        Self {
+            sequence: 0,
+            hops,
+            wanted: vec![0; members],
+            served: vec![0; members],
+            fresh,
+            kind: Kind::Unused,
+            taken: Vec::new(),
+        }
     }
 
     /// Returns whether the member at `position` waits for the lock.

@@ -2,7 +2,7 @@
 
 use super::{
     lock::Waiter,
-    state::{Cx, Leaving, TokenRing},
+    state::{Cx, TokenRing},
     types::{Body, Command, Event, Message, Timer},
 };
 use crate::{
@@ -40,28 +40,28 @@ impl Protocol for TokenRing {
                 self.on_relock(lock, ticket, Waiter { ticket: next, access }, cx);
             }
             Input::Command(Command::Leave) => self.on_leave(cx),
-            Input::Command(Command::Abandon) if self.leaving == Leaving::No => {
-                self.leaving = Leaving::Abandoning;
-            }
-            Input::Command(Command::Abandon) => {}
+            Input::Command(Command::Abandon) => self.on_abandon(),
             Input::LinkUp(peer) => self.on_link_up(peer, cx),
             Input::LinkDown(peer) => self.on_link_down(peer, cx),
         }
+
         self.set_idle_timer(cx);
     }
 }
 
 impl TokenRing {
     fn on_message(&mut self, from: NodeId, message: Message, cx: &mut Cx<'_>) {
-        // H17: messages of other views are ignored, and not acknowledged.
-        let Some(ring) = self.ring.as_ref().filter(|ring| ring.view.number == message.view) else {
+        let Some(ring) = &self.ring else { return };
+        if message.view != ring.view.number {
+            // H17: messages of other views are ignored, and not acknowledged.
             return;
-        };
+        }
         let Some(from) = ring.peer_position(from) else { return self.ignored.add() };
+
         let is_wedged = ring.is_wedged();
         match message.body {
             Body::Stamp { stamp, echo, answer, .. } => {
-                self.on_stamp(from, (stamp, echo), answer, cx);
+                self.on_stamp(from, stamp, echo, answer, cx);
                 self.on_heard(from, cx);
             }
             // V2: the report has to stay true.

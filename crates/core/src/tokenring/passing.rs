@@ -7,8 +7,11 @@ use super::{
     state::{Cx, Ring, TokenRing},
     types::{Body, Event, LockName, Token},
 };
-use crate::mutation::Mutation;
+use crate::{mutation::Mutation, view::View};
 use core::time::Duration;
+
+/// A token with this many hops is invalid, so that counting further hops cannot overflow.
+const HOPS_LIMIT: u64 = 1 << 62;
 
 impl TokenRing {
     /// Passes the token of a lock to the member at `to`.
@@ -18,12 +21,14 @@ impl TokenRing {
         if ring.is_wedged() {
             return;
         }
+
         self.blocked.remove(name);
         let lock = self.locks.get_mut(name).expect("the lock is known");
         if ring.homes.are_older_half {
             lock.end_embargo(cx.now());
         }
         let mut token = lock.token.take().expect("the token is here");
+
         if !lock.tries.is_empty() {
             // These clients do not wait until the token is back.
             lock.refuse_tries(name, cx);
@@ -32,18 +37,20 @@ impl TokenRing {
         if !lock.permits.is_empty() {
             token.taken.extend(lock.permits_in_use(ring.me));
         }
+
         if circulates {
-            token.hops += u64::from(to > 0 || !cx.has(Mutation::HopNotCounted));
+            if to > 0 || !cx.has(Mutation::HopNotCounted) {
+                token.hops += 1;
+            }
         } else if !lock.waiters.is_empty() {
             // The turn is over. The remaining waiters queue again, in the token itself.
             self.requests += 1;
             token.wanted[ring.me] = self.requests;
-            let (number, sent) = (self.requests, cx.now());
-            lock.request = Some(Request { number, recorded: true, sent });
+            lock.request = Some(Request { number: self.requests, recorded: true, sent: cx.now() });
         }
+
+        let number = ring.links[to].pass(name.clone(), token.clone(), cx.now());
         lock.passed_to = Some(to);
-        let link = &mut ring.links[to];
-        let number = link.pass(name.clone(), token.clone(), cx.now());
         lock.pass_number = number;
         ring.send(to, Body::Pass { number, lock: name.clone(), token }, cx);
         self.set_repeat_timer(cx);
@@ -57,37 +64,60 @@ impl TokenRing {
         token: Token,
         cx: &mut Cx<'_>,
     ) {
-        let (circulates, turn, embargo) = (self.circulates(&name), self.turn(&name), self.embargo);
         let ring = self.ring.as_mut().expect("messages are handled only in a view");
-        let (n, me) = (ring.view.len(), ring.me);
-        let is_in_range = token.sequence < 1 << SEQUENCE_BITS && token.hops < 1 << 62;
-        let has_valid_positions = token.taken.iter().all(|taken| usize::from(taken.at) < n);
-        let has_valid_size = token.wanted.len() == n && token.served.len() == n;
-        if !(has_valid_size && is_in_range && has_valid_positions) {
+        if !token.is_valid_in(&ring.view) {
             return self.ignored.add();
         }
+
         let receipt = ring.links[from].receive(number);
         if receipt == Receipt::Impossible {
             return self.ignored.add();
         }
-        let (view, hop, sender) = (ring.view.number, token.hops, ring.view.members[from].id);
+
         let is_repeat = receipt == Receipt::Duplicate;
         self.acknowledge_pass(number, is_repeat, cx);
         if is_repeat && !cx.has(Mutation::DuplicatePass) {
             return;
         }
+
         self.confirm_returned_pass(&name);
-        let lock = self.lock_mut(&name);
+        self.accept_pass(from, &name, token, cx);
+    }
+
+    /// Takes the token of a new pass, and serves its lock.
+    fn accept_pass(&mut self, from: usize, name: &LockName, token: Token, cx: &mut Cx<'_>) {
+        let circulates = self.circulates(name);
+        let turn = self.turn(name);
+        let me = self.ring().me;
+        let embargo = self.embargo;
+        let hop = token.hops;
+
+        let lock = self.lock_mut(name);
         if lock.token.is_some() {
             // No correct member sends a second token.
             return self.ignored.add();
         }
+
         lock.accept_token(token, me, turn, embargo);
-        self.to_repeat.remove(&name);
+        self.to_repeat.remove(name);
         if circulates {
-            cx.emit(Event::Token { view, hop, from: sender });
+            let ring = self.ring();
+            cx.emit(Event::Token { view: ring.view.number, hop, from: ring.id_at(from) });
         }
-        self.serve(&name, cx);
+
+        self.serve(name, cx);
+    }
+}
+
+impl Token {
+    /// Returns whether a correct member of this view can have sent the token.
+    fn is_valid_in(&self, view: &View) -> bool {
+        let members = view.len();
+        let has_valid_size = self.wanted.len() == members && self.served.len() == members;
+        let is_in_range = self.sequence < 1 << SEQUENCE_BITS && self.hops < HOPS_LIMIT;
+        let has_valid_positions = self.taken.iter().all(|taken| usize::from(taken.at) < members);
+
+        has_valid_size && is_in_range && has_valid_positions
     }
 }
 
@@ -99,12 +129,13 @@ impl Ring {
         circulates: bool,
         cx: &Cx<'_>,
     ) -> Option<usize> {
+        let is_reachable = |peer: &usize| self.links[*peer].accepts_tokens();
         if circulates {
-            return self.order.first().copied().filter(|p| self.links[*p].accepts_tokens());
+            return self.order.first().copied().filter(is_reachable);
         }
+
         // The first waiting member in ring order that can be reached (§5, rule 3).
-        let is_reachable = |p: &usize| self.links[*p].accepts_tokens();
-        let mut waiting = self.order.iter().copied().filter(|p| token.is_wanted_by(*p));
+        let mut waiting = self.order.iter().copied().filter(|peer| token.is_wanted_by(*peer));
         if cx.has(Mutation::FarthestFirst) {
             return waiting.rfind(is_reachable);
         }
@@ -113,7 +144,7 @@ impl Ring {
 
     /// Returns whether the token should go to another member, reachable or not.
     pub(super) fn is_wanted_elsewhere(&self, token: &Token, circulates: bool) -> bool {
-        self.order.iter().any(|p| circulates || token.is_wanted_by(*p))
+        self.order.iter().any(|peer| circulates || token.is_wanted_by(*peer))
     }
 
     /// Repeats the passes to a member that were sent `after` ago or earlier (H1).
@@ -121,6 +152,7 @@ impl Ring {
         if cx.has(Mutation::PassSentOnce) {
             return;
         }
+
         for Pass { number, lock, token, .. } in self.links[to].overdue(cx.now(), after) {
             self.send(to, Body::Pass { number, lock, token }, cx);
         }

@@ -36,15 +36,21 @@ impl Access {
     }
 
     pub(super) fn is_valid(self) -> bool {
-        !matches!(self, Self::Counted(permits) if !(1..=PERMITS_MAX).contains(&permits))
+        match self {
+            Self::Exclusive | Self::Shared => true,
+            Self::Counted(permits) => (1..=PERMITS_MAX).contains(&permits),
+        }
     }
 }
 
 impl Lock {
     /// Returns the permit that a client can get now, or the reason why it cannot get the lock.
     pub(super) fn admits(&self, token: &Token, access: Access) -> Result<u16, Obstacle> {
+        if self.is_free(token) {
+            return Ok(0);
+        }
+
         match (access, token.kind) {
-            _ if self.is_free(token) => Ok(0),
             (Access::Exclusive, Kind::Plain) => Err(Obstacle::InUse),
             (Access::Shared, Kind::Plain) => Ok(0),
             (Access::Counted(permits), Kind::Counted(of)) if permits == of => {
@@ -62,18 +68,22 @@ impl Lock {
     /// Returns whether all members that the token lists have answered the recall.
     fn is_answered(&self) -> bool {
         let answered = self.recall.map_or(0, |recall| recall.answered);
-        self.token.iter().flat_map(|token| &token.taken).all(|it| contains(answered, it.at.into()))
+        let mut listed = self.token.iter().flat_map(|token| &token.taken);
+        listed.all(|taken| contains(answered, taken.at.into()))
     }
 
     /// Returns the first permit that is not in use.
     fn free_slot(&self, token: &Token, permits: u16) -> Option<u16> {
+        let elsewhere = token.taken.iter().flat_map(|taken| &taken.slots).copied();
+        let here = self.permits.iter().map(|grant| grant.slot);
+
         let mut used = alloc::vec![false; permits.into()];
-        let elsewhere = token.taken.iter().flat_map(|taken| &taken.slots);
-        for slot in elsewhere.copied().chain(self.permits.iter().map(|grant| grant.slot)) {
+        for slot in elsewhere.chain(here) {
             if let Some(used) = used.get_mut(usize::from(slot)) {
                 *used = true;
             }
         }
+
         used.iter().position(|used| !used).map(|slot| slot as u16)
     }
 
@@ -85,7 +95,8 @@ impl Lock {
     /// Returns the permits that a recall concerns. The recall stays open while any is left.
     fn answer_recall(&mut self, by: usize, fence: u64) -> Vec<u16> {
         let slots = self.permits_up_to(fence);
-        self.recalled = (!slots.is_empty()).then_some(Recalled { by, fence, left: slots.len() });
+        let left = slots.len();
+        self.recalled = if left > 0 { Some(Recalled { by, fence, left }) } else { None };
         slots
     }
 
@@ -97,7 +108,8 @@ impl Lock {
 
     /// Returns all permits of local clients, for the report (H8).
     pub(super) fn reported_permits(&self, name: &LockName, me: usize) -> Option<Permits> {
-        let (kind, taken) = (self.permits.first()?.access.kind(), self.permits_in_use(me)?);
+        let kind = self.permits.first()?.access.kind();
+        let taken = self.permits_in_use(me)?;
         Some(Permits { lock: name.clone(), kind, fence: taken.fence, slots: taken.slots })
     }
 }
@@ -109,6 +121,7 @@ impl Taken {
     }
 }
 
+/// Returns the permits of these grants in ascending order, each once.
 fn slots<'a>(grants: impl Iterator<Item = &'a Grant>) -> Vec<u16> {
     let mut slots: Vec<u16> = grants.map(|grant| grant.slot).collect();
     slots.sort_unstable();
@@ -120,7 +133,9 @@ impl TokenRing {
     /// Notes a stamp of the member at `from`. A local client may have waited for its first one.
     pub(super) fn on_heard(&mut self, from: usize, cx: &mut Cx<'_>) {
         let ring = self.ring.as_mut().expect("messages are handled only in a view");
-        if !core::mem::replace(&mut ring.links[from].was_heard, true) {
+        let link = &mut ring.links[from];
+        if !link.was_heard {
+            link.was_heard = true;
             self.serve_blocked(cx);
         }
     }
@@ -139,19 +154,26 @@ impl TokenRing {
         cx: &mut Cx<'_>,
     ) -> bool {
         let reason = match obstacle {
-            // The permits that the token lists may have ended.
-            Obstacle::OtherKind(_) if !self.locks[name].is_answered() && self.recall(name, cx) => {
-                return false;
+            Obstacle::InUse => {
+                if self.recall(name, cx) {
+                    return false;
+                }
+                Refusal::NotAvailable
             }
             Obstacle::OtherKind(kind) => {
+                // The permits that the token lists may have ended.
+                if !self.locks[name].is_answered() && self.recall(name, cx) {
+                    return false;
+                }
+
                 // The next client recalls them again.
                 self.locks.get_mut(name).expect("the lock is known").recall = None;
                 Refusal::OtherKind(kind)
             }
-            Obstacle::InUse if self.recall(name, cx) => return false,
-            Obstacle::InUse => Refusal::NotAvailable,
         };
-        cx.emit(self.pop_waiter(name).refused(name, reason));
+
+        let waiter = self.pop_waiter(name);
+        cx.emit(waiter.refused(name, reason));
         true
     }
 
@@ -160,22 +182,27 @@ impl TokenRing {
     fn recall(&mut self, name: &LockName, cx: &mut Cx<'_>) -> bool {
         let circulates = self.circulates(name);
         let lock = self.locks.get_mut(name).expect("the lock is known");
-        let token = lock.token.as_ref().expect("the token is here");
-        let answered = lock.recall.map_or(0, |recall| recall.answered);
         let all_answered = lock.is_answered();
         if all_answered && lock.waiters.is_empty() {
             return false;
         }
+
         if lock.recall.is_none_or(|recall| recall.due <= cx.now()) {
-            let after = self.config.repeat * if all_answered { ANSWERED_FACTOR } else { 1 };
-            lock.recall = Some(Recall { due: cx.now() + after, answered });
-            self.ring.as_ref().expect("tokens exist only in a view").send_recalls(name, token, cx);
+            let answered = lock.recall.map_or(0, |recall| recall.answered);
+            let factor = if all_answered { ANSWERED_FACTOR } else { 1 };
+            lock.recall = Some(Recall { due: cx.now() + self.config.repeat * factor, answered });
+
+            let ring = self.ring.as_ref().expect("tokens exist only in a view");
+            let token = lock.token.as_ref().expect("the token is here");
+            ring.send_recalls(name, token, cx);
         }
+
         if circulates {
             cx.cancel_timer(Timer::Hold);
         } else {
             self.blocked.insert(name.clone());
         }
+
         self.to_repeat.insert(name.clone());
         self.set_repeat_timer(cx);
         true
@@ -183,8 +210,11 @@ impl TokenRing {
 
     /// Answers which permits are still in use. Another answer follows when one of them ends.
     pub(super) fn on_recall(&mut self, from: usize, name: LockName, fence: u64, cx: &mut Cx<'_>) {
-        let lock = self.locks.get_mut(&name);
-        let slots = lock.map_or_else(Vec::new, |lock| lock.answer_recall(from, fence));
+        let slots = match self.locks.get_mut(&name) {
+            Some(lock) => lock.answer_recall(from, fence),
+            None => Vec::new(),
+        };
+
         self.ring().send(from, Body::Returned { lock: name, fence, slots }, cx);
     }
 
@@ -198,10 +228,12 @@ impl TokenRing {
     ) {
         let Some(lock) = self.locks.get_mut(name) else { return };
         let Some(token) = &mut lock.token else { return };
+
         // H8: an answer about earlier permits does not end a newer one.
         let is_answered_entry =
             |taken: &Taken| usize::from(taken.at) == from && taken.fence == fence;
         let Some(at) = token.taken.iter().position(is_answered_entry) else { return };
+
         token.taken[at].slots.retain(|slot| slots.contains(slot));
         if token.taken[at].slots.is_empty() {
             token.taken.remove(at);
@@ -209,6 +241,7 @@ impl TokenRing {
         if let Some(recall) = &mut lock.recall {
             recall.answered |= 1 << from;
         }
+
         self.serve(name, cx);
     }
 
@@ -218,6 +251,7 @@ impl TokenRing {
         if lock.token.is_some() {
             return self.serve(name, cx);
         }
+
         let Some(ring) = self.ring.as_ref().filter(|ring| !ring.is_wedged()) else { return };
         let Some(Recalled { by, fence, left }) = lock.recalled else { return };
         if lock.permits_up_to(fence).len() < left {
@@ -230,13 +264,14 @@ impl TokenRing {
 impl Ring {
     /// Returns whether this instance is in the view and has sent a stamp.
     pub(super) fn has_heard(&self, member: &Member) -> bool {
-        self.view.position_of(member.id, member.life).is_some_and(|p| self.links[p].was_heard)
+        let position = self.view.position_of(member.id, member.life);
+        position.is_some_and(|position| self.links[position].was_heard)
     }
 
     /// Returns whether all other members have sent a stamp, which permits require (H8). A member
     /// that this version cannot connect to may be too old to respect permits.
     pub(super) fn has_heard_all(&self) -> bool {
-        self.order.iter().all(|p| self.links[*p].was_heard)
+        self.order.iter().all(|peer| self.links[*peer].was_heard)
     }
 
     /// Asks all members that the token lists which permits are still in use (H14).

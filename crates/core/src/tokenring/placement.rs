@@ -2,7 +2,9 @@
 
 use super::{
     homes::Homes,
-    types::{Kind, Known, LockName, Mode, Permits, Placed, Placement, Received, Report, Taken},
+    types::{
+        Kind, Known, LockName, Mode, Permits, Placed, Placement, Received, Report, Sent, Taken,
+    },
 };
 use crate::{
     protocol::{Context, Protocol},
@@ -42,32 +44,17 @@ impl Placement {
     /// `old` is how `view` began. `reports` has, for each position of `view`, the report of the member, and whether it
     /// leaves without a guard. It has none for a member that did not report, or does not remember its locks (H3, H18).
     pub fn next(view: &View, old: &Self, reports: &[Option<(&Report, bool)>], next: &View) -> Self {
-        let (homes, next_homes) = (Homes::new(view), Homes::new(next));
-        let merge = Merge { view, reports, next, homes, next_homes };
-        let lost = set_of((0..view.len()).filter(|p| merge.is_lost(*p)));
-        let unknown_fresh = match (homes.are_older_half, next_homes.are_older_half) {
+        let merge =
+            Merge { view, reports, next, homes: Homes::new(view), next_homes: Homes::new(next) };
+        let lost = set_of((0..view.len()).filter(|position| merge.is_lost(*position)));
+        let unknown_fresh = match (merge.homes.are_older_half, merge.next_homes.are_older_half) {
             (true, true) => merge.has_lost_home(),
-            // A member of version 0.1 does not remember when the last home was lost.
+            // A member of version 0.1.0 does not remember when the last home was lost.
             (true, false) => true,
             (false, _) => lost != 0 || old.unknown_fresh,
         };
-        let found = merge.found();
-        let permits = merge.permits();
-        let mut names: BTreeSet<&LockName> = found.keys().copied().collect();
-        names.extend(merge.known());
-        names.extend(permits.keys().copied());
-        let default = LockName::default_lock();
-        if next.mode == Mode::Circulate {
-            names.insert(&default);
-        }
-        let tokens = names.into_iter().map(|name| {
-            let placed = merge.place(name, found.get(name));
-            let (kind, taken) = permits.get(name).cloned().unwrap_or((placed.kind, Vec::new()));
-            // H8: a lost member may still have its permits.
-            let listed: u64 = found.get(name).map_or(0, |found| found.token.taken);
-            Placed { fresh: placed.fresh || listed & lost != 0, kind, taken, ..placed }
-        });
-        Self { tokens: tokens.collect(), lost: lost != 0, unknown_fresh }
+
+        Self { tokens: merge.tokens(lost), lost: lost != 0, unknown_fresh }
     }
 }
 
@@ -75,7 +62,8 @@ impl Placement {
 pub(super) fn position_in_next(view: &View, position: usize, next: &View) -> Option<usize> {
     let member = &view.members[position];
     let new = next.position_of(member.id, member.life)?;
-    (next.members[new].incarnation == member.incarnation).then_some(new)
+    let continues = next.members[new].incarnation == member.incarnation;
+    continues.then_some(new)
 }
 
 /// The arguments of [`Placement::next`], with the homes of both views.
@@ -88,8 +76,40 @@ struct Merge<'a> {
 }
 
 impl<'a> Merge<'a> {
+    /// Places the token of each lock that exists. `lost` has one bit for each lost member.
+    fn tokens(&self, lost: u64) -> Vec<Placed> {
+        let found = self.found();
+        let permits = self.permits();
+
+        let default = LockName::default_lock();
+        let mut names: BTreeSet<&LockName> = found.keys().copied().collect();
+        names.extend(self.known());
+        names.extend(permits.keys().copied());
+        if self.next.mode == Mode::Circulate {
+            names.insert(&default);
+        }
+
+        let mut tokens = Vec::with_capacity(names.len());
+        for name in names {
+            let found = found.get(name);
+            let mut placed = self.place(name, found);
+            if let Some((kind, taken)) = permits.get(name) {
+                placed.kind = *kind;
+                placed.taken.clone_from(taken);
+            }
+
+            // H8: a lost member may still have its permits.
+            let listed = found.map_or(0, |found| found.token.taken);
+            placed.fresh |= listed & lost != 0;
+            tokens.push(placed);
+        }
+
+        tokens
+    }
+
     fn report(&self, position: usize) -> Option<&'a Report> {
-        Some(self.reports.get(position).copied().flatten()?.0)
+        let (report, _) = self.reports.get(position).copied().flatten()?;
+        Some(report)
     }
 
     fn new_position(&self, position: usize) -> Option<usize> {
@@ -109,30 +129,26 @@ impl<'a> Merge<'a> {
 
     /// Returns all tokens whose place is certain (H1).
     fn found(&self) -> BTreeMap<&'a LockName, Found<'a>> {
-        let mut found: BTreeMap<&LockName, Found<'_>> = BTreeMap::new();
-        let mut add = |token: &'a Known, at: usize| {
-            let new = Found { token, at };
-            let newest = found.entry(&token.lock).or_insert(new);
-            let count = |found: &Found<'_>| (found.token.sequence, found.token.hops);
-            // There should be at most one token. If there are two, the newer one wins (H1).
-            if count(newest) < count(&new) {
-                *newest = new;
-            }
-        };
+        let mut found = BTreeMap::new();
         for from in 0..self.view.len() {
             let Some(report) = self.report(from) else { continue };
-            report.held.iter().for_each(|token| add(token, from));
-            for pass in &report.sent {
-                let to = usize::from(pass.to);
-                let received = self.report(to).and_then(|report| report.received.get(from));
-                // H1: a pass is in flight only if its receiver reports that it has not arrived. A receiver without a
-                // report may have granted the token.
-                if received.is_some_and(|received| !received.has(pass.number)) {
-                    add(&pass.token, to);
-                }
+
+            for token in &report.held {
+                keep_newer(&mut found, Found { token, at: from });
+            }
+            for pass in report.sent.iter().filter(|pass| self.is_in_flight(from, pass)) {
+                keep_newer(&mut found, Found { token: &pass.token, at: pass.to.into() });
             }
         }
+
         found
+    }
+
+    /// Returns whether the receiver of a pass reports that it has not arrived (H1). A receiver
+    /// without a report may have granted the token.
+    fn is_in_flight(&self, from: usize, pass: &Sent) -> bool {
+        let received = self.report(pass.to.into()).and_then(|report| report.received.get(from));
+        received.is_some_and(|received| !received.has(pass.number))
     }
 
     /// Returns the permits of the surviving members, and the kinds of their locks. The holders are
@@ -142,11 +158,13 @@ impl<'a> Merge<'a> {
         for position in 0..self.view.len() {
             let Some(report) = self.report(position) else { continue };
             let Some(at) = self.new_position(position) else { continue };
+
             for Permits { lock, kind, fence, slots } in &report.permits {
                 let (_, taken) = all.entry(lock).or_insert((*kind, Vec::new()));
                 taken.push(Taken { at: at as u16, fence: *fence, slots: slots.clone() });
             }
         }
+
         all
     }
 
@@ -172,13 +190,15 @@ impl<'a> Merge<'a> {
 
     /// Places the token where it was found, or a new one at the home of the lock.
     fn place(&self, name: &LockName, found: Option<&Found<'_>>) -> Placed {
-        let kept = found.and_then(|found| Some((self.next_holder(found.at)?, found.token)));
-        let Some((at, Known { hops, fresh, kind, .. })) = kept else {
-            let home = self.next_homes.home(self.next, name);
-            return Placed { fresh: true, ..Placed::new(name.clone(), home as u16) };
-        };
-        let placed = Placed::new(name.clone(), at as u16);
-        Placed { hops: *hops, fresh: *fresh, kind: *kind, ..placed }
+        if let Some(found) = found
+            && let Some(at) = self.next_holder(found.at)
+        {
+            let Known { hops, fresh, kind, .. } = *found.token;
+            return Placed { hops, fresh, kind, ..Placed::new(name.clone(), at as u16) };
+        }
+
+        let home = self.next_homes.home(self.next, name);
+        Placed { fresh: true, ..Placed::new(name.clone(), home as u16) }
     }
 
     /// Returns which member of the next view gets the tokens of the member at the old position: the same member, or
@@ -190,9 +210,20 @@ impl<'a> Merge<'a> {
         if !self.leaves_without_guard(position) {
             return None;
         }
-        let after = core::iter::successors(Some(position), |p| Some(self.view.successor(*p)));
-        let remembers = |p: &usize| self.report(*p).is_some();
-        after.take(self.view.len()).filter(remembers).find_map(|p| self.new_position(p))
+
+        let around = core::iter::successors(Some(position), |at| Some(self.view.successor(*at)));
+        let has_reported = |at: &usize| self.report(*at).is_some();
+        around.take(self.view.len()).filter(has_reported).find_map(|at| self.new_position(at))
+    }
+}
+
+/// Adds a token to those found. A lock should have only one. If it has two, the newer one wins (H1).
+fn keep_newer<'a>(found: &mut BTreeMap<&'a LockName, Found<'a>>, new: Found<'a>) {
+    let progress = |found: &Found<'_>| (found.token.sequence, found.token.hops);
+
+    let kept = found.entry(&new.token.lock).or_insert(new);
+    if progress(kept) < progress(&new) {
+        *kept = new;
     }
 }
 

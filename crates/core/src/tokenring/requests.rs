@@ -17,18 +17,22 @@ impl TokenRing {
     pub(super) fn send_request(&mut self, name: &LockName, cx: &mut Cx<'_>) {
         let Some(Lock { request: Some(request), .. }) = self.locks.get_mut(name) else { return };
         request.sent = cx.now();
-        let (number, requester) = (request.number, self.ring().me as u16);
+        let number = request.number;
         self.to_repeat.insert(name.clone());
+
+        let requester = self.ring().me as u16;
         let body = |hops| Body::Request { lock: name.clone(), requester, number, hops };
         self.forward(name, 0, body, cx);
     }
 
     /// Sends a try of this member.
     pub(super) fn send_try(&mut self, name: &LockName, number: u64, cx: &mut Cx<'_>) {
-        let requester = self.ring().me as u16;
         self.to_repeat.insert(name.clone());
         self.set_repeat_timer(cx);
-        self.forward(name, 0, |hops| Body::Try { lock: name.clone(), requester, number, hops }, cx);
+
+        let requester = self.ring().me as u16;
+        let body = |hops| Body::Try { lock: name.clone(), requester, number, hops };
+        self.forward(name, 0, body, cx);
     }
 
     /// Sends a request or a try that has made `hops` hops towards the token: to the receiver of the
@@ -38,18 +42,26 @@ impl TokenRing {
         if hops == SENT_TO_ALL {
             return;
         }
-        let (ring, lock) = (self.ring(), &self.locks[name]);
+
+        let ring = self.ring();
+        let lock = &self.locks[name];
         let goes_in_circles = usize::from(hops) > ring.view.len();
         let hops = (hops + 1).min(SENT_TO_ALL - 1);
-        match lock.passed_to.filter(|_| !goes_in_circles) {
-            Some(next) => ring.send(next, body(hops), cx),
-            None => match ring.home(name) {
-                home if home != ring.me => ring.send(home, body(hops), cx),
-                _ if lock.exists => {
-                    ring.order.iter().for_each(|peer| ring.send(*peer, body(SENT_TO_ALL), cx));
-                }
-                _ => self.create(name, cx),
-            },
+        if let Some(next) = lock.passed_to
+            && !goes_in_circles
+        {
+            return ring.send(next, body(hops), cx);
+        }
+
+        let home = ring.home(name);
+        if home != ring.me {
+            ring.send(home, body(hops), cx);
+        } else if lock.exists {
+            for peer in &ring.order {
+                ring.send(*peer, body(SENT_TO_ALL), cx);
+            }
+        } else {
+            self.create(name, cx);
         }
     }
 
@@ -63,8 +75,9 @@ impl TokenRing {
         } else {
             ring.unknown_fresh
         };
-        let lock = self.locks.get_mut(name).expect("the lock is known");
         let token = Token { sequence: ring.floor, ..Token::new(ring.view.len(), 0, fresh) };
+
+        let lock = self.locks.get_mut(name).expect("the lock is known");
         lock.accept_token(token, ring.me, turn, self.unknown_embargo);
         self.to_repeat.remove(name);
         self.serve(name, cx);
@@ -81,17 +94,20 @@ impl TokenRing {
         if !self.admit(&name, requester, number, cx) {
             return;
         }
+
         let lock = self.lock_mut(&name);
         let position = usize::from(requester);
-        let known = |token: &Token| token.wanted[position] >= number;
-        let is_repeat = lock.token.as_ref().is_some_and(known);
+        let is_repeat = lock.token.as_ref().is_some_and(|token| token.wanted[position] >= number);
         if lock.token.is_some() || !cx.has(Mutation::RequestNotRecorded) {
             lock.record(position, number);
         }
+
         if lock.token.is_none() {
             let body = |hops| Body::Request { lock: name.clone(), requester, number, hops };
             self.forward(&name, hops, body, cx);
         }
+
+        // Forwarding may have created the token here.
         if position != self.ring().me {
             self.serve(&name, cx);
             self.confirm_request(&name, position, is_repeat, cx);
@@ -100,11 +116,14 @@ impl TokenRing {
 
     pub(super) fn on_recorded(&mut self, name: &LockName, number: u64) {
         let Some(lock) = self.locks.get_mut(name) else { return };
-        if let Some(request) = lock.request.as_mut().filter(|request| request.number == number) {
-            request.recorded = true;
-            if lock.tries.is_empty() {
-                self.to_repeat.remove(name);
-            }
+        let Some(request) = &mut lock.request else { return };
+        if request.number != number {
+            return;
+        }
+
+        request.recorded = true;
+        if lock.tries.is_empty() {
+            self.to_repeat.remove(name);
         }
     }
 
@@ -116,22 +135,28 @@ impl TokenRing {
         hops: u16,
         cx: &mut Cx<'_>,
     ) {
-        let position = usize::from(requester);
         if !self.admit(&name, requester, number, cx) {
             return;
         }
+
         if self.lock_mut(&name).token.is_none() {
             let body = |hops| Body::Try { lock: name.clone(), requester, number, hops };
             self.forward(&name, hops, body, cx);
         }
-        let (ring, lock) = (self.ring(), &self.locks[&name]);
-        let Some(token) = lock.token.as_ref().filter(|_| position != ring.me) else { return };
-        let free = lock.granted.is_none()
-            && !lock.is_wanted_here()
-            && self.embargo_of(lock).is_none_or(|end| end <= cx.now())
-            && !ring.is_wanted_elsewhere(token, false)
-            && ring.links[position].accepts_tokens();
-        if free {
+
+        // Forwarding may have created the token here.
+        let ring = self.ring();
+        let lock = &self.locks[&name];
+        let position = usize::from(requester);
+        let Some(token) = &lock.token else { return };
+        if position == ring.me {
+            return;
+        }
+
+        let is_unused = lock.granted.is_none() && !lock.is_wanted_here();
+        let is_embargoed = self.embargo_of(lock).is_some_and(|end| cx.now() < end);
+        let is_free = is_unused && !is_embargoed && !ring.is_wanted_elsewhere(token, false);
+        if is_free && ring.links[position].accepts_tokens() {
             self.pass(&name, position, cx);
         } else {
             ring.send(position, Body::Busy { lock: name, number }, cx);
@@ -140,9 +165,11 @@ impl TokenRing {
 
     pub(super) fn on_busy(&mut self, name: LockName, number: u64, cx: &mut Cx<'_>) {
         let Some(lock) = self.locks.get_mut(&name) else { return };
+
         if let Some(i) = lock.tries.iter().position(|attempt| attempt.number == number) {
-            cx.emit(lock.tries.remove(i).waiter.refused(&name, Refusal::NotAvailable));
-        } else if lock.request.is_some_and(|r| r.number == number && !r.recorded) {
+            let attempt = lock.tries.remove(i);
+            cx.emit(attempt.waiter.refused(&name, Refusal::NotAvailable));
+        } else if lock.unrecorded_request().is_some_and(|request| request.number == number) {
             // The home has no room for another lock.
             lock.request = None;
             self.waiters -= lock.waiters.len();
@@ -160,6 +187,7 @@ impl TokenRing {
         if is_valid && self.has_room(name, cx.now()) {
             return true;
         }
+
         if is_valid && position != self.ring().me {
             self.ring().send(position, Body::Busy { lock: name.clone(), number }, cx);
         } else {

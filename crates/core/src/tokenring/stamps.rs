@@ -24,10 +24,12 @@ impl TokenRing {
         }
     }
 
+    /// Handles a reading of the clock of a peer (`stamp`), and one of this member that it returns (`echo`).
     pub(super) fn on_stamp(
         &mut self,
         from: usize,
-        (stamp, echo): (u64, u64),
+        stamp: u64,
+        echo: u64,
         answer: bool,
         cx: &mut Cx<'_>,
     ) {
@@ -36,18 +38,22 @@ impl TokenRing {
             // This instance cannot have sent a reading from the future.
             return self.ignored.add();
         }
+
         // Expired guards are dropped first, so that the new lease does not make them valid again (H7).
         self.expire_guards(cx);
         let had_lease = self.has_lease(now);
+
         let ring = self.ring.as_mut().expect("messages are handled only in a view");
         if echo > 0 {
             ring.lease.on_returned(from, Time::from_nanos(echo), &ring.view, ring.me);
         }
+
         // H6: after its promise, a member returns no reading.
         if !ring.is_wedged() {
             let received = &mut ring.lease.received[from];
             let is_first = *received == 0;
             *received = stamp.max(*received);
+
             if answer {
                 // A member that installs the view late has missed the first stamp.
                 ring.send_stamp(from, ring.lease.awaits_echo_from(from), cx);
@@ -56,6 +62,7 @@ impl TokenRing {
                 self.repeat_to(from, cx);
             }
         }
+
         if !had_lease && self.has_lease(now) {
             self.serve_blocked(cx);
         }
@@ -70,8 +77,14 @@ impl TokenRing {
 
     /// Sets the timer that notices the end of the lease. One timer serves all guards.
     pub(super) fn set_lease_timer(&mut self, cx: &mut Cx<'_>) {
-        let Some(ring) = self.ring.as_ref().filter(|_| self.lease_timer.is_none()) else { return };
-        if let Some(end) = ring.lease.end().filter(|end| *end > cx.now()) {
+        let Some(ring) = &self.ring else { return };
+        if self.lease_timer.is_some() {
+            return;
+        }
+
+        if let Some(end) = ring.lease.end()
+            && end > cx.now()
+        {
             self.lease_timer = Some(end);
             cx.set_timer(Timer::Lease, end.since(cx.now()));
         }
@@ -95,11 +108,14 @@ impl Ring {
 
     /// Sends a stamp to every other member.
     pub(super) fn send_stamps(&self, answer: bool, cx: &mut Cx<'_>) {
-        self.order.iter().for_each(|peer| self.send_stamp(*peer, answer, cx));
+        for peer in &self.order {
+            self.send_stamp(*peer, answer, cx);
+        }
     }
 
     fn send_stamp(&self, to: usize, answer: bool, cx: &mut Cx<'_>) {
-        let (stamp, echo) = (cx.now().as_nanos(), self.lease.received[to]);
+        let stamp = cx.now().as_nanos();
+        let echo = self.lease.received[to];
         self.send(to, Body::Stamp { stamp, echo, answer, shares: true }, cx);
     }
 }

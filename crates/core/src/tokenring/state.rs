@@ -129,39 +129,8 @@ impl TokenRing {
 
     /// Returns the state of up to `limit` locks from a name on, in the order of their names.
     pub fn lock_statuses(&self, from: Bound<&LockName>, limit: usize) -> Vec<LockStatus> {
-        let ring = self.ring.as_ref();
-        let id = |p: usize| ring.map(|ring| ring.view.members[p].id);
-        let wanted_by = |token: &Token| {
-            let order = ring.map_or(&[][..], |ring| &ring.order);
-            order.iter().filter(|p| token.is_wanted_by(**p)).filter_map(|p| id(*p)).collect()
-        };
-        let lock = |(name, lock): (&LockName, &Lock)| LockStatus {
-            lock: name.clone(),
-            token: lock.token.is_some(),
-            fence: lock.guards().last().map(|grant| grant.fence),
-            access: lock.access(),
-            holders: self.holders(lock),
-            sequence: lock.token.as_ref().map_or(lock.sequence, |token| token.sequence),
-            waiters: lock.waiters.len(),
-            wanted_by: lock.token.as_ref().map_or_else(Vec::new, wanted_by),
-            hops: lock.hops,
-            passed_to: lock.passed_to.and_then(id),
-        };
-        self.locks.range((from, Bound::Unbounded)).take(limit).map(lock).collect()
-    }
-
-    /// Returns the holders of a lock, as far as this member knows.
-    fn holders(&self, lock: &Lock) -> Vec<Holder> {
-        let member = self.config.me;
-        let local = lock.guards().map(|&Grant { fence, slot, .. }| Holder { member, fence, slot });
-        let mut holders: Vec<Holder> = local.collect();
-        if let (Some(ring), Some(token)) = (&self.ring, &lock.token) {
-            for &Taken { at, fence, ref slots } in &token.taken {
-                let member = ring.view.members[usize::from(at)].id;
-                holders.extend(slots.iter().map(|&slot| Holder { member, fence, slot }));
-            }
-        }
-        holders
+        let locks = self.locks.range((from, Bound::Unbounded)).take(limit);
+        locks.map(|(name, lock)| self.lock_status(name, lock)).collect()
     }
 
     /// Returns the tokens of this member: the lock, and the sequence of its last grant.
@@ -172,6 +141,39 @@ impl TokenRing {
     /// Returns the locks that this member remembers.
     pub fn known(&self) -> impl Iterator<Item = &LockName> {
         self.locks.keys()
+    }
+
+    fn lock_status(&self, name: &LockName, lock: &Lock) -> LockStatus {
+        let token = lock.token.as_ref();
+
+        LockStatus {
+            lock: name.clone(),
+            token: token.is_some(),
+            fence: lock.guards().last().map(|grant| grant.fence),
+            access: lock.access(),
+            holders: self.holders(lock),
+            sequence: token.map_or(lock.sequence, |token| token.sequence),
+            waiters: lock.waiters.len(),
+            wanted_by: token.map_or_else(Vec::new, |token| self.ring().waiting_members(token)),
+            hops: lock.hops,
+            passed_to: lock.passed_to.map(|position| self.ring().id_at(position)),
+        }
+    }
+
+    /// Returns the holders of a lock, as far as this member knows.
+    fn holders(&self, lock: &Lock) -> Vec<Holder> {
+        let member = self.config.me;
+        let local = lock.guards().map(|&Grant { fence, slot, .. }| Holder { member, fence, slot });
+        let mut holders: Vec<Holder> = local.collect();
+
+        if let Some(token) = &lock.token {
+            for &Taken { at, fence, ref slots } in &token.taken {
+                let member = self.ring().id_at(at.into());
+                holders.extend(slots.iter().map(|&slot| Holder { member, fence, slot }));
+            }
+        }
+
+        holders
     }
 
     /// Returns the installed view. Tokens, requests and accepted messages exist only in a view.
@@ -204,10 +206,12 @@ impl TokenRing {
             let members = self.ring.as_ref().map_or(0, |ring| ring.view.len());
             self.locks.insert(name.clone(), Lock::new(members));
         }
+
         let lock = self.locks.get_mut(name).expect("inserted above");
         if self.config.idle.is_some() {
             self.idle.mark_used(name, lock);
         }
+
         lock
     }
 }
@@ -216,6 +220,11 @@ impl Ring {
     /// Returns the position of another member.
     pub(super) fn peer_position(&self, peer: NodeId) -> Option<usize> {
         self.view.position(peer).filter(|position| *position != self.me)
+    }
+
+    /// Returns the id of the member at a position.
+    pub(super) fn id_at(&self, position: usize) -> NodeId {
+        self.view.members[position].id
     }
 
     /// Returns the position of the home of a lock.
@@ -233,7 +242,13 @@ impl Ring {
     }
 
     pub(super) fn send(&self, to: usize, body: Body, cx: &mut Cx<'_>) {
-        cx.send(self.view.members[to].id, Message { view: self.view.number, body });
+        cx.send(self.id_at(to), Message { view: self.view.number, body });
+    }
+
+    /// Returns the other members that wait for a token, in the order of their turns.
+    fn waiting_members(&self, token: &Token) -> Vec<NodeId> {
+        let waiting = self.order.iter().filter(|peer| token.is_wanted_by(**peer));
+        waiting.map(|peer| self.id_at(*peer)).collect()
     }
 }
 
@@ -252,18 +267,21 @@ impl IdleQueue {
     /// Notes that a lock is used, and queues it for a check.
     pub(super) fn mark_used(&mut self, name: &LockName, lock: &mut Lock) {
         lock.used = true;
-        if !core::mem::replace(&mut lock.queued, true) {
+        if !lock.queued {
+            lock.queued = true;
             self.names.push_back(name.clone());
         }
     }
 
     pub(super) fn pop(&mut self) -> Option<LockName> {
         self.due = self.due.saturating_sub(1);
+
         // A burst of locks leaves a large buffer behind.
         let capacity = self.names.capacity();
         if capacity > IDLE_CAPACITY_MIN && self.names.len() < capacity / 4 {
             self.names.shrink_to(capacity / 2);
         }
+
         self.names.pop_front()
     }
 }

@@ -10,6 +10,7 @@ mod newcomers;
 mod permits;
 mod placement;
 mod steps;
+mod views;
 mod walks;
 
 use super::*;
@@ -200,18 +201,22 @@ impl Stepper {
             rng: Rng::seed_from_u64(1),
             mutation: None,
         };
+
         for i in 0..n {
-            (0..n).filter(|j| *j != i).for_each(|j| net.input(i, Input::LinkUp(id(j))));
+            for peer in (0..n).filter(|peer| *peer != i) {
+                net.input(i, Input::LinkUp(id(peer)));
+            }
             net.input(i, Input::Command(install_first(n, mode)));
         }
+
         net.deliver_except(|body| !matches!(body, Body::Stamp { .. }));
         net
     }
 
     fn input(&mut self, i: usize, input: InputOf<TokenRing>) {
-        for effect in
-            effects_of(&mut self.members[i], input, self.now, &mut self.rng, self.mutation)
-        {
+        let effects =
+            effects_of(&mut self.members[i], input, self.now, &mut self.rng, self.mutation);
+        for effect in effects {
             match effect {
                 Effect::Send { to: To::One(to), message } => {
                     self.sent += 1;
@@ -237,6 +242,7 @@ impl Stepper {
                     self.input(to, Input::Message { from: id(from), message });
                 }
             }
+
             let ack = self.timers.extract_if(.., |(_, timer)| *timer == Timer::Acknowledge).next();
             let Some((i, timer)) = ack else { return };
             self.input(i, Input::Timer(timer));

@@ -163,7 +163,7 @@ pub enum Body {
         echo: u64,
         /// Whether the sender needs an answer at once.
         answer: bool,
-        /// Always true. Version 0.1 grants permits only if all members set it.
+        /// Always true. Version 0.1.0 grants permits only if all members set it.
         shares: bool,
     },
 }

@@ -37,15 +37,19 @@ impl Stepper {
 fn idle_token_is_forgotten_at_its_home() {
     let (mut net, lock) = setup();
     assert_eq!(net.use_lock(1, &lock, 1), Some(1));
+
     net.check_idle(1);
     assert_eq!(net.token_at(&lock), [1], "it was used since the last check");
+
     net.input(1, Input::Timer(Timer::Idle));
     let in_flight = net.queue.make_contiguous();
     assert!(matches!(in_flight, [(1, 0, Message { body: Body::Pass { .. }, .. })]));
     net.deliver();
     assert_eq!(net.token_at(&lock), [0]);
+
     net.check_idle(2);
     assert_eq!(net.known(), [0, 0, 0]);
+
     // The new token begins after the floor.
     assert_eq!(net.use_lock(2, &lock, 2), Some(2));
 }
@@ -58,6 +62,7 @@ fn used_lock_is_not_forgotten() {
         net.check_idle(1);
         assert_eq!(net.token_at(&lock), [1]);
     }
+
     // The token of a lock in use does not move.
     net.lock(1, &lock, 9);
     net.check_idle(3);
@@ -71,6 +76,7 @@ fn token_with_permits_is_not_forgotten() {
     net.want(1, 1, Access::Shared);
     net.want(2, 2, Access::Shared);
     net.unlock(2, &lock, 2);
+
     net.check_idle(5);
     net.lock(0, &lock, 3);
     assert_eq!(net.grants().len(), 2, "the writer waits for the remaining reader");
@@ -83,6 +89,7 @@ fn token_is_forgotten_after_permits_end() {
         net.want(reader, reader as u64, Access::Shared);
         net.unlock(reader, &lock, reader as u64);
     }
+
     net.check_idle(6);
     assert_eq!(net.known(), [0, 0, 0]);
 }
@@ -91,6 +98,7 @@ fn token_is_forgotten_after_permits_end() {
 fn home_keeps_record_of_token_elsewhere() {
     let (mut net, lock) = setup();
     net.lock(1, &lock, 1);
+
     net.check_idle(4);
     net.lock(0, &lock, 2);
     assert_eq!(net.token_at(&lock), [1]);
@@ -104,10 +112,12 @@ fn request_finds_token_after_forgotten_pass() {
     net.lock(2, &lock, 2);
     net.check_idle(2);
     assert_eq!(net.known(), [1, 0, 1]);
+
     net.lock(1, &lock, 3);
     net.lock(0, &lock, 4);
     net.unlock(2, &lock, 2);
     assert_eq!(net.token_at(&lock), [0], "the next in ring order");
+
     net.unlock(0, &lock, 4);
     assert_eq!(net.token_at(&lock), [1]);
 }
@@ -115,14 +125,17 @@ fn request_finds_token_after_forgotten_pass() {
 /// A new token would be granted at once, although the lock may be in use.
 #[test]
 fn fresh_token_is_kept_until_its_wait_ends() {
-    // Under the rules of version 0.1, a new token waits only if `unknown_fresh` is set.
+    // Under the rules of version 0.1.0, a new token waits only if `unknown_fresh` is set.
     let old_rules = [(false, false, Time::ZERO, 1), (false, true, Time::ZERO, 0)];
     let current_rules = [(true, false, Time::MAX, 1), (true, false, Time::ZERO, 0)];
+
     for (are_older_half, unknown_fresh, embargo, kept) in [old_rules, current_rules].concat() {
         let (mut net, lock) = setup();
         let ring = net.members[0].ring.as_mut().unwrap();
-        (ring.homes.are_older_half, ring.unknown_fresh) = (are_older_half, unknown_fresh);
+        ring.homes.are_older_half = are_older_half;
+        ring.unknown_fresh = unknown_fresh;
         net.members[0].lock_mut(&lock).accept_token(Token::new(3, 0, true), 0, 1, embargo);
+
         net.check_idle(3);
         assert_eq!(net.known()[0], kept);
     }
@@ -130,11 +143,14 @@ fn fresh_token_is_kept_until_its_wait_ends() {
 
 #[test]
 fn cached_lock_makes_room() {
-    let ((mut net, old), new) = (setup(), name("another"));
+    let (mut net, old) = setup();
+    let new = name("another");
     net.use_lock(1, &old, 1);
     net.use_lock(2, &old, 2);
+
     net.members[1].config.locks_max = 1;
     assert_eq!(net.use_lock(1, &new, 3), Some(1));
+
     // A lock with a token here is not forgotten.
     net.lock(1, &old, 4);
     assert_eq!(net.refusals(), [(4, Refusal::TooMany)]);
@@ -142,7 +158,8 @@ fn cached_lock_makes_room() {
 
 #[test]
 fn many_idle_locks_are_forgotten() {
-    let (mut net, mut peak) = (setup().0, 0);
+    let (mut net, _) = setup();
+    let mut peak = 0;
     for round in 0..25 {
         for k in 0..1_000 {
             let name = name(&format!("{round}-{k}"));
@@ -150,17 +167,21 @@ fn many_idle_locks_are_forgotten() {
             net.input(k % 3, unlock(&name, 1));
         }
         net.deliver();
+
         for (i, event) in core::mem::take(&mut net.events) {
             if let Event::Granted { lock, ticket, .. } = event {
                 net.input(i, unlock(&lock, ticket));
             }
         }
+
         net.check_idle(16);
         peak = peak.max(net.known().into_iter().max().unwrap());
     }
     assert!(peak < 5_000, "{peak}");
+
     net.check_idle(40);
     assert_eq!(net.known(), [0, 0, 0]);
+
     for i in 0..3 {
         net.input(i, Input::Command(Command::Wedge));
         let report = net.members[i].report();

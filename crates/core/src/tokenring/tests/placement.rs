@@ -81,6 +81,7 @@ fn token_stays_with_surviving_member() {
     change.report(2).guards.push(name("a"));
     let expected = Placed { hops: 7, ..placed("a", 2) };
     assert_eq!(change.place(), Placement { tokens: vec![expected], ..Placement::default() });
+
     // The position of the member changes, and a fresh token stays fresh.
     change.lose(0);
     change.report(2).held[0].fresh = true;
@@ -130,13 +131,16 @@ fn leaving_member_hands_tokens_to_successor() {
     change.has_sent(1, 0, 1, "b", 2);
     change.leavers = vec![0];
     change.survivors = vec![1, 2];
+
     let handed_over = vec![placed("a", 0), placed("b", 0)];
     assert_eq!(change.place(), Placement { tokens: handed_over, ..Placement::default() });
+
     // A member that has a guard, or does not leave, is lost.
     let regenerated = vec![change.regenerated("a"), change.regenerated("b")];
     change.report(0).guards.push(name("c"));
     let lost = Placement { tokens: regenerated, lost: true, unknown_fresh: false };
     assert_eq!(change.place(), lost);
+
     change.report(0).guards.clear();
     change.leavers.clear();
     assert_eq!(change.place(), lost);
@@ -157,6 +161,7 @@ fn lost_token_known_to_home_is_replaced() {
     change.report(1).home = vec![name("a"), name("b")];
     change.holds(1, "b", 0);
     change.lose(0);
+
     let tokens = vec![change.regenerated("a"), placed("b", 0)];
     assert_eq!(change.place(), Placement { tokens, lost: true, unknown_fresh: true });
 }
@@ -168,6 +173,7 @@ fn forgotten_token_is_not_replaced() {
     change.has_sent((at + 1) % 3, at as u16, 3, "a", 5);
     change.report(at).received[(at + 1) % 3].up_to = 3;
     assert_eq!(change.place().tokens, []);
+
     // Without the report of the home, the token may still exist.
     change.lose(at);
     assert_eq!(change.place().tokens, [change.regenerated("a")]);
@@ -186,6 +192,7 @@ fn unknown_locks_stay_fresh_beside_old_member() {
     let mut change = change();
     change.old = with_old_member(change.old);
     assert_eq!(change.place(), Placement::default());
+
     change.placement.unknown_fresh = true;
     assert_eq!(change.place(), Placement { unknown_fresh: true, ..Placement::default() });
 }
@@ -196,6 +203,7 @@ fn member_without_memory_counts_as_lost() {
     let mut change = change();
     change.reports[2] = None;
     assert!(change.place().lost);
+
     // Another instance or incarnation with the same name is another member.
     let change = self::change();
     for other in
@@ -211,12 +219,14 @@ fn few_homes_move_with_members() {
     // The older half are homes: five in the old view, and four in the next one.
     let old = view(9, Mode::Rest);
     let next = view(8, Mode::Rest);
+
     let mut moved = 0;
     for lock in (0..1_000).map(|k| name(&format!("l{k}"))) {
         let (before, after) = (home(&old, &lock), home(&next, &lock));
         assert!(before == after || before == 4, "only the locks of the former home move");
         moved += usize::from(before == 4);
     }
+
     assert!((150..250).contains(&moved), "{moved}");
 }
 
@@ -226,10 +236,12 @@ fn permits_are_placed_as_reported() {
     let mut change = change();
     change.holds(0, "a", 5);
     change.report(0).held[0].kind = Kind::Plain;
+
     // The token lists the permits of two members. One of them has ended.
     change.report(0).held[0].taken = 0b110;
     let permits = Permits { lock: name("a"), kind: Kind::Plain, fence: 4, slots: vec![0] };
     change.report(2).permits.push(permits);
+
     let taken = |at| Taken { at, fence: 4, slots: vec![0] };
     let plain = |at| Placed { kind: Kind::Plain, ..placed("a", at) };
     assert_eq!(change.place().tokens, [Placed { taken: vec![taken(2)], ..plain(0) }]);
@@ -252,6 +264,7 @@ fn leaving_member_has_no_permits() {
     change.report(0).held[0].taken = 0b010;
     change.leavers = vec![1];
     change.survivors = vec![0, 2];
+
     assert_eq!(change.place().tokens, [placed("a", 0)]);
 }
 
@@ -262,6 +275,7 @@ fn older_half_of_members_are_homes() {
     };
     let members = (0..5).map(|i| Member { incarnation: [4, 1, 3, 1, 2][i], ..member(i) });
     let view = view_of(1, members);
+
     assert_eq!(homes(&view), [1, 3, 4].into());
     assert_eq!(homes(&with_old_member(view)), (0..5).collect());
 }
@@ -272,6 +286,7 @@ fn unknown_locks_are_fresh_only_after_loss_of_home() {
         let mut change = change();
         change.report(0).home.push(name("a"));
         change.lose(lost);
+
         let tokens = vec![change.regenerated("a")];
         assert_eq!(change.place(), Placement { tokens, lost: true, unknown_fresh });
     }
@@ -284,5 +299,6 @@ fn unknown_locks_are_fresh_when_old_member_joins() {
     let mut next = change.next();
     let joiner = Member { incarnation: 2, ..of_first_release(&member(3)) };
     next.members = next.members.iter().cloned().chain([joiner]).collect();
+
     assert_eq!(change.place_in(&next), Placement { unknown_fresh: true, ..Placement::default() });
 }

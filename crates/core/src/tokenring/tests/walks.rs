@@ -4,13 +4,11 @@
 //! many views, members also pause, leave, restart and join. The walk itself decides each view,
 //! because agreement is tested elsewhere.
 
+mod checks;
+mod membership;
+
 use super::*;
-use crate::{
-    id::mix64,
-    testing::instance_id,
-    tokenring::lock::Grant,
-    view::positions::{all, select},
-};
+use crate::{id::mix64, testing::instance_id, tokenring::lock::Grant};
 use alloc::string::String;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -73,15 +71,6 @@ struct Walk {
     violation: Option<String>,
 }
 
-/// Returns whether two guards of a lock exclude each other.
-fn excludes(one: &Grant, other: &Grant) -> bool {
-    match (one.access, other.access) {
-        (Access::Shared, Access::Shared) => false,
-        (Access::Counted(a), Access::Counted(b)) => a != b || one.slot == other.slot,
-        _ => true,
-    }
-}
-
 /// Returns the guards of a node's clients.
 fn guards(machine: &TokenRing) -> impl Iterator<Item = (&LockName, &Grant)> {
     machine.locks.iter().flat_map(|(name, lock)| lock.guards().map(move |grant| (name, grant)))
@@ -100,6 +89,7 @@ impl Walk {
         let lease = Duration::from_secs(if kind == Views::One { 3_600 } else { 1 });
         let member = |i: usize| Member { life: instance(seed, i as u128), ..member(i) };
         let first = View { mode, lease, ..view_of(1, (0..n).map(member)) };
+
         let forgets = kind == Views::Many && seed.is_multiple_of(3);
         let idle = forgets.then_some(Duration::from_millis(200));
         let peer = |i: usize| Peer {
@@ -114,6 +104,7 @@ impl Walk {
             waiting: BTreeMap::new(),
             holding: BTreeSet::new(),
         };
+
         let mut walk = Self {
             seed,
             kind,
@@ -131,6 +122,7 @@ impl Walk {
             tickets: 0,
             violation: None,
         };
+
         (0..n).for_each(|i| walk.link(i));
         (0..n).for_each(|i| walk.install(i));
         walk
@@ -159,12 +151,14 @@ impl Walk {
     }
 
     fn input(&mut self, i: usize, input: InputOf<TokenRing>) {
-        let (now, machine) = (self.clock(i), &mut self.peers[i].machine);
+        let now = self.clock(i);
+        let machine = &mut self.peers[i].machine;
         for effect in effects_of(machine, input, now, &mut self.rng, self.mutation) {
             match effect {
                 Effect::Send { to: To::One(to), message } => {
                     let j = self.index(to);
-                    let (from, to) = ((i, self.peers[i].instance), (j, self.peers[j].instance));
+                    let from = (i, self.peers[i].instance);
+                    let to = (j, self.peers[j].instance);
                     self.in_flight.push(Packet { from, to, message });
                 }
                 Effect::SetTimer { timer, after } => {
@@ -175,65 +169,10 @@ impl Walk {
                 effect => panic!("unexpected effect: {effect:?}"),
             }
         }
+
         if let Some(violation) = self.second_token(i).or_else(|| self.conflicting_guards(i)) {
             self.violation = Some(violation);
         }
-    }
-
-    /// Checks that fences grow, and that each wait and each guard ends once.
-    fn on_event(&mut self, i: usize, event: Event) {
-        let peer = &mut self.peers[i];
-        match event {
-            Event::Granted { lock, ticket, fence, .. } => {
-                assert_eq!(peer.waiting.remove(&ticket).as_ref(), Some(&lock));
-                peer.holding.insert(ticket);
-                self.grants += 1;
-                let last = self.fences.insert(lock.clone(), fence).unwrap_or(0);
-                if fence <= last || self.kind == Views::One && fence > last + 1 {
-                    self.violation = Some(format!("wrong fence of {lock}: {fence} after {last}"));
-                }
-            }
-            Event::Refused { ticket, .. } => assert!(peer.waiting.remove(&ticket).is_some()),
-            Event::Lost { .. } if self.kind == Views::One => panic!("{event:?}"),
-            Event::Released { ticket, .. } | Event::Lost { ticket, .. } => {
-                assert!(peer.holding.remove(&ticket));
-            }
-            _ => {}
-        }
-    }
-
-    /// Looks for a token of node `i` that another node has in the same view.
-    fn second_token(&self, i: usize) -> Option<String> {
-        let (peer, view) = (&self.peers[i], self.peers[i].view?);
-        for (name, _) in peer.machine.tokens() {
-            for other in self.peers.iter().filter(|it| it.id != peer.id && it.view == peer.view) {
-                if other.machine.locks.get(name).is_some_and(|lock| lock.token.is_some()) {
-                    return Some(format!("two tokens of {name} in view {view}"));
-                }
-            }
-        }
-        None
-    }
-
-    /// Looks for valid guards that exclude each other. Time only ends guards, so a conflict begins
-    /// with an input of a node that has one.
-    fn conflicting_guards(&self, i: usize) -> Option<String> {
-        let peer = &self.peers[i];
-        assert_eq!(guards(&peer.machine).count(), peer.holding.len(), "guards follow the events");
-        if peer.holding.is_empty() {
-            return None;
-        }
-        let leased =
-            (0..self.peers.len()).filter(|j| self.peers[*j].machine.has_lease(self.clock(*j)));
-        let orphans = self.orphans.iter().filter(|it| self.clock(it.node) < it.deadline);
-        let mut valid: Vec<_> = orphans.map(|orphan| (&orphan.lock, &orphan.grant)).collect();
-        valid.extend(leased.flat_map(|j| guards(&self.peers[j].machine)));
-        while let Some((name, one)) = valid.pop() {
-            if let Some((_, other)) = valid.iter().find(|it| it.0 == name && excludes(one, it.1)) {
-                return Some(format!("two valid guards of {name}: {one:?}, {other:?}"));
-            }
-        }
-        None
     }
 
     fn step(&mut self) {
@@ -272,11 +211,13 @@ impl Walk {
         if self.in_flight.is_empty() {
             return;
         }
+
         // Most messages are delivered in order.
         let k = if self.dice(3) == 0 { self.dice(self.in_flight.len()) } else { 0 };
         if self.is_paused(self.in_flight[k].to.0) {
             return;
         }
+
         // This percentage of the messages is duplicated, and as many are lost.
         let faults = if self.kind == Views::One { self.seed as usize % 40 } else { 5 };
         let fate = self.dice(100);
@@ -289,9 +230,11 @@ impl Walk {
 
     /// Delivers a message if its receiver still runs, and is in a view with the sender.
     fn receive(&mut self, Packet { from, to, message }: Packet) {
-        let (peer, sender) = (&self.peers[to.0], self.peers[from.0].id);
+        let peer = &self.peers[to.0];
+        let sender = self.peers[from.0].id;
         let view = peer.view.map(|view| &self.views[view as usize - 1].0);
         let knows_sender = view.is_some_and(|view| view.position_of(sender, from.1).is_some());
+
         if peer.instance == to.1 && knows_sender {
             self.input(to.0, Input::Message { from: sender, message });
         }
@@ -304,6 +247,7 @@ impl Walk {
     fn pass_time(&mut self) {
         let longest = [2_000_000, 2_000_000, 50_000_000, 300_000_000, 1_000_000_000][self.dice(5)];
         self.now += self.dice(longest) as u64;
+
         for i in 0..self.peers.len() {
             if !self.is_paused(i) {
                 self.fire(i);
@@ -321,14 +265,16 @@ impl Walk {
 
     fn lock(&mut self, i: usize) {
         self.tickets += 1;
-        let (ticket, lock) = (self.tickets, name(["default", "a", "b"][self.dice(3)]));
+        let ticket = self.tickets;
+        let lock = name(["default", "a", "b"][self.dice(3)]);
         let wait = if self.dice(6) == 0 { Wait::Try } else { Wait::Queue };
-        self.peers[i].waiting.insert(ticket, lock.clone());
         let access = match lock.as_str() {
             "b" => Access::Counted(2),
             _ if self.dice(2) == 0 => Access::Shared,
             _ => Access::Exclusive,
         };
+
+        self.peers[i].waiting.insert(ticket, lock.clone());
         self.input(i, acquire(&lock, ticket, access, wait));
     }
 
@@ -352,149 +298,6 @@ impl Walk {
         }
     }
 
-    fn wedge(&mut self, i: usize) {
-        if self.peers[i].view == Some(self.views.len() as u64) {
-            self.input(i, Input::Command(Command::Wedge));
-        }
-    }
-
-    fn leave(&mut self, i: usize) {
-        self.peers[i].leaving = true;
-        self.input(i, Input::Command(Command::Leave));
-    }
-
-    /// Replaces a member with a new instance, which waits to join. The clients of the old one continue.
-    fn restart(&mut self, i: usize) {
-        if !self.has_quorum_without(i) {
-            return;
-        }
-        let deadline = self.peers[i].machine.lease_until(self.clock(i));
-        for (lock, grant) in guards(&self.peers[i].machine) {
-            self.orphans.push(Orphan { lock: lock.clone(), grant: *grant, node: i, deadline });
-        }
-        self.instances += 1;
-        let peer = &mut self.peers[i];
-        peer.machine = TokenRing::new(config(i));
-        peer.instance = instance(self.seed, self.instances);
-        peer.view = None;
-        peer.leaving = false;
-        peer.timers.clear();
-        peer.waiting.clear();
-        peer.holding.clear();
-        self.link(i);
-    }
-
-    /// Returns whether the other members can still decide the next view.
-    fn has_quorum_without(&self, i: usize) -> bool {
-        let (last, _) = self.views.last().unwrap();
-        let remembers = |p: usize| {
-            let (member, node) = (&last.members[p], self.index(last.members[p].id));
-            // A new member may not have installed the view yet.
-            let follows = self.peers[node].view.is_some() || member.incarnation == last.number;
-            node != i && follows && self.peers[node].instance == member.life
-        };
-        last.is_quorum(select(all(last.len()), remembers))
-    }
-
-    /// Decides the next view if a quorum is wedged.
-    fn decide(&mut self) {
-        let last = self.views.last().unwrap().0.clone();
-        let wedged = |member: &Member| {
-            let i = self.index(member.id);
-            let peer = &self.peers[i];
-            let is_member = peer.instance == member.life && peer.view == Some(last.number);
-            (is_member && peer.machine.is_wedged()).then_some(i)
-        };
-        // By position: the node of each member that reports.
-        let reporters: Vec<Option<usize>> = last.members.iter().map(wedged).collect();
-        if !last.is_quorum(select(all(last.len()), |p| reporters[p].is_some())) {
-            return;
-        }
-        let next = self.next_view(&last, reporters.iter().flatten().copied().collect());
-        let report = |i: &Option<usize>| {
-            let peer = &self.peers[(*i)?];
-            Some((peer.machine.ring().wedged.as_ref()?, peer.leaving))
-        };
-        let reports: Vec<_> = reporters.iter().map(report).collect();
-        let placement = Placement::next(&last, &self.views.last().unwrap().1, &reports, &next);
-        self.views.push((next, placement));
-    }
-
-    /// Returns a view with most of the nodes that have reported, and some that wait to join.
-    fn next_view(&mut self, last: &View, reporters: Vec<usize>) -> View {
-        let mut survivors = reporters.clone();
-        survivors.retain(|i| !self.peers[*i].leaving);
-        if survivors.len() > 1 && self.dice(4) == 0 {
-            survivors.remove(self.dice(survivors.len()));
-        }
-        if survivors.is_empty() {
-            survivors = reporters;
-        }
-        let number = last.number + 1;
-        let survivor = |i: &usize| last.members[last.position(self.peers[*i].id).unwrap()].clone();
-        let joiners =
-            self.peers.iter().enumerate().filter(|(_, it)| it.view.is_none() && !it.leaving);
-        let joiners =
-            joiners.map(|(i, it)| Member { life: it.instance, incarnation: number, ..member(i) });
-        let members = survivors.iter().map(survivor).chain(joiners.take(survivors.len()));
-        View { mode: last.mode, lease: last.lease, ..view_of(number, members) }
-    }
-
-    /// Installs the next view at a node, or the one that admits it.
-    fn install(&mut self, i: usize) {
-        let peer = &self.peers[i];
-        let is_listed = |view: &View, incarnation: u64| {
-            let position = view.position_of(peer.id, peer.instance);
-            position.is_some_and(|p| view.members[p].incarnation == incarnation)
-        };
-        let (view, joins) = match peer.view {
-            Some(view) if view == self.views.len() as u64 => return,
-            Some(view) => {
-                let (old, _) = &self.views[view as usize - 1];
-                let p = old.position_of(peer.id, peer.instance).unwrap();
-                if !is_listed(&self.views[view as usize].0, old.members[p].incarnation) {
-                    self.peers[i].view = None;
-                    return self.input(i, Input::Command(Command::Out));
-                }
-                (view as usize, false)
-            }
-            None => {
-                let last = self.views.len();
-                if !is_listed(&self.views[last - 1].0, last as u64) {
-                    return;
-                }
-                (last - 1, last > 1)
-            }
-        };
-        let (view, placement) = self.views[view].clone();
-        self.peers[i].view = Some(view.number);
-        self.input(i, Input::Command(Command::Install { view, placement, joins }));
-    }
-
-    fn install_all(&mut self) {
-        for i in 0..self.peers.len() {
-            (0..self.views.len()).for_each(|_| self.install(i));
-        }
-    }
-
-    /// Lets all running nodes into one view. Returns false if too many have restarted to decide it.
-    fn reunite(&mut self) -> bool {
-        for peer in &mut self.peers {
-            peer.paused_until = 0;
-        }
-        for _ in 0..3 {
-            self.install_all();
-            (0..self.peers.len()).for_each(|i| self.wedge(i));
-            let last = self.views.len();
-            self.decide();
-            if self.views.len() == last {
-                return false;
-            }
-        }
-        self.install_all();
-        true
-    }
-
     /// Checks that all waits end once there are no more faults.
     fn drain(&mut self) {
         for _ in 0..2_000 {
@@ -502,16 +305,20 @@ impl Walk {
                 self.input(i, Input::Command(Command::Beat));
                 self.unlocks(i).into_iter().for_each(|unlock| self.input(i, unlock));
             }
+
             for packet in core::mem::take(&mut self.in_flight) {
                 self.receive(packet);
             }
+
             self.now += 20_000_000;
             (0..self.peers.len()).for_each(|i| self.fire(i));
+
             let last = Some(self.views.len() as u64);
             if self.peers.iter().all(|peer| peer.view != last || peer.waiting.is_empty()) {
                 return;
             }
         }
+
         self.violation = Some("a wait does not end".into());
     }
 }
@@ -525,6 +332,7 @@ fn walk(seed: u64, kind: Views, mutation: Option<Mutation>) -> Walk {
             return walk;
         }
     }
+
     if kind == Views::One || mutation.is_none() && walk.reunite() {
         walk.drain();
     }
@@ -533,11 +341,16 @@ fn walk(seed: u64, kind: Views, mutation: Option<Mutation>) -> Walk {
 
 /// Checks the walks of this many seeds, and returns how many grants and views they had.
 fn check_walks(seeds: u64, kind: Views) -> (usize, usize) {
-    (0..seeds).fold((0, 0), |(grants, views), seed| {
+    let mut grants = 0;
+    let mut views = 0;
+    for seed in 0..seeds {
         let walk = walk(seed, kind, None);
         assert_eq!(walk.violation, None, "seed {seed}");
-        (grants + walk.grants, views + walk.views.len())
-    })
+        grants += walk.grants;
+        views += walk.views.len();
+    }
+
+    (grants, views)
 }
 
 #[test]
@@ -563,8 +376,8 @@ fn random_walks_detect_missing_rules() {
         (Mutation::PassedWhileHeld, Views::One, "two valid guards"),
         (Mutation::PassSentOnce, Views::One, "does not end"),
     ] {
-        let found =
-            |seed| walk(seed, kind, Some(mutation)).violation.is_some_and(|it| it.contains(what));
-        assert!((0..2_000).any(found), "{mutation:?}");
+        let mut violations =
+            (0..2_000).filter_map(|seed| walk(seed, kind, Some(mutation)).violation);
+        assert!(violations.any(|violation| violation.contains(what)), "{mutation:?}");
     }
 }
