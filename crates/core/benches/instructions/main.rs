@@ -42,10 +42,12 @@ fn main() -> ExitCode {
         execute(path);
         return ExitCode::SUCCESS;
     }
+
     let counted: Vec<(&str, u64)> = PATHS.iter().map(|path| (path.name, count(path))).collect();
     if env::var_os("UPDATE_INSTRUCTIONS").is_some() {
         fs::write(FILE, render(&counted)).expect("the file is writable");
     }
+
     compare(&counted)
 }
 
@@ -53,6 +55,7 @@ fn main() -> ExitCode {
 fn compare(counted: &[(&str, u64)]) -> ExitCode {
     let text = fs::read_to_string(FILE).unwrap_or_default();
     let (compiler, recorded) = read(&text);
+
     println!("{:44} {:>12} {:>12} {:>8}", "path", "instructions", "checked in", "");
     let mut differs = false;
     for (name, now) in counted {
@@ -61,21 +64,26 @@ fn compare(counted: &[(&str, u64)]) -> ExitCode {
             differs = true;
             continue;
         };
+
         let is_off = now.abs_diff(*before) * 1000 > before * TOLERANCE;
         differs |= is_off;
-        let (change, mark) = (per_cent(*now, *before), if is_off { " !" } else { "" });
+        let change = per_cent(*now, *before);
+        let mark = if is_off { " !" } else { "" };
         println!("{name:44} {now:>12} {before:>12} {change:>+7.1}%{mark}");
     }
+
     if compiler != rustc() {
         println!("\nThe recorded counts are for another compiler, so they are not compared:");
         println!("  {compiler}, and this is {}", rustc());
         return ExitCode::SUCCESS;
     }
+
     if differs {
         println!("\nA count differs by more than {}.{} %.", TOLERANCE / 10, TOLERANCE % 10);
         println!("If that is intended, run: UPDATE_INSTRUCTIONS=1 make instructions");
         return ExitCode::FAILURE;
     }
+
     ExitCode::SUCCESS
 }
 
@@ -94,7 +102,8 @@ fn render(counted: &[(&str, u64)]) -> String {
 fn read(text: &str) -> (&str, BTreeMap<&str, u64>) {
     let mut lines = text.lines().filter_map(|line| line.split_once('\t'));
     let compiler = lines.next().map_or("no compiler", |(_, version)| version);
-    (compiler, lines.filter_map(|(name, count)| Some((name, count.parse().ok()?))).collect())
+    let counts = lines.filter_map(|(name, count)| Some((name, count.parse().ok()?)));
+    (compiler, counts.collect())
 }
 
 fn rustc() -> String {
@@ -113,22 +122,31 @@ fn count(path: &Path) -> u64 {
         .args(["--count", path.name])
         .output()
         .expect("valgrind is installed");
-    let (stderr, count) =
-        (String::from_utf8_lossy(&output.stderr), String::from_utf8_lossy(&output.stdout));
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+
     let collected =
-        stderr.lines().find_map(|line| line.split_once("Collected :")?.1.trim().parse().ok());
-    let collected: u64 =
-        collected.unwrap_or_else(|| panic!("valgrind has counted nothing:\n{stderr}"));
+        collected(&stderr).unwrap_or_else(|| panic!("valgrind has counted nothing:\n{stderr}"));
     let operations: u64 =
-        count.trim().parse().unwrap_or_else(|_| panic!("the workload failed:\n{stderr}"));
+        stdout.trim().parse().unwrap_or_else(|_| panic!("the workload failed:\n{stderr}"));
     assert!(collected > 0, "{} executes nothing", path.name);
+
     (collected + operations / 2) / operations
+}
+
+/// Reads the number of instructions from the report of valgrind.
+fn collected(report: &str) -> Option<u64> {
+    report.lines().find_map(|line| {
+        let (_, count) = line.split_once("Collected :")?;
+        count.trim().parse().ok()
+    })
 }
 
 /// Repeats the inputs at a node, and prints the number of operations.
 fn execute(path: &Path) {
     let work = (path.work)();
-    let (mut node, mut rng) = (work.node, rand_core::SeedableRng::seed_from_u64(1));
+    let mut node = work.node;
+    let mut rng = rand_core::SeedableRng::seed_from_u64(1);
     let mut effects: Vec<EffectOf<Stack>> = Vec::with_capacity(1024);
     assert_current_rules(&node);
 
@@ -142,6 +160,7 @@ fn execute(path: &Path) {
         }
         effects.clear();
     }
+
     assert!(inputs > 0, "the workload contains no such input");
     println!("{}", if path.filter.is_none() { work.operations } else { inputs });
 }

@@ -49,12 +49,14 @@ impl Network {
             timers: BTreeMap::new(),
             recorded: Vec::new(),
         };
+
         let ids: Vec<_> = network.nodes.iter().map(Stack::id).collect();
         for node in 0..ids.len() {
             network.queue.push_back((node, Input::Start(None)));
             let peers = ids.iter().filter(|id| **id != ids[node]);
             network.queue.extend(peers.map(|id| (node, Input::LinkUp(*id))));
         }
+
         network.queue.push_back((0, Input::Command(Command::Start)));
         network.settle();
         network
@@ -67,29 +69,22 @@ impl Network {
 
     /// Handles the next input or timer. Returns false if there is none.
     pub(crate) fn step(&mut self) -> bool {
-        let due = |(_, at): &(&(usize, Timer), &Option<Time>)| at.is_some_and(|at| at <= self.now);
-        let batch_end = |(_, at): &(&(usize, Timer), &Option<Time>)| at.is_none();
-        let (node, input) = if let Some((key, _)) = self.timers.iter().find(due) {
-            (key.0, Input::Timer(key.1))
-        } else if let Some(next) = self.queue.pop_front() {
-            next
-        } else if let Some((key, _)) = self.timers.iter().find(batch_end) {
-            (key.0, Input::Timer(key.1))
-        } else {
-            return false;
-        };
+        let Some((node, input)) = self.next_input() else { return false };
         if let Input::Timer(timer) = input {
             self.timers.remove(&(node, timer));
         }
+
         self.now = self.now + STEP;
         if node == 0 {
             self.recorded.push((self.now, input.clone()));
         }
+
         let mut effects = Vec::new();
         self.nodes[node].handle(input, &mut Context::new(self.now, &mut self.rng, &mut effects));
         for effect in effects {
             self.perform(node, effect);
         }
+
         true
     }
 
@@ -101,6 +96,21 @@ impl Network {
     pub(crate) fn advance(&mut self, span: Duration) {
         self.now = self.now + span;
         self.settle();
+    }
+
+    /// Returns a timer that is due, or else a queued input, or else a timer for the end of the batch.
+    fn next_input(&mut self) -> Option<(usize, InputOf<Stack>)> {
+        let due = self.first_timer(|at| at.is_some_and(|at| at <= self.now));
+        due.or_else(|| self.queue.pop_front()).or_else(|| self.first_timer(|at| at.is_none()))
+    }
+
+    /// Returns the input for the first timer whose time meets a condition.
+    fn first_timer(
+        &self,
+        condition: impl Fn(Option<Time>) -> bool,
+    ) -> Option<(usize, InputOf<Stack>)> {
+        let (&(node, timer), _) = self.timers.iter().find(|(_, at)| condition(**at))?;
+        Some((node, Input::Timer(timer)))
     }
 
     fn perform(&mut self, node: usize, effect: EffectOf<Stack>) {
@@ -115,7 +125,7 @@ impl Network {
                 }
             }
             Effect::SetTimer { timer, after } => {
-                let at = (!after.is_zero()).then(|| self.now + after);
+                let at = if after.is_zero() { None } else { Some(self.now + after) };
                 self.timers.insert((node, timer), at);
             }
             Effect::CancelTimer(timer) => {
@@ -142,44 +152,52 @@ pub(crate) enum Part {
 pub(crate) fn configs(n: usize, part: Part) -> Vec<stack::Config> {
     let name = |i: usize| Name::new(&format!("p{}", i + 1)).expect("the name is valid");
     let list: Vec<Name> = (0..n).map(name).collect();
-    let config = |(i, name): (usize, &Name)| {
-        let life = InstanceId(i as u128 + 1);
-        let group = || stack::GroupConfig {
-            founding: bootstrap::Config {
-                name: name.clone(),
-                life,
-                list: list.clone(),
-                next: None,
-                trigger: bootstrap::Trigger::Command,
-                mode: Mode::Rest,
-                lease: Duration::from_secs(5),
-                first_view: 1,
-                open: false,
-            },
-            change: change::Config {
-                name: name.clone(),
-                life,
-                next: None,
-                grace: Duration::from_millis(100),
-                patience: Duration::from_secs(3),
-                repeat: Duration::from_millis(200),
-                evict_slow: None,
-            },
-            lock: (part == Part::Lock).then(|| lock(name)),
-            order: (part == Part::Order).then(|| order(name)),
-        };
-        stack::Config {
+
+    (0..n).map(|node| config(&list, node, part)).collect()
+}
+
+fn config(list: &[Name], node: usize, part: Part) -> stack::Config {
+    let instance = InstanceId(node as u128 + 1);
+
+    stack::Config {
+        name: list[node].clone(),
+        life: instance,
+        detector: detector::Config {
+            heartbeat: Duration::from_secs(1),
+            suspect_min: Duration::from_secs(3),
+        },
+        group: (part != Part::Gossip).then(|| group(list, node, instance, part)),
+        gossip: (part == Part::Gossip).then(|| gossip(list, node, instance)),
+    }
+}
+
+fn group(list: &[Name], node: usize, instance: InstanceId, part: Part) -> stack::GroupConfig {
+    let name = &list[node];
+
+    stack::GroupConfig {
+        founding: bootstrap::Config {
             name: name.clone(),
-            life,
-            detector: detector::Config {
-                heartbeat: Duration::from_secs(1),
-                suspect_min: Duration::from_secs(3),
-            },
-            group: (part != Part::Gossip).then(group),
-            gossip: (part == Part::Gossip).then(|| gossip(&list, i, life)),
-        }
-    };
-    list.iter().enumerate().map(config).collect()
+            life: instance,
+            list: list.to_vec(),
+            next: None,
+            trigger: bootstrap::Trigger::Command,
+            mode: Mode::Rest,
+            lease: Duration::from_secs(5),
+            first_view: 1,
+            open: false,
+        },
+        change: change::Config {
+            name: name.clone(),
+            life: instance,
+            next: None,
+            grace: Duration::from_millis(100),
+            patience: Duration::from_secs(3),
+            repeat: Duration::from_millis(200),
+            evict_slow: None,
+        },
+        lock: (part == Part::Lock).then(|| lock(name)),
+        order: (part == Part::Order).then(|| order(name)),
+    }
 }
 
 fn lock(name: &Name) -> tokenring::Config {
@@ -213,11 +231,12 @@ fn order(name: &Name) -> multicast::Config {
 }
 
 /// Nodes in a line, with the first one in the middle.
-fn gossip(list: &[Name], node: usize, life: InstanceId) -> gossip::Config {
+fn gossip(list: &[Name], node: usize, instance: InstanceId) -> gossip::Config {
     let neighbors: &[usize] = if node == 0 { &[1, 2] } else { &[0] };
+
     gossip::Config {
         name: list[node].clone(),
-        life,
+        life: instance,
         neighbors: Neighbors::Listed(neighbors.iter().map(|i| list[*i].id()).collect()),
         strategy: Strategy::Tree,
         rumor_bytes_max: 64 << 20,

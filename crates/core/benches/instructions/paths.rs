@@ -83,26 +83,31 @@ fn record(network: &mut Network, operations: usize, mut round: impl FnMut(&mut N
     for _ in 0..WARM_UP {
         round(network);
     }
+
     let node = network.nodes[0].clone();
     network.recorded.clear();
     for _ in 0..ROUNDS {
         round(network);
     }
+
     Work { node, inputs: core::mem::take(&mut network.recorded), operations: operations * ROUNDS }
 }
 
 /// Three members compete for one lock.
 fn lock() -> Work {
-    let (lock, access, wait) = (LockName::default_lock(), Access::Exclusive, Wait::Queue);
     let mut network = Network::new(configs(3, Part::Lock), relock);
     for node in 0..3 {
-        let command = tokenring::Command::Lock { lock: lock.clone(), ticket: 1, access, wait };
+        let command = tokenring::Command::Lock {
+            lock: LockName::default_lock(),
+            ticket: 1,
+            access: Access::Exclusive,
+            wait: Wait::Queue,
+        };
         network.command(node, Command::Lock(command));
     }
+
     record(&mut network, 1, |network| {
         // A round ends with the next grant at the first node.
-        let grants =
-            |network: &Network| network.recorded.iter().filter(|(_, i)| is_relock(i)).count();
         let before = grants(network);
         while grants(network) == before {
             assert!(network.step(), "the token keeps moving");
@@ -110,11 +115,21 @@ fn lock() -> Work {
     })
 }
 
+/// Counts the recorded grants of the first node. It answers each with a relock.
+fn grants(network: &Network) -> usize {
+    network.recorded.iter().filter(|(_, input)| is_relock(input)).count()
+}
+
 /// Answers each grant by releasing the lock and requesting it again.
 fn relock(event: &Event) -> Option<Command> {
     let Event::Lock(tokenring::Event::Granted { lock, ticket, .. }) = event else { return None };
-    let (lock, ticket, access) = (lock.clone(), *ticket, Access::Exclusive);
-    Some(Command::Lock(tokenring::Command::Relock { lock, ticket, next: ticket + 1, access }))
+
+    Some(Command::Lock(tokenring::Command::Relock {
+        lock: lock.clone(),
+        ticket: *ticket,
+        next: ticket + 1,
+        access: Access::Exclusive,
+    }))
 }
 
 /// All `N` members send ordered messages, and read their deliveries.
@@ -126,6 +141,7 @@ fn order<const N: usize>() -> Work {
             (0..N).for_each(|node| network.command(node, send()));
         }
         network.settle();
+
         let bytes = (PAYLOAD.len() + multicast::DELIVERY_OVERHEAD) * BATCH * N;
         let read = || Command::Order(multicast::Command::Read { bytes });
         (0..N).for_each(|node| network.command(node, read()));
@@ -150,10 +166,12 @@ const MEMBERS: usize = 5_000;
 /// Gossip in a large network. These counts must not grow with the number of members.
 fn large_network() -> Work {
     let mut config = configs(3, Part::Gossip).swap_remove(0);
-    let (address, in_group, known) = (String::new(), false, Vec::new());
     let gossip = config.gossip.as_mut().expect("gossip is enabled");
-    gossip.neighbors = Neighbors::Joined { address, in_group, known };
-    let (mut node, mut rng) = (Stack::new(config), SeedableRng::seed_from_u64(1));
+    gossip.neighbors =
+        Neighbors::Joined { address: String::new(), in_group: false, known: Vec::new() };
+
+    let mut node = Stack::new(config);
+    let mut rng = SeedableRng::seed_from_u64(1);
     let mut now = Time::ZERO;
     let mut handle = |node: &mut Stack, input: InputOf<Stack>| {
         now = now + Duration::from_millis(1);
@@ -161,30 +179,39 @@ fn large_network() -> Work {
         node.handle(input, &mut Context::new(now, &mut rng, &mut effects));
         effects
     };
+
     let from = member(0).name.id();
     let receive = |message| Input::Message { from, message: Message::Gossip(message) };
     handle(&mut node, Input::Start(None));
     handle(&mut node, Input::LinkUp(from));
     let neighbor = gossip::Message::Neighbor { hash: 0, answer: false, by_parts: true };
     handle(&mut node, receive(neighbor));
+
     for n in 0..MEMBERS {
         let members = vec![member(n)];
         handle(&mut node, receive(gossip::Message::Members { level: LAST_LEVEL, members }));
     }
+
     for effect in handle(&mut node, Input::Timer(Timer::Gossip(gossip::Timer::Relink))) {
         if let Effect::Emit(Event::Gossip(gossip::Event::LinkWanted { name, .. })) = effect {
             handle(&mut node, Input::LinkUp(name.id()));
         }
     }
+
     for n in 0..MEMBERS {
         handle(&mut node, receive(gossip::Message::Rumor(rumor(n, 1))));
     }
+
     let inputs = (0..ROUNDS).flat_map(|n| {
-        let (hash, rumors, whole, watch_me) = (1, Some(1), false, Some(false));
         [
             gossip::Message::Members { level: 1, members: vec![member(MEMBERS + n)] },
             gossip::Message::Delegated { level: 1, rumor: rumor(n, 2) },
-            gossip::Message::Table { hash, rumors, whole, watch_me },
+            gossip::Message::Table {
+                hash: 1,
+                rumors: Some(1),
+                whole: false,
+                watch_me: Some(false),
+            },
         ]
     });
     let inputs = inputs.map(|message| (now, receive(message))).collect();
@@ -195,16 +222,19 @@ fn large_network() -> Work {
 const LAST_LEVEL: u8 = 32;
 
 fn member(n: usize) -> gossip::Member {
-    let name = Name::new(&format!("machine-{n}")).expect("the name is valid");
-    let life = rules::instance(InstanceId(1));
-    let address = format!("10.0.{}.{}:7464", n >> 8, n & 255);
-    let state = gossip::MemberState::Alive;
-    gossip::Member { name, life, address, incarnation: 0, state, in_group: false }
+    gossip::Member {
+        name: Name::new(&format!("machine-{n}")).expect("the name is valid"),
+        life: rules::instance(InstanceId(1)),
+        address: format!("10.0.{}.{}:7464", n >> 8, n & 255),
+        incarnation: 0,
+        state: gossip::MemberState::Alive,
+        in_group: false,
+    }
 }
 
 fn rumor(n: usize, sequence: u64) -> gossip::Rumor {
-    let gossip::Member { name, life, .. } = member(n);
-    let origin = gossip::Origin { node: name.id(), life };
+    let publisher = member(n);
+    let origin = gossip::Origin { node: publisher.name.id(), life: publisher.life };
     let content = gossip::Content::User { topic: gossip::Topic::default(), payload: PAYLOAD };
     gossip::Rumor { origin, sequence, hops: 1, content }
 }
