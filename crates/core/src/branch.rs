@@ -47,24 +47,33 @@ struct Fork {
 /// An instance id begins with its start time. A wrong clock only changes which branch gives way.
 pub(crate) fn mark(instance: InstanceId, now: Time, is_forced: bool) -> u64 {
     let millis = (instance.0 >> 80) as u64 + now.as_nanos() / 1_000_000;
-    millis << 20 | instance.0 as u64 & 0xf_fffe | u64::from(is_forced)
+    let random = instance.0 as u64 & 0xf_fffe;
+    millis << 20 | random | u64::from(is_forced)
 }
 
 impl Branch {
-    /// Returns the branch of a value of this group. A value of version 0.1 starts a new history.
-    pub fn of(cluster: u64, value: &Value) -> Self {
+    /// Returns the branch of a value of this group. A value of version 0.1.0 starts a new history.
+    pub fn of(group_id: u64, value: &Value) -> Self {
+        if let Some(branch) = Self::decode(&value.later) {
+            return branch;
+        }
+
         let view = value.view.number;
-        let origin = value.lineage.map_or(cluster, |recovery| recovery.cluster);
-        let first = Self { origin, view, delivered: 0, since: view, forks: Vec::new() };
-        Self::decode(&value.later).unwrap_or(first)
+        let origin = value.lineage.map_or(group_id, |recovery| recovery.cluster);
+        Self { origin, view, delivered: 0, since: view, forks: Vec::new() }
     }
 
     /// Returns the branch of the next view, which begins after `position`. A mark adds a fork.
     pub(crate) fn next(mut self, view: u64, position: u64, mark: Option<u64>) -> Self {
-        self.forks.extend(mark.map(|mark| Fork { mark, after: self.view, position }));
-        if self.forks.len() > FORKS_MAX {
-            self.since = self.forks.remove(0).after.saturating_add(1);
+        if let Some(mark) = mark {
+            self.forks.push(Fork { mark, after: self.view, position });
         }
+
+        if self.forks.len() > FORKS_MAX {
+            let oldest = self.forks.remove(0);
+            self.since = oldest.after.saturating_add(1);
+        }
+
         Self { view, delivered: 0, ..self }
     }
 
@@ -72,6 +81,7 @@ impl Branch {
     pub fn leads_to(&self, other: &Self) -> bool {
         let is_passed = |fork: &&Fork| (fork.after, fork.position) < (self.view, self.delivered);
         let passed = other.forks_since(self.since).filter(is_passed);
+
         self.origin == other.origin
             && self.view <= other.view
             && self.forks_since(other.since).eq(passed)
@@ -85,15 +95,19 @@ impl Branch {
     /// Whether this branch is the older one: it stayed longer on the common chain of views, or left
     /// it first at the same view. Neither is if the histories do not overlap.
     pub(crate) fn prevails_over(&self, other: &Self) -> bool {
+        let overlap = self.view.min(other.view) >= self.since.max(other.since);
         let rank = |fork: &Fork| (Reverse(fork.after), fork.mark);
-        self.view.min(other.view) >= self.since.max(other.since)
-            && self.forks_since(other.since).map(rank).lt(other.forks_since(self.since).map(rank))
+        let own_ranks = self.forks_since(other.since).map(rank);
+        let other_ranks = other.forks_since(self.since).map(rank);
+
+        overlap && own_ranks.lt(other_ranks)
     }
 
     /// Whether the other branch began with an outdated disk, not with an operator's decision.
     pub(crate) fn outdates(&self, other: &Self) -> bool {
         let first = other.forks_since(self.since).find(|fork| !self.forks.contains(fork));
-        let is_unforced = first.is_some_and(|fork| fork.mark & 1 == 0);
+        let is_unforced = first.is_some_and(|fork| !fork.is_forced());
+
         other.view < self.since || (is_unforced && self.prevails_over(other))
     }
 
@@ -111,6 +125,7 @@ impl Branch {
     pub fn encode(&self) -> Bytes {
         let head = [self.origin, self.view, self.delivered, self.since, self.forks.len() as u64];
         let forks = self.forks.iter().flat_map(|fork| [fork.mark, fork.after, fork.position]);
+
         head.into_iter().chain(forks).flat_map(u64::to_le_bytes).collect()
     }
 
@@ -118,11 +133,29 @@ impl Branch {
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let mut words = bytes.as_chunks().0.iter().copied().map(u64::from_le_bytes);
         let mut word = || words.next();
-        let (origin, view, delivered, since) = (word()?, word()?, word()?, word()?);
-        let count = word().filter(|count| *count <= FORKS_MAX as u64)?;
-        let forks =
-            (0..count).map(|_| Some(Fork { mark: word()?, after: word()?, position: word()? }));
-        Some(Self { origin, view, delivered, since, forks: forks.collect::<Option<_>>()? })
+
+        let origin = word()?;
+        let view = word()?;
+        let delivered = word()?;
+        let since = word()?;
+        let count = word()?;
+        if count > FORKS_MAX as u64 {
+            return None;
+        }
+
+        let mut forks = Vec::new();
+        for _ in 0..count {
+            forks.push(Fork { mark: word()?, after: word()?, position: word()? });
+        }
+
+        Some(Self { origin, view, delivered, since, forks })
+    }
+}
+
+impl Fork {
+    /// Whether an operator has made the decision: see [`mark`].
+    fn is_forced(&self) -> bool {
+        self.mark & 1 == 1
     }
 }
 
@@ -137,6 +170,7 @@ mod tests {
     #[test]
     fn view_diverges_after_passing_a_fork() {
         let forked = trunk(5).next(6, 0, Some(100)).next(7, 0, None);
+
         assert!(trunk(4).leads_to(&forked) && trunk(5).leads_to(&forked));
         assert!([6, 7, 8].iter().all(|view| trunk(*view).diverges_from(&forked)));
         assert!(!Branch { origin: 8, ..trunk(6) }.diverges_from(&forked));
@@ -152,8 +186,10 @@ mod tests {
     #[test]
     fn older_branch_prevails_also_after_restarts() {
         let fork = |after, mark| trunk(after).next(after + 1, 0, Some(mark));
-        let (early, late) = (fork(5, 100), fork(5, 200));
+        let early = fork(5, 100);
+        let late = fork(5, 200);
         let restarted = early.clone().next(7, 0, Some(300));
+
         assert!(trunk(6).outdates(&early) && !trunk(6).outdates(&fork(5, 101)));
         for (older, younger) in [(&trunk(6), &early), (&fork(9, 400), &early), (&restarted, &late)]
         {
@@ -163,8 +199,10 @@ mod tests {
 
     #[test]
     fn dropped_forks_cause_no_split() {
-        let after = |last: u64| (2..=last).fold(trunk(1), |it, view| it.next(view, 0, Some(view)));
+        let after =
+            |last: u64| (2..=last).fold(trunk(1), |branch, view| branch.next(view, 0, Some(view)));
         let long = after(200);
+
         assert_eq!(long.forks.len(), FORKS_MAX);
         assert!((1..=200).all(|last| after(last).leads_to(&long)));
         assert!(after(150).next(151, 0, Some(999)).diverges_from(&long));
@@ -176,6 +214,7 @@ mod tests {
     fn encoding_allows_additions_but_no_gaps() {
         let branch = trunk(5).next(6, 0, Some(100));
         let bytes = branch.encode();
+
         assert_eq!(Branch::decode(&[&bytes[..], b"more"].concat()), Some(branch));
         assert!((0..bytes.len()).all(|end| Branch::decode(&bytes[..end]).is_none()));
     }

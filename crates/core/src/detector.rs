@@ -4,6 +4,9 @@
 //! adapts to its usual intervals, and `Left` after it has said goodbye. The detector may be wrong, so
 //! safety does not depend on it.
 
+#[cfg(test)]
+mod tests;
+
 use crate::{
     id::NodeId,
     mutation::Mutation,
@@ -158,26 +161,6 @@ impl Detector {
         Some(Duration::from_micros(peer.round_trip?.into()))
     }
 
-    fn peer(&mut self, id: NodeId) -> &mut Peer {
-        // Peers come and go, so the table would grow without limit.
-        let is_full = self.peers.len() >= PEERS_MAX && !self.peers.contains_key(&id);
-        if is_full && let Some((&gone, _)) = self.peers.iter().find(|(_, peer)| !peer.has_link) {
-            self.peers.remove(&gone);
-        }
-        let gap = nanos(self.config.heartbeat);
-        self.peers.entry(id).or_insert(Peer {
-            state: State::Down,
-            has_link: false,
-            linked_at: Time::ZERO,
-            is_exempt: false,
-            heard: None,
-            gap,
-            deviation: gap / 4,
-            beat: None,
-            round_trip: None,
-        })
-    }
-
     /// Exempts peers from heartbeats and suspicion, because other nodes detect their failures.
     pub fn rest(&mut self, is_exempt: impl Fn(NodeId) -> bool) {
         for (id, peer) in &mut self.peers {
@@ -190,24 +173,9 @@ impl Detector {
         let linked = self.peers.values().filter(|peer| peer.has_link);
         let mut trips: Vec<u32> = linked.filter_map(|peer| peer.round_trip).collect();
         trips.sort_unstable();
+
         let median = trips.get(trips.len() / 2)?;
         Some(Duration::from_micros(u64::from(*median) / 2))
-    }
-
-    fn on_heartbeat(&mut self, from: NodeId, beat: Beat, now: Time) {
-        let Some(peer) = self.peers.get_mut(&from) else { return };
-        peer.beat = (beat.sent != 0).then_some((beat.sent, now));
-        if beat.answers != 0 {
-            let trip = micros(now).wrapping_sub(beat.answers).wrapping_sub(beat.kept);
-            // If a clock is slightly fast, the result can be negative.
-            let trip = if trip >= 0_u32.wrapping_sub(CLOCK_GAIN_MAX) { 0 } else { trip };
-            if trip > ROUND_TRIP_MAX {
-                return;
-            }
-            // A longer sample may be an outlier, so the estimate rises slowly.
-            let before = peer.round_trip.map_or(trip, |before| before + before / 64 + 1);
-            peer.round_trip = Some(trip.min(before));
-        }
     }
 
     /// The former name of [`Detector::hear_if_up`].
@@ -219,34 +187,63 @@ impl Detector {
     /// Notes a message from a peer that is up. This is the fast path, which causes no event.
     /// Returns false for any other peer: the caller must then give [`Command::Heard`].
     pub fn hear_if_up(&mut self, id: NodeId, now: Time) -> bool {
-        let gap_max = nanos(self.config.suspect_min);
-        let peer = self.peers.get_mut(&id).filter(|peer| peer.state == State::Up);
-        peer.map(|peer| peer.hear(now, gap_max)).is_some()
+        let Some(peer) = self.peers.get_mut(&id) else { return false };
+        if peer.state != State::Up {
+            return false;
+        }
+
+        peer.hear(now, nanos(self.config.suspect_min));
+        true
+    }
+
+    /// Returns the entry of a peer, which is created if necessary.
+    fn peer(&mut self, id: NodeId) -> &mut Peer {
+        // Peers come and go, so the table would grow without limit.
+        let is_full = self.peers.len() >= PEERS_MAX && !self.peers.contains_key(&id);
+        if is_full && let Some((&gone, _)) = self.peers.iter().find(|(_, peer)| !peer.has_link) {
+            self.peers.remove(&gone);
+        }
+
+        self.peers.entry(id).or_insert(Peer::new(self.config.heartbeat))
+    }
+
+    fn on_heartbeat(&mut self, from: NodeId, beat: Beat, now: Time) {
+        let Some(peer) = self.peers.get_mut(&from) else { return };
+
+        peer.beat = if beat.sent == 0 { None } else { Some((beat.sent, now)) };
+        if let Some(sample) = beat.round_trip(now) {
+            peer.add_round_trip(sample);
+        }
     }
 
     fn on_heard(&mut self, id: NodeId, cx: &mut Context<'_, Self>) {
-        let (now, gap_max) = (cx.now(), nanos(self.config.suspect_min));
+        let gap_max = nanos(self.config.suspect_min);
         let peer = self.peer(id);
-        peer.hear(now, gap_max);
+        peer.hear(cx.now(), gap_max);
+
         if peer.has_link || cx.has(Mutation::UpWithoutLink) {
             set_state(id, peer, State::Up, cx);
         }
     }
 
     fn on_link_up(&mut self, id: NodeId, cx: &mut Context<'_, Self>) {
-        let now = cx.now();
         let peer = self.peer(id);
-        (peer.has_link, peer.linked_at) = (true, now);
+        peer.has_link = true;
+        peer.linked_at = cx.now();
+
         // The peer may have restarted, with another clock.
-        (peer.beat, peer.round_trip) = (None, None);
+        peer.beat = None;
+        peer.round_trip = None;
+
         // The handshake proves that the peer is alive.
-        peer.heard = Some(now);
+        peer.heard = Some(cx.now());
         set_state(id, peer, State::Up, cx);
     }
 
     fn on_link_down(&mut self, id: NodeId, cx: &mut Context<'_, Self>) {
         let peer = self.peer(id);
         peer.has_link = false;
+
         if peer.state != State::Left {
             set_state(id, peer, State::Down, cx);
         }
@@ -259,25 +256,22 @@ impl Detector {
     }
 
     fn on_tick(&mut self, cx: &mut Context<'_, Self>) {
-        let (now, silence_min) = (cx.now(), nanos(self.config.suspect_min));
-        // If this node was suspended, it received nothing. That time does not count as silence.
+        let now = cx.now();
         let suspended = now.since(self.due);
+
         for (id, peer) in &mut self.peers {
-            let beats = nanos(now.since(peer.linked_at)) / nanos(self.config.heartbeat).max(1);
-            if !peer.has_link || peer.is_exempt && beats % PROBE_INTERVAL > PROBE_BEATS {
+            if !peer.needs_heartbeat(now, self.config.heartbeat) {
                 continue;
             }
-            let echo = |(sent, arrived)| (sent, now.since(arrived).as_micros() as u32);
-            let (answers, kept) = peer.beat.map_or((0, 0), echo);
-            cx.send(*id, Message::Heartbeat(Beat { sent: micros(now).max(1), answers, kept }));
+            cx.send(*id, Message::Heartbeat(peer.next_beat(now)));
+
+            // If this node was suspended, it received nothing. That time does not count as silence.
             peer.heard = peer.heard.map(|heard| now.min(heard + suspended));
-            let silence = peer.heard.map_or(0, |heard| nanos(now.since(heard)));
-            // Two intervals, so that a single lost message raises no suspicion.
-            let silence_max = silence_min.max(2 * peer.gap + 4 * peer.deviation);
-            if silence > silence_max && !peer.is_exempt {
+            if !peer.is_exempt && peer.is_silent(now, self.config.suspect_min) {
                 set_state(*id, peer, State::Suspect, cx);
             }
         }
+
         self.set_tick_timer(cx);
     }
 
@@ -293,13 +287,83 @@ impl Detector {
     }
 }
 
+impl Beat {
+    /// Returns the round trip that this heartbeat completes, in microseconds, if it is plausible.
+    fn round_trip(self, now: Time) -> Option<u32> {
+        if self.answers == 0 {
+            return None;
+        }
+
+        let trip = micros(now).wrapping_sub(self.answers).wrapping_sub(self.kept);
+        // If a clock is slightly fast, the result can be negative.
+        let is_slightly_negative = trip >= CLOCK_GAIN_MAX.wrapping_neg();
+        if is_slightly_negative {
+            return Some(0);
+        }
+
+        (trip <= ROUND_TRIP_MAX).then_some(trip)
+    }
+}
+
 impl Peer {
+    /// Creates a peer without a link, which is expected to send once per `heartbeat`.
+    fn new(heartbeat: Duration) -> Self {
+        let gap = nanos(heartbeat);
+
+        Self {
+            state: State::Down,
+            has_link: false,
+            linked_at: Time::ZERO,
+            is_exempt: false,
+            heard: None,
+            gap,
+            deviation: gap / 4,
+            beat: None,
+            round_trip: None,
+        }
+    }
+
+    /// Notes a message, and adapts the expected gap between messages.
     fn hear(&mut self, now: Time, gap_max: u64) {
         let Some(heard) = self.heard.replace(now) else { return };
+
         let gap = nanos(now.since(heard)).min(gap_max);
         let error = gap.abs_diff(self.gap);
         self.gap = self.gap - self.gap / 8 + gap / 8;
         self.deviation = self.deviation - self.deviation / 4 + error / 4;
+    }
+
+    fn add_round_trip(&mut self, sample: u32) {
+        // A longer sample may be an outlier, so the estimate rises slowly.
+        let limit = self.round_trip.map_or(sample, |before| before + before / 64 + 1);
+        self.round_trip = Some(sample.min(limit));
+    }
+
+    /// Returns whether the peer gets a heartbeat now. An exempt peer gets only a few in each probe interval.
+    fn needs_heartbeat(&self, now: Time, heartbeat: Duration) -> bool {
+        let beats = nanos(now.since(self.linked_at)) / nanos(heartbeat).max(1);
+        let is_probed = beats % PROBE_INTERVAL <= PROBE_BEATS;
+        self.has_link && (!self.is_exempt || is_probed)
+    }
+
+    /// Returns the next heartbeat for the peer, which answers its last one.
+    fn next_beat(&self, now: Time) -> Beat {
+        let sent = micros(now).max(1);
+
+        match self.beat {
+            Some((answers, arrived)) => {
+                Beat { sent, answers, kept: now.since(arrived).as_micros() as u32 }
+            }
+            None => Beat { sent, answers: 0, kept: 0 },
+        }
+    }
+
+    /// Returns whether the peer has been silent for longer than its time-out.
+    fn is_silent(&self, now: Time, suspect_min: Duration) -> bool {
+        let silence = self.heard.map_or(0, |heard| nanos(now.since(heard)));
+        // Two intervals, so that a single lost message raises no suspicion.
+        let timeout = nanos(suspect_min).max(2 * self.gap + 4 * self.deviation);
+        silence > timeout
     }
 }
 
@@ -337,106 +401,6 @@ impl Protocol for Detector {
             Input::LinkUp(peer) => self.on_link_up(peer, cx),
             Input::LinkDown(peer) => self.on_link_down(peer, cx),
             Input::Appended(_) => {}
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::protocol::Effect;
-    use crate::testing::{Driver, messages, seconds};
-    use core::ops::RangeInclusive;
-
-    const PEER: NodeId = NodeId::from_raw(7);
-    const HEARD: InputOf<Detector> = Input::Command(Command::Heard(PEER));
-
-    /// Returns a detector whose peer came up at time zero.
-    fn connected() -> Driver<Detector> {
-        let (heartbeat, suspect_min) = (Duration::from_secs(1), Duration::from_secs(3));
-        let mut detector = Driver::of(Detector::new(Config { heartbeat, suspect_min }));
-        detector.changes(0, Input::Start(None));
-        assert_eq!(detector.changes(0, Input::LinkUp(PEER)), [State::Up]);
-        detector
-    }
-
-    impl Driver<Detector> {
-        /// Returns the state changes that `input` causes at this second.
-        fn changes(&mut self, second: u64, input: InputOf<Detector>) -> Vec<State> {
-            self.now = seconds(second);
-            let state = |effect| match effect {
-                Effect::Emit(Event::Changed { peer: PEER, state }) => Some(state),
-                _ => None,
-            };
-            self.handle(input).into_iter().filter_map(state).collect()
-        }
-
-        fn ticks(&mut self, seconds: RangeInclusive<u64>) -> Vec<State> {
-            seconds.flat_map(|second| self.changes(second, Input::Timer(Timer::Tick))).collect()
-        }
-    }
-
-    #[test]
-    fn closed_link_is_down() {
-        let mut detector = connected();
-        assert_eq!(detector.changes(1, Input::LinkDown(PEER)), [State::Down]);
-        assert_eq!(detector.changes(2, Input::LinkDown(PEER)), []);
-        assert_eq!(detector.changes(2, HEARD), [], "a late message changes nothing");
-    }
-
-    #[test]
-    fn silent_peer_is_suspect_until_heard() {
-        let mut detector = connected();
-        assert_eq!(detector.ticks(1..=3), []);
-        assert_eq!(detector.ticks(4..=4), [State::Suspect]);
-        assert_eq!(detector.changes(5, HEARD), [State::Up]);
-    }
-
-    #[test]
-    fn timeout_adapts_to_intervals() {
-        let mut detector = connected();
-        for second in (3..=60).step_by(3) {
-            detector.ticks(second - 2..=second);
-            detector.changes(second, HEARD);
-        }
-        // This peer usually sends every three seconds, so four are not suspicious.
-        assert_eq!(detector.ticks(61..=64), []);
-        assert_eq!(detector.ticks(65..=79), [State::Suspect]);
-    }
-
-    #[test]
-    fn suspended_node_suspects_nobody() {
-        let mut detector = connected();
-        detector.ticks(1..=1);
-        assert_eq!(detector.ticks(60..=60), []);
-        assert_eq!(detector.ticks(61..=69), [State::Suspect]);
-    }
-
-    #[test]
-    fn goodbye_is_not_a_failure() {
-        let mut detector = connected();
-        let goodbye = Input::Message { from: PEER, message: Message::Goodbye };
-        assert_eq!(detector.changes(1, goodbye), [State::Left]);
-        assert_eq!(detector.changes(1, Input::LinkDown(PEER)), []);
-        assert_eq!(detector.changes(2, Input::LinkUp(PEER)), [State::Up], "it has restarted");
-    }
-
-    /// Two peers with unrelated clocks. Each message takes 30 ms.
-    #[test]
-    fn heartbeats_measure_round_trips() {
-        let ms = |ms: u64| Time::from_nanos(ms * 1_000_000);
-        let mut detectors = [connected(), connected()];
-        let clock = [ms(5), ms(u64::from(u32::MAX) / 1000 - 2000)];
-        for second in 1..=6 {
-            for (node, other, at) in [(0, 1, 1000 * second), (1, 0, 1000 * second + 400)] {
-                detectors[node].now = clock[node] + Duration::from_millis(at);
-                let (_, message) = messages(detectors[node].fire(Timer::Tick)).next().unwrap();
-                detectors[other].now = clock[other] + Duration::from_millis(at + 30);
-                detectors[other].handle(Input::Message { from: PEER, message });
-                let latency = detectors[other].machine.latency();
-                let known = second > 1 || node == 1;
-                assert_eq!(latency, known.then_some(Duration::from_millis(30)), "{second}");
-            }
         }
     }
 }

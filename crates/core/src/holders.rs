@@ -60,9 +60,12 @@ impl Clients {
         ticket: Ticket,
         now: Time,
     ) -> Self {
-        let guards = locks.into_iter().flat_map(|locks| locks.valid_guards(lock, now));
+        let Some(locks) = locks else {
+            return Self { ticket, holders: Vec::new(), waiting: 0 };
+        };
+
+        let guards = locks.valid_guards(lock, now).take(HOLDERS_MAX);
         let holders = guards.map(|(fence, since)| (fence, now.since(since).as_millis() as u64));
-        let waiting = locks.map_or(0, |locks| locks.waiter_count(lock) as u64);
-        Self { ticket, holders: holders.take(HOLDERS_MAX).collect(), waiting }
+        Self { ticket, holders: holders.collect(), waiting: locks.waiter_count(lock) as u64 }
     }
 }

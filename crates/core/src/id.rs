@@ -32,6 +32,7 @@ impl Name {
         if text.len() > NAME_BYTES_MAX {
             return Err(NameError::TooLong);
         }
+
         match text.chars().find(|c| c.is_whitespace() || c.is_control() || *c == ',') {
             Some(c) => Err(NameError::Character(c)),
             None => Ok(Self(text.into())),
@@ -137,10 +138,11 @@ impl fmt::Debug for InstanceId {
 /// A hash that never changes: FNV-1a (64 bit), followed by the mixer of `SplitMix64`, so that every bit of
 /// the result depends on every bit of the text.
 pub fn hash64(bytes: &[u8]) -> u64 {
-    let fnv = bytes
-        .iter()
-        .fold(0xcbf2_9ce4_8422_2325_u64, |h, b| (h ^ u64::from(*b)).wrapping_mul(0x100_0000_01b3));
-    mix64(fnv)
+    const OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
+    const PRIME: u64 = 0x100_0000_01b3;
+
+    let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(PRIME);
+    mix64(bytes.iter().fold(OFFSET_BASIS, step))
 }
 
 /// A hash of some numbers, in their order. Nodes compare it with those of others, so it never changes.
@@ -178,6 +180,7 @@ mod tests {
         ] {
             assert_eq!(NodeId::from_name(name).raw(), id, "{name}");
         }
+
         assert_eq!(hash64(b""), 0xf52a_15e9_a9b5_e89b);
     }
 }

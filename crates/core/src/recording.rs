@@ -133,6 +133,7 @@ impl Recorder {
         let body = write_part(header, HEADER_BYTES_MAX, out)?;
         let hash = hash_of(&out[body..]);
         out.extend_from_slice(&hash.to_le_bytes());
+
         Ok(Self::default())
     }
 
@@ -178,12 +179,14 @@ pub fn header(bytes: &[u8]) -> Result<Option<(Header, usize)>, Error> {
     let Some(bytes) = bytes.strip_prefix(FIRST_LINE) else {
         return if FIRST_LINE.starts_with(bytes) { Ok(None) } else { Err(wrong_first_line(bytes)) };
     };
+
     let Some(body) = read_part(bytes, HEADER_BYTES_MAX)? else { return Ok(None) };
     let end = LENGTH + body.len();
     let Some(hash) = read_hash(&bytes[end..]) else { return Ok(None) };
     if hash != hash_of(body) {
         return Err(Error::Header);
     }
+
     Ok(Some((decode(body)?, FIRST_LINE.len() + end + HASH)))
 }
 
@@ -198,15 +201,16 @@ fn decode_entry<I: DeserializeOwned>(
     last: bool,
 ) -> Result<Option<(Entry<I>, usize)>, Error> {
     let Some(body) = read_part(bytes, INPUT_BYTES_MAX)? else { return Ok(None) };
-    let mut end = LENGTH + body.len();
-    let Some(arrived) = read_hash(&bytes[end..]) else { return Ok(None) };
-    end += HASH;
-    let handled = read_hash(&bytes[end..]);
-    end = match handled {
-        Some(_) => end + HASH,
+    let body_end = LENGTH + body.len();
+    let Some(arrived) = read_hash(&bytes[body_end..]) else { return Ok(None) };
+
+    let handled = read_hash(&bytes[body_end + HASH..]);
+    let end = match handled {
+        Some(_) => body_end + 2 * HASH,
         None if last => bytes.len(),
         None => return Ok(None),
     };
+
     let (time, input) = decode(body)?;
     Ok(Some((Entry { time, input, arrived, handled }, end)))
 }
@@ -214,6 +218,7 @@ fn decode_entry<I: DeserializeOwned>(
 /// Tells a recording of another version from other data.
 fn wrong_first_line(bytes: &[u8]) -> Error {
     let Some(version) = bytes.strip_prefix(PREFIX) else { return Error::NotARecording };
+
     let version = &version[..version.len().min(FIRST_LINE_MAX)];
     let line = version.split(|byte| *byte == b'\n').next().unwrap_or_default();
     Error::Version(String::from_utf8_lossy(line).escape_debug().collect())
@@ -221,12 +226,14 @@ fn wrong_first_line(bytes: &[u8]) -> Error {
 
 /// The part at the beginning of `bytes`, after its length. None if more bytes are needed.
 fn read_part(bytes: &[u8], max: usize) -> Result<Option<&[u8]>, Error> {
-    let Some((length, rest)) = bytes.split_first_chunk::<LENGTH>() else { return Ok(None) };
-    let bytes = usize::try_from(u32::from_le_bytes(*length)).unwrap_or(usize::MAX);
-    if bytes > max {
-        return Err(Error::TooLong { bytes, max });
+    let Some((prefix, rest)) = bytes.split_first_chunk::<LENGTH>() else { return Ok(None) };
+
+    let length = usize::try_from(u32::from_le_bytes(*prefix)).unwrap_or(usize::MAX);
+    if length > max {
+        return Err(Error::TooLong { bytes: length, max });
     }
-    Ok(rest.get(..bytes))
+
+    Ok(rest.get(..length))
 }
 
 fn read_hash(bytes: &[u8]) -> Option<u64> {
@@ -255,15 +262,18 @@ fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, Error> {
 
 /// Appends `value` with a length prefix, and returns the offset of `value`.
 fn write_part<T: Serialize>(value: &T, max: usize, out: &mut Vec<u8>) -> Result<usize, Error> {
-    let (at, start) = (out.len(), out.len() + LENGTH);
+    let prefix = out.len();
+    let start = prefix + LENGTH;
     out.resize(start, 0);
     *out = postcard::to_extend(value, core::mem::take(out)).expect("derived encoders do not fail");
-    let bytes = out.len() - start;
-    if bytes > max {
-        out.truncate(at);
-        return Err(Error::TooLong { bytes, max });
+
+    let length = out.len() - start;
+    if length > max {
+        out.truncate(prefix);
+        return Err(Error::TooLong { bytes: length, max });
     }
-    out[at..start].copy_from_slice(&(bytes as u32).to_le_bytes());
+
+    out[prefix..start].copy_from_slice(&(length as u32).to_le_bytes());
     Ok(start)
 }
 

@@ -52,7 +52,7 @@ pub enum Stance {
     /// The group may grant locks.
     #[default]
     Grants,
-    /// The node is its whole group, which it has created in its current run. It may grant locks.
+    /// The node is its whole group, which its current instance has created. It may grant locks.
     New,
     /// The node is its whole group, and its first round has not ended.
     Checking,
@@ -108,7 +108,9 @@ impl JoinCheck {
         let is_returning = memory.is_some();
         let mut memory = memory.unwrap_or_default();
         // An operator who removes the address has chosen the node's own group.
-        memory.other.take_if(|other| !joins.contains(&other.address));
+        if memory.other.as_ref().is_some_and(|other| !joins.contains(&other.address)) {
+            memory.other = None;
+        }
 
         let names = BTreeSet::new();
         Self { me, joins, names, memory, is_returning, has_finished_round: false, found: None }
@@ -172,7 +174,9 @@ impl JoinCheck {
     /// had other members, any join address may have been one of them.
     pub fn on_unknown_history(&mut self) {
         if !self.names.is_empty() {
-            self.joins.clone().iter().for_each(|join| self.remember(join));
+            for join in self.joins.clone() {
+                self.remember(&join);
+            }
         }
     }
 
@@ -203,7 +207,9 @@ impl JoinCheck {
             Answer::OtherGroup(_, Stance::Checking) if self.has_finished_round => {}
             // A new machine has started without join addresses, beside a group that was working.
             Answer::OtherGroup(_, Stance::New) if self.is_established() => self.remember(join),
-            Answer::OtherGroup(name, _) => _ = self.found.get_or_insert(Contact::new(join, name)),
+            Answer::OtherGroup(name, _) => {
+                self.found.get_or_insert(Contact::new(join, name));
+            }
         }
     }
 
@@ -228,6 +234,7 @@ impl JoinCheck {
         !self.names.is_empty() && self.standing() == Standing::Clear
     }
 
+    /// Adds an address of the group. A full list drops its oldest address that is no join address.
     fn remember(&mut self, address: &str) {
         let own = &mut self.memory.own;
         if own.iter().any(|own| own == address) {

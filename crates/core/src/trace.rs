@@ -29,6 +29,7 @@ impl Hasher for TraceHasher {
         for word in words {
             self.write_u64(u64::from_le_bytes(*word));
         }
+
         if !rest.is_empty() {
             let mut word = [0; 8];
             word[..rest.len()].copy_from_slice(rest);
@@ -77,6 +78,7 @@ mod tests {
             }
             hasher.finish()
         };
+
         assert_eq!(hash(&["a", "b"]), hash(&["a", "b"]));
         assert_ne!(hash(&["a", "b"]), hash(&["b", "a"]));
         assert_ne!(hash(&["ab"]), hash(&["a", "b"]));

@@ -63,10 +63,7 @@ impl Protocol for Jobs {
     fn handle(&mut self, input: InputOf<Self>, cx: &mut Cx<'_>) {
         match input {
             Input::Message { from, message } => self.on_message(from, message, cx),
-            Input::Timer(Timer::Repeat) => {
-                self.timer_is_set = false;
-                self.send_all(cx);
-            }
+            Input::Timer(Timer::Repeat) => self.on_repeat(cx),
             Input::Command(Command::Install(view)) => self.on_install(view, cx),
             Input::Command(Command::Out) => self.on_out(cx),
             Input::Command(Command::Restore(records)) => self.on_restore(records, cx),
@@ -82,11 +79,10 @@ impl Protocol for Jobs {
             Input::Command(Command::Forget { ticket, lock, fence }) => {
                 self.exchange(ticket, lock, Next::Forget { fence }, cx);
             }
-            Input::Command(Command::Cancel(ticket)) => {
-                self.exchanges.retain(|_, exchange| exchange.ticket != ticket);
-            }
+            Input::Command(Command::Cancel(ticket)) => self.on_cancel(ticket),
             Input::Start(_) | Input::Appended(_) | Input::LinkUp(_) | Input::LinkDown(_) => {}
         }
+
         self.advance(cx);
     }
 }
@@ -120,32 +116,48 @@ impl Jobs {
         if let Some(old) = self.view.as_ref().and_then(Self::old_member) {
             return Some(Refusal::OldMember(old.name.clone()));
         }
-        (waited > longest_wait(Duration::from_millis(call.period_ms))).then_some(Refusal::TooLate)
+
+        if waited > longest_wait(Duration::from_millis(call.period_ms)) {
+            return Some(Refusal::TooLate);
+        }
+
+        None
     }
 
     fn on_finish(&mut self, ticket: Ticket, lock: LockName, run: Run, cx: &mut Cx<'_>) {
         // J2: only a success keeps the next caller from running the job.
         let succeeded = run.outcome.is_some_and(|outcome| outcome.exit_code == 0);
-        let success = succeeded.then(|| run.clone());
+        let success = if succeeded { Some(run.clone()) } else { None };
         let record = Record { lock, last: Some(run), success, forgotten: 0 };
+
         if cx.has(Mutation::JobRecordedEarly) {
             self.merge([record], cx);
             return cx.emit(Event::Answered { ticket, answer: Answer::Recorded });
         }
+
         self.write(ticket, record, Answer::Recorded, cx);
+    }
+
+    fn on_cancel(&mut self, ticket: Ticket) {
+        self.exchanges.retain(|_, exchange| exchange.ticket != ticket);
+    }
+
+    fn on_repeat(&mut self, cx: &mut Cx<'_>) {
+        self.timer_is_set = false;
+        self.send_all(cx);
     }
 
     fn on_message(&mut self, from: NodeId, message: Message, cx: &mut Cx<'_>) {
         let Message { view, exchange, is_reply, records } = message;
         self.merge(records.iter().cloned(), cx);
+
         // J5: a member that replies has the record before its next view, and so hands it to the newcomers there.
         if self.view.as_ref().is_none_or(|own| own.number != view) {
             return;
         }
+
         if !is_reply {
-            let update =
-                |theirs: &Record| Some(self.table.get(&theirs.lock)).filter(|own| own != theirs);
-            let records = records.iter().filter_map(update).collect();
+            let records = records.iter().filter_map(|theirs| self.correction(theirs)).collect();
             cx.send(from, Message { view, exchange, is_reply: true, records });
         } else if exchange == HAND_OFF {
             self.uninformed.retain(|member| *member != from);
@@ -154,8 +166,15 @@ impl Jobs {
         }
     }
 
+    /// Returns the own record of a job if it differs from that of another member.
+    fn correction(&self, theirs: &Record) -> Option<Record> {
+        let own = self.table.get(&theirs.lock);
+        if own == *theirs { None } else { Some(own) }
+    }
+
     fn on_install(&mut self, view: View, cx: &mut Cx<'_>) {
         let before = self.view.replace(view);
+
         let is_informed = |member: &Member| {
             let stays = before.as_ref().is_some_and(|view| view.members.contains(member));
             stays && !self.uninformed.contains(&member.id)
@@ -163,10 +182,12 @@ impl Jobs {
         let has_any = self.records().next().is_some();
         let uninformed = self.others().filter(|member| has_any && !is_informed(member));
         self.uninformed = uninformed.map(|member| member.id).collect();
+
         let others = self.other_ids();
         for exchange in self.exchanges.values_mut() {
             exchange.awaited.clone_from(&others);
         }
+
         self.send_all(cx);
     }
 
@@ -178,6 +199,7 @@ impl Jobs {
     fn on_out(&mut self, cx: &mut Cx<'_>) {
         self.view = None;
         self.uninformed.clear();
+
         for exchange in core::mem::take(&mut self.exchanges).into_values() {
             refuse(exchange.ticket, Refusal::Outside, cx);
         }
@@ -185,40 +207,57 @@ impl Jobs {
 
     /// Continues the requests that have all replies, and keeps the timer running for the others.
     fn advance(&mut self, cx: &mut Cx<'_>) {
-        loop {
-            let done = self.exchanges.extract_if(.., |_, it| it.awaited.is_empty()).next();
-            let Some((_, Exchange { ticket, lock, next, .. })) = done else { break };
+        while let Some(Exchange { ticket, lock, next, .. }) = self.take_completed() {
             match next {
                 Next::Decide { fence, call } => self.decide(ticket, lock, fence, call, cx),
-                Next::Forget { fence } => {
-                    let forgotten = self.table.get(&lock).next_number(fence);
-                    let record = Record { forgotten, ..Record::new(lock) };
-                    self.write(ticket, record, Answer::Recorded, cx);
-                }
+                Next::Forget { fence } => self.forget(ticket, lock, fence, cx),
                 Next::Answer(answer) => cx.emit(Event::Answered { ticket, answer }),
             }
         }
-        let waits = !self.exchanges.is_empty() || !self.uninformed.is_empty();
-        if waits && !core::mem::replace(&mut self.timer_is_set, true) {
+
+        if self.awaits_replies() && !self.timer_is_set {
+            self.timer_is_set = true;
             cx.set_timer(Timer::Repeat, REPEAT);
         }
+    }
+
+    /// Removes the oldest exchange that has all replies.
+    fn take_completed(&mut self) -> Option<Exchange> {
+        let mut completed =
+            self.exchanges.extract_if(.., |_, exchange| exchange.awaited.is_empty());
+        completed.next().map(|(_, exchange)| exchange)
+    }
+
+    fn awaits_replies(&self) -> bool {
+        !self.exchanges.is_empty() || !self.uninformed.is_empty()
     }
 
     /// Skips or starts a run, after the records of all members have been merged.
     fn decide(&mut self, ticket: Ticket, lock: LockName, fence: u64, call: Call, cx: &mut Cx<'_>) {
         let record = self.table.get(&lock);
         let number = record.next_number(fence);
+
         // J1: the period counts from call to call.
-        if let Some(success) = record.success.filter(|run| !call.is_due_after(run.call.time_ms)) {
+        if let Some(success) = record.success
+            && !call.is_due_after(success.call.time_ms)
+        {
             return cx.emit(Event::Answered { ticket, answer: Answer::Skipped(success.into()) });
         }
         if !self.table.has_room(&lock, call.time_ms) {
             return refuse(ticket, Refusal::TooMany, cx);
         }
+
         let run = Run { number, fence, call, outcome: None };
         let answer =
             Answer::Started { run: run.clone().into(), previous: record.last.map(Box::new) };
         self.write(ticket, Record { last: Some(run), ..Record::new(lock) }, answer, cx);
+    }
+
+    /// Forgets all runs so far, after the records of all members have been merged.
+    fn forget(&mut self, ticket: Ticket, lock: LockName, fence: u64, cx: &mut Cx<'_>) {
+        let forgotten = self.table.get(&lock).next_number(fence);
+        let record = Record { forgotten, ..Record::new(lock) };
+        self.write(ticket, record, Answer::Recorded, cx);
     }
 
     /// Changes a record, and answers when all members have the change (J3).
@@ -228,10 +267,12 @@ impl Jobs {
         self.exchange(ticket, lock, Next::Answer(answer), cx);
     }
 
+    /// Sends the record of a job to all members, and continues with `next` when all have replied.
     fn exchange(&mut self, ticket: Ticket, lock: LockName, next: Next, cx: &mut Cx<'_>) {
         if self.view.is_none() {
             return refuse(ticket, Refusal::Outside, cx);
         }
+
         self.last_exchange += 1;
         let awaited = self.other_ids();
         self.send(&awaited, self.last_exchange, vec![self.table.get(&lock)], cx);
@@ -243,6 +284,7 @@ impl Jobs {
         for record in records {
             has_changed |= self.table.merge(record);
         }
+
         if has_changed {
             cx.emit(Event::Changed);
         }
@@ -253,6 +295,7 @@ impl Jobs {
         if !self.uninformed.is_empty() {
             self.send(&self.uninformed, HAND_OFF, self.records().cloned().collect(), cx);
         }
+
         for (number, exchange) in &self.exchanges {
             self.send(&exchange.awaited, *number, vec![self.table.get(&exchange.lock)], cx);
         }

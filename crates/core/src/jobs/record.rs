@@ -92,6 +92,7 @@ impl Record {
     fn merge(&mut self, other: Self) {
         let forgotten = self.forgotten.max(other.forgotten);
         let counts = |run: &Run| run.number > forgotten;
+
         self.last = self.last.take().max(other.last).filter(counts);
         self.success = self.success.take().max(other.success).filter(counts);
         self.forgotten = forgotten;
@@ -105,7 +106,8 @@ impl Record {
 
     /// Returns when the job is due again. The record can be dropped from then on.
     fn expiry_ms(&self) -> u64 {
-        self.last.iter().chain(&self.success).map(|run| run.call.next_due_ms()).max().unwrap_or(0)
+        let runs = self.last.iter().chain(&self.success);
+        runs.map(|run| run.call.next_due_ms()).max().unwrap_or(0)
     }
 }
 
@@ -132,12 +134,14 @@ impl Table {
         if merged == before {
             return false;
         }
+
         self.0.insert(before.lock, merged);
         if self.0.len() > JOBS_MAX
             && let Some(first) = self.records().min_by_key(|record| record.expiry_ms())
         {
             self.0.remove(&first.lock.clone());
         }
+
         true
     }
 

@@ -26,8 +26,9 @@ impl Cron {
     fn new() -> Self {
         let mut group = Group::new(5, 1, |at| Jobs::new(id(at)));
         group.faults = Faults { loss: 10, duplication: 10 };
-        let (lock, waited) = (LockName::default_lock(), Duration::ZERO);
-        let mut cron = Self { group, lock, ticket: 0, waited };
+
+        let mut cron =
+            Self { group, lock: LockName::default_lock(), ticket: 0, waited: Duration::ZERO };
         cron.install(1, &[0, 1, 2]);
         cron
     }
@@ -94,6 +95,7 @@ fn job_runs_once_every_night_of_a_year() {
 fn late_call_is_refused() {
     let mut cron = Cron { waited: Duration::from_millis(18 * HOUR + 1), ..Cron::new() };
     assert_eq!(cron.begin(0, DAY), Answer::Refused(Refusal::TooLate));
+
     cron.waited = Duration::from_millis(18 * HOUR);
     assert!(cron.runs(0, DAY));
 }
@@ -104,6 +106,7 @@ fn old_member_prevents_jobs() {
     let mut cron = Cron::new();
     cron.install(2, &[0, 1, 4]);
     assert_eq!(cron.begin(0, DAY), Answer::Refused(Refusal::OldMember(name(4))));
+
     cron.install(3, &[0, 1]);
     assert!(cron.runs(0, DAY));
 }
@@ -114,6 +117,7 @@ fn failed_and_unfinished_runs_are_repeated() {
     let mut cron = Cron::new();
     let started = cron.begin(0, DAY);
     assert_eq!(cron.finish(0, started, 1), Some(Answer::Recorded));
+
     let Answer::Started { run: unfinished, .. } = cron.begin(1, DAY) else { panic!("not due") };
     cron.install(2, &[0, 2]);
     let Answer::Started { previous, .. } = cron.begin(2, DAY) else { panic!("not due") };
@@ -124,8 +128,10 @@ fn failed_and_unfinished_runs_are_repeated() {
 fn success_is_recorded_when_all_have_it() {
     let mut cron = Cron::new();
     let started = cron.begin(0, DAY);
+
     cron.group.cut.insert((0, 2));
     assert_eq!(cron.finish(0, started, 0), None);
+
     cron.install(2, &[0, 1]);
     assert_eq!(cron.wait(), Some(Answer::Recorded));
 }
@@ -134,6 +140,7 @@ fn success_is_recorded_when_all_have_it() {
 fn excluded_member_records_nothing() {
     let mut cron = Cron::new();
     let started = cron.begin(0, DAY);
+
     cron.install(2, &[1, 2]);
     assert_eq!(cron.finish(0, started, 0), None);
     assert_eq!(cron.ask(0, |_, _| Command::Out), Some(Answer::Refused(Refusal::Outside)));
@@ -144,6 +151,7 @@ fn excluded_member_records_nothing() {
 fn record_outlives_all_its_first_members() {
     let mut cron = Cron::new();
     assert!(cron.runs(0, DAY));
+
     cron.install(2, &[2, 3]);
     cron.wait();
     cron.install(3, &[3]);
@@ -154,10 +162,12 @@ fn record_outlives_all_its_first_members() {
 fn newcomer_reads_the_record_before_it_runs() {
     let mut cron = Cron::new();
     assert!(cron.runs(0, DAY));
+
     // The hand-off is lost, and the call is answered before the hand-off is repeated.
     cron.group.faults = Faults { loss: 100, duplication: 0 };
     cron.install(2, &[2, 3]);
     cron.group.faults = Faults::NONE;
+
     assert!(!cron.runs(3, DAY + HOUR));
 }
 
@@ -173,8 +183,10 @@ fn wrong_clock_does_not_stop_a_job() {
 fn forgotten_job_stays_forgotten() {
     let mut cron = Cron::new();
     assert!(cron.runs(0, DAY));
+
     cron.install(2, &[0, 1]);
     cron.ask(1, |ticket, lock| Command::Forget { ticket, lock, fence: ticket });
+
     cron.install(3, &[0, 1, 2]);
     assert!(cron.runs(2, DAY));
     assert!(!cron.runs(1, DAY));
@@ -189,6 +201,7 @@ fn record_of_an_earlier_group_is_replaced() {
     cron.ask(0, |_, lock| {
         Command::Restore(vec![Record { lock, success: last.clone(), last, forgotten: 0 }])
     });
+
     assert_eq!([DAY, 2 * DAY, 2 * DAY].map(|time| cron.runs(1, time)), [false, true, false]);
 }
 
@@ -199,6 +212,7 @@ fn full_table_drops_only_expired_records() {
         cron.lock = LockName::new(&format!("job{number}")).unwrap();
         assert_eq!(cron.runs(0, DAY), number < JOBS_MAX);
     }
+
     assert_eq!(cron.begin(1, DAY + HOUR), Answer::Refused(Refusal::TooMany));
     assert!(cron.runs(1, 2 * DAY) && !cron.runs(2, 2 * DAY));
     assert_eq!(cron.group.machines[&2].records().count(), JOBS_MAX);

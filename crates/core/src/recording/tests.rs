@@ -16,23 +16,29 @@ use bytes::Bytes;
 use proptest::{prelude::*, sample::Index, test_runner::RngSeed};
 
 /// Returns messages of several protocols, with fields and lengths that depend on the arguments.
-fn messages(n: u64, life: InstanceId, payload: Bytes) -> [Message; 5] {
+fn messages(n: u64, instance: InstanceId, payload: Bytes) -> [Message; 5] {
     let count = n as usize % 5;
-    let path = vec![bootstrap::Step { position: n as u16, life, next: 1 }; count];
+    let path = vec![bootstrap::Step { position: n as u16, life: instance, next: 1 }; count];
     let start = bootstrap::Start { index: 3, run: n };
     let announce =
-        bootstrap::Message::Announce { nonce: n, run: 1, view: view(n, life), founder: 0 };
+        bootstrap::Message::Announce { nonce: n, run: 1, view: view(n, instance), founder: 0 };
 
-    let (wanted, served) = (vec![n; count], vec![n / 3; count]);
-    let (kind, fresh) = (tokenring::Kind::Counted(3), n.is_multiple_of(2));
-    let taken = vec![tokenring::Taken { at: 1, fence: n, slots: vec![0, 2] }];
-    let token = tokenring::Token { sequence: n, hops: n / 2, wanted, served, fresh, kind, taken };
+    let token = tokenring::Token {
+        sequence: n,
+        hops: n / 2,
+        wanted: vec![n; count],
+        served: vec![n / 3; count],
+        fresh: n.is_multiple_of(2),
+        kind: tokenring::Kind::Counted(3),
+        taken: vec![tokenring::Taken { at: 1, fence: n, slots: vec![0, 2] }],
+    };
     let lock = LockName::new("a lock, with a comma").unwrap();
     let body = tokenring::Body::Pass { number: n, lock, token };
 
     let topic = gossip::Topic::new(["default", "a topic"][n as usize % 2]).unwrap();
-    let origin = gossip::Origin { node: NodeId::from_raw(n), life };
+    let origin = gossip::Origin { node: NodeId::from_raw(n), life: instance };
     let content = gossip::Content::User { topic, payload };
+
     [
         Message::Bootstrap(bootstrap::Message::Walk { start, digest: n, path }),
         Message::Bootstrap(announce),
@@ -47,20 +53,22 @@ fn messages(n: u64, life: InstanceId, payload: Bytes) -> [Message; 5] {
     ]
 }
 
-fn view(number: u64, life: InstanceId) -> View {
-    let member = |i| Member { life, incarnation: number, ..member(i) };
+fn view(number: u64, instance: InstanceId) -> View {
+    let member = |i| Member { life: instance, incarnation: number, ..member(i) };
     let members = (0..number as usize % 5).map(member);
     View { mode: tokenring::Mode::Circulate, ..view_of(number, members) }
 }
 
 /// Returns inputs of each kind.
-fn inputs(n: u64, life: InstanceId, payload: Bytes, message: Message) -> [InputOf<Stack>; 9] {
-    let (peer, installed) = (NodeId::from_raw(n), view::Value::first(view(n, life), 0));
+fn inputs(n: u64, instance: InstanceId, payload: Bytes, message: Message) -> [InputOf<Stack>; 9] {
+    let peer = NodeId::from_raw(n);
+    let installed = view::Value::first(view(n, instance), 0);
     let record = Record {
         promised: Some(Ballot { round: 3, by: 1 }),
         accepted: Some((Ballot::default(), installed.clone())),
-        ..Record::of(n, vec![life], installed)
+        ..Record::of(n, vec![instance], installed)
     };
+
     [
         Input::Start(None),
         Input::Start(Some(Box::new(record.into()))),
@@ -78,22 +86,30 @@ fn inputs(n: u64, life: InstanceId, payload: Bytes, message: Message) -> [InputO
 type Run = Vec<(Time, InputOf<Stack>, Vec<EffectOf<Stack>>)>;
 
 fn run(entries_min: usize) -> impl Strategy<Value = Run> {
-    let step = any::<(u64, u128, Vec<u8>, [Index; 3])>().prop_map(|(n, life, payload, choices)| {
-        let (life, payload) = (InstanceId(life), Bytes::from(payload));
-        let messages = messages(n, life, payload.clone());
-        let inputs = inputs(n, life, payload, choices[0].get(&messages).clone());
+    let step = any::<(u64, u128, Vec<u8>, [Index; 3])>().prop_map(|(n, id, payload, choices)| {
+        let instance = InstanceId(id);
+        let payload = Bytes::from(payload);
+        let messages = messages(n, instance, payload.clone());
+        let inputs = inputs(n, instance, payload, choices[0].get(&messages).clone());
+
         let send = |message| Effect::Send { to: To::One(NodeId::from_raw(n)), message };
         let effects = messages.into_iter().skip(choices[1].index(6)).map(send).collect();
         (Time::from_nanos(n), choices[2].get(&inputs).clone(), effects)
     });
+
     prop::collection::vec(step, entries_min..8)
 }
 
 fn some_header() -> Header {
-    let neighbors = gossip::Neighbors::Listed([name(2).id()].into());
-    let (strategy, origins_max) = (gossip::Strategy::Rumor { k: 3 }, usize::MAX);
-    let gossip = Some(gossip::Config { neighbors, strategy, origins_max, ..gossip::tests::tree() });
-    let config = stack::Config { gossip, ..stack::tests::config(0, 2, u128::MAX - 5, true) };
+    let gossip = gossip::Config {
+        neighbors: gossip::Neighbors::Listed([name(2).id()].into()),
+        strategy: gossip::Strategy::Rumor { k: 3 },
+        origins_max: usize::MAX,
+        ..gossip::tests::tree()
+    };
+    let config =
+        stack::Config { gossip: Some(gossip), ..stack::tests::config(0, 2, u128::MAX - 5, true) };
+
     Header { version: "1.2.3".to_string(), config, seed: [7; 32], started: u64::MAX }
 }
 
@@ -102,11 +118,13 @@ fn record(run: &Run) -> (Vec<u8>, Vec<usize>, u64) {
     let mut bytes = Vec::new();
     let mut recorder = Recorder::new(&some_header(), &mut bytes).unwrap();
     let mut ends = vec![bytes.len()];
+
     for (time, input, effects) in run {
         recorder.write_input(*time, input, &mut bytes).unwrap();
         recorder.write_effects(effects, &mut bytes);
         ends.push(bytes.len());
     }
+
     (bytes, ends, recorder.hash())
 }
 
@@ -115,10 +133,12 @@ fn read(bytes: &[u8]) -> Result<(Vec<StackEntry>, usize), Error> {
     let mut entries = Vec::new();
     let Some((read, mut at)) = header(bytes)? else { return Ok((entries, 0)) };
     assert_eq!(read, some_header());
+
     while let Some((next, length)) = read_entry(&bytes[at..], true)? {
         entries.push(next);
         at += length;
     }
+
     Ok((entries, at))
 }
 
@@ -148,9 +168,11 @@ proptest! {
     fn recording_can_be_read(run in run(0)) {
         let (bytes, _, hash) = record(&run);
         let (entries, length) = read(&bytes).unwrap();
+
         prop_assert_eq!(length, bytes.len());
         prop_assert!(has_recorded_hashes(&entries, &run));
         prop_assert_eq!(entries.last().map_or(0, |entry| entry.handled.unwrap()), hash);
+
         let inputs: Vec<_> = entries.into_iter().map(|entry| (entry.time, entry.input)).collect();
         let expected: Vec<_> = run.into_iter().map(|(time, input, _)| (time, input)).collect();
         prop_assert_eq!(inputs, expected);
@@ -161,6 +183,7 @@ proptest! {
         let (bytes, ends, _) = record(&run);
         let cut = cut.index(bytes.len() + 1);
         let (entries, length) = read(&bytes[..cut]).unwrap();
+
         let whole = ends.iter().skip(1).filter(|end| **end <= cut).count();
         // An input is written before its effects.
         let handled = entries.iter().filter(|entry| entry.handled.is_some()).count();
@@ -177,6 +200,7 @@ proptest! {
         let whole = read(&bytes).unwrap().0.len();
         let at = at.index(bytes.len());
         bytes[at] ^= change;
+
         // A length that became too long looks like a torn end.
         if let Ok((entries, _)) = read(&bytes) {
             prop_assert!(entries.len() < whole || !has_recorded_hashes(&entries, &run));
@@ -186,6 +210,7 @@ proptest! {
     #[test]
     fn garbage_is_refused(garbage in prop::collection::vec(any::<u8>(), 0..200)) {
         prop_assert_eq!(read(&garbage).map(|read| read.0.len()).unwrap_or_default(), 0);
+
         // After a valid header, garbage causes an error at most.
         let (mut bytes, ..) = record(&vec![]);
         bytes.extend_from_slice(&garbage);
@@ -199,6 +224,7 @@ fn missing_entry_is_detected() {
     let run = vec![beat(1), beat(2), beat(3)];
     let (mut bytes, ends, _) = record(&run);
     bytes.drain(ends[1]..ends[2]);
+
     let (entries, _) = read(&bytes).unwrap();
     assert_eq!(entries.len(), 2);
     assert!(!has_recorded_hashes(&entries, &vec![run[0].clone(), run[2].clone()]));
@@ -209,9 +235,11 @@ fn errors_name_the_cause() {
     assert_eq!(header(b""), Ok(None));
     assert_eq!(header(b"roundelay rec"), Ok(None));
     assert_eq!(header(b"\x7fELF"), Err(Error::NotARecording));
+
     let next = (VERSION + 1).to_string();
     let newer = alloc::format!("roundelay recording {next}\nand so on");
     assert_eq!(header(newer.as_bytes()), Err(Error::Version(next)));
+
     let garbled = [b"roundelay recording \x1b".as_slice(), &[b'9'; 1000]].concat();
     let Err(Error::Version(version)) = header(&garbled) else { panic!("{:?}", header(&garbled)) };
     assert!(version.len() < 2 * FIRST_LINE_MAX && version.starts_with("\\u{1b}9"), "{version}");

@@ -1,0 +1,104 @@
+//! The states of a peer over time, and its round trip.
+
+use super::*;
+use crate::protocol::Effect;
+use crate::testing::{Driver, messages, seconds};
+use core::ops::RangeInclusive;
+
+const PEER: NodeId = NodeId::from_raw(7);
+const HEARD: InputOf<Detector> = Input::Command(Command::Heard(PEER));
+
+/// Returns a detector whose peer came up at time zero.
+fn connected() -> Driver<Detector> {
+    let config = Config { heartbeat: Duration::from_secs(1), suspect_min: Duration::from_secs(3) };
+    let mut detector = Driver::of(Detector::new(config));
+
+    detector.changes(0, Input::Start(None));
+    assert_eq!(detector.changes(0, Input::LinkUp(PEER)), [State::Up]);
+    detector
+}
+
+impl Driver<Detector> {
+    /// Returns the state changes that `input` causes at this second.
+    fn changes(&mut self, second: u64, input: InputOf<Detector>) -> Vec<State> {
+        self.now = seconds(second);
+        let state = |effect| match effect {
+            Effect::Emit(Event::Changed { peer: PEER, state }) => Some(state),
+            _ => None,
+        };
+        self.handle(input).into_iter().filter_map(state).collect()
+    }
+
+    fn ticks(&mut self, seconds: RangeInclusive<u64>) -> Vec<State> {
+        seconds.flat_map(|second| self.changes(second, Input::Timer(Timer::Tick))).collect()
+    }
+}
+
+#[test]
+fn closed_link_is_down() {
+    let mut detector = connected();
+    assert_eq!(detector.changes(1, Input::LinkDown(PEER)), [State::Down]);
+    assert_eq!(detector.changes(2, Input::LinkDown(PEER)), []);
+    assert_eq!(detector.changes(2, HEARD), [], "a late message changes nothing");
+}
+
+#[test]
+fn silent_peer_is_suspect_until_heard() {
+    let mut detector = connected();
+    assert_eq!(detector.ticks(1..=3), []);
+    assert_eq!(detector.ticks(4..=4), [State::Suspect]);
+    assert_eq!(detector.changes(5, HEARD), [State::Up]);
+}
+
+#[test]
+fn timeout_adapts_to_intervals() {
+    let mut detector = connected();
+    for second in (3..=60).step_by(3) {
+        detector.ticks(second - 2..=second);
+        detector.changes(second, HEARD);
+    }
+
+    // This peer usually sends every three seconds, so four are not suspicious.
+    assert_eq!(detector.ticks(61..=64), []);
+    assert_eq!(detector.ticks(65..=79), [State::Suspect]);
+}
+
+#[test]
+fn suspended_node_suspects_nobody() {
+    let mut detector = connected();
+    detector.ticks(1..=1);
+    assert_eq!(detector.ticks(60..=60), []);
+    assert_eq!(detector.ticks(61..=69), [State::Suspect]);
+}
+
+#[test]
+fn goodbye_is_not_a_failure() {
+    let mut detector = connected();
+    let goodbye = Input::Message { from: PEER, message: Message::Goodbye };
+
+    assert_eq!(detector.changes(1, goodbye), [State::Left]);
+    assert_eq!(detector.changes(1, Input::LinkDown(PEER)), []);
+    assert_eq!(detector.changes(2, Input::LinkUp(PEER)), [State::Up], "it has restarted");
+}
+
+/// Two peers with unrelated clocks. Each message takes 30 ms.
+#[test]
+fn heartbeats_measure_round_trips() {
+    let ms = |ms: u64| Time::from_nanos(ms * 1_000_000);
+    let mut detectors = [connected(), connected()];
+    let clock = [ms(5), ms(u64::from(u32::MAX) / 1000 - 2000)];
+
+    for second in 1..=6 {
+        for (node, other, at) in [(0, 1, 1000 * second), (1, 0, 1000 * second + 400)] {
+            detectors[node].now = clock[node] + Duration::from_millis(at);
+            let (_, message) = messages(detectors[node].fire(Timer::Tick)).next().unwrap();
+
+            detectors[other].now = clock[other] + Duration::from_millis(at + 30);
+            detectors[other].handle(Input::Message { from: PEER, message });
+
+            let latency = detectors[other].machine.latency();
+            let known = second > 1 || node == 1;
+            assert_eq!(latency, known.then_some(Duration::from_millis(30)), "{second}");
+        }
+    }
+}
