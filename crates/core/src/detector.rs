@@ -12,6 +12,7 @@ use crate::{
     mutation::Mutation,
     protocol::{Context, Input, InputOf, Protocol},
     time::Time,
+    view::MEMBERS_MAX,
 };
 use alloc::{collections::BTreeMap, vec::Vec};
 use core::time::Duration;
@@ -285,6 +286,26 @@ impl Detector {
             cx.send(*id, Message::Goodbye);
         }
     }
+
+    /// Panics if an invariant is violated after this input. A gossip network may have many peers,
+    /// so an input that names none is checked only against the first ones.
+    fn check_invariants(&self, input: &InputOf<Self>) {
+        match input {
+            Input::Message { from: id, .. }
+            | Input::Command(Command::Heard(id))
+            | Input::LinkUp(id)
+            | Input::LinkDown(id) => {
+                if let Some(peer) = self.peers.get(id) {
+                    peer.check_invariants(&self.config);
+                }
+            }
+            _ => {
+                for peer in self.peers.values().take(MEMBERS_MAX) {
+                    peer.check_invariants(&self.config);
+                }
+            }
+        }
+    }
 }
 
 impl Beat {
@@ -365,6 +386,23 @@ impl Peer {
         let timeout = nanos(suspect_min).max(2 * self.gap + 4 * self.deviation);
         silence > timeout
     }
+
+    fn check_invariants(&self, config: &Config) {
+        let is_linked = matches!(self.state, State::Up | State::Suspect);
+        assert_eq!(is_linked, self.has_link, "a peer is up or suspect exactly if it has a link");
+        assert!(!self.has_link || self.heard.is_some(), "the silence of a linked peer is measured");
+
+        // Larger values would delay the suspicion without limit.
+        let gap_max = nanos(config.heartbeat.max(config.suspect_min));
+        assert!(self.gap <= gap_max, "the expected gap is limited");
+        assert!(self.deviation <= gap_max, "the deviation of the gap is limited");
+
+        assert!(self.beat.is_none_or(|(sent, _)| sent != 0), "only a timestamp is answered");
+        assert!(
+            self.round_trip.is_none_or(|trip| trip <= ROUND_TRIP_MAX),
+            "the round trip is valid"
+        );
+    }
 }
 
 fn set_state(id: NodeId, peer: &mut Peer, state: State, cx: &mut Context<'_, Detector>) {
@@ -401,6 +439,10 @@ impl Protocol for Detector {
             Input::LinkUp(peer) => self.on_link_up(peer, cx),
             Input::LinkDown(peer) => self.on_link_down(peer, cx),
             Input::Appended(_) => {}
+        }
+
+        if cx.checks_invariants() {
+            self.check_invariants(&input);
         }
     }
 }

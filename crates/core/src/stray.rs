@@ -168,6 +168,8 @@ impl JoinCheck {
         if *name != self.me {
             self.names.insert(name.clone());
         }
+
+        self.check_invariants();
     }
 
     /// Notes that an earlier version has not kept the addresses of former members. If the group has
@@ -222,6 +224,9 @@ impl JoinCheck {
         if self.has_doubts() && self.memory.other.is_none() {
             self.memory.other = found;
         }
+
+        debug_assert_ne!(self.standing(), Standing::Checking, "the first round decides");
+        self.check_invariants();
     }
 
     /// Whether this node is a stray, or may still turn out to be one.
@@ -236,19 +241,33 @@ impl JoinCheck {
 
     /// Adds an address of the group. A full list drops its oldest address that is no join address.
     fn remember(&mut self, address: &str) {
-        let own = &mut self.memory.own;
-        if own.iter().any(|own| own == address) {
+        if self.memory.own.iter().any(|own| own == address) {
             return;
         }
 
+        let was_settled = self.is_settled();
+        let own = &mut self.memory.own;
         own.push(address.into());
         if own.len() > ADDRESSES_MAX {
             let oldest = own.iter().position(|own| !self.joins.contains(own));
             own.remove(oldest.unwrap_or(0));
         }
+        debug_assert!(!was_settled || self.is_settled(), "a settled check stays settled");
 
         if self.is_settled() {
             self.memory.other = None;
         }
+
+        self.check_invariants();
+    }
+
+    /// Panics in a debug build if an invariant is violated. The invariants do not rely on the content
+    /// of the stored memory, which may have been edited.
+    fn check_invariants(&self) {
+        debug_assert!(!self.names.contains(&self.me), "the names are those of other nodes");
+        debug_assert!(
+            self.is_returning || self.memory.other.is_none(),
+            "only a node that returns to a group can be a stray"
+        );
     }
 }

@@ -26,6 +26,7 @@ mod guards;
 mod homes;
 mod idle;
 mod install;
+mod invariants;
 mod lease;
 mod links;
 mod lock;

@@ -81,6 +81,15 @@ fn goodbye_is_not_a_failure() {
     assert_eq!(detector.changes(2, Input::LinkUp(PEER)), [State::Up], "it has restarted");
 }
 
+#[test]
+#[should_panic(expected = "a peer is up or suspect exactly if it has a link")]
+fn peer_that_is_up_without_link_is_detected() {
+    let mut detector = connected().machine;
+    detector.peer(PEER).has_link = false;
+
+    detector.check_invariants(&HEARD);
+}
+
 /// Two peers with unrelated clocks. Each message takes 30 ms.
 #[test]
 fn heartbeats_measure_round_trips() {

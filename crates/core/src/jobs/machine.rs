@@ -84,6 +84,10 @@ impl Protocol for Jobs {
         }
 
         self.advance(cx);
+
+        if cx.checks_invariants() {
+            self.check_invariants();
+        }
     }
 }
 
@@ -315,6 +319,28 @@ impl Jobs {
     fn other_ids(&self) -> Vec<NodeId> {
         self.others().map(|member| member.id).collect()
     }
+
+    /// Panics if an invariant is violated. Only the oldest and the newest exchange are checked.
+    fn check_invariants(&self) {
+        self.table.check_invariants();
+
+        if self.awaits_replies() {
+            assert!(self.view.is_some(), "replies are awaited only in a view");
+            assert!(self.timer_is_set, "messages without a reply are repeated");
+        }
+
+        let are_others =
+            |ids: &[NodeId]| ids.iter().all(|id| self.others().any(|other| other.id == *id));
+        assert!(are_others(&self.uninformed), "records are handed only to other members (J6)");
+
+        let ends = [self.exchanges.first_key_value(), self.exchanges.last_key_value()];
+        for (number, exchange) in ends.into_iter().flatten() {
+            assert!(*number > HAND_OFF, "no exchange has the number of the hand-off");
+            assert!(*number <= self.last_exchange, "exchanges are numbered by the counter");
+            assert!(!exchange.awaited.is_empty(), "an exchange ends with its last reply");
+            assert!(are_others(&exchange.awaited), "an exchange awaits only other members");
+        }
+    }
 }
 
 fn has_records(member: &Member) -> bool {
@@ -323,4 +349,20 @@ fn has_records(member: &Member) -> bool {
 
 fn refuse(ticket: Ticket, refusal: Refusal, cx: &mut Cx<'_>) {
     cx.emit(Event::Answered { ticket, answer: Answer::Refused(refusal) });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{id, view};
+
+    #[test]
+    #[should_panic(expected = "messages without a reply are repeated")]
+    fn hand_off_without_timer_is_detected() {
+        let mut jobs = Jobs::new(id(0));
+        jobs.view = Some(view(1, 2));
+        jobs.uninformed.push(id(1));
+
+        jobs.check_invariants();
+    }
 }

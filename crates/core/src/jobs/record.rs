@@ -7,6 +7,9 @@ use core::time::Duration;
 /// The most jobs that a group remembers.
 pub const JOBS_MAX: usize = 1000;
 
+/// Up to this number of records, the invariants of all are checked after each input.
+const FEW_JOBS: usize = 8;
+
 /// A request to run a job if it is due.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -135,6 +138,12 @@ impl Table {
             return false;
         }
 
+        debug_assert!(merged.forgotten >= before.forgotten, "forgotten runs stay forgotten");
+        debug_assert!(
+            merged.last.is_none() || merged.last >= before.last,
+            "the last run never goes back"
+        );
+
         self.0.insert(before.lock, merged);
         if self.0.len() > JOBS_MAX
             && let Some(first) = self.records().min_by_key(|record| record.expiry_ms())
@@ -150,5 +159,20 @@ impl Table {
         self.0.len() < JOBS_MAX
             || self.0.contains_key(lock)
             || self.records().any(|record| record.expiry_ms() <= now_ms)
+    }
+
+    /// Panics if an invariant is violated. The records are checked only while there are few.
+    pub(super) fn check_invariants(&self) {
+        assert!(self.0.len() <= JOBS_MAX, "the table is within its limit (J6)");
+        if self.0.len() > FEW_JOBS {
+            return;
+        }
+
+        for (lock, record) in &self.0 {
+            assert_eq!(*lock, record.lock, "a record is stored under its lock");
+            for run in record.last.iter().chain(&record.success) {
+                assert!(run.number > record.forgotten, "a record has no forgotten runs");
+            }
+        }
     }
 }

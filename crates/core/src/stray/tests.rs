@@ -1,3 +1,5 @@
+//! The rounds of a node that returns to a group, and what settles its check.
+
 use super::*;
 use alloc::{format, string::ToString as _};
 
@@ -134,4 +136,14 @@ fn new_group_stops_no_established_one() {
         let standing = round(&mut check, "a:1", Answer::OtherGroup(Some(name("web1")), new));
         assert_eq!(standing == Standing::Clear, has_others && was_first);
     }
+}
+
+#[test]
+#[cfg(debug_assertions)]
+#[should_panic(expected = "only a node that returns to a group can be a stray")]
+fn new_node_with_other_group_is_detected() {
+    let mut check = JoinCheck::new(name("web2"), ["a:1".into()].into(), None);
+    check.memory.other = Some(Contact::new("a:1", None));
+
+    check.end_round();
 }

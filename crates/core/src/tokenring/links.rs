@@ -23,7 +23,8 @@ pub(super) struct Link {
     pub(super) down_since: Time,
     /// Whether this instance of the peer has sent a stamp, in this view or an earlier one.
     pub(super) was_heard: bool,
-    ack_is_due: bool,
+    /// Whether a pass has arrived since the last acknowledgement.
+    pub(super) ack_is_due: bool,
     sent: u64,
     /// Sorted by number. A map would allocate for each pass, and there is seldom more than one.
     pub(super) unacknowledged: VecDeque<Pass>,
@@ -53,6 +54,8 @@ impl Link {
 
     /// Numbers a pass, and keeps it until it is acknowledged (H1).
     pub(super) fn pass(&mut self, lock: LockName, token: Token, now: Time) -> u64 {
+        debug_assert!(self.accepts_tokens(), "tokens go only to reachable peers with room (H16)");
+
         self.sent += 1;
         self.unacknowledged.push_back(Pass { number: self.sent, lock, token, sent: now });
         self.sent
@@ -126,6 +129,22 @@ impl Link {
     pub(super) fn received(&self) -> Received {
         let also = self.received_beyond.iter().copied().collect();
         Received { up_to: self.received_up_to, also }
+    }
+
+    /// Panics if the passes in either direction are not within their window.
+    pub(super) fn check_invariants(&self) {
+        let passes = &self.unacknowledged;
+        assert!(passes.len() as u64 <= WINDOW, "the unacknowledged passes fit into the window");
+        if let (Some(oldest), Some(newest)) = (passes.front(), passes.back()) {
+            assert!(oldest.number <= newest.number, "passes are sorted by number");
+            assert!(newest.number <= self.sent, "passes are numbered by the counter (H9)");
+        }
+
+        let beyond = &self.received_beyond;
+        if let (Some(first), Some(last)) = (beyond.first(), beyond.last()) {
+            assert!(*first > self.received_up_to + 1, "only passes after a gap are listed");
+            assert!(*last <= self.received_up_to + WINDOW, "received passes are within the window");
+        }
     }
 }
 

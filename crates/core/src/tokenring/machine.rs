@@ -1,6 +1,7 @@
 //! Routes each input of the lock protocol to the function that handles it.
 
 use super::{
+    invariants::named_lock,
     lock::Waiter,
     state::{Cx, TokenRing},
     types::{Body, Command, Event, Message, Timer},
@@ -17,6 +18,9 @@ impl Protocol for TokenRing {
     type Event = Event;
 
     fn handle(&mut self, input: InputOf<Self>, cx: &mut Cx<'_>) {
+        // The handlers consume the input, so its lock is noted first.
+        let named = if cx.checks_invariants() { named_lock(&input).cloned() } else { None };
+
         match input {
             Input::Start(_) | Input::Appended(_) => {}
             Input::Message { from, message } => self.on_message(from, message, cx),
@@ -46,6 +50,10 @@ impl Protocol for TokenRing {
         }
 
         self.set_idle_timer(cx);
+
+        if cx.checks_invariants() {
+            self.check_invariants(named.as_ref());
+        }
     }
 }
 

@@ -5,6 +5,7 @@
 
 mod acks;
 mod idle;
+mod invariants;
 mod lease;
 mod newcomers;
 mod permits;
