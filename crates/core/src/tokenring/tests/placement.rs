@@ -222,7 +222,8 @@ fn few_homes_move_with_members() {
 
     let mut moved = 0;
     for lock in (0..1_000).map(|k| name(&format!("l{k}"))) {
-        let (before, after) = (home(&old, &lock), home(&next, &lock));
+        let before = home(&old, &lock);
+        let after = home(&next, &lock);
         assert!(before == after || before == 4, "only the locks of the former home move");
         moved += usize::from(before == 4);
     }

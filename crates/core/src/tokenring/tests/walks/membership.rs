@@ -42,7 +42,8 @@ impl Walk {
     fn has_quorum_without(&self, i: usize) -> bool {
         let (last, _) = self.views.last().unwrap();
         let remembers = |p: usize| {
-            let (member, node) = (&last.members[p], self.index(last.members[p].id));
+            let member = &last.members[p];
+            let node = self.index(member.id);
             // A new member may not have installed the view yet.
             let follows = self.peers[node].view.is_some() || member.incarnation == last.number;
             node != i && follows && self.peers[node].instance == member.life
