@@ -36,15 +36,18 @@ impl MemberState {
         if !self.paxos.promise(ballot) {
             return;
         }
+
         // The owner of each ballot gets the full patience before this member takes over.
         self.ending.turn = None;
         if self.ending.forcing.is_some() && usize::from(ballot.by) != self.me {
             cx.set_timer(Timer::Patience, node.config.patience);
         }
+
         if self.ending.report.is_none() {
             // `Command::Report` answers the event immediately.
             return cx.emit(Event::Wedged);
         }
+
         self.save(node, cx);
         self.send_promise(node, cx);
     }
@@ -54,12 +57,18 @@ impl MemberState {
         if self.ending.report.is_some() {
             return;
         }
-        let (life, leaves) = (Some(node.config.life), contains(self.ending.leavers, self.me));
-        self.ending.report = Some(Report { life, leaves, ceiling: self.ceiling, ..report });
+
+        self.ending.report = Some(Report {
+            life: Some(node.config.life),
+            leaves: contains(self.ending.leavers, self.me),
+            ceiling: self.ceiling,
+            ..report
+        });
         if self.paxos.promised.is_none() {
             // No ballot asked for the report: this is the last member, which stops.
             return self.stop(node, cx);
         }
+
         self.save(node, cx);
         self.send_promise(node, cx);
         if self.ending.successor.is_none() {
@@ -70,10 +79,12 @@ impl MemberState {
 
     /// Sends the promise to the owner of the ballot, or handles it here.
     fn send_promise(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
-        let (Some(ballot), Some(report)) = (self.paxos.promised, &self.ending.report) else {
-            return;
-        };
-        let (accepted, report) = (self.paxos.accepted.clone().map(Box::new), report.clone().into());
+        let Some(ballot) = self.paxos.promised else { return };
+        let Some(report) = &self.ending.report else { return };
+
+        let accepted = self.paxos.accepted.clone().map(Box::new);
+        let report = Box::new(report.clone());
+
         if usize::from(ballot.by) == self.me {
             self.prepare(Proposer::new(ballot, Promise { accepted, report }), node, cx);
         } else {
@@ -89,9 +100,10 @@ impl MemberState {
         cx: &mut Cx<'_>,
     ) {
         let from = usize::from(ballot.by);
+
         if let Some(refusal) = self.paxos.refusal(ballot) {
             self.send(from, refusal, cx);
-        } else if self.paxos.accepted.as_ref().is_some_and(|(accepted, _)| *accepted == ballot) {
+        } else if self.paxos.accepted_ballot() == Some(ballot) {
             self.send(from, Body::Accepted { ballot }, cx);
         } else if let Some(value) = self.paxos.decided() {
             cx.send(self.id(from), node.decided(value));
@@ -100,7 +112,7 @@ impl MemberState {
             self.promise(ballot, node, cx);
         } else if self.ending.report.is_some() {
             let holders = vec![Holder { node: self.id(from), received: value.order.ends.clone() }];
-            self.gather((Purpose::Accept(ballot), value), holders, cx);
+            self.gather(Purpose::Accept(ballot), value, holders, cx);
         }
     }
 
@@ -111,14 +123,16 @@ impl MemberState {
         others.retain(|id| *id != self.id(self.me) && *id != from);
         let holder = |node| Holder { node, received: value.order.ends.clone() };
         let holders = [from].into_iter().chain(others).map(holder).collect();
+
         // Fetching starts again, because this peer may hold the messages that are still missing.
-        (self.paxos.proposer, self.paxos.gathering) = (None, None);
+        self.paxos.abort();
         if self.ending.report.is_none() {
             // No ballot needs the report any more.
             self.ending.report = Some(Report::default());
             cx.emit(Event::Wedged);
         }
-        self.gather((Purpose::Install, value), holders, cx);
+
+        self.gather(Purpose::Install, value, holders, cx);
     }
 
     pub(super) fn on_gathered(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
@@ -135,6 +149,7 @@ impl MemberState {
         if self.decides(1 << ballot.by | 1 << self.me, cx) {
             self.ending.successor = Some(value.clone().into());
         }
+
         self.paxos.accepted = Some((ballot, value));
         self.save(node, cx);
         self.send(ballot.by.into(), Body::Accepted { ballot }, cx);

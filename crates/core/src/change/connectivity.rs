@@ -18,6 +18,11 @@ pub(super) struct Links {
 }
 
 impl Links {
+    /// Whether a peer has a link, or is within its grace period.
+    fn reaches(&self, peer: NodeId) -> bool {
+        self.trusted.contains(&peer) || self.in_grace.contains_key(&peer)
+    }
+
     /// Counts these peers as reachable until the given time.
     pub(super) fn expect(&mut self, peers: &[NodeId], until: Time) {
         for peer in peers.iter().filter(|peer| !self.trusted.contains(peer)) {
@@ -71,15 +76,16 @@ impl Connectivity {
 
     /// Marks the members as absent that have sent no beat in time.
     pub(super) fn expire(&mut self, now: Time) {
-        if self.beats_due.take_if(|due| *due <= now).is_some() {
+        if self.beats_due.is_some_and(|due| due <= now) {
+            self.beats_due = None;
             self.absent = select(all(self.reported.len()), |p| self.reported[p].is_none());
         }
     }
 
     /// The members that this one can hear, itself included.
     pub(super) fn heard(&self, view: &View, links: &Links) -> u64 {
-        let is_linked = |id| links.trusted.contains(&id) || links.in_grace.contains_key(&id);
-        select(all(view.len()) & !self.absent, |p| is_linked(view.members[p].id)) | 1 << self.me
+        let present = all(view.len()) & !self.absent;
+        select(present, |p| links.reaches(view.members[p].id)) | 1 << self.me
     }
 
     /// The heard members that also hear this one.
@@ -90,21 +96,34 @@ impl Connectivity {
     /// Selects members of `keep` that can all hear each other. Repeatedly drops the member with the
     /// most missing connections, and among equals the last one.
     pub(super) fn fully_connected(&self, heard: u64, mut keep: u64) -> u64 {
-        let others = each(heard & !(1 << self.me));
-        let witnessed = others.fold(heard, |known, p| known | self.reported[p].unwrap_or(0));
-        // If nobody has a recent beat of a member, the connections that it reported do not count.
-        let row = |p: usize| match p {
-            _ if p == self.me => heard,
-            _ if contains(witnessed, p) => self.reported[p].unwrap_or(u64::MAX) | 1 << p,
-            _ => 1 << p,
-        };
-        let rows: Vec<u64> = (0..self.reported.len()).map(row).collect();
+        let hears = self.heard_by_each(heard);
+
         loop {
-            let linked = |a: usize| select(keep & rows[a], |b| contains(rows[b], a));
-            match each(keep).map(|p| ((keep & !linked(p)).count_ones(), p)).max() {
+            let linked = |a: usize| select(keep & hears[a], |b| contains(hears[b], a));
+            let missing = |member: usize| (keep & !linked(member)).count_ones();
+
+            match each(keep).map(|member| (missing(member), member)).max() {
                 Some((1.., worst)) => keep &= !(1 << worst),
                 _ => return keep,
             }
         }
+    }
+
+    /// For each position, the members that it can hear. A member without a beat hears all.
+    fn heard_by_each(&self, heard: u64) -> Vec<u64> {
+        let others = each(heard & !(1 << self.me));
+        let witnessed = others.fold(heard, |known, p| known | self.reported[p].unwrap_or(0));
+
+        let heard_by = |member: usize| {
+            if member == self.me {
+                heard
+            } else if contains(witnessed, member) {
+                self.reported[member].unwrap_or(u64::MAX) | 1 << member
+            } else {
+                // Nobody has a recent beat of this member, so its reported connections do not count.
+                1 << member
+            }
+        };
+        (0..self.reported.len()).map(heard_by).collect()
     }
 }

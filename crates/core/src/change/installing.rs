@@ -2,7 +2,7 @@
 
 use super::{
     connectivity::Links,
-    state::{Cx, LINGER, MemberState, Outside, Role, ViewChange},
+    state::{Cx, LINGER, Local, MemberState, Outside, Role, ViewChange},
     types::{Body, Event, ForceError, Message, Report, Timer},
     validity::{follows, is_consistent},
 };
@@ -13,25 +13,29 @@ use crate::{
     view::positions::{contains, each},
     view::{Record, Value, is_successor},
 };
+use core::time::Duration;
 
 impl ViewChange {
     pub(super) fn on_decided(&mut self, from: NodeId, value: Value, cx: &mut Cx<'_>) {
-        let (number, is_listed) = (value.view.number, self.is_listed_in(&value));
+        let number = value.view.number;
+        let is_listed = self.is_listed_in(&value);
         let own = self.node.position_in(&value).map(|p| &value.view.members[p]);
         let known = match &self.role {
             Role::None => return,
             Role::Outside(outside) => outside.since(),
             Role::Member(member) => member.view().number,
         };
+
         // A view keeps only instances that reported from the previous one.
         let is_kept = own.is_some_and(|own| number > 1 && !own.is_new(number));
         let is_in_view = self.member().is_some_and(|member| !member.mute);
         if !is_consistent(&value) || (number > known && is_kept && !is_in_view) {
             return self.node.ignored.add();
         }
-        if value.lineage.is_some_and(|recovery| recovery.cluster != self.node.cluster) {
+        if value.lineage.is_some_and(|recovery| recovery.cluster != self.node.group_id) {
             return self.on_forced(value, cx);
         }
+
         let is_next = is_successor(known, number);
         let can_close = is_next && is_listed && !value.loss;
         match &mut self.role {
@@ -39,7 +43,9 @@ impl ViewChange {
             Role::Member(member) if is_next && !follows(&value, &member.installed) => {
                 self.node.ignored.add();
             }
-            Role::Member(it) if can_close && it.has_stored_order() => it.learn(from, value, cx),
+            Role::Member(member) if can_close && member.has_stored_order() => {
+                member.learn(from, value, cx);
+            }
             Role::Member(member) if member.mute => self.install(value, cx),
             Role::Member(_) if own.is_none() => self.leave_group(&value, cx),
             Role::Member(_) if !is_kept => {
@@ -59,26 +65,22 @@ impl ViewChange {
     /// Installs the value of a recovery if no other successor is known, and if the value lists this
     /// node, which proves that this node agreed (V9).
     fn on_forced(&mut self, value: Value, cx: &mut Cx<'_>) {
-        let Some((recovery, member)) = value.lineage.zip(self.member()) else { return };
-        let number = value.view.number;
-        let follows = (recovery.former, recovery.after) == (member.cluster, member.view().number)
-            && number > recovery.after
-            && value.loss
-            && value.view.members.iter().all(|member| member.is_new(number));
-        if !follows || member.paxos.decided().is_some() || !self.is_listed_in(&value) {
+        let Some(member) = self.member() else { return };
+        let is_decided = member.paxos.decided().is_some();
+        if !member.is_recovered_by(&value) || is_decided || !self.is_listed_in(&value) {
             return self.node.ignored.add();
         }
+
         self.install(value, cx);
     }
 
     /// Ignores a message of another group (V9). If the sender agreed to the recovery that created
     /// this group and has missed the result, sends it the result.
     pub(super) fn on_other_group(&mut self, from: NodeId, message: &Message, cx: &mut Cx<'_>) {
-        let forced = self.node.forced.as_deref().filter(|it| it.view.position(from).is_some());
-        let is_for = |it: &Message| (it.cluster, it.view) == (message.cluster, message.view);
-        let Some(announcement) = forced.and_then(announcement).filter(is_for) else {
+        let Some(announcement) = self.missed_recovery(from, message) else {
             return self.node.ignored.add();
         };
+
         if let Role::Member(member) = &mut self.role
             && member.notified.insert(from)
         {
@@ -86,12 +88,26 @@ impl ViewChange {
         }
     }
 
+    /// The announcement of the recovery that created this group, if the sender agreed to it and is
+    /// still in the view that it ended.
+    fn missed_recovery(&self, from: NodeId, message: &Message) -> Option<Message> {
+        let forced = self.node.forced.as_deref()?;
+        forced.view.position(from)?;
+
+        let announcement = announcement(forced)?;
+        let is_behind =
+            announcement.cluster == message.cluster && announcement.view == message.view;
+        is_behind.then_some(announcement)
+    }
+
     /// Installs the decided value, if the last input has made it available.
     pub(super) fn install_successor(&mut self, cx: &mut Cx<'_>) {
         let Role::Member(member) = &mut self.role else { return };
         let Some(value) = member.ending.successor.take() else { return };
+
         // A recovery is saved before it is announced (V8).
-        let announcement = announcement(&value).map(|it| (value.view.peers(self.node.id), it));
+        let announcement =
+            announcement(&value).map(|message| (value.view.peers(self.node.id), message));
         self.install(*value, cx);
         if let Some((peers, announcement)) = announcement {
             cx.send_many(&peers, announcement);
@@ -101,13 +117,15 @@ impl ViewChange {
     pub(super) fn install(&mut self, value: Value, cx: &mut Cx<'_>) {
         if let Some(recovery) = value.lineage {
             // Members count as reachable only after they have sent a message in the new group.
-            if core::mem::replace(&mut self.node.cluster, recovery.cluster) != recovery.cluster {
+            if self.node.group_id != recovery.cluster {
+                self.node.group_id = recovery.cluster;
                 self.node.links = Links::default();
             }
             self.node.forced = Some(value.clone().into());
         } else {
             self.cancel_force(cx);
         }
+
         match self.node.position_in(&value) {
             Some(me) => self.begin_view(value, me, cx),
             None if self.is_listed_in(&value) => self.begin_mute(value, cx),
@@ -120,15 +138,18 @@ impl ViewChange {
         let before = self.member().into_iter().flat_map(|member| member.peers.iter().copied());
         let gone = before.filter(|id| value.view.position(*id).is_none()).collect();
         self.note_departures(&value, cx.now());
+
         let node = &mut self.node;
         let mut member = MemberState::new(value.clone(), me, node, cx.now());
         node.earlier.clear(); // No view lists one of them any more.
         member.save(node, cx);
         cx.emit(Event::Installed { value: value.into(), joins });
+
         node.arm_grace(member.connectivity.beats_due, cx);
         member.send_beats(node, cx);
         // Leaving members wait for this message.
         cx.send_many(&gone, member.beat(node));
+
         member.continue_leaving(node, cx);
         member.check_view(node, cx);
         self.role = Role::Member(member.into());
@@ -137,16 +158,25 @@ impl ViewChange {
     /// Notes the members that the next view removes. The last member waits for them to rejoin.
     fn note_departures(&mut self, next: &Value, now: Time) {
         let Self { node, role: Role::Member(member) } = self else { return };
-        let (listed, leavers) = (&member.view().members, member.ending.leavers);
+        let listed = &member.view().members;
+        let leavers = member.ending.leavers;
+
         if let Some(wait) = node.config.evict_slow {
             let slow = each(member.paces.slow & !leavers).map(|p| &listed[p]);
-            let slow = slow.filter(|it| next.view.position_of(it.id, it.life).is_none());
-            node.evictions.add(slow.map(|it| it.life), wait, now);
+            let evicted = slow.filter(|slow| next.view.position_of(slow.id, slow.life).is_none());
+            node.evictions.add(evicted.map(|slow| slow.life), wait, now);
         }
+
         let is_out = |p: usize| next.view.position(listed[p].id).is_none();
-        let for_slow = u32::from(node.evictions.waiting(now).next().is_some());
-        let times = if each(member.all() & !leavers).any(is_out) { LINGER } else { for_slow };
-        node.linger_until = now + node.config.patience * times;
+        let linger = if each(member.all() & !leavers).any(is_out) {
+            node.config.patience * LINGER
+        } else if node.evictions.waiting(now).next().is_some() {
+            node.config.patience
+        } else {
+            Duration::ZERO
+        };
+        node.linger_until = now + linger;
+
         node.last_leavers = each(leavers).map(|p| listed[p].id).collect();
     }
 
@@ -162,39 +192,59 @@ impl ViewChange {
     /// Begins a view in place of an earlier instance. That instance never saved the view, so it
     /// received nothing there. The memory is intact if this node has all earlier messages (T9).
     fn begin_mute(&mut self, value: Value, cx: &mut Cx<'_>) {
-        let (number, ceiling) = (value.view.number, value.order.position);
-        let before = self.member().filter(|member| member.has_stored_order() && !value.loss);
-        let is_intact =
-            number == 1 || before.is_some_and(|it| is_successor(it.view().number, number));
+        let number = value.view.number;
+        let continues_stored_order = |member: &MemberState| {
+            member.has_stored_order() && !value.loss && is_successor(member.view().number, number)
+        };
+        let is_intact = number == 1 || self.member().is_some_and(continues_stored_order);
         self.node.stored_order = is_intact.then(|| value.order.beginning());
-        let record = Record::of(self.node.cluster, self.node.instances(), value);
+
+        // This ceiling tells the proposer that no instance has known of the view (V5).
+        let ceiling = value.order.position;
+        let record = Record::of(self.node.group_id, self.node.instances(), value);
         self.restore(Record { ceiling, ..record }, cx);
     }
 
     /// Restores the membership of an earlier instance without its memory (V6).
     pub(super) fn restore(&mut self, record: Record, cx: &mut Cx<'_>) {
-        let (node, value) = (&mut self.node, record.installed);
+        let node = &mut self.node;
+        let value = record.installed;
         if value.lineage.is_some() {
             node.forced = Some(value.clone().into());
         }
         let Some(me) = value.view.position(node.id) else { return };
-        node.cluster = record.cluster;
+        node.group_id = record.cluster;
+
         let mut member = MemberState::new(value.clone(), me, node, cx.now());
-        (member.mute, member.stopped) = (true, record.stopped);
-        if !cx.has(Mutation::RestartForgets) {
-            (member.paxos.promised, member.paxos.accepted) = (record.promised, record.accepted);
-        }
-        member.paxos.largest = record.promised.unwrap_or_default();
+        member.mute = true;
+        member.stopped = record.stopped;
         member.silent &= record.ceiling == 0;
         if !member.silent {
             member.ceiling = record.ceiling;
         }
-        // Before the first message, there is nothing to forget (V5).
-        let order = node.stored_order.take().or(member.silent.then(|| value.order.beginning()));
-        let (life, ceiling) = (Some(node.config.life), member.ceiling);
-        member.ending.report = Some(Report { life, order, ceiling, ..Report::default() });
+
+        // The votes of the earlier instance bind this one (V1).
+        if !cx.has(Mutation::RestartForgets) {
+            member.paxos.promised = record.promised;
+            member.paxos.accepted = record.accepted;
+        }
+        member.paxos.largest = record.promised.unwrap_or_default();
+
+        let mut order = node.stored_order.take();
+        if order.is_none() && member.silent {
+            // Before the first message, there is nothing to forget (V5).
+            order = Some(value.order.beginning());
+        }
+        member.ending.report = Some(Report {
+            life: Some(node.config.life),
+            order,
+            ceiling: member.ceiling,
+            ..Report::default()
+        });
+
         member.save(node, cx);
         cx.emit(Event::Restored { value: value.into() });
+
         node.arm_grace(member.connectivity.beats_due, cx);
         member.send_beats(node, cx);
         member.check_view(node, cx);
@@ -205,36 +255,44 @@ impl ViewChange {
     /// restarted members that had them (V5, V6).
     pub(super) fn on_cut_missing(&mut self, cx: &mut Cx<'_>) {
         let Self { node, role: Role::Member(member) } = self else { return };
-        let (Some(value), mute) = (member.paxos.decided().cloned(), member.mute) else { return };
+        let Some(value) = member.paxos.decided().cloned() else { return };
+
         // An unreachable member may still have the messages.
         if !value.view.peers(node.id).iter().all(|id| node.links.trusted.contains(id)) {
             member.ending.missing_since = None;
             return;
         }
+
         // The requests so far may have been lost in a partition, or have been for another cut.
-        let waited = cx.now().since(*member.ending.missing_since.get_or_insert(cx.now()));
-        if waited < node.config.patience {
+        let missing_since = *member.ending.missing_since.get_or_insert(cx.now());
+        if cx.now().since(missing_since) < node.config.patience {
             return;
         }
+
+        let was_mute = member.mute;
         self.cancel_force(cx);
-        if !mute {
+        if !was_mute {
             cx.emit(Event::Out { left: false, slow: false });
         }
-        self.restore(Record::of(self.node.cluster, self.node.instances(), value), cx);
+        self.restore(Record::of(self.node.group_id, self.node.instances(), value), cx);
     }
 
     fn leave_group(&mut self, value: &Value, cx: &mut Cx<'_>) {
         self.cancel_force(cx);
-        let too_slow = |it: &MemberState| it.paces.too_slow(it.view(), it.heard(&self.node));
-        let slow = self.member().is_some_and(|member| contains(too_slow(member), member.me));
-        let is_released =
-            self.member().is_some_and(|it| it.ending.highest_view >= value.view.number);
-        let decided = Some(value.clone().into());
-        let outside = Outside { decided, is_released, ..Outside::default() };
         cx.cancel_timer(Timer::Patience);
         cx.cancel_timer(Timer::Repeat);
         self.node.repeating = false;
+
+        let member = self.member();
+        let slow = member.is_some_and(|member| member.is_too_slow(&self.node));
         cx.emit(Event::Out { left: false, slow });
+
+        let outside = Outside {
+            decided: Some(value.clone().into()),
+            is_released: member
+                .is_some_and(|member| member.ending.highest_view >= value.view.number),
+            ..Outside::default()
+        };
         if self.node.leaves() {
             outside.leave(&mut self.node, cx);
         }
@@ -251,8 +309,29 @@ impl ViewChange {
     }
 }
 
+impl MemberState {
+    /// Whether the value is a recovery that ends this view. Such a value is a loss, after which all
+    /// members have new incarnations (V9).
+    fn is_recovered_by(&self, value: &Value) -> bool {
+        let Some(recovery) = value.lineage else { return false };
+        let number = value.view.number;
+
+        recovery.former == self.group_id
+            && recovery.after == self.view().number
+            && number > recovery.after
+            && value.loss
+            && value.view.members.iter().all(|member| member.is_new(number))
+    }
+
+    /// Whether a quorum accuses this member of delaying the total order (V11).
+    fn is_too_slow(&self, node: &Local) -> bool {
+        contains(self.paces.too_slow(self.view(), self.heard(node)), self.me)
+    }
+}
+
 /// The message that tells members of the former group about a recovery, if the value is one.
 fn announcement(value: &Value) -> Option<Message> {
-    let (recovery, value) = (value.lineage?, value.clone().into());
-    Some(Message { cluster: recovery.former, view: recovery.after, body: Body::Decided { value } })
+    let recovery = value.lineage?;
+    let body = Body::Decided { value: value.clone().into() };
+    Some(Message { cluster: recovery.former, view: recovery.after, body })
 }

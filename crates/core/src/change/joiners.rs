@@ -22,6 +22,7 @@ pub(super) struct Joiner {
     pub(super) last: Time,
 }
 
+/// The joiners that one member knows.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Joiners {
     me: usize,
@@ -41,19 +42,28 @@ impl Joiners {
 
     /// The joiners that can be admitted beside these members.
     pub(super) fn admissible(&self, view: &View, keep: u64) -> Vec<&Joiner> {
-        self.asking.values().filter(|it| self.missing_link(view, keep, it).is_none()).collect()
+        let is_linked = |joiner: &&Joiner| self.missing_link(view, keep, joiner).is_none();
+        self.asking.values().filter(is_linked).collect()
     }
 
     /// The missing link that keeps a joiner out: it needs links to and from all remaining members.
-    pub(super) fn missing_link(&self, view: &View, keep: u64, of: &Joiner) -> Option<JoinRefusal> {
-        let joiner = of.name.id();
-        each(keep).find_map(|p| {
-            let member = view.members[p].id;
-            if member == joiner || !of.hears.contains(&member) {
-                return Some(JoinRefusal::Unheard { of: member, by: joiner });
+    pub(super) fn missing_link(
+        &self,
+        view: &View,
+        keep: u64,
+        joiner: &Joiner,
+    ) -> Option<JoinRefusal> {
+        let id = joiner.name.id();
+
+        for position in each(keep) {
+            let member = view.members[position].id;
+            if member == id || !joiner.hears.contains(&member) {
+                return Some(JoinRefusal::Unheard { of: member, by: id });
             }
-            let is_heard = p == self.me || self.heard_by[p].contains(&of.instance);
-            (!is_heard).then_some(JoinRefusal::Unheard { of: joiner, by: member })
-        })
+            if position != self.me && !self.heard_by[position].contains(&joiner.instance) {
+                return Some(JoinRefusal::Unheard { of: id, by: member });
+            }
+        }
+        None
     }
 }

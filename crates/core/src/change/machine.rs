@@ -27,95 +27,61 @@ impl Protocol for ViewChange {
             Input::Timer(Timer::Grace) => self.on_grace(cx),
             Input::Timer(Timer::Repeat) => self.on_repeat(cx),
             Input::Timer(Timer::Patience) => self.on_patience(cx),
-            Input::Command(Command::Found { cluster, value }) => self.on_found(cluster, *value, cx),
-            Input::Command(Command::Join { cluster }) => self.on_join(cluster),
-            Input::Command(Command::Trust(peer)) => self.on_trust(peer, cx),
-            Input::Command(Command::Suspect { peer, link }) => self.on_suspect(peer, link, cx),
-            Input::Command(Command::Pace(pace)) => {
-                self.in_view(|member, node| member.on_pace(pace, node, cx));
-            }
-            Input::Command(Command::Beat) => self.on_beat_due(cx),
-            Input::Command(Command::Report { order, lock }) => {
-                let report = Report { order, lock: lock.map(|lock| *lock), ..Report::default() };
-                self.in_view(|member, node| member.on_report(report, node, cx));
-            }
-            Input::Command(Command::Remember(report)) => self.node.stored_order = Some(report),
-            Input::Command(Command::Gathered) => {
-                self.in_view(|member, node| member.on_gathered(node, cx));
-            }
-            Input::Command(Command::Lacking) => self.on_cut_missing(cx),
-            Input::Command(Command::Stray { peer, view }) => {
-                self.in_view(|member, node| member.on_stray(peer, view, node, cx));
-            }
-            Input::Command(Command::Raise { position }) => {
-                self.in_view(|member, node| member.on_raise(position, node, cx));
-            }
-            Input::Command(Command::Renew) => self.in_view(|it, node| it.on_renew(0, node, cx)),
-            Input::Command(Command::Exceed(view)) => {
-                self.in_view(|member, node| member.on_renew(view, node, cx));
-            }
-            Input::Command(Command::Ready) => self.on_ready(cx),
-            Input::Command(Command::Leave) => self.on_leave(cx),
-            Input::Command(Command::Force(names)) => self.on_force(&names, cx),
+            Input::Command(command) => self.on_command(command, cx),
             Input::Start(None) | Input::LinkUp(_) | Input::LinkDown(_) | Input::Appended(_) => {}
         }
+
         self.install_successor(cx);
     }
 }
 
 impl ViewChange {
+    fn on_command(&mut self, command: Command, cx: &mut Cx<'_>) {
+        match command {
+            Command::Found { cluster: group_id, value } => self.on_first_view(group_id, *value, cx),
+            Command::Join { cluster: group_id } => self.on_join(group_id),
+            Command::Trust(peer) => self.on_trust(peer, cx),
+            Command::Suspect { peer, link } => self.on_suspect(peer, link, cx),
+            Command::Pace(pace) => self.in_view(|member, node| member.on_pace(pace, node, cx)),
+            Command::Beat => self.on_beat_due(cx),
+            Command::Report { order, lock } => {
+                let report = Report { order, lock: lock.map(|lock| *lock), ..Report::default() };
+                self.in_view(|member, node| member.on_report(report, node, cx));
+            }
+            Command::Remember(report) => self.node.stored_order = Some(report),
+            Command::Gathered => self.in_view(|member, node| member.on_gathered(node, cx)),
+            Command::Lacking => self.on_cut_missing(cx),
+            Command::Stray { peer, view } => {
+                self.in_view(|member, node| member.on_view_mismatch(peer, view, node, cx));
+            }
+            Command::Raise { position } => {
+                self.in_view(|member, node| member.on_raise(position, node, cx));
+            }
+            Command::Renew => self.in_view(|member, node| member.on_renew(0, node, cx)),
+            Command::Exceed(view) => self.in_view(|member, node| member.on_renew(view, node, cx)),
+            Command::Ready => self.on_ready(cx),
+            Command::Leave => self.on_leave(cx),
+            Command::Force(names) => self.on_force(&names, cx),
+        }
+    }
+
     fn on_message(&mut self, peer: NodeId, message: Message, cx: &mut Cx<'_>) {
         if message.body.value().is_some_and(|value| !is_possible(value)) {
             return self.node.ignored.add();
         }
-        if message.cluster != self.node.cluster || self.node.cluster == 0 {
+        if message.cluster != self.node.group_id || self.node.group_id == 0 {
             return self.on_other_group(peer, &message, cx);
         }
+
         self.announce_removal(peer, &message, cx);
+
         let Message { view, body, .. } = message;
-        let (node, mut member) = (&mut self.node, self.role.member_mut());
-        if let (Body::Beat { .. }, Some(member)) = (&body, &mut member) {
-            member.ending.highest_view = member.ending.highest_view.max(view);
-        }
-        let from = member.as_ref().and_then(|member| member.peer_position(peer));
-        let owns = |ballot: Ballot| from == Some(ballot.by.into());
-        match (body, member, from) {
-            (Body::Decided { value }, ..) => self.on_decided(peer, *value, cx),
-            (Body::JoinRefused { reason }, ..) => self.on_join_refused(reason, cx),
-            (Body::Beat { .. }, None, _) => self.on_beat_outside(peer, view, cx),
-            (_, None, _) => {} // The other messages are for members.
-            (Body::Join { name, life, next, hears, .. }, Some(member), _) if name.id() == peer => {
-                let (first, last) = (cx.now(), cx.now());
-                member.on_join(Joiner { name, instance: life, next, hears, first, last }, node, cx);
-            }
-            (_, Some(member), _) if view != member.view().number => {
-                member.on_stray(peer, view, node, cx);
-            }
-            (Body::Beat { hears, joiners, wedged, pace }, Some(member), Some(from)) => {
-                (member.paces.reported[from], member.joiners.heard_by[from]) = (pace, joiners);
-                member.on_beat(from, hears, wedged, node, cx);
-            }
-            (Body::Prepare { ballot }, Some(member), _) if owns(ballot) => {
-                member.on_prepare(ballot, node, cx);
-            }
-            (Body::Promise { ballot, accepted, report }, Some(member), Some(from)) => {
-                member.on_promise(from, ballot, Promise { accepted, report }, node, cx);
-            }
-            (Body::Refuse { promised }, Some(member), Some(_)) => {
-                member.on_refused(promised, node, cx);
-            }
-            (Body::Accept { ballot, value }, Some(member), _)
-                if owns(ballot) && follows(&value, &member.installed) =>
-            {
-                member.on_accept(ballot, *value, node, cx);
-            }
-            (Body::Accepted { ballot }, Some(member), Some(from)) => {
-                member.on_accepted(from, ballot, node, cx);
-            }
-            (Body::Leave, Some(member), Some(from)) => member.on_leave(from, node, cx),
-            // No correct member sends these.
-            (Body::Prepare { .. } | Body::Accept { .. }, ..) | (_, _, None) => node.ignored.add(),
-            (Body::Ask | Body::Claim(_) | Body::Join { .. }, ..) => {}
+        match (body, self.role.member_mut()) {
+            (Body::Decided { value }, _) => self.on_decided(peer, *value, cx),
+            (Body::JoinRefused { reason }, _) => self.on_join_refused(reason, cx),
+            (body, Some(member)) => member.on_message(peer, view, body, &mut self.node, cx),
+            (Body::Beat { .. }, None) => self.on_beat_outside(peer, view, cx),
+            (_, None) => {} // The other messages are for members.
         }
     }
 
@@ -128,6 +94,7 @@ impl ViewChange {
 
     fn on_start(&mut self, record: Record, cx: &mut Cx<'_>) {
         self.node.earlier.clone_from(&record.lives);
+
         if record.is_blank() {
             self.node.saved = Some(record.into());
         } else {
@@ -135,16 +102,17 @@ impl ViewChange {
         }
     }
 
-    fn on_found(&mut self, cluster: u64, value: Value, cx: &mut Cx<'_>) {
+    fn on_first_view(&mut self, group_id: u64, value: Value, cx: &mut Cx<'_>) {
         if !self.is_listed() {
-            self.node.cluster = cluster;
+            self.node.group_id = group_id;
             self.install(value, cx);
         }
     }
 
-    fn on_join(&mut self, cluster: u64) {
-        if !self.is_listed() && self.node.cluster != cluster {
-            (self.node.cluster, self.role) = (cluster, Role::Outside(Outside::default()));
+    fn on_join(&mut self, group_id: u64) {
+        if !self.is_listed() && self.node.group_id != group_id {
+            self.node.group_id = group_id;
+            self.role = Role::Outside(Outside::default());
         }
     }
 
@@ -158,6 +126,7 @@ impl ViewChange {
     fn on_trust(&mut self, peer: NodeId, cx: &mut Cx<'_>) {
         self.node.links.trusted.insert(peer);
         self.node.links.in_grace.remove(&peer);
+
         match &mut self.role {
             Role::Member(member) => {
                 if member.mute {
@@ -178,8 +147,10 @@ impl ViewChange {
         } else if was_trusted {
             // A link that is restored at once does not count as lost.
             self.node.links.in_grace.insert(peer, cx.now() + self.node.config.grace);
-            self.node.arm_grace(self.member().and_then(|it| it.connectivity.beats_due), cx);
+            let beats_due = self.member().and_then(|member| member.connectivity.beats_due);
+            self.node.arm_grace(beats_due, cx);
         }
+
         if let Role::Member(member) = &mut self.role {
             // The group would wait for a joiner that has left. A running one repeats its request.
             member.joiners.asking.remove(&peer);
@@ -189,14 +160,17 @@ impl ViewChange {
 
     fn on_grace(&mut self, cx: &mut Cx<'_>) {
         self.node.links.in_grace.retain(|_, until| *until > cx.now());
+
         let Role::Member(member) = &mut self.role else { return self.node.arm_grace(None, cx) };
         member.connectivity.expire(cx.now());
         self.node.arm_grace(member.connectivity.beats_due, cx);
+
         member.on_links_changed(&mut self.node, cx);
     }
 
     fn on_repeat(&mut self, cx: &mut Cx<'_>) {
         self.node.repeating = false;
+
         match &self.role {
             Role::Member(member) => member.on_repeat(&mut self.node, cx),
             Role::Outside(outside) => outside.on_repeat(&mut self.node, cx),
@@ -222,16 +196,20 @@ impl ViewChange {
 
     fn on_leave(&mut self, cx: &mut Cx<'_>) {
         self.node.leaving = self.node.leaving.max(Leaving::Asked);
+
         match &mut self.role {
             Role::Member(member) => member.continue_leaving(&mut self.node, cx),
             Role::Outside(outside) => outside.leave(&mut self.node, cx),
             Role::None => self.node.finish_leaving(cx),
         }
     }
+}
 
+// The queries and settings for the stack.
+impl ViewChange {
     /// Notes that others have recovered the group without this node.
     pub(crate) fn note_superseded(&mut self) {
-        self.node.superseded = Some(self.node.cluster);
+        self.node.superseded = Some(self.node.group_id);
     }
 
     /// Notes whether another branch works in place of this one.
@@ -253,9 +231,15 @@ impl ViewChange {
         self.node.quorum
     }
 
-    /// The group, or 0 before there is one.
+    /// The id of the group, or 0 before there is one.
+    pub fn group_id(&self) -> u64 {
+        self.node.group_id
+    }
+
+    /// The former name of [`Self::group_id`].
+    #[deprecated(note = "use `group_id`")]
     pub fn cluster(&self) -> u64 {
-        self.node.cluster
+        self.group_id()
     }
 
     /// The installed view, if this instance is a member.
@@ -285,7 +269,8 @@ impl ViewChange {
 
     /// For each position, the last [`Pace::underway`](crate::multicast::Pace::underway).
     pub fn underway(&self) -> Vec<u64> {
-        self.member().iter().flat_map(|it| &it.paces.reported).map(|pace| pace.underway).collect()
+        let Some(member) = self.member() else { return Vec::new() };
+        member.paces.reported.iter().map(|pace| pace.underway).collect()
     }
 
     /// Whether a view change would have to wait for slow transfers (V10).
@@ -301,15 +286,66 @@ impl ViewChange {
     /// The current status.
     pub fn status(&self) -> Status {
         let Some(member) = self.member() else { return Status::default() };
+        let unheard = member.all() & !member.heard(&self.node);
+
         Status {
             view: Some(member.view().clone()),
             member: !member.mute,
             mute: member.mute,
             wedged: member.is_wedged(),
             quorum: self.node.quorum,
-            unheard: each(member.all() & !member.heard(&self.node)).map(|p| member.id(p)).collect(),
+            unheard: each(unheard).map(|position| member.id(position)).collect(),
             complete: member.paces.behind() == 0 && !member.connectivity.reported.contains(&None),
             ignored: self.node.ignored.count(),
+        }
+    }
+}
+
+impl MemberState {
+    /// Routes a message of this group about `view`.
+    fn on_message(
+        &mut self,
+        peer: NodeId,
+        view: u64,
+        body: Body,
+        node: &mut Local,
+        cx: &mut Cx<'_>,
+    ) {
+        if matches!(body, Body::Beat { .. }) {
+            self.ending.highest_view = self.ending.highest_view.max(view);
+        }
+
+        let from = self.peer_position(peer);
+        let is_owner = |ballot: Ballot| from == Some(ballot.by.into());
+        match (body, from) {
+            (Body::Join { name, life: instance, next, hears, .. }, _) if name.id() == peer => {
+                let joiner =
+                    Joiner { name, instance, next, hears, first: cx.now(), last: cx.now() };
+                self.on_join(joiner, node, cx);
+            }
+            _ if view != self.view().number => self.on_view_mismatch(peer, view, node, cx),
+            (Body::Beat { hears, joiners, wedged, pace }, Some(from)) => {
+                self.paces.reported[from] = pace;
+                self.joiners.heard_by[from] = joiners;
+                self.on_beat(from, hears, wedged, node, cx);
+            }
+            (Body::Prepare { ballot }, _) if is_owner(ballot) => self.on_prepare(ballot, node, cx),
+            (Body::Promise { ballot, accepted, report }, Some(from)) => {
+                self.on_promise(from, ballot, Promise { accepted, report }, node, cx);
+            }
+            (Body::Refuse { promised }, Some(_)) => self.on_refused(promised, node, cx),
+            (Body::Accept { ballot, value }, _)
+                if is_owner(ballot) && follows(&value, &self.installed) =>
+            {
+                self.on_accept(ballot, *value, node, cx);
+            }
+            (Body::Accepted { ballot }, Some(from)) => self.on_accepted(from, ballot, node, cx),
+            (Body::Leave, Some(from)) => self.on_leave(from, node, cx),
+            // No correct member sends these.
+            (Body::Prepare { .. } | Body::Accept { .. }, _) | (_, None) => node.ignored.add(),
+            (Body::Ask | Body::Claim(_) | Body::Join { .. }, _) => {}
+            // The caller handles these in every role.
+            (Body::Decided { .. } | Body::JoinRefused { .. }, _) => {}
         }
     }
 }

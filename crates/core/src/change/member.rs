@@ -23,11 +23,13 @@ const CATCH_UP_WAIT: u32 = 16;
 impl MemberState {
     /// Begins a view. The other members count as reachable for the time of the patience.
     pub(super) fn new(installed: Value, me: usize, node: &mut Local, now: Time) -> Self {
-        let (view, patience) = (&installed.view, node.config.patience);
+        let view = &installed.view;
+        let patience = node.config.patience;
         let peers = view.peers(node.id);
         node.links.expect(&peers, now + patience);
+
         Self {
-            cluster: node.cluster,
+            group_id: node.group_id,
             me,
             peers,
             mute: false,
@@ -74,8 +76,8 @@ impl MemberState {
 
     /// Whether these members can decide the end of the view.
     pub(super) fn decides(&self, members: u64, cx: &Cx<'_>) -> bool {
-        let half = 2 * members.count_ones() as usize >= self.view().len();
-        self.view().is_quorum(members) || half && cx.has(Mutation::HalfDecides)
+        let is_half = 2 * members.count_ones() as usize >= self.view().len();
+        self.view().is_quorum(members) || (is_half && cx.has(Mutation::HalfDecides))
     }
 
     /// The reachable members, including this one.
@@ -86,25 +88,30 @@ impl MemberState {
     /// The members to keep in the next view: those that can hear each other. Slow ones are left out
     /// if the rest is a quorum (V11).
     pub(super) fn keep(&self, node: &Local) -> u64 {
-        let among = |members| self.connectivity.fully_connected(self.heard(node), members);
-        let keep = among(self.all() & !self.paces.slow);
-        if self.paces.slow == 0 || self.view().is_quorum(keep) { keep } else { among(self.all()) }
+        let heard = self.heard(node);
+        let without_slow = self.connectivity.fully_connected(heard, self.all() & !self.paces.slow);
+
+        if self.paces.slow == 0 || self.view().is_quorum(without_slow) {
+            without_slow
+        } else {
+            self.connectivity.fully_connected(heard, self.all())
+        }
     }
 
     /// Returns the input for computing view `number`, without joiners and leavers.
     pub(super) fn next_view<'a>(
         &'a self,
-        by: &'a Proposer,
+        proposer: &'a Proposer,
         number: u64,
         node: &Local,
     ) -> NextView<'a> {
         NextView {
-            cluster: self.cluster,
+            group_id: self.group_id,
             instance: node.config.life,
             number,
             installed: &self.installed,
             me: self.me,
-            reports: by.reports(self.view()),
+            reports: proposer.reports(self.view()),
             keep: self.all(),
             leavers: 0,
             joiners: Vec::new(),
@@ -113,7 +120,7 @@ impl MemberState {
 
     /// A message about this view.
     pub(super) fn message(&self, body: Body) -> Message {
-        Message { cluster: self.cluster, view: self.view().number, body }
+        Message { cluster: self.group_id, view: self.view().number, body }
     }
 
     pub(super) fn send(&self, to: usize, body: Body, cx: &mut Cx<'_>) {
@@ -122,7 +129,7 @@ impl MemberState {
 
     pub(super) fn save(&self, node: &mut Local, cx: &mut Cx<'_>) {
         let record = Record {
-            cluster: self.cluster,
+            cluster: self.group_id,
             lives: node.instances(),
             installed: self.installed.clone(),
             promised: self.paxos.promised,
@@ -130,13 +137,15 @@ impl MemberState {
             ceiling: if self.silent { 0 } else { self.ceiling },
             stopped: self.stopped.clone(),
         };
+
         cx.save(record.clone());
         node.saved = Some(record.into());
     }
 
     /// Saves a higher ceiling before the current one is reached (V5).
     pub(super) fn on_raise(&mut self, position: u64, node: &mut Local, cx: &mut Cx<'_>) {
-        (self.ceiling, self.silent) = (self.ceiling.max(position + POSITIONS_AHEAD), false);
+        self.ceiling = self.ceiling.max(position + POSITIONS_AHEAD);
+        self.silent = false;
         self.save(node, cx);
     }
 
@@ -144,6 +153,7 @@ impl MemberState {
     pub(super) fn stop(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
         // `Command::Report` answers the event immediately.
         let Some(report) = &self.ending.report else { return cx.emit(Event::Wedged) };
+
         self.stopped = report.order.clone();
         self.save(node, cx);
         node.finish_leaving(cx);
@@ -163,6 +173,7 @@ impl MemberState {
     pub(super) fn send_beats(&mut self, node: &Local, cx: &mut Cx<'_>) {
         self.connectivity.reported[self.me] = Some(self.heard(node));
         cx.send_many(&self.peers, self.beat(node));
+
         if !node.quorum || self.mute {
             let others = node.links.trusted.iter().filter(|peer| !self.peers.contains(peer));
             cx.send_many(&others.copied().collect(), self.beat(node));
@@ -170,10 +181,18 @@ impl MemberState {
     }
 
     /// Handles a message of another view, or of this one while this member is wedged (V1, V10).
-    pub(super) fn on_stray(&mut self, from: NodeId, view: u64, node: &mut Local, cx: &mut Cx<'_>) {
+    pub(super) fn on_view_mismatch(
+        &mut self,
+        from: NodeId,
+        view: u64,
+        node: &mut Local,
+        cx: &mut Cx<'_>,
+    ) {
+        // Each peer gets at most one answer between two beats.
         if self.notified.len() >= 2 * MEMBERS_MAX || !self.notified.insert(from) {
             return;
         }
+
         let is_member = self.view().position(from).is_some();
         if view < self.view().number {
             cx.send(from, node.decided(&self.installed));

@@ -23,14 +23,20 @@ pub(super) fn number_towards(view: &View, rival: u64) -> Option<u64> {
     if gap < STEPS_MAX {
         return Some(view.number + 1);
     }
+
+    // A member with older rules accepts only the next number as a successor.
     let known = rules::known_to_all(view.members.iter().map(|member| member.life));
+    if known < rules::BRANCHES {
+        return None;
+    }
+
     let number = gap.checked_next_multiple_of(EPOCH_VIEWS)?.checked_add(view.number + 1)?;
-    (known >= rules::BRANCHES && number <= VIEWS_MAX).then_some(number)
+    (number <= VIEWS_MAX).then_some(number)
 }
 
 /// The input for computing the next view.
 pub(super) struct NextView<'a> {
-    pub(super) cluster: u64,
+    pub(super) group_id: u64,
     /// The instance of the proposer.
     pub(super) instance: InstanceId,
     /// The number of the next view.
@@ -52,19 +58,14 @@ pub(super) struct NextView<'a> {
 impl NextView<'_> {
     /// Computes the next value, or `None` while too little is known (V5).
     pub(super) fn compute(&self, cx: &Cx<'_>) -> Option<Value> {
-        let old = &self.installed.view;
-        let count =
-            |test: fn(&Self, usize) -> bool| (0..old.len()).filter(|p| test(self, *p)).count();
-        // V5: any ⌊n/2⌋+1 members that may have acknowledged a message must include one that
-        // reported with its memory intact. Mute members have acknowledged nothing.
-        let needed = old.len().div_ceil(2).saturating_sub(count(Self::is_mute)).max(1);
-        let value = if count(Self::is_intact) >= needed {
+        let value = if self.has_enough_memory() {
             self.value(self.view(&self.survivors()), cx)
         } else if self.reports.iter().all(Option::is_some) {
             self.value_with_loss(cx)
         } else {
             return None;
         };
+
         Some(self.with_history(value, cx))
     }
 
@@ -74,15 +75,29 @@ impl NextView<'_> {
         self.with_history(Value { lineage: Some(recovery), ..self.value_with_loss(cx) }, cx)
     }
 
+    /// Whether the reports cover every message that may have been delivered (V5). Any ⌊n/2⌋+1
+    /// members that may have acknowledged a message must include one that reported with its memory
+    /// intact. Mute members have acknowledged nothing.
+    fn has_enough_memory(&self) -> bool {
+        let n = self.installed.view.len();
+        let mute = (0..n).filter(|p| self.is_mute(*p)).count();
+        let intact = (0..n).filter(|p| self.is_intact(*p)).count();
+
+        intact >= n.div_ceil(2).saturating_sub(mute).max(1)
+    }
+
     /// Computes the value that begins with this view.
     fn value(&self, view: View, cx: &Cx<'_>) -> Value {
-        let Value { view: old, order, lock, .. } = self.installed;
-        let n = old.len();
+        let old = self.installed;
+        let n = old.view.len();
+
         let reported = |p: usize| Some((p, self.reports[p]?.order.as_ref()?));
         let orders: Vec<_> = (0..n).filter_map(reported).collect();
-        let order = Cut::of(old, order, &orders, &view, cx);
+        let order = Cut::of(&old.view, &old.order, &orders, &view, cx);
+
         let locks: Vec<_> = (0..n).map(|p| self.lock_memory(p)).collect();
-        let lock = Placement::next(old, lock, &locks, &view);
+        let lock = Placement::next(&old.view, &old.lock, &locks, &view);
+
         Value { view, order, lock, loss: false, lineage: None, later: Bytes::new() }
     }
 
@@ -95,7 +110,7 @@ impl NextView<'_> {
         let forks = is_forced || !old.is_quorum(running);
         let mark = forks.then(|| branch::mark(self.instance, cx.now(), is_forced));
 
-        let branch = Branch::of(self.cluster, self.installed);
+        let branch = Branch::of(self.group_id, self.installed);
         value.later = branch.next(self.number, value.order.position, mark).encode();
         value
     }
@@ -104,20 +119,22 @@ impl NextView<'_> {
     /// messages at other positions. So these are dropped, and no position is assigned twice.
     fn value_with_loss(&self, cx: &Cx<'_>) -> Value {
         let mut value = self.value(self.view_after_loss(), cx);
-        let ceilings = self.reports.iter().flatten().map(|report| report.ceiling);
+        value.loss = true;
+
         let order = &mut value.order;
         order.lost = true;
         order.ends.clone_from(&self.installed.order.begins);
         order.stable.clone_from(&self.installed.order.begins);
+
+        let ceilings = self.reports.iter().flatten().map(|report| report.ceiling);
         order.position = ceilings.fold(order.position, u64::max);
-        value.loss = true;
         value
     }
 
     /// The report of the listed instance, not of a later one.
     fn report(&self, position: usize) -> Option<&Report> {
-        self.reports[position]
-            .filter(|report| report.life == Some(self.installed.view.members[position].life))
+        let listed = self.installed.view.members[position].life;
+        self.reports[position].filter(|report| report.life == Some(listed))
     }
 
     /// Whether the member reported its complete memory of the total order. A restarted member may
@@ -130,8 +147,8 @@ impl NextView<'_> {
     fn survivor(&self, position: usize) -> Member {
         let listed = self.installed.view.members[position].clone();
         match self.reports[position].and_then(|report| report.life) {
-            Some(life) if life != listed.life => {
-                Member { life, incarnation: self.number, ..listed }
+            Some(instance) if instance != listed.life => {
+                Member { life: instance, incarnation: self.number, ..listed }
             }
             _ => listed,
         }
@@ -140,10 +157,11 @@ impl NextView<'_> {
     /// Whether the member was mute in the whole view. Either the listed instance reports no memory,
     /// or a later instance does, and its ceiling shows that no instance ever knew of the view.
     fn is_mute(&self, position: usize) -> bool {
-        let begin = self.installed.order.position;
-        let is_unaware = |report: &&Report| report.ceiling == begin;
-        let report = self.report(position).or(self.reports[position].filter(is_unaware));
-        report.is_some_and(|report| report.order.is_none())
+        let Some(report) = self.reports[position] else { return false };
+        let is_listed = self.report(position).is_some();
+        let is_unaware = report.ceiling == self.installed.order.position;
+
+        report.order.is_none() && (is_listed || is_unaware)
     }
 
     fn leaves(&self, position: usize) -> bool {
@@ -160,11 +178,13 @@ impl NextView<'_> {
     /// The members that continue (V3.2, H18): those that reported, can be heard by all others, and
     /// stay. If all members leave, one of them remains as the last, preferably the proposer.
     fn survivors(&self) -> Vec<usize> {
-        let stays = |p: &usize| self.is_intact(*p) && contains(self.keep, *p) && !self.leaves(*p);
         let n = self.reports.len();
+        let stays = |p: &usize| self.is_intact(*p) && contains(self.keep, *p) && !self.leaves(*p);
         let mut survivors: Vec<usize> = (0..n).filter(stays).collect();
+
         if survivors.is_empty() {
-            survivors.extend([self.me].into_iter().chain(0..n).find(|p| self.is_intact(*p)));
+            let last = [self.me].into_iter().chain(0..n).find(|p| self.is_intact(*p));
+            survivors.extend(last);
         }
         survivors
     }
@@ -172,37 +192,43 @@ impl NextView<'_> {
     /// V4: the surviving members in their old order, followed by at most as many newcomers. So the
     /// survivors are a quorum of the new view.
     fn view(&self, survivors: &[usize]) -> View {
-        let (old, number) = (&self.installed.view, self.number);
-        let mut members: Vec<Member> = survivors.iter().map(|p| self.survivor(*p)).collect();
+        let old = &self.installed.view;
         let is_new = |id: NodeId| survivors.iter().all(|p| old.members[*p].id != id);
         let newcomers = self.joiners.iter().copied().filter(|joiner| is_new(joiner.name.id()));
         let newcomers: Vec<&Joiner> = newcomers.take(survivors.len()).collect();
+
+        let mut members: Vec<Member> = survivors.iter().map(|p| self.survivor(*p)).collect();
         members.extend(newcomers.iter().map(|joiner| Member {
             id: joiner.name.id(),
             name: joiner.name.clone(),
             life: joiner.instance,
-            incarnation: number,
+            incarnation: self.number,
         }));
+
         let ring = self.ring(survivors, &newcomers).into();
-        View { number, members: members.into(), ring, ..old.clone() }
+        View { number: self.number, members: members.into(), ring, ..old.clone() }
     }
 
     /// The view after a loss: all members that reported, with new incarnations. Even a member with
     /// intact memory cannot know what the others delivered (V5).
     fn view_after_loss(&self) -> View {
-        let (old, number) = (&self.installed.view, self.number);
+        let old = &self.installed.view;
         let positions: Vec<usize> = (0..old.len()).filter(|p| self.reports[*p].is_some()).collect();
-        let member = |p: &usize| Member { incarnation: number, ..self.survivor(*p) };
+
+        let member = |p: &usize| Member { incarnation: self.number, ..self.survivor(*p) };
         let members = positions.iter().map(member).collect();
-        View { number, members, ring: self.ring(&positions, &[]).into(), ..old.clone() }
+        let ring = self.ring(&positions, &[]).into();
+        View { number: self.number, members, ring, ..old.clone() }
     }
 
     /// The old ring without the lost members. A newcomer is inserted before the member that it
     /// names, or at the end.
     fn ring(&self, survivors: &[usize], newcomers: &[&Joiner]) -> Vec<u16> {
         let old = &self.installed.view;
-        let new = |old: &u16| survivors.iter().position(|p| *p == usize::from(*old));
-        let mut ring: Vec<u16> = old.ring.iter().filter_map(new).map(|p| p as u16).collect();
+        let new_position = |old: &u16| survivors.iter().position(|p| *p == usize::from(*old));
+        let mut ring: Vec<u16> =
+            old.ring.iter().filter_map(new_position).map(|p| p as u16).collect();
+
         for (i, joiner) in newcomers.iter().enumerate() {
             let position = (survivors.len() + i) as u16;
             let next = joiner.next.as_ref().and_then(|next| {
@@ -211,6 +237,7 @@ impl NextView<'_> {
             });
             ring.insert(next.unwrap_or(ring.len()), position);
         }
+
         let first = ring.iter().position(|p| *p == 0).expect("a view has a first member");
         ring.rotate_left(first);
         ring

@@ -16,14 +16,8 @@ impl ViewChange {
     pub(super) fn on_ready(&mut self, cx: &mut Cx<'_>) {
         let Self { node, role: Role::Outside(outside) } = self else { return };
         outside.ready = true;
-        let instances = node.instances();
-        if node.saved.as_ref().is_none_or(|saved| saved.lives != instances) {
-            let blank =
-                || Record::of_lives(node.cluster, &node.config.name, instances.clone()).into();
-            let saved = node.saved.get_or_insert_with(blank);
-            saved.lives = instances;
-            cx.save((**saved).clone());
-        }
+
+        node.save_instances(cx);
         outside.ask_to_join(None, node, cx);
         node.repeat_later(cx);
     }
@@ -31,15 +25,19 @@ impl ViewChange {
     /// Sends the decision that removed this node to a peer that is still in an earlier view (V1).
     pub(super) fn announce_removal(&mut self, peer: NodeId, message: &Message, cx: &mut Cx<'_>) {
         let Self { node, role: Role::Outside(outside) } = self else { return };
-        let decided = outside.decided.as_ref().filter(|value| message.view < value.view.number);
-        let Some(value) = decided else { return };
-        let remains = match &message.body {
+        let Some(value) = &outside.decided else { return };
+        if message.view >= value.view.number {
+            return;
+        }
+
+        let position = match &message.body {
             Body::Decided { .. } => return,
             // A new instance of a member would repeat its `Join` forever.
-            Body::Join { life, .. } => value.view.position_of(peer, *life),
+            Body::Join { life: instance, .. } => value.view.position_of(peer, *instance),
             _ => value.view.position(peer),
         };
-        outside.is_awaited |= remains.is_some();
+        outside.is_awaited |= position.is_some();
+
         if outside.notified.insert(peer) {
             cx.send(peer, node.decided(value));
         }
@@ -49,20 +47,28 @@ impl ViewChange {
     pub(super) fn on_beat_outside(&mut self, from: NodeId, view: u64, cx: &mut Cx<'_>) {
         let Self { node, role: Role::Outside(outside) } = self else { return };
         let since = outside.since();
+
         outside.is_released |= view >= since;
         if view >= since && node.leaves() {
             node.finish_leaving(cx);
         }
+
         // An unknown view may list an earlier instance of this node, and wait for it (V6).
         if view > since && !node.earlier.is_empty() {
-            cx.send(from, Message { cluster: node.cluster, view: since, body: Body::Ask });
+            cx.send(from, Message { cluster: node.group_id, view: since, body: Body::Ask });
         }
     }
 
     pub(super) fn on_join_refused(&mut self, reason: JoinRefusal, cx: &mut Cx<'_>) {
-        let Role::Outside(Outside { refused: (last, times), .. }) = &mut self.role else { return };
-        *times = if last.replace(reason) == Some(reason) { *times + 1 } else { 1 };
-        if *times == REFUSALS_MAX {
+        let Role::Outside(outside) = &mut self.role else { return };
+
+        if outside.refusal != Some(reason) {
+            outside.refusal = Some(reason);
+            outside.refusals = 0;
+        }
+        outside.refusals += 1;
+
+        if outside.refusals == REFUSALS_MAX {
             cx.emit(Event::JoinRefused(reason));
         }
     }
@@ -76,13 +82,24 @@ impl Outside {
 
     /// Sends a join request to one member or to all reachable ones.
     pub(super) fn ask_to_join(&self, to: Option<NodeId>, node: &Local, cx: &mut Cx<'_>) {
-        if self.ready && !node.leaves() {
-            let hears: Vec<NodeId> = node.links.trusted.iter().copied().collect();
-            let to = to.map_or_else(|| hears[..].into(), |peer| [peer].into());
-            let (name, next) = (node.config.name.clone(), node.config.next.clone());
-            let body = Body::Join { name, life: node.config.life, next, hears, shares: true };
-            cx.send_many(&to, Message { cluster: node.cluster, view: self.since(), body });
+        if !self.ready || node.leaves() {
+            return;
         }
+
+        let hears: Vec<NodeId> = node.links.trusted.iter().copied().collect();
+        let receivers = match to {
+            Some(peer) => [peer].into(),
+            None => hears[..].into(),
+        };
+
+        let body = Body::Join {
+            name: node.config.name.clone(),
+            life: node.config.life,
+            next: node.config.next.clone(),
+            hears,
+            shares: true,
+        };
+        cx.send_many(&receivers, Message { cluster: node.group_id, view: self.since(), body });
     }
 
     /// Waits until a remaining member is in the new view: it may need messages from this node.
@@ -90,15 +107,21 @@ impl Outside {
         if self.decided.is_none() || self.is_released {
             return node.finish_leaving(cx);
         }
+
         cx.set_timer(Timer::Patience, node.config.patience * LINGER);
         node.repeat_later(cx);
     }
 
     /// A leaving node stays while a remaining member still sends to it in the old view.
     pub(super) fn on_patience(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
-        if node.leaves() && core::mem::take(&mut self.is_awaited) {
+        if !node.leaves() {
+            return;
+        }
+
+        if self.is_awaited {
+            self.is_awaited = false;
             cx.set_timer(Timer::Patience, node.config.patience);
-        } else if node.leaves() {
+        } else {
             node.finish_leaving(cx);
         }
     }
@@ -112,6 +135,22 @@ impl Outside {
             }
             _ => return,
         }
+
         node.repeat_later(cx);
+    }
+}
+
+impl Local {
+    /// Adds this instance to the record, and keeps the view that the record may contain.
+    fn save_instances(&mut self, cx: &mut Cx<'_>) {
+        let instances = self.instances();
+        let record = match &self.saved {
+            Some(saved) if saved.lives == instances => return,
+            Some(saved) => Record { lives: instances, ..Record::clone(saved) },
+            None => Record::of_lives(self.group_id, &self.config.name, instances),
+        };
+
+        cx.save(record.clone());
+        self.saved = Some(record.into());
     }
 }

@@ -41,7 +41,8 @@ impl Paces {
     /// slow, some accuse the others before these can accuse them in turn.
     pub(super) fn update(&mut self, view: &View, heard: u64) {
         let slow = self.too_slow(view, heard);
-        self.slow = slow & core::mem::replace(&mut self.suspected, slow);
+        self.slow = slow & self.suspected;
+        self.suspected = slow;
     }
 
     /// The members that a quorum accuses. Accusers that a quorum accuses do not count.
@@ -51,18 +52,30 @@ impl Paces {
 
     /// The members that are accused by a quorum within this set.
     fn accused_by(&self, view: &View, among: u64) -> u64 {
-        select(all(view.len()), |p| {
-            let by = select(among & !(1 << p), |q| contains(self.reported[q].accused, p));
+        select(all(view.len()), |member| {
+            let others = among & !(1 << member);
+            let accusers = select(others, |other| contains(self.reported[other].accused, member));
+            let is_majority = accusers.count_ones() as usize >= view.majority();
+
             // Mutual accusations of two halves prove nothing.
-            let is_mutual = self.reported[p].accused & by != 0;
-            by.count_ones() as usize >= view.majority() || !is_mutual && view.is_quorum(by)
+            let is_mutual = self.reported[member].accused & accusers != 0;
+            is_majority || (!is_mutual && view.is_quorum(accusers))
         })
     }
 }
 
-/// For each instance that was removed as too slow: its earlier removals, and when it may rejoin.
+/// The instances that were removed as too slow.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct Evictions(BTreeMap<InstanceId, (u32, Time)>);
+pub(super) struct Evictions(BTreeMap<InstanceId, Eviction>);
+
+/// The last removal of a slow instance.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+struct Eviction {
+    /// The number of earlier removals.
+    earlier: u32,
+    /// The time when the instance may rejoin.
+    until: Time,
+}
 
 impl Evictions {
     /// Records removals. Each one doubles the waiting time of the instance, up to a limit. An
@@ -73,16 +86,18 @@ impl Evictions {
         wait: Duration,
         now: Time,
     ) {
-        let span = |before: u32| wait.saturating_mul(1 << before.min(DOUBLINGS_MAX));
-        self.0.retain(|_, (_, until)| now < *until + span(DOUBLINGS_MAX));
+        let span = |earlier: u32| wait.saturating_mul(1 << earlier.min(DOUBLINGS_MAX));
+        self.0.retain(|_, eviction| now < eviction.until + span(DOUBLINGS_MAX));
+
         for instance in slow {
-            let before = self.0.get(&instance).map_or(0, |(before, _)| before + 1);
-            self.0.insert(instance, (before, now + span(before)));
+            let earlier = self.0.get(&instance).map_or(0, |last| last.earlier + 1);
+            self.0.insert(instance, Eviction { earlier, until: now + span(earlier) });
         }
     }
 
     /// The instances that are not admitted at present.
     pub(super) fn waiting(&self, now: Time) -> impl Iterator<Item = InstanceId> {
-        self.0.iter().filter(move |(_, (_, until))| now < *until).map(|(instance, _)| *instance)
+        let waiting = self.0.iter().filter(move |(_, eviction)| now < eviction.until);
+        waiting.map(|(instance, _)| *instance)
     }
 }

@@ -68,11 +68,27 @@ impl Paxos {
         if self.promised >= Some(ballot) {
             return false;
         }
+
         self.promised = Some(ballot);
         self.note(ballot);
+
+        // A decided value stays valid, whatever ballot follows.
         self.proposer = None;
-        self.gathering.take_if(|(purpose, _)| *purpose != Purpose::Install);
+        if self.decided().is_none() {
+            self.gathering = None;
+        }
         true
+    }
+
+    /// Drops the own ballot, and the value whose messages are being fetched.
+    pub(super) fn abort(&mut self) {
+        self.proposer = None;
+        self.gathering = None;
+    }
+
+    /// The ballot in which this member has last accepted a value.
+    pub(super) fn accepted_ballot(&self) -> Option<Ballot> {
+        self.accepted.as_ref().map(|(ballot, _)| *ballot)
     }
 
     /// The answer to a ballot that is smaller than the promised one.
@@ -83,7 +99,10 @@ impl Paxos {
 
     /// The decided value, while the messages of its cut are being fetched.
     pub(super) fn decided(&self) -> Option<&Value> {
-        self.gathering.as_ref().filter(|it| it.0 == Purpose::Install).map(|(_, value)| value)
+        match &self.gathering {
+            Some((Purpose::Install, value)) => Some(value),
+            _ => None,
+        }
     }
 
     pub(super) fn proposer_of(&mut self, ballot: Ballot) -> Option<&mut Proposer> {
@@ -107,14 +126,13 @@ impl Proposer {
     /// Adds a promise and returns true, unless a value is already chosen (V3), or a restarted
     /// member would withdraw its earlier report (V5).
     pub(super) fn add(&mut self, from: usize, promise: Promise) -> bool {
-        let had_memory =
-            self.promises.get(&from).is_some_and(|before| before.report.order.is_some());
-        let counts =
-            self.phase == Phase::Collecting && (!had_memory || promise.report.order.is_some());
-        if counts {
-            self.promises.insert(from, promise);
+        let had_memory = self.promises.get(&from).is_some_and(Promise::has_memory);
+        if self.phase != Phase::Collecting || (had_memory && !promise.has_memory()) {
+            return false;
         }
-        counts
+
+        self.promises.insert(from, promise);
+        true
     }
 
     /// The members that have promised.
@@ -135,12 +153,12 @@ impl Proposer {
 
     /// The messages of the cut that each other member holds: all, if it has accepted the value.
     pub(super) fn holders(&self, view: &View, value: &Value) -> Vec<Holder> {
-        let others = self.promises.iter().filter(|(p, _)| **p != usize::from(self.ballot.by));
-        let holder = |(p, Promise { accepted, report }): (&usize, &Promise)| {
-            let has_all = accepted.as_ref().is_some_and(|accepted| accepted.1 == *value);
-            let received =
-                if has_all { &value.order.ends } else { &report.order.as_ref()?.received };
-            Some(Holder { node: view.members[*p].id, received: received.clone() })
+        let me = usize::from(self.ballot.by);
+        let others = self.promises.iter().filter(|(position, _)| **position != me);
+
+        let holder = |(position, promise): (&usize, &Promise)| {
+            let received = promise.held_messages(value)?.to_vec();
+            Some(Holder { node: view.members[*position].id, received })
         };
         others.filter_map(holder).collect()
     }
@@ -156,6 +174,27 @@ impl Proposer {
                 Some(Body::Accept { ballot, value: value.clone() })
             }
             _ => None,
+        }
+    }
+}
+
+impl Promise {
+    /// The value that the member has last accepted.
+    pub(super) fn accepted_value(&self) -> Option<&Value> {
+        self.accepted.as_deref().map(|(_, value)| value)
+    }
+
+    /// Whether the member remembers the total order of the view.
+    fn has_memory(&self) -> bool {
+        self.report.order.is_some()
+    }
+
+    /// For each sender, the last message that the member holds. `None` if it has no memory.
+    fn held_messages<'a>(&'a self, value: &'a Value) -> Option<&'a [u64]> {
+        if self.accepted_value() == Some(value) {
+            Some(&value.order.ends)
+        } else {
+            Some(&self.report.order.as_ref()?.received)
         }
     }
 }

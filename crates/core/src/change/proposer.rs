@@ -3,7 +3,7 @@
 use super::{
     next_view::{NextView, number_towards},
     paxos::{Phase, Promise, Proposer, Purpose},
-    state::{Cx, Local, MemberState},
+    state::{Cx, Forcing, Local, MemberState},
     types::{Body, Event, ForceError, Timer},
     validity::{follows, is_valid_report},
 };
@@ -19,8 +19,10 @@ impl MemberState {
     pub(super) fn prepare(&mut self, proposer: Proposer, node: &mut Local, cx: &mut Cx<'_>) {
         cx.send_many(&self.peers, self.message(Body::Prepare { ballot: proposer.ballot }));
         self.paxos.proposer = Some(proposer);
+
         cx.set_timer(Timer::Patience, node.config.patience);
         node.repeat_later(cx);
+
         self.check_promises(node, cx);
     }
 
@@ -32,9 +34,10 @@ impl MemberState {
         node: &mut Local,
         cx: &mut Cx<'_>,
     ) {
-        let is_valid = promise.accepted.as_ref().is_none_or(|it| follows(&it.1, &self.installed))
+        let is_valid = promise.accepted_value().is_none_or(|value| follows(value, &self.installed))
             && is_valid_report(&promise.report, self.view().len());
         let Some(proposer) = self.paxos.proposer_of(ballot) else { return };
+
         if !is_valid {
             node.ignored.add();
         } else if proposer.add(from, promise) {
@@ -45,38 +48,51 @@ impl MemberState {
     /// Chooses a value once a quorum has promised, and the others have promised or timed out.
     pub(super) fn check_promises(&mut self, node: &Local, cx: &mut Cx<'_>) {
         let Some(proposer) = &self.paxos.proposer else { return };
-        if let Some((dead, _)) = self.ending.forcing {
-            return match self.force(proposer, dead, node, cx) {
+        if let Some(Forcing { dead, .. }) = self.ending.forcing {
+            match self.force(proposer, dead, node, cx) {
                 Ok(value) => self.ending.successor = value.map(Into::into),
                 Err(error) => self.refuse_force(error, node, cx),
-            };
-        }
-        let (keep, promised) = (self.keep(node), proposer.promised());
-        let waits = keep & !promised != 0 && !proposer.is_overdue;
-        if proposer.phase != Phase::Collecting || !self.decides(promised, cx) || waits {
+            }
             return;
         }
+
+        let keep = self.keep(node);
+        let promised = proposer.promised();
+        let waits_for_more = keep & !promised != 0 && !proposer.is_overdue;
+        if proposer.phase != Phase::Collecting || !self.decides(promised, cx) || waits_for_more {
+            return;
+        }
+
         let Some(value) = self.choose(proposer, keep, node, cx) else { return };
         let holders = proposer.holders(self.view(), &value);
         let purpose = Purpose::Propose { is_new: proposer.last_accepted().is_none() };
+
         self.paxos.enter(Phase::Gathering);
         cx.set_timer(Timer::Patience, node.config.patience);
-        self.gather((purpose, value), holders, cx);
+        self.gather(purpose, value, holders, cx);
     }
 
     /// Chooses a value that may have been decided already (V3.1), or computes a new one from the
     /// reports (V3.2). Returns `None` while too little is known.
     fn choose(&self, proposer: &Proposer, keep: u64, node: &Local, cx: &Cx<'_>) -> Option<Value> {
-        if let Some(value) = proposer.last_accepted().filter(|_| !cx.has(Mutation::ProposesAnew)) {
+        if let Some(value) = proposer.last_accepted()
+            && !cx.has(Mutation::ProposesAnew)
+        {
             return Some(value.clone());
         }
         if !self.decides(keep & proposer.promised(), cx) {
             // A view of these members could not survive a failure. More may soon be reachable.
             return None;
         }
+
         let number = number_towards(self.view(), self.ending.rival_view)?;
-        let (leavers, joiners) = (self.ending.leavers, self.joiners.admissible(self.view(), keep));
-        NextView { keep, leavers, joiners, ..self.next_view(proposer, number, node) }.compute(cx)
+        let next = NextView {
+            keep,
+            leavers: self.ending.leavers,
+            joiners: self.joiners.admissible(self.view(), keep),
+            ..self.next_view(proposer, number, node)
+        };
+        next.compute(cx)
     }
 
     /// Decides alone, as soon as every member that was not declared dead has reported (V9).
@@ -92,13 +108,16 @@ impl MemberState {
         if proposer.phase != Phase::Collecting || promised | dead != self.all() {
             return Ok(None);
         }
+
         // Even a quorum may be unable to continue if too few of its members remember (V5).
         if self.view().is_quorum(promised) && self.choose(proposer, promised, node, cx).is_some() {
             return Err(ForceError::Majority);
         }
+
         let Some(number) = self.next_epoch() else { return Ok(None) };
-        let (cluster, former, after) = (cx.random() | 1, self.cluster, self.view().number);
-        let recovery = Recovery { cluster, former, after };
+        let group_id = cx.random() | 1; // The id 0 means that there is no group.
+        let recovery =
+            Recovery { cluster: group_id, former: self.group_id, after: self.view().number };
         Ok(Some(self.next_view(proposer, number, node).force(recovery, cx)))
     }
 
@@ -112,12 +131,23 @@ impl MemberState {
 
     /// Fetches the messages of the cut before a value is proposed, accepted or installed (T7). A
     /// new value needs all of them, because a later ballot could still choose another value (V5).
-    pub(super) fn gather(&mut self, next: (Purpose, Value), holders: Vec<Holder>, cx: &mut Cx<'_>) {
-        if self.paxos.gathering.as_ref() != Some(&next) {
-            let insists = next.0 == Purpose::Propose { is_new: true };
-            cx.emit(Event::Gather { cut: next.1.order.clone().into(), holders, insists });
-            self.paxos.gathering = Some(next);
+    pub(super) fn gather(
+        &mut self,
+        purpose: Purpose,
+        value: Value,
+        holders: Vec<Holder>,
+        cx: &mut Cx<'_>,
+    ) {
+        if let Some((current_purpose, current_value)) = &self.paxos.gathering
+            && *current_purpose == purpose
+            && *current_value == value
+        {
+            return;
         }
+
+        let insists = purpose == Purpose::Propose { is_new: true };
+        cx.emit(Event::Gather { cut: value.order.clone().into(), holders, insists });
+        self.paxos.gathering = Some((purpose, value));
     }
 
     /// Proposes a value whose messages are present. A new one is computed again if a newcomer has
@@ -129,14 +159,16 @@ impl MemberState {
         node: &mut Local,
         cx: &mut Cx<'_>,
     ) {
-        if is_new && self.newcomers(&value).any(|it| self.joiners.find(it.id, it.life).is_none()) {
+        if is_new && self.admits_departed_joiner(&value) {
             self.paxos.enter(Phase::Collecting);
             return self.check_promises(node, cx);
         }
+
         let phase = Phase::Proposing { value: value.clone().into(), accepted: 0 };
         let Some(ballot) = self.paxos.enter(phase) else { return };
         self.paxos.accepted = Some((ballot, value.clone()));
         self.save(node, cx);
+
         cx.send_many(&self.peers, self.message(Body::Accept { ballot, value: value.into() }));
         self.on_accepted(self.me, ballot, node, cx);
     }
@@ -149,18 +181,31 @@ impl MemberState {
         node: &Local,
         cx: &mut Cx<'_>,
     ) {
-        let phase = self.paxos.proposer_of(ballot).map(|proposer| &mut proposer.phase);
-        let Some(Phase::Proposing { accepted, .. }) = phase else { return };
+        let Some(proposer) = self.paxos.proposer_of(ballot) else { return };
+        let Phase::Proposing { accepted, .. } = &mut proposer.phase else { return };
         *accepted |= 1 << from;
+
         let accepted = *accepted;
-        if self.decides(accepted, cx)
-            && let Some(Phase::Proposing { value, .. }) =
-                self.paxos.proposer.take().map(|it| it.phase)
-        {
-            let all = self.peers.iter().copied().chain(self.newcomers(&value).map(|it| it.id));
-            cx.send_many(&all.collect(), node.decided(&value));
-            self.ending.successor = Some(value);
+        if self.decides(accepted, cx) {
+            self.announce_decision(node, cx);
         }
+    }
+
+    /// Ends the own ballot, and sends its value to the members and to the newcomers.
+    fn announce_decision(&mut self, node: &Local, cx: &mut Cx<'_>) {
+        let phase = self.paxos.proposer.take().map(|proposer| proposer.phase);
+        let Some(Phase::Proposing { value, .. }) = phase else { return };
+
+        let newcomers = self.newcomers(&value).map(|member| member.id);
+        let receivers = self.peers.iter().copied().chain(newcomers).collect();
+        cx.send_many(&receivers, node.decided(&value));
+
+        self.ending.successor = Some(value);
+    }
+
+    /// Whether the value admits a joiner that no longer asks to join.
+    fn admits_departed_joiner(&self, value: &Value) -> bool {
+        self.newcomers(value).any(|member| self.joiners.find(member.id, member.life).is_none())
     }
 
     fn newcomers<'a>(&self, value: &'a Value) -> impl Iterator<Item = &'a Member> {

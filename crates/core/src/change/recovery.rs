@@ -2,7 +2,7 @@
 //!
 //! The member that receives the command starts an ordinary ballot. It decides alone once every
 //! member that was not declared dead has reported (V8). The value counts as a loss and has a new
-//! group number, so messages of the old group have no effect in the new one.
+//! group id, so messages of the old group have no effect in the new one.
 
 use super::{
     state::{Local, MemberState},
@@ -21,16 +21,21 @@ impl MemberState {
         if self.ending.forcing.is_some() {
             return Err(ForceError::UnderWay);
         }
+
         let mut dead = 0;
         for name in names {
             let unknown = || ForceError::Unknown { name: name.clone(), members: self.names(!0) };
             dead |= 1 << self.view().position(name.id()).ok_or_else(unknown)?;
         }
+
         if node.quorum && !self.is_wedged() {
             return Err(ForceError::Majority);
         }
-        self.next_epoch().ok_or(ForceError::UsedUp)?;
+        if self.next_epoch().is_none() {
+            return Err(ForceError::UsedUp);
+        }
         self.check_dead(dead, 0, node)?;
+
         let missing = self.names(!self.present(node) & !dead);
         if missing.is_empty() { Ok(dead) } else { Err(ForceError::Missing(missing)) }
     }
@@ -44,17 +49,16 @@ impl MemberState {
         promised: u64,
         node: &Local,
     ) -> Result<(), ForceError> {
-        let (present, me) = (self.present(node), self.me);
+        let present = self.present(node);
+        self.check_none_heard(present & dead, self.me)?;
+
         let witnesses = (present & self.connectivity.recent()) | promised;
-        let others = each(witnesses & !dead & !(1 << me));
-        let others = others.map(|by| (by, self.connectivity.reported[by].unwrap_or(0)));
-        let name = |p: usize| self.view().members[p].name.clone();
-        for (by, heard) in [(me, present)].into_iter().chain(others).chain([(me, promised)]) {
-            if let Some(alive) = each(heard & dead).next() {
-                return Err(ForceError::Alive { name: name(alive), by: name(by) });
-            }
+        for witness in each(witnesses & !dead & !(1 << self.me)) {
+            let heard = self.connectivity.reported[witness].unwrap_or(0);
+            self.check_none_heard(heard & dead, witness)?;
         }
-        Ok(())
+
+        self.check_none_heard(promised & dead, self.me)
     }
 
     /// The first view number of the next recovery epoch, if there is one.
@@ -65,6 +69,15 @@ impl MemberState {
 
     pub(super) fn names(&self, members: u64) -> Vec<Name> {
         each(members & self.all()).map(|p| self.view().members[p].name.clone()).collect()
+    }
+
+    /// Fails with the first member in `heard`, which holds the dead members that a witness hears.
+    fn check_none_heard(&self, heard: u64, witness: usize) -> Result<(), ForceError> {
+        let name = |position: usize| self.view().members[position].name.clone();
+        match each(heard).next() {
+            Some(alive) => Err(ForceError::Alive { name: name(alive), by: name(witness) }),
+            None => Ok(()),
+        }
     }
 
     /// The members that are reachable at present, without a grace period.

@@ -17,7 +17,7 @@ use crate::{
     view::{Record, Value, instances_of},
 };
 use alloc::{boxed::Box, collections::BTreeSet, sync::Arc, vec::Vec};
-use core::{mem::replace, time::Duration};
+use core::time::Duration;
 
 pub(super) type Cx<'a> = Context<'a, ViewChange>;
 
@@ -53,8 +53,8 @@ impl Role {
 pub(super) struct Local {
     pub(super) config: Config,
     pub(super) id: NodeId,
-    /// The group, or 0 before there is one.
-    pub(super) cluster: u64,
+    /// The id of the group, or 0 before there is one.
+    pub(super) group_id: u64,
     pub(super) links: Links,
     /// The last record that this instance or an earlier one saved.
     pub(super) saved: Option<Box<Record>>,
@@ -92,7 +92,7 @@ pub(super) enum Leaving {
 /// The state of a member in the installed view.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct MemberState {
-    pub(super) cluster: u64,
+    pub(super) group_id: u64,
     /// The value that created this view. It is sent to members that are behind (V1).
     pub(super) installed: Value,
     /// The position of this member.
@@ -114,7 +114,7 @@ pub(super) struct MemberState {
     pub(super) paces: Paces,
     pub(super) joiners: Joiners,
     pub(super) ending: Ending,
-    /// The nodes whose stray messages were answered since the last beat.
+    /// The nodes whose messages of another view were answered since the last beat.
     pub(super) notified: BTreeSet<NodeId>,
 }
 
@@ -131,8 +131,8 @@ pub(super) struct Ending {
     pub(super) rival_view: u64,
     /// The largest view number in any received beat.
     pub(super) highest_view: u64,
-    /// The members that were declared dead, and the deadline, during a recovery (V9).
-    pub(super) forcing: Option<(u64, Time)>,
+    /// The recovery without a quorum that this member runs (V9).
+    pub(super) forcing: Option<Forcing>,
     /// The time when this member starts a ballot if no other one has succeeded.
     pub(super) turn: Option<Time>,
     /// The number of failed ballots of this member.
@@ -143,6 +143,15 @@ pub(super) struct Ending {
     pub(super) report: Option<Report>,
     /// The decided value, once its messages are present. It is installed before the next input.
     pub(super) successor: Option<Box<Value>>,
+}
+
+/// A recovery without a quorum that is under way (V9).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Forcing {
+    /// The members that were declared dead.
+    pub(super) dead: u64,
+    /// The recovery is refused if the other members have not answered by this time.
+    pub(super) deadline: Time,
 }
 
 /// A node that is not a member.
@@ -158,8 +167,10 @@ pub(super) struct Outside {
     pub(super) is_awaited: bool,
     /// Whether this node has caught up.
     pub(super) ready: bool,
-    /// The last refusal, and the number of consecutive ones.
-    pub(super) refused: (Option<JoinRefusal>, u32),
+    /// The reason for the last refusal.
+    pub(super) refusal: Option<JoinRefusal>,
+    /// The number of consecutive refusals for this reason.
+    pub(super) refusals: u32,
 }
 
 impl ViewChange {
@@ -173,7 +184,7 @@ impl ViewChange {
         let node = Local {
             id: config.name.id(),
             config,
-            cluster: 0,
+            group_id: 0,
             links: Links::default(),
             saved: None,
             earlier: Vec::new(),
@@ -189,6 +200,7 @@ impl ViewChange {
             repeating: false,
             ignored: Tally::default(),
         };
+
         Self { node, role: Role::None }
     }
 
@@ -211,7 +223,7 @@ impl Local {
     /// A message with the decided end of the previous view.
     pub(super) fn decided(&self, value: &Value) -> Message {
         let body = Body::Decided { value: value.clone().into() };
-        Message { cluster: self.cluster, view: value.view.number - 1, body }
+        Message { cluster: self.group_id, view: value.view.number - 1, body }
     }
 
     /// Whether this node is leaving or has left.
@@ -221,13 +233,16 @@ impl Local {
 
     /// Reports that the group no longer needs this node.
     pub(super) fn finish_leaving(&mut self, cx: &mut Cx<'_>) {
-        if replace(&mut self.leaving, Leaving::Done) != Leaving::Done {
+        if self.leaving != Leaving::Done {
+            self.leaving = Leaving::Done;
             cx.emit(Event::Out { left: true, slow: false });
         }
     }
 
+    /// Sets [`Timer::Repeat`], unless it is already set.
     pub(super) fn repeat_later(&mut self, cx: &mut Cx<'_>) {
-        if !replace(&mut self.repeating, true) {
+        if !self.repeating {
+            self.repeating = true;
             cx.set_timer(Timer::Repeat, self.config.repeat);
         }
     }
@@ -235,7 +250,7 @@ impl Local {
     /// Sets the timer for the end of the next grace period, or for the first beats of a view.
     pub(super) fn arm_grace(&self, beats_due: Option<Time>, cx: &mut Cx<'_>) {
         if let Some(end) = self.links.in_grace.values().copied().chain(beats_due).min() {
-            // Not zero, which would be the end of the batch.
+            // A timer of zero would fire at the end of the batch.
             cx.set_timer(Timer::Grace, end.since(cx.now()).max(Duration::from_nanos(1)));
         }
     }

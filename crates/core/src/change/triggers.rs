@@ -4,7 +4,7 @@ use super::{
     joiners::Joiner,
     next_view::number_towards,
     paxos::{Phase, Proposer},
-    state::{Cx, Local, MemberState},
+    state::{Cx, Forcing, Local, MemberState},
     types::{Body, Event, ForceError, JoinRefusal, Timer},
 };
 use crate::{
@@ -26,36 +26,55 @@ const JOIN_REPEATS: u32 = 8;
 impl MemberState {
     /// Starts or continues a ballot if the view must end and it is this member's turn.
     pub(super) fn check_view(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
-        let regained = self.view().is_quorum(self.connectivity.mutual(self.heard(node)));
-        if replace(&mut node.quorum, regained) != regained {
-            cx.emit(Event::Quorum { regained });
-        }
+        self.update_quorum(node, cx);
+
         if self.paxos.decided().is_some() {
             return;
         }
         if self.paxos.proposer.is_some() {
-            return self.check_promises(node, cx);
+            self.check_promises(node, cx);
+            return;
         }
+
         let keep = self.keep(node);
         self.ending.is_postponed = self.awaits_transfers(keep) && self.needs_change(keep);
-        if !self.may_start(keep, node, cx) || cx.has(Mutation::NobodyDrives) && self.is_wedged() {
+        if !self.may_start(keep, node, cx) || (cx.has(Mutation::NobodyDrives) && self.is_wedged()) {
             self.ending.turn = None;
             return;
         }
-        // The first member starts at once, unless another is proposing. The i-th waits i times the
-        // patience.
+
+        // The first member starts at once, unless another is proposing.
         let rank = (keep & ((1 << self.me) - 1)).count_ones();
-        let owner = usize::from(self.paxos.largest.by);
-        let is_taken = self.paxos.largest.round > 0 && owner != self.me && contains(keep, owner);
-        if rank == 0 && !is_taken && self.ending.failures == 0 {
+        if rank == 0 && !self.is_other_proposing(keep) && self.ending.failures == 0 {
             self.start_ballot(node, cx);
         } else if self.ending.turn.is_none() {
-            let patience = node.config.patience;
-            let span = patience * rank.max(1) * (1 << self.ending.failures.min(DOUBLINGS_MAX));
-            let jitter = Duration::from_nanos(cx.random_below(patience.as_nanos() as u64 / 2 + 1));
-            cx.set_timer(Timer::Patience, span + jitter);
-            self.ending.turn = Some(cx.now() + span + jitter);
+            self.wait_for_turn(rank, node.config.patience, cx);
         }
+    }
+
+    /// Reports when this member loses or regains its quorum.
+    fn update_quorum(&self, node: &mut Local, cx: &mut Cx<'_>) {
+        let has_quorum = self.view().is_quorum(self.connectivity.mutual(self.heard(node)));
+        if node.quorum != has_quorum {
+            node.quorum = has_quorum;
+            cx.emit(Event::Quorum { regained: has_quorum });
+        }
+    }
+
+    /// Whether the largest known ballot belongs to another one of these members.
+    fn is_other_proposing(&self, keep: u64) -> bool {
+        let largest = self.paxos.largest;
+        let owner = usize::from(largest.by);
+        largest.round > 0 && owner != self.me && contains(keep, owner)
+    }
+
+    /// Lets the member of rank i wait i times the patience. Each failed ballot doubles the wait.
+    fn wait_for_turn(&mut self, rank: u32, patience: Duration, cx: &mut Cx<'_>) {
+        let span = patience * rank.max(1) * (1 << self.ending.failures.min(DOUBLINGS_MAX));
+        let jitter = Duration::from_nanos(cx.random_below(patience.as_nanos() as u64 / 2 + 1));
+
+        cx.set_timer(Timer::Patience, span + jitter);
+        self.ending.turn = Some(cx.now() + span + jitter);
     }
 
     /// Whether this member may start a ballot, given the members that would remain.
@@ -64,8 +83,9 @@ impl MemberState {
     /// itself: its record may be an old copy (V6). It stays passive if its group was replaced (V9,
     /// V12).
     fn may_start(&self, keep: u64, node: &Local, cx: &Cx<'_>) -> bool {
-        let is_replaced = node.replaced || node.superseded == Some(self.cluster);
+        let is_replaced = node.replaced || node.superseded == Some(self.group_id);
         let waits = self.mute && (self.connectivity.beats_due.is_some() || is_replaced);
+
         let is_ready = contains(keep, self.me) && !waits && !self.awaits_transfers(keep);
         is_ready && self.decides(keep, cx) && self.needs_change(keep)
     }
@@ -81,36 +101,51 @@ impl MemberState {
     /// Whether the view must end. A change removes members that are behind (V4), so joiners wait
     /// for earlier newcomers to catch up, and members do not leave the group to newcomers alone.
     fn needs_change(&self, keep: u64) -> bool {
-        let (behind, staying) = (self.paces.behind(), keep & !self.ending.leavers);
-        self.is_wedged()
-            || self.ending.is_due
-            || keep != self.all()
-            || (self.ending.leavers != 0 && (staying == 0 || staying & !behind != 0))
-            || (behind == 0 && !self.joiners.admissible(self.view(), keep).is_empty())
+        if self.is_wedged() || self.ending.is_due || keep != self.all() {
+            return true;
+        }
+
+        let behind = self.paces.behind();
+        let staying = keep & !self.ending.leavers;
+        let can_leave = staying == 0 || staying & !behind != 0;
+        if self.ending.leavers != 0 && can_leave {
+            return true;
+        }
+
+        behind == 0 && !self.joiners.admissible(self.view(), keep).is_empty()
     }
 
     pub(super) fn on_patience(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
         if self.peers.is_empty() {
             self.continue_leaving(node, cx);
         }
-        if let Some((dead, until)) = self.ending.forcing {
-            if cx.now() < until {
-                return self.start_ballot(node, cx);
-            }
-            let promised = self.paxos.proposer.as_ref().map_or(1 << self.me, Proposer::promised);
-            self.refuse_force(ForceError::Unanswered(self.names(!promised & !dead)), node, cx);
+
+        if let Some(forcing) = self.ending.forcing {
+            self.retry_force(forcing, node, cx);
         } else if let Some(proposer) = &mut self.paxos.proposer {
             if proposer.phase == Phase::Gathering {
                 // The holders of the missing messages are gone. A new ballot asks the others.
-                return self.give_up_ballot(node, cx);
+                self.give_up_ballot(node, cx);
+            } else {
+                proposer.is_overdue = true;
+                self.check_promises(node, cx);
             }
-            proposer.is_overdue = true;
-            self.check_promises(node, cx);
-        } else if self.ending.turn.take_if(|turn| *turn <= cx.now()).is_some()
-            && self.paxos.decided().is_none()
-            && self.may_start(self.keep(node), node, cx)
-        {
+        } else if self.ending.turn.is_some_and(|turn| turn <= cx.now()) {
+            self.ending.turn = None;
+            if self.paxos.decided().is_none() && self.may_start(self.keep(node), node, cx) {
+                self.start_ballot(node, cx);
+            }
+        }
+    }
+
+    /// Starts another ballot for a recovery, or refuses the recovery once its time is over.
+    fn retry_force(&mut self, forcing: Forcing, node: &mut Local, cx: &mut Cx<'_>) {
+        if cx.now() < forcing.deadline {
             self.start_ballot(node, cx);
+        } else {
+            let promised = self.paxos.proposer.as_ref().map_or(1 << self.me, Proposer::promised);
+            let unanswered = self.names(!promised & !forcing.dead);
+            self.refuse_force(ForceError::Unanswered(unanswered), node, cx);
         }
     }
 
@@ -122,26 +157,33 @@ impl MemberState {
     }
 
     fn give_up_ballot(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
-        (self.paxos.proposer, self.paxos.gathering, self.ending.turn) = (None, None, None);
+        self.paxos.abort();
+        self.ending.turn = None;
         self.ending.failures += 1;
+
         if self.ending.forcing.is_some() {
             // The owner of the larger ballot may never return.
-            return self.start_ballot(node, cx);
+            self.start_ballot(node, cx);
+        } else {
+            self.check_view(node, cx);
         }
-        self.check_view(node, cx);
     }
 
     /// Repeats unanswered requests. Only a refusal leads to a larger ballot.
     pub(super) fn on_repeat(&self, node: &mut Local, cx: &mut Cx<'_>) {
-        for to in each(self.all() & !(1 << self.me)) {
-            if let Some(body) = self.paxos.proposer.as_ref().and_then(|it| it.unanswered(to)) {
-                self.send(to, body, cx);
+        if let Some(proposer) = &self.paxos.proposer {
+            for to in each(self.all() & !(1 << self.me)) {
+                if let Some(body) = proposer.unanswered(to) {
+                    self.send(to, body, cx);
+                }
             }
         }
+
         let leaves = node.leaves() && !self.peers.is_empty();
         if leaves {
             cx.send_many(&self.peers, self.message(Body::Leave));
         }
+
         if leaves || self.paxos.proposer.is_some() {
             node.repeat_later(cx);
         }
@@ -157,12 +199,15 @@ impl MemberState {
     pub(super) fn on_beat_due(&mut self, node: &mut Local, cx: &mut Cx<'_>) {
         self.notified.clear();
         self.connectivity.begin_interval();
+
         let stale = node.config.repeat * JOIN_REPEATS;
         self.joiners.asking.retain(|_, joiner| cx.now().since(joiner.last) < stale);
+
         // A wedged member no longer observes the others, so it keeps its last result.
         if !self.is_wedged() {
             self.paces.update(&self.installed.view, self.heard(node));
         }
+
         self.send_beats(node, cx);
         self.check_view(node, cx);
     }
@@ -179,10 +224,12 @@ impl MemberState {
             self.ending.is_due = true;
             self.paxos.note(ballot);
         }
+
         if self.connectivity.on_beat(from, hears) {
             // The peer has missed the beats before it installed the view, and needs one in time.
             cx.send(self.id(from), self.beat(node));
         }
+
         self.check_view(node, cx);
     }
 
@@ -205,8 +252,10 @@ impl MemberState {
         if number_towards(self.view(), rival_view).is_none() {
             return;
         }
+
         self.ending.rival_view = self.ending.rival_view.max(rival_view);
-        if !replace(&mut self.ending.is_due, true) && self.may_start(self.keep(node), node, cx) {
+        let was_due = replace(&mut self.ending.is_due, true);
+        if !was_due && self.may_start(self.keep(node), node, cx) {
             self.start_ballot(node, cx);
         }
     }
@@ -214,7 +263,8 @@ impl MemberState {
     pub(super) fn on_force(&mut self, names: &[Name], node: &mut Local, cx: &mut Cx<'_>) {
         match self.declared_dead(names, node) {
             Ok(dead) => {
-                self.ending.forcing = Some((dead, cx.now() + node.config.patience * FORCE_TRIES));
+                let deadline = cx.now() + node.config.patience * FORCE_TRIES;
+                self.ending.forcing = Some(Forcing { dead, deadline });
                 self.start_ballot(node, cx);
             }
             Err(error) => cx.emit(Event::ForceRefused(error)),
@@ -227,11 +277,13 @@ impl MemberState {
             // The joiner has missed the view that admitted it.
             return cx.send(id, node.decided(&self.installed));
         }
+
         // Before the last member leaves, it admits even a slow instance: nobody else could (V11).
         let is_last = node.leaves() && self.peers.is_empty();
         if !is_last && node.evictions.waiting(cx.now()).any(|slow| slow == joiner.instance) {
             return;
         }
+
         let others = self.joiners.asking.keys().filter(|other| **other != id).count();
         if let Some(position) = self.view().position(id) {
             // V7: a link names the instances at both ends, so the listed instance has ended. After
@@ -240,6 +292,7 @@ impl MemberState {
         } else if self.view().len() + others >= MEMBERS_MAX {
             return cx.send(id, self.message(Body::JoinRefused { reason: JoinRefusal::Full }));
         }
+
         let first = self.joiners.find(id, joiner.instance).map(|before| before.first);
         joiner.first = first.unwrap_or(joiner.first);
         if joiner.last.since(joiner.first) >= node.config.patience
@@ -247,6 +300,7 @@ impl MemberState {
         {
             cx.send(id, self.message(Body::JoinRefused { reason }));
         }
+
         self.joiners.asking.insert(id, joiner);
         if first.is_none() {
             self.send_beats(node, cx);
@@ -260,6 +314,7 @@ impl MemberState {
         if !node.leaves() {
             return;
         }
+
         if !self.peers.is_empty() {
             cx.send_many(&self.peers, self.message(Body::Leave));
             node.repeat_later(cx);

@@ -33,7 +33,7 @@ pub struct Config {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Message {
-    /// The group. Messages of other groups are ignored.
+    /// The group id. Messages of other groups are ignored.
     pub cluster: u64,
     /// The view whose end is being decided, or that is installed.
     pub view: u64,
@@ -104,7 +104,7 @@ pub enum Body {
         next: Option<Name>,
         /// The members that the joiner can hear. It needs links to and from all of them (V4).
         hears: Vec<NodeId>,
-        /// Always true. Nodes of version 0.1 check it before they admit a joiner (H8).
+        /// Always true. Nodes of version 0.1.0 check it before they admit a joiner (H8).
         shares: bool,
     },
     /// "I cannot admit you."
@@ -157,7 +157,7 @@ impl Body {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum JoinRefusal {
-    /// Another instance with this name is a reachable member. Only version 0.1 sends this (V7).
+    /// Another instance with this name is a reachable member. Only version 0.1.0 sends this (V7).
     NameTaken,
     /// The view has the largest possible number of members.
     Full,
@@ -198,20 +198,20 @@ pub enum Timer {
     Patience,
 }
 
-/// A command of the application or the node.
+/// A command of the application or the stack.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Command {
     /// Begin in view 1 of this group as a member.
     Found {
-        /// The group.
+        /// The group id.
         cluster: u64,
         /// View 1 and its initial state.
         value: Box<Value>,
     },
     /// Join an existing group.
     Join {
-        /// The group.
+        /// The group id.
         cluster: u64,
     },
     /// This peer can be heard and is active in the same group.
@@ -269,15 +269,15 @@ pub enum Command {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub enum Event {
-    /// For the node: an earlier instance was a member of this view. This one is mute in it: it has
+    /// For the stack: an earlier instance was a member of this view. This one is mute in it: it has
     /// no memory of the view and takes part only in deciding its end (V6).
     Restored {
         /// The last installed value.
         value: Box<Value>,
     },
-    /// For the node: freeze the lock and the total order, and report their state (V2).
+    /// For the stack: freeze the lock and the total order, and report their state (V2).
     Wedged,
-    /// For the node: fetch the missing messages of this cut (T7).
+    /// For the stack: fetch the missing messages of this cut (T7).
     Gather {
         /// The cut.
         cut: Box<multicast::Cut>,
@@ -287,14 +287,14 @@ pub enum Event {
         /// value may still be replaced by another one, or by one with a loss.
         insists: bool,
     },
-    /// For the node: this view begins.
+    /// For the stack: this view begins.
     Installed {
         /// The decided value.
         value: Box<Value>,
         /// Whether this instance was not a member before.
         joins: bool,
     },
-    /// For the node: the group continues without this instance.
+    /// For the stack: the group continues without this instance.
     Out {
         /// Whether this instance asked to leave and is no longer needed.
         left: bool,
@@ -359,6 +359,7 @@ pub enum ForceError {
 impl fmt::Display for ForceError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let list = |names: &[Name]| names.iter().map(Name::as_str).collect::<Vec<_>>().join(", ");
+
         match self {
             Self::NotAMember => f.write_str(
                 "this node was not in the group when it lost its majority; use `force` on a node that was. Only if none \

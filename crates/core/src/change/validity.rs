@@ -2,7 +2,8 @@
 
 use super::types::Report;
 use crate::{
-    multicast::Cut,
+    multicast::{self, Cut},
+    tokenring,
     view::{Value, is_successor},
 };
 
@@ -11,18 +12,9 @@ const COUNTER_LIMIT: u64 = 1 << 62;
 
 /// Whether a member of a view with `n` members could have sent this report.
 pub(super) fn is_valid_report(report: &Report, n: usize) -> bool {
-    let order = report.order.as_ref().is_none_or(|order| {
-        let counts = order.received.iter().chain([&order.clock]);
-        order.received.len() == n && counts.copied().all(|count| count < COUNTER_LIMIT)
-    });
-    let lock = report.lock.as_ref().is_none_or(|lock| {
-        let sent = lock.sent.iter();
-        let hops = lock.held.iter().chain(sent.clone().map(|sent| &sent.token));
-        lock.received.len() == n
-            && sent.clone().all(|sent| usize::from(sent.to) < n)
-            && hops.map(|token| token.hops).all(|hops| hops < COUNTER_LIMIT)
-    });
-    order && lock && report.ceiling < COUNTER_LIMIT
+    report.order.as_ref().is_none_or(|order| is_valid_order_report(order, n))
+        && report.lock.as_ref().is_none_or(|lock| is_valid_lock_report(lock, n))
+        && report.ceiling < COUNTER_LIMIT
 }
 
 /// Whether a correct group could have decided this value.
@@ -30,6 +22,7 @@ pub(super) fn is_possible(value: &Value) -> bool {
     let Cut { ends, stable, begins, clock, position, .. } = &value.order;
     let counts = ends.iter().chain(stable).chain(begins).chain([clock, position]);
     let hops = value.lock.tokens.iter().map(|token| &token.hops);
+
     counts.chain(hops).chain([&value.view.number]).all(|count| *count < COUNTER_LIMIT)
 }
 
@@ -47,4 +40,17 @@ pub(super) fn follows(value: &Value, installed: &Value) -> bool {
         && value.lineage.is_none()
         && value.order.stable.len() == view.len()
         && value.order.begins.len() == value.view.len()
+}
+
+fn is_valid_order_report(report: &multicast::Report, n: usize) -> bool {
+    let mut counts = report.received.iter().chain([&report.clock]);
+    report.received.len() == n && counts.all(|count| *count < COUNTER_LIMIT)
+}
+
+fn is_valid_lock_report(report: &tokenring::Report, n: usize) -> bool {
+    let mut tokens = report.held.iter().chain(report.sent.iter().map(|sent| &sent.token));
+
+    report.received.len() == n
+        && report.sent.iter().all(|sent| usize::from(sent.to) < n)
+        && tokens.all(|token| token.hops < COUNTER_LIMIT)
 }
