@@ -7,9 +7,11 @@
 //! active.
 
 mod absent;
+mod active;
 mod discovery;
 mod machine;
 mod outsiders;
+mod starting;
 mod state;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -67,7 +69,7 @@ pub enum Trigger {
 pub struct Start {
     /// The position of the starter in the list.
     pub index: u16,
-    /// A random number, unique to this walk.
+    /// The id of the walk: a random number, which becomes the group id if the walk succeeds.
     pub run: u64,
 }
 
@@ -119,16 +121,16 @@ pub enum Message {
     Announce {
         /// The nonce of the question; 0 without a question.
         nonce: u64,
-        /// The walk that created it.
+        /// The group id, which is the id of the walk that created the view.
         run: u64,
         /// The view.
         view: View,
         /// The position of the bootstrap leader.
         founder: u16,
     },
-    /// The sender is active in the view of this walk.
+    /// The sender is active in this group.
     Active {
-        /// The walk.
+        /// The group id.
         run: u64,
         /// Whether the receiver should answer if it is active, too.
         answer: bool,
@@ -194,7 +196,7 @@ pub enum Command {
     Leave,
     /// This instance has joined the group, and has to tell the others that it is active.
     Adopt {
-        /// The group.
+        /// The group id.
         run: u64,
         /// The view that lists this instance.
         view: View,
@@ -205,7 +207,7 @@ pub enum Command {
     Follow(NodeId),
     /// This instance is in another group now, created by recovery without quorum (V9).
     Change {
-        /// The new group.
+        /// The id of the new group.
         run: u64,
         /// Its first view.
         view: View,
@@ -225,7 +227,7 @@ pub enum Event {
     WaitingFor(Vec<Name>),
     /// A strict majority is active in the first view, so it may be used.
     Installed {
-        /// The group.
+        /// The group id.
         run: u64,
         /// The view, and the initial state of lock and order.
         value: Box<Value>,
@@ -234,16 +236,16 @@ pub enum Event {
     Refused(StartError),
     /// The group exists, and its first view does not list this instance, which may join (V6, V8).
     Outside {
-        /// The group.
+        /// The group id.
         run: u64,
     },
     /// A listed node is in another group. If both have the same origin, one of them gives way (V12).
     OtherGroup {
         /// The other node.
         peer: NodeId,
-        /// The group of that node.
+        /// The group id of that node.
         its: u64,
-        /// The group of this node.
+        /// The group id of this node.
         own: u64,
         /// How the two groups are related.
         kin: Kin,
@@ -289,14 +291,14 @@ pub struct Status {
     pub phase: Phase,
     /// Listed nodes that are not connected.
     pub absent: Vec<NodeId>,
-    /// The group of this node. Recovery without quorum creates another one (V9).
+    /// The group id of this node. Recovery without quorum creates another group (V9).
     pub run: Option<u64>,
 }
 
 /// A group that exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct GroupId {
-    /// A random number, unique to the group.
+    /// The group id: a random number, unique to the group.
     pub run: u64,
     /// The recovery epoch (V9).
     pub lineage: u64,

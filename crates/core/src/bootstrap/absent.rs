@@ -5,6 +5,7 @@
 
 use super::{
     Refusal, Step,
+    discovery::has_passed,
     state::{Active, Bootstrap, Cx, State},
 };
 use crate::{
@@ -19,18 +20,23 @@ impl Bootstrap {
     pub(super) fn on_start_without(&mut self, names: &[Name], cx: &mut Cx<'_>) {
         let named = select(all(self.ids.len()), |p| names.contains(&self.config.list[p]));
         let is_possible = named != 0 && self.absent.allowed && self.is_majority_without(named);
+
         if self.own_start().is_none() && (is_possible || !self.wants_start) {
             self.wants_start = false;
             self.absent.named = if is_possible { named } else { 0 };
         }
+
         self.on_command_start(cx);
     }
 
     /// Returns whether the remaining members include this node and are a strict majority of the
     /// list.
     pub(super) fn is_majority_without(&self, absent: u64) -> bool {
-        let (n, gone) = (self.ids.len(), absent.count_ones() as usize);
-        absent & !all(n) == 0 && !contains(absent, self.me.into()) && 2 * (n - gone) > n
+        let n = self.ids.len();
+        let are_listed = absent & !all(n) == 0;
+        let gone = absent.count_ones() as usize;
+
+        are_listed && !contains(absent, self.me.into()) && 2 * (n - gone) > n
     }
 
     /// Returns those of the listed `members` that are connected to this node.
@@ -41,7 +47,11 @@ impl Bootstrap {
     /// Returns the reason to refuse a walk without these members, if there is one.
     pub(super) fn check_absent(&self, absent: u64) -> Option<Refusal> {
         let needed = if self.absent.allowed { self.running(absent) } else { absent };
-        (needed != 0).then(|| Refusal::LeftOut(each(needed).map(|p| p as u16).collect()))
+        if needed == 0 {
+            return None;
+        }
+
+        Some(Refusal::LeftOut(each(needed).map(|p| p as u16).collect()))
     }
 
     /// Gives up the current walk if it leaves out a member that has just connected.
@@ -66,8 +76,9 @@ impl Bootstrap {
     /// starter.
     pub(super) fn next_without(&self, path: &[Step], absent: u64) -> u16 {
         let n = self.ids.len() as u16;
-        let has_passed = |p: u16| p == self.me || path.iter().any(|step| step.position == p);
-        let is_ahead = |p: &u16| !has_passed(*p) && !contains(absent, usize::from(*p));
+        let is_ahead =
+            |p: &u16| *p != self.me && !has_passed(path, *p) && !contains(absent, usize::from(*p));
+
         let starter = path.first().map_or(self.me, |step| step.position);
         (0..n).map(|i| (self.next + i) % n).find(is_ahead).unwrap_or(starter)
     }
@@ -86,8 +97,9 @@ impl Bootstrap {
         if !self.is_partial_view(&active.view) {
             return active.leader;
         }
+
         let id = active.view.members[usize::from(active.leader)].id;
-        self.ids.iter().position(|it| *it == id).unwrap_or(0) as u16
+        self.ids.iter().position(|listed| *listed == id).unwrap_or(0) as u16
     }
 
     /// Returns how many members must be active before the first view is used. With absent members,

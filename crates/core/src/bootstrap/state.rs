@@ -35,7 +35,7 @@ pub struct Bootstrap {
     pub(super) digest: u64,
     /// Listed nodes with a link; in an open group, all nodes with a link.
     pub(super) connected: BTreeSet<NodeId>,
-    /// The group that each node has announced since its link came up (rule 6). It is recorded even
+    /// The group id that each node has announced since its link came up (rule 6). It is recorded even
     /// before this node is active.
     pub(super) groups: BTreeMap<NodeId, u64>,
     /// The node through which this one found the network.
@@ -52,7 +52,7 @@ pub struct Bootstrap {
     pub(super) earlier: Vec<InstanceId>,
     /// Whether a record says that this instance may have said yes.
     pub(super) has_saved_yes: bool,
-    /// Walks that this node has said yes to and then given up for good.
+    /// The ids of the walks that this node has said yes to and then given up for good.
     pub(super) abandoned: VecDeque<u64>,
     /// Listed nodes that are active in another group.
     pub(super) outsiders: BTreeMap<NodeId, Outsider>,
@@ -72,24 +72,31 @@ pub(super) enum State {
     Outside(Active),
 }
 
+/// A group that exists, as this node knows it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Active {
-    pub(super) run: u64,
+    pub(super) group_id: u64,
     pub(super) view: View,
     /// The position of the bootstrap leader in the view.
     pub(super) leader: u16,
+    /// Whether this node uses the view.
     pub(super) installed: bool,
 }
 
 impl Active {
     /// A later view may be too small for the position of the leader, which no longer matters there.
-    pub(super) fn new(run: u64, view: View, leader: u16, installed: bool) -> Self {
+    pub(super) fn new(group_id: u64, view: View, leader: u16, installed: bool) -> Self {
         let leader = if usize::from(leader) < view.len() { leader } else { 0 };
-        Self { run, view, leader, installed }
+        Self { group_id, view, leader, installed }
     }
 
     pub(super) fn announce(&self, nonce: u64) -> Message {
-        Message::Announce { nonce, run: self.run, view: self.view.clone(), founder: self.leader }
+        Message::Announce {
+            nonce,
+            run: self.group_id,
+            view: self.view.clone(),
+            founder: self.leader,
+        }
     }
 }
 
