@@ -2,7 +2,7 @@
 //!
 //! Each protocol is a child of the stack. The stack forwards most events of a child to the
 //! application, and handles the others itself. For example, it passes a decided view to the lock
-//! and the total order (`stack/group.rs`).
+//! and the total order (`stack/group/events.rs`).
 //!
 //! Real nodes, the simulator and the model checker all run a [`Stack`]. Later versions add
 //! protocols to it, so its enums are `#[non_exhaustive]`.
@@ -27,6 +27,7 @@ use crate::{
     multicast::{self, Multicast},
     protocol::{Context, EffectOf, Input, InputOf, Protocol},
     rules,
+    time::Time,
     tokenring::{self, TokenRing},
     view::{Saved, View},
 };
@@ -36,19 +37,19 @@ use group::Group;
 
 type Cx<'a> = Context<'a, Stack>;
 
-/// One protocol of the node, with a reusable buffer for its effects.
+/// One protocol of the stack, with a reusable buffer for its effects.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Child<C: Protocol> {
     machine: C,
     scratch: Vec<EffectOf<C>>,
-    /// The events that the node has yet to handle.
+    /// The events that the stack has yet to handle.
     events: Vec<C::Event>,
 }
 
 /// An event of a child. Forwarded events keep their place among the other effects. For example, the
 /// application learns that a lock is released before the token is sent.
 trait ChildEvent: Into<Event> {
-    /// Returns whether the node handles the event instead of forwarding it.
+    /// Returns whether the stack handles the event instead of forwarding it.
     fn is_internal(&self) -> bool {
         false
     }
@@ -128,21 +129,10 @@ impl Stack {
 
     /// Returns the state for status reports.
     pub fn status(&self) -> Status {
+        let peers = self.peer_states();
+        let silent = self.last_heard_of_silent(&peers);
+
         let group = self.group.as_ref();
-        let mut peers = self.detector.machine.peers();
-        for (id, state) in &mut peers {
-            let is_silent =
-                || self.gossip().is_some_and(|it| it.monitors(*id) && it.is_silent(*id));
-            *state = match *state {
-                detector::State::Down if !self.is_expected(*id) => detector::State::Left,
-                detector::State::Up if is_silent() => detector::State::Suspect,
-                state => state,
-            };
-        }
-        let is_silent = |state| matches!(state, detector::State::Suspect | detector::State::Down);
-        let silent = peers.iter().filter(|(_, state)| is_silent(*state));
-        let last_heard = |(id, _): &(NodeId, _)| Some((*id, self.detector.machine.heard(*id)?));
-        let silent = silent.filter_map(last_heard).collect();
         let change = group.map(|group| group.change.machine.status());
         let mut order = self.order().map(Multicast::status);
         if let Some(order) = &mut order
@@ -151,6 +141,7 @@ impl Stack {
             // The total order assumes that all members have the messages of earlier views.
             order.stable = 0;
         }
+
         Status {
             peers,
             silent,
@@ -165,13 +156,6 @@ impl Stack {
     /// Returns the shortest recent round-trip time to a connected peer.
     pub fn round_trip(&self, id: NodeId) -> Option<Duration> {
         self.detector.machine.round_trip(id)
-    }
-
-    /// Returns whether a peer counts as failed when it is down. That applies to members of the
-    /// view, and to those that gossip still misses. Other peers have left or were forgotten.
-    fn is_expected(&self, id: NodeId) -> bool {
-        let in_view = self.view().is_some_and(|view| view.position(id).is_some());
-        in_view || self.gossip().is_none_or(|gossip| gossip.misses(id))
     }
 
     /// Returns the current view, if this instance is a member.
@@ -228,6 +212,38 @@ impl Stack {
         self.gossip().is_none_or(Gossip::accepts_rumors) || self.keeps_rumors_for_nobody()
     }
 
+    /// Returns the state of each peer according to the failure detector, corrected by what the view
+    /// and gossip know.
+    fn peer_states(&self) -> Vec<(NodeId, detector::State)> {
+        let is_silent_in_gossip = |peer| {
+            self.gossip().is_some_and(|gossip| gossip.monitors(peer) && gossip.is_silent(peer))
+        };
+
+        let mut peers = self.detector.machine.peers();
+        for (peer, state) in &mut peers {
+            *state = match *state {
+                detector::State::Down if !self.is_expected(*peer) => detector::State::Left,
+                detector::State::Up if is_silent_in_gossip(*peer) => detector::State::Suspect,
+                state => state,
+            };
+        }
+        peers
+    }
+
+    /// Returns the time of the last message from each of these peers that is suspect or down.
+    fn last_heard_of_silent(&self, peers: &[(NodeId, detector::State)]) -> Vec<(NodeId, Time)> {
+        let is_silent = |state| matches!(state, detector::State::Suspect | detector::State::Down);
+        let silent = peers.iter().filter(|(_, state)| is_silent(*state));
+        silent.filter_map(|(peer, _)| Some((*peer, self.detector.machine.heard(*peer)?))).collect()
+    }
+
+    /// Returns whether a peer counts as failed when it is down. That applies to members of the
+    /// view, and to those that gossip still misses. Other peers have left or were forgotten.
+    fn is_expected(&self, id: NodeId) -> bool {
+        let in_view = self.view().is_some_and(|view| view.position(id).is_some());
+        in_view || self.gossip().is_none_or(|gossip| gossip.misses(id))
+    }
+
     /// Returns whether unconfirmed rumors fill their share of the memory, although this node is its
     /// whole network. A node without a view may still be waiting to join others.
     fn keeps_rumors_for_nobody(&self) -> bool {
@@ -255,10 +271,14 @@ impl Protocol for Stack {
             }
             Input::Appended(_) => {}
         }
-        let group = self.group.as_mut().filter(|group| group.has_events());
-        let has_left = group.is_some_and(|group| group.on_events(cx));
-        if has_left {
-            self.finish_leave(cx);
+
+        if let Some(group) = &mut self.group
+            && group.has_events()
+        {
+            let has_left = group.on_events(cx);
+            if has_left {
+                self.finish_leave(cx);
+            }
         }
 
         if cx.checks_invariants()
@@ -285,6 +305,7 @@ impl Stack {
             self.detector.command(detector::Command::Heard(from), cx);
             self.update_peer(from, cx);
         }
+
         match message {
             Message::Detector(message) => {
                 self.detector.handle(Input::Message { from, message }, cx);
@@ -301,10 +322,11 @@ impl Stack {
                 cx.emit(Event::Holders(from, clients));
             }
             Message::Change(change::Message {
-                cluster, body: change::Body::Claim(claim), ..
+                cluster: group_id,
+                body: change::Body::Claim(claim),
+                ..
             }) => {
-                // An instance that has given way takes no further part in a group.
-                self.group.take_if(|group| group.on_claim(from, cluster, *claim, cx).is_break());
+                self.on_claim(from, group_id, *claim, cx);
             }
             Message::Bootstrap(message) if let Some(group) = &mut self.group => {
                 group.on_bootstrap_message(from, message, cx);
@@ -324,6 +346,16 @@ impl Stack {
             }
             // This node is in no group.
             _ => {}
+        }
+    }
+
+    fn on_claim(&mut self, from: NodeId, group_id: u64, claim: change::Claim, cx: &mut Cx<'_>) {
+        let Some(group) = &mut self.group else { return };
+
+        let has_given_way = group.on_claim(from, group_id, claim, cx).is_break();
+        if has_given_way {
+            // This instance takes no further part in a group.
+            self.group = None;
         }
     }
 
@@ -351,10 +383,12 @@ impl Stack {
             let is_listed = |peer| group.is_some_and(|group| group.bootstrap.machine.lists(peer));
             self.detector.machine.rest(|peer| gossip.monitors(peer) && !is_listed(peer));
         }
+
         self.detector.handle(Input::Timer(detector::Timer::Tick), cx);
         for (peer, _) in self.detector.machine.peers() {
             self.update_peer(peer, cx);
         }
+
         if let Some(latency) = self.detector.machine.latency() {
             self.drive_gossip(Input::Command(gossip::Command::Latency(latency)), cx);
         }
@@ -394,12 +428,14 @@ impl Stack {
 
     fn on_link(&mut self, peer: NodeId, is_up: bool, cx: &mut Cx<'_>) {
         self.detector.handle(link_input(peer, is_up), cx);
+
         if let Some(group) = &mut self.group {
             if is_up {
                 group.introduce(peer, cx);
             }
             group.bootstrap.handle(link_input(peer, is_up), cx);
         }
+
         self.drive_gossip(link_input(peer, is_up), cx);
         self.update_peer(peer, cx);
     }
@@ -412,9 +448,11 @@ impl Stack {
     }
 
     fn on_leave(&mut self, cx: &mut Cx<'_>) {
-        if core::mem::replace(&mut self.leaving, true) {
+        if self.leaving {
             return;
         }
+
+        self.leaving = true;
         match &mut self.group {
             Some(group) => group.on_leave(cx),
             None => self.finish_leave(cx),

@@ -75,7 +75,8 @@ pub(crate) fn effects_of<P: Protocol>(
     mutation: Option<Mutation>,
 ) -> Vec<EffectOf<P>> {
     let mut effects = Vec::new();
-    machine.handle(input, &mut Context::new(now, rng, &mut effects).with_mutation(mutation));
+    let mut cx = Context::new(now, rng, &mut effects).with_mutation(mutation);
+    machine.handle(input, &mut cx);
     effects
 }
 
@@ -108,7 +109,11 @@ impl<P: Protocol> Driver<P> {
 
     /// Handles these inputs, and returns the effects of the last one.
     pub(crate) fn feed(&mut self, inputs: &[InputOf<P>]) -> Vec<EffectOf<P>> {
-        inputs.iter().fold(Vec::new(), |_, input| self.handle(input.clone()))
+        let mut effects = Vec::new();
+        for input in inputs {
+            effects = self.handle(input.clone());
+        }
+        effects
     }
 
     pub(crate) fn command(&mut self, command: P::Command) -> Vec<EffectOf<P>> {
@@ -120,7 +125,9 @@ impl<P: Protocol> Driver<P> {
     }
 
     pub(crate) fn link_up(&mut self, peers: impl IntoIterator<Item = usize>) {
-        peers.into_iter().for_each(|peer| _ = self.handle(Input::LinkUp(id(peer))));
+        for peer in peers {
+            self.handle(Input::LinkUp(id(peer)));
+        }
     }
 
     pub(crate) fn pass(&mut self, span: Duration) {

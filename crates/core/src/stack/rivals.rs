@@ -39,8 +39,8 @@ pub(super) struct Rivals {
 /// The last claim of a peer.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct PeerClaim {
-    /// The group of the peer, or 0 if it has none.
-    cluster: u64,
+    /// The group id of the peer, or 0 if it has none.
+    group_id: u64,
     claim: Claim,
     /// The number of heartbeats since it arrived.
     age: u32,
@@ -49,8 +49,8 @@ struct PeerClaim {
 /// The present state of this node.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Local {
-    /// Its group, or 0 if it has none.
-    pub(super) cluster: u64,
+    /// Its group id, or 0 if it has none.
+    pub(super) group_id: u64,
     /// Whether it or an earlier instance is a member of its view.
     pub(super) is_listed: bool,
     /// Whether it is a member with a quorum and a lease.
@@ -67,23 +67,28 @@ impl Rivals {
         } else {
             Condition::Waiting
         };
+
         Some(Claim { branch: self.branch.clone()?, is_listed: local.is_listed, condition })
     }
 
     /// Puts this node on a branch whose view lists it.
     pub(super) fn enter(&mut self, branch: Branch, position: u64) {
-        (self.branch, self.entered, self.gave_way) = (Some(branch), position, false);
+        self.branch = Some(branch);
+        self.entered = position;
+        self.gave_way = false;
     }
 
     /// Notes the position that this member has delivered.
     pub(super) fn deliver(&mut self, position: u64) {
-        if let Some(branch) = self.branch.as_mut().filter(|_| position > self.entered) {
+        if let Some(branch) = &mut self.branch
+            && position > self.entered
+        {
             branch.delivered = position;
         }
     }
 
-    pub(super) fn on_claim(&mut self, peer: NodeId, cluster: u64, claim: Claim) {
-        self.claims.insert(peer, PeerClaim { cluster, claim, age: 0 });
+    pub(super) fn on_claim(&mut self, peer: NodeId, group_id: u64, claim: Claim) {
+        self.claims.insert(peer, PeerClaim { group_id, claim, age: 0 });
     }
 
     /// Drops the claim of a peer that may be another instance by now.
@@ -96,16 +101,19 @@ impl Rivals {
         let is_before = |own: &Branch| {
             own.leads_to(&next) && (own.view, own.delivered) < (next.view, next.delivered)
         };
+
         if self.branch.as_ref().is_none_or(|own| own.origin != next.origin || is_before(own)) {
             self.branch = Some(next);
         }
     }
 
     /// Moves a node outside of this group to the newest view that its members claim.
-    pub(super) fn follow_members(&mut self, cluster: u64) {
+    pub(super) fn follow_members(&mut self, group_id: u64) {
         let claims = core::mem::take(&mut self.claims);
-        for heard in claims.values().filter(|it| it.cluster == cluster && it.claim.is_listed) {
-            self.follow(heard.claim.branch.clone());
+        for heard in claims.values() {
+            if heard.group_id == group_id && heard.claim.is_listed {
+                self.follow(heard.claim.branch.clone());
+            }
         }
         self.claims = claims;
     }
@@ -125,11 +133,21 @@ impl Rivals {
             heard.age <= CLAIM_BEATS
         });
         self.stalled = if self.is_replaced(local) { self.stalled.saturating_add(1) } else { 0 };
-        let is_split =
-            |it: &PeerClaim| self.is_rival(it, local) || self.excludes(&it.claim.branch, local);
-        let peer = self.claims.iter().find(|(_, heard)| is_split(heard)).map(|(peer, _)| *peer);
-        self.split = peer.map_or(0, |_| self.split.saturating_add(1));
-        peer.filter(|_| self.split == SPLIT_BEATS)
+
+        let Some(peer) = self.peer_on_other_branch(local) else {
+            self.split = 0;
+            return None;
+        };
+        self.split = self.split.saturating_add(1);
+        (self.split == SPLIT_BEATS).then_some(peer)
+    }
+
+    /// Returns a peer that is a rival, or whose branch this node must not follow.
+    fn peer_on_other_branch(&self, local: Local) -> Option<NodeId> {
+        let is_split = |heard: &PeerClaim| {
+            self.is_rival(heard, local) || self.excludes(&heard.claim.branch, local)
+        };
+        self.claims.iter().find(|(_, heard)| is_split(heard)).map(|(peer, _)| *peer)
     }
 
     /// Returns whether this node must not follow a branch. A branch that is a whole history ahead
@@ -159,14 +177,18 @@ impl Rivals {
     /// from an outdated disk never replaces a member, which may have the last copy of acknowledged
     /// messages.
     pub(super) fn is_replaced(&self, local: Local) -> bool {
-        let origin = self.branch.as_ref().map(|own| own.origin);
-        let related = self.claims.values().filter(|it| Some(it.claim.branch.origin) == origin);
-        let mut working = related.filter(|it| it.claim.condition == Condition::Working).peekable();
-        let is_copy =
-            |it: &PeerClaim| self.branch.as_ref().is_some_and(|own| own.outdates(&it.claim.branch));
-        let replaces =
-            |it: &PeerClaim| self.is_rival(it, local) && !(local.is_listed && is_copy(it));
-        !local.works && working.peek().is_some() && working.all(replaces)
+        let Some(own) = &self.branch else { return false };
+        if local.works {
+            return false;
+        }
+
+        let related = self.claims.values().filter(|heard| heard.claim.branch.origin == own.origin);
+        let mut working =
+            related.filter(|heard| heard.claim.condition == Condition::Working).peekable();
+
+        let is_old_copy = |heard: &PeerClaim| local.is_listed && own.outdates(&heard.claim.branch);
+        working.peek().is_some()
+            && working.all(|heard| self.is_rival(heard, local) && !is_old_copy(heard))
     }
 
     /// The peers on another branch, or in a group that a recovery has separated from this one.
@@ -177,17 +199,26 @@ impl Rivals {
 
     /// Returns the largest view of a losing rival, if this member has yet to exceed it.
     pub(super) fn view_to_exceed(&self, local: Local) -> Option<u64> {
-        let own = self.branch.as_ref().filter(|_| local.works)?;
-        let loses =
-            |it: &&Claim| it.condition == Condition::Stalled || own.prevails_over(&it.branch);
+        if !local.works {
+            return None;
+        }
+
+        let own = self.branch.as_ref()?;
+        let loses = |claim: &&Claim| {
+            claim.condition == Condition::Stalled || own.prevails_over(&claim.branch)
+        };
         let losers = self.all(local).map(|(_, claim)| claim).filter(loses);
-        losers.map(|claim| claim.branch.view).max().filter(|view| *view >= own.view)
+
+        let largest = losers.map(|claim| claim.branch.view).max()?;
+        (largest >= own.view).then_some(largest)
     }
 
     /// The branch of this peer, if it works and has precedence.
     pub(super) fn winner(&self, peer: NodeId, local: Local) -> Option<&Branch> {
-        let (own, heard) = (self.branch.as_ref()?, self.claims.get(&peer)?);
+        let own = self.branch.as_ref()?;
+        let heard = self.claims.get(&peer)?;
         let Claim { branch, condition, .. } = &heard.claim;
+
         let wins = self.is_rival(heard, local)
             && *condition == Condition::Working
             && (branch.prevails_over(own) || self.is_stalled(local));
@@ -199,8 +230,11 @@ impl Rivals {
     }
 
     fn is_rival(&self, heard: &PeerClaim, local: Local) -> bool {
-        let (Some(own), theirs) = (&self.branch, &heard.claim.branch) else { return false };
-        let is_elsewhere = local.cluster != 0 && ![0, local.cluster].contains(&heard.cluster);
+        let Some(own) = &self.branch else { return false };
+        let theirs = &heard.claim.branch;
+
+        let have_groups = local.group_id != 0 && heard.group_id != 0;
+        let is_elsewhere = have_groups && local.group_id != heard.group_id;
         own.diverges_from(theirs) || (own.origin == theirs.origin && is_elsewhere)
     }
 }
@@ -217,11 +251,14 @@ mod tests {
         let restored = view_5.clone().next(6, 1, Some(100));
         let mut ahead = view_5.clone();
         ahead.delivered = 4;
+
         let mut rivals = Rivals { branch: Some(view_5), ..Rivals::default() };
         let claim = Claim { branch: ahead, is_listed: false, condition: Condition::Waiting };
         rivals.on_claim(source, 7, claim);
+
         rivals.follow_members(7);
         assert!(!rivals.diverges(&restored));
+
         rivals.follow_source(source);
         assert!(rivals.diverges(&restored));
     }

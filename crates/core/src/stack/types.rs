@@ -12,7 +12,7 @@ use crate::{
 };
 use alloc::vec::Vec;
 
-/// Settings of a node.
+/// Settings of a stack.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Config {
@@ -82,7 +82,7 @@ pub enum Message {
     Holders(holders::Message),
 }
 
-/// The timers of a node.
+/// The timers of a stack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[non_exhaustive]

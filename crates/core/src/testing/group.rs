@@ -31,7 +31,13 @@ impl Faults {
 
     /// How many copies of a message arrive, given a random number below 100.
     pub(crate) fn copies(self, dice: usize) -> usize {
-        if dice < self.loss { 0 } else { 1 + usize::from(dice < self.loss + self.duplication) }
+        if dice < self.loss {
+            0
+        } else if dice < self.loss + self.duplication {
+            2
+        } else {
+            1
+        }
     }
 }
 
@@ -103,14 +109,20 @@ impl<P: Protocol> Group<P> {
 
     /// Starts all machines and links them all to each other.
     pub(crate) fn start(&mut self) {
-        self.running().into_iter().for_each(|node| self.input(node, Input::Start(None)));
-        self.running().into_iter().for_each(|node| self.tell_others(node, Input::LinkUp));
+        for node in self.running() {
+            self.input(node, Input::Start(None));
+        }
+
+        for node in self.running() {
+            self.tell_others(node, Input::LinkUp);
+        }
     }
 
     /// Starts a new instance of a node, and links it to all running nodes.
     pub(crate) fn start_instance(&mut self, node: usize, machine: P, saved: Option<Saved>) {
         self.machines.insert(node, machine);
         self.input(node, Input::Start(saved.map(Box::new)));
+
         for peer in self.running().into_iter().filter(|peer| *peer != node) {
             self.input(node, Input::LinkUp(id(peer)));
             self.input(peer, Input::LinkUp(id(node)));
@@ -153,8 +165,10 @@ impl<P: Protocol> Group<P> {
     pub(crate) fn remove(&mut self, node: usize) {
         self.machines.remove(&node);
         self.scheduler.stop(node, |(to, input)| *to == node && matches!(input, Input::Appended(_)));
+
         // Some entries that are not durable may have reached the disk.
-        let (survivors, log) = (self.dice(4) as u64, &mut self.logs[node]);
+        let survivors = self.dice(4) as u64;
+        let log = &mut self.logs[node];
         log.entries.retain(|entry| entry.number <= log.durable + survivors);
         log.durable = log.entries.last().map_or(0, |entry| entry.number);
     }
@@ -166,6 +180,7 @@ impl<P: Protocol> Group<P> {
     pub(crate) fn input(&mut self, node: usize, input: InputOf<P>) {
         let Some(machine) = self.machines.get_mut(&node) else { return };
         let Scheduler { now, rng, .. } = &mut self.scheduler;
+
         for effect in effects_of(machine, input, *now, rng, self.mutation) {
             self.perform(node, effect);
         }
@@ -173,9 +188,12 @@ impl<P: Protocol> Group<P> {
 
     fn perform(&mut self, node: usize, effect: EffectOf<P>) {
         let log = &mut self.logs[node];
+
         match effect {
             Effect::Send { to, message } => {
-                to.peers().iter().for_each(|to| self.transmit(node, self.index(*to), &message));
+                for peer in to.peers() {
+                    self.transmit(node, self.index(*peer), &message);
+                }
             }
             Effect::SetTimer { timer, after } => self.scheduler.set_timer(node, timer, after),
             Effect::CancelTimer(timer) => self.scheduler.cancel_timer(node, timer),
@@ -184,6 +202,7 @@ impl<P: Protocol> Group<P> {
             Effect::Append(entry) => {
                 let next = log.entries.last().map_or(entry.number, |last| last.number + 1);
                 assert_eq!(entry.number, next, "the log has no gaps");
+
                 let after = self.scheduler.span(10 * MS);
                 self.scheduler.push(after, (node, Input::Appended(entry.number)));
                 log.entries.push(entry);
@@ -198,6 +217,7 @@ impl<P: Protocol> Group<P> {
     fn transmit(&mut self, from: usize, to: usize, message: &P::Message) {
         assert_ne!(from, to, "a node does not send to itself");
         self.sent += 1;
+
         let is_cut = self.cut.contains(&(from, to));
         let copies = if is_cut { 0 } else { self.faults.copies(self.scheduler.dice(100)) };
         for _ in 0..copies {

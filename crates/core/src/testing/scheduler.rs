@@ -11,6 +11,7 @@ pub(crate) enum Due<T, E> {
     Event(E),
 }
 
+/// The future timers and events of all nodes, in the order in which they are due.
 pub(crate) struct Scheduler<T, E> {
     pub(crate) now: Time,
     pub(crate) rng: Rng,
@@ -23,8 +24,13 @@ pub(crate) struct Scheduler<T, E> {
 
 impl<T: Copy + Ord, E> Scheduler<T, E> {
     pub(crate) fn new(seed: u64) -> Self {
-        let (queue, timers) = Default::default();
-        Self { now: Time::ZERO, rng: Rng::seed_from_u64(seed), counter: 0, queue, timers }
+        Self {
+            now: Time::ZERO,
+            rng: Rng::seed_from_u64(seed),
+            counter: 0,
+            queue: BTreeMap::new(),
+            timers: BTreeMap::new(),
+        }
     }
 
     /// A random number below `bound`.
@@ -44,6 +50,7 @@ impl<T: Copy + Ord, E> Scheduler<T, E> {
 
     pub(crate) fn set_timer(&mut self, node: usize, timer: T, after: Duration) {
         self.cancel_timer(node, timer);
+
         self.counter += 1;
         let key = (self.now + after, self.counter);
         self.queue.insert(key, Due::Timer(node, timer));
@@ -67,9 +74,13 @@ impl<T: Copy + Ord, E> Scheduler<T, E> {
     /// Lets time pass while all nodes are suspended, so that every future event is delayed.
     pub(crate) fn sleep(&mut self, span: Duration) {
         self.now = self.now + span;
+
         let queue = take(&mut self.queue).into_iter();
         self.queue = queue.map(|((time, number), due)| ((time + span, number), due)).collect();
-        self.timers.values_mut().for_each(|(time, _)| *time = *time + span);
+
+        for (time, _) in self.timers.values_mut() {
+            *time = *time + span;
+        }
     }
 
     /// Advances to the next event and returns it, or advances to `end` if there is none before.

@@ -27,21 +27,23 @@ impl Group {
     pub(in crate::stack) fn on_claim(
         &mut self,
         from: NodeId,
-        cluster: u64,
+        group_id: u64,
         claim: Claim,
         cx: &mut Cx<'_>,
     ) -> ControlFlow<()> {
-        self.rivals.on_claim(from, cluster, claim);
+        self.rivals.on_claim(from, group_id, claim);
         self.update_branch(cx);
+
         let local = self.local(cx);
         let view = self.rivals.branch.as_ref().map_or(0, |own| own.view);
         if let Some(winner) = self.rivals.winner(from, local).cloned()
             && (winner.view > view || cx.has(Mutation::FencesNotLifted))
             && !cx.has(Mutation::NobodyGivesWay)
         {
-            self.give_way(from, cluster, &winner, cx);
+            self.give_way(from, group_id, &winner, cx);
             return ControlFlow::Break(());
         }
+
         self.change.machine.note_replaced(self.rivals.is_replaced(local));
         self.update_peers(cx);
         self.lift_fences(cx);
@@ -51,13 +53,16 @@ impl Group {
     /// Sends the claim with a heartbeat.
     pub(super) fn repeat_claim(&mut self, cx: &mut Cx<'_>) {
         self.update_branch(cx);
+
         let local = self.local(cx);
         if let Some(from) = self.rivals.on_beat(local) {
             cx.emit(Event::Change(change::Event::Split { from }));
         }
         self.change.machine.note_replaced(self.rivals.is_replaced(local));
+
         // A member without a quorum or a lease may have rivals even within its view.
-        self.claim_outside_of(self.change.machine.view().filter(|_| local.works), cx);
+        let view = if local.works { self.change.machine.view() } else { None };
+        self.claim_outside_of(view, cx);
     }
 
     /// Sends the claim to all rivals, and to all peers outside of this view.
@@ -76,7 +81,7 @@ impl Group {
 
     /// Puts this node on the branch of a value that it has installed or restored.
     pub(super) fn enter_branch(&mut self, value: &Value) {
-        self.rivals.enter(Branch::of(self.change.machine.cluster(), value), self.position());
+        self.rivals.enter(Branch::of(self.change.machine.group_id(), value), self.position());
     }
 
     /// Updates the branch of this node. A joiner follows the members of one branch, catches up with
@@ -84,7 +89,7 @@ impl Group {
     pub(super) fn update_branch(&mut self, cx: &Cx<'_>) {
         let local = self.local(cx);
         if !local.is_listed {
-            self.rivals.follow_members(local.cluster);
+            self.rivals.follow_members(local.group_id);
         } else if self.change.machine.view().is_some() {
             self.rivals.deliver(self.position());
         }
@@ -97,18 +102,23 @@ impl Group {
     /// Returns the branch of the decided value in a message, if the message is from this group.
     pub(super) fn decided_branch(&self, message: &change::Message) -> Option<Branch> {
         let Body::Decided { value } = &message.body else { return None };
-        let counts = message.cluster == self.change.machine.cluster();
-        counts.then(|| Branch::of(message.cluster, value))
+        if message.cluster != self.change.machine.group_id() {
+            return None;
+        }
+
+        Some(Branch::of(message.cluster, value))
     }
 
+    /// Returns the present state of this node, for the comparison with its rivals.
     pub(super) fn local(&self, cx: &Cx<'_>) -> Local {
         let change = &self.change.machine;
         let has_lease = |view: &View| match &self.lock {
             Some(lock) => cx.now() < lock.machine.lease_until(cx.now()),
             None => change.is_open(view.number),
         };
+
         Local {
-            cluster: self.bootstrap.machine.run().unwrap_or(0),
+            group_id: self.bootstrap.machine.group_id().unwrap_or(0),
             is_listed: change.is_listed(),
             works: change.reaches_quorum() && change.view().is_some_and(has_lease),
         }
@@ -117,8 +127,10 @@ impl Group {
     fn send_claim(&self, peers: impl IntoIterator<Item = NodeId>, cx: &mut Cx<'_>) {
         let local = self.local(cx);
         let Some(claim) = self.rivals.claim(local) else { return };
-        let (cluster, view) = (local.cluster, claim.branch.view);
-        let message = change::Message { cluster, view, body: Body::Claim(claim.into()) };
+
+        let view = claim.branch.view;
+        let message =
+            change::Message { cluster: local.group_id, view, body: Body::Claim(claim.into()) };
         cx.send_many(&peers.into_iter().collect(), message);
     }
 
@@ -132,12 +144,13 @@ impl Group {
     }
 
     /// Drops all guards, and replaces the record by one that leads the next instance to the winner.
-    fn give_way(&mut self, to: NodeId, cluster: u64, winner: &Branch, cx: &mut Cx<'_>) {
+    fn give_way(&mut self, to: NodeId, group_id: u64, winner: &Branch, cx: &mut Cx<'_>) {
         self.drive_lock(Input::Command(tokenring::Command::Out), cx);
         self.drive_order(Input::Command(multicast::Command::Out), cx);
         cx.emit(Event::Change(change::Event::GaveWay { to }));
+
         let config = self.change.machine.config();
-        let mut record = Record::of_lives(cluster, &config.name, vec![config.life]);
+        let mut record = Record::of_lives(group_id, &config.name, vec![config.life]);
         // The next instance must not vote in place of this one, whose promises it does not know.
         record.lives.clear();
         record.installed.later = winner.encode();
