@@ -9,6 +9,7 @@
 mod absent;
 mod active;
 mod discovery;
+mod invariants;
 mod machine;
 mod outsiders;
 mod starting;

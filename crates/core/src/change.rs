@@ -15,11 +15,13 @@
 //! 1. `machine` routes the inputs, and `installing` changes the role of the node.
 //! 2. `triggers`, `acceptor`, `proposer`, `recovery` and `member` are the steps of a member, each
 //!    above the next. `outside` has the steps of a node that is not a member.
-//! 3. `next_view`, `paxos`, `connectivity`, `pace`, `joiners` and `validity` have no effects.
+//! 3. `next_view`, `paxos`, `connectivity`, `pace`, `joiners`, `validity` and `invariants` have no
+//!    effects.
 
 mod acceptor;
 mod connectivity;
 mod installing;
+mod invariants;
 mod joiners;
 mod machine;
 mod member;

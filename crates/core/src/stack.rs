@@ -284,7 +284,7 @@ impl Protocol for Stack {
         if cx.checks_invariants()
             && let Some(group) = &self.group
         {
-            group.check_invariants();
+            group.check_invariants(self.leaving, cx.now());
         }
     }
 }

@@ -146,6 +146,10 @@ impl Protocol for Bootstrap {
             Input::LinkDown(peer) => self.on_link_down(peer, cx),
             Input::Appended(_) => {}
         }
+
+        if cx.checks_invariants() {
+            self.check_invariants();
+        }
     }
 }
 

@@ -145,6 +145,8 @@ impl MemberState {
     }
 
     fn accept(&mut self, ballot: Ballot, value: Value, node: &mut Local, cx: &mut Cx<'_>) {
+        debug_assert_eq!(self.paxos.promised, Some(ballot), "only the promised ballot is accepted");
+
         // The proposer has accepted the value too. If both form a quorum, the value is decided.
         if self.decides(1 << ballot.by | 1 << self.me, cx) {
             self.ending.successor = Some(value.clone().into());

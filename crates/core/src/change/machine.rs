@@ -32,6 +32,10 @@ impl Protocol for ViewChange {
         }
 
         self.install_successor(cx);
+
+        if cx.checks_invariants() {
+            self.check_invariants();
+        }
     }
 }
 
@@ -224,6 +228,16 @@ impl ViewChange {
     /// Whether the installed view lists this instance or an earlier one.
     pub(crate) fn is_listed(&self) -> bool {
         self.member().is_some()
+    }
+
+    /// Whether this member has reported the state of its lock and total order in this view (V2).
+    pub(crate) fn has_reported(&self) -> bool {
+        self.member().is_some_and(|member| member.ending.report.is_some())
+    }
+
+    /// Whether this node has asked to leave, and the group no longer needs it.
+    pub(crate) fn has_left(&self) -> bool {
+        self.node.leaving == Leaving::Done
     }
 
     /// Whether this node and a quorum could hear each other at the last check.

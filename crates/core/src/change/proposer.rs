@@ -17,6 +17,8 @@ use alloc::vec::Vec;
 impl MemberState {
     /// Asks the others for their promises, after this member has saved its own.
     pub(super) fn prepare(&mut self, proposer: Proposer, node: &mut Local, cx: &mut Cx<'_>) {
+        debug_assert_eq!(self.paxos.promised, Some(proposer.ballot), "the own promise comes first");
+
         cx.send_many(&self.peers, self.message(Body::Prepare { ballot: proposer.ballot }));
         self.paxos.proposer = Some(proposer);
 

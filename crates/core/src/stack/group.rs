@@ -6,6 +6,7 @@
 mod branches;
 mod events;
 mod inputs;
+mod invariants;
 
 use super::{Child, Cx, GroupConfig, link_input, rivals::Rivals};
 use crate::{
@@ -39,6 +40,9 @@ pub(super) struct Group {
     is_silent: bool,
     /// Whether the total order has accepted a message, which may wait for the next view.
     has_sent: bool,
+    /// Whether the application has itself begun, frozen or ended a view of the lock or the total
+    /// order. They may then disagree with the view change.
+    is_overridden: bool,
 }
 
 /// The progress of leaving the group.
@@ -68,13 +72,8 @@ impl Group {
             leaving: Leaving::No,
             is_silent: false,
             has_sent: false,
+            is_overridden: false,
         }
-    }
-
-    /// Panics if the state between two inputs is inconsistent.
-    pub(super) fn check_invariants(&self) {
-        assert!(!self.has_events(), "each input handles the events that it causes");
-        assert!(self.trusted.is_subset(&self.up), "only peers that are up are trusted");
     }
 
     fn has_log(&self) -> bool {

@@ -45,8 +45,12 @@ impl Group {
                 Some(error) => cx.emit(Event::Change(change::Event::ForceRefused(error))),
                 None => self.change.command(change::Command::Force(names), cx),
             },
-            Command::Lock(command) => self.drive_lock(Input::Command(command), cx),
+            Command::Lock(command) => {
+                self.is_overridden |= changes_view_of_lock(&command);
+                self.drive_lock(Input::Command(command), cx);
+            }
             Command::Order(command) => {
+                self.is_overridden |= changes_view_of_order(&command);
                 if !self.has_sent && self.is_accepted_send(&command) {
                     self.has_sent = true;
                     self.end_silence(cx);
@@ -271,4 +275,16 @@ impl Group {
         };
         is_proof && self.bootstrap.machine.group_id() == Some(message.cluster)
     }
+}
+
+/// Whether this command normally follows from an event of the view change.
+fn changes_view_of_lock(command: &tokenring::Command) -> bool {
+    use tokenring::Command::{Install, Out, Wedge};
+    matches!(command, Install { .. } | Wedge | Out)
+}
+
+/// Whether this command normally follows from an event of the view change.
+fn changes_view_of_order(command: &multicast::Command) -> bool {
+    use multicast::Command::{Close, Gather, Install, Out, Restore, Wedge};
+    matches!(command, Install { .. } | Restore { .. } | Wedge | Gather { .. } | Close { .. } | Out)
 }
