@@ -1,6 +1,7 @@
 //! Tests of the bootstrap, on a simulated network and in single steps.
 
 mod absent;
+mod outsiders;
 
 use super::*;
 use crate::{
@@ -54,10 +55,10 @@ fn phase(group: &Group<Bootstrap>, i: usize) -> Phase {
 }
 
 /// Returns the walk of p1 in a ring of three, as it arrives at p3. `first` is the instance of p1.
-fn walk_to_p3(run: u64, first: u128) -> Message {
+fn walk_to_p3(walk_id: u64, first: u128) -> Message {
     let step = |p: u16| Step { position: p, life: instance_id(first + u128::from(p)), next: p + 1 };
-    let (start, digest) = (Start { index: 0, run }, hash64(b"p1,p2,p3,"));
-    Message::Walk { start, digest, path: vec![step(0), step(1)] }
+    let start = Start { index: 0, run: walk_id };
+    Message::Walk { start, digest: hash64(b"p1,p2,p3,"), path: vec![step(0), step(1)] }
 }
 
 /// Passes a message to a single node, and returns the messages that it sends.
@@ -78,8 +79,10 @@ fn installed(group: &Group<Bootstrap>) -> Vec<(View, usize)> {
 }
 
 fn refusals(group: &Group<Bootstrap>, i: usize) -> Vec<StartError> {
-    let error =
-        |event: &Event| if let Event::Refused(it) = event { Some(it.clone()) } else { None };
+    let error = |event: &Event| match event {
+        Event::Refused(error) => Some(error.clone()),
+        _ => None,
+    };
     group.events_at(i).filter_map(error).collect()
 }
 
@@ -112,10 +115,12 @@ fn open_rings_are_refused() {
     let shared = started(&[1, 2, 1], 0, 1);
     let reason = StartError::SharedSuccessor(name(0), name(2), name(1));
     assert_eq!(refusals(&shared, 0), [reason]);
+
     // p1 → p2 → p1 leaves p3 and p4 out.
     let short = started(&[1, 0, 3, 2], 0, 1);
     assert_eq!(refusals(&short, 0), [StartError::LeftOut(vec![name(2), name(3)])]);
     assert!(installed(&shared).is_empty() && installed(&short).is_empty());
+
     // All nodes are free for another start.
     assert!(short.machines.values().all(|m| m.status().phase == Phase::Idle));
 }
@@ -125,22 +130,26 @@ fn two_starters_create_one_group() {
     for seed in 0..500 {
         let mut group = group(&[1, 2, 3, 4, 0], seed);
         group.faults = Faults { loss: 20, duplication: 20 };
+
         group.command(3, Command::Start);
         if seed % 2 == 0 {
             group.run(Duration::from_millis(seed));
         }
         group.command(1, Command::Start);
         group.run(LONG);
+
         let leaders: BTreeSet<usize> =
             installed(&group).iter().map(|(_, leader)| *leader).collect();
         assert_eq!(installed(&group).len(), 5, "seed {seed}");
         assert_eq!(leaders.len(), 1, "seed {seed}");
+
         let leader = *leaders.first().unwrap();
         let loser = if leader == 1 { 3 } else { 1 };
         let by = name(leader);
         let errors = refusals(&group, loser);
         let expected = [StartError::GaveWay(by.clone()), StartError::AlreadyStarted(by.clone())];
         assert!(errors.len() == 1 && expected.contains(&errors[0]), "seed {seed}: {errors:?}");
+
         group.command(4, Command::Start);
         assert_eq!(refusals(&group, 4), [StartError::AlreadyStarted(by)]);
     }
@@ -151,6 +160,7 @@ fn different_list_is_refused() {
     let mut group = group(&[1, 0], 1);
     let other = Config { list: vec![name(1), name(0)], ..config(1, 2, 0) };
     group.start_instance(1, Bootstrap::new(other), None);
+
     group.command(0, Command::Start);
     group.run(LONG);
     assert_eq!(refusals(&group, 0), [StartError::OtherList]);
@@ -163,9 +173,11 @@ fn restarted_member_is_outside() {
     group.start_instance(2, instance(2, 3, 999), None);
     group.run(LONG);
     assert!(matches!(group.events.last(), Some((2, Event::Outside { .. }))));
+
     group.command(2, Command::Start);
     assert_eq!(refusals(&group, 2), [StartError::AlreadyStarted(name(0))]);
     assert_eq!(phase(&group, 2), Phase::Outside);
+
     (0..2).for_each(|i| group.kill(i));
     (0..2).for_each(|i| group.start_instance(i, instance(i, 3, 555 + i as u128), None));
     group.events.clear();
@@ -181,8 +193,10 @@ fn faults_never_create_two_groups() {
     for seed in 0..500 {
         let mut group = group(&[1, 2, 3, 0], seed);
         group.faults = Faults { loss: 30, duplication: 20 };
+
         for _ in 0..20 {
-            let (i, j) = (group.dice(4), group.dice(4));
+            let i = group.dice(4);
+            let j = group.dice(4);
             match group.dice(3) {
                 0 => group.command(i, Command::Start),
                 _ if i != j => {
@@ -193,12 +207,15 @@ fn faults_never_create_two_groups() {
             }
             group.run_up_to(400 * MS);
         }
+
         group.faults = Faults::NONE;
         group.command(0, Command::Start);
         group.run(LONG);
+
         let installed = installed(&group);
         assert_eq!(installed.len(), 4, "seed {seed}: {:?}", group.events);
         assert!(installed.iter().all(|(view, _)| *view == installed[0].0), "seed {seed}");
+
         let sent = group.sent;
         group.run(LONG);
         assert_eq!(group.sent, sent, "seed {seed}: no message is repeated any more");
@@ -215,6 +232,7 @@ fn refused_starter_learns_of_group() {
             group.input(i, Input::LinkDown(id(0)));
             group.input(0, Input::LinkUp(id(i)));
         }
+
         group.command(0, Command::Start);
         group.run(LONG);
         assert_eq!(phase(&group, 0), Phase::Outside, "seed {seed}");
@@ -226,13 +244,16 @@ fn impossible_walks_are_ignored() {
     let mut group = group(RING, 1);
     let digest = hash64(b"p1,p2,p3,");
     let step = |position, next| Step { position, life: instance_id(1), next };
+
     for path in [vec![], vec![step(7, 1)], vec![step(0, 1), step(0, 1)], vec![step(0, 9)]] {
         let message = Message::Walk { start: Start { index: 0, run: 5 }, digest, path };
         group.input(1, Input::Message { from: id(0), message });
     }
+
     let reason = Refusal::LeftOut(vec![99]);
     let message = Message::Refuse { run: 5, reason };
     group.input(1, Input::Message { from: id(0), message });
+
     assert!(group.events.is_empty());
     assert_eq!(phase(&group, 1), Phase::Idle);
 }
@@ -242,13 +263,16 @@ fn late_answer_is_not_fresh() {
     let old_view = installed(&started(RING, 0, 1)).remove(0).0;
     let mut p3 = Driver::of(instance(2, 3, 102));
     p3.link_up(0..2);
+
     // The first instance of p1 is active in group 7, and p3 asks for the view.
     let sent = receive(&mut p3, 0, Message::Active { run: 7, answer: true });
     let [Message::Ask { nonce, .. }] = sent[..] else { panic!("{sent:?}") };
+
     // The answer is delayed. p1 and p2 restart, and p3 says yes to walk 8 of p1.
     p3.feed(&[0, 1].map(|i| [Input::LinkDown(id(i)), Input::LinkUp(id(i))]).concat());
     receive(&mut p3, 1, walk_to_p3(8, 200));
     assert_eq!(p3.machine.status().phase, Phase::Tentative);
+
     // Now the delayed messages of the first instance of p1 arrive.
     receive(&mut p3, 0, Message::Announce { nonce, run: 7, view: old_view, founder: 0 });
     receive(&mut p3, 0, Message::Active { run: 7, answer: false });
@@ -276,10 +300,12 @@ fn joining_node_starts_no_other_group() {
         group.run(LONG);
     }
     assert_eq!(phase(&group, 2), Phase::Outside);
+
     group.input(2, Input::Message { from: id(1), message: walk_to_p3(5, 999) });
     assert_eq!(phase(&group, 2), Phase::Outside);
-    let run = group.machines[&1].run().unwrap();
-    group.command(2, Command::Adopt { run, view });
+
+    let group_id = group.machines[&1].group_id().unwrap();
+    group.command(2, Command::Adopt { run: group_id, view });
     assert_eq!(phase(&group, 2), Phase::Installed);
 }
 
@@ -299,9 +325,11 @@ fn earlier_active_nodes_count() {
     let view = installed(&started(RING, 0, 1)).remove(0).0;
     let mut p3 = Driver::of(instance(2, 3, 102));
     p3.link_up(0..2);
+
     receive(&mut p3, 1, walk_to_p3(9, 100));
     receive(&mut p3, 1, Message::Active { run: 9, answer: true });
     receive(&mut p3, 0, Message::Announce { nonce: 0, run: 9, view, founder: 0 });
+
     assert!(p3.machine.is_active_with(id(0)) && p3.machine.is_active_with(id(1)));
 }
 
@@ -314,4 +342,14 @@ fn starter_is_asked_for_its_walk() {
         let sent = receive(&mut p3, from, Message::Active { run: 7, answer: true });
         assert!(matches!(sent[..], [Message::Ask { run, .. }] if run == asked), "{sent:?}");
     }
+}
+
+#[test]
+#[should_panic(expected = "a yes is saved before it is sent")]
+fn unsaved_yes_violates_an_invariant() {
+    let mut p3 = Driver::of(instance(2, 3, 102));
+    receive(&mut p3, 1, walk_to_p3(9, 100));
+
+    p3.machine.has_saved_yes = false;
+    p3.machine.check_invariants();
 }

@@ -1,6 +1,8 @@
 //! Helpers for the tests of the view change: groups on a simulated network, and single steps.
 
+mod branches;
 mod failures;
+mod invariants;
 mod joining;
 mod leaving;
 mod pace;
@@ -25,7 +27,7 @@ use alloc::{
 use bytes::Bytes;
 use core::time::Duration;
 
-const CLUSTER: u64 = 7;
+const GROUP_ID: u64 = 7;
 
 type Effects = Vec<EffectOf<Idle>>;
 
@@ -48,6 +50,7 @@ impl Protocol for Idle {
             Input::LinkDown(peer) => Input::Command(Command::Suspect { peer, link: true }),
             other => other,
         }]);
+
         while let Some(input) = inputs.pop_front() {
             cx.drive(&mut self.change, input, &mut Vec::new(), |event| {
                 inputs.push_back(Input::Command(match &event {
@@ -109,7 +112,7 @@ fn second(n: usize) -> Value {
 }
 
 fn bootstrap(n: usize) -> Command {
-    Command::Found { cluster: CLUSTER, value: first(n).into() }
+    Command::Found { cluster: GROUP_ID, value: first(n).into() }
 }
 
 // ---- Groups ----
@@ -144,7 +147,8 @@ impl Group<Idle> {
     fn join(&mut self, i: usize, machine: Idle) {
         let others = self.running();
         self.machines.insert(i, machine);
-        self.command(i, Command::Join { cluster: CLUSTER });
+        self.command(i, Command::Join { cluster: GROUP_ID });
+
         for peer in others {
             self.input(i, Input::LinkUp(id(peer)));
         }
@@ -176,9 +180,12 @@ impl Group<Idle> {
 
     /// The installed values by number. Panics if two members disagree.
     fn chain(&self) -> BTreeMap<u64, &Value> {
-        let chain: BTreeMap<_, _> = self.installed().map(|it| (it.view.number, it)).collect();
-        self.installed()
-            .for_each(|it| assert_eq!(chain[&it.view.number], it, "one chain of views"));
+        let chain: BTreeMap<_, _> =
+            self.installed().map(|value| (value.view.number, value)).collect();
+
+        for value in self.installed() {
+            assert_eq!(chain[&value.view.number], value, "one chain of views");
+        }
         chain
     }
 
@@ -225,7 +232,7 @@ fn proposal(mutation: Option<Mutation>, inputs: &[InputOf<Idle>]) -> Option<Valu
 }
 
 fn message(from: usize, body: Body) -> InputOf<Idle> {
-    Input::Message { from: id(from), message: Message { cluster: CLUSTER, view: 1, body } }
+    Input::Message { from: id(from), message: Message { cluster: GROUP_ID, view: 1, body } }
 }
 
 fn suspect(i: usize) -> InputOf<Idle> {

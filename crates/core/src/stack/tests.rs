@@ -5,6 +5,7 @@ mod durable;
 mod endings;
 mod force;
 mod impossible;
+mod invariants;
 mod joiners;
 mod joining;
 mod order;
@@ -28,9 +29,8 @@ const LEASE: Duration = Duration::from_secs(2);
 
 /// Returns the settings of an instance of node `i` of `n`, with or without a durable log.
 pub(crate) fn config(i: usize, n: usize, instance: u128, durable: bool) -> Config {
-    let (name, life) = (name(i), instance_id(instance));
     let bootstrap = bootstrap::Config {
-        life,
+        life: instance_id(instance),
         next: None,
         mode: tokenring::Mode::Rest,
         lease: LEASE,
@@ -49,10 +49,11 @@ pub(crate) fn config(i: usize, n: usize, instance: u128, durable: bool) -> Confi
         durable,
         ..multicast::tests::config(i)
     };
+
     let detector = detector::Config { heartbeat: 500 * MS, suspect_min: 1500 * MS };
     let group =
         Some(GroupConfig { founding: bootstrap, change, lock: Some(lock), order: Some(order) });
-    Config { name, life, detector, group, gossip: None }
+    Config { name: name(i), life: instance_id(instance), detector, group, gossip: None }
 }
 
 /// Returns `n` linked nodes, the first of which has just started the bootstrap.
@@ -92,7 +93,8 @@ fn seeds() -> Range<u64> {
 
 impl Group<Stack> {
     fn lock(&mut self, i: usize, ticket: u64) {
-        let (lock, wait) = (tokenring::LockName::default_lock(), tokenring::Wait::Queue);
+        let lock = tokenring::LockName::default_lock();
+        let wait = tokenring::Wait::Queue;
         let access = tokenring::Access::Exclusive;
         self.command(i, Command::Lock(tokenring::Command::Lock { lock, ticket, access, wait }));
     }
@@ -119,9 +121,10 @@ impl Group<Stack> {
 
     /// Tells node `to` that `value` was decided as the successor of the view before it.
     fn announce(&mut self, from: usize, to: usize, value: Value) {
-        let (cluster, view) = (self.records[&from].cluster, value.view.number.wrapping_sub(1));
+        let group_id = self.records[&from].cluster;
+        let view = value.view.number.wrapping_sub(1);
         let body = change::Body::Decided { value: value.into() };
-        let message = Message::Change(change::Message { cluster, view, body });
+        let message = Message::Change(change::Message { cluster: group_id, view, body });
         self.input(to, Input::Message { from: id(from), message });
     }
 
@@ -158,7 +161,8 @@ impl Group<Stack> {
 
     /// Returns whether a node is active, but does not use the first view yet.
     fn waits_for_majority(&self, i: usize) -> bool {
-        self.node(i).status().founding.is_some_and(|it| it.phase == bootstrap::Phase::Active)
+        let bootstrap = self.node(i).status().founding;
+        bootstrap.is_some_and(|status| status.phase == bootstrap::Phase::Active)
     }
 
     fn view_number(&self, i: usize) -> Option<u64> {
@@ -192,8 +196,8 @@ impl Group<Stack> {
     /// Returns position, sender and payload of each message delivered at a node.
     fn delivered(&self, i: usize) -> Vec<(u64, NodeId, Bytes)> {
         let message = |event: &Event| match event {
-            Event::Order(multicast::Event::Delivered(it)) => {
-                Some((it.position, it.sender, it.payload.clone()))
+            Event::Order(multicast::Event::Delivered(delivery)) => {
+                Some((delivery.position, delivery.sender, delivery.payload.clone()))
             }
             _ => None,
         };
@@ -207,6 +211,7 @@ impl Group<Stack> {
             let first = order.entry(position).or_insert_with(|| payload.clone());
             assert_eq!(*first, payload, "seed {seed}: position {position}");
         }
+
         let payloads: BTreeSet<&Bytes> = order.values().collect();
         assert_eq!(payloads.len(), order.len(), "seed {seed}: a message has two positions");
         order
@@ -225,10 +230,12 @@ impl Group<Stack> {
     /// that each send was answered with its position.
     fn check_settled(&self, n: usize, seed: u64) {
         assert_eq!(self.losses(), 0, "seed {seed}");
+
         let order = self.total_order(n, seed);
         for (ticket, position) in self.positions() {
             assert_eq!(order.get(&position), Some(&payload(ticket)), "seed {seed}: at {position}");
         }
+
         for i in 0..n {
             assert_eq!(self.members(i).len(), n, "seed {seed}: p{} {:?}", i + 1, self.change(i));
             let status = self.node(i).order().unwrap().status();
@@ -256,13 +263,16 @@ fn leaving_suspect_is_never_up() {
         };
         node.handle(input).into_iter().filter_map(state).collect::<Vec<_>>()
     };
+
     assert_eq!(states(0, Input::Start(None)), []);
     assert_eq!(states(0, Input::LinkUp(id(1))), [detector::State::Up]);
+
     let tick = || Input::Timer(Timer::Detector(detector::Timer::Tick));
     for second in 1..=3 {
         assert_eq!(states(second, tick()), []);
     }
     assert_eq!(states(4, tick()), [detector::State::Suspect]);
+
     let message = Message::Detector(detector::Message::Goodbye);
     assert_eq!(states(9, Input::Message { from: id(1), message }), [detector::State::Left]);
 }
@@ -275,10 +285,12 @@ fn fences_exceed_those_of_former_group() {
         settings.group.as_mut().unwrap().founding.first_view = tokenring::first_view_above(above);
         let mut group = starting(1, 1, |_| settings.clone());
         group.mutation = mutation;
+
         group.lock(0, 1);
         group.run(1000 * MS);
         let first = group.fences(0)[0];
         assert_eq!(first > above, mutation.is_none(), "{first} after {above}");
+
         group.power_cut(1, 1, false);
         group.lock(0, 2);
         group.run(20_000 * MS);
@@ -292,11 +304,13 @@ fn lost_token_is_replaced_after_lease() {
     group.lock(0, 1);
     group.run(1000 * MS);
     assert_eq!(group.fences(0), [1]);
+
     group.lock(1, 2);
     group.run(1000 * MS);
     group.kill(0);
     group.run(LEASE);
     assert_eq!(group.fences(1), [], "the lost guard may still be valid");
+
     group.run(1000 * MS);
     assert_eq!(group.fences(1), [group.first_fence(1)]);
 }
@@ -308,12 +322,14 @@ fn order_survives_crash_and_rejoin() {
         (0..3).for_each(|i| group.send(i, ticket));
         group.run(3 * MS);
     }
+
     group.kill(2);
     for ticket in 6..=8 {
         (0..2).for_each(|i| group.send(i, ticket));
         group.run(50 * MS);
     }
     group.run(2000 * MS);
+
     group.replace(config(2, 3, 100, false));
     group.run(3000 * MS);
     for i in 0..3 {
@@ -321,10 +337,12 @@ fn order_survives_crash_and_rejoin() {
         group.send(i, 100);
     }
     group.run(1000 * MS);
+
     let order = group.delivered(0);
     assert!(order.len() >= 2 * 8 + 3, "{}", order.len());
     assert_eq!(order.iter().map(|(p, ..)| *p).max(), Some(order.len() as u64));
     assert_eq!(group.delivered(1), order);
+
     let both_instances = group.delivered(2);
     let second = both_instances.iter().rposition(|(position, ..)| *position == 1).unwrap();
     assert_eq!(both_instances[second..], order, "the second instance has all");
@@ -340,12 +358,14 @@ fn full_restart_reports_a_loss() {
         group.lock(0, 1);
         group.send(0, 1);
         group.run(1000 * MS);
+
         group.power_cut(n, n, false);
         group.run(2000 * MS);
         for i in 0..n {
             assert_eq!(group.view_size(i), Some((2, n)), "p{} of {n}", i + 1);
         }
         assert_eq!(group.losses(), n);
+
         group.send(n - 1, 2);
         group.lock(n - 1, 2);
         group.run(LEASE + 1000 * MS);
@@ -362,13 +382,16 @@ fn pair_survives_restart_of_first_member() {
     let mut group = group(2, 1);
     group.send(1, 1);
     group.run(1000 * MS);
+
     group.kill(0);
     group.run(3000 * MS);
     assert_eq!(group.view_number(1), Some(1), "no quorum");
+
     group.restart(config(0, 2, 100, false));
     group.run(3000 * MS);
     group.send(0, 2);
     group.run(1000 * MS);
+
     assert_eq!(group.delivered(0).len(), 1 + 2, "the second instance delivers from the start");
     assert_eq!(group.delivered(1).len(), 2);
     assert_eq!(group.losses(), 0);
@@ -379,6 +402,7 @@ fn members_leave_and_the_last_one_stops() {
     let mut group = group(3, 1);
     group.lock(1, 1);
     group.run(1000 * MS);
+
     for i in [1, 0, 2] {
         group.send(i, 7);
         group.command(i, Command::Leave);
@@ -414,6 +438,7 @@ fn member_that_missed_view_1_rejoins() {
         group.kill(i);
     }
     assert!(group.waits_for_majority(late));
+
     group.cut.clear();
     group.run(10_000 * MS);
     assert_eq!([late, last].map(|i| group.members(i).len()), [2, 2]);
@@ -429,12 +454,14 @@ fn beat_lets_active_member_begin_view_1() {
         group.run_until(|group| group.waits_for_majority(0));
         group.cut.extend((1..4).map(|i| (i, 0)));
         group.run_until(|group| group.view_number(1) == Some(1));
+
         (2..4).for_each(|i| group.kill(i));
         if restarts {
             group.kill(1);
             group.restart(settings(1, 101));
         }
         assert!(group.waits_for_majority(0));
+
         group.cut.clear();
         (2..4).for_each(|i| group.replace(settings(i, 100 + i as u128)));
         group.run(20_000 * MS);
@@ -448,10 +475,12 @@ fn beat_lets_active_member_begin_view_1() {
 fn restart_ends_wait_for_active_majority() {
     let mut group = starting(2, 1, |i| config(i, 2, i as u128, false));
     group.run_until(|group| group.waits_for_majority(0));
+
     group.kill(1);
     group.replace(config(1, 2, 101, false));
     group.run(20_000 * MS);
     assert!(group.waits_for_majority(0));
+
     group.kill(0);
     group.restart(config(0, 2, 100, false));
     group.run(20_000 * MS);
@@ -464,14 +493,22 @@ fn restart_ends_wait_for_active_majority() {
 fn unavailable_cut_ends_with_a_loss() {
     let mut group = group(3, 1);
     let installed = group.records[&0].installed.clone();
-    let (ends, stable, begins) = (vec![1, 0, 0], vec![0; 3], vec![1, 0, 0]);
-    let order = multicast::Cut { ends, stable, begins, clock: 1, position: 1, lost: false };
+    let order = multicast::Cut {
+        ends: vec![1, 0, 0],
+        stable: vec![0; 3],
+        begins: vec![1, 0, 0],
+        clock: 1,
+        position: 1,
+        lost: false,
+    };
     let view = View { number: 2, ..installed.view.clone() };
     let value = Value { view, order, ..installed };
+
     (0..3).for_each(|i| group.announce((i + 1) % 3, i, value.clone()));
     group.run(20_000 * MS);
     group.send(0, 1);
     group.run(1000 * MS);
+
     assert_eq!(group.losses(), 3);
     assert!((0..3).all(|i| !group.delivered(i).is_empty()));
 }
@@ -485,9 +522,11 @@ fn quorum_restarts_without_total_order() {
         config
     };
     let mut group = group_of(3, 1, |i| without_order(i, i as u128));
+
     (0..3).for_each(|i| group.remove(i));
     (0..2).for_each(|i| group.restart(without_order(i, 100 + i as u128)));
     group.run(5000 * MS);
+
     assert_eq!([0, 1].map(|i| group.members(i).len()), [2, 2]);
 }
 
@@ -498,10 +537,12 @@ fn earlier_view_is_stable_once_confirmed() {
     group.run(1000 * MS);
     let stable = |group: &Group<Stack>| group.node(0).status().order.unwrap().stable;
     assert_eq!(stable(&group), 1);
+
     group.kill(3);
     group.run_until(|group| group.view_number(0) == Some(2));
     let is_installed = |group: &Group<Stack>| (1..3).all(|i| group.view_number(i) == Some(2));
     assert!(!is_installed(&group), "p1 must not install the view last; choose another seed");
+
     group.run_until(|group| {
         assert_eq!(stable(group), 0, "another member may still fetch the message");
         is_installed(group)

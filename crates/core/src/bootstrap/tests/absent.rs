@@ -27,7 +27,10 @@ fn restart(group: &mut Group<Bootstrap>, i: usize, n: usize, number: u128) {
 /// The groups that are in use among running nodes.
 fn in_use(group: &Group<Bootstrap>) -> BTreeSet<u64> {
     let statuses = group.machines.values().map(Bootstrap::status);
-    statuses.filter(|it| it.phase == Phase::Installed).filter_map(|it| it.run).collect()
+    statuses
+        .filter(|status| status.phase == Phase::Installed)
+        .filter_map(|status| status.run)
+        .collect()
 }
 
 #[test]
@@ -36,8 +39,10 @@ fn majority_starts_without_absent() {
     group.command(2, Command::Start);
     group.run(LONG);
     assert!(installed(&group).is_empty(), "a plain start waits for all");
+
     start_without(&mut group, 2, &[1, 3]);
     group.run(LONG);
+
     let installed = installed(&group);
     assert_eq!(installed.len(), 3);
     for (view, leader) in &installed {
@@ -61,12 +66,14 @@ fn late_member_joins_the_group() {
     let mut group = ring(4, &[0, 2, 3], 1);
     start_without(&mut group, 3, &[1]);
     group.run(LONG);
+
     restart(&mut group, 1, 4, 900);
     group.command(1, Command::Start);
     start_without(&mut group, 1, &[0]);
     group.run(LONG);
     assert_eq!(phase(&group, 1), Phase::Outside);
     assert_eq!(in_use(&group).len(), 1);
+
     group.events.clear();
     group.command(1, Command::Start);
     assert_eq!(refusals(&group, 1), [StartError::AlreadyStarted(name(3))]);
@@ -80,6 +87,7 @@ fn running_member_is_not_left_out() {
     start_without(&mut group, 0, &[3]);
     group.run(LONG);
     assert_eq!(group.events, [(0, Event::WaitingFor(vec![name(3)]))]);
+
     group.set_link(0, 3, true);
     group.run(LONG);
     assert!(installed(&group).iter().all(|(view, _)| view.number == 1));
@@ -91,8 +99,10 @@ fn nodes_with_disks_wait_for_all() {
     let mut group = ring(3, &[0, 1], 1);
     restart(&mut group, 1, 3, 900);
     group.machines.get_mut(&1).unwrap().absent.allowed = false;
+
     start_without(&mut group, 0, &[2]);
     group.run(LONG);
+
     assert!(installed(&group).is_empty());
     assert_eq!(group.events, [(0, Event::WaitingFor(vec![name(2)]))]);
 }
@@ -106,8 +116,10 @@ fn correct_absence_creates_one_group() {
     for seed in 0..300 {
         let mut group = ring(N, &[0, 1, 2, 3, 4], seed);
         group.faults = Faults { loss: 20, duplication: 20 };
+
         for step in 0..40 {
-            let (i, j) = (group.dice(N), group.dice(N));
+            let i = group.dice(N);
+            let j = group.dice(N);
             let absent: Vec<usize> = (0..N).filter(|i| !group.is_running(*i)).collect();
             match group.dice(5) {
                 0 if absent.len() < 2 && !absent.contains(&i) => group.kill(i),
@@ -117,12 +129,14 @@ fn correct_absence_creates_one_group() {
                 }
                 _ => start_without(&mut group, i, &absent),
             }
+
             group.run_up_to(300 * MS);
             let in_use = in_use(&group);
             assert!(in_use.len() <= 1, "seed {seed}: {in_use:?}");
             used += in_use.len();
         }
     }
+
     assert!(used > 500, "{used}");
 }
 
@@ -134,7 +148,8 @@ fn wrong_absence_creates_one_group() {
     for seed in 0..300 {
         let mut group = ring(N, &[0, 1, 2, 3, 4], seed);
         for _ in 0..30 {
-            let (i, j) = (group.dice(N), group.dice(N));
+            let i = group.dice(N);
+            let j = group.dice(N);
             if group.dice(3) > 0 && i != j {
                 group.set_link(i, j, group.cut.contains(&(i, j)));
             } else {
@@ -142,6 +157,7 @@ fn wrong_absence_creates_one_group() {
                 let absent: Vec<usize> = unreachable.iter().map(|id| group.index(*id)).collect();
                 start_without(&mut group, i, &absent);
             }
+
             group.run_up_to(300 * MS);
             assert!(in_use(&group).len() <= 1, "seed {seed}");
         }
@@ -155,16 +171,19 @@ fn two_groups_need_two_majorities() {
     for (a, b) in [(0, 2), (0, 3), (0, 4), (1, 2), (1, 3), (1, 4)] {
         group.set_link(a, b, false);
     }
+
     start_without(&mut group, 4, &[0, 1]);
     group.run_until(|group| phase(group, 2) != Phase::Idle);
     group.cut.extend([(4, 2), (3, 2)]);
     group.run(Duration::from_secs(1));
     assert_ne!(phase(&group, 3), Phase::Tentative);
+
     for (i, up) in [(3, false), (4, false), (0, true), (1, true)] {
         group.set_link(2, i, up);
     }
     start_without(&mut group, 0, &[3, 4]);
     group.run(LONG);
+
     assert_eq!(phase(&group, 2), Phase::Installed);
     assert_eq!(in_use(&group).len(), 1);
 }

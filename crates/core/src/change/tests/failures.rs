@@ -8,11 +8,14 @@ fn crashed_member_is_removed_and_readmitted() {
     let mut group = group(3);
     group.run_secs(1);
     assert_eq!(group.chain().len(), 1, "a healthy view does not end");
+
     group.kill(0);
     group.run_secs(1);
     assert_eq!(names(group.chain()[&2]), ["p2", "p3"]);
+
     group.join(0, machine(0, 100));
     group.run_secs(1);
+
     let view = group.common_view().unwrap();
     assert_eq!((view.number, group.chain().len()), (3, 3));
     assert_eq!(names(group.chain()[&3]), ["p2", "p3", "p1"], "V4: survivors come first");
@@ -36,6 +39,7 @@ fn only_first_of_two_continues_alone() {
         group.kill(killed);
         group.run_secs(10);
         assert_eq!(group.chain().len(), views);
+
         group.join(killed, machine(killed, 100));
         group.run_secs(2);
         assert_eq!(group.common_view().map(View::len), members);
@@ -46,6 +50,7 @@ fn only_first_of_two_continues_alone() {
 fn falsely_suspected_member_rejoins() {
     let mut group = group(3);
     let links = [(0, 2), (1, 2), (2, 0), (2, 1)];
+
     for (a, b) in links {
         group.input(a, Input::LinkDown(id(b)));
     }
@@ -54,12 +59,14 @@ fn falsely_suspected_member_rejoins() {
         group.input(a, Input::LinkUp(id(b)));
     }
     group.run_secs(3);
+
     assert!(group.has_event(2, Event::Out { left: false, slow: false }));
     let quorum = group.events_at(2).filter_map(|event| match event {
         Event::Quorum { regained } => Some(*regained),
         _ => None,
     });
     assert_eq!(quorum.collect::<Vec<_>>(), [false, true]);
+
     let view = group.common_view().unwrap();
     assert_eq!((view.number, view.len()), (3, 3));
     assert_eq!(view.members[2].incarnation, 3, "V7: a new incarnation");
@@ -84,6 +91,7 @@ fn only_one_half_continues() {
         let values = group.installed().filter(|value| value.view.number == 2);
         values.map(|value| names(value).join(" ")).collect::<BTreeSet<_>>()
     };
+
     assert_eq!(second_views(None), ["p1 p2".into()].into());
     assert_eq!(second_views(Some(Mutation::HalfDecides)), ["p1 p2".into(), "p3 p4".into()].into());
 }
@@ -103,6 +111,7 @@ fn half_with_first_member_continues() {
 fn beats_go_to_all_peers_without_quorum() {
     let mut inputs: Vec<_> = (1..5).chain([7]).map(|i| Input::LinkUp(id(i))).collect();
     inputs.extend((2..5).map(suspect).chain([Input::Command(Command::Beat)]));
+
     let beats = sent(effects(None, &inputs)).filter(|(_, body)| matches!(body, Body::Beat { .. }));
     let receivers: BTreeSet<NodeId> = beats.flat_map(|(to, _)| to).collect();
     assert_eq!(receivers, [1, 2, 3, 4, 7].map(id).into());
@@ -124,8 +133,10 @@ fn random_faults_keep_one_chain() {
         let n = 3 + (seed % 3) as usize;
         let mut group = new_group(n, seed);
         group.faults = Faults { loss: 20, duplication: 20 };
+
         for instance in 100..112 {
-            let (a, b) = (group.dice(n), group.dice(n));
+            let a = group.dice(n);
+            let b = group.dice(n);
             match group.dice(4) {
                 0 | 1 if a != b => group.input(a, Input::LinkDown(id(b))),
                 2 if a != b && group.is_audible(b) => group.input(a, Input::LinkUp(id(b))),
@@ -140,9 +151,11 @@ fn random_faults_keep_one_chain() {
             }
             group.run_up_to(1_500 * MS);
         }
+
         group.faults = Faults::NONE;
         group.heal(60);
         group.run_secs(5); // Longer than the patience, so that a needless ballot would show.
+
         group.chain();
         assert_eq!(group.common_view().map(View::len), Some(n), "seed {seed}");
     }
@@ -189,9 +202,11 @@ fn recovery_needs_all_remaining_members() {
     let is_alone = |body: &Body| matches!(body, Body::Beat { hears: 1, .. });
     let is_decided = |body: &Body| matches!(body, Body::Decided { .. });
     assert!(!answers(&inputs).iter().any(is_alone));
+
     // This is the second ballot, because a suspicion has caused the first.
     inputs.push(promise_with(1, 2, idle_report(5, 1)));
     assert!(answers(&inputs).iter().any(is_decided));
+
     // p4 is running after all. It is not invited, because it may have continued with others.
     inputs.push(beat(3, 0b11100));
     assert!(!answers(&inputs).iter().any(is_decided));
@@ -207,13 +222,17 @@ fn recovery_ignores_old_beat_until_its_sender_promises() {
         };
         effects(None, &parts.concat()).into_iter().filter_map(refusal).collect::<Vec<_>>()
     };
+
     let alive = [ForceError::Alive { name: name(2), by: name(1) }];
     let start = [Input::LinkUp(id(1)), suspect(2), suspect(3), suspect(4), beat(1, 0b111)];
     let force = [Input::Command(Command::Force([2, 3, 4].map(name).into()))];
     let interval = [Input::Command(Command::Beat)];
+
     assert_eq!(refusals(&[&start, &interval, &force]), alive, "no ballot wedges p2");
+
     let late = [&start[..], &interval, &interval, &force].concat();
     assert_eq!(refusals(&[&late]), []);
+
     let promise = [promise_with(1, 2, idle_report(5, 1))];
     assert_eq!(refusals(&[&late, &promise]), alive);
     assert_eq!(refusals(&[&late, &[suspect(1)], &promise]), alive, "even without a link to p2");

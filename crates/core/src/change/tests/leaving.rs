@@ -14,12 +14,13 @@ fn run_and_exit(group: &mut Group<Idle>, seconds: u64) {
 
 #[test]
 fn members_leave_alone_or_together() {
-    let (mut one, mut all) = (new_group(3, 1), new_group(3, 1));
+    let mut one = new_group(3, 1);
     one.command(0, Command::Leave);
     one.run_secs(1);
     assert!(one.has_left_group(0));
     assert_eq!(names(one.chain()[&2]), ["p2", "p3"]);
 
+    let mut all = new_group(3, 1);
     (0..3).for_each(|i| all.command(i, Command::Leave));
     all.run_secs(2);
     assert_eq!([0, 1, 2].map(|i| all.has_left_group(i)), [true; 3]);
@@ -32,11 +33,13 @@ fn last_member_waits_for_removed_ones() {
     group.split();
     (0..2).for_each(|i| group.command(i, Command::Leave));
     run_and_exit(&mut group, 4);
+
     for (a, b) in core::mem::take(&mut group.cut) {
         group.input(a, Input::LinkUp(id(b)));
     }
     run_and_exit(&mut group, 10);
     group.run_secs(2);
+
     assert_eq!((group.machines.len(), group.common_view().unwrap().len()), (2, 2));
 }
 
@@ -46,9 +49,11 @@ fn leaver_waits_for_the_next_view() {
     let mut group = group(2);
     group.command(0, Command::Leave);
     group.run_until(|group| group.machines[&1].change.status().wedged);
+
     group.cut.insert((0, 1));
     run_and_exit(&mut group, 30);
     group.cut.clear();
     run_and_exit(&mut group, 2);
+
     assert_eq!((group.machines.len(), group.common_view().unwrap().number), (1, 2));
 }

@@ -14,7 +14,9 @@ const P3_IS_SLOW: &Accusations = &[(0b011, 0b100)];
 /// `n` members with a limit for slow ones. No earlier beat is in flight to revoke an accusation.
 fn accusing(n: usize, accusations: &Accusations) -> Group<Idle> {
     let mut group = group(n);
-    group.machines.values_mut().for_each(|it| it.change.node.config.evict_slow = Some(ALLOWED));
+    for machine in group.machines.values_mut() {
+        machine.change.node.config.evict_slow = Some(ALLOWED);
+    }
     accuse(&mut group, accusations);
     group
 }
@@ -48,6 +50,7 @@ fn general_slowdown_removes_nobody() {
         let accusations: Vec<_> = (0..n).map(|i| (1 << i, all(n) & !(1 << i))).collect();
         assert_eq!(remaining(n, &accusations), n);
     }
+
     // Too few members remain that are not accused themselves.
     let some = [(0b00100, 0b10001), (0b01000, 0b00001), (0b10000, 0b00001), (0b00011, 0b10000)];
     assert_eq!(remaining(5, &some), 5);
@@ -58,8 +61,10 @@ fn general_slowdown_removes_nobody() {
 fn one_heartbeat_is_not_enough() {
     let mut group = accusing(3, P3_IS_SLOW);
     group.run_secs(1);
+
     accuse(&mut group, &[(0b101, 0b010), (0b110, 0b001)]);
     group.run_secs(1);
+
     assert_eq!(group.chain().len(), 1);
 }
 
@@ -98,7 +103,9 @@ fn absence_doubles_up_to_a_limit() {
     let mut group = accusing(3, &[]);
     for times in 0..9 {
         group.run_secs(ALLOWED.as_secs());
-        let (absence, least) = (absence(&mut group), ALLOWED * (1 << times.min(6)));
+        let absence = absence(&mut group);
+
+        let least = ALLOWED * (1 << times.min(6));
         assert!((least..least + Duration::from_secs(3)).contains(&absence), "{times}: {absence:?}");
     }
 }
@@ -108,6 +115,7 @@ fn absence_resets_after_keeping_up() {
     let mut group = accusing(3, &[]);
     absence(&mut group);
     assert!(absence(&mut group) >= 2 * ALLOWED);
+
     group.run_secs(70 * ALLOWED.as_secs());
     assert!(absence(&mut group) < 2 * ALLOWED);
 }
@@ -116,9 +124,11 @@ fn absence_resets_after_keeping_up() {
 fn restarted_slow_member_rejoins_at_once() {
     let mut group = accusing(3, &[]);
     evict(&mut group);
+
     group.kill(2);
     group.join(2, machine(2, 100));
     group.run_secs(2);
+
     assert_eq!(group.common_view().unwrap().len(), 3);
 }
 
@@ -126,10 +136,12 @@ fn restarted_slow_member_rejoins_at_once() {
 fn last_leaver_admits_slow_member() {
     let mut group = accusing(3, &[]);
     evict(&mut group);
+
     for i in [1, 0] {
         group.command(i, Command::Leave);
         group.run_secs(2);
         assert!(group.has_left_group(i));
     }
+
     assert_eq!(group.view_at(2).len(), 1);
 }

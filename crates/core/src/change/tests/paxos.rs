@@ -37,6 +37,7 @@ fn accepted_value_is_proposed_unchanged() {
         Body::Promise { ballot: ballot(2, 0), accepted, report: Report::default().into() };
     let mut inputs = vec![prepare(1, 1), accept(1, 1, second(5)), suspect(1)];
     inputs.extend((2..5).map(|from| message(from, promise.clone())));
+
     assert_eq!(proposal(None, &inputs), Some(second(5)));
     assert_ne!(proposal(Some(Mutation::ProposesAnew), &inputs), Some(second(5)));
 }
@@ -54,6 +55,7 @@ fn late_proposal_is_answered_with_decision() {
     let mut value = second(5);
     value.view.members = first(4).view.members;
     let decided = Body::Decided { value: value.into() };
+
     assert_eq!(answers(&[message(1, decided.clone()), accept(1, 4, second(5))]), [decided]);
 }
 

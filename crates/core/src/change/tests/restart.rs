@@ -6,7 +6,7 @@ use crate::view::{Record, Saved};
 
 /// The record of instance 0 of p1, in a view of five.
 fn record() -> Record {
-    Record::of(CLUSTER, [instance_id(0)].into(), first(5))
+    Record::of(GROUP_ID, [instance_id(0)].into(), first(5))
 }
 
 /// Instance 100 of p1, started with this record.
@@ -23,14 +23,17 @@ fn without_memory(from: usize, instance: usize) -> InputOf<Idle> {
 
 #[test]
 fn stored_votes_bind_the_next_instance() {
-    let (promised, accepted) = (ballot(3, 1), (ballot(3, 1), second(5)));
+    let promised = ballot(3, 1);
+    let accepted = (ballot(3, 1), second(5));
     let record = Record { promised: Some(promised), accepted: Some(accepted.clone()), ..record() };
     let answer = |mutation, round| {
         let mut p1 = restarted(mutation, record.clone());
         sent(p1.handle(prepare(round, 2))).next().unwrap().1
     };
+
     assert_eq!(answer(None, 2), Body::Refuse { promised });
     assert!(matches!(answer(None, 4), Body::Promise { accepted: Some(it), .. } if *it == accepted));
+
     let forgotten = answer(Some(Mutation::RestartForgets), 2);
     assert!(matches!(forgotten, Body::Promise { accepted: None, .. }));
 }
@@ -39,14 +42,18 @@ fn stored_votes_bind_the_next_instance() {
 /// instance 7 waits for the current one.
 #[test]
 fn view_may_list_any_earlier_instance() {
-    let record = Record::of(CLUSTER, [0, 7, 8].map(instance_id).into(), first(3));
+    let record = Record::of(GROUP_ID, [0, 7, 8].map(instance_id).into(), first(3));
     // Instance 0 has acknowledged messages, which this one does not remember.
     let record = Record { ceiling: 1, ..record };
+
     let mut value = Value::first(view_with(2, &[(0, 2), (1, 1), (2, 1)]), 0);
     alloc::sync::Arc::make_mut(&mut value.view.members)[0].life = instance_id(7);
-    (value.order.ends, value.order.stable) = (vec![0; 3], vec![0; 3]);
+    value.order.ends = vec![0; 3];
+    value.order.stable = vec![0; 3];
+
     let decided = message(1, Body::Decided { value: value.clone().into() });
     let effects = restarted(None, record).handle(decided);
+
     let event = effects.into_iter().find(|effect| matches!(effect, Effect::Emit(_)));
     assert_eq!(event, Some(Effect::Emit(Event::Restored { value: value.into() })));
 }
@@ -61,9 +68,12 @@ fn mute_member_is_not_kept() {
 /// other two never had.
 #[test]
 fn cut_needs_three_memories_of_five() {
-    let (p2, p3) = (without_memory(1, 100), without_memory(2, 100));
+    let p2 = without_memory(1, 100);
+    let p3 = without_memory(2, 100);
+
     assert_eq!(proposal(None, &[suspect(4), p2.clone(), p3.clone(), promise(3)]), None);
     assert!(proposal(None, &[suspect(4), p2.clone(), promise(2), promise(3)]).is_some());
+
     let inputs = [suspect(4), promise(1), p2, p3, promise(3)];
     assert!(proposal(None, &inputs).is_some(), "p2 has reported before its restart");
 }
@@ -77,6 +87,7 @@ fn new_value_needs_all_its_messages() {
         let mut p1 = restarted(None, Record { accepted, ..record() });
         p1.link_up(1..5);
         p1.feed(&[1, 2, 3, 4].map(|peer| beat(peer, 0b11111)));
+
         // The others had time to report that the group has moved on.
         p1.pass(3000 * MS);
         let inputs = [Input::Timer(Timer::Grace), promise(1), promise(2), promise(3), promise(4)];
@@ -95,10 +106,14 @@ fn member_keeps_memory_until_holders_had_time() {
     let mut installed = first(3);
     alloc::sync::Arc::make_mut(&mut installed.view.members)[0].life = instance;
     let mut next = installed.clone();
-    (next.view.number, next.order.ends, next.order.stable) = (2, vec![0; 3], vec![0; 3]);
+    next.view.number = 2;
+    next.order.ends = vec![0; 3];
+    next.order.stable = vec![0; 3];
+
     let mut p1 = Driver::of(ViewChange::new(config(0, instance.0)));
-    p1.command(Command::Found { cluster: CLUSTER, value: installed.into() });
+    p1.command(Command::Found { cluster: GROUP_ID, value: installed.into() });
     p1.handle(message(1, Body::Decided { value: next.into() }));
+
     let mut keeps_memory = |command: Command, millis: u32| {
         p1.command(command);
         p1.pass(millis * MS);
@@ -106,6 +121,7 @@ fn member_keeps_memory_until_holders_had_time() {
         p1.machine.view().is_some()
     };
     let trust = |i: usize| Command::Trust(id(i));
+
     assert!(keeps_memory(trust(1), 10_000));
     assert!(keeps_memory(trust(2), 10_000), "the wait begins only now");
     assert!(keeps_memory(Command::Suspect { peer: id(2), link: false }, 10_000));

@@ -49,10 +49,12 @@ fn mistaken_force_gives_way_to_the_majority() {
     isolate(&mut group, 2, 3);
     force(&mut group, 2, &[0, 1]);
     let forced = hold(&mut group, 2);
+
     assert_eq!(meet(&mut group), [2]);
     let is_lost = |event: &Event| matches!(event, Event::Lock(tokenring::Event::Lost { .. }));
     assert!(group.events_at(2).any(is_lost));
     assert!(hold(&mut group, 0) > forced);
+
     reboot(&mut group, 2, 3);
     assert_eq!(view(&group, 2).len(), 3);
 }
@@ -64,6 +66,7 @@ fn side_without_a_lease_gives_way() {
     group.run(3000 * MS);
     force(&mut group, 1, &[0]);
     reboot(&mut group, 0, 2);
+
     assert_eq!(meet(&mut group), [0]);
     assert_eq!(view(&group, 1).number, EPOCH_VIEWS);
 }
@@ -76,6 +79,7 @@ fn force_from_the_earlier_view_gives_way() {
     force(&mut group, 2, &[0, 1]);
     group.run(3000 * MS);
     force(&mut group, 1, &[0]);
+
     assert_eq!(view(&group, 1).number, view(&group, 2).number);
     assert_eq!(meet(&mut group), [2]);
 }
@@ -86,10 +90,12 @@ fn old_copy_with_a_larger_view_gives_way() {
     let backup = group.records[&0].clone();
     group.command(0, Command::Leave);
     group.run(3000 * MS);
+
     isolate(&mut group, 0, 2);
     group.records.insert(0, backup);
     (0..3).for_each(|_| reboot(&mut group, 0, 2));
     assert!(view(&group, 0).number > view(&group, 1).number);
+
     let copied = hold(&mut group, 0);
     assert_eq!(meet(&mut group), [0]);
     assert!(group.events.iter().all(|(_, event)| !matches!(event, Event::Out { .. })));
@@ -104,7 +110,9 @@ fn group_beside_old_copy() -> Group<Stack> {
         group.run(3000 * MS);
     }
     let backup = group.records[&0].clone();
+
     (1..3).for_each(|i| reboot(&mut group, i, 3));
+
     isolate(&mut group, 0, 3);
     group.records.insert(0, backup);
     reboot(&mut group, 0, 3);
@@ -124,6 +132,7 @@ fn old_copy_does_not_win_after_a_power_cut() {
     reboot(&mut group, 2, 3);
     assert_eq!(meet(&mut group), []);
     assert!(reports_split(&group, 2));
+
     reboot(&mut group, 1, 3);
     assert_eq!(meet(&mut group), [0]);
 }
@@ -133,8 +142,10 @@ fn old_copy_does_not_win_by_a_crash_loop() {
     let mut group = group_beside_old_copy();
     (0..80).for_each(|_| reboot(&mut group, 0, 3));
     let before = view(&group, 1).clone();
+
     group.cut.clear();
     reboot(&mut group, 0, 3);
+
     assert_eq!(meet(&mut group), []);
     assert!(*view(&group, 1) == before && reports_split(&group, 1));
 }
@@ -145,9 +156,12 @@ fn node_that_gave_way_creates_no_group() {
     isolate(&mut group, 1, 2);
     force(&mut group, 1, &[0]);
     assert_eq!(meet(&mut group), [1]);
+
     let mut config = config(1, 2, instance(&group, 1), false);
     let bootstrap = &mut config.group.as_mut().unwrap().founding;
-    (bootstrap.list, bootstrap.trigger) = (vec![name(1)], bootstrap::Trigger::FirstOfList);
+    bootstrap.list = vec![name(1)];
+    bootstrap.trigger = bootstrap::Trigger::FirstOfList;
+
     group.remove(0);
     group.remove(1);
     group.restart(config);

@@ -13,12 +13,15 @@ fn full_restart_loses_nothing() {
         group.run(20 * MS);
         let sent = group.positions();
         assert!(!sent.is_empty());
+
         group.events.clear();
         group.power_cut(n, n, true);
         group.run(3000 * MS);
         assert_eq!(group.losses(), 0, "of {n}");
+
         group.send(n - 1, 100);
         group.run(1000 * MS);
+
         let order = group.delivered(0);
         for (ticket, position) in sent {
             let (at, _, text) = &order[position as usize - 1];
@@ -41,7 +44,9 @@ fn random_run(seed: u64) {
     let n = 1 + (seed % 5) as usize;
     let mut group = group_with(n, seed, true);
     group.faults = Faults { loss: 5, duplication: 5 };
-    let (mut ticket, mut instance) = (0, 100);
+
+    let mut ticket = 0;
+    let mut instance = 100;
     for _ in 0..60 {
         let a = group.dice(n);
         match group.dice(8) {
@@ -68,6 +73,7 @@ fn random_run(seed: u64) {
         }
         group.pause();
     }
+
     group.faults = Faults::NONE;
     for i in 0..n {
         if !group.is_running(i) {
@@ -77,6 +83,7 @@ fn random_run(seed: u64) {
     }
     (0..n).for_each(|i| group.tell_others(i, Input::LinkUp));
     group.run(30_000 * MS);
+
     group.check_settled(n, seed);
 }
 
@@ -90,10 +97,12 @@ fn restart_during_bootstrap_loses_nothing() {
             |group: &Group<Stack>| group.records.values().filter(|r| !r.is_blank()).count();
         group.run_until(|group| active(group) > 0);
         assert!(active(&group) < n / 2, "only a minority knows the view");
+
         group.power_cut(n, n, durable);
         group.run(3000 * MS);
         group.send(n - 1, 1);
         group.run(1000 * MS);
+
         assert_eq!(group.losses(), 0);
         assert!((0..n).all(|i| group.members(i).len() == n && group.delivered(i).len() == 1));
     }
@@ -108,9 +117,11 @@ fn lose_third_member(sends: &[(usize, usize)]) -> (Group<Stack>, bool) {
         group.command(*sender, Command::Order(send));
         group.run(100 * MS);
     }
+
     (0..3).for_each(|i| group.remove(i));
     (0..2).for_each(|i| group.restart(config(i, 3, 100 + i as u128, false)));
     group.run(10_000 * MS);
+
     group.lock(1, 1);
     group.run(10_000 * MS);
     let granted = !group.fences(1).is_empty();
@@ -123,9 +134,11 @@ fn lose_third_member(sends: &[(usize, usize)]) -> (Group<Stack>, bool) {
 fn silent_group_restarts_with_a_quorum() {
     let (mut group, granted) = lose_third_member(&[]);
     assert!(granted && group.losses() == 0);
+
     group.send(0, 10);
     group.run(1000 * MS);
     assert_eq!(group.delivered(1).last().map(|last| last.0), Some(1));
+
     for sender in [0, 2] {
         assert!(!lose_third_member(&[(sender, 1)]).1, "sender {sender}");
     }

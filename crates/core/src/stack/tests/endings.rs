@@ -4,10 +4,13 @@ use super::*;
 
 /// Whether the remaining members can lock and send.
 fn works(group: &mut Group<Stack>, i: usize) -> bool {
-    let (granted, delivered_before) = (group.fences(i).len(), group.delivered(i).len());
+    let granted = group.fences(i).len();
+    let delivered_before = group.delivered(i).len();
+
     group.lock(i, 1000);
     group.send(i, 1000);
     group.run(20_000 * MS);
+
     group.fences(i).len() > granted && group.delivered(i).len() > delivered_before
 }
 
@@ -20,27 +23,33 @@ fn group_survives_loss_within_accepted_cut() {
     group.cut.extend([1, 2].map(|i| (0, i)));
     group.send(0, 1);
     group.cut.clear();
+
     group.kill(2);
     group.run_until(|group| group.records[&0].accepted.is_some());
     group.power_cut(3, 3, false);
     group.run(20_000 * MS);
+
     assert!(works(&mut group, 2));
 }
 
 /// The last of `n` members is admitted, but crashes before it learns that, together with p1.
 /// Returns whether p2 can continue after the newcomer has restarted.
 fn survives_crash_of_newcomer(n: usize) -> bool {
-    let (mut group, last) = (group(n, 1), n - 1);
+    let mut group = group(n, 1);
+    let last = n - 1;
     group.kill(last);
     group.run(2000 * MS);
+
     group.replace(config(last, n, 100, false));
     group.run_until(|group| group.change(0).wedged);
     group.cut.extend((0..last).map(|i| (i, last)));
     group.run_until(|group| (0..last).all(|i| group.members(i).len() == n));
+
     group.kill(0);
     group.kill(last);
     group.cut.clear();
     group.run(5000 * MS);
+
     group.restart(config(last, n, 101, false));
     works(&mut group, 1)
 }
@@ -80,10 +89,12 @@ fn view_ends_once_loss_is_certain() {
         group.run(3 * MS);
         group.kill(2);
         group.run_until(|group| group.records[&0].accepted.is_some());
+
         group.kill(0);
         group.restart(config(0, 3, 100, false));
         group.run(10_000 * MS);
         assert_eq!(group.view_number(1), Some(1), "seed {seed}: the dead member may have it");
+
         group.cut.clear();
         group.restart(config(2, 3, 101, false));
         group.run(10_000 * MS);
@@ -111,10 +122,12 @@ fn exhausted_fences_start_next_view() {
     let body = tokenring::Body::Pass { number: 1, lock, token };
     let message = Message::Lock(tokenring::Message { view: 1, body });
     group.input(2, Input::Message { from: id(0), message });
+
     group.lock(2, 1);
     group.lock(2, 2);
     group.run(500 * MS);
     assert_eq!(group.view_number(2), Some(1));
+
     group.unlock(2, 1);
     group.run(500 * MS);
     assert_eq!(group.fences(2), [all, group.first_fence(2)]);
@@ -129,22 +142,26 @@ fn clean_stop_of_last_member_loses_nothing() {
         group.command(1, Command::Leave);
         group.run(3000 * MS);
         group.kill(1);
+
         group.send(0, 1);
         if stops {
             group.command(0, Command::Leave);
         }
         group.run(5000 * MS);
         assert_eq!(group.events.contains(&(0, Event::LeaveDone)), stops);
+
         // Restarted twice, because the first instance ends before it knows of a new view.
         group.remove(0);
         group.restart(config(0, 2, 50, false));
         group.remove(0);
         group.restart(config(0, 2, 100, false));
         group.run(5000 * MS);
+
         group.send(0, 2);
         group.run(1000 * MS);
         (group.losses() > 0, group.delivered(0).last().map(|last| last.0))
     };
+
     assert_eq!(comes_back(true), (false, Some(2)));
     assert!(comes_back(false).0);
 }
@@ -154,23 +171,30 @@ fn clean_stop_of_last_member_loses_nothing() {
 #[test]
 fn outdated_member_asks_before_deciding() {
     let mut group = group(3, 1);
+
     for i in [1, 2] {
         group.kill(i);
         group.run(3000 * MS);
     }
     let copy = group.records[&0].clone();
     assert_eq!(copy.installed.view.len(), 1);
+
     for i in [1, 2] {
         group.replace(config(i, 3, 10 + i as u128, false));
         group.run(3000 * MS);
     }
     group.kill(0);
     group.run(3000 * MS);
+
     group.events.clear();
     group.records.insert(0, copy);
     group.restart(config(0, 3, 20, false));
     group.run(10_000 * MS);
+
     assert_eq!(group.members(0).len(), 3);
-    let size = |it: &Event| if let Event::View { view, .. } = it { Some(view.len()) } else { None };
+    let size = |event: &Event| match event {
+        Event::View { view, .. } => Some(view.len()),
+        _ => None,
+    };
     assert_eq!(group.events_at(0).filter_map(size).collect::<Vec<_>>(), [3]);
 }

@@ -26,6 +26,7 @@ fn two_of_five(seed: u64, durable: bool) -> Group<Stack> {
     group.lock(3, 1);
     group.run(1000 * MS);
     assert_eq!(group.fences(3), [1]);
+
     (2..5).for_each(|i| group.kill(i));
     group.run(3000 * MS);
     group
@@ -39,6 +40,7 @@ fn recovery_raises_fences_and_positions() {
     group.send(1, 10);
     group.run(5000 * MS);
     assert_eq!(group.fences(0), []);
+
     group.events.clear();
     group.force(0, &[2, 3, 4]);
     group.run(5000 * MS);
@@ -47,6 +49,7 @@ fn recovery_raises_fences_and_positions() {
     }
     assert_eq!(group.losses(), 2);
     assert_eq!(group.fences(0), [group.first_fence(0)]);
+
     group.send(0, 11);
     group.run(1000 * MS);
     let order = group.delivered(0);
@@ -58,8 +61,8 @@ fn recovery_raises_fences_and_positions() {
 /// Returns the peers that a node has reported as members of another group of this kind.
 fn outsiders(group: &Group<Stack>, i: usize, kind: Kin) -> Vec<usize> {
     let reports = |peer: NodeId, event: &Event| match event {
-        Event::Bootstrap(bootstrap::Event::OtherGroup { peer: it, kin, .. }) => {
-            (*it, *kin) == (peer, kind)
+        Event::Bootstrap(bootstrap::Event::OtherGroup { peer: reported, kin, .. }) => {
+            *reported == peer && *kin == kind
         }
         _ => false,
     };
@@ -76,6 +79,7 @@ fn unjustified_recovery_is_refused() {
         refusal(group, i)
     };
     assert_eq!(refused(&mut group, 0, &[4]), Some(ForceError::Majority));
+
     (2..5).for_each(|i| group.kill(i));
     group.run(3000 * MS);
     let members = (0..5).map(name).collect();
@@ -85,14 +89,17 @@ fn unjustified_recovery_is_refused() {
     assert_eq!(refused(&mut group, 0, &[0]), alive(0, 0));
     let missing = ForceError::Missing(vec![name(2), name(4)]);
     assert_eq!(refused(&mut group, 1, &[3]), Some(missing));
+
     // p2 is connected but sends nothing.
     group.cut.insert((1, 0));
     assert_eq!(refused(&mut group, 0, &[2, 3, 4]), None);
     assert_eq!(refused(&mut group, 0, &[2, 3, 4]), Some(ForceError::UnderWay));
+
     group.events.clear();
     group.run(5000 * MS);
     assert!(refusal(&group, 0).is_some());
     assert_eq!(view(&group, 0), Some((1, vec![0, 1, 2, 3, 4])));
+
     // The refusal has no effect: the others return.
     group.cut.clear();
     (2..5).for_each(|i| group.restart(config(i, 5, 100 + i as u128, false)));
@@ -109,6 +116,7 @@ fn dead_member_rejoins_only_without_disk() {
     group.force(0, &[2, 3, 4]);
     group.run(3000 * MS);
     group.events.clear();
+
     // The former majority continues as a separate group.
     for i in [2, 3, 4] {
         group.restart(config(i, 5, 100 + i as u128, false));
@@ -117,15 +125,18 @@ fn dead_member_rejoins_only_without_disk() {
     group.run(10_000 * MS);
     assert_eq!(view(&group, 0), Some((EPOCH_VIEWS, vec![0, 1])));
     assert_eq!(view(&group, 1), view(&group, 0));
+
     let kinds = [Kin::Older, Kin::Newer, Kin::Apart];
     assert_eq!(kinds.map(|kind| outsiders(&group, 2, kind)), [vec![], vec![0, 1], vec![]]);
     assert_eq!(kinds.map(|kind| outsiders(&group, 0, kind)), [vec![2, 3, 4], vec![], vec![]]);
+
     group.send(0, 20);
     group.lock(0, 20);
     group.run(LEASE + 1000 * MS);
     assert_eq!(group.delivered(0).len(), 1);
     assert_eq!(group.delivered(0), group.delivered(1));
     assert!((2..5).all(|i| group.delivered(i).is_empty() && group.fences(i).is_empty()));
+
     // p4 starts without its disk, as the error suggests.
     (2..5).for_each(|i| group.kill(i));
     group.replace(config(3, 5, 200, false));
@@ -148,10 +159,12 @@ fn dead_member_grants_no_lock() {
 
     group.restart(config(0, 2, 100, false));
     group.run(500 * MS);
+
     // An operator cannot make it continue.
     group.force(0, &[1]);
     group.run(200 * MS);
     assert_eq!(refusal(&group, 0), Some(ForceError::Alive { name: name(1), by: name(0) }));
+
     group.run(10_000 * MS);
     group.lock(0, 1);
     group.lock(1, 2);
@@ -199,12 +212,14 @@ fn recovered_group_survives_restart() {
         group.run(1000 * MS);
         let order = group.delivered(1);
         let position = order.last().expect("it was sent").0;
+
         group.events.clear();
         group.power_cut(5, 2, durable);
         group.run(5000 * MS);
         group.send(0, 21);
         group.lock(0, 21);
         group.run(LEASE + 1000 * MS);
+
         for i in [0, 1] {
             assert_eq!(view(&group, i), Some((EPOCH_VIEWS + 1, vec![0, 1])), "p{}", i + 1);
             assert!(group.delivered(i).last().expect("it was sent").0 > position);
@@ -226,12 +241,14 @@ fn member_that_agreed_joins_recovery_late() {
         group.run(4000 * MS);
         assert!(view(&group, 0).is_some_and(|(number, _)| number >= EPOCH_VIEWS));
         assert_eq!(view(&group, 1).map(|(number, _)| number), Some(1));
+
         group.cut.clear();
         if restarts {
             group.kill(1);
             group.restart(config(1, 5, 100, false));
         }
         group.run(10_000 * MS);
+
         let (number, members) = view(&group, 0).expect("it is a member");
         assert!(number >= EPOCH_VIEWS);
         assert!(members == [0, 1] || members == [1, 0]);
@@ -249,6 +266,7 @@ fn stuck_majority_can_recover() {
     group.power_cut(5, 3, false);
     group.run(10_000 * MS);
     assert!((0..3).all(|i| view(&group, i).is_none()));
+
     group.force(2, &[3, 4]);
     group.run(10_000 * MS);
     for i in 0..3 {
@@ -266,33 +284,40 @@ fn random_recoveries_end_in_one_group() {
 
 /// Returns whether a recovery was necessary.
 fn random_run(seed: u64) -> bool {
-    let (n, durable) = (2 + (seed % 4) as usize, seed / 4 % 2 == 1);
+    let n = 2 + (seed % 4) as usize;
+    let durable = seed / 4 % 2 == 1;
     let mut group = group_with(n, seed, durable);
     group.faults = Faults { loss: 5, duplication: 5 };
+
     let gone = n.div_ceil(2) + group.dice(n / 2);
     let first = group.dice(n);
     let dead: Vec<usize> = (first..first + gone).map(|i| i % n).collect();
     let mut survivors: Vec<usize> = (0..n).filter(|i| !dead.contains(i)).collect();
+
     // Numbers for instances and tickets.
     let mut count = 100;
     kill_gradually(&mut group, n, durable, &dead, &mut count);
+
     let mut rounds = 0;
     while !is_one_view(&group, &survivors) {
         rounds += 1;
         let states: Vec<_> =
             survivors.iter().map(|i| (i, group.change(*i), refusal(&group, *i))).collect();
         assert!(rounds < 20, "seed {seed}: {dead:?} are dead, {states:?}");
+
         let at = group.dice(survivors.len());
         survivors.rotate_left(at);
         if rounds > 2 && survivors.iter().all(|i| group.change(*i).view.is_none()) {
             return false; // The last view had none of them: that group is gone.
         }
+
         let view = group.change(survivors[0]).view;
         let listed =
             |i: &&usize| view.as_ref().is_some_and(|view| view.position(id(**i)).is_some());
         let named: Vec<usize> = dead.iter().filter(listed).copied().collect();
         group.force(survivors[0], &named);
         group.run(10_000 * MS);
+
         // A node that was joining the former group has to restart without its disk.
         for i in survivors.clone() {
             assert_eq!(outsiders(&group, i, Kin::Apart), [], "seed {seed}");
@@ -305,12 +330,14 @@ fn random_run(seed: u64) -> bool {
         }
         group.run(10_000 * MS);
     }
+
     for i in &survivors {
         count += 1;
         group.send(*i, count);
         group.lock(*i, count);
     }
     group.run(10_000 * MS);
+
     group.total_order(n, seed);
     check_fences(&group, seed);
     view(&group, survivors[0]).is_some_and(|(number, _)| number >= EPOCH_VIEWS)
@@ -327,8 +354,10 @@ fn kill_gradually(
     let mut dying = dead.to_vec();
     while !dying.is_empty() {
         let a = group.dice(n);
-        let (stays, runs) = (!dead.contains(&a), group.is_running(a));
+        let stays = !dead.contains(&a);
+        let runs = group.is_running(a);
         *count += 1;
+
         match group.dice(8) {
             0 | 1 => group.kill(dying.pop().expect("checked by the loop")),
             2 if stays && runs => group.kill(a),
@@ -340,6 +369,7 @@ fn kill_gradually(
         }
         group.pause();
     }
+
     for i in (0..n).filter(|i| !dead.contains(i)) {
         if !group.is_running(i) {
             *count += 1;

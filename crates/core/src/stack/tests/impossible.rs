@@ -7,6 +7,7 @@ fn corrupt(group: &mut Group<Stack>, value: &mut Value) {
     let kind = group.dice(9);
     let at = group.dice(value.view.len());
     let by = [u64::MAX, 1, 1, 2, 7][group.dice(5)];
+
     let number = match kind {
         0..3 => &mut value.view.number,
         3 => &mut value.order.position,
@@ -38,10 +39,12 @@ fn admits_anybody(view: &View) -> bool {
 fn announce_corrupted(group: &mut Group<Stack>, to: usize, n: usize) {
     let from = (to + 1 + group.dice(n - 1)) % n;
     let Some(record) = group.records.get(&from).cloned() else { return };
+
     let mut value = record.installed.clone();
     for _ in 0..=group.dice(3) {
         corrupt(group, &mut value);
     }
+
     // A false admission cannot be distinguished from a real one.
     if admits_anybody(&value.view) && !admits_anybody(&record.installed.view) {
         return;
@@ -67,14 +70,20 @@ fn decision_with_wrong_view_is_ignored() {
     group.run(1000 * MS);
     group.kill(2);
     group.restart(config(2, 3, 100, true));
+
     let mut value = group.records[&0].installed.clone();
     let mut members = value.view.members.to_vec();
-    (members[2].life, members[2].incarnation) = (instance_id(100), 2);
-    (value.view.members, value.view.number) = (members.into(), 3);
-    (value.order.ends, value.order.stable) = (vec![50; 3], vec![0; 3]);
+    members[2].life = instance_id(100);
+    members[2].incarnation = 2;
+    value.view.members = members.into();
+    value.view.number = 3;
+    value.order.ends = vec![50; 3];
+    value.order.stable = vec![0; 3];
+
     let before = group.change(2).ignored;
     group.announce(0, 2, value);
     assert_eq!(group.change(2).ignored, before + 1);
+
     group.run(3000 * MS);
     assert_eq!(group.view_size(2), Some((2, 3)), "the real decision admits the member");
 }
@@ -91,6 +100,7 @@ fn false_decisions_never_panic_a_member() {
             group.run(span * MS);
             group.restart(config(victim, n, 100, true));
         }
+
         for _ in 0..20 {
             let span = [0, 1, 10, 300][group.dice(4)];
             group.run(span * MS);
@@ -110,9 +120,11 @@ fn member_accepts_loss_of_its_messages() {
     }
     group.run(1000 * MS);
     assert_eq!(group.delivered(0).len(), 5);
+
     (1..3).for_each(|i| group.kill(i));
     (1..3).for_each(|i| group.restart(config(i, 3, 100 + i as u128, false)));
     group.run(5000 * MS);
+
     assert_eq!(group.view_size(0), Some((2, 3)));
     assert!(group.losses() > 0);
 }

@@ -6,7 +6,8 @@ use super::*;
 fn unlisted(i: usize, instance: u128, starts: bool) -> Config {
     let mut config = config(i, 1, instance, false);
     let bootstrap = &mut config.group.as_mut().unwrap().founding;
-    (bootstrap.list, bootstrap.open) = ([name(i)].into(), true);
+    bootstrap.list = vec![name(i)];
+    bootstrap.open = true;
     if starts {
         bootstrap.trigger = bootstrap::Trigger::FirstOfList;
     }
@@ -25,6 +26,7 @@ fn unlisted_nodes_join_open_group() {
     group.run(5000 * MS);
     let all = group.members(0);
     assert_eq!(all.len(), 4);
+
     for i in 0..4 {
         assert_eq!(group.members(i), all, "p{}", i + 1);
         group.lock(i, 1);
@@ -52,6 +54,7 @@ fn former_joiner_starts_no_group() {
     group.restart(unlisted(0, 2, true));
     group.run(5000 * MS);
     assert_eq!(group.members(0), []);
+
     group.replace(unlisted(1, 3, true));
     group.run(5000 * MS);
     assert_eq!(group.members(0), [1, 0]);
@@ -64,12 +67,14 @@ fn node_joins_the_group_of_its_contact() {
     (0..3).for_each(|i| group.input(i, Input::Start(None)));
     let join = gossip::Command::Join { name: name(1), address: "p2:1".into() };
     group.command(2, Command::Gossip(join));
+
     group.cut.extend([(1, 2), (2, 1)]);
     for i in 0..2 {
         group.input(i, Input::LinkUp(id(2)));
         group.input(2, Input::LinkUp(id(i)));
     }
     group.run(1000 * MS);
+
     group.cut.clear();
     group.run(5000 * MS);
     assert_eq!(group.members(2), [1, 2]);
@@ -80,13 +85,21 @@ fn node_joins_the_group_of_its_contact() {
 fn join_needs_a_link() {
     let mut group = nodes(1, 1);
     group.start();
-    let (life, hears) = (instance_id(7), vec![id(0)]);
-    let body = change::Body::Join { name: name(1), life, next: None, hears, shares: true };
-    let cluster = group.records[&0].cluster;
-    let message = Message::Change(change::Message { cluster, view: 0, body });
+
+    let body = change::Body::Join {
+        name: name(1),
+        life: instance_id(7),
+        next: None,
+        hears: vec![id(0)],
+        shares: true,
+    };
+    let group_id = group.records[&0].cluster;
+    let message = Message::Change(change::Message { cluster: group_id, view: 0, body });
     let join = Input::Message { from: id(1), message };
+
     group.input(0, join.clone());
     assert_eq!(group.members(0), [0]);
+
     group.input(0, Input::LinkUp(id(1)));
     group.input(0, join);
     assert_eq!(group.members(0), [0, 1]);

@@ -24,10 +24,12 @@ fn random_run(seed: u64) -> u64 {
     let n = 3 + (seed % 3) as usize;
     let mut group = group_of(n, seed, |i| settings(i, n, i as u64));
     group.faults = Faults { loss: 10, duplication: 10 };
+
     // The sender of each ticket, while it runs.
     let mut senders = BTreeMap::new();
     for step in 100..300 {
-        let (a, b) = (group.dice(n), group.dice(n));
+        let a = group.dice(n);
+        let b = group.dice(n);
         match group.dice(20) {
             // A majority of the members must keep their memory (V5).
             0 if is_complete(&group, n) => {
@@ -47,6 +49,7 @@ fn random_run(seed: u64) -> u64 {
         }
         group.run(2 * MS);
     }
+
     group.faults = Faults::NONE;
     reconnect(&mut group);
     for _ in 0..30 {
@@ -54,6 +57,7 @@ fn random_run(seed: u64) -> u64 {
         group.run(500 * MS);
     }
     group.check_settled(n, seed);
+
     let mut answered = BTreeSet::new();
     for (_, event) in &group.events {
         let Event::Order(event) = event else { continue };
@@ -68,6 +72,7 @@ fn random_run(seed: u64) -> u64 {
     }
     senders.retain(|ticket, _| !answered.contains(ticket));
     assert!(senders.is_empty(), "seed {seed}: no answer for {senders:?}");
+
     group.view_number(0).unwrap()
 }
 

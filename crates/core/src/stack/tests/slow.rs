@@ -30,6 +30,7 @@ fn slow_reader_is_removed_until_it_reads() {
         group.send(0, ticket);
     }
     group.run(1000 * MS);
+
     assert_eq!(group.delivered(0).len(), 100, "the others continue");
     assert_eq!(group.delivered(1).len(), 100);
     assert_eq!(group.members(0).len(), 2);
@@ -38,6 +39,7 @@ fn slow_reader_is_removed_until_it_reads() {
 
     group.run(10_000 * MS);
     assert_eq!(group.members(0).len(), 2, "the slow member does not read yet");
+
     for _ in 0..100 {
         group.read(2);
         group.run(100 * MS);
