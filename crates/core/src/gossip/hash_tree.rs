@@ -33,6 +33,7 @@ impl HashTree {
         for level in 0..=LEVELS {
             let bits = level * BITS;
             let part = ROOT << bits | id.raw().checked_shr(64 - bits).unwrap_or(0) as u32;
+
             let sum = self.0.entry(part).or_default();
             *sum = sum.wrapping_sub(before).wrapping_add(after);
             if *sum == 0 {
@@ -63,6 +64,7 @@ impl HashTree {
             let before = divided.len();
             let within = self.0.range(part << BITS..(part + 1) << BITS);
             divided.extend(within.map(|(part, sum)| (*part, *sum)));
+
             if divided.len() == before {
                 divided.push((part << BITS, 0));
             }
@@ -74,10 +76,13 @@ impl HashTree {
     /// differing parts are small, or if most of them are empty at the peer, which needs everything.
     pub(super) fn refine(&self, differing: &[u32], listed: usize) -> Option<Vec<(u32, u64)>> {
         let is_divisible = |part: &u32| part.ilog2() < LEVELS * BITS;
-        let is_possible = differing.len() <= 2 * listed && differing.iter().all(is_divisible);
-        let has_much =
-            |parts: &Vec<(u32, u64)>| parts.iter().filter(|(_, sum)| *sum != 0).count() > FEW;
-        is_possible.then(|| self.divide(differing)).filter(has_much)
+        if differing.len() > 2 * listed || !differing.iter().all(is_divisible) {
+            return None;
+        }
+
+        let smaller = self.divide(differing);
+        let non_empty = smaller.iter().filter(|(_, sum)| *sum != 0).count();
+        (non_empty > FEW).then_some(smaller)
     }
 
     pub(super) fn hashes(&self, parts: &[u32]) -> Vec<(u32, u64)> {
@@ -92,15 +97,18 @@ impl HashTree {
         if !has_valid_size || !theirs.iter().all(|(part, _)| is_part(*part)) {
             return None;
         }
+
         let theirs: BTreeMap<u32, u64> = theirs.iter().copied().collect();
         let listed = theirs.iter().filter(|(part, sum)| self.hash(**part) != **sum);
         let mut differing: BTreeSet<u32> = listed.map(|(part, _)| *part).collect();
+
         if is_complete {
             let larger: BTreeSet<u32> = theirs.keys().map(|part| part >> BITS).collect();
             let larger: Vec<u32> = larger.into_iter().collect();
             let own = self.divide(&larger).into_iter().filter(|(_, sum)| *sum != 0);
             differing.extend(own.map(|(part, _)| part).filter(|part| !theirs.contains_key(part)));
         }
+
         Some(differing.into_iter().collect())
     }
 }
@@ -128,8 +136,11 @@ mod tests {
     /// Lets two nodes compare. Returns which ids are in the parts that they exchange in the end,
     /// and the size of the hashes that they have sent.
     fn compare(one: &HashTree, other: &HashTree, ids_of: usize) -> (Vec<usize>, usize) {
-        let (mut sent, mut bytes) = (one.parts(), 0);
-        let (mut sender, mut receiver) = (one, other);
+        let mut sender = one;
+        let mut receiver = other;
+        let mut sent = sender.parts();
+        let mut bytes = 0;
+
         loop {
             bytes += 12 * sent.len();
             let differing = receiver.differing(&sent, true).unwrap();
@@ -139,8 +150,9 @@ mod tests {
                 assert_eq!(sender.differing(&answer, false), Some(differing.clone()));
                 return ((0..ids_of).filter(is_in).collect(), bytes);
             };
+
             sent = smaller;
-            (sender, receiver) = (receiver, sender);
+            core::mem::swap(&mut sender, &mut receiver);
         }
     }
 
@@ -148,15 +160,18 @@ mod tests {
     fn difference_is_found_with_few_bytes() {
         let count = 100_000;
         let all = tree(count);
+
         for n in [0, 5, 99_999] {
             let mut other = all.clone();
             other.change(id(n), 7 + n as u64, 0);
             assert_ne!(all.total(), other.total());
+
             for (one, two) in [(&all, &other), (&other, &all)] {
                 let (found, bytes) = compare(one, two, count);
                 assert!(found.contains(&n) && found.len() < 30, "{} found", found.len());
                 assert!(bytes < 4000, "{bytes} bytes");
             }
+
             other.change(id(n), 0, 7 + n as u64);
             assert_eq!(all, other);
         }
@@ -164,7 +179,9 @@ mod tests {
 
     #[test]
     fn empty_tree_differs_everywhere() {
-        let (all, nothing) = (tree(50), HashTree::default());
+        let all = tree(50);
+        let nothing = HashTree::default();
+
         assert_eq!(compare(&all, &nothing, 50).0.len(), 50);
         assert_eq!(compare(&nothing, &all, 50).0.len(), 50);
         assert_eq!(nothing.differing(&nothing.parts(), true), Some(vec![]));
@@ -175,6 +192,7 @@ mod tests {
         for part in [0, 1, 127, 256, 1 << 13, 1 << 15, u32::MAX] {
             assert_eq!(tree(9).differing(&[(part, 1)], true), None, "{part}");
         }
+
         assert_eq!(tree(9).differing(&[], true), None);
         assert_eq!(tree(9).differing(&vec![(128, 1); PARTS_MAX + 1], false), None);
     }

@@ -32,6 +32,7 @@ const SEND_TIME: Duration = Duration::from_micros(30);
 /// (latency L over gap g of `LogP`, Culler et al. 1993). It changes by factors of two.
 pub(super) fn width(latency: Duration, before: usize) -> usize {
     let served = (latency.as_nanos() / SEND_TIME.as_nanos()) as usize;
+
     let mut width = before;
     while width < WIDTH_MAX && served >= 2 * width {
         width *= 2;
@@ -56,11 +57,13 @@ pub(super) fn delegates(
     width: usize,
 ) -> Vec<(u8, Vec<NodeId>)> {
     let mut found = Vec::new();
+
     for level in level..LEVELS {
         let own = block(me, level);
         if is_small(members, &own, width) {
             let others = linked.iter().copied().filter(|id| *id != me && own.contains(id));
             let mut others: Vec<NodeId> = others.collect();
+
             // Just after the fan-out has grown, links are missing, so the fingers still serve.
             let is_narrow = is_small(members, &own, WIDTH_MIN);
             if is_narrow || others.len() + 1 == members.range(own.clone()).count() {
@@ -73,7 +76,9 @@ pub(super) fn delegates(
                 break;
             }
         }
-        let (mut whole, mut parts) = (Vec::new(), Vec::new());
+
+        let mut whole = Vec::new();
+        let mut parts = Vec::new();
         for place in elsewhere(me, level, level + 1) {
             let fingers = fingers_in_parts(members, place, level + 1, linked, width);
             if !fingers.is_empty() && fingers.iter().all(Option::is_some) {
@@ -82,9 +87,11 @@ pub(super) fn delegates(
                 whole.extend(stand_in(linked, place, level + 1));
             }
         }
+
         found.push((level + 1, whole));
         found.push((level + 2, parts));
     }
+
     found
 }
 
@@ -101,6 +108,7 @@ fn fingers_in_parts(
     if depth == level {
         return Vec::new();
     }
+
     let places = parts(place, level, depth);
     let places = places.filter(|place| members.range(block(*place, depth)).next().is_some());
     places.map(|place| stand_in(linked, place, depth)).collect()
@@ -112,6 +120,7 @@ pub(super) fn stand_in(linked: &[NodeId], gone: NodeId, level: u8) -> Option<Nod
     let block = block(gone, level);
     let at = linked.partition_point(|id| *id < gone);
     let above = linked[at..].iter().find(|id| **id != gone);
+
     let ends = above.into_iter().chain(linked[..at].last()).filter(|id| block.contains(id));
     ends.copied().min_by_key(|id| id.raw().abs_diff(gone.raw()))
 }
@@ -128,17 +137,22 @@ pub(super) fn links(
     let next = members.range((Excluded(me), Unbounded)).next().or(members.first());
     let last = members.range(..me).next_back().or(members.last());
     let mut links: BTreeSet<NodeId> = next.into_iter().chain(last).copied().collect();
+
     for level in 0..LEVELS {
         let own = block(me, level);
         if is_small(members, &own, width) {
             links.extend(members.range(own));
             break;
         }
+
+        // The fingers of this node.
         for place in elsewhere(me, level, level + 1) {
             let depth = depth(members, place, level + 1, width);
             let places = parts(place, level + 1, depth);
             links.extend(places.filter_map(|place| finger(members, place, depth, &usable)));
         }
+
+        // The members whose finger it is.
         let depth = depth(members, me, level + 1, width);
         let (first, last) = nearest_to(members, me, depth).into_inner();
         let places = elsewhere(first, level, depth).zip(elsewhere(last, level, depth));
@@ -146,6 +160,7 @@ pub(super) fn links(
         let nearest = |(first, last)| members.range(first..=last).take(WIDTH_MAX);
         links.extend(places.flat_map(nearest));
     }
+
     links.remove(&me);
     links
 }
@@ -169,6 +184,7 @@ fn finger(
     let (first, last) = block(place, level).into_inner();
     let mut above = members.range(place..=last).peekable();
     let mut below = members.range(first..place).rev().peekable();
+
     loop {
         let distance = |id: Option<&&NodeId>| id.map(|id| id.raw().abs_diff(place.raw()));
         let next = match (distance(above.peek()), distance(below.peek())) {
@@ -176,6 +192,7 @@ fn finger(
             (Some(_), _) => above.next(),
             (None, _) => below.next(),
         }?;
+
         if usable(*next) {
             return Some(*next);
         }
@@ -188,6 +205,7 @@ fn nearest_to(members: &BTreeSet<NodeId>, me: NodeId, level: u8) -> RangeInclusi
     let (first, last) = block(me, level).into_inner();
     let below = members.range(first..me).next_back();
     let above = members.range((Excluded(me), Included(last))).next();
+
     // Of two members at the same distance, the upper one is the finger.
     let first = below.map_or(first.raw(), |id| id.raw() + (me.raw() - id.raw()).div_ceil(2));
     let last = above.map_or(last.raw(), |id| me.raw() + (id.raw() - me.raw() - 1) / 2);
@@ -229,17 +247,21 @@ mod tests {
 
     /// Checks that a broadcast gives each other member one copy, and returns the longest path.
     fn hops(members: &BTreeSet<NodeId>, origin: NodeId, width: impl Fn(NodeId) -> usize) -> u32 {
-        let (mut reached, mut longest) = (BTreeSet::new(), 0);
+        let mut reached = BTreeSet::new();
+        let mut longest = 0;
         let mut holders = alloc::vec![(origin, 0, 0)];
+
         while let Some((holder, level, hops)) = holders.pop() {
             assert!(reached.insert(holder), "a second copy among {} members", members.len());
             longest = longest.max(hops);
+
             let width = width(holder);
             let links = Vec::from_iter(links(members, holder, |_| true, width));
             for (level, peers) in delegates(members, holder, level, &links, |_| false, width) {
                 holders.extend(peers.into_iter().map(|peer| (peer, level, hops + 1)));
             }
         }
+
         assert_eq!(reached, *members);
         longest
     }
@@ -250,6 +272,7 @@ mod tests {
             let members = members(count, count);
             let origin = *members.iter().nth(count as usize / 2).unwrap();
             let mixed = |id: NodeId| if id.raw().is_multiple_of(2) { WIDTH_MIN } else { WIDTH_MAX };
+
             assert!(hops(&members, origin, |_| WIDTH_MIN) <= 5, "{count}");
             assert!(hops(&members, origin, mixed) <= 5, "{count}");
             assert!(hops(&members, origin, |_| WIDTH_MAX) <= 3, "{count}");
@@ -278,9 +301,11 @@ mod tests {
             let members = members(count, 7);
             let links = |id: &NodeId| (*id, links(&members, *id, |_| true, WIDTH_MIN));
             let of: BTreeMap<NodeId, BTreeSet<NodeId>> = members.iter().map(links).collect();
+
             for (id, links) in &of {
                 assert!(links.iter().all(|other| of[other].contains(id)));
             }
+
             let sum: usize = of.values().map(BTreeSet::len).sum();
             assert!(sum <= most * members.len(), "{count}: {sum}");
         }
@@ -291,12 +316,15 @@ mod tests {
         let members = members(100, 1);
         let me = *members.first().unwrap();
         let all: Vec<NodeId> = members.iter().copied().collect();
+
         let (level, fingers) =
             delegates(&members, me, 0, &all, |_| false, WIDTH_MIN).swap_remove(0);
         assert_eq!((level, fingers.len()), (1, 3));
+
         for gone in fingers {
             let other = stand_in(&all, gone, level).unwrap();
             assert!(other != gone && block(gone, level).contains(&other));
+
             let links = links(&members, me, |id| id != gone, WIDTH_MIN);
             assert!(links.contains(&other));
         }

@@ -20,8 +20,11 @@ impl Topic {
     /// The topic with this text, if the text is valid.
     pub fn new(text: &str) -> Option<Self> {
         let fits = (1..=TOPIC_BYTES_MAX).contains(&text.len());
-        (fits && !text.chars().any(char::is_control))
-            .then(|| Self((text != DEFAULT_TOPIC).then(|| text.into())))
+        if !fits || text.chars().any(char::is_control) {
+            return None;
+        }
+
+        Some(if text == DEFAULT_TOPIC { Self(None) } else { Self(Some(text.into())) })
     }
 
     /// Whether this is the topic of rumors without one.
@@ -72,6 +75,7 @@ mod tests {
         for text in ["", "a\nb", "\u{9b}", &"x".repeat(TOPIC_BYTES_MAX + 1)] {
             assert_eq!(Topic::new(text), None, "{text:?}");
         }
+
         assert_eq!(Topic::new("deploys of web 1").unwrap().to_string(), "deploys of web 1");
         assert_eq!(Topic::new("default"), Some(Topic::default()));
     }
